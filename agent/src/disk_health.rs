@@ -8,7 +8,6 @@ use std::path::{Path, PathBuf};
 use two_node_ha_config::Config;
 use two_node_ha_disk::space::{Fault, check};
 use two_node_ha_node::Paths;
-use two_node_ha_planner::databases;
 
 /// A file system that accepts no changes.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -49,7 +48,7 @@ fn find_troubles(paths: &Paths, config: &Config, mounted: bool) -> Vec<DiskTroub
     let point = paths.mount_point(config);
     let parent = |path: &Path| path.parent().unwrap_or(Path::new("/")).to_path_buf();
     let mut directories = vec![(paths.state(), false), (paths.run(), false)];
-    for database in databases(config) {
+    for database in config.k8s.databases() {
         directories.push((parent(&paths.state_directory(config, database)), false));
     }
     directories.push((parent(&point), false));

@@ -13,8 +13,8 @@ use two_node_ha_disk::link::{self, PathKind};
 use two_node_ha_node::Paths;
 
 use crate::holder;
-use crate::observe::mounts;
-use crate::observe::mounts::Mounted;
+use crate::mounts;
+use crate::mounts::Mounted;
 
 /// Where a state directory leads.
 #[derive(Debug, Clone, PartialEq, Eq)]

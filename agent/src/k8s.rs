@@ -4,7 +4,6 @@ pub mod revision;
 pub mod snapd;
 
 use two_node_ha_config::Config;
-use two_node_ha_planner::Distribution;
 
 /// The units of all services of the snap, in the order of their start.
 pub fn gated_units(config: &Config) -> Vec<String> {
@@ -20,7 +19,7 @@ pub fn gated_units(config: &Config) -> Vec<String> {
 /// waits for it.
 pub fn datastore_units(config: &Config) -> Vec<String> {
     let k8s = &config.k8s;
-    let datastore = Distribution::of(config).datastore();
+    let datastore = config.k8s.distribution.datastore.service;
     let rest = k8s.datastore_services.iter().map(String::as_str);
     let all = std::iter::once(datastore).chain(rest.filter(|service| *service != datastore));
     all.map(|service| k8s.unit(service)).collect()

@@ -2,13 +2,15 @@
 //! the wrong units.
 
 use toml::de::{DeTable, DeValue};
-use two_node_ha_config::{Config, readable};
+use two_node_ha_config::{Config, Distribution, readable};
 
 use crate::unit::is_name;
 
 /// Names for the gates and masks of an invalid configuration.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Salvage {
+    /// The distribution whose services are the default ones.
+    pub distribution: &'static Distribution,
     /// `k8s.snap`, or its default.
     pub snap: String,
     /// The default services, and those that `k8s.services` and `k8s.datastore_services` add.
@@ -21,20 +23,16 @@ pub struct Salvage {
 
 impl Default for Salvage {
     fn default() -> Self {
-        let names = |list: &[&str]| list.iter().map(|&name| name.to_owned()).collect();
+        let distribution = Distribution::K8S_DQLITE;
         Self {
-            snap: "k8s".to_owned(),
-            services: names(&[
-                "k8sd",
-                "containerd",
-                "k8s-dqlite",
-                "kube-apiserver",
-                "kubelet",
-                "kube-controller-manager",
-                "kube-proxy",
-                "kube-scheduler",
-            ]),
-            datastore_services: names(&["k8s-dqlite", "k8sd"]),
+            distribution,
+            snap: distribution.snap.to_owned(),
+            services: distribution
+                .services
+                .iter()
+                .map(|&name| name.to_owned())
+                .collect(),
+            datastore_services: distribution.writers().map(str::to_owned).collect(),
             resource: "r0".to_owned(),
         }
     }

@@ -3,32 +3,20 @@
 //! Each step is idempotent and is recorded in the journal before it begins. Its guard is checked again right before the
 //! effect, because the node may have changed since the observation.
 //!
-//! This process may also be paused between a guard and its effect. Each guard in `guard` says why that does no harm.
+//! This process may also be paused between a guard and its effect. Each guard in `effect` says why that does no harm.
 
 mod demote;
 mod drbd_reconnect;
-mod error;
 mod fence_node;
-mod files;
+mod fetch;
 mod first_start;
-mod guard;
-mod identity;
-mod load_check;
-mod logs;
-mod native;
-mod recover;
 #[cfg(test)]
 mod refusals;
-mod rejoin;
 mod services;
-mod snap_files;
 pub mod split_brain;
 mod stale_constraint;
-mod takeover_copy;
 #[cfg(test)]
 pub mod tests;
-mod torn_files;
-mod verify;
 
 use std::fs::File;
 use std::io;
@@ -41,33 +29,28 @@ use two_node_ha_config::{Config, Node};
 use two_node_ha_disk as disk;
 use two_node_ha_node::Paths;
 use two_node_ha_node::database::raft_directory;
+use two_node_ha_planner::Database;
 pub use two_node_ha_planner::machine::Outcome;
-use two_node_ha_planner::observation::{Known, Log};
+use two_node_ha_planner::observation::{Known, LinkTarget, Log};
 use two_node_ha_planner::record::{Epoch, Journal};
-use two_node_ha_planner::{Database, databases};
 use two_node_ha_planner::{Step, Target};
 use two_node_ha_protocol::peer::{Request, Response, VERSION};
 
-use crate::datastore::{Datastore, confirm};
-use crate::observe::logs::LogReader;
+use crate::datastore::logs::LogReader;
+use crate::datastore::{Datastore, confirm, dqlite, engine};
+use crate::effect::{StepContext, files};
+use crate::links;
 use crate::peer::client::Peer;
 use crate::store::Record;
 use crate::systemd::Units;
 
-pub use error::{Error, FailureKind};
-#[cfg(test)]
-pub use guard::pinned;
-pub(crate) use logs::is_file;
-pub use native::for_a_spare;
+pub use crate::effect::{Error, FailureKind, Progress};
 
 /// The failover unit, by which Pacemaker starts and stops the voter.
 pub const FAILOVER_UNIT: &str = "two-node-ha-k8s-failover.service";
 
 /// How long the peer may take to stop its databases. It kills them, so a minute is plenty.
 const PEER_STOP: Duration = Duration::from_secs(60);
-
-/// Called during a long step with a text that says what the step is doing.
-pub type Progress<'a> = dyn FnMut(&str) + 'a;
 
 /// The executor, with the interfaces through which it reaches the outside world.
 #[derive(Debug)]
@@ -91,6 +74,18 @@ pub struct Actor {
 }
 
 impl Actor {
+    /// The part of the executor that guards and engines use.
+    pub fn context(&self) -> StepContext<'_> {
+        StepContext {
+            config: &self.config,
+            paths: &self.paths,
+            node: &self.node,
+            peer: &self.peer,
+            systemd: &*self.systemd,
+            interrupt: &self.interrupt,
+        }
+    }
+
     /// Executes one step. The daemon itself asks the peer and Pacemaker, and reports to Pacemaker.
     pub fn take(&mut self, step: &Step, progress: &mut Progress<'_>) -> Result<Outcome, Error> {
         self.journal.note(Some(step));
@@ -153,7 +148,7 @@ impl Actor {
     }
 
     fn stop_peer(&self) -> Result<Outcome, Error> {
-        let epoch = match self.read_epoch() {
+        let epoch = match self.context().read_epoch() {
             Known::Present(epoch) => epoch.epoch,
             Known::Absent => 0,
             Known::Unreadable(why) => return Err(Error::guard(why)),
@@ -191,7 +186,7 @@ impl Actor {
         // I3: the flag must not be set on the volume's own root directory. This descriptor keeps referring to the mount
         // point even if the volume is mounted over it later.
         let directory = File::open(&path).map_err(Error::io("opening", &path))?;
-        self.require_nothing_mounted()?;
+        self.context().require_nothing_mounted()?;
         disk::immutable::set_on(&directory, &path, true)
             .map_err(Error::io("making the mount point immutable", &path))?;
         Ok(Outcome::Done)
@@ -213,10 +208,10 @@ impl Actor {
     }
 
     fn flip(&self, database: Database, target: Target) -> Result<Outcome, Error> {
-        self.require_services_stopped()?;
+        self.context().require_services_stopped()?;
         let (directory, to, _pin) = match target {
             Target::Volume => {
-                let pin = self.pin_volume()?;
+                let pin = self.context().pin_volume()?;
                 let directory = self.paths.on_volume(&self.config, database);
                 (directory, Target::Volume, Some(pin))
             }
@@ -235,8 +230,8 @@ impl Actor {
     }
 
     fn begin_epoch(&mut self) -> Result<Outcome, Error> {
-        let _pin = self.pin_volume()?;
-        let now = self.present_epoch()?;
+        let _pin = self.context().pin_volume()?;
+        let now = self.context().present_epoch()?;
         if now.owner == self.node.name {
             return Ok(Outcome::Done);
         }
@@ -245,9 +240,9 @@ impl Actor {
 
     /// Begins the next epoch of this node, whose databases go on from stray entries.
     fn renew_epoch(&mut self, epoch: u64) -> Result<Outcome, Error> {
-        self.require_services_stopped()?;
-        let _pin = self.pin_volume()?;
-        let now = self.present_epoch()?;
+        self.context().require_services_stopped()?;
+        let _pin = self.context().pin_volume()?;
+        let now = self.context().present_epoch()?;
         if now.epoch >= epoch {
             return Ok(Outcome::Done);
         }
@@ -262,7 +257,7 @@ impl Actor {
 
     fn next_epoch(&mut self, now: &Epoch) -> Result<Outcome, Error> {
         let next = now.taken_over_by(&self.node.name);
-        self.carry_interrupted(now, next.epoch)?;
+        dqlite::carry_interrupted(self.context(), now, next.epoch)?;
         next.write(&self.paths.epoch(&self.config))?;
         self.journal.remember_epoch(next.epoch);
         tracing::info!(
@@ -274,14 +269,43 @@ impl Actor {
         Ok(Outcome::Done)
     }
 
+    /// Makes one database on the volume this node's own, and records it as done.
+    fn recover(&self, database: Database, progress: &mut Progress<'_>) -> Result<Outcome, Error> {
+        self.context().require_services_stopped()?;
+        let _pin = self.context().pin_volume()?;
+        if links::leads(&self.paths, &self.config, database) != LinkTarget::ToVolume {
+            return Err(Error::guard(format!(
+                "{database} does not lead onto the volume"
+            )));
+        }
+        let mut epoch = self.context().own_epoch()?;
+        engine(database).take_over(self.context(), &mut epoch, progress)?;
+        epoch.mark_recovered(database);
+        epoch.write(&self.paths.epoch(&self.config))?;
+        engine(database).end_takeover(self.context(), &epoch)?;
+        Ok(Outcome::Done)
+    }
+
+    fn keep_identity(&self, database: Database) -> Result<Outcome, Error> {
+        engine(database).keep_identity(self.context())?;
+        Ok(Outcome::Done)
+    }
+
     fn confirm_voter(&self, progress: &mut Progress<'_>) -> Result<Outcome, Error> {
         progress("waiting for the voter to answer");
-        if !self.can_be_loaded(progress)? {
+        let datastore = engine(self.config.k8s.datastore());
+        if !datastore.loads(self.context(), &*self.datastore, progress)? {
             // The planner decides anew, by the changed record.
             return Ok(Outcome::Done);
         }
         let within = self.config.k8s.ready_timeout;
-        confirm::confirm(&*self.datastore, within, &self.interrupt, progress)?;
+        confirm::confirm(
+            &*self.datastore,
+            self.config.k8s.distribution,
+            within,
+            &self.interrupt,
+            progress,
+        )?;
         tracing::info!("the voter on {} works", self.node.name);
         if let Err(error) = self.note_confirmed() {
             // The voter works whether or not this can be recorded.
@@ -292,12 +316,12 @@ impl Actor {
 
     /// Records the last entry of each log, by which an older copy of the volume is recognised later.
     fn note_confirmed(&self) -> Result<(), Error> {
-        let _pin = self.pin_volume()?;
-        let mut epoch = self.present_epoch()?;
+        let _pin = self.context().pin_volume()?;
+        let mut epoch = self.context().present_epoch()?;
         if epoch.owner != self.node.name || !epoch.is_complete() {
             return Err(Error::guard("the epoch is not this node's"));
         }
-        for database in databases(&self.config) {
+        for database in self.config.k8s.dqlite_databases() {
             let raft = raft_directory(database, &self.paths.on_volume(&self.config, database));
             if let Log::Ends(end) = LogReader::default().log(&raft, None) {
                 epoch.confirmed.insert(database, end.last);
@@ -305,36 +329,5 @@ impl Actor {
         }
         epoch.write(&self.paths.epoch(&self.config))?;
         Ok(())
-    }
-
-    /// Reads the volume's epoch, which has to belong to this node.
-    fn own_epoch(&self) -> Result<Epoch, Error> {
-        let epoch = self.present_epoch()?;
-        if epoch.owner != self.node.name {
-            return Err(Error::guard(format!(
-                "the epoch belongs to {}",
-                epoch.owner
-            )));
-        }
-        Ok(epoch)
-    }
-
-    /// Reads the volume's epoch, which has to exist.
-    fn present_epoch(&self) -> Result<Epoch, Error> {
-        match self.read_epoch() {
-            Known::Present(epoch) => Ok(epoch),
-            Known::Absent => Err(Error::guard("the volume has no record of an epoch")),
-            Known::Unreadable(why) => Err(Error::guard(format!(
-                "the volume's record cannot be read: {why}"
-            ))),
-        }
-    }
-
-    fn read_epoch(&self) -> Known<Epoch> {
-        match Epoch::read(&self.paths.epoch(&self.config)) {
-            Ok(Some(epoch)) => Known::Present(epoch),
-            Ok(None) => Known::Absent,
-            Err(error) => Known::Unreadable(error.to_string()),
-        }
     }
 }

@@ -9,7 +9,7 @@ use std::time::Duration;
 use two_node_ha_disk as disk;
 use two_node_ha_dqlite::{EntryType, Position, Role, Server, encode_batch, encode_configuration};
 use two_node_ha_node::database::raft_directory;
-use two_node_ha_planner::record::Epoch;
+use two_node_ha_planner::world::first_epoch;
 use two_node_ha_planner::{Database, Step, Target};
 use two_node_ha_protocol::peer::{Request, Response};
 
@@ -32,7 +32,7 @@ const EACH_THAT_NEEDS_STOPPED_SERVICES: [Step; 4] = [
 #[test]
 fn no_link_and_no_database_changes_while_the_services_are_still_allowed_to_start() {
     let mut node = Node::new(WRITABLE);
-    node.record(&Epoch::first("haone"));
+    node.record(&first_epoch("haone"));
     node.lead_all(Target::Volume);
     node.give_token();
     for step in EACH_THAT_NEEDS_STOPPED_SERVICES {
@@ -47,7 +47,7 @@ fn no_link_and_no_database_changes_beneath_a_service_that_writes_one_and_runs_or
     for state in [UnitState::Active, UnitState::Changing] {
         for service in ["k8sd", "k8s-dqlite"] {
             let mut node = Node::new(WRITABLE);
-            node.record(&Epoch::first("haone"));
+            node.record(&first_epoch("haone"));
             node.lead_all(Target::Volume);
             node.set(service, state);
             for step in EACH_THAT_NEEDS_STOPPED_SERVICES {
@@ -62,14 +62,14 @@ fn no_link_and_no_database_changes_beneath_a_service_that_writes_one_and_runs_or
     // These services open nothing of the databases.
     node.set("kube-apiserver", UnitState::Active);
     node.set("kubelet", UnitState::Changing);
-    assert!(node.actor.require_services_stopped().is_ok());
+    assert!(node.actor.context().require_services_stopped().is_ok());
 }
 
 #[test]
 fn nothing_is_written_to_a_volume_that_is_read_only_or_not_mounted_or_another() {
     for mounts in [READ_ONLY, FOREIGN, NOTHING] {
         let mut node = Node::new(mounts);
-        node.record(&Epoch::first("hatwo"));
+        node.record(&first_epoch("hatwo"));
         for step in [
             Step::BeginEpoch,
             Step::RenewEpoch(2),
@@ -88,14 +88,20 @@ fn the_mount_point_is_made_immutable_only_while_nothing_at_all_is_mounted_on_it(
         let why = Node::new(mounts).refused(&Step::ProtectMountPoint);
         assert!(why.contains("something is mounted"), "{why}");
     }
-    assert!(Node::new(NOTHING).actor.require_nothing_mounted().is_ok());
+    assert!(
+        Node::new(NOTHING)
+            .actor
+            .context()
+            .require_nothing_mounted()
+            .is_ok()
+    );
 }
 
 #[test]
 fn a_database_is_recovered_only_through_a_link_that_leads_onto_the_volume() {
     let mut node = Node::new(WRITABLE);
-    node.record(&Epoch::first("hatwo").taken_over_by("haone"));
-    for database in Database::ALL {
+    node.record(&first_epoch("hatwo").taken_over_by("haone"));
+    for database in Database::DQLITE {
         let why = node.refused(&Step::Recover(database));
         assert!(why.contains("does not lead onto the volume"), "{why}");
     }
@@ -106,11 +112,11 @@ fn a_database_is_recovered_only_in_an_epoch_of_this_nodes_own() {
     let mut node = Node::new(WRITABLE);
     node.lead_all(Target::Volume);
     for epoch in [
-        Epoch::first("hatwo"),
-        Epoch::first("haone").taken_over_by("hatwo"),
+        first_epoch("hatwo"),
+        first_epoch("haone").taken_over_by("hatwo"),
     ] {
         node.record(&epoch);
-        for database in Database::ALL {
+        for database in Database::DQLITE {
             let why = node.refused(&Step::Recover(database));
             assert!(why.contains("the epoch belongs to hatwo"), "{why}");
         }
@@ -120,10 +126,10 @@ fn a_database_is_recovered_only_in_an_epoch_of_this_nodes_own() {
 #[test]
 fn the_next_epoch_follows_on_this_nodes_own_and_on_no_other() {
     let mut node = Node::new(WRITABLE);
-    node.record(&Epoch::first("hatwo"));
+    node.record(&first_epoch("hatwo"));
     let why = node.refused(&Step::RenewEpoch(2));
     assert!(why.contains("of hatwo, which 2 does not follow"), "{why}");
-    node.record(&Epoch::first("haone"));
+    node.record(&first_epoch("haone"));
     let why = node.refused(&Step::RenewEpoch(3));
     assert!(why.contains("which 3 does not follow"), "{why}");
     fs::write(node.actor.paths.epoch(&node.actor.config), "{").unwrap();
@@ -147,17 +153,17 @@ fn a_spare_is_not_started_while_the_volume_is_mounted_here() {
 
 #[test]
 fn a_voter_is_not_started_before_both_databases_are_this_nodes_own() {
-    let mut half = Epoch::first("hatwo").taken_over_by("haone");
+    let mut half = first_epoch("hatwo").taken_over_by("haone");
     half.mark_recovered(Database::K8sd);
     let mut node = Node::new(WRITABLE);
     node.lead_all(Target::Volume);
-    for epoch in [Epoch::first("hatwo"), half] {
+    for epoch in [first_epoch("hatwo"), half] {
         node.record(&epoch);
         let why = node.refused(&Step::StartServices);
         assert!(why.contains("not all this node's yet"), "{why}");
         assert!(!node.actor.paths.token().exists());
     }
-    node.record(&Epoch::first("haone"));
+    node.record(&first_epoch("haone"));
     node.actor.take(&Step::StartServices, &mut |_| {}).unwrap();
     assert!(node.actor.paths.token().exists());
 }
@@ -166,7 +172,7 @@ fn a_voter_is_not_started_before_both_databases_are_this_nodes_own() {
 fn a_voter_is_not_started_on_a_volume_that_is_not_mounted_for_writing() {
     for mounts in [READ_ONLY, FOREIGN, NOTHING] {
         let mut node = Node::new(mounts);
-        node.record(&Epoch::first("haone"));
+        node.record(&first_epoch("haone"));
         node.lead_all(Target::Volume);
         let why = node.refused(&Step::StartServices);
         assert!(why.contains("not mounted read-write"), "{why}");
@@ -210,15 +216,15 @@ fn where_the_logs_end_is_noted_in_a_complete_epoch_of_this_nodes_own_and_in_no_o
     let raft = raft_directory(Database::K8sDqlite, &node.volume(Database::K8sDqlite));
     write_log(&raft, 3, ID);
 
-    let mut half = Epoch::first("hatwo").taken_over_by("haone");
+    let mut half = first_epoch("hatwo").taken_over_by("haone");
     half.mark_recovered(Database::K8sd);
-    for epoch in [Epoch::first("hatwo"), half] {
+    for epoch in [first_epoch("hatwo"), half] {
         node.record(&epoch);
         let error = node.actor.note_confirmed().unwrap_err();
         assert!(error.to_string().contains("not this node's"), "{error}");
         assert_eq!(node.recorded(), epoch);
     }
-    node.record(&Epoch::first("haone"));
+    node.record(&first_epoch("haone"));
     node.actor.note_confirmed().unwrap();
     let end = Position { term: 3, index: 1 };
     let confirmed = node.recorded().confirmed;

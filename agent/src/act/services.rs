@@ -4,12 +4,14 @@ use std::time::Duration;
 
 use two_node_ha_command::Interrupt;
 use two_node_ha_disk as disk;
+use two_node_ha_planner::Database;
 use two_node_ha_planner::observation::{Contents, Known, LinkTarget};
-use two_node_ha_planner::{Database, Distribution, databases};
 
-use super::guard::Pin;
 use super::{Actor, Error, Outcome, Progress};
+use crate::datastore::engine;
+use crate::effect::Pin;
 use crate::k8s::{datastore_units, gated_units};
+use crate::links;
 use crate::observe::live;
 use crate::systemd::{self, UnitState, Units};
 
@@ -42,7 +44,7 @@ impl Actor {
         // I4: on SIGTERM k8s-dqlite would hand the voter's role over to the spare, whose disk is not replicated.
         // SIGKILL is as safe as a power cut, which dqlite is made for. Without the token `Restart=` does not start it
         // again.
-        self.systemd.kill(&self.datastore_unit());
+        self.systemd.kill(&self.config.k8s.datastore_unit());
         let runs = |state| match state {
             UnitState::NotThere | UnitState::Stopped | UnitState::Failed => false,
             UnitState::Active | UnitState::Changing => true,
@@ -55,7 +57,7 @@ impl Actor {
             .stop(&databases, STOP, &mut || progress(text))?;
         let others = self.stop_others(&databases, runs, progress);
         taken?;
-        self.require_services_stopped()?;
+        self.context().require_services_stopped()?;
         others?;
         tracing::info!(
             services = databases.join(" "),
@@ -72,8 +74,8 @@ impl Actor {
         runs: impl Fn(UnitState) -> bool,
         progress: &mut Progress<'_>,
     ) -> Result<(), Error> {
-        let is_spare = Distribution::of(&self.config).databases().all(|database| {
-            live::leads(&self.paths, &self.config, database) == LinkTarget::ToSpare
+        let is_spare = self.config.k8s.databases().all(|database| {
+            links::leads(&self.paths, &self.config, database) == LinkTarget::ToSpare
         });
         if is_spare {
             return Ok(());
@@ -82,7 +84,7 @@ impl Actor {
         others.reverse();
         // systemd starts the datastore only after the old API server has ended, which waits up to 5 s for its watches.
         // The datastore is gone, so a kill loses nothing.
-        let api_server = Distribution::of(&self.config).api_server;
+        let api_server = self.config.k8s.distribution.api_server;
         self.systemd.kill(&self.config.k8s.unit(api_server));
         if databases.is_empty() {
             let text = "stopping the other k8s services";
@@ -107,20 +109,22 @@ impl Actor {
         }
         // The pins keep the volume mounted until the datastore has started.
         let mut pins = Vec::new();
-        for database in databases(&self.config) {
+        for database in self.config.k8s.databases() {
             pins.extend(self.require_startable(database)?);
         }
         let token = self.paths.token();
         disk::atomic::replace_with_mode(&token, b"", 0o644)
             .map_err(Error::io("giving the token", &token))?;
-        let datastore = vec![self.datastore_unit()];
+        let datastore = vec![self.config.k8s.datastore_unit()];
         let datastore = self.units_where(datastore, |state| state != UnitState::Active)?;
         let rest =
             self.units_where(self.all_but_datastore(), |state| state != UnitState::Active)?;
-        let k8sd = self.config.k8s.unit(self.service(Database::K8sd));
         let is_down = |state| matches!(state, UnitState::Stopped | UnitState::Failed);
-        if !self.units_where(vec![k8sd], is_down)?.is_empty() {
-            self.mend_before_start();
+        if let Some(manager) = &self.config.k8s.distribution.manager {
+            let unit = self.config.k8s.unit(manager.service);
+            if !self.units_where(vec![unit], is_down)?.is_empty() {
+                engine(manager.database).prepare_start(self.context());
+            }
         }
         let units = (&*datastore, &*rest);
         start_all(&*self.systemd, units, &self.interrupt, progress)?;
@@ -130,20 +134,20 @@ impl Actor {
     /// Whether `k8s remove-node` has removed both databases. If one were left, the token would let it start.
     fn is_no_member(&self) -> bool {
         let (paths, config) = (&self.paths, &self.config);
-        let is_empty = |database| match live::leads(paths, config, database) {
-            LinkTarget::Nowhere => database == Database::K8sDqlite,
+        let is_empty = |database| match links::leads(paths, config, database) {
+            LinkTarget::Nowhere => database == self.config.k8s.datastore(),
             LinkTarget::Directory => {
                 let found = live::directories(paths, config, database, false);
                 found.original == Contents::NoMember
             }
             LinkTarget::ToVolume | LinkTarget::ToSpare | LinkTarget::Elsewhere(_) => false,
         };
-        databases(config).all(is_empty)
+        config.k8s.databases().all(is_empty)
     }
 
     /// Starts only k8sd, on a node that is in no cluster. k8sd founds none by itself.
     fn start_k8sd_to_join(&self) -> Result<Outcome, Error> {
-        if self.pin_volume().is_ok() {
+        if self.context().pin_volume().is_ok() {
             return Err(Error::guard(
                 "this node is in no Kubernetes cluster, and the volume is mounted here",
             ));
@@ -151,7 +155,10 @@ impl Actor {
         let token = self.paths.token();
         disk::atomic::replace_with_mode(&token, b"", 0o644)
             .map_err(Error::io("giving the token", &token))?;
-        let k8sd = [self.config.k8s.unit(self.service(Database::K8sd))];
+        let manager = self.config.k8s.distribution.manager.iter();
+        let k8sd: Vec<_> = manager
+            .map(|store| self.config.k8s.unit(store.service))
+            .collect();
         request_start(&*self.systemd, &k8sd, &self.interrupt)?;
         Ok(Outcome::Done)
     }
@@ -174,15 +181,16 @@ impl Actor {
             ));
         }
         let mut pins = Vec::new();
-        for database in databases(&self.config) {
+        for database in self.config.k8s.databases() {
             pins.extend(self.require_startable(database)?);
         }
         let mut units = gated_units(&self.config);
         units.extend(datastore_units(&self.config));
         let states = self.systemd.states(&units)?;
         let down = live::down(&self.config, &states);
-        if down.contains(self.service(Database::K8sd)) {
-            self.mend_before_start();
+        let manager = self.config.k8s.distribution.manager.as_ref();
+        if let Some(manager) = manager.filter(|store| down.contains(store.service)) {
+            engine(manager.database).prepare_start(self.context());
         }
         let mut units: Vec<String> = down.iter().map(|name| self.config.k8s.unit(name)).collect();
         let old = self.outdated_others()?;
@@ -204,7 +212,7 @@ impl Actor {
     /// The units that write no database and run from an old revision, in the order of their start. There are none on
     /// the voter's node, where a restart would interrupt the service.
     fn outdated_others(&self) -> Result<Vec<String>, Error> {
-        let leads = live::leads(&self.paths, &self.config, Database::K8sDqlite);
+        let leads = links::leads(&self.paths, &self.config, self.config.k8s.datastore());
         let outdated = self.systemd.snap(&self.config, false).outdated;
         if leads != LinkTarget::ToSpare || outdated.is_empty() {
             return Ok(Vec::new());
@@ -215,15 +223,6 @@ impl Actor {
         };
         let others = self.other_units().into_iter().filter(is_old).collect();
         self.units_where(others, |state| state == UnitState::Active)
-    }
-
-    fn datastore_unit(&self) -> String {
-        let datastore = Distribution::of(&self.config).datastore();
-        self.config.k8s.unit(datastore)
-    }
-
-    fn service(&self, database: Database) -> &'static str {
-        Distribution::of(&self.config).service(database)
     }
 
     /// The units of all services but the datastore, with those that write a database first.
@@ -249,12 +248,12 @@ impl Actor {
         let found = live::directories(&self.paths, &self.config, database, true);
         let (holds, pin) = match &found.leads {
             LinkTarget::ToVolume => {
-                let pin = self.pin_volume()?;
+                let pin = self.context().pin_volume()?;
                 self.require_taken_over()?;
                 (&found.volume, Some(pin))
             }
             LinkTarget::ToSpare => {
-                if self.pin_volume().is_ok() {
+                if self.context().pin_volume().is_ok() {
                     return Err(Error::guard(format!(
                         "{database} leads to the spare directory while the volume is mounted here"
                     )));
@@ -289,7 +288,7 @@ impl Actor {
     /// I7: both databases have to be taken over. Once a database has run, the copy from before the takeover is older
     /// than its data, and must not be put back.
     fn require_taken_over(&self) -> Result<(), Error> {
-        match self.read_epoch() {
+        match self.context().read_epoch() {
             Known::Present(epoch) if epoch.is_complete() && epoch.owner == self.node.name => Ok(()),
             found => Err(Error::guard(format!(
                 "the databases on the volume are not all this node's yet ({found:?})"

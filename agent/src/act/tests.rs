@@ -11,6 +11,7 @@ use two_node_ha_command::scripted::Scripted;
 use two_node_ha_dqlite::{NodeInfo, Role, write_cluster, write_info};
 use two_node_ha_node::Paths;
 use two_node_ha_planner::record::{Epoch, Journal};
+use two_node_ha_planner::world::first_epoch;
 use two_node_ha_planner::{Database, Step, Target};
 use two_node_ha_protocol::peer::{Request, Response};
 
@@ -119,7 +120,7 @@ impl Node {
         ] {
             fs::create_dir_all(path).unwrap();
         }
-        for database in Database::ALL {
+        for database in Database::DQLITE {
             for directory in [
                 node.actor.paths.spare(database),
                 node.actor.paths.on_volume(&node.actor.config, database),
@@ -162,7 +163,7 @@ impl Node {
     }
 
     pub fn lead_all(&self, to: Target) {
-        for database in Database::ALL {
+        for database in Database::DQLITE {
             self.lead(database, to);
         }
     }
@@ -171,7 +172,7 @@ impl Node {
     pub fn taking_over() -> Self {
         let node = Self::new(WRITABLE);
         node.lead_all(Target::Volume);
-        node.record(&Epoch::first("hatwo").taken_over_by("haone"));
+        node.record(&first_epoch("hatwo").taken_over_by("haone"));
         node
     }
 

@@ -7,7 +7,6 @@ use std::process::ExitCode;
 use two_node_ha_config::Config;
 use two_node_ha_disk::{link, tree};
 use two_node_ha_node::Paths;
-use two_node_ha_planner::databases;
 
 use super::remove::databases::first_days;
 use super::status::picture::Outlook;
@@ -69,7 +68,9 @@ fn of(path: &Path, error: &std::io::Error) -> String {
 
 /// All replaced databases on this node's own disk.
 fn replaced(paths: &Paths, config: &Config) -> Result<Vec<PathBuf>, String> {
-    let mut all: Vec<PathBuf> = databases(config)
+    let mut all: Vec<PathBuf> = config
+        .k8s
+        .databases()
         .map(|database| link::kept_name(&paths.state_directory(config, database)))
         .collect();
     all.extend(first_days(paths, config)?);

@@ -86,7 +86,7 @@ impl DatastoreMonitor {
                     if let Some(voter) = voter {
                         // A datastore whose role was handed over still answers, from the other node's disk.
                         let elsewhere = answer.is_ok()
-                            && Database::ALL
+                            && Database::DQLITE
                                 .into_iter()
                                 .any(|database| datastore.sole_voter(database) == Ok(false));
                         if elsewhere || inner.wants_answer(round, &answer) {

@@ -15,7 +15,7 @@ use two_node_ha_dqlite::{StaleSegment, StaleSegments};
 use two_node_ha_node::Paths;
 use two_node_ha_node::database::raft_directory;
 use two_node_ha_pacemaker::query;
-use two_node_ha_planner::{Database, databases};
+use two_node_ha_planner::Database;
 
 use crate::store::copies_give_way;
 
@@ -49,7 +49,7 @@ impl Housekeeping {
     /// Runs all tasks. `voter` numbers the voters that were confirmed on this node.
     pub(super) fn run(&mut self, voter: u64) {
         copies_give_way::give_way(&self.paths, &self.config);
-        for database in databases(&self.config) {
+        for database in self.config.k8s.dqlite_databases() {
             if let Err(why) = self.set_aside_leftover_segments(database) {
                 tracing::warn!("{why}");
             }

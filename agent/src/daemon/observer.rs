@@ -5,14 +5,15 @@ use std::time::Instant;
 
 use two_node_ha_drbd::query::CachedQuery;
 use two_node_ha_pacemaker::lock;
-use two_node_ha_planner::databases;
 use two_node_ha_planner::machine::Observed;
 use two_node_ha_planner::observation::{LinkTarget, Mount};
 use two_node_ha_planner::record::Trust;
 
 use super::shared::Shared;
 use crate::act::{Actor, FAILOVER_UNIT};
-use crate::observe::logs::LogReader;
+use crate::datastore::logs::LogReader;
+use crate::links;
+use crate::mounts;
 use crate::observe::volume::VolumeReader;
 use crate::observe::{live, units, volume};
 
@@ -38,14 +39,14 @@ impl Observer {
             drbd,
         } = self;
         let (paths, config) = (&actor.paths, &actor.config);
-        let mount = match live::mount(paths, config) {
+        let mount = match mounts::of_volume(paths, config) {
             Ok(mount) => mount,
             Err(error) => Mount::Foreign(format!("unknown: {error}")),
         };
         let systemd = units::observe(&*actor.systemd, config, FAILOVER_UNIT);
         let drbd = live::drbd_of(drbd.now(&*actor.runner), config);
-        let leads = |database| live::leads(paths, config, database) == LinkTarget::ToVolume;
-        let leads = databases(config).any(leads);
+        let leads = |database| links::leads(paths, config, database) == LinkTarget::ToVolume;
+        let leads = config.k8s.databases().any(leads);
         let (on_volume, volume_silent) = if mount != Mount::ReadWrite {
             (volume.unmounted(), false)
         } else if let Some(seen) = volume.view_after_leaving(request, leads, Instant::now()) {

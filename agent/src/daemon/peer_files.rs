@@ -40,11 +40,11 @@ pub(super) fn node_with_messages(
     for epoch in bundles {
         let directory = paths.volume_bundle(&config, *epoch);
         fs::create_dir_all(&directory).unwrap();
-        for database in Database::ALL {
+        for database in Database::DQLITE {
             fs::write(directory.join(format!("{database}.tar.gz")), "bundle").unwrap();
         }
     }
-    for database in Database::ALL {
+    for database in Database::DQLITE {
         let spare = two_node_ha_node::database::raft_directory(database, &paths.spare(database));
         fs::create_dir_all(&spare).unwrap();
         for name in ["metadata1", "open-1", "dqlite-lock", "info.yaml"] {
@@ -120,7 +120,7 @@ fn without_a_tarball_a_spare_is_given_the_members_the_trust_store_and_the_certif
     let why = shared.bundle(1).unwrap_err();
     assert!(why.starts_with("there is no /"), "{why}");
     assert!(why.ends_with("/k8sd/database/cluster.yaml"), "{why}");
-    for database in Database::ALL {
+    for database in Database::DQLITE {
         let volume = shared.paths.on_volume(&shared.config, database);
         let raft = two_node_ha_node::database::raft_directory(database, &volume);
         fs::create_dir_all(&raft).unwrap();

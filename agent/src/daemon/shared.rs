@@ -9,19 +9,19 @@ use std::time::{Duration, Instant};
 
 use two_node_ha_config::{Config, Node};
 use two_node_ha_node::Paths;
-use two_node_ha_node::database::{CLUSTER_FILES, is_raft_file, raft_directory};
+use two_node_ha_node::database::{is_raft_file, raft_directory};
+use two_node_ha_planner::Database;
 use two_node_ha_planner::Decision;
 use two_node_ha_planner::machine::Input;
 use two_node_ha_planner::observation::{Observation, Request};
 use two_node_ha_planner::report::Report;
-use two_node_ha_planner::{Database, databases};
 use two_node_ha_protocol::control::{Response, Status};
 
 use super::Message;
-use crate::act::{for_a_spare, is_file};
+use crate::datastore::dqlite::is_file;
+use crate::datastore::engine;
 use crate::observe::volume::UNMOUNT_GRACE;
 use crate::peer::server::OfferedFile;
-use crate::store::recovered;
 
 /// The failover unit's connection, by which it holds the role.
 #[derive(Debug)]
@@ -258,24 +258,9 @@ impl Shared {
                 relative_path: relative_path.to_owned(),
             })
         };
-        for database in databases(&self.config) {
-            // This node took over with an older version of the agent, and is the voter since. A spare that still has
-            // the version 9ec99dc can be made from the tarball only.
-            let tarball = recovered::tarball(&self.paths, &self.config, epoch, database);
-            if tarball.exists() {
-                files.push(offered(database, "tar.gz".into(), &tarball)?);
-            } else {
-                let members = for_a_spare(&self.paths, &self.config, database)?;
-                for (name, path) in members {
-                    files.push(offered(database, name, &path)?);
-                }
-            }
-            // Renewed certificates are newer than any bundle.
-            for name in CLUSTER_FILES {
-                let path = self.paths.on_volume(&self.config, database).join(name);
-                if path.exists() {
-                    files.push(offered(database, name.to_owned(), &path)?);
-                }
+        for database in self.config.k8s.databases() {
+            for (name, path) in engine(database).bundle(&self.paths, &self.config, epoch)? {
+                files.push(offered(database, name, &path)?);
             }
         }
         Ok(files)

@@ -12,7 +12,8 @@ use std::sync::mpsc::{Receiver, channel};
 use std::time::Duration;
 
 use two_node_ha_planner::observation::Request as Wanted;
-use two_node_ha_planner::record::{Epoch, StrayEntries};
+use two_node_ha_planner::record::StrayEntries;
+use two_node_ha_planner::world::first_epoch;
 use two_node_ha_planner::{Database, State};
 use two_node_ha_protocol::control::{Request, Response};
 use two_node_ha_protocol::peer::{self, VERSION};
@@ -224,7 +225,7 @@ fn the_end_of_a_connection_whose_hold_was_replaced_ends_no_hold() {
 fn a_peer_that_fetches_the_bundle_hears_what_had_been_written_off_the_volume() {
     let agent = Agent::listening();
     let Shared { paths, config, .. } = &*agent.shared;
-    let mut volume = Epoch::first("haone");
+    let mut volume = first_epoch("haone");
     let lay_on_hatwo = StrayEntries {
         node: "hatwo".into(),
         first: 52,
@@ -245,7 +246,7 @@ fn a_peer_that_fetches_the_bundle_hears_what_had_been_written_off_the_volume() {
             files,
             astray,
         } => {
-            assert_eq!((epoch, files.len()), (1, Database::ALL.len()));
+            assert_eq!((epoch, files.len()), (1, Database::DQLITE.len()));
             assert_eq!(astray, BTreeMap::from([(Database::K8sd, lay_on_hatwo)]));
         }
         other => panic!("{other:?}"),

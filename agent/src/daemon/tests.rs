@@ -8,8 +8,9 @@ use two_node_ha_planner::machine::{Outcome, PeerPorts, Task};
 use two_node_ha_planner::observation::{
     Known, LinkTarget, Observation, PeerNode, Request, Services,
 };
-use two_node_ha_planner::record::{Epoch, Phase};
+use two_node_ha_planner::record::Phase;
 use two_node_ha_planner::world;
+use two_node_ha_planner::world::first_epoch;
 
 use super::worker::{Job, JobResult};
 use super::*;
@@ -112,7 +113,7 @@ impl Bench {
 /// haone is the voter: it owns the volume's epoch, and its services run on the volume.
 fn voter() -> Observation {
     let mut o = world::booted();
-    let mut epoch = Epoch::first("hatwo").taken_over_by("haone");
+    let mut epoch = first_epoch("hatwo").taken_over_by("haone");
     for phase in epoch.databases.values_mut() {
         *phase = Phase::Done;
     }

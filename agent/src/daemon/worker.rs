@@ -24,8 +24,8 @@ use crate::act::split_brain::Executor;
 use crate::act::split_brain::copy::Copies;
 use crate::act::{Actor, Error, FAILOVER_UNIT, Progress};
 use crate::disk_health;
+use crate::mounts;
 use crate::observe::evidence::SplitBrainEnds;
-use crate::observe::live;
 use crate::observe::split_brain::NodeContext;
 use crate::store::Record;
 use crate::systemd::UnitState;
@@ -386,7 +386,7 @@ impl Worker {
     fn step_failure(&self, what: &str, error: &Error) -> Failure {
         let (paths, config) = (&self.actor.paths, &self.actor.config);
         let mounted = matches!(
-            live::mount(paths, config),
+            mounts::of_volume(paths, config),
             Ok(Mount::ReadWrite | Mount::ReadOnly)
         );
         let why = format!("could not {what}: {error}");

@@ -5,9 +5,10 @@
 use std::time::{Duration, Instant};
 
 use two_node_ha_command::Interrupt;
-use two_node_ha_planner::Database;
+use two_node_ha_config::{Database, Distribution};
 
-use super::{Datastore, PATIENCE};
+use super::probe::{Datastore, PATIENCE};
+use crate::effect::{Cause, FailureKind};
 
 /// The interval between two rounds of questions while the voter starts.
 const INTERVAL: Duration = Duration::from_millis(300);
@@ -44,12 +45,13 @@ pub struct NotConfirmed {
 /// Waits until the voter on this node works, and reports to `progress` what is missing.
 pub fn confirm(
     datastore: &dyn Datastore,
+    distribution: &Distribution,
     within: Duration,
     interrupt: &Interrupt,
     progress: &mut dyn FnMut(&str),
 ) -> Result<(), NotConfirmed> {
     let deadline = Instant::now() + within;
-    while let Some(missing) = missing(datastore, time_limit(deadline)) {
+    while let Some(missing) = missing(datastore, distribution, time_limit(deadline)) {
         if interrupt.is_set() {
             return Err(NotConfirmed {
                 within,
@@ -73,20 +75,37 @@ fn time_limit(deadline: Instant) -> Duration {
 
 /// What is missing first, in the order in which a voter starts. The logs are read last: they are large, and say nothing
 /// while the datastore does not answer.
-fn missing(datastore: &dyn Datastore, time_limit: Duration) -> Option<Missing> {
+fn missing(
+    datastore: &dyn Datastore,
+    distribution: &Distribution,
+    time_limit: Duration,
+) -> Option<Missing> {
     if let Err(why) = datastore.read(time_limit) {
         return Some(Missing::Read(why));
     }
-    Database::ALL.into_iter().find_map(|database| {
-        match (datastore.sole_voter(database), database) {
+    distribution.stores().find_map(|store| {
+        let database = store.database;
+        match (
+            datastore.sole_voter(database),
+            *store == distribution.datastore,
+        ) {
             (Ok(true), _) => None,
             (Ok(false), _) => Some(Missing::Elsewhere(database)),
-            (Err(why), Database::K8sDqlite) => Some(Missing::Unsaid(database, why)),
+            (Err(why), true) => Some(Missing::Unsaid(database, why)),
             // k8sd may just be closing a segment while it starts. The voter does not depend on it.
-            (Err(why), Database::K8sd) => {
+            (Err(why), false) => {
                 tracing::debug!(why, "the log of k8sd does not say who votes");
                 None
             }
         }
     })
+}
+
+impl Cause for NotConfirmed {
+    fn kind(&self) -> FailureKind {
+        match self.missing {
+            Missing::Role => FailureKind::Interruption,
+            Missing::Read(_) | Missing::Unsaid(..) | Missing::Elsewhere(_) => FailureKind::Other,
+        }
+    }
 }

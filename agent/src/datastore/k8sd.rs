@@ -7,6 +7,8 @@ use std::time::Duration;
 use serde::Deserialize;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 
+use super::socket;
+
 /// The largest answer that is accepted, in bytes.
 const LARGEST: u64 = 1 << 16;
 
@@ -25,8 +27,8 @@ struct Server {
 
 /// Asks the server on `socket`. The error says why there was no answer in time, or what the answer was.
 pub(super) fn ask(socket: &Path, within: Duration) -> Result<(), String> {
-    let answer = super::ask(within, async {
-        let mut stream = super::connect(socket).await?;
+    let answer = socket::ask(within, async {
+        let mut stream = socket::connect(socket).await?;
         let lost = |error: std::io::Error| format!("speaking on {}: {error}", socket.display());
         stream.write_all(REQUEST).await.map_err(lost)?;
         let mut answer = Vec::new();

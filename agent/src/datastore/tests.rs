@@ -12,11 +12,12 @@ use h2::server::SendResponse;
 use http::{HeaderMap, Response};
 use prost::Message;
 use two_node_ha_command::Interrupt;
+use two_node_ha_config::Distribution;
 use two_node_ha_planner::Database;
 
 use super::confirm::{Missing, confirm};
-use super::etcd::{self, RangeRequest, RangeResponse, ResponseHeader};
-use super::watches::{self, WatchRequest, WatchResponse};
+use super::dqlite::watches::{self, WatchRequest, WatchResponse};
+use super::grpc::{self, RangeRequest, RangeResponse, ResponseHeader};
 use super::{Datastore, k8sd};
 
 const LONG: Duration = Duration::from_secs(20);
@@ -96,7 +97,7 @@ fn head(pairs: &[(&'static str, &'static str)]) -> Response<()> {
 const GRPC: (&str, &str) = ("content-type", "application/grpc");
 
 fn answered() -> Bytes {
-    etcd::frame(&RangeResponse {
+    grpc::frame(&RangeResponse {
         header: Some(ResponseHeader { revision: 42 }),
     })
 }
@@ -116,7 +117,7 @@ fn a_datastore_that_answers_a_read_of_one_key_works_whether_the_key_is_there_or_
         body.send_data(answered(), false).unwrap();
         body.send_trailers(headers_ok()).unwrap();
     });
-    assert_eq!(etcd::read(&place.socket, LONG), Ok(()));
+    assert_eq!(grpc::read(&place.socket, LONG), Ok(()));
 }
 
 fn headers_ok() -> HeaderMap {
@@ -133,7 +134,7 @@ fn an_answer_in_pieces_is_one_answer() {
         }
         body.send_trailers(headers_ok()).unwrap();
     });
-    assert_eq!(etcd::read(&place.socket, LONG), Ok(()));
+    assert_eq!(grpc::read(&place.socket, LONG), Ok(()));
 }
 
 #[test]
@@ -149,7 +150,7 @@ fn an_error_is_no_answer_wherever_grpc_puts_it_and_its_reason_is_told() {
         respond.send_response(head, true).unwrap();
     });
     for place in [in_trailers, trailers_only] {
-        let why = etcd::read(&place.socket, LONG).unwrap_err();
+        let why = grpc::read(&place.socket, LONG).unwrap_err();
         assert!(why.contains("context deadline exceeded, 50%"), "{why}");
         assert!(why.contains("status 2"), "{why}");
     }
@@ -183,7 +184,7 @@ fn an_answer_that_is_none_to_a_read_is_no_answer() {
         }),
         ("none to a read", |mut respond| {
             let mut body = respond.send_response(head(&[GRPC]), false).unwrap();
-            body.send_data(etcd::frame(&RangeResponse { header: None }), false)
+            body.send_data(grpc::frame(&RangeResponse { header: None }), false)
                 .unwrap();
             body.send_trailers(headers_ok()).unwrap();
         }),
@@ -196,7 +197,7 @@ fn an_answer_that_is_none_to_a_read_is_no_answer() {
     ];
     for (says, serve) in cases {
         let place = grpc(move |_, _, _, respond| serve(respond));
-        let why = etcd::read(&place.socket, LONG).unwrap_err();
+        let why = grpc::read(&place.socket, LONG).unwrap_err();
         assert!(why.contains(says), "{says}: {why}");
     }
 }
@@ -225,7 +226,7 @@ fn progress(revisions: &'static [i64]) -> Place {
                         continue;
                     };
                     let header = Some(ResponseHeader { revision });
-                    let answer = etcd::frame(&WatchResponse { header });
+                    let answer = grpc::frame(&WatchResponse { header });
                     let body = body.get_or_insert_with(|| {
                         respond.send_response(head(&[GRPC]), false).unwrap()
                     });
@@ -278,7 +279,7 @@ fn whoever_speaks_something_else_or_hangs_up_is_no_datastore() {
     let gone = raw(drop);
     for place in [chatter, gone] {
         let began = Instant::now();
-        etcd::read(&place.socket, LONG).unwrap_err();
+        grpc::read(&place.socket, LONG).unwrap_err();
         assert!(began.elapsed() < LONG / 2, "it was waited for");
     }
 }
@@ -289,7 +290,7 @@ fn whoever_accepts_and_never_answers_costs_no_more_than_the_deadline() {
     let place = place();
     let _listener = UnixListener::bind(&place.socket).unwrap();
     type Ask = fn(&Path, Duration) -> Result<(), String>;
-    for ask in [etcd::read as Ask, k8sd::ask as Ask] {
+    for ask in [grpc::read as Ask, k8sd::ask as Ask] {
         let began = Instant::now();
         let why = ask(&place.socket, SHORT).unwrap_err();
         assert!(why.contains("nothing within 0.2 s"), "{why}");
@@ -306,7 +307,7 @@ fn a_queue_that_is_full_costs_no_more_than_the_deadline() {
     let began = Instant::now();
     // Each read leaves its connection in the queue.
     let why = loop {
-        let why = etcd::read(&place.socket, SHORT / 10).unwrap_err();
+        let why = grpc::read(&place.socket, SHORT / 10).unwrap_err();
         if !why.contains("nothing within") {
             break why;
         }
@@ -323,7 +324,7 @@ fn a_socket_that_nobody_listens_on_is_refused_at_once_and_named() {
             drop(UnixListener::bind(&place.socket).unwrap());
         }
         type Ask = fn(&Path, Duration) -> Result<(), String>;
-        for ask in [etcd::read as Ask, k8sd::ask as Ask] {
+        for ask in [grpc::read as Ask, k8sd::ask as Ask] {
             let why = ask(&place.socket, LONG).unwrap_err();
             assert!(why.contains("k8s-dqlite.sock"), "{why}");
         }
@@ -385,7 +386,14 @@ impl Datastore for Told {
 }
 
 fn confirmed(told: &Told, within: Duration) -> Result<(), Missing> {
-    confirm(told, within, &Interrupt::default(), &mut |_| {}).map_err(|not| not.missing)
+    confirm(
+        told,
+        Distribution::K8S_DQLITE,
+        within,
+        &Interrupt::default(),
+        &mut |_| {},
+    )
+    .map_err(|not| not.missing)
 }
 
 #[test]
@@ -446,9 +454,15 @@ fn whoever_waits_is_told_what_is_missing_and_is_asked_again_until_the_time_is_up
     };
     let mut said = Vec::new();
     let within = Duration::from_millis(700);
-    let error = confirm(&told, within, &Interrupt::default(), &mut |text: &str| {
-        said.push(text.to_owned());
-    })
+    let error = confirm(
+        &told,
+        Distribution::K8S_DQLITE,
+        within,
+        &Interrupt::default(),
+        &mut |text: &str| {
+            said.push(text.to_owned());
+        },
+    )
     .unwrap_err();
     assert!(told.reads.get() >= 3);
     let sentence = "waiting for the voter: k8s-dqlite does not answer a read on its socket: \
@@ -467,10 +481,16 @@ fn a_confirmation_gives_way_to_a_release_at_once() {
     };
     let interrupt = Interrupt::default();
     let mut looked = 0;
-    let error = confirm(&silent, LONG, &interrupt, &mut |_: &str| {
-        looked += 1;
-        interrupt.set(looked == 2);
-    });
+    let error = confirm(
+        &silent,
+        Distribution::K8S_DQLITE,
+        LONG,
+        &interrupt,
+        &mut |_: &str| {
+            looked += 1;
+            interrupt.set(looked == 2);
+        },
+    );
     assert_eq!(error.unwrap_err().missing, Missing::Role);
     assert_eq!(silent.reads.get(), 3);
 }

@@ -13,7 +13,6 @@ use two_node_ha_config::{Backing, Config, Host, decode, parse_with_warnings};
 use two_node_ha_disk::{atomic, effects, remove_file_if_there, rename_new, space};
 use two_node_ha_drbd as drbd;
 use two_node_ha_node::Paths;
-use two_node_ha_planner::databases;
 use two_node_ha_planner::observation::LinkTarget;
 
 use super::{Answer, Ask, BackingDevice, Cluster, Configuration, Content, NodeState, Task};
@@ -132,7 +131,7 @@ impl Node<'_> {
             Err(error) => return Err(format!("reading {}: {error}", paths.config().display())),
         };
         let look = |database| live::directories(paths, config, database, false);
-        let found: Vec<_> = databases(config).map(look).collect();
+        let found: Vec<_> = config.k8s.databases().map(look).collect();
         let mut voters = found.iter().map(|found| found.original_voter);
         let first = voters.next().flatten();
         let xml = cluster::wanted(config, paths);

@@ -1,30 +1,27 @@
 //! Observes this node. Nothing here changes anything.
 
-mod member;
+mod join;
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
-use std::io;
-use std::path::Path;
 
 use two_node_ha_command::{Runner, describe_error};
 use two_node_ha_config::Config;
-use two_node_ha_disk::{beneath, immutable, link};
-use two_node_ha_dqlite as dqlite;
+use two_node_ha_disk::immutable;
 use two_node_ha_drbd as drbd;
 use two_node_ha_node::Paths;
-use two_node_ha_node::database::{is_raft_file, raft_directory};
+use two_node_ha_planner::Database;
 use two_node_ha_planner::observation::{
     Contents, Directories, Drbd, Known, LinkTarget, Log, LogRelation, Mount, MountPoint, PeerNode,
     Promotion, Role, Services, Suspended,
 };
-use two_node_ha_planner::record::{Epoch, Phase, Resolution};
-use two_node_ha_planner::{Database, Distribution};
+use two_node_ha_planner::record::{Epoch, Resolution};
 
-use super::logs::LogReader;
-use super::mounts;
 use super::volume::VolumeView;
+use crate::datastore::engine;
+use crate::datastore::logs::LogReader;
 use crate::k8s::{datastore_units, gated_units};
-use crate::store::{Record, damage, recovered, takeover_copy};
+use crate::links;
+use crate::store::Record;
 use crate::systemd::UnitState;
 
 /// The state of the DRBD resource. A resource that is not up and a DRBD that does not answer are observations, too.
@@ -143,13 +140,6 @@ fn suspended(resource: &drbd::Resource) -> Option<Suspended> {
     }
 }
 
-/// The mount at the mount point.
-pub fn mount(paths: &Paths, config: &Config) -> io::Result<Mount> {
-    let text = std::fs::read_to_string(paths.at(Path::new("/proc/self/mountinfo")))?;
-    let point = config.volume.mount_point.to_string_lossy();
-    Ok(mounts::read(&text, &point, config.volume.minor))
-}
-
 /// The state of the mount point, given what is mounted on it.
 pub fn mount_point(paths: &Paths, config: &Config, mount: &Mount) -> MountPoint {
     if *mount != Mount::None {
@@ -177,49 +167,9 @@ pub fn volume(paths: &Paths, config: &Config, log_reader: &mut LogReader) -> Vol
     };
     let mut databases = BTreeMap::new();
     let mut logs = BTreeMap::new();
-    let is_mine = |known: &Epoch| {
-        config
-            .this_node()
-            .is_some_and(|node| node.name == known.owner)
-    };
-    for database in Distribution::of(config).databases() {
-        // An interrupted takeover may have left anything there, so the next one begins with the copy. But a recovery
-        // that this node had already finished is used.
-        let copy = match &epoch {
-            Known::Present(known) if known.phase(database) == Phase::Pending => {
-                let whole = recovered::is_whole(paths, config, known.epoch, database);
-                let made = is_mine(known) && whole;
-                takeover_copy::interrupted(paths, config, database, known.epoch).filter(|_| !made)
-            }
-            Known::Present(_) | Known::Absent | Known::Unreadable(_) => None,
-        };
-        let directory = copy.unwrap_or_else(|| paths.on_volume(config, database));
-        databases.insert(database, to_take_over(&directory, database));
-        let peer = config.peer_node();
-        let fetched = peer.map(|peer| paths.peer_log(config, &peer.name, database));
-        let fetched = fetched.filter(|path| path.is_dir());
-        let raft = raft_directory(database, &directory);
-        // While the databases belong to this node, so does the identity beside them.
-        let mine = matches!(&epoch, Known::Present(known)
-            if known.phase(database) == Phase::Done && is_mine(known));
-        let me = own_id(paths, config, database).or_else(|| {
-            let info = dqlite::read_info(&raft).ok().flatten().filter(|_| mine);
-            info.map(|info| info.id)
-        });
-        let spare = raft_directory(database, &paths.spare(database));
-        let others = (spare.as_path(), fetched.as_deref());
-        let mut beside = log_reader.compare_all(&raft, others, me);
-        // A takeover that has read the whole log may have found damage that its end does not show.
-        if let Some(found) = damage::found(&paths.found_damaged(database), &raft) {
-            beside.log = Log::Unreadable(found);
-        }
-        if let (Known::Present(known), Some(node)) = (&epoch, config.this_node()) {
-            let taken = known.taken.get(&database);
-            beside.own = beside.own.given(taken, &node.name);
-            if let (Some(peer), Some(fetched)) = (peer, &mut beside.fetched) {
-                *fetched = std::mem::take(fetched).given(taken, &peer.name);
-            }
-        }
+    for database in config.k8s.databases() {
+        let (contents, beside) = engine(database).on_volume(paths, config, &epoch, log_reader);
+        databases.insert(database, contents);
         logs.insert(database, beside);
     }
     VolumeView {
@@ -227,25 +177,6 @@ pub fn volume(paths: &Paths, config: &Config, log_reader: &mut LogReader) -> Vol
         databases,
         logs,
     }
-}
-
-/// This node's id in a database, from its spare directory, from the note beside that, or, before the initial set-up,
-/// from the state directory that has not become a link yet.
-pub fn own_id(paths: &Paths, config: &Config, database: Database) -> Option<u64> {
-    let mut directories = vec![
-        raft_directory(database, &paths.spare(database)),
-        paths.identity(database),
-    ];
-    if leads(paths, config, database) == LinkTarget::Directory {
-        directories.push(raft_directory(
-            database,
-            &paths.state_directory(config, database),
-        ));
-    }
-    let info = directories
-        .iter()
-        .find_map(|raft| dqlite::read_info(raft).ok()?);
-    info.map(|info| info.id)
 }
 
 /// The resolution of a split brain that this node has recorded.
@@ -279,9 +210,7 @@ pub fn databases(
         if let Some(holds) = on_volume.databases.get(&database) {
             found.volume = holds.clone();
         }
-        let spare = raft_directory(database, &paths.spare(database));
-        found.spare_log = log_reader.log(&spare, own_id(paths, config, database));
-        found.struck_off = found.leads == LinkTarget::ToSpare && member::is_struck_off(&spare);
+        engine(database).read_spare_log(paths, config, &mut found, log_reader);
         if let Some(logs) = on_volume.logs.get(&database) {
             found.volume_log = logs.log.clone();
             found.own = logs.own.clone();
@@ -289,7 +218,7 @@ pub fn databases(
         }
         (database, found)
     };
-    Distribution::of(config).databases().map(look).collect()
+    config.k8s.databases().map(look).collect()
 }
 
 pub fn directories(
@@ -298,33 +227,26 @@ pub fn directories(
     database: Database,
     mounted: bool,
 ) -> Directories {
-    let leads = leads(paths, config, database);
+    let engine = engine(database);
+    let leads = links::leads(paths, config, database);
     let state = paths.state_directory(config, database);
     let (original, original_voter) = if leads != LinkTarget::Directory {
         (Contents::Missing, None)
-    } else if member::is_being_joined(paths) {
+    } else if join::is_running(paths) {
         (Contents::Joining, None)
-    } else if !member::is_member(&state, database) {
-        (Contents::NoMember, None)
     } else {
-        (
-            contents_of(&state, database),
-            voter_by_raft(&state, database),
-        )
+        engine.original(&state)
     };
-    let spare = paths.spare(database);
-    let spare = match leads == LinkTarget::Directory
-        && member::of_another_member(&spare, &state, database)
-    {
-        true => Contents::Former,
-        false => contents_of(&spare, database),
-    };
+    let spare = engine.spare(
+        &paths.spare(database),
+        (leads == LinkTarget::Directory).then_some(&state),
+    );
     Directories {
         leads,
         original,
         spare,
         volume: if mounted {
-            contents_of(&paths.on_volume(config, database), database)
+            engine.contents(&paths.on_volume(config, database))
         } else {
             Contents::Missing
         },
@@ -337,113 +259,6 @@ pub fn directories(
     }
 }
 
-/// Where a state directory leads.
-pub fn leads(paths: &Paths, config: &Config, database: Database) -> LinkTarget {
-    match link::inspect(&paths.state_directory(config, database)) {
-        Ok(link::PathKind::Missing) => LinkTarget::Nowhere,
-        Ok(link::PathKind::Directory) => LinkTarget::Directory,
-        Ok(link::PathKind::Foreign) => LinkTarget::Elsewhere("it is no directory".into()),
-        Ok(link::PathKind::Link(to)) if to == paths.on_volume(config, database) => {
-            LinkTarget::ToVolume
-        }
-        Ok(link::PathKind::Link(to)) if to == paths.spare(database) => LinkTarget::ToSpare,
-        Ok(link::PathKind::Link(to)) => LinkTarget::Elsewhere(to.display().to_string()),
-        Err(error) => LinkTarget::Elsewhere(error.to_string()),
-    }
-}
-
-/// The content of a database's directory that is about to be taken over. If there is a log, problems beside it are left
-/// to the takeover's own check, which reads the whole log, repairs what can be repaired without loss, and reports the
-/// rest. The identity is replaced anyway. A database that is started there is checked again, and strictly.
-fn to_take_over(state: &Path, database: Database) -> Contents {
-    match contents_of(state, database) {
-        Contents::Trap(why) if link_trap(state, database).is_some() => Contents::Trap(why),
-        Contents::Trap(_) | Contents::IdentityOnly | Contents::Waiting
-            if has_log(&raft_directory(database, state)) =>
-        {
-            Contents::Database
-        }
-        found => found,
-    }
-}
-
-/// Whether there is a segment or a snapshot, complete or not.
-fn has_log(raft: &Path) -> bool {
-    let entries = std::fs::read_dir(raft).into_iter().flatten().flatten();
-    entries
-        .map(|entry| entry.file_name().to_string_lossy().into_owned())
-        .any(|name| {
-            let other = ["metadata", "tmp-", "corrupt-", "dqlite-lock"];
-            is_raft_file(&name) && !other.iter().any(|prefix| name.starts_with(prefix))
-        })
-}
-
-/// Reports a directory of a database, or of its raft, that is a link. On the volume, a node that had it before may have
-/// left one that leads anywhere.
-fn link_trap(state: &Path, database: Database) -> Option<Contents> {
-    let raft = raft_directory(database, state);
-    let link = [state, &raft]
-        .into_iter()
-        .find(|path| beneath::is_link(path))?;
-    Some(Contents::Trap(format!(
-        "{} is a link; a database lies in a directory of its own",
-        link.display()
-    )))
-}
-
-fn contents_of(state: &Path, database: Database) -> Contents {
-    if let Some(trap) = link_trap(state, database) {
-        return trap;
-    }
-    if !state.is_dir() {
-        return Contents::Missing;
-    }
-    // k8sd replaces its whole database by the bundle before dqlite looks at it.
-    let bundle = database == Database::K8sd && state.join("recovery_db.tar.gz").exists();
-    let raft = raft_directory(database, state);
-    if !raft.is_dir() {
-        return Contents::Trap(format!(
-            "{} is missing: k8sd was interrupted while it unpacked a bundle",
-            raft.display()
-        ));
-    }
-    let directory = match dqlite::inspect(&raft) {
-        Ok(directory) => directory,
-        Err(error) => return Contents::Trap(error.to_string()),
-    };
-    if directory.info.is_none() {
-        return Contents::Trap(format!("{} has no info.yaml", raft.display()));
-    }
-    if bundle {
-        return Contents::Database;
-    }
-    let empty = !directory.has_raft_state();
-    match dqlite::identity_trap(&directory) {
-        // Without raft's files it is never started, but made anew from a bundle.
-        Some(_) if empty => Contents::IdentityOnly,
-        Some(trap) => Contents::Trap(trap.to_string()),
-        None if empty => Contents::Waiting,
-        None => Contents::Database,
-    }
-}
-
-/// Whether raft's last configuration makes this node the only voter. `None` if that is not known, as between the two
-/// halves of a handover. (cluster.yaml is a cache: after a handover it still names the node that has handed over.)
-fn voter_by_raft(state: &Path, database: Database) -> Option<bool> {
-    let raft = raft_directory(database, state);
-    let me = dqlite::read_info(&raft).ok()??;
-    match LogReader::default().log(&raft, Some(me.id)) {
-        // A member that has always been a spare has no log.
-        Log::None => Some(false),
-        Log::Unreadable(_) => None,
-        Log::Ends(end) => match (end.voters.here, end.voters.elsewhere) {
-            (true, false) => Some(true),
-            (false, _) => Some(false),
-            (true, true) => None,
-        },
-    }
-}
-
 /// The state of the services, reduced to what decisions need.
 pub fn services(config: &Config, states: &HashMap<String, UnitState>) -> Services {
     let state = |unit: &String| states.get(unit).copied().unwrap_or(UnitState::NotThere);
@@ -452,7 +267,7 @@ pub fn services(config: &Config, states: &HashMap<String, UnitState>) -> Service
         UnitState::Active | UnitState::Changing => true,
     };
     let writers = datastore_units(config);
-    if state(&config.k8s.unit(Distribution::of(config).datastore())) == UnitState::Active {
+    if state(&config.k8s.unit(config.k8s.distribution.datastore.service)) == UnitState::Active {
         Services::Running
     } else if writers.iter().any(runs) {
         Services::Partly
@@ -466,7 +281,7 @@ pub fn services(config: &Config, states: &HashMap<String, UnitState>) -> Service
 /// The names of the services beside the datastore.
 pub fn beside_the_datastore(config: &Config) -> impl Iterator<Item = &String> {
     let all = config.k8s.services.iter();
-    let datastore = Distribution::of(config).datastore();
+    let datastore = config.k8s.distribution.datastore.service;
     all.chain(&config.k8s.datastore_services)
         .filter(move |service| *service != datastore)
 }

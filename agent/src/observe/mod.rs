@@ -2,8 +2,6 @@
 
 pub mod evidence;
 pub mod live;
-pub mod logs;
-pub mod mounts;
 pub mod split_brain;
 pub mod units;
 pub mod volume;

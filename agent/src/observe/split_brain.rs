@@ -12,13 +12,14 @@ use two_node_ha_dqlite::{self as dqlite, IsCancelled};
 use two_node_ha_drbd as drbd;
 use two_node_ha_node::Paths;
 use two_node_ha_node::database::raft_directory;
+use two_node_ha_planner::Database;
 use two_node_ha_planner::observation::{Mount, Role};
 use two_node_ha_planner::record::{Epoch, Owned};
 use two_node_ha_planner::split_brain::ban_id;
 use two_node_ha_planner::split_brain::generation::Generation;
 use two_node_ha_planner::split_brain::side::{Cluster, Disk, Link, Log, Side};
-use two_node_ha_planner::{Database, Distribution};
 
+use crate::mounts;
 use crate::observe::live;
 use crate::store::{Record, journal_or_new};
 use shared_work::SharedWork;
@@ -56,7 +57,7 @@ pub fn side(here: NodeContext<'_>, runner: &dyn Runner, held: bool, logs: Logs<'
         paths,
         node,
     } = here;
-    let mount = live::mount(paths, config)
+    let mount = mounts::of_volume(paths, config)
         .unwrap_or_else(|error| Mount::Foreign(format!("unknown: {error}")));
     let (role, disk, link, summary) = resource(runner, config);
     // The logs are read before Pacemaker is asked. It takes its time when the nodes have just found each other again,
@@ -186,7 +187,7 @@ fn databases(
 ) -> BTreeMap<Database, Log> {
     /// The peer may ask as often as it likes: requests at the same time share one read.
     static READER: SharedWork<PathBuf, BTreeMap<Database, Log>> = SharedWork::new();
-    let databases = Distribution::of(here.config).databases();
+    let databases = here.config.k8s.databases();
     if *mount == Mount::ReadWrite && role == Role::Primary {
         let read = |database| (database, log(here, database, left));
         let all = || databases.map(read).collect();

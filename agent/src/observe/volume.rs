@@ -11,7 +11,7 @@ use two_node_ha_planner::Database;
 use two_node_ha_planner::observation::{Contents, Known, Request};
 use two_node_ha_planner::record::Epoch;
 
-use super::logs::ComparedLogs;
+use crate::datastore::logs::ComparedLogs;
 
 /// Timeout of a read. A few small files take milliseconds, and a busy disk takes longer, but not this long.
 pub const PATIENCE: Duration = Duration::from_secs(5);
@@ -134,12 +134,13 @@ mod tests {
     use std::sync::atomic::{AtomicU32, Ordering};
     use std::sync::mpsc::channel;
     use std::sync::{Arc, Mutex};
+    use two_node_ha_planner::world::first_epoch;
 
     const SOON: Duration = Duration::from_millis(20);
     const LONG: Duration = Duration::from_secs(60);
 
     fn view(epoch: u64) -> VolumeView {
-        let mut record = Epoch::first("haone");
+        let mut record = first_epoch("haone");
         record.epoch = epoch;
         VolumeView {
             epoch: Known::Present(record),

@@ -7,7 +7,7 @@ use two_node_ha_config::{Config, Node};
 use two_node_ha_dqlite::{NodeInfo, read_cluster, read_info};
 use two_node_ha_node::Paths;
 use two_node_ha_node::database::raft_directory;
-use two_node_ha_planner::{Database, databases};
+use two_node_ha_planner::Database;
 
 /// The peer's address of each database. The databases dial what `cluster.yaml` says, so it is the address of the member
 /// that is not this node. If that is not certain, it is the peer's address and the port from the configuration.
@@ -17,15 +17,10 @@ use two_node_ha_planner::{Database, databases};
 /// would mean this one.
 pub fn dialled(config: &Config, paths: &Paths, node: &Node, peer: &Node) -> BTreeSet<SocketAddr> {
     let by = |database: Database| {
-        of_peer(&members(paths, database), &own(paths, database, node), peer).unwrap_or_else(|| {
-            let port = match database {
-                Database::K8sd => config.k8s.k8sd_port,
-                Database::K8sDqlite => config.k8s.k8s_dqlite_port,
-            };
-            SocketAddr::new(peer.address, port)
-        })
+        of_peer(&members(paths, database), &own(paths, database, node), peer)
+            .unwrap_or_else(|| SocketAddr::new(peer.address, config.k8s.port(database)))
     };
-    databases(config).map(by).collect()
+    config.k8s.dqlite_databases().map(by).collect()
 }
 
 /// The members of a database whose addresses are numeric.
@@ -87,7 +82,7 @@ mod tests {
         fn new() -> Self {
             let root = tempfile::tempdir().unwrap();
             let paths = Paths::rooted(root.path().into());
-            for database in Database::ALL {
+            for database in Database::DQLITE {
                 fs::create_dir_all(raft_directory(database, &paths.spare(database))).unwrap();
                 fs::create_dir_all(paths.identity(database)).unwrap();
             }

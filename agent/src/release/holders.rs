@@ -21,7 +21,7 @@ use super::private_mounts::{Namespaces, PrivateMount};
 use super::process::Process;
 use super::second_mounts::SecondMount;
 use super::unmount::Device;
-use crate::observe::mounts;
+use crate::mounts;
 
 /// The agent's unit, by which the control group of its processes is recognised.
 const AGENT: &str = "/two-node-ha-k8s.service";
@@ -194,7 +194,7 @@ fn examine(proc: &Path, process: Process, guarded: &Guarded) -> Option<Holder> {
     let name = name.trim_end().to_owned();
     let exe = fs::read_link(dir.join("exe")).ok();
     let program = exe.as_deref().and_then(Path::file_name);
-    let of_dqlite = Database::ALL
+    let of_dqlite = Database::DQLITE
         .into_iter()
         .map(Database::name)
         .any(|database| name == database || program == Some(OsStr::new(database)));

@@ -5,8 +5,8 @@ use std::collections::BTreeSet;
 use std::fs;
 use std::path::{Path, PathBuf};
 
+use two_node_ha_config::{Distribution, Store};
 use two_node_ha_node::Paths;
-use two_node_ha_planner::Database;
 
 /// The generator's drop-in in `NAME.service.d`.
 const DROP_IN: &str = "50-two-node-ha.conf";
@@ -33,9 +33,16 @@ impl Units {
                 .strip_prefix("snap.")
                 .and_then(|rest| rest.strip_suffix(".service"))
                 .and_then(|rest| rest.split_once('.'))
-                .is_some_and(|(_, service)| Database::ALL.into_iter().any(|d| d.name() == service)),
+                .is_some_and(|(_, service)| known_stores().any(|store| store.service == service)),
         }
     }
+}
+
+/// The databases of all distributions.
+fn known_stores() -> impl Iterator<Item = &'static Store> {
+    Distribution::ALL
+        .iter()
+        .flat_map(|distribution| distribution.stores())
 }
 
 /// Reads the units from the gates.
@@ -60,9 +67,10 @@ pub fn state_directories(paths: &Paths) -> Vec<PathBuf> {
     }
     let mut found = Vec::new();
     for snap in names(&paths.at(Path::new("/var/snap"))) {
-        let lib = snap.join("common/var/lib");
-        found.extend([lib.join("k8s-dqlite"), lib.join("k8sd/state")]);
+        found.extend(known_stores().map(|store| snap.join(store.directory)));
     }
+    found.sort();
+    found.dedup();
     found.retain(|path| path.symlink_metadata().is_ok());
     found
 }

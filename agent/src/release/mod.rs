@@ -36,7 +36,7 @@ use second_mounts::SEE;
 use two_node_ha_node::Paths;
 use unmount::{Device, Failed};
 
-use crate::observe::mounts;
+use crate::mounts;
 
 pub use log_thread::LogThread;
 pub use process::has_ended;

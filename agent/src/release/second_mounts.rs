@@ -16,7 +16,7 @@ use two_node_ha_node::Paths;
 
 use super::unmount::{Device, Failed, Mount, deepest_first, goes_with, unmount_all, within};
 use crate::login::quoted;
-use crate::observe::mounts::DRBD_MAJOR;
+use crate::mounts::DRBD_MAJOR;
 
 /// The entry of the runbook.
 pub const SEE: &str = "see two-node-ha-runbook(7), \"The volume is mounted a second time\"";

@@ -11,7 +11,7 @@ use two_node_ha_node::Paths;
 
 use super::holders::{HolderKind, scan};
 use super::{EarlierRelease, LogThread, Patience, release_volume};
-use crate::observe::mounts::DRBD_MAJOR;
+use crate::mounts::DRBD_MAJOR;
 
 pub(super) const QUICK: Patience = Patience {
     agent: Duration::from_millis(100),

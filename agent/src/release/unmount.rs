@@ -7,7 +7,7 @@ use std::thread;
 use std::time::Duration;
 
 use super::sys;
-use crate::observe::mounts;
+use crate::mounts;
 
 /// Major and minor number of a block device.
 pub type Device = (u32, u32);

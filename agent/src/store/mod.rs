@@ -6,9 +6,7 @@
 
 pub mod accepted;
 pub mod copies_give_way;
-pub mod damage;
 pub mod history;
-pub mod recovered;
 pub mod takeover_copy;
 
 use std::io;
@@ -140,14 +138,15 @@ pub fn clear_unfinished(path: &Path) {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use two_node_ha_planner::world::first_epoch;
 
     #[test]
     fn a_record_survives_being_written_and_read() {
         let dir = tempfile::tempdir().unwrap();
         let path = dir.path().join("epoch.json");
         assert_eq!(Epoch::read(&path).unwrap(), None);
-        Epoch::first("haone").write(&path).unwrap();
-        assert_eq!(Epoch::read(&path).unwrap(), Some(Epoch::first("haone")));
+        first_epoch("haone").write(&path).unwrap();
+        assert_eq!(Epoch::read(&path).unwrap(), Some(first_epoch("haone")));
     }
 
     #[test]
@@ -155,7 +154,7 @@ mod tests {
         let dir = tempfile::tempdir().unwrap();
         let left = dir.path().join("tmp-epoch.json.dslnrQ");
         std::fs::write(&left, "{").unwrap();
-        Epoch::first("haone")
+        first_epoch("haone")
             .write(&dir.path().join("epoch.json"))
             .unwrap();
         assert!(!left.exists());
@@ -179,7 +178,7 @@ mod tests {
         let dir = tempfile::tempdir().unwrap();
         let path = dir.path().join("epoch.json");
         let whole = dir.path().join("whole.json");
-        Epoch::first("haone").write(&whole).unwrap();
+        first_epoch("haone").write(&whole).unwrap();
         let plant: [fn(&Path, &Path); 4] = [
             |whole, path| std::os::unix::fs::symlink(whole, path).unwrap(),
             |_, path| std::os::unix::fs::symlink("/dev/zero", path).unwrap(),
@@ -201,7 +200,7 @@ mod tests {
     fn half_a_record_is_an_error_and_not_an_absent_one() {
         let dir = tempfile::tempdir().unwrap();
         let path = dir.path().join("epoch.json");
-        Epoch::first("haone").write(&path).unwrap();
+        first_epoch("haone").write(&path).unwrap();
         let whole = std::fs::read(&path).unwrap();
         for length in 0..whole.len() - 2 {
             std::fs::write(&path, &whole[..length]).unwrap();

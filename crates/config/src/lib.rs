@@ -20,8 +20,10 @@
 mod accepted;
 mod compare;
 mod confusable;
+mod database;
 mod diag;
 mod difference;
+mod distribution;
 mod encoding;
 mod file;
 mod foreign_syntax;
@@ -43,7 +45,9 @@ mod units;
 
 pub use accepted::{Chosen, ConfigError, Fallback, NoUsableConfig, choose};
 pub use compare::{Difference, Facts, differences, facts};
+pub use database::Database;
 pub use diag::{Diagnostic, Diagnostics, Severity};
+pub use distribution::{Distribution, Store};
 pub use encoding::decode;
 pub use file::{ConfigFile, FileContent, read};
 pub use identity::Identity;

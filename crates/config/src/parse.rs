@@ -8,6 +8,7 @@ use std::time::Duration;
 use toml::de::DeTable;
 
 use crate::diag::Diagnostics;
+use crate::distribution::Distribution;
 use crate::places::COPIES;
 use crate::reader::{Reader, Section};
 use crate::schema::{
@@ -363,6 +364,7 @@ fn k8s(r: &mut Reader<'_>, s: &Section<'_>) -> K8s {
     let [k8s_dqlite_dir, k8sd_dir, kubectl_path, kubeconfig] = dirs;
     let mut services = |name| r.texts(s, name, names::service).unwrap_or_default();
     K8s {
+        distribution: Distribution::K8S_DQLITE,
         services: services("services"),
         datastore_services: services("datastore_services"),
         snap: r.text(s, "snap", names::snap).unwrap_or_default(),

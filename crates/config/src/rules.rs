@@ -251,7 +251,7 @@ fn services(r: &mut Reader<'_>, c: &Config) {
         return;
     }
     // Without these services the databases would be switched beneath a running process.
-    for must in ["k8s-dqlite", "k8sd"] {
+    for must in c.k8s.distribution.writers() {
         for (path, all) in [
             ("k8s.services", &c.k8s.services),
             ("k8s.datastore_services", &c.k8s.datastore_services),
@@ -266,7 +266,8 @@ fn services(r: &mut Reader<'_>, c: &Config) {
         }
     }
     for service in &c.k8s.datastore_services {
-        if !c.k8s.services.contains(service) && service != "k8s-dqlite" && service != "k8sd" {
+        let is_reported = c.k8s.distribution.writers().any(|writer| writer == service);
+        if !c.k8s.services.contains(service) && !is_reported {
             let fault = format!("the datastore service `{service}` is none of `services`");
             r.error_at("k8s.datastore_services", 0, fault);
         }

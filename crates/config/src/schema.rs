@@ -8,6 +8,9 @@ use std::net::IpAddr;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
+use crate::database::Database;
+use crate::distribution::Distribution;
+
 /// The host for which the file is read.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Host<'a> {
@@ -288,6 +291,8 @@ pub struct Fencing {
 /// `[k8s]`: the snap and its services.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct K8s {
+    /// The distribution and its datastore.
+    pub distribution: &'static Distribution,
     /// Snap name. Default `k8s`. Units are `snap.<snap>.<service>.service`.
     pub snap: String,
     /// The channel of the snap, which is only checked for a k8s without k8s-dqlite. Default `1.35-classic/stable`.
@@ -430,6 +435,47 @@ pub struct Metrics {
 
 /// Names the units of the snap's services.
 impl K8s {
+    /// The databases that move with the role, in the order of their recovery.
+    pub fn databases(&self) -> impl Iterator<Item = Database> + Clone + use<> {
+        self.distribution.stores().map(|store| store.database)
+    }
+
+    /// The databases that dqlite keeps. Only these have logs to compare, to fetch and to repair.
+    pub fn dqlite_databases(&self) -> impl Iterator<Item = Database> + Clone + use<> {
+        self.databases()
+            .filter(|database| Database::DQLITE.contains(database))
+    }
+
+    /// The database that the API servers write to.
+    #[must_use]
+    pub fn datastore(&self) -> Database {
+        self.distribution.datastore.database
+    }
+
+    /// The systemd unit of the datastore.
+    #[must_use]
+    pub fn datastore_unit(&self) -> String {
+        self.unit(self.distribution.datastore.service)
+    }
+
+    /// The state directory of a database.
+    #[must_use]
+    pub fn directory(&self, database: Database) -> &Path {
+        match database {
+            Database::K8sDqlite => &self.k8s_dqlite_dir,
+            Database::K8sd => &self.k8sd_dir,
+        }
+    }
+
+    /// The port of a database that the other node connects to.
+    #[must_use]
+    pub fn port(&self, database: Database) -> u16 {
+        match database {
+            Database::K8sDqlite => self.k8s_dqlite_port,
+            Database::K8sd => self.k8sd_port,
+        }
+    }
+
     /// The systemd unit of one of the snap's services.
     #[must_use]
     pub fn unit(&self, service: &str) -> String {

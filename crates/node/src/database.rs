@@ -2,7 +2,7 @@
 
 use std::path::{Path, PathBuf};
 
-use two_node_ha_planner::Database;
+use two_node_ha_config::Database;
 
 /// The directory of raft's files, for a database with this state directory.
 #[must_use]

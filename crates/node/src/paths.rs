@@ -5,8 +5,7 @@
 
 use std::path::{Path, PathBuf};
 
-use two_node_ha_config::Config;
-use two_node_ha_planner::Database;
+use two_node_ha_config::{Config, Database};
 
 /// The environment variable with another root, for tests.
 pub const ROOT_VARIABLE: &str = "TWO_NODE_HA_ROOT";
@@ -260,10 +259,7 @@ impl Paths {
     /// afterwards.
     #[must_use]
     pub fn state_directory(&self, config: &Config, database: Database) -> PathBuf {
-        self.at(match database {
-            Database::K8sDqlite => &config.k8s.k8s_dqlite_dir,
-            Database::K8sd => &config.k8s.k8sd_dir,
-        })
+        self.at(config.k8s.directory(database))
     }
 }
 

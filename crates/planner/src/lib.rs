@@ -3,9 +3,7 @@
 //! observe and to act, and [`report`] is what an agent reports to its peer. Nothing here uses a thread, a clock, a path
 //! or a file.
 
-mod database;
 mod decision;
-mod distribution;
 mod log;
 pub mod machine;
 pub mod observation;
@@ -22,8 +20,7 @@ mod two_nodes;
 #[cfg(any(test, feature = "world"))]
 pub mod world;
 
-pub use database::Database;
 pub use decision::{Decision, State};
-pub use distribution::{Distribution, databases};
 pub use plan::plan;
 pub use step::{Step, Target};
+pub use two_node_ha_config::Database;

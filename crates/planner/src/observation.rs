@@ -457,6 +457,7 @@ pub enum Mount {
 mod tests {
     use super::*;
     use crate::world;
+    use crate::world::first_epoch;
     use two_node_ha_sample::contract::fixtures;
 
     /// An observation with every optional field.
@@ -466,7 +467,7 @@ mod tests {
         o.shutting_down = true;
         o.split_brain = Some(SplitBrain::Reported);
         o.health.last = Some("no answer".into());
-        o.epoch = Known::Present(Epoch::first("haone"));
+        o.epoch = Known::Present(first_epoch("haone"));
         o.promotion = Asked::Answer(Promotion::Forbidden("drbd-fence-by-handler-r0".into()));
         o
     }

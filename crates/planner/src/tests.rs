@@ -43,7 +43,7 @@ fn steps() -> Vec<(Step, bool)> {
         (Step::ConfirmVoter, false),
         (Step::ReportReleased, false),
     ];
-    for database in Database::ALL {
+    for database in Database::DQLITE {
         all.extend([
             (Step::KeepIdentity(database), true),
             (Step::Leave(database), false),
@@ -63,7 +63,7 @@ fn a_state_and_a_database_are_called_the_same_in_words_and_in_records() {
         let name = recorded(serde_json::to_value(state).unwrap());
         assert_eq!((state.name(), state.to_string()), (&*name, name.clone()));
     }
-    for database in Database::ALL {
+    for database in Database::DQLITE {
         let name = recorded(serde_json::to_value(database).unwrap());
         assert_eq!(database.to_string(), name);
     }

@@ -39,6 +39,11 @@ pub fn config() -> Config {
     parse(TOML, "test.toml", Host::Node("haone")).unwrap()
 }
 
+/// The first epoch of a cluster with k8s-dqlite.
+pub fn first_epoch(owner: &str) -> Epoch {
+    Epoch::first(owner, Database::DQLITE)
+}
+
 /// haone after a boot, with its set-up complete: nothing is mounted, and Pacemaker requests nothing.
 pub fn booted() -> Observation {
     let directories = Directories {
@@ -55,7 +60,7 @@ pub fn booted() -> Observation {
     };
     let mut journal = Journal::new("haone");
     journal.highest_epoch = 2;
-    journal.spare_epoch = Database::ALL.into_iter().map(|d| (d, 2)).collect();
+    journal.spare_epoch = Database::DQLITE.into_iter().map(|d| (d, 2)).collect();
     Observation {
         node: "haone".into(),
         peer: "hatwo".into(),
@@ -83,7 +88,7 @@ pub fn booted() -> Observation {
         starting: false,
         journal,
         trust: Trust::default(),
-        databases: Database::ALL
+        databases: Database::DQLITE
             .into_iter()
             .map(|d| (d, directories.clone()))
             .collect(),
@@ -198,7 +203,7 @@ pub fn take(o: &mut Observation, step: &Step, peer: &Report) {
             o.confirmed = false;
         }
         Step::MoveOntoVolume => {
-            o.epoch = Known::Present(Epoch::first(&node));
+            o.epoch = Known::Present(Epoch::first(&node, o.databases.keys().copied()));
             o.journal.remember_epoch(1);
             each(o, |d| d.volume = Contents::Database);
         }
@@ -270,7 +275,7 @@ pub fn take(o: &mut Observation, step: &Step, peer: &Report) {
             }
         }
         Step::Rejoin(epoch) => {
-            for database in Database::ALL {
+            for database in o.databases.keys().copied() {
                 o.journal.spare_epoch.insert(database, *epoch);
             }
             each(o, |d| d.spare = Contents::Database);
@@ -278,7 +283,7 @@ pub fn take(o: &mut Observation, step: &Step, peer: &Report) {
         Step::StartServices => {
             o.services = Services::Running;
             o.token = true;
-            let writes = |name: &String| Database::ALL.iter().any(|d| d.name() == name);
+            let writes = |name: &String| Database::DQLITE.iter().any(|d| d.name() == name);
             o.snap.outdated.retain(|name| !writes(name));
         }
         Step::StartRest => {

@@ -47,7 +47,7 @@ fn steps() -> Vec<Step> {
         Step::ConfirmVoter,
         Step::ReportReleased,
     ];
-    for database in Database::ALL {
+    for database in Database::DQLITE {
         steps.extend([
             Step::KeepIdentity(database),
             Step::Leave(database),
@@ -69,7 +69,7 @@ fn stray_entries() -> StrayEntries {
 
 /// A record with every field.
 fn epoch() -> Epoch {
-    let mut epoch = Epoch::first("haone")
+    let mut epoch = Epoch::first("haone", Database::DQLITE)
         .taken_over_by("hatwo")
         .taken_over_by("haone");
     epoch.confirmed = [(Database::K8sd, Position { term: 3, index: 90 })].into();
@@ -86,7 +86,7 @@ fn journal() -> Journal {
         epoch: 7,
         owner: "haone".into(),
     });
-    journal.spare_epoch = Database::ALL.into_iter().map(|d| (d, 6)).collect();
+    journal.spare_epoch = Database::DQLITE.into_iter().map(|d| (d, 6)).collect();
     journal
 }
 
@@ -139,7 +139,7 @@ fn the_records_that_were_ever_written_are_read() {
     assert_eq!(Epoch::from_json(&read("epoch.json")), Ok(epoch()));
     assert_eq!(
         Epoch::from_json(&read("epoch-first.json")),
-        Ok(Epoch::first("haone"))
+        Ok(Epoch::first("haone", Database::DQLITE))
     );
     assert_eq!(
         Resolution::from_json(&read("split-brain.json")),
@@ -262,7 +262,7 @@ prop_compose! {
         stray in of_each(any_stray_entries()),
         confirmed in of_each(any::<(u64, u64)>()),
     ) -> Epoch {
-        let mut record = Epoch::first(&owners[0]);
+        let mut record = Epoch::first(&owners[0], Database::DQLITE);
         record.epoch = epoch;
         for owner in &owners[1..] {
             record = record.taken_over_by(owner);

@@ -4,9 +4,7 @@
 //! service, disabled ones too. A drop-in with a condition works whoever starts the service, and survives a refresh of
 //! the snap.
 
-use std::path::Path;
-
-use two_node_ha_config::Config;
+use two_node_ha_config::{Config, Distribution, Store};
 use two_node_ha_node::TOKEN;
 
 use super::Origin;
@@ -14,15 +12,13 @@ use crate::salvage::Salvage;
 use crate::tree::Tree;
 use crate::unit::{DROP_IN, InvalidValue, Unit, argument, is_name, value};
 
-/// The service that hands its role over to another node when it is asked to stop.
-const HANDS_OVER: &str = "k8s-dqlite";
-
 /// The section that `two-node-ha failover --release` reads: it names the services to kill, whatever has become of the
 /// configuration. systemd ignores sections that begin with `X-`.
 const RELEASE_SECTION: &str = "X-TwoNodeHA";
 
 /// The gated services, with names and paths that were checked.
 pub struct Services<'a> {
+    distribution: &'a Distribution,
     snap: &'a str,
     all: Vec<&'a str>,
     datastore: Vec<&'a str>,
@@ -51,18 +47,20 @@ impl<'a> Services<'a> {
                 ));
             }
         }
-        let directory = |service, key: &str, path: &Path| {
-            let path = path.to_string_lossy();
-            Ok((service, argument(key, &path)?, value(key, &path)?))
+        let directory = |store: &Store| {
+            let (key, path) = (
+                store.directory_key,
+                k8s.directory(store.database).to_string_lossy(),
+            );
+            Ok((store.service, argument(key, &path)?, value(key, &path)?))
         };
+        let directories = k8s.distribution.stores().rev().map(directory);
         Ok(Self {
+            distribution: k8s.distribution,
             snap: &k8s.snap,
             all,
             datastore: k8s.datastore_services.iter().map(String::as_str).collect(),
-            directories: vec![
-                directory(HANDS_OVER, "k8s.k8s_dqlite_dir", &k8s.k8s_dqlite_dir)?,
-                directory("k8sd", "k8s.k8sd_dir", &k8s.k8sd_dir)?,
-            ],
+            directories: directories.collect::<Result<_, _>>()?,
             minor: Some(config.volume.minor),
         })
     }
@@ -70,6 +68,7 @@ impl<'a> Services<'a> {
     /// The services of an invalid file: the default ones, and those that can be read in it.
     pub fn salvaged(salvage: &'a Salvage) -> Self {
         Self {
+            distribution: salvage.distribution,
             snap: &salvage.snap,
             all: salvage.services.iter().map(String::as_str).collect(),
             datastore: salvage
@@ -111,7 +110,8 @@ fn gate(service: &str, datastore: bool, services: &Services<'_>, origin: Origin<
         unit.set("After", "two-node-ha-k8s.service");
     }
     unit.section("Service");
-    if service != HANDS_OVER {
+    let is_killed = service == services.distribution.datastore.service;
+    if !is_killed {
         unit.comment(
             "The snap's own unit restarts a service only if it fails. A service that another program has sent SIGTERM\n\
              has not failed, and would stay off. `systemctl stop` still stops it.",
@@ -140,7 +140,7 @@ fn gate(service: &str, datastore: bool, services: &Services<'_>, origin: Origin<
         ask.push_str(&minor.to_string());
     }
     unit.set("ExecCondition", &ask);
-    if service == HANDS_OVER {
+    if is_killed {
         unit.comment(
             "With SIGTERM, k8s-dqlite would make the other node the voter, and new writes would go to a disk that is\n\
              not replicated. With SIGKILL, it leaves the volume as a power cut does.",

@@ -9,7 +9,7 @@ use std::time::Duration;
 use two_node_ha_config::Config;
 use two_node_ha_node::database::raft_directory;
 use two_node_ha_planner::observation::Snap;
-use two_node_ha_planner::record::Epoch;
+use two_node_ha_planner::world::first_epoch;
 use two_node_ha_planner::{Database, Step, Target};
 
 use super::start_all;
@@ -188,7 +188,7 @@ fn a_node_that_leaves_the_volume_has_its_other_services_stopped_and_waits_for_no
 fn nothing_is_started_while_snapd_refreshes_the_snap() {
     for step in [Step::StartServices, Step::StartRest] {
         let mut node = Node::new(WRITABLE);
-        node.record(&Epoch::first("haone"));
+        node.record(&first_epoch("haone"));
         node.lead_all(Target::Volume);
         node.give_token();
         let runs = Runs {
@@ -213,7 +213,7 @@ fn what_runs_from_an_old_revision_is_restarted_on_a_spare_and_never_beside_the_v
             Target::Spare => NOTHING,
         };
         let mut node = Node::new(mounts);
-        node.record(&Epoch::first("haone"));
+        node.record(&first_epoch("haone"));
         node.lead_all(target);
         node.give_token();
         let outdated = ["kubelet", "kube-apiserver"].map(str::to_owned).into();
@@ -245,7 +245,7 @@ fn what_runs_from_an_old_revision_is_restarted_on_a_spare_and_never_beside_the_v
 fn a_node_that_is_in_no_cluster_has_its_k8sd_started_and_no_datastore() {
     let mut node = Node::new(NOTHING);
     let (paths, config) = (node.actor.paths.clone(), node.actor.config.clone());
-    for database in Database::ALL {
+    for database in Database::DQLITE {
         let state = paths.state_directory(&config, database);
         let _ = fs::remove_dir_all(&state);
         let _ = fs::remove_file(&state);
@@ -259,7 +259,7 @@ fn a_node_that_is_in_no_cluster_has_its_k8sd_started_and_no_datastore() {
 #[test]
 fn what_is_down_is_started_again_beside_a_datastore_that_runs_and_nothing_else_is() {
     let mut node = Node::new(WRITABLE);
-    node.record(&Epoch::first("haone"));
+    node.record(&first_epoch("haone"));
     node.lead_all(Target::Volume);
     for service in node.actor.config.k8s.services.clone() {
         node.set(&service, UnitState::Active);
@@ -294,9 +294,9 @@ fn a_member_that_waits_for_its_first_log_is_started_as_the_spare_and_never_as_th
             NOTHING
         };
         let mut node = Node::new(mounts);
-        node.record(&Epoch::first("haone"));
+        node.record(&first_epoch("haone"));
         node.lead_all(target);
-        for database in Database::ALL {
+        for database in Database::DQLITE {
             for directory in [node.spare(database), node.volume(database)] {
                 fs::remove_file(raft_directory(database, &directory).join("metadata1")).unwrap();
             }

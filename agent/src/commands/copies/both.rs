@@ -356,6 +356,7 @@ fn begin_epoch(record: &Path, highest: u64) -> Result<(), String> {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use two_node_ha_planner::world::first_epoch;
 
     #[test]
     fn a_restore_that_was_cut_off_goes_on_with_that_step_and_not_beside_a_running_cluster() {
@@ -443,7 +444,7 @@ mod tests {
                 .unwrap_err()
                 .starts_with("there is no ")
         );
-        Epoch::first("hatwo").write(&record).unwrap();
+        first_epoch("hatwo").write(&record).unwrap();
         begin_epoch(&record, 7).unwrap();
         let epoch = Epoch::read(&record).unwrap().unwrap();
         assert_eq!((epoch.epoch, epoch.owner.as_str()), (8, "hatwo"));

@@ -16,7 +16,7 @@ use two_node_ha_node::Paths;
 use two_node_ha_pacemaker as pacemaker;
 
 use super::{Selection, choose, failed};
-use crate::observe::live;
+use crate::mounts;
 use crate::site::Agent;
 use text::Seen;
 
@@ -92,7 +92,7 @@ fn look<'a>(config: &'a Config, paths: &Paths) -> Seen<'a> {
         version: env!("CARGO_PKG_VERSION"),
         config,
         at: time::now(),
-        mount: live::mount(paths, config).ok(),
+        mount: mounts::of_volume(paths, config).ok(),
         agent: answer(&agent, until),
         pacemaker: answer(&pacemaker, until),
         drbd: answer(&drbd, until)

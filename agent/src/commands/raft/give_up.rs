@@ -9,15 +9,16 @@ use two_node_ha_config::Config;
 use two_node_ha_disk as disk;
 use two_node_ha_node::Paths;
 use two_node_ha_node::database::{is_raft_file, raft_directory};
+use two_node_ha_planner::Database;
 use two_node_ha_planner::State;
 use two_node_ha_planner::observation::LogRelation;
 use two_node_ha_planner::observation::Mount;
-use two_node_ha_planner::{Database, databases};
 
 use crate::commands::{Selection, failed, site};
+use crate::datastore::logs;
 use crate::exit;
 use crate::failure::Failure;
-use crate::observe::{live, logs};
+use crate::mounts;
 use crate::site::{Agent, Site};
 
 /// Arguments of `raft give-up`.
@@ -46,7 +47,7 @@ fn go(args: &Args) -> Result<bool, Failure> {
     let site = site(&args.selection)?;
     let own = site.other(&args.whose)?.name == site.peer.name;
     let Site { paths, config, .. } = site;
-    match live::mount(&paths, &config) {
+    match mounts::of_volume(&paths, &config) {
         Ok(Mount::ReadWrite) => {}
         Ok(_) => {
             return Err(format!(
@@ -70,7 +71,7 @@ fn go(args: &Args) -> Result<bool, Failure> {
         )
         .into());
     }
-    for database in databases(&config) {
+    for database in config.k8s.dqlite_databases() {
         let place = place(&paths, &config, database, own, &args.whose);
         outln!(
             "{database}: {}",
@@ -83,7 +84,7 @@ fn go(args: &Args) -> Result<bool, Failure> {
         );
         return Ok(false);
     }
-    for database in databases(&config) {
+    for database in config.k8s.dqlite_databases() {
         let place = place(&paths, &config, database, own, &args.whose);
         let done = if own {
             put_aside(&paths, database, &place)

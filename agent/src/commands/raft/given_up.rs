@@ -9,8 +9,8 @@ use two_node_ha_config::Config;
 use two_node_ha_dqlite::Position;
 use two_node_ha_node::Paths;
 use two_node_ha_node::database::raft_directory;
+use two_node_ha_planner::Database;
 use two_node_ha_planner::record::Epoch;
-use two_node_ha_planner::{Database, databases};
 
 use crate::store::Record;
 
@@ -25,7 +25,7 @@ pub(super) fn note(
         let there = raft_directory(*database, &paths.on_volume(config, *database));
         there.canonicalize().is_ok_and(|there| there == directory)
     };
-    let Some(database) = databases(config).find(is_it) else {
+    let Some(database) = config.k8s.dqlite_databases().find(is_it) else {
         return Ok(());
     };
     let path = paths.epoch(config);
@@ -54,6 +54,7 @@ pub(super) fn note(
 mod tests {
     use super::*;
     use two_node_ha_planner::world;
+    use two_node_ha_planner::world::first_epoch;
 
     #[test]
     fn a_log_that_was_shortened_on_purpose_is_started_on_again_and_no_other_record_changes() {
@@ -63,19 +64,24 @@ mod tests {
         let raft = raft_directory(Database::K8sd, &paths.on_volume(&config, Database::K8sd));
         std::fs::create_dir_all(&raft).unwrap();
         let at = |index| Position { term: 3, index };
-        let mut epoch = Epoch::first("haone");
-        epoch.confirmed = Database::ALL.into_iter().map(|d| (d, at(90))).collect();
+        let mut epoch = first_epoch("haone");
+        epoch.confirmed = Database::DQLITE.into_iter().map(|d| (d, at(90))).collect();
         epoch.write(&paths.epoch(&config)).unwrap();
         let confirmed = || {
             let epoch = Epoch::read(&paths.epoch(&config)).unwrap().unwrap();
-            Database::ALL.map(|database| epoch.confirmed[&database].index)
+            Database::DQLITE.map(|database| epoch.confirmed[&database].index)
         };
         // A copy elsewhere, and an end that was never reached.
         note(&paths, &config, &root, at(50)).unwrap();
         note(&paths, &config, &raft, at(95)).unwrap();
         assert_eq!(confirmed(), [90, 90]);
         note(&paths, &config, &raft, at(50)).unwrap();
-        let of = |database| Database::ALL.iter().position(|d| *d == database).unwrap();
+        let of = |database| {
+            Database::DQLITE
+                .iter()
+                .position(|d| *d == database)
+                .unwrap()
+        };
         assert_eq!(confirmed()[of(Database::K8sd)], 50);
         assert_eq!(confirmed()[of(Database::K8sDqlite)], 90);
         std::fs::write(paths.epoch(&config), "{").unwrap();

@@ -7,40 +7,40 @@ use two_node_ha_command::Interrupt;
 use two_node_ha_config::Config;
 use two_node_ha_disk::{beneath, link, rename_new, tree};
 use two_node_ha_node::Paths;
+use two_node_ha_planner::Database;
 use two_node_ha_planner::observation::LinkTarget;
-use two_node_ha_planner::{Database, databases};
 
 use super::apart::{dated, kept, with};
-use crate::observe::live;
+use crate::links;
 
 /// Whether every state directory is a real directory.
 pub fn are_plain(paths: &Paths, config: &Config) -> bool {
-    let is = |database| live::leads(paths, config, database) == LinkTarget::Directory;
-    databases(config).all(is)
+    let is = |database| links::leads(paths, config, database) == LinkTarget::Directory;
+    config.k8s.databases().all(is)
 }
 
 /// Whether a state directory leads to the volume, as on a voter.
 pub fn are_on_the_volume(paths: &Paths, config: &Config) -> bool {
-    let is = |database| live::leads(paths, config, database) == LinkTarget::ToVolume;
-    databases(config).any(is)
+    let is = |database| links::leads(paths, config, database) == LinkTarget::ToVolume;
+    config.k8s.databases().any(is)
 }
 
 /// Whether a state directory was ever replaced by a link.
 pub fn have_moved(paths: &Paths, config: &Config) -> bool {
     let has = |database| {
         matches!(
-            live::leads(paths, config, database),
+            links::leads(paths, config, database),
             LinkTarget::ToVolume | LinkTarget::ToSpare
         )
     };
-    databases(config).any(has)
+    config.k8s.databases().any(has)
 }
 
 /// The databases from before the initial set-up that were put aside: by [`settle`], or on a node that has joined the
 /// cluster again, where the place beside the link was needed for the next one.
 pub fn first_days(paths: &Paths, config: &Config) -> Result<Vec<PathBuf>, String> {
     let of = |database| kept(&link::kept_name(&paths.state_directory(config, database)));
-    let all: Result<Vec<_>, String> = databases(config).map(of).collect();
+    let all: Result<Vec<_>, String> = config.k8s.databases().map(of).collect();
     all.map(|all| all.concat())
 }
 
@@ -51,11 +51,11 @@ pub fn settle(
     config: &Config,
     from: &dyn Fn(Database) -> PathBuf,
 ) -> Result<(), String> {
-    for database in databases(config) {
+    for database in config.k8s.databases() {
         let place = paths.state_directory(config, database);
         let failed = |error: io::Error| format!("putting {} in place: {error}", place.display());
         let copy = copy_of(&place);
-        if live::leads(paths, config, database) != LinkTarget::Directory {
+        if links::leads(paths, config, database) != LinkTarget::Directory {
             let from = from(database);
             // A link that the peer has left on the volume would replace the database with any directory of this node.
             if beneath::is_link(&from) {
@@ -99,7 +99,7 @@ mod tests {
         let root = tempfile::tempdir().unwrap();
         let paths = Paths::rooted(root.path().join("node"));
         let config = world::config();
-        for database in Database::ALL {
+        for database in Database::DQLITE {
             let volume = paths.on_volume(&config, database);
             fs::create_dir_all(&volume).unwrap();
             fs::write(volume.join("metadata1"), "now").unwrap();
@@ -115,7 +115,7 @@ mod tests {
     fn settled(paths: &Paths, config: &Config) {
         assert!(are_plain(paths, config) && !are_on_the_volume(paths, config));
         assert_eq!(first_days(paths, config).unwrap().len(), 2);
-        for database in Database::ALL {
+        for database in Database::DQLITE {
             let place = paths.state_directory(config, database);
             assert_eq!(fs::read_to_string(place.join("metadata1")).unwrap(), "now");
             assert!(!copy_of(&place).exists() && !copy_of(&place).is_symlink());
@@ -130,7 +130,7 @@ mod tests {
         fs::create_dir(&elsewhere).unwrap();
         fs::write(elsewhere.join("shadow"), "this node's own").unwrap();
         let volume = |database| root.path().join("volume").join(format!("{database}"));
-        for database in Database::ALL {
+        for database in Database::DQLITE {
             fs::create_dir_all(root.path().join("volume")).unwrap();
             std::os::unix::fs::symlink(&elsewhere, volume(database)).unwrap();
         }

@@ -11,6 +11,7 @@ use two_node_ha_protocol::control::Status;
 
 use super::picture::{Node, Picture, Resync};
 use super::silence::Silence;
+use crate::mounts;
 use crate::observe::live;
 use crate::peer::client::Error;
 use crate::site::{NoAnswer, Site};
@@ -49,7 +50,7 @@ pub fn picture(site: &Site, within: Duration) -> Picture {
     });
     let seen = own.is_err().then(|| {
         let drbd = live::drbd(&site.runner, config);
-        (drbd, live::mount(paths, config).ok())
+        (drbd, mounts::of_volume(paths, config).ok())
     });
     let mut nodes = [
         Node {

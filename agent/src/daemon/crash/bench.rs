@@ -301,7 +301,7 @@ impl Bench {
             if !self.alive(index) {
                 continue;
             }
-            for database in Database::ALL {
+            for database in Database::DQLITE {
                 let running = node.running.borrow().get(database.name()).cloned();
                 let Some(Running {
                     opened,
@@ -396,7 +396,7 @@ impl Node {
         for path in ["/mnt", "/run/two-node-ha", "/var/lib"] {
             fs::create_dir_all(self.paths.at(Path::new(path))).unwrap();
         }
-        for database in Database::ALL {
+        for database in Database::DQLITE {
             let state = self.state(database);
             let raft = raft_directory(database, &state);
             fs::create_dir_all(&raft).unwrap();
@@ -424,7 +424,7 @@ impl Node {
             fs::write(k8sd.join("truststore").join(format!("{name}.yaml")), "x\n").unwrap();
         }
         for service in &self.config.k8s.services {
-            let database = Database::ALL.into_iter().find(|d| d.name() == service);
+            let database = Database::DQLITE.into_iter().find(|d| d.name() == service);
             let running = Running {
                 opened: database.and_then(|d| self.inode(d)),
                 voter: database.is_some() && index == 0,

@@ -41,7 +41,7 @@ fn a_full_or_read_only_disk_does_not_keep_a_voter_running() {
                 let refusing = refuse::begin(&bench, 0, fault, places, nth);
                 bench.release(0).unwrap();
                 let last = !refusing.has_begun();
-                for database in Database::ALL {
+                for database in Database::DQLITE {
                     let running = || {
                         bench.nodes[0]
                             .running

@@ -44,7 +44,7 @@ pub fn after(bench: &Bench, index: usize, change: &Change<'_>) {
 
 /// Checks I2, and that the empty mount point stays empty.
 fn check_links(node: &Node, mounted: bool) {
-    for database in Database::ALL {
+    for database in Database::DQLITE {
         let state = node.state(database);
         let volume = node.paths.on_volume(&node.config, database);
         let running = node.running.borrow().contains_key(database.name());
@@ -72,7 +72,7 @@ fn check_links(node: &Node, mounted: bool) {
 
 /// I1: a link, or a name in a database's directory, changes only while its service is stopped.
 fn check_not_running(node: &Node, path: &Path) {
-    for database in Database::ALL {
+    for database in Database::DQLITE {
         if !node.running.borrow().contains_key(database.name()) {
             continue;
         }
@@ -94,7 +94,7 @@ fn check_copy(node: &Node, path: &Path) {
     let Ok(Some(epoch)) = Epoch::read(&node.paths.epoch(&node.config)) else {
         return;
     };
-    for database in Database::ALL {
+    for database in Database::DQLITE {
         let volume = node.paths.on_volume(&node.config, database);
         if epoch.phase(database) == Phase::Pending && path.starts_with(volume) {
             let copy = takeover_copy::directory(&node.paths, &node.config, epoch.epoch)
@@ -151,7 +151,7 @@ pub fn at_rest(bench: &Bench, holder: usize) {
         .unwrap()
         .unwrap();
     assert!(epoch.is_complete() && epoch.owner == node.name);
-    for database in Database::ALL {
+    for database in Database::DQLITE {
         let raft_of = |state: &Path| raft::load(&raft_directory(database, state)).unwrap();
         let log = raft_of(&node.paths.on_volume(&node.config, database));
         // I9
@@ -193,7 +193,7 @@ pub fn at_rest(bench: &Bench, holder: usize) {
             State::SecondaryRunning
         };
         assert_eq!(status.state, wanted, "{}: {status:#?}", node.name);
-        for database in Database::ALL {
+        for database in Database::DQLITE {
             let running = node.running.borrow().get(database.name()).cloned().unwrap();
             assert_eq!(
                 running.voter,

@@ -320,7 +320,7 @@ impl Bench {
         for line in BufReader::new(stream).lines().map_while(Result::ok) {
             match serde_json::from_str(&line).unwrap() {
                 Response::Released => {
-                    for database in Database::ALL {
+                    for database in Database::DQLITE {
                         let runs = node.running.borrow().contains_key(database.name());
                         assert!(
                             !runs,
@@ -466,7 +466,7 @@ fn a_volume_that_was_taken_over_and_is_given_back_before_pacemaker_asks_is_taken
     let status = bench.statuses()[1].clone().unwrap();
     assert_eq!(status.owner.as_deref(), Some("hatwo"), "{status:#?}");
     assert_eq!((status.state, status.epoch), (State::PrimaryPrep, 2));
-    for database in Database::ALL {
+    for database in Database::DQLITE {
         let running = bench.nodes[1].running.borrow();
         assert!(!running.contains_key(database.name()), "{database}");
     }

@@ -20,7 +20,7 @@ use super::{
     BOTH_ON_FIRST, BOTH_ON_SECOND, Cut, Goal, PrintOnPanic, SECOND_ALONE, after, disk, invariants,
     log, plug_in, snap, step_size,
 };
-use crate::act;
+use crate::effect;
 
 thread_local! {
     /// The node whose agent is paused now.
@@ -66,7 +66,7 @@ impl Bench {
         if let Some((id, _)) = node.held.borrow_mut().take() {
             node.shared.borrow().as_ref().unwrap().drop_hold(id);
         }
-        let killed = act::pinned() && !self.pins_fail.get();
+        let killed = effect::pinned() && !self.pins_fail.get();
         self.unmount(index);
         killed
     }
@@ -75,7 +75,7 @@ impl Bench {
     pub fn release_by_unit(&self, index: usize) {
         let node = &self.nodes[index];
         let _ = fs::remove_file(node.paths.token());
-        for database in Database::ALL {
+        for database in Database::DQLITE {
             node.running.borrow_mut().remove(database.name());
         }
         let _ = fs::remove_file(snap::control_socket(node));

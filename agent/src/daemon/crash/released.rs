@@ -87,7 +87,7 @@ fn release_everywhere(bench: &Rc<Bench>, act: Goal) {
             "not left in that turn: {decision:#?}"
         );
         assert!(since.long_steps.get() <= 1, "it went on: {since:?}");
-        for database in Database::ALL {
+        for database in Database::DQLITE {
             assert!(!node.running.borrow().contains_key(database.name()));
         }
         power::before_each(None);

@@ -35,7 +35,7 @@ pub fn start(bench: &Bench, index: usize, service: &str) -> Said {
         opened: None,
         voter: false,
     };
-    if let Some(database) = Database::ALL.into_iter().find(|d| d.name() == service) {
+    if let Some(database) = Database::DQLITE.into_iter().find(|d| d.name() == service) {
         if !bench.gates_open.get() && !gate_opens(node, database) {
             return Ok(Ok(()));
         }
@@ -215,7 +215,7 @@ pub fn leave_tarballs(bench: &Bench, index: usize) {
     let Node { paths, config, .. } = &bench.nodes[index];
     let epoch = Epoch::read(&paths.epoch(config)).unwrap().unwrap();
     let bundle = paths.volume_bundle(config, epoch.epoch);
-    for database in Database::ALL {
+    for database in Database::DQLITE {
         let raft = raft_directory(database, &paths.on_volume(config, database));
         let tarball = File::create(bundle.join(format!("{database}.tar.gz"))).unwrap();
         let gz = flate2::write::GzEncoder::new(tarball, flate2::Compression::fast());

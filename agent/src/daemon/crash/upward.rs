@@ -178,7 +178,7 @@ fn refuse(bench: &Rc<Bench>, act: Goal, case: &Case, from: u64, then: Then) -> b
 }
 
 fn one_voter_at_most(bench: &Bench) {
-    for database in Database::ALL {
+    for database in Database::DQLITE {
         let runs = |index: &usize| {
             let running = bench.nodes[*index].running.borrow();
             bench.alive(*index) && running.get(database.name()).is_some_and(|r| r.voter)
@@ -195,7 +195,7 @@ fn nothing_runs(bench: &Bench, index: usize, refusing: &Refusing) {
         && refusing.fault == Fault::ReadOnly
         && refusing.places.contains(&FileSystem::Run);
     assert!(stays || !node.paths.token().exists(), "the token is there");
-    for database in Database::ALL {
+    for database in Database::DQLITE {
         let running = || node.running.borrow().contains_key(database.name());
         assert!(!running(), "{database} runs");
         // A start by k8sd or a person has to fail, too, even if the token could not be removed.

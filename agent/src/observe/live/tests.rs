@@ -1,8 +1,10 @@
 //! Observations of a node that leaves the Kubernetes cluster and joins it again.
 
 use std::fs;
+use std::path::Path;
 
 use two_node_ha_dqlite::{NodeInfo, Role as Raft, write_info};
+use two_node_ha_node::database::raft_directory;
 use two_node_ha_planner::world;
 
 use super::*;
@@ -22,7 +24,7 @@ impl Node {
             config: world::config(),
             root,
         };
-        for database in Database::ALL {
+        for database in Database::DQLITE {
             fs::create_dir_all(raft_directory(database, &node.state(database))).unwrap();
         }
         node
@@ -58,7 +60,7 @@ impl Node {
 #[test]
 fn a_node_is_seen_to_be_out_of_the_cluster_then_to_join_it_and_then_to_be_another_member() {
     let node = Node::new();
-    for database in Database::ALL {
+    for database in Database::DQLITE {
         node.member(&node.paths.spare(database), database, 5);
         assert_eq!(node.seen(database).original, Contents::NoMember);
         // k8sd has joined, and the services start next.

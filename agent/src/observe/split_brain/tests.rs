@@ -15,7 +15,7 @@ use super::*;
 fn looked_at(logs: Logs<'_>, asked: impl Fn() + 'static) -> Side {
     let root = tempfile::tempdir().unwrap();
     let (config, paths) = (world::config(), Paths::rooted(root.path().into()));
-    for database in Database::ALL {
+    for database in Database::DQLITE {
         let raft = raft_directory(database, &paths.on_volume(&config, database));
         fs::create_dir_all(&raft).unwrap();
         fs::write(raft.join("open-1"), [0; 4096]).unwrap();

@@ -3,9 +3,6 @@
 use crate::reader::{Fault, Reader};
 use crate::schema::{Backing, Config};
 
-/// The tracks of the k8s snap that have k8s-dqlite, by the second number of 1.N.
-const WITH_K8S_DQLITE: std::ops::RangeInclusive<u32> = 31..=35;
-
 /// Warns of values that are allowed but unsafe.
 pub(crate) fn warnings(r: &mut Reader<'_>, c: &Config) {
     if let Backing::Device(path) = &c.volume.backing {
@@ -24,16 +21,16 @@ pub(crate) fn warnings(r: &mut Reader<'_>, c: &Config) {
     }
     let channel = &c.k8s.snap_channel;
     let minor = minor(channel);
-    if minor.is_some_and(|minor| !WITH_K8S_DQLITE.contains(&minor))
-        && r.usable(&["k8s.snap_channel"])
-    {
-        let (least, most) = (WITH_K8S_DQLITE.start(), WITH_K8S_DQLITE.end());
+    let (tracks, datastore) = (&c.k8s.distribution.tracks, c.k8s.datastore());
+    if minor.is_some_and(|minor| !tracks.contains(&minor)) && r.usable(&["k8s.snap_channel"]) {
+        let (least, most) = (tracks.start(), tracks.end());
         let fault = Fault::from(format!(
-            "the snap of `{channel}` has no k8s-dqlite, the datastore that is kept alive here"
+            "the snap of `{channel}` has no {datastore}, the datastore that is kept alive here"
         ))
         .public("the snap of that channel has no k8s-dqlite")
         .help(format!(
-            "the tracks 1.{least} to 1.{most} have it: snap_channel = \"1.{most}-classic/stable\""
+            "the tracks 1.{least} to 1.{most} have it: snap_channel = \"{}\"",
+            c.k8s.distribution.newest_channel()
         ));
         r.warning_at("k8s.snap_channel", 0, fault);
     }

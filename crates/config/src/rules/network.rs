@@ -134,12 +134,10 @@ const K8S: [(u16, &str); 5] = [
 ];
 
 fn ports(r: &mut Reader<'_>, c: &Config) {
-    let tcp = [
-        ("peer.ssh_port", c.peer.ssh_port),
-        ("k8s.k8s_dqlite_port", c.k8s.k8s_dqlite_port),
-        ("k8s.k8sd_port", c.k8s.k8sd_port),
-        ("drbd.port", c.drbd.port),
-    ];
+    let stores = c.k8s.distribution.stores().rev();
+    let mut tcp = vec![("peer.ssh_port", c.peer.ssh_port)];
+    tcp.extend(stores.map(|store| (store.port_key, c.k8s.port(store.database))));
+    tcp.push(("drbd.port", c.drbd.port));
     for (i, (path, port)) in tcp.iter().enumerate() {
         let other = tcp[..i].iter().find(|(_, p)| p == port);
         if let Some((other, _)) = other {

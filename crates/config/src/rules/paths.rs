@@ -17,9 +17,12 @@ fn text(path: &Path) -> &str {
 
 pub(crate) fn check(r: &mut Reader<'_>, c: &Config) {
     let mount = ("volume.mount_point", text(&c.volume.mount_point));
-    let dqlite = ("k8s.k8s_dqlite_dir", text(&c.k8s.k8s_dqlite_dir));
-    let k8sd = ("k8s.k8sd_dir", text(&c.k8s.k8sd_dir));
-    let mut all = vec![dqlite, k8sd, mount];
+    let stores = c.k8s.distribution.stores().rev();
+    let states: Vec<_> = stores
+        .map(|store| (store.directory_key, text(c.k8s.directory(store.database))))
+        .collect();
+    let mut all = states.clone();
+    all.push(mount);
     if let Backing::File { path, symlink, .. } = &c.volume.backing {
         all.push(("volume.backing_file", text(path)));
         if symlink == &c.volume.device {
@@ -65,7 +68,7 @@ pub(crate) fn check(r: &mut Reader<'_>, c: &Config) {
     if let Some(value) = &c.metrics.textfile {
         lies_on_volume(r, mount.1, "metrics.textfile", value);
     }
-    copies(r, c, &[dqlite, k8sd]);
+    copies(r, c, &states);
 }
 
 /// Checks that the directory of the copies has no other use.

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use two_node_ha_config::Facts;
 
-use crate::database::Database;
+use crate::Database;
 use crate::observation::{
     Directories, Drbd, Known, Mount, MountPoint, PeerNode, Promotion, Request, Services, Snap,
 };

@@ -4,12 +4,14 @@
 //! writes this node's new identity early, and continues to work with the services for minutes. The join fails if the
 //! services are stopped or the directories are replaced by links during that time.
 
+use two_node_ha_config::Config;
+
 use super::{Decision, State, Step};
 use crate::Database;
 use crate::observation::{Contents, Directories, LinkTarget, Observation};
 
 /// The decision while this node is not a member of the cluster; `None` once it is.
-pub(super) fn plan(o: &Observation) -> Option<Decision> {
+pub(super) fn plan(o: &Observation, config: &Config) -> Option<Decision> {
     let holds = |wanted: &Contents| {
         let mut all = o.databases.values();
         all.any(|d| d.leads == LinkTarget::Directory && d.original == *wanted)
@@ -21,7 +23,7 @@ pub(super) fn plan(o: &Observation) -> Option<Decision> {
         ));
     }
     let k8sd = o.databases.get(&Database::K8sd)?;
-    let datastore = o.databases.get(&Database::K8sDqlite)?;
+    let datastore = o.databases.get(&config.k8s.datastore())?;
     // `k8s remove-node` deletes the datastore's link first, and has the services but k8sd stopped without waiting for
     // them. If the agent stopped k8sd now, or put the link back, this node would pass for a spare without being a
     // member.
@@ -30,7 +32,7 @@ pub(super) fn plan(o: &Observation) -> Option<Decision> {
         return Some(Decision::wait(
             State::Syncing,
             "`k8s remove-node` is at work here, and k8sd is left alone until it has ended. Where nobody has typed that, \
-             `snap stop k8s` has the state directory of k8s-dqlite put back",
+             `snap stop k8s` has the state directory of the datastore put back",
         ));
     }
     let is_empty =

@@ -5,7 +5,6 @@
 use two_node_ha_config::Config;
 
 use super::{Decision, State, Step, rest};
-use crate::Distribution;
 use crate::observation::{Observation, Request, Services};
 
 /// Leaves the services to snapd during a refresh, and restarts those that still run from the old revision after it.
@@ -83,7 +82,8 @@ fn restart_outdated(o: &Observation, config: &Config, decision: &mut Decision) {
         return;
     }
     let writes = |name: &String| {
-        name == Distribution::of(config).datastore() || config.k8s.datastore_services.contains(name)
+        name == config.k8s.distribution.datastore.service
+            || config.k8s.datastore_services.contains(name)
     };
     // The databases restart before the other services, which are their clients.
     decision.steps = if o.snap.outdated.iter().any(writes) {

@@ -66,7 +66,7 @@ pub(super) fn plan(o: &Observation, config: &Config) -> Decision {
             waiting_state(o),
             format!("{} does not answer: {why}", o.peer),
         ),
-        Asked::Answer(report) if report.voter => follow_voter(o, report),
+        Asked::Answer(report) if report.voter => follow_voter(o, config, report),
         Asked::Answer(report) => Decision::wait(
             waiting_state(o),
             format!("{} runs no voter yet (it is {})", o.peer, report.state),
@@ -85,7 +85,7 @@ fn waiting_state(o: &Observation) -> State {
 }
 
 /// Plans for a node whose peer runs a confirmed voter.
-fn follow_voter(o: &Observation, report: &Report) -> Decision {
+fn follow_voter(o: &Observation, config: &Config, report: &Report) -> Decision {
     if report.epoch < o.journal.highest_epoch {
         return Decision::blocked(
             format!(
@@ -99,7 +99,7 @@ fn follow_voter(o: &Observation, report: &Report) -> Decision {
         );
     }
     if !o.journal.is_plausible(report.epoch) {
-        return follow_implausible_epoch(o, report);
+        return follow_implausible_epoch(o, config, report);
     }
     if report.epoch > o.journal.highest_epoch {
         return Decision::act(
@@ -108,7 +108,7 @@ fn follow_voter(o: &Observation, report: &Report) -> Decision {
             "an older volume must be recognisable from now on",
         );
     }
-    become_spare(o, report.epoch)
+    become_spare(o, config, report.epoch)
 }
 
 /// Whether the epoch of the peer's voter is implausible to this node, but DRBD has both copies equal. The volume here
@@ -121,7 +121,7 @@ pub(super) fn is_confirmed_by_volume(o: &Observation, report: &Report) -> bool {
 /// backup, or the report is wrong. The epoch is not remembered, since a wrong number could keep this node from taking
 /// over for ever. Until both copies are equal nothing here is changed for that epoch. Once they are, a takeover reads
 /// the real epoch from the volume.
-fn follow_implausible_epoch(o: &Observation, report: &Report) -> Decision {
+fn follow_implausible_epoch(o: &Observation, config: &Config, report: &Report) -> Decision {
     let said = format!(
         "{} says that it runs a voter of epoch {}, and this node knows {}",
         o.peer, report.epoch, o.journal.highest_epoch
@@ -140,7 +140,7 @@ fn follow_implausible_epoch(o: &Observation, report: &Report) -> Decision {
         )
         .warning(warning);
     }
-    let decision = become_spare(o, report.epoch);
+    let decision = become_spare(o, config, report.epoch);
     // A node that knows no epoch is new, and needs no warning.
     if o.journal.highest_epoch == 0 {
         return decision;
@@ -153,8 +153,8 @@ fn follow_implausible_epoch(o: &Observation, report: &Report) -> Decision {
 }
 
 /// Makes this node the spare of this epoch.
-fn become_spare(o: &Observation, epoch: u64) -> Decision {
-    if let Some(decision) = member::plan(o) {
+fn become_spare(o: &Observation, config: &Config, epoch: u64) -> Decision {
+    if let Some(decision) = member::plan(o, config) {
         return decision;
     }
     let originals: Vec<_> = o

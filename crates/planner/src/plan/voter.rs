@@ -9,11 +9,11 @@ use super::{
     Decision, State, Step, Target, configuration, doubt, health, stale_constraint, stop_if_needed,
     suspended_io,
 };
+use crate::Database;
 use crate::observation::{
     Asked, Contents, Directories, Known, LinkTarget, Mount, Observation, Role, Services,
 };
 use crate::record::{Epoch, Phase};
-use crate::{Database, databases};
 
 pub(super) fn plan(o: &Observation, config: &Config) -> Decision {
     if let Some(failure) = &o.failure {
@@ -254,6 +254,9 @@ fn check_movable(o: &Observation, database: Database, d: &Directories) -> Option
 
 /// Plans for a volume with the databases of a known epoch.
 pub(super) fn with_epoch(o: &Observation, config: &Config, epoch: &Epoch) -> Decision {
+    if let Some(blocked) = check_databases(o, epoch) {
+        return blocked;
+    }
     let number = epoch.epoch;
     match Claim::of(o, epoch) {
         Claim::Running => health::plan(o).unwrap_or_else(|| {
@@ -292,6 +295,24 @@ pub(super) fn with_epoch(o: &Observation, config: &Config, epoch: &Epoch) -> Dec
     }
 }
 
+/// Blocks if the volume's record names other databases than the configuration.
+fn check_databases(o: &Observation, epoch: &Epoch) -> Option<Decision> {
+    if o.databases.keys().eq(epoch.databases.keys()) {
+        return None;
+    }
+    let recorded: Vec<_> = epoch.databases.keys().map(|d| d.name()).collect();
+    let configured: Vec<_> = o.databases.keys().map(|d| d.name()).collect();
+    Some(Decision::blocked(
+        format!(
+            "the volume's record names the databases [{}], and the configuration [{}]",
+            recorded.join(", "),
+            configured.join(", ")
+        ),
+        "compare [k8s] in /etc/two-node-ha.toml with epoch.json on the volume; see two-node-ha-runbook(7), \
+         \"The record on the volume cannot be read\"",
+    ))
+}
+
 /// Remembers an epoch that is new to this node, and blocks if the peer may have a newer one.
 fn check_epoch(o: &Observation, epoch: u64) -> Option<Decision> {
     if epoch > o.journal.highest_epoch {
@@ -322,7 +343,7 @@ fn restart(o: &Observation, config: &Config, epoch: &Epoch) -> Decision {
     let mut steps: Vec<Step> = stop_if_needed(o).into_iter().collect();
     steps.push(Step::RenewEpoch(epoch.epoch.saturating_add(1)));
     steps.extend(flips(o, epoch));
-    steps.extend(databases(config).map(Step::Recover));
+    steps.extend(config.k8s.databases().map(Step::Recover));
     steps.extend([Step::StartServices, Step::ConfirmVoter]);
     Decision::act(State::Recovering, steps, newer_log).because(peer)
 }
@@ -482,7 +503,9 @@ fn recoveries(o: &Observation, config: &Config, epoch: &Epoch) -> Result<Vec<Ste
         steps.push(Step::BeginEpoch);
     }
     steps.extend(
-        databases(config)
+        config
+            .k8s
+            .databases()
             .filter(|d| !begun || epoch.phase(*d) == Phase::Pending)
             .map(Step::Recover),
     );

@@ -60,8 +60,8 @@ impl Versioned for Epoch {
 impl Epoch {
     /// The first epoch, in which `owner` has moved its databases onto the volume.
     #[must_use]
-    pub fn first(owner: &str) -> Self {
-        Self::new(1, owner, Phase::Done)
+    pub fn first(owner: &str, databases: impl IntoIterator<Item = Database>) -> Self {
+        Self::new(1, owner, databases, Phase::Done)
     }
 
     /// The next epoch, in which `owner` takes over and every database is pending.
@@ -73,7 +73,12 @@ impl Epoch {
             confirmed: self.confirmed.clone(),
             taken: self.taken.clone(),
             // Real takeovers never reach the maximum, but a manipulated record may contain it.
-            ..Self::new(self.epoch.saturating_add(1), owner, Phase::Pending)
+            ..Self::new(
+                self.epoch.saturating_add(1),
+                owner,
+                self.databases.keys().copied(),
+                Phase::Pending,
+            )
         }
     }
 
@@ -81,16 +86,21 @@ impl Epoch {
     fn carried_on(&self) -> BTreeMap<Database, String> {
         let pending = |d: &Database| self.phase(*d) == Phase::Pending;
         let carried = |d| Some((d, self.expected_voter(d)?.to_owned()));
-        let all = Database::ALL.into_iter().filter(pending);
+        let all = self.databases.keys().copied().filter(pending);
         all.filter_map(carried).collect()
     }
 
-    fn new(epoch: u64, owner: &str, phase: Phase) -> Self {
+    fn new(
+        epoch: u64,
+        owner: &str,
+        databases: impl IntoIterator<Item = Database>,
+        phase: Phase,
+    ) -> Self {
         Self {
             format: Self::VERSION,
             epoch,
             owner: owner.to_owned(),
-            databases: Database::ALL.into_iter().map(|d| (d, phase)).collect(),
+            databases: databases.into_iter().map(|d| (d, phase)).collect(),
             from: None,
             carries: BTreeMap::new(),
             confirmed: BTreeMap::new(),
@@ -141,22 +151,21 @@ impl Epoch {
     /// Whether every database has been recovered by the owner.
     #[must_use]
     pub fn is_complete(&self) -> bool {
-        Database::ALL
-            .into_iter()
-            .all(|d| self.phase(d) == Phase::Done)
+        !self.databases.is_empty() && self.databases.values().all(|phase| *phase == Phase::Done)
     }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::world::first_epoch;
 
     #[test]
     fn a_takeover_raises_the_epoch_by_one_and_leaves_every_database_pending() {
-        let second = Epoch::first("haone").taken_over_by("hatwo");
+        let second = first_epoch("haone").taken_over_by("hatwo");
         assert_eq!((second.epoch, second.owner.as_str()), (2, "hatwo"));
         assert!(
-            Database::ALL
+            Database::DQLITE
                 .into_iter()
                 .all(|d| second.phase(d) == Phase::Pending)
         );
@@ -165,7 +174,7 @@ mod tests {
 
     #[test]
     fn a_database_that_an_epoch_never_recovered_carries_its_identity_into_the_next() {
-        let mut second = Epoch::first("haone").taken_over_by("hatwo");
+        let mut second = first_epoch("haone").taken_over_by("hatwo");
         second.mark_recovered(Database::K8sd);
         let third = second.taken_over_by("haone");
         assert_eq!(third.expected_voter(Database::K8sd), Some("hatwo"));
@@ -177,8 +186,8 @@ mod tests {
 
     #[test]
     fn a_database_that_is_recovered_once_more_carries_its_owners_identity_already() {
-        let mut second = Epoch::first("haone").taken_over_by("hatwo");
-        Database::ALL
+        let mut second = first_epoch("haone").taken_over_by("hatwo");
+        Database::DQLITE
             .into_iter()
             .for_each(|d| second.mark_recovered(d));
         second.mark_pending(Database::K8sDqlite);
@@ -190,7 +199,7 @@ mod tests {
 
     #[test]
     fn a_takeover_keeps_what_was_confirmed_and_what_has_become_a_base() {
-        let mut first = Epoch::first("haone");
+        let mut first = first_epoch("haone");
         let end = Position { term: 3, index: 50 };
         first.confirmed.insert(Database::K8sd, end);
         let stray = StrayEntries {
@@ -210,7 +219,7 @@ mod tests {
 
     #[test]
     fn a_record_without_what_was_added_since_still_reads() {
-        let second = Epoch::first("haone").taken_over_by("hatwo");
+        let second = first_epoch("haone").taken_over_by("hatwo");
         let text = serde_json::to_string(&second).unwrap();
         assert!(!text.contains("carries"), "{text}");
         assert_eq!(serde_json::from_str::<Epoch>(&text).unwrap(), second);

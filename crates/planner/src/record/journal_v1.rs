@@ -11,7 +11,7 @@ pub(super) fn step(sentence: &str) -> Option<Step> {
     let number = |before: &str, after: &str| between(before, after)?.parse().ok();
     let database = |before: &str, after: &str| {
         let name = between(before, after)?;
-        Database::ALL.into_iter().find(|d| d.name() == name)
+        Database::DQLITE.into_iter().find(|d| d.name() == name)
     };
     let of_the_volume = "record on the volume that epoch ";
     Some(match sentence {

@@ -82,7 +82,7 @@ impl Effect {
 
     /// Whether the task needs the journal, as [`Step::needs_the_journal`] says.
     pub fn needs_the_journal(self) -> bool {
-        let database = |d: usize| Database::ALL[d];
+        let database = |d: usize| Database::DQLITE[d];
         let step = match self {
             Self::RemoveConstraint => Step::RemoveConstraint(String::new()),
             Self::AskFencePeer => Step::AskFencePeer,

@@ -368,7 +368,7 @@ impl Driver<'_> {
         let next = record(&world.nodes[n].volume).taken_over_by(NAMES[n]);
         world.write(n, |v| {
             v.carries = [0, 1].map(|d| {
-                let voter = next.expected_voter(Database::ALL[d]);
+                let voter = next.expected_voter(Database::DQLITE[d]);
                 usize::from(voter == Some(NAMES[1]))
             });
             v.owner = n;

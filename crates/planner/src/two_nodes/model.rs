@@ -180,7 +180,7 @@ pub enum Question {
     Silence,
 }
 
-/// The index of a database in [`Database::ALL`].
+/// The index of a database in [`Database::DQLITE`].
 pub fn index(database: Database) -> usize {
     match database {
         Database::K8sd => 0,

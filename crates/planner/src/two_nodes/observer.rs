@@ -94,7 +94,7 @@ impl NodeView {
             epoch: self.volume_seen.0.into(),
             owner: owner(self.volume_seen.1),
         });
-        for database in Database::ALL {
+        for database in Database::DQLITE {
             let of = self.spare_epoch[index(database)];
             if of > 0 {
                 journal.spare_epoch.insert(database, of.into());
@@ -104,7 +104,7 @@ impl NodeView {
             true => seen::Role::Primary,
             false => seen::Role::Secondary,
         };
-        let databases = Database::ALL.map(|d| (d, self.directories(d, mutant)));
+        let databases = Database::DQLITE.map(|d| (d, self.directories(d, mutant)));
         Observed {
             drbd: seen::Drbd {
                 role: role(self.primary),
@@ -249,14 +249,15 @@ fn stray_entries(taken: Taken) -> StrayEntries {
 /// The record of a volume, as it is on the disk.
 pub fn record(volume: &Volume) -> Epoch {
     let carries = volume.carries;
-    let mut record = Epoch::first(NAMES[carries[DQLITE]]).taken_over_by(NAMES[volume.owner]);
+    let mut record =
+        Epoch::first(NAMES[carries[DQLITE]], Database::DQLITE).taken_over_by(NAMES[volume.owner]);
     record.epoch = volume.epoch.into();
     if carries[0] != carries[1] {
         record
             .carries
             .insert(Database::K8sd, NAMES[carries[0]].into());
     }
-    for database in Database::ALL {
+    for database in Database::DQLITE {
         let phase = match volume.done[index(database)] {
             true => Phase::Done,
             false => Phase::Pending,

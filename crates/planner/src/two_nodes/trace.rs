@@ -268,7 +268,7 @@ fn handler_words(operation: handler::Operation, peer: &str) -> Option<String> {
 }
 
 fn effect_words(effect: Effect) -> String {
-    let name = |d: usize| Database::ALL[d].name();
+    let name = |d: usize| Database::DQLITE[d].name();
     match effect {
         Effect::RemoveConstraint => "take the fencing constraint away".into(),
         Effect::AskFencePeer => "have DRBD ask fence-peer again".into(),

@@ -14,12 +14,13 @@ mod watches;
 
 use std::time::Duration;
 
+use crate::world::first_epoch;
 use two_node_ha_config::facts;
 
 use super::*;
 use crate::Database;
 use crate::observation::*;
-use crate::record::{Epoch, Phase};
+use crate::record::Phase;
 use crate::world::{booted, config, each, given_the_volume, observed, report};
 
 const NOW: Moment = Duration::ZERO;
@@ -71,10 +72,10 @@ fn voter() -> Observation {
     let mut o = booted();
     given_the_volume(
         &mut o,
-        Known::Present(Epoch::first("hatwo").taken_over_by("haone")),
+        Known::Present(first_epoch("hatwo").taken_over_by("haone")),
     );
     if let Known::Present(epoch) = &mut o.epoch {
-        for database in Database::ALL {
+        for database in Database::DQLITE {
             epoch.databases.insert(database, Phase::Done);
         }
     }

@@ -2,6 +2,7 @@
 
 use super::*;
 use crate::report::Report;
+use crate::world::first_epoch;
 
 fn at_work(machine: &mut Machine, work: Work) {
     machine.turn = Turn::Executing(work);
@@ -117,7 +118,7 @@ fn looks_and_tasks_never_overlap_whatever_happens_meanwhile() {
 fn a_volume_is_taken_over_ahead_once_it_is_mounted_and_not_again_while_it_is_about_to_be_unmounted()
 {
     let mut o = booted();
-    given_the_volume(&mut o, Known::Present(Epoch::first("hatwo")));
+    given_the_volume(&mut o, Known::Present(first_epoch("hatwo")));
     o.journal.highest_epoch = 1;
     (o.request, o.failover_unit) = (Request::None, false);
     (o.drbd.connected, o.drbd.equal) = (false, false);

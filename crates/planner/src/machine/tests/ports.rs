@@ -1,6 +1,7 @@
 //! When this node refuses connections to the databases' ports on the peer.
 
 use super::*;
+use crate::world::first_epoch;
 
 /// haone holds the role and waits for the mount. Its peer is away, and nothing is refused yet.
 fn taking_over() -> (Machine, Observation) {
@@ -15,7 +16,7 @@ fn taking_over() -> (Machine, Observation) {
 /// The volume belonged to hatwo, which DRBD has lost.
 fn alone() -> Observation {
     let mut o = booted();
-    let mut epoch = Epoch::first("haone").taken_over_by("hatwo");
+    let mut epoch = first_epoch("haone").taken_over_by("hatwo");
     for phase in epoch.databases.values_mut() {
         *phase = Phase::Done;
     }

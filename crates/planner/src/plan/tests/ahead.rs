@@ -3,7 +3,7 @@
 use two_node_ha_dqlite::Position;
 
 use crate::observation::*;
-use crate::record::{Epoch, Phase};
+use crate::record::Phase;
 use crate::world::*;
 use crate::{Database, Decision, State, Step, Target};
 
@@ -17,7 +17,7 @@ fn spare() -> Observation {
 /// The same node with hatwo's volume mounted, and hatwo dead.
 fn mounted() -> Observation {
     let mut o = spare();
-    given_the_volume(&mut o, Known::Present(Epoch::first("hatwo")));
+    given_the_volume(&mut o, Known::Present(first_epoch("hatwo")));
     o.journal.highest_epoch = 1;
     o.request = Request::None;
     (o.failover_unit, o.just_mounted) = (false, true);
@@ -117,7 +117,7 @@ fn a_node_that_pacemaker_may_have_given_up_says_where_to_read_on() {
 #[test]
 fn half_of_it_goes_on_whether_or_not_pacemaker_has_come_to_ask() {
     let mut o = mounted();
-    let mut epoch = Epoch::first("hatwo").taken_over_by("haone");
+    let mut epoch = first_epoch("hatwo").taken_over_by("haone");
     epoch.mark_recovered(Database::K8sd);
     assert_eq!(epoch.phase(Database::K8sDqlite), Phase::Pending);
     o.journal.highest_epoch = epoch.epoch;

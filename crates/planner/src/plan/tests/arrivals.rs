@@ -70,7 +70,7 @@ struct Then {
 impl Then {
     fn of(o: &Observation) -> Self {
         let done = |epoch: &Epoch| {
-            let all = Database::ALL.into_iter();
+            let all = Database::DQLITE.into_iter();
             all.filter(|d| epoch.phase(*d) == Phase::Done).collect()
         };
         Self {
@@ -92,7 +92,7 @@ impl Then {
     }
 
     fn is_own(&self) -> bool {
-        self.own.len() == Database::ALL.len()
+        self.own.len() == Database::DQLITE.len()
     }
 
     fn take(&mut self, o: &Observation, step: &Step) -> Result<(), &'static str> {

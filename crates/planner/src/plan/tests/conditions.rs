@@ -20,7 +20,7 @@ fn holding(epoch: Epoch) -> Observation {
 
 /// haone, the running and confirmed voter of its own first epoch.
 fn voter() -> Observation {
-    let mut o = holding(Epoch::first("haone"));
+    let mut o = holding(first_epoch("haone"));
     (o.services, o.token, o.confirmed) = (Services::Running, true, true);
     each(&mut o, |d| d.leads = LinkTarget::ToVolume);
     let decision = decide(&o);
@@ -66,7 +66,7 @@ fn waits(decision: &Decision, state: State, word: &str) {
 #[test]
 fn a_mounted_volume_is_left_alone_until_drbd_calls_this_node_primary() {
     for role in [Role::Secondary, Role::Unknown] {
-        for mut o in [holding(Epoch::first("hatwo")), voter()] {
+        for mut o in [holding(first_epoch("hatwo")), voter()] {
             o.drbd.role = role;
             waits(&decide(&o), State::PrimaryPrep, "does not call");
         }
@@ -112,7 +112,7 @@ fn a_peer_that_runs_is_stopped_before_the_first_start_and_one_that_does_not_is_n
 #[test]
 fn a_voter_of_which_one_link_leads_off_the_volume_has_not_arrived() {
     for confirmed in [true, false] {
-        for database in Database::ALL {
+        for database in Database::DQLITE {
             let mut o = voter();
             o.confirmed = confirmed;
             if let Some(d) = o.databases.get_mut(&database) {
@@ -135,10 +135,10 @@ fn a_voter_of_which_one_link_leads_off_the_volume_has_not_arrived() {
 #[test]
 fn a_voter_of_which_one_database_was_not_taken_over_has_not_arrived() {
     for confirmed in [true, false] {
-        for pending in Database::ALL {
+        for pending in Database::DQLITE {
             let mut o = voter();
             o.confirmed = confirmed;
-            let mut epoch = Epoch::first("haone");
+            let mut epoch = first_epoch("haone");
             epoch.databases.insert(pending, Phase::Pending);
             o.epoch = Known::Present(epoch);
             let steps = decide(&o).steps;
@@ -157,7 +157,7 @@ fn a_voter_of_which_one_database_was_not_taken_over_has_not_arrived() {
 
 #[test]
 fn a_peer_that_is_leaving_the_volume_still_runs_its_databases_until_it_says_that_it_does_not() {
-    let mut o = holding(Epoch::first("hatwo"));
+    let mut o = holding(first_epoch("hatwo"));
     let mut leaving = report(State::Draining, 1);
     leaving.datastore_running = true;
     o.peer_report = Asked::Answer(leaving.clone());
@@ -169,7 +169,7 @@ fn a_peer_that_is_leaving_the_volume_still_runs_its_databases_until_it_says_that
 
 #[test]
 fn a_peer_that_was_not_asked_is_asked_before_anything_else() {
-    let mut o = holding(Epoch::first("hatwo"));
+    let mut o = holding(first_epoch("hatwo"));
     (o.peer_node, o.peer_report) = (Asked::NotYet, Asked::NotYet);
     assert_eq!(decide(&o).steps, [Step::AskPacemaker, Step::AskPeer]);
     for node in [PeerNode::Online, PeerNode::Lost, PeerNode::Unknown] {
@@ -218,8 +218,8 @@ fn pacemaker_hears_that_the_volume_is_free_only_when_it_has_asked() {
 fn what_was_renewed_on_the_volume_is_kept_only_while_it_is_mounted_for_writing() {
     let mut o = voter();
     o.request = Request::Release;
-    let leaves = Database::ALL.map(Step::Leave);
-    let flips = Database::ALL.map(|database| Step::Flip(database, Target::Spare));
+    let leaves = Database::DQLITE.map(Step::Leave);
+    let flips = Database::DQLITE.map(|database| Step::Flip(database, Target::Spare));
     for (mount, expected) in [
         (Mount::ReadWrite, &leaves),
         (Mount::ReadOnly, &flips),
@@ -273,15 +273,15 @@ fn beside_a_longer_log(epoch: Epoch, of: u64) -> Observation {
 #[test]
 fn a_log_of_before_an_epoch_that_had_only_begun_still_counts_in_the_next_one() {
     // hatwo began epoch 2 and recovered nothing, so neither epoch has adopted what was written in epoch 1.
-    let begun = Epoch::first("haone").taken_over_by("hatwo");
+    let begun = first_epoch("haone").taken_over_by("hatwo");
     let o = beside_a_longer_log(begun.taken_over_by("haone"), 1);
     assert_eq!(decide(&o).steps, [Step::FetchLogs]);
 }
 
 #[test]
 fn a_log_of_before_an_epoch_that_had_recovered_its_databases_counts_no_more() {
-    let mut whole = Epoch::first("hatwo").taken_over_by("haone");
-    for database in Database::ALL {
+    let mut whole = first_epoch("hatwo").taken_over_by("haone");
+    for database in Database::DQLITE {
         whole.mark_recovered(database);
     }
     let next = whole.taken_over_by("haone");
@@ -297,7 +297,7 @@ fn a_log_of_before_an_epoch_that_had_recovered_its_databases_counts_no_more() {
 #[test]
 fn a_node_that_is_not_where_it_should_be_says_once_what_has_kept_it_from_there() {
     let why = "could not lead k8sd onto the volume: no space";
-    let mut o = holding(Epoch::first("hatwo"));
+    let mut o = holding(first_epoch("hatwo"));
     o.last_failure = Some(why.into());
     let told = |o: &Observation| {
         let decision = decide(o);
@@ -344,7 +344,7 @@ fn while_nothing_is_known_of_a_voter_a_spare_that_runs_goes_on_and_one_that_does
 
 #[test]
 fn an_epoch_is_remembered_before_anything_is_done_on_a_volume_that_has_it_and_only_once() {
-    let mut o = holding(Epoch::first("hatwo"));
+    let mut o = holding(first_epoch("hatwo"));
     o.journal.highest_epoch = 0;
     assert_eq!(decide(&o).steps, [Step::RememberEpoch(1)]);
     o.journal.highest_epoch = 1;
@@ -354,7 +354,7 @@ fn an_epoch_is_remembered_before_anything_is_done_on_a_volume_that_has_it_and_on
 #[test]
 fn a_takeover_needs_no_more_than_the_identity_of_a_spare_but_a_first_days_directory_in_order() {
     let trap = Contents::Trap("half a log".into());
-    let mut o = holding(Epoch::first("hatwo"));
+    let mut o = holding(first_epoch("hatwo"));
     each(&mut o, |d| d.spare = trap.clone());
     assert_eq!(decide(&o).steps[0], Step::BeginEpoch);
     each(&mut o, |d| {

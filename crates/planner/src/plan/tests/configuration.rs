@@ -4,7 +4,6 @@ use two_node_ha_config::Difference;
 
 use super::observations::every_observation;
 use crate::observation::*;
-use crate::record::Epoch;
 use crate::world::*;
 use crate::{Decision, State, Step, Target, plan};
 
@@ -38,7 +37,7 @@ fn blocked(o: &Observation) -> Decision {
 /// haone, to which Pacemaker has given hatwo's volume.
 fn taking_over() -> Observation {
     let mut o = booted();
-    given_the_volume(&mut o, Known::Present(Epoch::first("hatwo")));
+    given_the_volume(&mut o, Known::Present(first_epoch("hatwo")));
     o.journal.highest_epoch = 1;
     o.peer_report = Asked::Answer(report(State::SecondaryRunning, 1));
     o
@@ -57,7 +56,7 @@ fn no_role_is_taken_over_from_a_node_that_lives_with_another_configuration() {
 #[test]
 fn the_owner_of_the_databases_goes_on_whatever_the_peer_says() {
     let mut o = taking_over();
-    o.epoch = Known::Present(Epoch::first("haone"));
+    o.epoch = Known::Present(first_epoch("haone"));
     let before = decide(&o);
     assert!(before.steps.contains(&Step::StartServices));
     change_mount_point(&mut o);
@@ -69,7 +68,7 @@ fn the_owner_of_the_databases_goes_on_whatever_the_peer_says() {
 fn a_takeover_that_was_begun_goes_on() {
     let mut o = taking_over();
     o.journal.highest_epoch = 2;
-    o.epoch = Known::Present(Epoch::first("hatwo").taken_over_by("haone"));
+    o.epoch = Known::Present(first_epoch("hatwo").taken_over_by("haone"));
     o.peer_stopped = true;
     let before = decide(&o);
     assert!(!before.steps.is_empty());
@@ -112,7 +111,7 @@ fn a_voter_and_a_spare_that_run_go_on_and_both_warn() {
     spare.peer_report = Asked::Answer(report(State::PrimaryRunning, 2));
     live(&mut spare, &report(State::PrimaryRunning, 2));
     let mut voter = taking_over();
-    voter.epoch = Known::Present(Epoch::first("haone"));
+    voter.epoch = Known::Present(first_epoch("haone"));
     each(&mut voter, |d| d.leads = LinkTarget::ToVolume);
     (voter.services, voter.token, voter.confirmed) = (Services::Running, true, true);
     for mut o in [spare, voter] {

@@ -18,8 +18,8 @@ fn doubt(copy: Option<&str>, found_kib: Option<u64>) -> Trust {
 }
 
 fn hatwos() -> Epoch {
-    let mut epoch = Epoch::first("haone").taken_over_by("hatwo");
-    Database::ALL
+    let mut epoch = first_epoch("haone").taken_over_by("hatwo");
+    Database::DQLITE
         .into_iter()
         .for_each(|d| epoch.mark_recovered(d));
     epoch

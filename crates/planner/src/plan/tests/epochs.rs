@@ -9,7 +9,7 @@ use crate::{Database, Decision, State, Step};
 fn reported(known: u64, said: u64) -> Observation {
     let mut o = booted();
     o.journal.highest_epoch = known;
-    o.journal.spare_epoch = Database::ALL.into_iter().map(|d| (d, known)).collect();
+    o.journal.spare_epoch = Database::DQLITE.into_iter().map(|d| (d, known)).collect();
     o.peer_report = Asked::Answer(report(State::PrimaryRunning, said));
     o
 }
@@ -54,7 +54,7 @@ fn a_number_from_a_peer_keeps_no_node_from_taking_over_what_it_has_a_whole_copy_
     o.peer_node = Asked::Answer(PeerNode::Down);
     given_the_volume(
         &mut o,
-        Known::Present(Epoch::first("haone").taken_over_by("hatwo")),
+        Known::Present(first_epoch("haone").taken_over_by("hatwo")),
     );
     let d = decide(&o);
     assert_ne!(d.state, State::Blocked, "{d:?}");
@@ -75,7 +75,7 @@ fn a_node_that_has_missed_several_takeovers_is_the_spare_once_both_copies_are_eq
             [Step::Rejoin(7)],
             "its directories are of another epoch"
         );
-        o.journal.spare_epoch = Database::ALL.into_iter().map(|d| (d, 7)).collect();
+        o.journal.spare_epoch = Database::DQLITE.into_iter().map(|d| (d, 7)).collect();
         assert_eq!(decide(&o).steps, [Step::StartServices]);
         (o.services, o.token) = (Services::Running, true);
         let d = decide(&o);
@@ -90,7 +90,7 @@ fn a_node_that_has_missed_several_takeovers_is_the_spare_once_both_copies_are_eq
         let d = decide(&o);
         assert_eq!((d.state, d.steps), (State::SecondaryRunning, Vec::new()));
         // A takeover reads the real epoch from the volume.
-        let mut volume = Epoch::first("hatwo");
+        let mut volume = first_epoch("hatwo");
         volume.epoch = 7;
         given_the_volume(&mut o, Known::Present(volume));
         assert_eq!(decide(&o).steps, [Step::RememberEpoch(7)]);
@@ -100,7 +100,7 @@ fn a_node_that_has_missed_several_takeovers_is_the_spare_once_both_copies_are_eq
 #[test]
 fn while_an_epoch_was_told_that_no_volume_has_proved_an_older_one_is_neither_taken_over_nor_moved_onto()
  {
-    let second = Epoch::first("haone").taken_over_by("hatwo");
+    let second = first_epoch("haone").taken_over_by("hatwo");
     let volumes = [Known::Present(second), Known::Absent];
     for (volume, known) in volumes.into_iter().zip([2, 0]) {
         let mut o = reported(known, 7);
@@ -122,7 +122,7 @@ fn while_an_epoch_was_told_that_no_volume_has_proved_an_older_one_is_neither_tak
 #[test]
 fn a_voter_that_runs_is_not_given_up_for_a_number() {
     let mut o = booted();
-    given_the_volume(&mut o, Known::Present(Epoch::first("haone")));
+    given_the_volume(&mut o, Known::Present(first_epoch("haone")));
     o.journal.highest_epoch = 1;
     (o.services, o.token, o.confirmed) = (Services::Running, true, true);
     each(&mut o, |d| d.leads = LinkTarget::ToVolume);
@@ -130,4 +130,25 @@ fn a_voter_that_runs_is_not_given_up_for_a_number() {
     o.peer_report = Asked::Answer(report(State::PrimaryRunning, u64::MAX));
     let d = decide(&o);
     assert_eq!(d.state, State::PrimaryRunning, "{d:?}");
+}
+
+#[test]
+fn a_record_that_names_other_databases_than_the_configuration_blocks() {
+    for owner in ["haone", "hatwo"] {
+        let mut o = booted();
+        o.journal.highest_epoch = 1;
+        given_the_volume(
+            &mut o,
+            Known::Present(Epoch::first(owner, [crate::Database::K8sd])),
+        );
+        let decision = decide(&o);
+        assert_eq!(
+            (decision.state, &decision.steps[..]),
+            (State::Blocked, &[][..])
+        );
+        assert!(
+            decision.reasons[0].contains("names the databases [k8sd]"),
+            "{decision:?}"
+        );
+    }
 }

@@ -6,7 +6,7 @@ use two_node_ha_dqlite::Position;
 
 use crate::Database;
 use crate::observation::*;
-use crate::record::{Epoch, Phase};
+use crate::record::Phase;
 use crate::report::{Report, SpareLog};
 use crate::world::*;
 use crate::{State, Step};
@@ -22,7 +22,7 @@ fn end(index: u64, here: bool, elsewhere: bool) -> End {
 fn voter() -> Observation {
     let mut o = booted();
     o.journal.highest_epoch = 1;
-    given_the_volume(&mut o, Known::Present(Epoch::first("haone")));
+    given_the_volume(&mut o, Known::Present(first_epoch("haone")));
     (o.services, o.token, o.confirmed) = (Services::Running, true, true);
     each(&mut o, |d| {
         d.leads = LinkTarget::ToVolume;
@@ -146,7 +146,7 @@ fn a_takeover_after_two_that_had_only_begun_suspects_no_handover() {
     // raft still names it.
     let mut o = booted();
     o.journal.highest_epoch = 3;
-    let begun = Epoch::first("hatwo").taken_over_by("haone");
+    let begun = first_epoch("hatwo").taken_over_by("haone");
     given_the_volume(&mut o, Known::Present(begun.taken_over_by("hatwo")));
     o.peer_node = Asked::Answer(PeerNode::Down);
     each(&mut o, |d| d.volume_log = Log::Ends(end(50, false, true)));
@@ -158,7 +158,7 @@ fn a_takeover_after_two_that_had_only_begun_suspects_no_handover() {
 fn survivor(own: LogRelation) -> Observation {
     let mut o = booted();
     o.journal.highest_epoch = 1;
-    given_the_volume(&mut o, Known::Present(Epoch::first("hatwo")));
+    given_the_volume(&mut o, Known::Present(first_epoch("hatwo")));
     o.peer_node = Asked::Answer(PeerNode::Down);
     each(&mut o, |d| d.volume_log = Log::Ends(end(50, false, true)));
     datastore(&mut o).volume_log = Log::Ends(end(51, true, true));
@@ -199,13 +199,13 @@ fn logs_that_have_parted_or_cannot_be_read_are_blocked_with_their_numbers() {
 fn a_damaged_database_on_the_volume_is_neither_taken_over_nor_started_and_it_is_said_what_to_type()
 {
     let mut own = survivor(LogRelation::Within);
-    own.epoch = Known::Present(Epoch::first("hatwo").taken_over_by(&own.node));
+    own.epoch = Known::Present(first_epoch("hatwo").taken_over_by(&own.node));
     own.journal.highest_epoch = 2;
     let mut complete = own.clone();
     let Known::Present(epoch) = &mut complete.epoch else {
         panic!()
     };
-    for database in Database::ALL {
+    for database in Database::DQLITE {
         epoch.mark_recovered(database);
     }
     for sound in [survivor(LogRelation::Within), own, complete] {
@@ -297,7 +297,7 @@ fn a_peer_with_just_what_the_volume_has_is_not_asked_for_it() {
 fn a_log_of_the_epoch_before_counts_until_the_database_was_recovered_in_this_one() {
     let mut o = survivor(LogRelation::Within);
     o.journal.highest_epoch = 2;
-    let mut epoch = Epoch::first("hatwo").taken_over_by("haone");
+    let mut epoch = first_epoch("hatwo").taken_over_by("haone");
     datastore(&mut o).volume_log = Log::Ends(end(50, false, true));
     o.peer_report = Asked::Answer(spare(1, end(60, false, true)));
     o.peer_stopped = true;
@@ -312,7 +312,7 @@ fn a_log_of_the_epoch_before_counts_until_the_database_was_recovered_in_this_one
 
 #[test]
 fn a_record_of_an_older_version_that_is_pending_leaves_the_voter_where_it_was_before() {
-    let mut epoch = Epoch::first("hatwo").taken_over_by("haone");
+    let mut epoch = first_epoch("hatwo").taken_over_by("haone");
     epoch.from = None;
     let mut o = survivor(LogRelation::Within);
     o.journal.highest_epoch = 2;

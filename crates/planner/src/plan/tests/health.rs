@@ -2,7 +2,6 @@
 
 use super::observations::every_observation;
 use crate::observation::*;
-use crate::record::Epoch;
 use crate::world::*;
 use crate::{Decision, State, Step, plan};
 
@@ -10,9 +9,9 @@ fn voter() -> Observation {
     let mut o = booted();
     given_the_volume(
         &mut o,
-        Known::Present(Epoch::first("hatwo").taken_over_by("haone")),
+        Known::Present(first_epoch("hatwo").taken_over_by("haone")),
     );
-    for database in crate::Database::ALL {
+    for database in crate::Database::DQLITE {
         if let Known::Present(epoch) = &mut o.epoch {
             epoch.databases.insert(database, crate::record::Phase::Done);
         }

@@ -4,7 +4,6 @@
 use crate::Database::{K8sDqlite, K8sd};
 use crate::Target::{Spare, Volume};
 use crate::observation::*;
-use crate::record::Epoch;
 use crate::world::*;
 use crate::{State, Step};
 
@@ -74,7 +73,7 @@ fn after_the_peers_power_loss_the_spare_becomes_the_voter_of_the_next_epoch() {
     o.token = true;
     given_the_volume(
         &mut o,
-        Known::Present(Epoch::first("hatwo").taken_over_by("hatwo")),
+        Known::Present(first_epoch("hatwo").taken_over_by("hatwo")),
     );
     o.epoch = match o.epoch {
         Known::Present(mut epoch) => {
@@ -127,7 +126,7 @@ fn a_voter_that_returns_from_the_dead_leaves_the_mount_point_and_rejoins_as_spar
 #[test]
 fn a_node_whose_own_disk_takes_no_change_is_off_the_volume_once_nothing_runs_there() {
     let mut o = booted();
-    given_the_volume(&mut o, Known::Present(Epoch::first("haone")));
+    given_the_volume(&mut o, Known::Present(first_epoch("haone")));
     o.services = Services::Running;
     o.token = true;
     each(&mut o, |d| d.leads = LinkTarget::ToVolume);
@@ -147,7 +146,7 @@ fn a_node_whose_own_disk_takes_no_change_is_off_the_volume_once_nothing_runs_the
 #[test]
 fn a_release_stops_the_voter_and_leaves_the_volume_before_pacemaker_hears_of_it() {
     let mut o = booted();
-    given_the_volume(&mut o, Known::Present(Epoch::first("haone")));
+    given_the_volume(&mut o, Known::Present(first_epoch("haone")));
     o.journal.highest_epoch = 1;
     o.services = Services::Running;
     o.token = true;
@@ -176,7 +175,7 @@ fn a_release_stops_the_voter_and_leaves_the_volume_before_pacemaker_hears_of_it(
 #[test]
 fn a_voter_whose_failover_unit_died_leaves_the_volume_at_once() {
     let mut o = booted();
-    given_the_volume(&mut o, Known::Present(Epoch::first("haone")));
+    given_the_volume(&mut o, Known::Present(first_epoch("haone")));
     o.services = Services::Running;
     o.token = true;
     each(&mut o, |d| d.leads = LinkTarget::ToVolume);
@@ -208,7 +207,7 @@ fn a_spare_has_not_arrived_while_a_handlers_constraint_keeps_it_from_being_promo
 #[test]
 fn a_voter_takes_its_handlers_constraint_away_once_both_copies_are_the_same() {
     let mut o = booted();
-    given_the_volume(&mut o, Known::Present(Epoch::first("haone")));
+    given_the_volume(&mut o, Known::Present(first_epoch("haone")));
     o.journal.highest_epoch = 1;
     (o.services, o.token, o.confirmed) = (Services::Running, true, true);
     each(&mut o, |d| d.leads = LinkTarget::ToVolume);
@@ -241,7 +240,7 @@ fn a_node_that_is_no_voter_takes_its_constraint_away_so_that_the_other_one_can_b
     let constraint = "drbd-fence-by-handler-r0-x";
     // Pacemaker has failed to make this node the voter.
     let mut failed = booted();
-    given_the_volume(&mut failed, Known::Present(Epoch::first("haone")));
+    given_the_volume(&mut failed, Known::Present(first_epoch("haone")));
     failed.failure = Some("its disk is full".into());
     // Pacemaker is between two attempts.
     let mut mounted = failed.clone();
@@ -277,7 +276,7 @@ fn a_node_that_is_no_voter_takes_its_constraint_away_so_that_the_other_one_can_b
 #[test]
 fn a_machine_that_shuts_down_starts_nothing_again_and_leaves_the_volume_only_when_asked() {
     let mut voter = booted();
-    given_the_volume(&mut voter, Known::Present(Epoch::first("haone")));
+    given_the_volume(&mut voter, Known::Present(first_epoch("haone")));
     voter.journal.highest_epoch = 1;
     voter.token = true;
     voter.services = Services::Partly;
@@ -301,7 +300,7 @@ fn a_machine_that_shuts_down_starts_nothing_again_and_leaves_the_volume_only_whe
 #[test]
 fn an_agent_that_was_restarted_leaves_the_running_voter_alone_until_the_holder_has_come_back() {
     let mut o = booted();
-    given_the_volume(&mut o, Known::Present(Epoch::first("haone")));
+    given_the_volume(&mut o, Known::Present(first_epoch("haone")));
     o.journal.highest_epoch = 1;
     o.services = Services::Running;
     o.token = true;
@@ -315,7 +314,7 @@ fn an_agent_that_was_restarted_leaves_the_running_voter_alone_until_the_holder_h
 fn the_volumes_owner_starts_again_without_a_recovery() {
     let mut o = booted();
     o.journal.highest_epoch = 1;
-    given_the_volume(&mut o, Known::Present(Epoch::first("haone")));
+    given_the_volume(&mut o, Known::Present(first_epoch("haone")));
     o.peer_node = Asked::Answer(PeerNode::Down);
     let (taken, end) = live(&mut o, &report(State::Probing, 0));
     assert!(
@@ -334,7 +333,7 @@ fn after_a_power_cut_at_any_step_of_a_takeover_the_next_start_goes_on_by_itself(
     let mut start = booted();
     start.services = Services::Running;
     start.token = true;
-    given_the_volume(&mut start, Known::Present(Epoch::first("hatwo")));
+    given_the_volume(&mut start, Known::Present(first_epoch("hatwo")));
     start.journal.highest_epoch = 1;
     for cut_after in 0..12 {
         let mut o = start.clone();
@@ -383,7 +382,7 @@ fn a_spare_has_not_arrived_before_its_copy_of_the_volume_is_up_to_date() {
 /// haone, the voter of epoch 1, whose peer is gone. fence-peer has not confirmed that it may go on.
 fn suspended_voter() -> Observation {
     let mut o = booted();
-    given_the_volume(&mut o, Known::Present(Epoch::first("haone")));
+    given_the_volume(&mut o, Known::Present(first_epoch("haone")));
     o.journal.highest_epoch = 1;
     (o.services, o.token, o.confirmed) = (Services::Running, true, true);
     each(&mut o, |d| d.leads = LinkTarget::ToVolume);

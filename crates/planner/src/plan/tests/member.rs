@@ -96,7 +96,7 @@ fn a_node_that_was_joined_anew_becomes_the_spare_with_its_new_identity() {
     let peer = report(State::PrimaryRunning, o.journal.highest_epoch);
     let (taken, decision) = live(&mut o, &peer);
     let kept = |database| Step::KeepOriginal(database);
-    for database in Database::ALL {
+    for database in Database::DQLITE {
         assert!(taken.contains(&kept(database)), "{taken:?}");
     }
     assert_eq!(taken.first(), Some(&Step::StopServices));

@@ -6,13 +6,13 @@ use crate::world::*;
 use crate::{Database, State};
 
 fn epochs() -> Vec<Known<Epoch>> {
-    let mut half = Epoch::first("hatwo").taken_over_by("haone");
+    let mut half = first_epoch("hatwo").taken_over_by("haone");
     half.databases.insert(Database::K8sd, Phase::Done);
     vec![
         Known::Absent,
         Known::Unreadable("x".into()),
-        Known::Present(Epoch::first("haone")),
-        Known::Present(Epoch::first("hatwo")),
+        Known::Present(first_epoch("haone")),
+        Known::Present(first_epoch("hatwo")),
         Known::Present(half),
     ]
 }

@@ -5,7 +5,6 @@ use std::collections::BTreeSet;
 use super::exhaustive::invariants;
 use super::observations::every_observation;
 use crate::observation::*;
-use crate::record::Epoch;
 use crate::world::*;
 use crate::{State, Step, plan};
 
@@ -22,7 +21,7 @@ fn spare() -> Observation {
 fn voter() -> Observation {
     let mut o = booted();
     o.journal.highest_epoch = 1;
-    given_the_volume(&mut o, Known::Present(Epoch::first("haone")));
+    given_the_volume(&mut o, Known::Present(first_epoch("haone")));
     each(&mut o, |d| d.leads = LinkTarget::ToVolume);
     (o.services, o.token, o.confirmed) = (Services::Running, true, true);
     o

@@ -22,7 +22,7 @@ fn holding(epoch: Epoch) -> Observation {
 
 #[test]
 fn an_older_volume_is_not_started() {
-    let mut o = holding(Epoch::first("hatwo"));
+    let mut o = holding(first_epoch("hatwo"));
     o.journal.highest_epoch = 2;
     blocked(&o, "older copy");
     assert!(decide(&o).only_here, "the newer data is on the other node");
@@ -30,7 +30,7 @@ fn an_older_volume_is_not_started() {
 
 #[test]
 fn a_volume_that_the_peer_has_seen_newer_is_not_started() {
-    let mut o = holding(Epoch::first("hatwo"));
+    let mut o = holding(first_epoch("hatwo"));
     o.peer_report = Asked::Answer(report(State::SecondaryWait, 2));
     blocked(&o, "knows epoch 2");
 }
@@ -44,7 +44,7 @@ fn an_unreadable_record_is_not_taken_for_an_empty_volume() {
 
 #[test]
 fn a_lost_peer_that_nobody_fenced_keeps_the_voter_from_starting() {
-    let mut o = holding(Epoch::first("hatwo"));
+    let mut o = holding(first_epoch("hatwo"));
     o.peer_report = Asked::Silent("no route to host".into());
     o.peer_node = Asked::Answer(PeerNode::Lost);
     blocked(&o, "has not fenced");
@@ -52,7 +52,7 @@ fn a_lost_peer_that_nobody_fenced_keeps_the_voter_from_starting() {
 
 #[test]
 fn a_lost_peer_is_passed_over_only_by_the_operators_policy_and_loudly() {
-    let mut o = holding(Epoch::first("hatwo"));
+    let mut o = holding(first_epoch("hatwo"));
     o.peer_report = Asked::Silent("no route to host".into());
     o.peer_node = Asked::Answer(PeerNode::Lost);
     let mut config = config();
@@ -71,7 +71,7 @@ fn a_lost_peer_is_passed_over_only_by_the_operators_policy_and_loudly() {
 
 #[test]
 fn two_voters_at_once_are_a_split_brain_and_nothing_starts() {
-    let mut o = holding(Epoch::first("haone"));
+    let mut o = holding(first_epoch("haone"));
     o.peer_report = Asked::Answer(report(State::PrimaryRunning, 1));
     blocked(&o, "says that it is the voter");
     // Each of the two claims is enough.
@@ -87,11 +87,11 @@ fn two_voters_at_once_are_a_split_brain_and_nothing_starts() {
 
 #[test]
 fn a_running_spare_is_stopped_before_the_voter_changes() {
-    let mut o = holding(Epoch::first("hatwo"));
+    let mut o = holding(first_epoch("hatwo"));
     o.peer_report = Asked::Answer(report(State::SecondaryRunning, 1));
     assert_eq!(decide(&o).steps, [Step::StopPeer]);
     // A node whose takeover has begun, but not ended, stops the spare as well.
-    let mut o = holding(Epoch::first("hatwo").taken_over_by("haone"));
+    let mut o = holding(first_epoch("hatwo").taken_over_by("haone"));
     o.journal.highest_epoch = 2;
     o.peer_report = Asked::Answer(report(State::SecondaryRunning, 1));
     assert_eq!(decide(&o).steps, [Step::StopPeer]);
@@ -150,7 +150,7 @@ fn an_empty_volume_is_not_begun_anew_by_a_node_that_has_seen_a_full_one() {
 
 #[test]
 fn nothing_is_recovered_from_an_empty_directory() {
-    let mut o = holding(Epoch::first("hatwo"));
+    let mut o = holding(first_epoch("hatwo"));
     o.peer_node = Asked::Answer(PeerNode::Down);
     each(&mut o, |d| d.volume = Contents::Missing);
     blocked(&o, "no database in it");
@@ -165,7 +165,7 @@ fn a_spare_does_not_follow_a_voter_of_an_older_epoch() {
 
 #[test]
 fn something_else_on_the_mount_point_is_not_the_volume() {
-    let mut o = holding(Epoch::first("haone"));
+    let mut o = holding(first_epoch("haone"));
     o.mount = Mount::Foreign("tmpfs".into());
     blocked(&o, "tmpfs");
 }

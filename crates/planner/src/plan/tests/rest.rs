@@ -3,7 +3,6 @@
 use super::exhaustive::invariants;
 use super::observations::every_observation;
 use crate::observation::*;
-use crate::record::Epoch;
 use crate::world::*;
 use crate::{Database, State, Step, plan};
 
@@ -18,7 +17,7 @@ fn down(services: &[&str], due: bool) -> Rest {
 fn voter() -> Observation {
     let mut o = booted();
     o.journal.highest_epoch = 1;
-    given_the_volume(&mut o, Known::Present(Epoch::first("haone")));
+    given_the_volume(&mut o, Known::Present(first_epoch("haone")));
     each(&mut o, |d| d.leads = LinkTarget::ToVolume);
     (o.services, o.token, o.confirmed) = (Services::Running, true, true);
     o
@@ -112,13 +111,13 @@ fn what_writes_no_database_may_run_while_links_and_databases_change() {
     assert!(!decision.steps.contains(&Step::StopServices));
     assert!(decision.steps.contains(&Step::StartServices));
     // The takeover is half done, and the links lead onto the volume.
-    o.epoch = Known::Present(Epoch::first("hatwo").taken_over_by("haone"));
+    o.epoch = Known::Present(first_epoch("hatwo").taken_over_by("haone"));
     o.journal.highest_epoch = 2;
     each(&mut o, |d| d.leads = LinkTarget::ToVolume);
     let decision = decide(&o);
     assert_eq!(
         decision.steps.first(),
-        Some(&Step::Recover(Database::ALL[0])),
+        Some(&Step::Recover(Database::DQLITE[0])),
         "{decision:#?}"
     );
 }
@@ -127,7 +126,7 @@ fn what_writes_no_database_may_run_while_links_and_databases_change() {
 fn taking_over() -> Observation {
     let mut o = booted();
     o.journal.highest_epoch = 1;
-    given_the_volume(&mut o, Known::Present(Epoch::first("hatwo")));
+    given_the_volume(&mut o, Known::Present(first_epoch("hatwo")));
     o.services = Services::Others;
     o.peer_report = Asked::Silent("it was fenced".into());
     o.peer_node = Asked::Answer(PeerNode::Down);

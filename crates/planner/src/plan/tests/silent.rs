@@ -23,7 +23,7 @@ fn words(decision: &Decision) -> String {
 
 #[test]
 fn a_peer_that_is_in_the_cluster_and_silent_is_waited_for_and_then_fenced() {
-    let mut o = beside_a_silent_peer(Epoch::first("hatwo"));
+    let mut o = beside_a_silent_peer(first_epoch("hatwo"));
     let decision = decide(&o);
     assert_eq!(decision.state, State::PrimaryPrep);
     assert!(decision.steps.is_empty() && !decision.settled);
@@ -39,7 +39,7 @@ fn a_peer_that_is_in_the_cluster_and_silent_is_waited_for_and_then_fenced() {
 
 #[test]
 fn without_a_fence_device_a_silent_peer_keeps_the_voter_from_starting_and_nobody_is_fenced() {
-    let mut o = beside_a_silent_peer(Epoch::first("hatwo"));
+    let mut o = beside_a_silent_peer(first_epoch("hatwo"));
     o.peer_silent_too_long = true;
     for mode in [FencingMode::Constraint, FencingMode::None] {
         let mut config = config();
@@ -52,7 +52,7 @@ fn without_a_fence_device_a_silent_peer_keeps_the_voter_from_starting_and_nobody
 
 #[test]
 fn a_peer_that_is_lost_is_pacemakers_to_fence_and_not_the_agents() {
-    let mut o = beside_a_silent_peer(Epoch::first("hatwo"));
+    let mut o = beside_a_silent_peer(first_epoch("hatwo"));
     o.peer_silent_too_long = true;
     for node in [PeerNode::Lost, PeerNode::Unknown, PeerNode::Down] {
         o.peer_node = Asked::Answer(node);
@@ -72,14 +72,14 @@ fn raft(o: &mut Observation, here: bool, elsewhere: bool) {
 
 #[test]
 fn an_owner_that_raft_names_alone_starts_beside_a_silent_peer_and_fences_nobody() {
-    let mut o = beside_a_silent_peer(Epoch::first("haone"));
+    let mut o = beside_a_silent_peer(first_epoch("haone"));
     each(&mut o, |d| d.leads = LinkTarget::ToVolume);
     o.peer_silent_too_long = true;
     raft(&mut o, true, false);
     assert_eq!(decide(&o).steps, [Step::StartServices, Step::ConfirmVoter]);
     // If raft names another voter for even one database, the peer has to be fenced.
     let either = |o: &mut Observation, voters: Voters| {
-        let of = o.databases.get_mut(&crate::database::Database::K8sd);
+        let of = o.databases.get_mut(&crate::Database::K8sd);
         of.unwrap().volume_log = Log::Ends(End {
             last: two_node_ha_dqlite::Position { term: 1, index: 50 },
             voters,
@@ -100,8 +100,8 @@ fn an_owner_that_raft_names_alone_starts_beside_a_silent_peer_and_fences_nobody(
 
 #[test]
 fn what_raft_says_of_a_volume_that_is_not_wholly_this_nodes_does_not_stand_in_for_the_peers_word() {
-    let begun = Epoch::first("hatwo").taken_over_by("haone");
-    for epoch in [begun, Epoch::first("hatwo")] {
+    let begun = first_epoch("hatwo").taken_over_by("haone");
+    for epoch in [begun, first_epoch("hatwo")] {
         let mut o = beside_a_silent_peer(epoch);
         o.peer_silent_too_long = true;
         raft(&mut o, true, false);
@@ -117,7 +117,7 @@ fn an_agent_that_is_restarted_beside_its_running_voter_needs_nothing_of_a_peer_t
         PeerNode::Unknown,
         PeerNode::Down,
     ] {
-        let mut o = beside_a_silent_peer(Epoch::first("haone"));
+        let mut o = beside_a_silent_peer(first_epoch("haone"));
         each(&mut o, |d| d.leads = LinkTarget::ToVolume);
         raft(&mut o, true, false);
         (o.services, o.token) = (Services::Running, true);

@@ -4,14 +4,13 @@
 use two_node_ha_config::FencingMode;
 
 use crate::observation::*;
-use crate::record::Epoch;
 use crate::world::*;
 use crate::{Decision, State, Step, plan};
 
 /// haone is starting the voter of its own epoch, and DRBD has lost hatwo.
 fn starting() -> Observation {
     let mut o = booted();
-    given_the_volume(&mut o, Known::Present(Epoch::first("haone")));
+    given_the_volume(&mut o, Known::Present(first_epoch("haone")));
     o.journal.highest_epoch = 1;
     o.starting = true;
     (o.drbd.connected, o.drbd.equal) = (false, false);
@@ -90,7 +89,7 @@ fn a_start_that_needs_a_fencing_of_pacemakers_is_given_up_so_that_it_begins() {
     let mut o = starting();
     // DRBD's own link is up, and no I/O is suspended.
     (o.drbd.connected, o.drbd.equal) = (true, true);
-    o.epoch = Known::Present(Epoch::first("hatwo"));
+    o.epoch = Known::Present(first_epoch("hatwo"));
     o.peer_report = Asked::Silent("no route to host".into());
     o.peer_node = Asked::Answer(PeerNode::Lost);
     assert!(is_given_up(&decide(&o)));

@@ -1,9 +1,10 @@
 //! The steps that a node accepts, decided by its own state. The machine's tests have what follows from that.
 
 use crate::observation::{Known, Mount, Observation, Request, Role};
-use crate::record::{Epoch, Owned, Resolution};
+use crate::record::{Owned, Resolution};
 use crate::split_brain::admission::{Admission, LocalState, may_take};
 use crate::split_brain::plan::Step;
+use crate::world::first_epoch;
 use crate::world::{booted, given_the_volume};
 
 /// haone, which DRBD has disconnected from hatwo.
@@ -24,7 +25,7 @@ fn here<'a>(seen: &'a Observation, noted: &'a Known<Resolution>) -> LocalState<'
 /// haone is the voter, and hatwo is away.
 fn serving() -> Observation {
     let mut o = booted();
-    given_the_volume(&mut o, Known::Present(Epoch::first("haone")));
+    given_the_volume(&mut o, Known::Present(first_epoch("haone")));
     (o.drbd.connected, o.drbd.equal) = (false, false);
     o
 }
@@ -159,7 +160,7 @@ fn epochs_above_that_of_the_volume_mounted_here_are_forgotten_and_its_own_never_
     let mut o = alone();
     given_the_volume(
         &mut o,
-        Known::Present(Epoch::first("hatwo").taken_over_by("haone")),
+        Known::Present(first_epoch("hatwo").taken_over_by("haone")),
     );
     o.journal.highest_epoch = 3;
     let asked = Resolution::new("haone", "hatwo", false).marked("one");

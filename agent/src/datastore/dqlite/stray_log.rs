@@ -1,4 +1,4 @@
-//! Stray entries: logs off the volume that go on where the volume's log ends. They are fetched from the peer, compared,
+//! Stray entries: logs off the volume that go on where the volume's log ends. They are compared with it,
 //! and adopted as the base of the next epoch.
 
 use std::io;
@@ -6,53 +6,24 @@ use std::path::{Path, PathBuf};
 use std::time::SystemTime;
 
 use two_node_ha_disk::linked_copy::{self, Treatment};
-use two_node_ha_disk::{beneath, effects, tree};
+use two_node_ha_disk::{beneath, effects};
 use two_node_ha_node::PEER_LOG;
 use two_node_ha_node::database::{is_raft_file, raft_directory};
+use two_node_ha_planner::Database;
 use two_node_ha_planner::observation::LogRelation;
 use two_node_ha_planner::record::{Epoch, StrayEntries};
-use two_node_ha_planner::{Database, databases};
-use two_node_ha_protocol::peer::{LARGE_FILE, Request, Response, VERSION};
+use two_node_ha_protocol::peer::LARGE_FILE;
 
-use super::first_start::set_aside;
-use super::rejoin::FETCH;
-use super::{Actor, Error, Outcome, Progress, files};
-use crate::observe::logs;
-use crate::observe::logs::LogReader;
+use crate::datastore::logs;
+use crate::datastore::logs::LogReader;
+use crate::effect::quarantine::set_aside;
+use crate::effect::{Error, StepContext, files};
 use crate::store::{Record, last_written};
 
 /// Prefix of the directory in which a database with an adopted log is built on the volume.
 const NEW_BASE: &str = "new-base-";
 
-impl Actor {
-    /// Copies the peer's logs onto the volume, where they are replicated and can be compared. The peer has stopped its
-    /// databases, and does not start one whose log names it as a voter before this node has recovered.
-    pub(super) fn fetch_logs(&self, progress: &mut Progress<'_>) -> Result<Outcome, Error> {
-        let _pin = self.pin_volume()?;
-        for database in databases(&self.config) {
-            let to = self.paths.peer_log(&self.config, &self.peer.name, database);
-            let part = tree::staging_name(&to);
-            for old in [&to, &part] {
-                files::remove_tree(old)?;
-            }
-            if let Some(parent) = to.parent() {
-                files::private_directory(parent)?;
-            }
-            progress(&format!("fetching {}'s log of {database}", self.peer.name));
-            let request = Request::Log {
-                version: VERSION,
-                database,
-            };
-            match self.client.fetch(&request, &part, FETCH)? {
-                Response::Bundle { .. } => {}
-                Response::Refused { reason } => return self.refused(reason),
-                other => return Err(Error::peer(format!("no log but {other:?}"))),
-            }
-            files::rename_new(&part, &to)?;
-        }
-        Ok(Outcome::LogsFetched)
-    }
-
+impl StepContext<'_> {
     /// Replaces the log on the volume by one that goes on from it, if there is one. The logs are compared again byte by
     /// byte, because the planner's observation is older.
     pub(super) fn adopt_stray_log(
@@ -60,10 +31,10 @@ impl Actor {
         database: Database,
         epoch: &mut Epoch,
     ) -> Result<(), Error> {
-        let volume = self.paths.on_volume(&self.config, database);
+        let volume = self.paths.on_volume(self.config, database);
         let raft = raft_directory(database, &volume);
         let own = raft_directory(database, &self.paths.spare(database));
-        let fetched = self.paths.peer_log(&self.config, &self.peer.name, database);
+        let fetched = self.paths.peer_log(self.config, &self.peer.name, database);
         let fetched = fetched.is_dir().then_some(fetched.as_path());
         let me = self.identity(database)?.id;
         // Compared for each log anew: adopting the first one changes the volume's.
@@ -87,7 +58,7 @@ impl Actor {
         match relation.given(epoch.taken.get(&database), node) {
             LogRelation::Within => Ok(()),
             LogRelation::Ahead { first, last } => {
-                let volume = self.paths.on_volume(&self.config, database);
+                let volume = self.paths.on_volume(self.config, database);
                 let raft = raft_directory(database, &volume);
                 let since = last_written(&raft).map_err(Error::io("reading", &raft))?;
                 self.exchange_log(database, log)?;
@@ -101,7 +72,7 @@ impl Actor {
                     log.display()
                 );
                 epoch.stray.insert(database, stray);
-                epoch.write(&self.paths.epoch(&self.config))?;
+                epoch.write(&self.paths.epoch(self.config))?;
                 Ok(())
             }
             LogRelation::Diverged {
@@ -121,8 +92,8 @@ impl Actor {
     }
 
     fn exchange_log(&self, database: Database, log: &Path) -> Result<(), Error> {
-        let volume = self.paths.on_volume(&self.config, database);
-        let private = self.paths.private_on_volume(&self.config);
+        let volume = self.paths.on_volume(self.config, database);
+        let private = self.paths.private_on_volume(self.config);
         let new = private.join(format!("{NEW_BASE}{database}"));
         files::remove_tree(&new)?;
         // Copies everything but raft's files from the volume. Raft's files come from the other log.
@@ -194,12 +165,12 @@ impl Actor {
         files::sync_directory(&raft)?;
         let name = format!("{database}-log");
         set_aside(&part, &quarantine, &name).map_err(Error::io("setting aside", &part))?;
-        super::first_start::drop_surplus(&quarantine, &name, self.config.agent.keep_backups)
+        crate::effect::quarantine::drop_surplus(&quarantine, &name, self.config.agent.keep_backups)
     }
 
     /// Removes the logs that were fetched for a takeover which has ended.
     pub(super) fn drop_fetched_logs(&self) -> Result<(), Error> {
-        let private = self.paths.private_on_volume(&self.config);
+        let private = self.paths.private_on_volume(self.config);
         for entry in files::entries(&private)? {
             let name = entry.file_name();
             let name = name.to_string_lossy();
@@ -212,12 +183,12 @@ impl Actor {
 }
 
 /// Whether it is a regular file. A link to one is not.
-pub(crate) fn is_file(entry: &std::fs::DirEntry) -> bool {
+pub fn is_file(entry: &std::fs::DirEntry) -> bool {
     entry.file_type().is_ok_and(|kind| kind.is_file())
 }
 
 /// Raft's files in a directory. The lock file is left out, since it is no part of the log.
-pub(super) fn raft_files(raft: &Path) -> Result<Vec<(String, PathBuf)>, Error> {
+pub fn raft_files(raft: &Path) -> Result<Vec<(String, PathBuf)>, Error> {
     let mut found = Vec::new();
     for entry in files::entries(raft)? {
         let name = entry.file_name().to_string_lossy().into_owned();
@@ -238,13 +209,13 @@ mod tests {
 
     #[test]
     fn a_log_of_this_nodes_own_that_the_volume_has_all_of_is_retired_without_its_identity() {
-        for database in Database::ALL {
+        for database in Database::DQLITE {
             let node = Node::new(NOTHING);
             let raft = raft_directory(database, &node.spare(database));
             fs::write(raft.join("open-1"), "entries").unwrap();
             // Only the first time there is a log.
             for _ in 0..2 {
-                node.actor.quarantine_own_log(database).unwrap();
+                node.actor.context().quarantine_own_log(database).unwrap();
                 assert_eq!(names(&raft), ["cluster.yaml", "info.yaml"]);
                 let kept = contents(&node.actor.paths.quarantine()).into_keys();
                 let kept: Vec<_> = kept
@@ -258,12 +229,12 @@ mod tests {
     #[test]
     fn where_there_is_no_log_of_this_nodes_own_nothing_is_retired() {
         let node = Node::new(NOTHING);
-        for database in Database::ALL {
+        for database in Database::DQLITE {
             let raft = raft_directory(database, &node.spare(database));
             fs::remove_file(raft.join("metadata1")).unwrap();
-            node.actor.quarantine_own_log(database).unwrap();
+            node.actor.context().quarantine_own_log(database).unwrap();
             fs::remove_dir_all(&raft).unwrap();
-            node.actor.quarantine_own_log(database).unwrap();
+            node.actor.context().quarantine_own_log(database).unwrap();
         }
         assert!(!node.actor.paths.quarantine().exists());
     }
@@ -275,7 +246,7 @@ mod tests {
         for name in ["peer-log-hatwo", "new-base-k8sd", "bundle-2"] {
             fs::create_dir_all(private.join(name)).unwrap();
         }
-        node.actor.drop_fetched_logs().unwrap();
+        node.actor.context().drop_fetched_logs().unwrap();
         assert_eq!(names(&private), ["bundle-2"]);
     }
 }

@@ -7,52 +7,52 @@ use two_node_ha_disk::{self as disk, atomic, effects, tree};
 
 use super::Error;
 
-pub(super) fn private_directory(path: &Path) -> Result<(), Error> {
+pub fn private_directory(path: &Path) -> Result<(), Error> {
     disk::private_directory(path).map_err(Error::io("creating", path))
 }
 
 /// Removes a directory with all that is in it, if it exists.
-pub(super) fn remove_tree(path: &Path) -> Result<(), Error> {
+pub fn remove_tree(path: &Path) -> Result<(), Error> {
     tree::remove_if_there(path).map_err(Error::io("removing", path))
 }
 
 /// Removes a file if it exists.
-pub(super) fn remove_file(path: &Path) -> Result<(), Error> {
+pub fn remove_file(path: &Path) -> Result<(), Error> {
     disk::remove_file_if_there(path).map_err(Error::io("removing", path))
 }
 
 /// Renames durably, and never replaces anything.
-pub(super) fn rename_new(from: &Path, to: &Path) -> Result<(), Error> {
+pub fn rename_new(from: &Path, to: &Path) -> Result<(), Error> {
     disk::rename_new(from, to).map_err(Error::io("renaming", from))
 }
 
 /// Exchanges two directories durably.
-pub(super) fn exchange(new: &Path, old: &Path) -> Result<(), Error> {
+pub fn exchange(new: &Path, old: &Path) -> Result<(), Error> {
     effects::exchange(new, old).map_err(Error::io("exchanging", old))?;
     let (from, to) = (new.parent(), old.parent());
     let parents = [from, to.filter(|to| Some(*to) != from)];
     parents.into_iter().flatten().try_for_each(sync_directory)
 }
 
-pub(super) fn sync_directory(path: &Path) -> Result<(), Error> {
+pub fn sync_directory(path: &Path) -> Result<(), Error> {
     disk::sync_directory(path).map_err(Error::io("syncing", path))
 }
 
 /// Syncs the whole file system of `path`.
-pub(super) fn sync_all(path: &Path) -> Result<(), Error> {
+pub fn sync_all(path: &Path) -> Result<(), Error> {
     effects::sync_all(path).map_err(Error::io("syncing", path))
 }
 
 /// Replaces a file atomically and durably, with the mode 0600.
-pub(super) fn write(path: &Path, content: &[u8]) -> Result<(), Error> {
+pub fn write(path: &Path, content: &[u8]) -> Result<(), Error> {
     atomic::replace(path, content).map_err(Error::io("writing", path))
 }
 
-pub(super) fn read(path: &Path) -> Result<Vec<u8>, Error> {
+pub fn read(path: &Path) -> Result<Vec<u8>, Error> {
     std::fs::read(path).map_err(Error::io("reading", path))
 }
 
-pub(super) fn entries(directory: &Path) -> Result<Vec<DirEntry>, Error> {
+pub fn entries(directory: &Path) -> Result<Vec<DirEntry>, Error> {
     std::fs::read_dir(directory)
         .and_then(|entries| entries.collect())
         .map_err(Error::io("reading", directory))

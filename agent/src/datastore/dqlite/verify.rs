@@ -12,9 +12,10 @@ use two_node_ha_dqlite::{Report, ScanError, Verdict, assess, scan_loaded, scan_t
 use two_node_ha_node::database::raft_directory;
 use two_node_ha_planner::Database;
 
-use super::{Actor, Error, Progress};
+use super::damage;
+use crate::effect::{Error, Progress, StepContext};
 use crate::raft_repair;
-use crate::store::{damage, takeover_copy};
+use crate::store::takeover_copy;
 
 /// The identity is not verified, because the takeover replaces it right afterwards.
 pub(super) const PART: Scope = Scope::WithoutIdentity;
@@ -40,7 +41,7 @@ impl Depth {
     }
 }
 
-impl Actor {
+impl StepContext<'_> {
     /// Reads a database on the volume as `raft verify` does, and repairs what can be repaired without loss. Returns the
     /// damage that is left to a person.
     pub(super) fn verify(
@@ -49,10 +50,10 @@ impl Actor {
         depth: Depth,
         progress: &mut Progress<'_>,
     ) -> Result<Option<String>, Error> {
-        let raft = raft_directory(database, &self.paths.on_volume(&self.config, database));
+        let raft = raft_directory(database, &self.paths.on_volume(self.config, database));
         progress(&format!("verifying {database} on the volume"));
         let began = Instant::now();
-        let interrupt = &self.interrupt;
+        let interrupt = self.interrupt;
         let scan = match depth {
             Depth::Whole => scan_loaded(&raft, &|| interrupt.is_set()),
             Depth::Tail => scan_tail(&raft),
@@ -118,7 +119,7 @@ impl Actor {
             "mending {database} on the volume, of which nothing is lost"
         ));
         self.require_services_stopped()?;
-        let done = raft_repair::repair(&dir, &plan, &self.interrupt, &mut |_| {})?;
+        let done = raft_repair::repair(&dir, &plan, self.interrupt, &mut |_| {})?;
         tracing::warn!(
             database = database.name(),
             problems = plan.problems.len(),
@@ -148,7 +149,7 @@ impl Actor {
 
     /// Other copies of the database on this node that may have the missing data.
     fn other_copies(&self, database: Database) -> Vec<PathBuf> {
-        let (paths, config) = (&self.paths, &self.config);
+        let (paths, config) = (self.paths, self.config);
         let copies = takeover_copy::all(paths, config).unwrap_or_default();
         let copies = copies
             .into_iter()
@@ -169,7 +170,7 @@ impl Actor {
             database = database.name(),
             "{database} on the volume is not taken over: {found}"
         );
-        let raft = raft_directory(database, &self.paths.on_volume(&self.config, database));
+        let raft = raft_directory(database, &self.paths.on_volume(self.config, database));
         match damage::note(&self.paths.found_damaged(database), &raft, &found) {
             // The next observation includes the record, and the planner decides by it.
             Ok(()) => Error::guard(found),

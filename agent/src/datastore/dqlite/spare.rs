@@ -1,77 +1,22 @@
-//! The return as the spare of the peer's epoch. Both spare directories are built anew from the voter's bundle, beside
-//! the old ones, and exchanged with them.
+//! The return as the spare of the peer's epoch. A new spare directory is built from the voter's bundle, beside
+//! the old one, and exchanged with it.
 
 use std::fs::File;
 use std::io::{self, Read};
 use std::path::{Path, PathBuf};
-use std::time::Duration;
 
 use flate2::read::GzDecoder;
 use two_node_ha_disk::{atomic, effects, space, tree};
 use two_node_ha_dqlite::{NodeInfo, Role};
 use two_node_ha_node::database::{CLUSTER_FILES, is_raft_file, raft_directory};
-use two_node_ha_planner::{Database, databases};
-use two_node_ha_protocol::peer::{LARGE_FILE, Request, Response, SMALL_FILE, VERSION};
+use two_node_ha_planner::Database;
+use two_node_ha_protocol::peer::{LARGE_FILE, SMALL_FILE};
 
 use super::identity::{copy_identity_files, replace_info};
-use super::{Actor, Error, Outcome, Progress, files};
-use crate::store::Record;
+use crate::effect::{Error, StepContext, files};
 
-/// How long the transfer of a bundle may take. A large datastore has some hundred megabytes.
-pub(super) const FETCH: Duration = Duration::from_secs(300);
-
-impl Actor {
-    /// Fetches the bundle, builds both spare directories and exchanges them with the old ones.
-    pub(super) fn rejoin(
-        &mut self,
-        epoch: u64,
-        progress: &mut Progress<'_>,
-    ) -> Result<Outcome, Error> {
-        self.require_services_stopped()?;
-        let staging = self.paths.staging();
-        progress(&format!(
-            "fetching the bundle of epoch {epoch} from {}",
-            self.peer.name
-        ));
-        let request = Request::Bundle {
-            version: VERSION,
-            epoch,
-        };
-        let astray = match self.client.fetch(&request, &staging, FETCH)? {
-            Response::Bundle {
-                epoch: of, astray, ..
-            } if of == epoch => astray,
-            Response::Bundle { epoch: of, .. } => {
-                return Err(Error::peer(format!(
-                    "the bundle is of epoch {of} and not {epoch}"
-                )));
-            }
-            Response::Refused { reason } => return self.refused(reason),
-            other => return Err(Error::peer(format!("no bundle but {other:?}"))),
-        };
-        for database in databases(&self.config) {
-            progress(&format!("making this node's spare directory of {database}"));
-            self.rebuild(database, &staging)?;
-            self.journal.spare_epoch.insert(database, epoch);
-            self.journal.write(&self.paths.journal())?;
-        }
-        files::remove_tree(&staging)?;
-        for (database, astray) in astray {
-            tracing::warn!(
-                database = database.name(),
-                first = astray.first,
-                last = astray.last,
-                from = astray.node,
-                "the log of {database} had gone on off the volume: {astray}; {} has all of them on the \
-                 volume since then",
-                self.peer.name
-            );
-        }
-        tracing::info!(epoch, "this node is ready to be the spare of epoch {epoch}");
-        Ok(Outcome::Done)
-    }
-
-    fn rebuild(&self, database: Database, bundle: &Path) -> Result<(), Error> {
+impl StepContext<'_> {
+    pub(super) fn rebuild(&self, database: Database, bundle: &Path) -> Result<(), Error> {
         let spare = self.paths.spare(database);
         let new = tree::staging_name(&spare);
         // After a crash this directory is either a new one that was not yet exchanged, or the old one.
@@ -209,6 +154,10 @@ fn unpack_within(tarball: &Path, into: &Path, most: u64) -> Result<(), Error> {
 
 #[cfg(test)]
 mod tests {
+    use std::time::Duration;
+
+    use two_node_ha_protocol::peer::{Request, Response};
+
     use super::*;
     use std::collections::BTreeMap;
     use std::fs;
@@ -410,11 +359,11 @@ mod tests {
         fs::rename(dqlite, dir.path().join("k8s-dqlite.tar.gz")).unwrap();
         fs::write(dir.path().join("k8sd.tar.gz"), "all of k8sd").unwrap();
         fs::write(dir.path().join("k8sd.cluster.crt"), "the cluster's").unwrap();
-        for database in Database::ALL {
+        for database in Database::DQLITE {
             let raft = raft_directory(database, &node.spare(database));
             let me = NodeInfo {
                 role: Role::Voter,
-                ..node.actor.identity(database).unwrap()
+                ..node.actor.context().identity(database).unwrap()
             };
             replace_info(&raft, &me).unwrap();
         }
@@ -428,7 +377,7 @@ mod tests {
         let (mut node, _dir) = given(2);
         let old = contents(&node.spare(Database::K8sd));
         node.actor.take(&Step::Rejoin(2), &mut |_| {}).unwrap();
-        for database in Database::ALL {
+        for database in Database::DQLITE {
             assert_eq!(node.actor.journal.spare_epoch.get(&database), Some(&2));
             let spare = node.spare(database);
             let noted = node.actor.paths.identity(database);
@@ -462,7 +411,7 @@ mod tests {
 
     /// The rejoin fails, and leaves both spare directories and the journal's entries about them unchanged.
     fn fails(node: &mut Node, why: &str) {
-        let all = |node: &Node| Database::ALL.map(|database| contents(&node.spare(database)));
+        let all = |node: &Node| Database::DQLITE.map(|database| contents(&node.spare(database)));
         let (before, epochs) = (all(node), node.actor.journal.spare_epoch.clone());
         let error = node.actor.take(&Step::Rejoin(2), &mut |_| {}).unwrap_err();
         assert!(error.to_string().contains(why), "{error}");
@@ -481,7 +430,7 @@ mod tests {
     #[test]
     fn no_spare_is_made_of_a_bundle_of_which_something_cannot_be_read() {
         let (mut node, dir) = given(2);
-        for database in Database::ALL {
+        for database in Database::DQLITE {
             let name = format!("{database}.cluster.key");
             fs::create_dir(dir.path().join(name)).unwrap();
         }

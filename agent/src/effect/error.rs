@@ -8,7 +8,6 @@ use two_node_ha_disk as disk;
 use two_node_ha_dqlite::{ReadError, WriteError, recovery};
 pub use two_node_ha_planner::machine::FailureKind;
 
-use crate::datastore::confirm::{Missing, NotConfirmed};
 use crate::peer::client;
 use crate::{raft_repair, store, systemd};
 
@@ -30,7 +29,7 @@ impl Error {
     }
 
     /// A guard refused the step: the node is not in the state that the plan was made for.
-    pub(super) fn guard(why: impl Display) -> Self {
+    pub fn guard(why: impl Display) -> Self {
         Self::new(
             FailureKind::Guard,
             format_args!("{why}; nothing was changed"),
@@ -38,17 +37,17 @@ impl Error {
     }
 
     /// The peer refused, or sent something that cannot be used.
-    pub(super) fn peer(why: impl Display) -> Self {
+    pub fn peer(why: impl Display) -> Self {
         Self::new(FailureKind::Peer, why)
     }
 
     /// Any other fault: of this node, or of the databases on the volume.
-    pub(super) fn local(why: impl Display) -> Self {
+    pub fn local(why: impl Display) -> Self {
         Self::new(FailureKind::Other, why)
     }
 
     /// For `map_err` after a call on `path`.
-    pub(super) fn io(action: &'static str, path: &Path) -> impl FnOnce(io::Error) -> Self + use<> {
+    pub fn io(action: &'static str, path: &Path) -> impl FnOnce(io::Error) -> Self + use<> {
         let path = path.to_path_buf();
         move |source| {
             Self::new(
@@ -120,15 +119,6 @@ impl Cause for systemd::Error {
         match self {
             Self::Interrupted { .. } => FailureKind::Interruption,
             Self::Bus { .. } | Self::Job { .. } | Self::Slow { .. } => FailureKind::Other,
-        }
-    }
-}
-
-impl Cause for NotConfirmed {
-    fn kind(&self) -> FailureKind {
-        match self.missing {
-            Missing::Role => FailureKind::Interruption,
-            Missing::Read(_) | Missing::Unsaid(..) | Missing::Elsewhere(_) => FailureKind::Other,
         }
     }
 }

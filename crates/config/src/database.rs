@@ -1,4 +1,4 @@
-//! The two dqlite databases of a Canonical Kubernetes node.
+//! The databases that can move with the role.
 
 use serde::{Deserialize, Serialize};
 
@@ -17,6 +17,9 @@ impl Database {
     /// Every database that a record or a message can name. A node's [`Distribution`](crate::Distribution) says which of
     /// them it has.
     pub const ALL: [Self; 2] = [Self::K8sd, Self::K8sDqlite];
+
+    /// The databases that dqlite keeps.
+    pub const DQLITE: [Self; 2] = [Self::K8sd, Self::K8sDqlite];
 
     /// The database's name in records and messages, and that of its directories on the volume and below the spare
     /// directories. Its service may have another name.

@@ -16,14 +16,14 @@ use two_node_ha_node::database::{TRUST_STORE, raft_directory};
 use two_node_ha_planner::Database;
 
 use super::identity::replace_cluster;
-use super::{Actor, Error, Progress, files};
+use crate::effect::{Error, Progress, StepContext, files};
 
 /// The members, both in a raft directory and in the bundle.
 const MEMBERS: &str = "cluster.yaml";
 /// Prefix of the trust store's files in the bundle, whose file names cannot contain directories.
 const TRUSTED: &str = "truststore.";
 
-impl Actor {
+impl StepContext<'_> {
     /// Appends an entry to raft's log that makes this node the only voter, and writes the members to the file that is
     /// `kept` for the peer. A log that dqlite would not load completely is left unchanged.
     pub(super) fn take_over_natively(
@@ -34,7 +34,7 @@ impl Actor {
     ) -> Result<(), Error> {
         let began = Instant::now();
         progress(&format!("taking {database} over"));
-        let volume = self.paths.on_volume(&self.config, database);
+        let volume = self.paths.on_volume(self.config, database);
         let raft = raft_directory(database, &volume);
         let plan = Plan::of(&raft)?;
         // The log decides, and not cluster.yaml: that is a cache, which is stale after a handover.
@@ -178,7 +178,8 @@ mod tests {
 
     use crate::act::FailureKind;
     use crate::act::tests::{NOTHING, Node, contents, names};
-    use crate::store::{recovered, takeover_copy};
+    use crate::datastore::dqlite::recovered;
+    use crate::store::takeover_copy;
 
     const PEER: u64 = two_node_ha_dqlite::BOOTSTRAP_ID;
 
@@ -217,7 +218,7 @@ mod tests {
     /// haone while it takes over hatwo's volume, its identity in the database, and the raft directory on the volume.
     fn taking_over(database: Database) -> (Node, NodeInfo, PathBuf) {
         let node = Node::taking_over();
-        let me = node.actor.identity(database).unwrap();
+        let me = node.actor.context().identity(database).unwrap();
         let raft = raft_directory(database, &node.volume(database));
         // go-dqlite's cache of the members is older than the log.
         two_node_ha_dqlite::write_cluster(&raft, &[peer()]).unwrap();
@@ -232,7 +233,7 @@ mod tests {
     #[test]
     fn a_native_recovery_makes_this_node_the_only_voter_by_raft_and_by_its_files_and_calls_nobody()
     {
-        for database in Database::ALL {
+        for database in Database::DQLITE {
             let (mut node, me, raft) = taking_over(database);
             let step = Step::Recover(database);
             node.actor.take(&step, &mut |_| {}).unwrap();
@@ -264,7 +265,7 @@ mod tests {
 
     #[test]
     fn a_log_that_names_another_cluster_or_is_damaged_is_not_taken_over_and_stays_as_it_is() {
-        for database in Database::ALL {
+        for database in Database::DQLITE {
             for (damaged, why) in [
                 (false, "is no member of this cluster"),
                 (true, "there is nothing to repair"),
@@ -296,7 +297,7 @@ mod tests {
 
     #[test]
     fn a_recovery_that_fails_leaves_the_database_as_it_found_it() {
-        for database in Database::ALL {
+        for database in Database::DQLITE {
             let (mut node, ..) = taking_over(database);
             let before = contents(&node.volume(database));
             let attic = tempfile::tempdir().unwrap();
@@ -333,9 +334,9 @@ mod tests {
 
     #[test]
     fn a_recovery_by_k8sd_that_was_cut_off_before_an_upgrade_begins_anew_from_the_copy() {
-        for database in Database::ALL {
+        for database in Database::DQLITE {
             let (mut node, me, raft) = taking_over(database);
-            node.actor.begin_attempt(database, 2).unwrap();
+            node.actor.context().begin_attempt(database, 2).unwrap();
             // k8sd writes in place, and a power cut leaves its files empty.
             for half in [
                 raft.join("cluster.yaml"),
@@ -368,20 +369,23 @@ mod tests {
     fn spare_of(node: &Node, database: Database, bundle: &Path) -> Result<PathBuf, Error> {
         let spare = node.spare(database);
         let raft = raft_directory(database, &spare);
-        for (_, path) in crate::act::logs::raft_files(&raft).unwrap() {
+        for (_, path) in crate::datastore::dqlite::stray_log::raft_files(&raft).unwrap() {
             fs::remove_file(path).unwrap();
         }
-        let me = node.actor.identity(database)?;
+        let me = node.actor.context().identity(database)?;
         node.actor
+            .context()
             .create_spare_without_log(database, bundle, &raft, &me)?;
-        node.actor.replace_trust_store(database, bundle, &spare)?;
+        node.actor
+            .context()
+            .replace_trust_store(database, bundle, &spare)?;
         Ok(raft)
     }
 
     #[test]
     fn a_spare_without_a_log_has_the_voters_members_and_may_be_started_whoever_founded_the_cluster()
     {
-        for database in Database::ALL {
+        for database in Database::DQLITE {
             for founder in [false, true] {
                 let node = Node::new(NOTHING);
                 let raft = raft_directory(database, &node.spare(database));
@@ -435,9 +439,10 @@ mod tests {
         fs::write(store.join("gone.yaml"), "a member of before").unwrap();
         let sent = tempfile::tempdir().unwrap();
         let take = || {
-            let taken = node
-                .actor
-                .replace_trust_store(Database::K8sd, sent.path(), &state);
+            let taken =
+                node.actor
+                    .context()
+                    .replace_trust_store(Database::K8sd, sent.path(), &state);
             taken.unwrap();
         };
         fs::write(

@@ -6,7 +6,7 @@ use two_node_ha_dqlite::{LogTail, TailCache, read_info, tail};
 
 /// Whether the newest configuration in the log has one voter, with the ID of `info.yaml`. The log is being written, so
 /// an error may be gone a moment later.
-pub(super) fn sole_voter(directory: &Path) -> Result<bool, String> {
+pub fn sole_voter(directory: &Path) -> Result<bool, String> {
     let me = read_info(directory)
         .map_err(|error| error.to_string())?
         .ok_or_else(|| format!("{} has no info.yaml", directory.display()))?;

@@ -20,7 +20,8 @@ use http::StatusCode;
 use prost::Message;
 use tokio::time::{Instant, sleep, timeout};
 
-use super::etcd::{self, ResponseHeader};
+use crate::datastore::grpc::{self, ResponseHeader};
+use crate::datastore::socket;
 
 const PATH: &str = "/etcdserverpb.Watch/Watch";
 /// One turn of the loop, and a little more.
@@ -32,7 +33,7 @@ const LARGEST: usize = 1 << 10;
 
 /// etcd's WatchRequest that asks for the progress (rpc.proto).
 #[derive(Clone, PartialEq, Message)]
-pub(super) struct WatchRequest {
+pub struct WatchRequest {
     /// An empty message.
     #[prost(message, optional, tag = "3")]
     pub progress: Option<ProgressRequest>,
@@ -40,22 +41,22 @@ pub(super) struct WatchRequest {
 
 /// etcd's WatchProgressRequest (rpc.proto).
 #[derive(Clone, PartialEq, Message)]
-pub(super) struct ProgressRequest {}
+pub struct ProgressRequest {}
 
 /// etcd's WatchResponse with the only field that is checked (rpc.proto).
 #[derive(Clone, PartialEq, Message)]
-pub(super) struct WatchResponse {
+pub struct WatchResponse {
     /// Its revision is the progress.
     #[prost(message, optional, tag = "1")]
     pub header: Option<ResponseHeader>,
 }
 
 /// Whether a new stream of watches receives a revision within that time.
-pub(super) fn are_updated(socket: &Path, within: Duration) -> Result<bool, String> {
+pub fn are_updated(socket: &Path, within: Duration) -> Result<bool, String> {
     let most = within + TURN + ANSWER * 2;
-    super::ask(
+    socket::ask(
         most,
-        etcd::with_connection(socket, |sender| wait_for_progress(sender, within, most)),
+        grpc::with_connection(socket, |sender| wait_for_progress(sender, within, most)),
     )
 }
 
@@ -64,20 +65,20 @@ async fn wait_for_progress(
     within: Duration,
     most: Duration,
 ) -> Result<bool, String> {
-    let mut sender = sender.ready().await.map_err(etcd::describe)?;
+    let mut sender = sender.ready().await.map_err(grpc::describe)?;
     let (answer, mut questions) = sender
-        .send_request(etcd::request(PATH, most)?, false)
-        .map_err(etcd::describe)?;
+        .send_request(grpc::request(PATH, most)?, false)
+        .map_err(grpc::describe)?;
     let began = Instant::now();
     sleep(TURN).await;
     ask(&mut questions)?;
     let silent = |_| "it does not tell how far its watches are".to_owned();
     let answer = timeout(ANSWER, answer).await.map_err(silent)?;
-    let (head, body) = answer.map_err(etcd::describe)?.into_parts();
+    let (head, body) = answer.map_err(grpc::describe)?.into_parts();
     if head.status != StatusCode::OK {
         return Err(format!("it answered with HTTP {}", head.status));
     }
-    if let Some(outcome) = etcd::read_status(&head.headers)? {
+    if let Some(outcome) = grpc::read_status(&head.headers)? {
         outcome?;
     }
     let mut answers = Answers {
@@ -101,8 +102,8 @@ fn ask(questions: &mut SendStream<Bytes>) -> Result<(), String> {
         progress: Some(ProgressRequest {}),
     };
     questions
-        .send_data(etcd::frame(&question), false)
-        .map_err(etcd::describe)
+        .send_data(grpc::frame(&question), false)
+        .map_err(grpc::describe)
 }
 
 /// The server's side of the stream.
@@ -121,11 +122,11 @@ impl Answers {
                 return Ok(answer.header.unwrap_or_default().revision);
             }
             let Some(chunk) = self.body.data().await else {
-                let trailers = self.body.trailers().await.map_err(etcd::describe)?;
-                etcd::read_status(&trailers.unwrap_or_default())?.unwrap_or(Ok(()))?;
+                let trailers = self.body.trailers().await.map_err(grpc::describe)?;
+                grpc::read_status(&trailers.unwrap_or_default())?.unwrap_or(Ok(()))?;
                 return Err("it ends the stream of its watches".into());
             };
-            let chunk = chunk.map_err(etcd::describe)?;
+            let chunk = chunk.map_err(grpc::describe)?;
             let _ = self.body.flow_control().release_capacity(chunk.len());
             self.read.extend_from_slice(&chunk);
         }
@@ -133,7 +134,7 @@ impl Answers {
 
     /// Takes the first message from the data that was read, once it is complete.
     fn message(&mut self) -> Result<Option<Bytes>, String> {
-        let Some((head, rest)) = self.read.split_first_chunk::<{ etcd::PREFIX }>() else {
+        let Some((head, rest)) = self.read.split_first_chunk::<{ grpc::PREFIX }>() else {
             return Ok(None);
         };
         let [compressed, length @ ..] = *head;
@@ -144,7 +145,7 @@ impl Answers {
         if rest.len() < length {
             return Ok(None);
         }
-        self.read.advance(etcd::PREFIX);
+        self.read.advance(grpc::PREFIX);
         Ok(Some(self.read.split_to(length).freeze()))
     }
 }

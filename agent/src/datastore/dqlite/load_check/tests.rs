@@ -10,8 +10,8 @@ use two_node_ha_planner::record::Phase;
 
 use super::*;
 use crate::act::tests::Node;
-use crate::act::verify::tests::{both_snapshots, newest_snapshot, taking_over};
 use crate::datastore::Datastore;
+use crate::datastore::dqlite::verify::tests::{both_snapshots, newest_snapshot, taking_over};
 use crate::raft_repair::tests::real::{GENERATIONS, State};
 
 /// A datastore that has loaded its data, or never will.
@@ -117,7 +117,12 @@ fn a_datastore_that_answers_or_whose_snapshot_is_sound_is_not_recovered_again() 
     let (mut node, _state) = started("1.18", &newest_snapshot, true);
     assert_eq!(confirm(&mut node).unwrap(), Outcome::VoterConfirmed);
     let (node, _state) = started("1.18", &|_| {}, false);
-    assert!(node.actor.can_be_loaded(&mut |_| {}).unwrap());
+    assert!(
+        node.actor
+            .context()
+            .can_be_loaded(&*node.actor.datastore, &mut |_| {})
+            .unwrap()
+    );
     assert_eq!(node.recorded().phase(DATABASE), Phase::Done);
 }
 
@@ -129,7 +134,12 @@ fn damage_that_the_datastore_does_not_mind_is_left_to_the_next_takeover() {
     let mut config = (*node.actor.config).clone();
     config.k8s.ready_timeout = Duration::from_millis(100);
     node.actor.config = config.into();
-    assert!(node.actor.can_be_loaded(&mut |_| {}).unwrap());
+    assert!(
+        node.actor
+            .context()
+            .can_be_loaded(&*node.actor.datastore, &mut |_| {})
+            .unwrap()
+    );
     assert_eq!(node.recorded().phase(DATABASE), Phase::Done);
 }
 
@@ -137,7 +147,12 @@ fn damage_that_the_datastore_does_not_mind_is_left_to_the_next_takeover() {
 fn whoever_is_wanted_elsewhere_reads_no_snapshot_to_its_end() {
     let (node, _state) = started("1.18", &newest_snapshot, false);
     node.actor.interrupt.set(true);
-    assert!(node.actor.can_be_loaded(&mut |_| {}).unwrap());
+    assert!(
+        node.actor
+            .context()
+            .can_be_loaded(&*node.actor.datastore, &mut |_| {})
+            .unwrap()
+    );
     assert_eq!(node.recorded().phase(DATABASE), Phase::Done);
 }
 

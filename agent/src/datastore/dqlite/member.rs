@@ -1,29 +1,10 @@
-//! Whether this node is a member of the Kubernetes cluster, or is becoming one, by its own state directories.
+//! Whether this node is a member of the Kubernetes cluster, by its own state directories.
 
 use std::path::Path;
 
 use two_node_ha_dqlite as dqlite;
-use two_node_ha_node::Paths;
 use two_node_ha_node::database::{is_raft_file, raft_directory};
 use two_node_ha_planner::Database;
-
-/// Whether `k8s join-cluster` or `k8s bootstrap` runs here. Either ends when the node's services are up.
-pub(super) fn is_being_joined(paths: &Paths) -> bool {
-    let processes = std::fs::read_dir(paths.at(Path::new("/proc")));
-    let processes = processes.into_iter().flatten().flatten();
-    processes
-        .filter_map(|process| std::fs::read(process.path().join("cmdline")).ok())
-        .any(|line| forms_a_cluster(&line))
-}
-
-/// Checks a command line from `/proc`. `snap run` becomes the program itself, and keeps its arguments.
-fn forms_a_cluster(line: &[u8]) -> bool {
-    let mut words = line.split(|byte| *byte == 0);
-    let program = words.next().unwrap_or_default();
-    let program = program.rsplit(|byte| *byte == b'/').next();
-    // An option may come before it.
-    program == Some(b"k8s") && words.any(|word| matches!(word, b"join-cluster" | b"bootstrap"))
-}
 
 /// Whether a real state directory holds an identity, or a part of one. `k8s remove-node` leaves none.
 pub(super) fn is_member(state: &Path, database: Database) -> bool {
@@ -87,24 +68,6 @@ mod tests {
             let noted: Vec<_> = members.iter().copied().map(member).collect();
             dqlite::write_cluster(raft.path(), &noted).unwrap();
             assert_eq!(is_struck_off(raft.path()), struck_off, "{members:?}");
-        }
-    }
-
-    #[test]
-    fn only_the_command_that_forms_a_cluster_is_taken_for_it() {
-        for (line, is) in [
-            ("k8s join-cluster TOKEN", true),
-            ("/snap/k8s/18/bin/k8s --timeout 5m join-cluster TOKEN", true),
-            ("/snap/k8s/18/bin/k8s bootstrap", true),
-            ("/snap/k8s/18/bin/k8s get-join-token hatwo", false),
-            ("grep join-cluster notes", false),
-            ("", false),
-        ] {
-            assert_eq!(
-                forms_a_cluster(line.replace(' ', "\0").as_bytes()),
-                is,
-                "{line}"
-            );
         }
     }
 }

@@ -12,9 +12,11 @@ use two_node_ha_dqlite::{Verdict, assess, scan_beside};
 use two_node_ha_node::database::raft_directory;
 use two_node_ha_planner::Database;
 
+use super::recovered;
 use super::verify::{PART, describe_problems};
-use super::{Actor, Error, Progress, files};
-use crate::store::{Record, recovered};
+use crate::datastore::probe::Datastore;
+use crate::effect::{Error, Progress, StepContext, files};
+use crate::store::Record;
 use crate::systemd::UnitState;
 
 const DATABASE: Database = Database::K8sDqlite;
@@ -24,18 +26,22 @@ const ANSWER_LIMIT: Duration = Duration::from_secs(1);
 /// How often the unit's state is read. systemd leaves a failed unit down for some 100 ms before it restarts it.
 const INTERVAL: Duration = Duration::from_millis(30);
 
-impl Actor {
+impl StepContext<'_> {
     /// Whether the datastore can load its data. It has just been started on the volume. If it cannot, the record is
     /// changed so that the database is recovered once more.
-    pub(super) fn can_be_loaded(&self, progress: &mut Progress<'_>) -> Result<bool, Error> {
+    pub(super) fn can_be_loaded(
+        &self,
+        datastore: &dyn Datastore,
+        progress: &mut Progress<'_>,
+    ) -> Result<bool, Error> {
         // A datastore that answers has loaded its data.
-        if self.datastore.read(ANSWER_LIMIT).is_ok() {
+        if datastore.read(ANSWER_LIMIT).is_ok() {
             return Ok(true);
         }
         progress(&format!("verifying what {DATABASE} loads"));
-        let raft = raft_directory(DATABASE, &self.paths.on_volume(&self.config, DATABASE));
+        let raft = raft_directory(DATABASE, &self.paths.on_volume(self.config, DATABASE));
         let began = Instant::now();
-        let interrupt = &self.interrupt;
+        let interrupt = self.interrupt;
         let report = match scan_beside(&raft, &|| interrupt.is_set()) {
             Ok(scan) => assess(&PART.of(scan)),
             // The data may still be sound, and the confirmation of the voter waits for the datastore anyway.
@@ -56,7 +62,11 @@ impl Actor {
                 );
                 Ok(true)
             }
-            Verdict::Repairable | Verdict::Lossy(_) if !self.datastore_ends(progress) => Ok(true),
+            Verdict::Repairable | Verdict::Lossy(_)
+                if !self.datastore_ends(datastore, progress) =>
+            {
+                Ok(true)
+            }
             Verdict::Repairable | Verdict::Lossy(_) => {
                 tracing::warn!(
                     database = DATABASE.name(),
@@ -71,15 +81,15 @@ impl Actor {
     }
 
     /// Whether the datastore exits before it answers. It loads some damaged data without an error.
-    fn datastore_ends(&self, progress: &mut Progress<'_>) -> bool {
-        let unit = [self.config.k8s.unit(DATABASE.name())];
+    fn datastore_ends(&self, datastore: &dyn Datastore, progress: &mut Progress<'_>) -> bool {
+        let unit = [self.config.k8s.datastore_unit()];
         let until = Instant::now() + self.config.k8s.ready_timeout;
         while Instant::now() < until && !self.interrupt.is_set() {
             match self.systemd.states(&unit) {
                 Ok(states) if states.get(&unit[0]) != Some(&UnitState::Active) => return true,
                 Ok(_) | Err(_) => {}
             }
-            if self.datastore.read(ANSWER_LIMIT).is_ok() {
+            if datastore.read(ANSWER_LIMIT).is_ok() {
                 return false;
             }
             progress(&format!(
@@ -96,15 +106,15 @@ impl Actor {
         let mut epoch = self.own_epoch()?;
         // These files would show the recovery as done. An older version of the agent may have made the tarball.
         for made in [recovered::members, recovered::tarball] {
-            let made = made(&self.paths, &self.config, epoch.epoch, database);
+            let made = made(self.paths, self.config, epoch.epoch, database);
             files::remove_file(&made)?;
         }
-        let bundle = self.paths.volume_bundle(&self.config, epoch.epoch);
+        let bundle = self.paths.volume_bundle(self.config, epoch.epoch);
         if bundle.is_dir() {
             files::sync_directory(&bundle)?;
         }
         epoch.mark_pending(database);
-        epoch.write(&self.paths.epoch(&self.config))?;
+        epoch.write(&self.paths.epoch(self.config))?;
         Ok(())
     }
 }

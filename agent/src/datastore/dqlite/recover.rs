@@ -6,44 +6,36 @@ use std::path::Path;
 
 use two_node_ha_disk::effects;
 use two_node_ha_planner::Database;
-use two_node_ha_planner::observation::LinkTarget;
 use two_node_ha_planner::record::{Epoch, Phase};
 
+use super::recovered;
 use super::verify::Depth;
-use super::{Actor, Error, Outcome, Progress, files};
-use crate::observe::live;
-use crate::store::{Record, recovered};
+use crate::effect::{Error, Progress, StepContext, files};
+use crate::store::Record;
 
-impl Actor {
-    /// Recovers one database and records it as done.
+impl StepContext<'_> {
+    /// Recovers one database.
     pub(super) fn recover(
         &self,
         database: Database,
+        epoch: &mut Epoch,
         progress: &mut Progress<'_>,
-    ) -> Result<Outcome, Error> {
-        self.require_services_stopped()?;
-        let _pin = self.pin_volume()?;
-        if live::leads(&self.paths, &self.config, database) != LinkTarget::ToVolume {
-            return Err(Error::guard(format!(
-                "{database} does not lead onto the volume"
-            )));
-        }
-        let mut epoch = self.own_epoch()?;
+    ) -> Result<(), Error> {
         // I7: a database is recovered once in an epoch, and once more if the datastore could not load it
         // (`load_check`). The recovery writes the bundle's file last. As long as that file is missing, everything done
         // in this epoch is undone and done again, also what an older version of the agent did.
-        let (paths, config) = (&self.paths, &self.config);
+        let (paths, config) = (self.paths, self.config);
         let whole = recovered::is_whole(paths, config, epoch.epoch, database);
         if epoch.phase(database) == Phase::Pending && !whole {
             let first = self.begin_attempt(database, epoch.epoch)?;
             let depth = Depth::of(database, first);
             let kept = recovered::members(paths, config, epoch.epoch, database);
-            let attempted = self.attempt((database, depth), &mut epoch, &kept, progress);
+            let attempted = self.attempt((database, depth), epoch, &kept, progress);
             if !matches!(attempted, Ok(None)) {
                 self.undo(database, epoch.epoch, &kept);
                 // The next attempt compares the logs again, whether or not the database was put back.
                 if epoch.stray.remove(&database).is_some() {
-                    if let Err(unwritten) = epoch.write(&self.paths.epoch(&self.config)) {
+                    if let Err(unwritten) = epoch.write(&self.paths.epoch(self.config)) {
                         tracing::warn!("{unwritten}");
                     }
                 }
@@ -62,16 +54,24 @@ impl Actor {
         // otherwise compare it with the volume's for ever.
         self.quarantine_own_log(database)?;
         self.remove_tarball_for_k8sd(database)?;
-        epoch.mark_recovered(database);
-        epoch.write(&self.paths.epoch(&self.config))?;
+        Ok(())
+    }
+
+    /// Removes what a recovery no longer needs once the record has the database as done.
+    pub(super) fn end_recovery(&self, database: Database, epoch: &Epoch) -> Result<(), Error> {
         self.end_attempt(database, epoch.epoch)?;
         self.drop_old_bundles(epoch.epoch)?;
-        if epoch.is_complete() {
+        if self
+            .config
+            .k8s
+            .dqlite_databases()
+            .all(|database| epoch.phase(database) == Phase::Done)
+        {
             self.drop_fetched_logs()?;
             self.drop_old_copies(epoch.epoch)?;
             self.protect_archives();
         }
-        Ok(Outcome::Done)
+        Ok(())
     }
 
     /// Recovers the database up to the file that is `kept` for the peer. Returns the damage if only a person can decide
@@ -114,7 +114,7 @@ impl Actor {
     /// directory if it was interrupted. k8sd would take it for a newer database at any later start, and every write
     /// since would be lost.
     fn remove_tarball_for_k8sd(&self, database: Database) -> Result<(), Error> {
-        let state = self.paths.on_volume(&self.config, database);
+        let state = self.paths.on_volume(self.config, database);
         let tarball = state.join("recovery_db.tar.gz");
         if database != Database::K8sd || !tarball.exists() {
             return Ok(());
@@ -129,7 +129,7 @@ impl Actor {
         let snap = Path::new("/var/snap").join(&self.config.k8s.snap);
         let directories = [
             self.paths.at(&snap.join("common")),
-            self.paths.on_volume(&self.config, Database::K8sd),
+            self.paths.on_volume(self.config, Database::K8sd),
             self.paths.spare(Database::K8sd),
         ];
         let entries = directories.iter().filter_map(|dir| dir.read_dir().ok());
@@ -156,7 +156,7 @@ impl Actor {
 
     /// Removes the bundles of earlier epochs.
     fn drop_old_bundles(&self, epoch: u64) -> Result<(), Error> {
-        let private = self.paths.private_on_volume(&self.config);
+        let private = self.paths.private_on_volume(self.config);
         for entry in files::entries(&private)? {
             let path = entry.path();
             let old = path
@@ -187,12 +187,12 @@ mod tests {
     fn a_database_is_recovered_once_an_epoch_and_not_again_once_its_bundle_or_the_record_is_there()
     {
         let whole = [recovered::tarball, recovered::members];
-        for (database, whole) in Database::ALL
+        for (database, whole) in Database::DQLITE
             .into_iter()
             .flat_map(|d| whole.map(|w| (d, w)))
         {
             let mut node = Node::taking_over();
-            let Actor { paths, config, .. } = &node.actor;
+            let StepContext { paths, config, .. } = node.actor.context();
             let bundle = whole(paths, config, 2, database);
             let mark = takeover_copy::mark(paths, config, 2, database);
             for path in [&bundle, &mark] {
@@ -228,7 +228,7 @@ mod tests {
             fs::write(path, "").unwrap();
             fs::set_permissions(path, fs::Permissions::from_mode(0o644)).unwrap();
         }
-        node.actor.protect_archives();
+        node.actor.context().protect_archives();
         for (path, mode) in &files {
             let found = fs::metadata(path).unwrap().mode() & 0o777;
             assert_eq!(found, *mode, "{}", path.display());
@@ -238,11 +238,11 @@ mod tests {
     #[test]
     fn the_bundles_of_earlier_epochs_are_removed() {
         let node = Node::taking_over();
-        let Actor { paths, config, .. } = &node.actor;
+        let StepContext { paths, config, .. } = node.actor.context();
         for of in 1..=3 {
             fs::create_dir_all(paths.volume_bundle(config, of)).unwrap();
         }
-        node.actor.drop_old_bundles(2).unwrap();
+        node.actor.context().drop_old_bundles(2).unwrap();
         let private = paths.private_on_volume(config);
         assert_eq!(names(&private), ["bundle-2", "bundle-3"]);
     }

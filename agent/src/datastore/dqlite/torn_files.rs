@@ -10,10 +10,11 @@ use two_node_ha_dqlite::{INFO_FILE, NodeInfo};
 use two_node_ha_node::database::{CLUSTER_FILES, identity_files};
 use two_node_ha_planner::Database;
 
-use super::first_start::{drop_surplus, set_aside};
-use super::{Actor, Error, files, snap_files};
+use super::snap_files;
+use crate::effect::quarantine::{drop_surplus, set_aside};
+use crate::effect::{Error, StepContext, files};
 
-impl Actor {
+impl StepContext<'_> {
     /// Notes this node's own files beside its ID if they are complete.
     pub(super) fn note_files(&self, database: Database) -> Result<(), Error> {
         let (spare, noted) = (self.paths.spare(database), self.paths.identity(database));
@@ -92,9 +93,8 @@ impl Actor {
 
     /// Restores k8sd's files before it starts. A failure is only logged, because it must not keep the datastore from
     /// starting.
-    pub(super) fn mend_before_start(&self) {
-        let database = Database::K8sd;
-        let state = self.paths.state_directory(&self.config, database);
+    pub(super) fn mend_before_start(&self, database: Database) {
+        let state = self.paths.state_directory(self.config, database);
         let mended = self
             .identity(database)
             .and_then(|me| self.mend(database, &me, &state));
@@ -107,7 +107,7 @@ impl Actor {
     /// recovery drops a member that it does not find in the trust store.
     pub(super) fn mend_cluster_files(&self, database: Database) -> Result<(), Error> {
         let spare = self.paths.spare(database);
-        let volume = self.paths.on_volume(&self.config, database);
+        let volume = self.paths.on_volume(self.config, database);
         let mut names: Vec<String> = CLUSTER_FILES.map(str::to_owned).into();
         match std::fs::read_dir(volume.join("truststore")) {
             Ok(entries) => {
@@ -235,11 +235,11 @@ mod tests {
     use two_node_ha_disk as disk;
     use two_node_ha_planner::{Step, Target};
 
-    use crate::act::snap_files::tests::{DAEMON as WHOLE, PEM};
     use crate::act::tests::{NOTHING, Node, names};
+    use crate::datastore::dqlite::snap_files::tests::{DAEMON as WHOLE, PEM};
 
     fn me(node: &Node) -> NodeInfo {
-        node.actor.identity(Database::K8sd).unwrap()
+        node.actor.context().identity(Database::K8sd).unwrap()
     }
 
     fn text(node: &Node) -> String {
@@ -258,6 +258,7 @@ mod tests {
                 if noted {
                     fs::write(&spare, &whole).unwrap();
                     node.actor
+                        .context()
                         .note_identity(Database::K8sd, &me(&node))
                         .unwrap();
                 }
@@ -267,7 +268,10 @@ mod tests {
                     "name: hatwo\naddress: 10.0.0.2:6400\nservers: {}\n",
                 )
                 .unwrap();
-                node.actor.install_identity(Database::K8sd, &[]).unwrap();
+                node.actor
+                    .context()
+                    .install_identity(Database::K8sd, &[])
+                    .unwrap();
                 let daemon = snap_files::daemon(&fs::read(&volume).unwrap()).unwrap();
                 assert_eq!(daemon.name, "haone", "{length} bytes");
                 assert_eq!(daemon.address, me(&node).address, "{length} bytes");
@@ -289,12 +293,21 @@ mod tests {
         let spare = node.spare(Database::K8sd).join("server.crt");
         fs::write(&spare, PEM).unwrap();
         let me = me(&node);
-        node.actor.note_identity(Database::K8sd, &me).unwrap();
+        node.actor
+            .context()
+            .note_identity(Database::K8sd, &me)
+            .unwrap();
         for length in 0..PEM.len() - 1 {
             fs::write(&spare, &PEM[..length]).unwrap();
             // An incomplete file is not noted.
-            node.actor.note_identity(Database::K8sd, &me).unwrap();
-            node.actor.install_identity(Database::K8sd, &[]).unwrap();
+            node.actor
+                .context()
+                .note_identity(Database::K8sd, &me)
+                .unwrap();
+            node.actor
+                .context()
+                .install_identity(Database::K8sd, &[])
+                .unwrap();
             let installed = node.volume(Database::K8sd).join("server.crt");
             assert_eq!(fs::read_to_string(installed).unwrap(), PEM, "{length}");
         }
@@ -318,14 +331,20 @@ mod tests {
             fs::write(spare.join(name), content).unwrap();
             for length in 0..content.len() - 1 {
                 fs::write(volume.join(name), &content[..length]).unwrap();
-                node.actor.install_identity(Database::K8sd, &[]).unwrap();
+                node.actor
+                    .context()
+                    .install_identity(Database::K8sd, &[])
+                    .unwrap();
                 let now = fs::read_to_string(volume.join(name)).unwrap();
                 assert_eq!(now, content, "{name}, {length} bytes");
             }
             // A newer file stays if it is complete.
             let newer = content.replace("MIIB", "MIIC");
             fs::write(volume.join(name), &newer).unwrap();
-            node.actor.install_identity(Database::K8sd, &[]).unwrap();
+            node.actor
+                .context()
+                .install_identity(Database::K8sd, &[])
+                .unwrap();
             assert_eq!(fs::read_to_string(volume.join(name)).unwrap(), newer);
         }
     }
@@ -345,7 +364,10 @@ mod tests {
             let path = volume.join("cluster.crt");
             disk::remove_file_if_there(&path).unwrap();
             plant(&path);
-            node.actor.install_identity(Database::K8sd, &[]).unwrap();
+            node.actor
+                .context()
+                .install_identity(Database::K8sd, &[])
+                .unwrap();
             let meta = fs::symlink_metadata(&path).unwrap();
             assert!(meta.is_file() && meta.permissions().mode() & 0o077 == 0);
             assert_eq!(fs::read_to_string(&path).unwrap(), PEM);
@@ -387,7 +409,7 @@ mod tests {
         fs::write(from.join(DAEMON), "name: hao").unwrap();
         fs::write(from.join("truststore/hatwo.yaml"), "name: hatwo\n").unwrap();
         fs::write(from.join("server.crt"), PEM).unwrap();
-        crate::act::identity::copy_identity_files(&from, &to).unwrap();
+        crate::datastore::dqlite::identity::copy_identity_files(&from, &to).unwrap();
         assert_eq!(fs::read_to_string(to.join(DAEMON)).unwrap(), WHOLE);
         assert_eq!(fs::read_to_string(to.join("server.crt")).unwrap(), PEM);
         assert!(names(&to.join("truststore")).is_empty());

@@ -15,6 +15,8 @@ use h2::client::SendRequest;
 use http::{HeaderMap, Method, Request, Response, StatusCode, Version};
 use prost::Message;
 
+use super::socket;
+
 const READ: &str = "/etcdserverpb.KV/Range";
 pub(super) const KEY: &[u8] = b"/registry/health";
 /// The largest answer that is accepted: one small value.
@@ -47,7 +49,7 @@ pub(super) struct ResponseHeader {
 
 /// Reads the key from the server on `socket`. The error says why there was no successful answer in time.
 pub(super) fn read(socket: &Path, within: Duration) -> Result<(), String> {
-    super::ask(
+    socket::ask(
         within,
         with_connection(socket, |sender| call(sender, within)),
     )
@@ -58,7 +60,7 @@ pub(super) async fn with_connection<T, C: Future<Output = Result<T, String>>>(
     socket: &Path,
     call: impl FnOnce(SendRequest<Bytes>) -> C,
 ) -> Result<T, String> {
-    let stream = super::connect(socket).await?;
+    let stream = socket::connect(socket).await?;
     let (sender, connection) = h2::client::handshake(stream).await.map_err(describe)?;
     // The connection makes progress only while it is polled. It ends first if the server hangs up without an answer.
     let mut connection = std::pin::pin!(connection);

@@ -14,28 +14,29 @@ use two_node_ha_planner::Database;
 use two_node_ha_planner::observation::{Known, LinkTarget};
 use two_node_ha_planner::record::Phase;
 
+use super::snap_files;
 use super::torn_files::own_files;
-use super::{Actor, Error, Outcome, files, snap_files};
-use crate::observe::live;
+use crate::effect::{Error, StepContext, files};
+use crate::links;
 use crate::raft_repair::is_aside;
 use crate::store::takeover_copy;
 
-impl Actor {
+impl StepContext<'_> {
     /// Copies every file but raft's from the current directory into this node's spare directory, so that certificates
     /// which were renewed while this node was the voter are kept.
-    pub(super) fn keep_identity(&self, database: Database) -> Result<Outcome, Error> {
-        let (from, _pin) = match live::leads(&self.paths, &self.config, database) {
-            LinkTarget::Directory => (self.paths.state_directory(&self.config, database), None),
+    pub(super) fn keep_identity(&self, database: Database) -> Result<(), Error> {
+        let (from, _pin) = match links::leads(self.paths, self.config, database) {
+            LinkTarget::Directory => (self.paths.state_directory(self.config, database), None),
             LinkTarget::ToVolume => {
                 let pin = self.pin_volume()?;
-                let volume = self.paths.on_volume(&self.config, database);
+                let volume = self.paths.on_volume(self.config, database);
                 // A recovery failed half-way and could not be undone, perhaps because the disk is full. No certificate
                 // was renewed since, and the next attempt begins with the copy from before the takeover.
                 if let Known::Present(now) = self.read_epoch() {
-                    let (paths, config) = (&self.paths, &self.config);
+                    let (paths, config) = (self.paths, self.config);
                     let copy = takeover_copy::interrupted(paths, config, database, now.epoch);
                     if now.phase(database) == Phase::Pending && copy.is_some() {
-                        return Ok(Outcome::Done);
+                        return Ok(());
                     }
                 }
                 // A takeover was interrupted before it installed this node's identity: the directory on the volume
@@ -44,7 +45,7 @@ impl Actor {
                 let there = read_identity(&raft)?;
                 let mine = self.identity(database);
                 if mine.is_ok_and(|mine| mine.id != there.id) {
-                    return Ok(Outcome::Done);
+                    return Ok(());
                 }
                 (volume, Some(pin))
             }
@@ -58,7 +59,7 @@ impl Actor {
         if spare.exists() {
             copy_identity_files(&from, &spare)?;
             self.try_to_note_identity(database);
-            return Ok(Outcome::Done);
+            return Ok(());
         }
         // The directory gets its name once it is complete, since half an identity would pass for a whole one.
         let part = tree::staging_name(&spare);
@@ -66,7 +67,7 @@ impl Actor {
         copy_identity_files(&from, &part)?;
         files::rename_new(&part, &spare)?;
         self.try_to_note_identity(database);
-        Ok(Outcome::Done)
+        Ok(())
     }
 
     /// Notes the identity, by which files that k8sd leaves incomplete are restored later. A failure only leaves fewer
@@ -111,7 +112,7 @@ impl Actor {
         members: &[NodeInfo],
     ) -> Result<(), Error> {
         let spare = self.paths.spare(database);
-        let volume = self.paths.on_volume(&self.config, database);
+        let volume = self.paths.on_volume(self.config, database);
         let me = self.identity(database)?;
         let raft = raft_directory(database, &volume);
         // Files that k8sd left incomplete, in either directory, must not be recovered or started with.
@@ -226,6 +227,7 @@ mod tests {
     use two_node_ha_dqlite::read_cluster;
     use two_node_ha_planner::Target;
     use two_node_ha_planner::record::Epoch;
+    use two_node_ha_planner::world::first_epoch;
 
     use crate::act::tests::{Node, WRITABLE};
 
@@ -260,8 +262,8 @@ mod tests {
 
     #[test]
     fn what_was_renewed_on_the_volume_is_kept_unless_it_is_half_of_a_takeover_or_the_peers() {
-        let owned = Epoch::first("haone");
-        let taken_over = Epoch::first("hatwo").taken_over_by("haone");
+        let owned = first_epoch("haone");
+        let taken_over = first_epoch("hatwo").taken_over_by("haone");
         for (epoch, cut_off, peers, kept) in [
             (&owned, false, false, true),
             // The takeover was recorded, and only its mark was left behind.
@@ -278,7 +280,7 @@ mod tests {
                 let raft = raft_directory(Database::K8sd, &node.volume(Database::K8sd));
                 write_info(&raft, &member(2, Role::Voter)).unwrap();
             }
-            node.actor.keep_identity(Database::K8sd).unwrap();
+            node.actor.context().keep_identity(Database::K8sd).unwrap();
             let spare = node.spare(Database::K8sd).join("server.crt");
             assert_eq!(
                 spare.exists(),
@@ -307,9 +309,9 @@ mod tests {
 
     #[test]
     fn the_directory_on_the_volume_becomes_this_nodes_with_this_node_as_its_only_voter() {
-        for database in Database::ALL {
+        for database in Database::DQLITE {
             let node = Node::taking_over();
-            let me = node.actor.identity(database).unwrap();
+            let me = node.actor.context().identity(database).unwrap();
             let raft = raft_directory(database, &node.volume(database));
             let peer = member(2, Role::Voter);
             write_info(&raft, &peer).unwrap();
@@ -324,7 +326,10 @@ mod tests {
             if database == Database::K8sd {
                 write(&node.spare(database).join("server.crt"), "this node's");
             }
-            node.actor.install_identity(database, &members).unwrap();
+            node.actor
+                .context()
+                .install_identity(database, &members)
+                .unwrap();
             let now = read_info(&raft).unwrap().unwrap();
             assert_eq!((now.id, now.role), (me.id, Role::Voter), "{database}");
             assert!(!raft.join("join").exists(), "{database} would join again");
@@ -340,9 +345,9 @@ mod tests {
 
     #[test]
     fn the_failure_domain_is_the_nodes_that_takes_over_and_where_it_has_none_it_stays() {
-        for database in Database::ALL {
+        for database in Database::DQLITE {
             let node = Node::taking_over();
-            let me = node.actor.identity(database).unwrap();
+            let me = node.actor.context().identity(database).unwrap();
             let of = |directory: &Path| raft_directory(database, directory).join("failure-domain");
             let volume = of(&node.volume(database));
             write(&volume, "7");
@@ -351,7 +356,10 @@ mod tests {
                     write(&of(&node.spare(database)), own);
                 }
                 let members = [me.clone()];
-                node.actor.install_identity(database, &members).unwrap();
+                node.actor
+                    .context()
+                    .install_identity(database, &members)
+                    .unwrap();
                 let installed = fs::read_to_string(&volume).unwrap();
                 assert_eq!(installed, expected, "{database}");
             }
@@ -365,6 +373,7 @@ mod tests {
         fs::create_dir(&unreadable).unwrap();
         let error = node
             .actor
+            .context()
             .install_identity(Database::K8sd, &[])
             .unwrap_err();
         let said = format!("reading {}", unreadable.display());

@@ -1,5 +1,10 @@
 //! Reads what is mounted at the mount point. A mount is recognised by its device number, not by names.
 
+use std::io;
+use std::path::Path;
+
+use two_node_ha_config::Config;
+use two_node_ha_node::Paths;
 use two_node_ha_planner::observation::Mount;
 
 /// DRBD's block major number (Linux `Documentation/admin-guide/devices.txt`).
@@ -100,6 +105,13 @@ fn unescape(field: &str) -> String {
         }
     }
     String::from_utf8_lossy(&out).into_owned()
+}
+
+/// The mount at the mount point.
+pub fn of_volume(paths: &Paths, config: &Config) -> io::Result<Mount> {
+    let text = std::fs::read_to_string(paths.at(Path::new("/proc/self/mountinfo")))?;
+    let point = config.volume.mount_point.to_string_lossy();
+    Ok(read(&text, &point, config.volume.minor))
 }
 
 #[cfg(test)]

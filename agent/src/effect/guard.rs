@@ -10,10 +10,10 @@ use std::path::Path;
 
 use two_node_ha_planner::observation::Mount;
 
-use super::{Actor, Error};
+use super::{Error, StepContext};
 use crate::k8s::datastore_units;
-use crate::observe::live;
-use crate::observe::mounts::DRBD_MAJOR;
+use crate::mounts;
+use crate::mounts::DRBD_MAJOR;
 use crate::systemd::UnitState;
 
 /// Keeps the volume mounted: the kernel does not unmount a file system while one of its directories is open. `release`
@@ -26,12 +26,12 @@ pub struct Pin {
     _counted: tests::Counted,
 }
 
-impl Actor {
+impl StepContext<'_> {
     /// Checks that the volume is mounted read-write, and keeps it mounted while the pin is held.
     ///
     /// A pause is harmless because of the pin, which each step that writes to the volume holds to its end.
-    pub(super) fn pin_volume(&self) -> Result<Pin, Error> {
-        let point = self.paths.mount_point(&self.config);
+    pub fn pin_volume(&self) -> Result<Pin, Error> {
+        let point = self.paths.mount_point(self.config);
         // Opened before the check, so that the file system that is checked cannot be unmounted afterwards.
         let root = File::open(&point);
         match self.mount()? {
@@ -78,7 +78,7 @@ impl Actor {
     ///
     /// A pause is harmless: the guarded effect sets the immutable flag on a directory that was opened before this
     /// check. If that were the volume's root, the volume would still be mounted, and this check would fail.
-    pub(super) fn require_nothing_mounted(&self) -> Result<(), Error> {
+    pub fn require_nothing_mounted(&self) -> Result<(), Error> {
         match self.mount()? {
             Mount::None => Ok(()),
             other => Err(Error::guard(format!(
@@ -89,7 +89,7 @@ impl Actor {
     }
 
     fn mount(&self) -> Result<Mount, Error> {
-        live::mount(&self.paths, &self.config)
+        mounts::of_volume(self.paths, self.config)
             .map_err(|error| Error::guard(format!("the mounts cannot be read: {error}")))
     }
 
@@ -99,11 +99,11 @@ impl Actor {
     /// A pause is harmless: only this process creates the token, and without it no gated service starts. Even with a
     /// token, each database's gate checks more. Links and directories on this node's own disk may change late, because
     /// no service is using them.
-    pub(super) fn require_services_stopped(&self) -> Result<(), Error> {
+    pub fn require_services_stopped(&self) -> Result<(), Error> {
         if self.paths.token().exists() {
             return Err(Error::guard("the services are still allowed to start"));
         }
-        let units = datastore_units(&self.config);
+        let units = datastore_units(self.config);
         for (unit, state) in self.systemd.states(&units)? {
             match state {
                 UnitState::NotThere | UnitState::Stopped | UnitState::Failed => {}
@@ -184,7 +184,11 @@ mod tests {
         let node = Node::new(WRITABLE);
         let point = node.actor.paths.mount_point(&node.actor.config);
         let opened = File::open(point).unwrap();
-        let error = node.actor.require_volume_device(&opened).unwrap_err();
+        let error = node
+            .actor
+            .context()
+            .require_volume_device(&opened)
+            .unwrap_err();
         assert_eq!(error.kind, FailureKind::Guard, "{error}");
         let why = error.to_string();
         assert!(why.contains("not what is open: its device is"), "{why}");

@@ -14,8 +14,8 @@ use two_node_ha_planner::record::Phase;
 
 use crate::act::FailureKind;
 use crate::act::tests::{Node, contents};
+use crate::datastore::logs::LogReader;
 use crate::observe::live;
-use crate::observe::logs::LogReader;
 
 use crate::raft_repair::tests::real::{Fixture, GENERATIONS, State};
 
@@ -42,7 +42,10 @@ pub fn taking_over(generation: &str, name: &str, damage: &dyn Fn(&State)) -> (No
 
 /// The damage that is left to a person.
 fn verify(node: &Node) -> Option<String> {
-    let verified = node.actor.verify(DATABASE, Depth::Whole, &mut |_| {});
+    let verified = node
+        .actor
+        .context()
+        .verify(DATABASE, Depth::Whole, &mut |_| {});
     verified.unwrap()
 }
 
@@ -245,7 +248,7 @@ fn with_repair_never_what_is_lossless_waits_too_and_says_that_nothing_is_lost() 
 
 #[test]
 fn only_the_first_recovery_of_the_datastore_takes_its_snapshot_on_trust() {
-    for database in Database::ALL {
+    for database in Database::DQLITE {
         for first in [true, false] {
             let trusts = (database, first) == (DATABASE, true);
             let depth = Depth::of(database, first);
@@ -256,14 +259,14 @@ fn only_the_first_recovery_of_the_datastore_takes_its_snapshot_on_trust() {
 
 /// The database's log as this node observes it.
 fn seen(node: &Node) -> Log {
-    let Actor { paths, config, .. } = &node.actor;
+    let StepContext { paths, config, .. } = node.actor.context();
     let view = live::volume(paths, config, &mut LogReader::default());
     view.logs[&DATABASE].log.clone()
 }
 
 /// Whether the planner would have the database on the volume taken over.
 fn holds(node: &Node) -> bool {
-    let Actor { paths, config, .. } = &node.actor;
+    let StepContext { paths, config, .. } = node.actor.context();
     let view = live::volume(paths, config, &mut LogReader::default());
     view.databases[&DATABASE] == Contents::Database
 }
@@ -277,8 +280,8 @@ fn damage_with_loss_stops_the_takeover_with_its_numbers_until_the_files_are_othe
     for (fixture, damage) in cases {
         let (mut node, state) = taking_over("1.18", fixture, damage);
         if fixture == "snapshots" {
-            node.actor.begin_attempt(DATABASE, 2).unwrap();
-            node.actor.end_attempt(DATABASE, 2).unwrap();
+            node.actor.context().begin_attempt(DATABASE, 2).unwrap();
+            node.actor.context().end_attempt(DATABASE, 2).unwrap();
         }
         let original = contents(&state.0);
         let step = Step::Recover(DATABASE);

@@ -5,11 +5,11 @@ use std::time::Instant;
 
 use two_node_ha_disk::linked_copy::{self, Treatment};
 use two_node_ha_disk::{self as disk, effects, tree};
+use two_node_ha_planner::Database;
 use two_node_ha_planner::record::{Epoch, Phase};
-use two_node_ha_planner::{Database, databases};
 
-use super::first_start::{drop_surplus, set_aside};
-use super::{Actor, Error, files};
+use crate::effect::quarantine::{drop_surplus, set_aside};
+use crate::effect::{Error, StepContext, files};
 use crate::store::takeover_copy;
 
 /// Prefix of a directory that is exchanged for the database when the copy is put back.
@@ -40,11 +40,11 @@ fn copy_method(name: &str) -> Treatment {
     }
 }
 
-impl Actor {
+impl StepContext<'_> {
     /// Copies the database before a takeover changes it, and marks the takeover as under way. If an earlier takeover
     /// was interrupted, the database is put back first. Returns whether this is the first attempt in this epoch.
     pub(super) fn begin_attempt(&self, database: Database, epoch: u64) -> Result<bool, Error> {
-        if let Some(copy) = takeover_copy::interrupted(&self.paths, &self.config, database, epoch) {
+        if let Some(copy) = takeover_copy::interrupted(self.paths, self.config, database, epoch) {
             tracing::warn!(
                 database = database.name(),
                 copy = %copy.display(),
@@ -54,8 +54,8 @@ impl Actor {
             self.put_back(database, epoch)?;
             return Ok(false);
         }
-        let copy = takeover_copy::copy(&self.paths, &self.config, epoch, database);
-        let from = self.paths.on_volume(&self.config, database);
+        let copy = takeover_copy::copy(self.paths, self.config, epoch, database);
+        let from = self.paths.on_volume(self.config, database);
         let first = !copy.exists();
         if !first {
             // An earlier attempt failed and was undone. Pacemaker may start many more.
@@ -64,7 +64,7 @@ impl Actor {
                 return Ok(false);
             }
             // Somebody has changed the database since, perhaps to repair it. That change must not be lost.
-            let directory = takeover_copy::directory(&self.paths, &self.config, epoch);
+            let directory = takeover_copy::directory(self.paths, self.config, epoch);
             set_aside(&copy, &directory, database.name())
                 .map_err(Error::io("setting aside", &copy))?;
         }
@@ -86,9 +86,9 @@ impl Actor {
 
     /// Removes the mark: from here on the database itself counts, and not its copy.
     pub(super) fn end_attempt(&self, database: Database, epoch: u64) -> Result<(), Error> {
-        let mark = takeover_copy::mark(&self.paths, &self.config, epoch, database);
+        let mark = takeover_copy::mark(self.paths, self.config, epoch, database);
         files::remove_file(&mark)?;
-        let directory = takeover_copy::directory(&self.paths, &self.config, epoch);
+        let directory = takeover_copy::directory(self.paths, self.config, epoch);
         if directory.is_dir() {
             files::sync_directory(&directory)?;
         }
@@ -98,15 +98,15 @@ impl Actor {
     /// Carries the copy of an interrupted takeover over into the next epoch, before that epoch is recorded.
     pub(super) fn carry_interrupted(&self, now: &Epoch, next: u64) -> Result<(), Error> {
         // This directory is left from an epoch that was never recorded. The last owner may have written more since.
-        let stale = takeover_copy::directory(&self.paths, &self.config, next);
+        let stale = takeover_copy::directory(self.paths, self.config, next);
         files::remove_tree(&stale)?;
-        for database in databases(&self.config) {
+        for database in self.config.k8s.dqlite_databases() {
             if now.phase(database) != Phase::Pending {
                 continue;
             }
-            let copy = takeover_copy::interrupted(&self.paths, &self.config, database, now.epoch);
+            let copy = takeover_copy::interrupted(self.paths, self.config, database, now.epoch);
             if let Some(copy) = copy {
-                let to = takeover_copy::copy(&self.paths, &self.config, next, database);
+                let to = takeover_copy::copy(self.paths, self.config, next, database);
                 linked_copy::create(&copy, &to, &copy_method)?;
                 self.set_mark(database, next)?;
             }
@@ -115,8 +115,8 @@ impl Actor {
     }
 
     fn set_mark(&self, database: Database, epoch: u64) -> Result<(), Error> {
-        let mark = takeover_copy::mark(&self.paths, &self.config, epoch, database);
-        let directory = takeover_copy::directory(&self.paths, &self.config, epoch);
+        let mark = takeover_copy::mark(self.paths, self.config, epoch, database);
+        let directory = takeover_copy::directory(self.paths, self.config, epoch);
         match effects::create_private(&mark) {
             Err(error) if error.kind() != io::ErrorKind::AlreadyExists => {
                 return Err(Error::io("writing", &mark)(error));
@@ -129,16 +129,16 @@ impl Actor {
 
     /// Exchanges the database for its copy, and sets the changed database aside.
     pub(super) fn put_back(&self, database: Database, epoch: u64) -> Result<(), Error> {
-        let volume = self.paths.on_volume(&self.config, database);
-        let copy = takeover_copy::copy(&self.paths, &self.config, epoch, database);
-        let private = self.paths.private_on_volume(&self.config);
+        let volume = self.paths.on_volume(self.config, database);
+        let copy = takeover_copy::copy(self.paths, self.config, epoch, database);
+        let private = self.paths.private_on_volume(self.config);
         let new = private.join(format!("{PUT_BACK}{database}"));
         files::remove_tree(&new)?;
         linked_copy::create(&copy, &new, &copy_method)?;
         self.require_services_stopped()?;
         let _pin = self.pin_volume()?;
         files::exchange(&new, &volume)?;
-        let directory = takeover_copy::directory(&self.paths, &self.config, epoch);
+        let directory = takeover_copy::directory(self.paths, self.config, epoch);
         let name = format!("{database}-undone");
         set_aside(&new, &directory, &name).map_err(Error::io("setting aside", &new))?;
         // One directory for each failed attempt would fill the volume.
@@ -148,9 +148,9 @@ impl Actor {
     /// Removes the oldest copies beyond the configured number, copies of epochs that were never recorded, and what a
     /// crash has left unfinished.
     pub(super) fn drop_old_copies(&self, now: u64) -> Result<(), Error> {
-        let private = self.paths.private_on_volume(&self.config);
-        let all = takeover_copy::all(&self.paths, &self.config)
-            .map_err(Error::io("reading", &private))?;
+        let private = self.paths.private_on_volume(self.config);
+        let all =
+            takeover_copy::all(self.paths, self.config).map_err(Error::io("reading", &private))?;
         let keep = usize::try_from(self.config.agent.keep_backups).unwrap_or(usize::MAX);
         let recorded = all.iter().filter(|(epoch, _)| *epoch <= now).count();
         let surplus = recorded.saturating_sub(keep.max(1));
@@ -181,6 +181,7 @@ mod tests {
     use std::path::PathBuf;
 
     use crate::act::tests::{Node, WRITABLE, names};
+    use two_node_ha_planner::world::first_epoch;
 
     #[test]
     fn only_what_dqlite_and_k8sd_never_write_into_again_is_linked() {
@@ -223,13 +224,17 @@ mod tests {
         let node = Node::new(WRITABLE);
         let [copy, mark] = copied(&node, 2, Database::K8sd, true);
         for _ in 0..2 {
-            node.actor.end_attempt(Database::K8sd, 2).unwrap();
+            node.actor.context().end_attempt(Database::K8sd, 2).unwrap();
             assert!(!mark.exists());
         }
         assert!(copy.exists(), "it is kept for an operator");
-        node.actor.end_attempt(Database::K8sd, 7).unwrap();
+        node.actor.context().end_attempt(Database::K8sd, 7).unwrap();
         fs::create_dir(&mark).unwrap();
-        let error = node.actor.end_attempt(Database::K8sd, 2).unwrap_err();
+        let error = node
+            .actor
+            .context()
+            .end_attempt(Database::K8sd, 2)
+            .unwrap_err();
         let said = format!("removing {}", mark.display());
         assert!(error.to_string().contains(&said), "{error}");
     }
@@ -238,14 +243,14 @@ mod tests {
     fn the_copy_of_a_takeover_that_was_cut_off_is_carried_into_the_next_epoch_and_no_other_is() {
         for (done, marked) in [(false, true), (false, false), (true, true)] {
             let node = Node::new(WRITABLE);
-            let mut now = Epoch::first("haone").taken_over_by("hatwo");
+            let mut now = first_epoch("haone").taken_over_by("hatwo");
             if done {
                 now.mark_recovered(Database::K8sd);
             }
             copied(&node, 2, Database::K8sd, marked);
             // Of an epoch 3 that was never recorded.
             let [stale, _] = copied(&node, 3, Database::K8sDqlite, true);
-            node.actor.carry_interrupted(&now, 3).unwrap();
+            node.actor.context().carry_interrupted(&now, 3).unwrap();
             assert!(!stale.exists(), "a copy older than the last owner's writes");
             let (paths, config) = (&node.actor.paths, &node.actor.config);
             let carried = takeover_copy::interrupted(paths, config, Database::K8sd, 3);
@@ -273,7 +278,7 @@ mod tests {
         for name in others.iter().chain(&unfinished) {
             fs::create_dir(private.join(name)).unwrap();
         }
-        node.actor.drop_old_copies(4).unwrap();
+        node.actor.context().drop_old_copies(4).unwrap();
         assert_eq!(
             names(&private),
             [

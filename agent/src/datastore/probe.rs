@@ -1,0 +1,37 @@
+//! Asks the databases on this node whether they work.
+//!
+//! `k8s status` is of no use for this: it connects to each member of the cluster in turn, for up to 30 s each, and
+//! takes the roles from a table that only heartbeats update. After the sudden death of a peer it names the voter only
+//! after a minute, or never, although every write succeeds. The questions here go to one socket on this node or to
+//! files on it, and have a time limit.
+
+use std::time::Duration;
+
+use two_node_ha_config::Database;
+
+/// The time limit of one question. An answer takes a tenth of a second. A disk that is busy with a resync makes it
+/// slower, but not by this much.
+pub const PATIENCE: Duration = Duration::from_secs(5);
+
+/// The interface to the databases, which tests replace. Each error is a sentence without its full stop that fits after
+/// "no answer: ".
+pub trait Datastore: std::fmt::Debug {
+    /// Reads one key from the datastore as the API server would, through the leader. A datastore that answers can serve.
+    fn read(&self, within: Duration) -> Result<(), String>;
+
+    /// Asks k8sd whether its database is open.
+    fn k8sd(&self, within: Duration) -> Result<(), String>;
+
+    /// Whether this node is the only voter by the database's log. The error says why the log cannot tell, for example
+    /// while a segment is being closed.
+    fn sole_voter(&self, database: Database) -> Result<bool, String>;
+
+    /// Asks the API server on this node whether it is ready.
+    fn api(&self, within: Duration) -> Result<(), String>;
+
+    /// Whether the watches of k8s-dqlite receive what is written; `false` if they have received nothing for that long.
+    /// Test doubles need not implement this.
+    fn watches(&self, _within: Duration) -> Result<bool, String> {
+        Err("nobody was asked".into())
+    }
+}

@@ -1,0 +1,21 @@
+//! Where the state directories of the databases lead.
+
+use two_node_ha_config::{Config, Database};
+use two_node_ha_disk::link;
+use two_node_ha_node::Paths;
+use two_node_ha_planner::observation::LinkTarget;
+
+/// Where a state directory leads.
+pub fn leads(paths: &Paths, config: &Config, database: Database) -> LinkTarget {
+    match link::inspect(&paths.state_directory(config, database)) {
+        Ok(link::PathKind::Missing) => LinkTarget::Nowhere,
+        Ok(link::PathKind::Directory) => LinkTarget::Directory,
+        Ok(link::PathKind::Foreign) => LinkTarget::Elsewhere("it is no directory".into()),
+        Ok(link::PathKind::Link(to)) if to == paths.on_volume(config, database) => {
+            LinkTarget::ToVolume
+        }
+        Ok(link::PathKind::Link(to)) if to == paths.spare(database) => LinkTarget::ToSpare,
+        Ok(link::PathKind::Link(to)) => LinkTarget::Elsewhere(to.display().to_string()),
+        Err(error) => LinkTarget::Elsewhere(error.to_string()),
+    }
+}

@@ -1,0 +1,46 @@
+//! Whether this node is joining a Kubernetes cluster.
+
+use std::path::Path;
+
+use two_node_ha_node::Paths;
+
+/// Whether `k8s join-cluster` or `k8s bootstrap` runs here. Either ends when the node's services are up.
+pub(super) fn is_running(paths: &Paths) -> bool {
+    let processes = std::fs::read_dir(paths.at(Path::new("/proc")));
+    let processes = processes.into_iter().flatten().flatten();
+    processes
+        .filter_map(|process| std::fs::read(process.path().join("cmdline")).ok())
+        .any(|line| forms_a_cluster(&line))
+}
+
+/// Checks a command line from `/proc`. `snap run` becomes the program itself, and keeps its arguments.
+fn forms_a_cluster(line: &[u8]) -> bool {
+    let mut words = line.split(|byte| *byte == 0);
+    let program = words.next().unwrap_or_default();
+    let program = program.rsplit(|byte| *byte == b'/').next();
+    // An option may come before it.
+    program == Some(b"k8s") && words.any(|word| matches!(word, b"join-cluster" | b"bootstrap"))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_the_command_that_forms_a_cluster_is_taken_for_it() {
+        for (line, is) in [
+            ("k8s join-cluster TOKEN", true),
+            ("/snap/k8s/18/bin/k8s --timeout 5m join-cluster TOKEN", true),
+            ("/snap/k8s/18/bin/k8s bootstrap", true),
+            ("/snap/k8s/18/bin/k8s get-join-token hatwo", false),
+            ("grep join-cluster notes", false),
+            ("", false),
+        ] {
+            assert_eq!(
+                forms_a_cluster(line.replace(' ', "\0").as_bytes()),
+                is,
+                "{line}"
+            );
+        }
+    }
+}

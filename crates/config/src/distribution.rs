@@ -1,0 +1,125 @@
+//! What a distribution of Kubernetes brings, as one plain value: its snap, its services and its databases.
+
+use std::ops::RangeInclusive;
+
+use crate::database::Database;
+
+/// One distribution with one kind of datastore. The keys of `[k8s]` override the snap's name, the services, and the
+/// directories and ports of the databases.
+#[derive(Debug, PartialEq, Eq)]
+pub struct Distribution {
+    /// The name of the snap.
+    pub snap: &'static str,
+    /// The supported tracks, by the second number of 1.N.
+    pub tracks: RangeInclusive<u32>,
+    /// What follows `1.N` in the name of a stable channel.
+    channel_suffix: &'static str,
+    /// The gated services, in the order of their start.
+    pub services: &'static [&'static str],
+    /// The service that clients of Kubernetes talk to.
+    pub api_server: &'static str,
+    /// The database that the API servers write to.
+    pub datastore: Store,
+    /// The database of the service that forms the cluster, if that service has one.
+    pub manager: Option<Store>,
+}
+
+/// One database of a distribution.
+#[derive(Debug, PartialEq, Eq)]
+pub struct Store {
+    /// The database's name in records and messages.
+    pub database: Database,
+    /// The snap's service that holds the database open.
+    pub service: &'static str,
+    /// The usual state directory, below `/var/snap/SNAP`.
+    pub directory: &'static str,
+    /// The key with the state directory.
+    pub directory_key: &'static str,
+    /// The key with the port that the other node connects to.
+    pub port_key: &'static str,
+    /// The socket in the state directory on which the service answers, if it has one.
+    pub socket: Option<&'static str>,
+}
+
+const K8SD: Store = Store {
+    database: Database::K8sd,
+    service: "k8sd",
+    directory: "common/var/lib/k8sd/state",
+    directory_key: "k8s.k8sd_dir",
+    port_key: "k8s.k8sd_port",
+    socket: Some("control.socket"),
+};
+
+impl Distribution {
+    /// Canonical Kubernetes with k8s-dqlite.
+    pub const K8S_DQLITE: &Self = &Self {
+        snap: "k8s",
+        tracks: 31..=35,
+        channel_suffix: "-classic/stable",
+        services: &[
+            "k8sd",
+            "containerd",
+            "k8s-dqlite",
+            "kube-apiserver",
+            "kubelet",
+            "kube-controller-manager",
+            "kube-proxy",
+            "kube-scheduler",
+        ],
+        api_server: "kube-apiserver",
+        datastore: Store {
+            database: Database::K8sDqlite,
+            service: "k8s-dqlite",
+            directory: "common/var/lib/k8s-dqlite",
+            directory_key: "k8s.k8s_dqlite_dir",
+            port_key: "k8s.k8s_dqlite_port",
+            socket: Some("k8s-dqlite.sock"),
+        },
+        manager: Some(K8SD),
+    };
+
+    /// All distributions, for code that has to work without a configuration.
+    pub const ALL: &[&Self] = &[Self::K8S_DQLITE];
+
+    /// The databases in the order of their recovery. The manager's checks are the stricter ones, so a refusal comes
+    /// before anything of the datastore was changed.
+    pub fn stores(&self) -> impl DoubleEndedIterator<Item = &Store> + Clone {
+        self.manager.iter().chain([&self.datastore])
+    }
+
+    /// The services that write a database, the datastore first.
+    pub fn writers(&self) -> impl Iterator<Item = &'static str> {
+        self.stores().rev().map(|store| store.service)
+    }
+
+    /// The stable channel of the newest supported track.
+    #[must_use]
+    pub fn newest_channel(&self) -> String {
+        format!("1.{}{}", self.tracks.end(), self.channel_suffix)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::path::Path;
+
+    use crate::{Host, PATH, parse};
+
+    #[test]
+    fn the_defaults_of_the_keys_are_the_values_of_the_distribution() {
+        let text = r#"
+            node = [{ name = "haone", address = "192.0.2.1" }, { name = "hatwo", address = "192.0.2.2" }]
+            volume.backing_file = "/opt/drbd0-backstore"
+            fencing.mode = "constraint"
+        "#;
+        let k8s = parse(text, PATH, Host::Any).unwrap().k8s;
+        let distribution = k8s.distribution;
+        assert_eq!(k8s.snap, distribution.snap);
+        assert_eq!(k8s.services, distribution.services);
+        assert!(distribution.writers().eq(&k8s.datastore_services));
+        for store in distribution.stores() {
+            let usual = Path::new("/var/snap/k8s").join(store.directory);
+            assert_eq!(k8s.directory(store.database), usual);
+        }
+    }
+}
