@@ -22,27 +22,23 @@ impl Deref for Status {
 }
 
 impl Status {
-    /// From what the command has printed.
-    ///
-    /// # Errors
-    /// When it is no status.
+    /// Parses the command's output.
     pub fn read(text: &str) -> serde_json::Result<Self> {
         serde_json::from_str(text).map(Self)
     }
 
-    /// The voter, confirmed to work.
+    /// Whether the node is the confirmed voter.
     #[must_use]
     pub fn is_voter(&self) -> bool {
         self.settled && self.state == State::PrimaryRunning
     }
 
-    /// The spare.
     #[must_use]
     pub fn is_spare(&self) -> bool {
         self.settled && self.state == State::SecondaryRunning
     }
 
-    /// In one line.
+    /// The status in one line.
     #[must_use]
     pub fn words(&self) -> String {
         let settled = if self.settled {
@@ -59,9 +55,6 @@ impl Status {
 }
 
 /// The agent's status now.
-///
-/// # Errors
-/// When there is no agent, or its answer cannot be read.
 pub fn status(lab: &Lab, node: Node) -> Result<Status> {
     let output = lab.try_run(
         node,
@@ -77,10 +70,8 @@ pub fn status(lab: &Lab, node: Node) -> Result<Status> {
     })
 }
 
-/// Waits for a status of the agent. It is told of each change, so that waiting costs the node nothing.
-///
-/// # Errors
-/// When it does not come in time; says what was seen last.
+/// Waits for a status of the agent. The agent reports each change, so waiting costs the node nothing. A time-out's
+/// error includes the last status.
 pub fn wait_for(
     lab: &Lab,
     node: Node,
@@ -132,17 +123,11 @@ pub fn wait_for(
 }
 
 /// Waits until this node is the settled spare.
-///
-/// # Errors
-/// As [`wait_for`].
 pub fn spare(lab: &Lab, node: Node, limit: Duration) -> Result<Status> {
     wait_for(lab, node, "the spare", limit, Status::is_spare)
 }
 
-/// Which of the two is the settled voter; asks both that are on.
-///
-/// # Errors
-/// When no node is the voter in time.
+/// Waits for a settled voter and returns it. Asks every node that is on.
 pub fn voter(lab: &Lab, limit: Duration) -> Result<Node> {
     wait::quietly("a voter", limit, || {
         let mut seen = Vec::new();

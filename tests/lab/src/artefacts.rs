@@ -1,4 +1,4 @@
-//! What is left of a failure for a person to read: journals, consoles, states.
+//! The evidence of a failure: journals, consoles, states.
 
 use crate::client::Lab;
 use crate::cluster::{NODES, Node};
@@ -10,10 +10,10 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 const LIMIT: Duration = Duration::from_secs(40);
 
-/// What is also shown: where nobody can come for the files, as in CI, it is all there is.
+/// The summary is also printed, because in CI the files may be out of reach.
 const SUMMARY: &str = "summary.txt";
 
-/// What each node is asked; file name and shell line.
+/// The commands to run on each node: output file name and shell line.
 const QUESTIONS: [(&str, &str); 9] = [
     (
         SUMMARY,
@@ -54,8 +54,8 @@ const QUESTIONS: [(&str, &str); 9] = [
     ),
 ];
 
-/// Collects from both nodes into a new directory under `.lab/artefacts`, and says where. Goes on
-/// through errors: half of the evidence is better than none.
+/// Collects evidence from both nodes into a new directory under `.lab/artefacts`, and prints its path. Continues after
+/// errors: partial evidence is better than none.
 pub fn collect(lab: &Lab, why: &str) {
     let places = lab.places();
     let now = SystemTime::now()
@@ -87,11 +87,8 @@ pub fn collect(lab: &Lab, why: &str) {
     eprintln!("journals and states of both nodes: {}", dir.display());
 }
 
-/// Keeps both disks as a power cut leaves them, beside what [`collect`] has left; of each lab's last failure alone, since
-/// they are large. The lab is of no more use.
-///
-/// # Errors
-/// When a node does not die, or there is no room.
+/// Saves both disks, as a power cut leaves them, beside the output of [`collect`]. Disks are large, so only each lab's
+/// last failure keeps them. The lab is unusable afterwards.
 pub fn keep_disks(lab: &Lab) -> Result<()> {
     let places = lab.places();
     let dir = places
@@ -120,7 +117,7 @@ pub fn keep_disks(lab: &Lab) -> Result<()> {
 }
 
 fn ask(lab: &Lab, node: Node, dir: &Path) {
-    // All at once: a node that hangs would let each of them wait to its limit.
+    // The commands run in parallel: on a hung node each would wait for its time-out.
     std::thread::scope(|scope| {
         for (file, question) in QUESTIONS {
             scope.spawn(move || {
@@ -134,7 +131,7 @@ fn ask(lab: &Lab, node: Node, dir: &Path) {
     });
 }
 
-/// The journal of a node that is off, from its disk into `DIR/journal/journal`.
+/// Extracts the journal of a node that is off from its disk into `DIR/journal/journal`.
 pub fn dig(disk: &Path, dir: &Path) {
     if host::find("debugfs").is_some() {
         let to: PathBuf = dir.join("journal");

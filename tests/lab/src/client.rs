@@ -1,4 +1,4 @@
-//! A lab from the outside: starts a supervisor or speaks with one.
+//! The client side of a lab: starts a supervisor or connects to one.
 
 use crate::cluster::Node;
 use crate::places::Places;
@@ -15,14 +15,14 @@ use std::time::{Duration, Instant, SystemTime};
 /// A running instance.
 pub struct Lab {
     places: Places,
-    /// Set while this process answers for the instance: at its end the instance ends.
+    /// Set while this process owns the instance. Closing the pipe ends the instance.
     lifeline: Option<ChildStdin>,
 }
 
-/// What a program in a node left behind.
+/// The result of a program in a node.
 #[derive(Debug, Clone)]
 pub struct Output {
-    /// Exit code; 128 + N when it died by signal N.
+    /// Exit code; 128 + N when the program died by signal N.
     pub code: i32,
     /// Standard output.
     pub out: String,
@@ -31,11 +31,8 @@ pub struct Output {
 }
 
 impl Lab {
-    /// Starts the supervisor of an instance that does not run. The lab ends with the returned value
-    /// unless [`Lab::detach`] is called.
-    ///
-    /// # Errors
-    /// When the instance runs already, or the supervisor cannot set it up.
+    /// Starts the supervisor of an instance that does not run. The lab ends with the returned value unless
+    /// [`Lab::detach`] is called.
     pub fn start(places: &Places, spec: &Spec) -> Result<Self> {
         fs::write(
             places.instance.join("spec.json"),
@@ -71,10 +68,7 @@ impl Lab {
         Ok(lab)
     }
 
-    /// The instance that runs.
-    ///
-    /// # Errors
-    /// When none does.
+    /// Connects to the running instance.
     pub fn connect(places: &Places) -> Result<Self> {
         let lab = Self {
             places: places.clone(),
@@ -95,16 +89,13 @@ impl Lab {
         UnixStream::connect(&places.socket).is_ok()
     }
 
-    /// Where this instance keeps its things.
+    /// The instance's paths.
     #[must_use]
     pub const fn places(&self) -> &Places {
         &self.places
     }
 
     /// Lets the instance live on after this process.
-    ///
-    /// # Errors
-    /// When the supervisor is gone.
     pub fn detach(mut self) -> Result<()> {
         if let Some(mut lifeline) = self.lifeline.take() {
             lifeline
@@ -139,18 +130,12 @@ impl Lab {
         }
     }
 
-    /// Ends the supervisor and all that is its.
-    ///
-    /// # Errors
-    /// When it is gone before it has answered.
+    /// Ends the supervisor and everything it owns.
     pub fn shut_down(&self) -> Result<()> {
         self.order(&Request::Shutdown, ending::LIMIT)
     }
 
-    /// What the supervisor knows.
-    ///
-    /// # Errors
-    /// When it does not answer.
+    /// The supervisor's view of the instance.
     pub fn status(&self) -> Result<Status> {
         match self.ask(&Request::Status, Duration::from_secs(10))? {
             Reply::Status(status) => Ok(status),
@@ -158,10 +143,8 @@ impl Lab {
         }
     }
 
-    /// Starts a node, with these additional words on its kernel's command line, and returns at once.
-    ///
-    /// # Errors
-    /// When it is on, or the host refuses.
+    /// Starts a node, with these additional arguments on its kernel's command line, and returns at once. Fails when it
+    /// is on, or the host refuses.
     pub fn boot(&self, node: Node, words: &[&str]) -> Result<()> {
         let words = words.iter().map(|&w| w.to_owned()).collect();
         self.order(
@@ -170,11 +153,8 @@ impl Lab {
         )
     }
 
-    /// Power cut; returns once the node's kernel is dead, with the time of then: whatever is sent after
-    /// it, this node answers no more. One that was taken before the cut may still be answered by the dying.
-    ///
-    /// # Errors
-    /// When it does not die.
+    /// Cuts the power, waits until the node's kernel is dead, and returns that time. The node answers no request sent
+    /// later, but may still answer one that it accepted before the cut.
     pub fn cut(&self, node: Node) -> Result<SystemTime> {
         self.order(
             &Request::Cut(node.name().to_owned()),
@@ -184,18 +164,12 @@ impl Lab {
     }
 
     /// Waits until the node has turned itself off.
-    ///
-    /// # Errors
-    /// When it does not within the limit.
     pub fn wait_off(&self, node: Node, limit: Duration) -> Result<()> {
         self.order(&Request::WaitOff(node.name().to_owned()), limit)
             .with_context(|| format!("wait for {node} to turn itself off"))
     }
 
     /// Pulls a node's cables, or cuts the nodes from each other.
-    ///
-    /// # Errors
-    /// When the host refuses.
     pub fn partition(&self, node: Option<Node>) -> Result<()> {
         self.order(
             &Request::Partition(node.map(|n| n.name().to_owned())),
@@ -204,26 +178,17 @@ impl Lab {
     }
 
     /// Ends every partition.
-    ///
-    /// # Errors
-    /// When the host refuses.
     pub fn heal(&self) -> Result<()> {
         self.order(&Request::Heal, Duration::from_secs(10))
     }
 
-    /// Whether a fenced or rebooting node is started again.
-    ///
-    /// # Errors
-    /// When the supervisor is gone.
+    /// Sets whether a fenced or rebooting node is started again.
     pub fn auto_boot(&self, on: bool) -> Result<()> {
         self.order(&Request::AutoBoot(on), Duration::from_secs(10))
     }
 
-    /// Runs a program in a node, handing its output over as it comes, until it ends or `take` has
-    /// enough.
-    ///
-    /// # Errors
-    /// When the node is off or dies, or the program takes longer than `limit`; it is killed then.
+    /// Runs a program in a node and streams its output, until the program ends or `take` has enough. Fails when the
+    /// node is off or dies. A program that exceeds `limit` is killed, which is an error too.
     pub fn stream(
         &self,
         node: Node,
@@ -276,10 +241,7 @@ impl Lab {
         }
     }
 
-    /// Runs a program in a node and returns what it left. An exit code other than 0 is no error.
-    ///
-    /// # Errors
-    /// As [`Lab::stream`].
+    /// Runs a program in a node and returns its output. An exit code other than 0 is no error.
     pub fn try_run(&self, node: Node, argv: &[&str], limit: Duration) -> Result<Output> {
         let (mut out, mut err) = (Vec::new(), Vec::new());
         let code = self.stream(
@@ -304,10 +266,7 @@ impl Lab {
         })
     }
 
-    /// Runs a program in a node that has to succeed; returns its standard output.
-    ///
-    /// # Errors
-    /// As [`Lab::stream`], and when it fails.
+    /// Runs a program in a node and returns its standard output. The program must succeed.
     pub fn run(&self, node: Node, argv: &[&str], limit: Duration) -> Result<String> {
         let output = self.try_run(node, argv, limit)?;
         if output.code != 0 {
@@ -323,18 +282,12 @@ impl Lab {
         Ok(output.out)
     }
 
-    /// Runs a line of shell in a node that has to succeed. The shell stops at the first failure.
-    ///
-    /// # Errors
-    /// As [`Lab::run`].
+    /// Runs a shell line in a node. The line must succeed; the shell stops at the first failure.
     pub fn sh(&self, node: Node, script: &str, limit: Duration) -> Result<String> {
         self.run(node, &["sh", "-euc", script], limit)
     }
 
-    /// Writes a file in a node, mode 0600, whole or not at all.
-    ///
-    /// # Errors
-    /// As [`Lab::run`].
+    /// Writes a file in a node atomically, with mode 0600.
     pub fn write(&self, node: Node, path: &str, data: &[u8]) -> Result<()> {
         let script = "umask 077; cat >\"$1.new\"; mv \"$1.new\" \"$1\"";
         let mut said = Vec::new();
@@ -363,11 +316,7 @@ impl Lab {
         Ok(())
     }
 
-    /// The content of a file in a node, without starting a program there; `None` if it cannot be
-    /// opened.
-    ///
-    /// # Errors
-    /// When the node is off or dies.
+    /// The content of a file in a node, without starting a program there; `None` if it cannot be opened.
     pub fn read(&self, node: Node, path: &str) -> Result<Option<String>> {
         let mut connection = self.open()?;
         send(
@@ -410,7 +359,7 @@ impl Drop for Lab {
 pub struct Feeder(UnixStream);
 
 impl Feeder {
-    /// Sends bytes; `false` when nobody takes them any more.
+    /// Sends bytes; `false` when the receiver is gone.
     pub fn write(&mut self, data: &[u8]) -> bool {
         data.is_empty() || send(&mut self.0, &Input::Stdin(data.to_vec())).is_ok()
     }
@@ -426,7 +375,7 @@ impl Feeder {
     }
 }
 
-/// A connection with a deadline for all that is to be read from it.
+/// A connection with one deadline for all reads.
 struct Patient {
     inner: UnixStream,
     deadline: Instant,

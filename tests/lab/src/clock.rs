@@ -1,9 +1,8 @@
-//! A kernel's clock, kept going.
+//! Keeps a kernel's clock running.
 //!
-//! The clock of User Mode Linux is a chain: each SIGALRM sets the timer for the next. Once in a
-//! great while one is lost, and then every timer in the node is overdue for good (`/proc/timer_list`
-//! there), while programs that wait for none still run. One more signal starts the chain again, and
-//! changes nothing where it was going: the kernel looks at what is due, and finds nothing.
+//! In User Mode Linux each SIGALRM sets the timer for the next. Rarely a signal is lost. Every timer in the node then
+//! stays overdue (see its `/proc/timer_list`), while programs that need no timer still run. An extra signal restarts
+//! the chain, and is harmless to a running clock: the kernel finds no timer due.
 
 use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
@@ -13,8 +12,8 @@ use std::time::Duration;
 /// Often enough for no wait of a scenario to fail, and too seldom to cost the node anything.
 const EVERY: Duration = Duration::from_secs(5);
 
-/// Nudges the kernel for as long as it lives. For the process that waits for it, which has it as a
-/// child: its id stays its own until that process ends, and this thread with it.
+/// Nudges the kernel for as long as it lives. The caller must be the kernel's parent: the PID then stays valid until
+/// the caller ends, and this thread with it.
 pub fn keep_going(kernel: Pid) {
     loop {
         std::thread::sleep(EVERY);
@@ -22,7 +21,7 @@ pub fn keep_going(kernel: Pid) {
     }
 }
 
-/// One SIGALRM, if the process catches it: it would die of it before its handler is there.
+/// Sends one SIGALRM if the process has installed its handler. An earlier signal would kill it.
 fn nudge(kernel: Pid) {
     let caught = fs::read_to_string(format!("/proc/{kernel}/status"))
         .is_ok_and(|status| catches(&status, Signal::SIGALRM));
@@ -46,7 +45,7 @@ mod tests {
     use std::io::{BufRead, BufReader};
     use std::process::{Child, Command, Stdio};
 
-    /// A shell that has run this, and says what it is told to say.
+    /// A shell that has run the script and prints on request.
     fn shell(script: &str) -> (Child, BufReader<std::process::ChildStdout>) {
         let mut child = Command::new("sh")
             .args(["-c", script])

@@ -21,11 +21,11 @@ pub const LINKS: [&str; 2] = ["10.77.0", "10.78.0"];
 /// Prefix length of each network.
 pub const PREFIX: u8 = 24;
 
-/// The host's own last byte on each link, for those who write to the cluster from outside.
+/// The host's own last byte on each link, for clients that write to the cluster from outside.
 pub const HOST_BYTE: u8 = 254;
 
 impl Node {
-    /// Its host name.
+    /// The node's host name.
     #[must_use]
     pub const fn name(self) -> &'static str {
         match self {
@@ -58,16 +58,13 @@ impl Node {
         }
     }
 
-    /// Its address on the first link.
+    /// The node's address on the first link.
     #[must_use]
     pub fn address(self) -> String {
         format!("{}.{}", LINKS[0], self.number())
     }
 
     /// The node of that name.
-    ///
-    /// # Errors
-    /// When there is none.
     pub fn parse(name: &str) -> Result<Self> {
         NODES.into_iter().find(|n| n.name() == name).map_or_else(
             || {

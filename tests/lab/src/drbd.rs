@@ -1,5 +1,4 @@
-//! DRBD's state in a node, in the words of `drbdsetup`: they are the same for 8.4 and 9. (`/proc/drbd` of 9
-//! has none.)
+//! DRBD's state in a node, in the terms of `drbdsetup`, which are the same for 8.4 and 9. (`/proc/drbd` of 9 has none.)
 
 use crate::client::Lab;
 use crate::cluster::Node;
@@ -12,14 +11,11 @@ use two_node_ha_drbd::{
 
 const LOOK: Duration = Duration::from_secs(30);
 
-/// What a node's DRBD says of the volume.
+/// The volume's DRBD state on one node.
 #[derive(Debug, Clone, Default)]
 pub struct Seen(Option<Resource>);
 
-/// Now.
-///
-/// # Errors
-/// When `drbdsetup` does not answer, or makes no sense.
+/// Reads the current state with `drbdsetup`.
 pub fn seen(lab: &Lab, node: Node) -> Result<Seen> {
     let text = lab.run(node, &["drbdsetup", "events2", "--now"], LOOK)?;
     let state = parse_events2(&text).map_err(|error| anyhow!("{node}: {error}"));
@@ -27,7 +23,7 @@ pub fn seen(lab: &Lab, node: Node) -> Result<Seen> {
 }
 
 impl Seen {
-    /// Both copies are the same, as DRBD sees it: connected, nothing moves.
+    /// Both copies are the same, as DRBD sees it: connected, no resync running.
     #[must_use]
     pub fn is_equal(&self) -> bool {
         self.0
@@ -38,7 +34,7 @@ impl Seen {
     /// The state of the link.
     #[must_use]
     pub fn connection(&self) -> ConnectionState {
-        // 8.4 leaves the connection out that nobody looks for.
+        // DRBD 8.4 omits a StandAlone connection.
         let peer = self.0.as_ref().and_then(|r| r.peers.first());
         peer.map_or(ConnectionState::StandAlone, |peer| peer.connection.clone())
     }
@@ -58,7 +54,7 @@ impl Seen {
     }
 }
 
-/// As `/proc/drbd` of 8.4 has it, which is how people know it.
+/// Uses the familiar format of DRBD 8.4's `/proc/drbd`.
 impl fmt::Display for Seen {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let Some(resource) = &self.0 else {

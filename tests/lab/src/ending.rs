@@ -14,11 +14,7 @@ use std::time::Duration;
 /// How long a supervisor may take to end two kernels.
 pub const LIMIT: Duration = Duration::from_secs(30);
 
-/// Ends the instance: kernels, network, supervisor, and its directory. Does nothing where there is
-/// none.
-///
-/// # Errors
-/// When something of it cannot be ended.
+/// Ends the instance: kernels, network, supervisor, and its directory. Does nothing where there is none.
 pub fn end(places: &Places) -> Result<()> {
     if !places.instance.exists() {
         return Ok(());
@@ -56,10 +52,7 @@ struct Identity {
     started: u64,
 }
 
-/// Records who supervises the instance.
-///
-/// # Errors
-/// When it is gone already, or the record cannot be written.
+/// Records the instance's supervisor.
 pub fn record(places: &Places, pid: u32) -> Result<()> {
     let started = started(pid).with_context(|| format!("find the supervisor, process {pid}"))?;
     fs::write(

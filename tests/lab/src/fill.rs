@@ -1,4 +1,4 @@
-//! Making the datastore as large as it is to be.
+//! Fills the datastore to a given size.
 
 use crate::agent;
 use crate::client::Lab;
@@ -17,15 +17,15 @@ const STREAMS: u64 = 4;
 /// Bytes of a value: some thousand of them make 100 MB, of which dqlite has then taken two snapshots.
 const VALUE: usize = 96 * 1024;
 
-/// One write, where both processors are busy.
+/// The time-out of one write while both processors are busy.
 const WRITE_LIMIT: Duration = Duration::from_secs(4);
 
-/// For 500 MB on a machine that does something else as well.
+/// The time-out for filling: enough for 500 MB on a busy host.
 const LIMIT: Duration = Duration::from_secs(1800);
 
 const RAFT: &str = "/mnt/drbd0/k8s-dqlite";
 
-/// What was written so far.
+/// Tracks the amount written so far.
 #[derive(Debug, Default)]
 pub struct Filler {
     written: u64,
@@ -33,9 +33,6 @@ pub struct Filler {
 
 impl Filler {
     /// Writes until there are so many MB, and dqlite has them in a snapshot.
-    ///
-    /// # Errors
-    /// When the datastore does not take them.
     pub fn fill(&mut self, lab: &Lab, mb: u32) -> Result<()> {
         let wanted = u64::from(mb) * 1_000_000;
         let voter = agent::voter(lab, SETTLE)?;
@@ -47,7 +44,7 @@ impl Filler {
             self.written += count * size;
             Ok(())
         })?;
-        // Random letters do not get smaller by lz4; the rest of a page is.
+        // lz4 cannot compress random letters, but compresses the rest of a page.
         let enough = wanted / 10 * 8;
         wait::until("a snapshot of it", LIMIT, || {
             let size = newest_snapshot(lab, voter)?;
@@ -55,15 +52,14 @@ impl Filler {
                 eprintln!("the newest snapshot has {:.1} MB", size as f64 / 1e6);
                 return Ok(Seen::Ready(()));
             }
-            // One is taken after so many entries, of whatever size.
+            // dqlite takes a snapshot after a fixed number of entries of any size.
             write(supervisor, voter, 16, 64)?;
             Ok(Seen::NotYet(format!("the newest has {size} bytes")))
         })
     }
 }
 
-/// Writes so many values, several at a time. The keys are few: it is the datastore that is to be large,
-/// and not the answer to whoever lists them.
+/// Writes `count` values, several at a time. The keys are few, so that the datastore grows and listings stay small.
 fn write(supervisor: u32, voter: Node, size: usize, count: u64) -> Result<()> {
     let next = AtomicU64::new(0);
     let until = Instant::now() + LIMIT;
@@ -87,7 +83,7 @@ fn write(supervisor: u32, voter: Node, size: usize, count: u64) -> Result<()> {
     })
 }
 
-/// Writes one value, again where it was refused.
+/// Writes one value, and retries after a refusal.
 fn put(voter: Node, stream: u64, size: usize, until: Instant) -> Result<()> {
     let value = letters(size);
     let path = format!("/kv/filler-{stream}");
@@ -102,7 +98,7 @@ fn put(voter: Node, stream: u64, size: usize, until: Instant) -> Result<()> {
     }
 }
 
-/// Random letters and digits: what a snapshot or a tarball has to pack is not to be all the same.
+/// Random letters and digits, so that snapshots and tarballs do not compress trivially.
 fn letters(size: usize) -> String {
     use std::hash::{BuildHasher, Hasher};
     const LETTERS: &[u8; 64] = b"ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789-_";
@@ -120,7 +116,7 @@ fn letters(size: usize) -> String {
 
 /// Bytes of raft's newest snapshot on the volume.
 fn newest_snapshot(lab: &Lab, voter: Node) -> Result<u64> {
-    // It may be renamed or removed in between: then it is looked for again.
+    // The snapshot may be renamed or removed meanwhile; the search is then repeated.
     let script = format!(
         "cd {RAFT}; newest=$(ls -t snapshot-* 2>/dev/null | grep -v '[.]meta$' | head -n1); \
          [ -z \"$newest\" ] || stat -c %s \"$newest\" 2>/dev/null || true"

@@ -1,4 +1,4 @@
-//! Programs of the host: run, with what they said in the error when they fail.
+//! Runs programs on the host. A failure's error includes the program's last output.
 
 use anyhow::{Context, Result, bail};
 use std::ffi::OsStr;
@@ -9,9 +9,6 @@ use std::process::{Command, Stdio};
 pub const SELF: &str = "/proc/self/exe";
 
 /// Runs a program to its end and returns its standard output.
-///
-/// # Errors
-/// When it cannot be started or fails; the error holds the last lines that it wrote.
 pub fn run<S: AsRef<OsStr>>(program: &str, args: &[S]) -> Result<String> {
     let mut command = Command::new(program);
     command.args(args);
@@ -19,9 +16,6 @@ pub fn run<S: AsRef<OsStr>>(program: &str, args: &[S]) -> Result<String> {
 }
 
 /// As [`run`], for a command with more to it than arguments.
-///
-/// # Errors
-/// As [`run`].
 pub fn run_command(command: &mut Command) -> Result<String> {
     let what = describe(command);
     let output = command
@@ -53,11 +47,8 @@ fn describe(command: &Command) -> String {
     }
 }
 
-/// As [`run_command`], for a program that takes long: told to end if the lab is killed meanwhile.
-/// It is the calling thread's death the program is told of, and that thread waits for it here.
-///
-/// # Errors
-/// As [`run`].
+/// As [`run_command`], for a long-running program, which is signalled to end if the lab is killed. The signal follows
+/// the death of the calling thread, and that thread waits here.
 pub fn run_long(command: &Command) -> Result<String> {
     let mut wrapped = Command::new("setpriv");
     wrapped
@@ -72,7 +63,7 @@ pub fn run_long(command: &Command) -> Result<String> {
     run_command(&mut wrapped)
 }
 
-/// Where a program is, looking also where an administrator's programs are.
+/// Finds a program, also in the administrator's directories.
 #[must_use]
 pub fn find(program: &str) -> Option<PathBuf> {
     let path = std::env::var("PATH").unwrap_or_default();
@@ -83,9 +74,6 @@ pub fn find(program: &str) -> Option<PathBuf> {
 }
 
 /// Fails with one message that names everything the host lacks.
-///
-/// # Errors
-/// When a program or device is missing.
 pub fn check_requirements() -> Result<()> {
     // Program and the Debian package that brings it.
     const PROGRAMS: [(&str, &str); 8] = [

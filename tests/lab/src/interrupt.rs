@@ -1,4 +1,4 @@
-//! Ctrl-C and SIGTERM: end what this process answers for, then this process.
+//! Ctrl-C and SIGTERM end this process's instance or children, then the process.
 
 use crate::ending;
 use crate::places::Places;
@@ -11,7 +11,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
-/// An instance of its own, or processes that answer for theirs.
+/// The targets of an interrupt: this process's instance, or children that own instances.
 struct Answer {
     instance: Option<Places>,
     processes: Vec<Pid>,
@@ -38,8 +38,8 @@ pub fn answer_for_nothing() {
     answer().instance = None;
 }
 
-/// While the returned value lives, an interrupt is passed on to this child, and its end is waited for.
-/// It must not be reaped meanwhile, or another process might have its id: see [`wait_for`].
+/// While the returned value lives, an interrupt is passed on to this child, and its end is waited for. The child must
+/// not be reaped meanwhile, or another process might have its id: see [`wait_for`].
 #[must_use]
 pub fn pass_on_to(child: u32) -> PassOn {
     let pid = pid(child);
@@ -73,18 +73,15 @@ pub fn interrupted() -> bool {
     INTERRUPTED.load(Ordering::SeqCst)
 }
 
-/// Returns where nothing has interrupted this process. Where something has, it does not: the listening
-/// thread ends the process, with the exit code that tells so.
+/// Returns only if this process was not interrupted. Otherwise the listening thread ends the process with the
+/// interrupt's exit code.
 pub fn give_way() {
     while interrupted() {
         std::thread::park();
     }
 }
 
-/// Starts to listen. Programs that this process started are told by the kernel when it ends.
-///
-/// # Errors
-/// When the handlers cannot be installed.
+/// Installs the signal handlers. The kernel signals this process's children when the process ends.
 pub fn listen() -> Result<()> {
     let mut signals = signal_hook::iterator::Signals::new([SIGINT, SIGTERM, SIGHUP])
         .context("watch for signals")?;
@@ -105,12 +102,12 @@ pub fn listen() -> Result<()> {
     Ok(())
 }
 
-/// Interrupts the children, and waits until those who attend to them have seen their end.
+/// Interrupts the children, and waits until their supervising threads have seen their end.
 fn pass_on() {
     for pid in &answer().processes {
         let _ = kill(*pid, Signal::SIGTERM);
     }
-    // Each ends a lab of its own within that time.
+    // Each child ends its own lab within that time.
     let _ = crate::wait::quietly(
         "the lanes to end",
         ending::LIMIT * 2 + Duration::from_secs(5),

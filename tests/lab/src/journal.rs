@@ -1,4 +1,4 @@
-//! What happened on a node, from its journal.
+//! A node's events, from its journal.
 
 use crate::client::Lab;
 use crate::cluster::Node;
@@ -7,13 +7,13 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 use two_node_ha_timeline::FIELDS;
 pub use two_node_ha_timeline::Record;
 
-/// What the lab looks for in a record.
+/// The events that the lab recognizes in a record.
 pub trait Said {
     /// A database on DRBD's volume can be reached from here on.
     fn mounted(&self) -> bool;
     /// The datastore's process has begun.
     fn datastore_started(&self) -> bool;
-    /// systemd says this of the unit, such as `Started`.
+    /// systemd logs this state for the unit, such as `Started`.
     fn unit_is(&self, what: &str, unit: &str) -> bool;
     /// The datastore has loaded its database; it asks the members for their leader now.
     fn datastore_loaded(&self) -> bool;
@@ -56,9 +56,6 @@ pub fn epoch(time: SystemTime) -> f64 {
 }
 
 /// The node's journal since `from`.
-///
-/// # Errors
-/// When the journal cannot be read.
 pub fn journal(lab: &Lab, node: Node, from: SystemTime) -> Result<Vec<Record>> {
     let since = format!("--since=@{:.6}", epoch(from));
     let fields = format!("--output-fields={FIELDS}");
@@ -81,7 +78,7 @@ pub fn journal(lab: &Lab, node: Node, from: SystemTime) -> Result<Vec<Record>> {
 #[must_use]
 pub fn first(records: &[Record], from: f64, wanted: impl Fn(&Record) -> bool) -> Option<f64> {
     let found = records.iter().filter(|r| r.at >= from && wanted(r));
-    // Clocks are one, but records are not written in order.
+    // The records share one clock, but are not written in order.
     found.map(|r| r.at).min_by(f64::total_cmp)
 }
 

@@ -19,17 +19,15 @@ use nix::unistd::Pid;
 use std::os::unix::process::CommandExt as _;
 use std::process::{Command, Stdio};
 
-/// What starts every program that is linked with a shared library.
+/// The dynamic loader.
 const LOADER: &str = "ld-linux-x86-64.so.2";
 
 /// Exit code of the keeper when the kernel could not even be started.
 pub const NOT_STARTED: i32 = 70;
 
-/// The keeper: enters new namespaces and waits for the init inside. `args` is the node's place among those that
-/// run side by side, see [`processor`]; and for the init the directory of the kernel's C library, the library to preload into it, and its command line, the program first.
-///
-/// # Errors
-/// When the host refuses namespaces or mounts.
+/// The keeper: enters new namespaces and waits for the init inside. `args` is the node's place among those that run
+/// side by side, see [`processor`]; and for the init the directory of the kernel's C library, the library to preload
+/// into it, and its command line, the program first.
 pub fn keeper(args: &[String]) -> Result<i32> {
     die_with_parent()?;
     let [place, args @ ..] = args else {
@@ -59,13 +57,10 @@ pub fn keeper(args: &[String]) -> Result<i32> {
     Ok(exit_code(status))
 }
 
-/// PID 1 around the kernel: starts it, buries orphans, and ends as it ends.
-///
-/// # Errors
-/// When the kernel cannot be started.
+/// PID 1 around the kernel: starts it, reaps orphans, and ends as it ends.
 pub fn init(args: &[String]) -> Result<i32> {
     die_with_parent()?;
-    // The kernel looks itself up in /proc, which has to speak of this PID namespace.
+    // The kernel looks itself up in /proc, which has to show this PID namespace.
     let none: Option<&str> = None;
     mount(Some("proc"), "/proc", Some("proc"), MsFlags::empty(), none).context("mount /proc")?;
     let [libraries, preload, program, args @ ..] = args else {
@@ -83,8 +78,8 @@ pub fn init(args: &[String]) -> Result<i32> {
     )
     .with_context(|| format!("put {loader} in the place of the host's"))?;
     let child = Command::new(program)
-        // A name that leads nowhere: at a reboot User Mode Linux starts itself anew by this name,
-        // with its serial line closed. It fails, ends, and the supervisor boots the node properly.
+        // This name must not resolve. At a reboot User Mode Linux executes itself by this name, with its serial line
+        // closed. The exec fails, the kernel ends, and the supervisor boots the node properly.
         .arg0("two-node-ha-lab-kernel")
         .args(args)
         .env_clear()

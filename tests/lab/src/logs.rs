@@ -36,9 +36,6 @@ fn lines(lab: &Lab, node: Node) -> Result<Vec<String>> {
 }
 
 /// Prints the journals of these nodes, merged by time.
-///
-/// # Errors
-/// When one cannot be read.
 pub fn print(lab: &Lab, nodes: &[Node]) -> Result<()> {
     let mut all = Vec::new();
     for node in nodes {
@@ -55,10 +52,7 @@ pub fn print(lab: &Lab, nodes: &[Node]) -> Result<()> {
     Ok(())
 }
 
-/// Prints what comes, until interrupted.
-///
-/// # Errors
-/// When the node goes down.
+/// Prints new records until interrupted.
 pub fn follow(lab: &Lab, node: Node) -> Result<()> {
     let argv = ["journalctl", "-f", "-q", "-o", "short-iso-precise"];
     lab.stream(

@@ -53,10 +53,7 @@ fn main() -> ExitCode {
     }
 }
 
-/// Does the same on both nodes at once.
-///
-/// # Errors
-/// The first error; the other node's work is waited for.
+/// Runs the work on both nodes at once. Waits for both, and returns the first error.
 fn both<T: Send>(
     work: impl Fn(cluster::Node) -> anyhow::Result<T> + Sync,
 ) -> anyhow::Result<[T; 2]> {

@@ -8,24 +8,18 @@ use std::time::Duration;
 
 const LOOK: Duration = Duration::from_secs(60);
 
-/// Waits until each node counts both as members and neither as one to be fenced. DRBD finds its peer
-/// again sooner than Corosync: that the writes go on does not say that the cluster is one again.
-///
-/// # Errors
-/// When they do not find each other in time.
+/// Waits until each node counts both as members and neither as one to be fenced. DRBD finds its peer again sooner than
+/// Corosync: resumed writes do not prove that the cluster has reunited.
 pub fn united(lab: &Lab, limit: Duration) -> Result<()> {
     wait::until("the cluster to be one again", limit, || {
         Ok(apart_now(lab)?.map_or(Seen::Ready(()), Seen::NotYet))
     })
 }
 
-/// Why they are not one cluster now, if they are not.
-///
-/// # Errors
-/// When a node dies meanwhile.
+/// Why the nodes are not one cluster now; `None` if they are.
 pub fn apart_now(lab: &Lab) -> Result<Option<String>> {
     for node in NODES {
-        // With an exit code and a word on standard error while there is no answer to be had.
+        // crm_mon fails with a message on standard error while it has no answer.
         let seen = lab.try_run(node, &["crm_mon", "-1", "--output-as=xml"], LOOK)?;
         if let Some(why) = apart(&seen.out) {
             return Ok(Some(format!("{node}: {why}")));

@@ -21,11 +21,8 @@ fn ip(words: &str) -> Result<()> {
     host::run("ip", &words.split(' ').collect::<Vec<_>>()).map(drop)
 }
 
-/// Moves the calling process (all threads it starts from now on) into a network namespace of its
-/// own, and builds the network there.
-///
-/// # Errors
-/// When the kernel or `ip` refuses.
+/// Moves the calling process (all threads it starts from now on) into a network namespace of its own, and builds the
+/// network there.
 pub fn build() -> Result<()> {
     nix::sched::unshare(nix::sched::CloneFlags::CLONE_NEWNET)
         .context("make a network namespace")?;
@@ -47,25 +44,16 @@ pub fn build() -> Result<()> {
 }
 
 /// Pulls the node's cables: it reaches neither its peer nor the host.
-///
-/// # Errors
-/// When `ip` fails.
 pub fn unplug(node: Node) -> Result<()> {
     (0..LINKS.len()).try_for_each(|link| ip(&format!("link set {} nomaster", tap(node, link))))
 }
 
 /// Cuts the nodes from each other; both are still reached by the host.
-///
-/// # Errors
-/// When `bridge` fails.
 pub fn isolate() -> Result<()> {
     set_isolation("on")
 }
 
 /// Ends every partition.
-///
-/// # Errors
-/// When `ip` or `bridge` fails.
 pub fn heal() -> Result<()> {
     for node in NODES {
         for link in 0..LINKS.len() {
@@ -92,9 +80,6 @@ fn set_isolation(value: &str) -> Result<()> {
 }
 
 /// Moves the calling thread into the namespace of the instance, to speak with its nodes.
-///
-/// # Errors
-/// When the supervisor is gone.
 pub fn enter(supervisor: u32) -> Result<()> {
     let path = format!("/proc/{supervisor}/ns/net");
     let namespace = File::open(Path::new(&path)).with_context(|| format!("open {path}"))?;

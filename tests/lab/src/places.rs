@@ -1,4 +1,4 @@
-//! Where the lab keeps its things.
+//! The lab's paths.
 
 use anyhow::{Context, Result, bail};
 use sha2::{Digest as _, Sha256};
@@ -23,10 +23,8 @@ pub struct Places {
 }
 
 impl Places {
-    /// Places of the instance `name`.
-    ///
-    /// # Errors
-    /// When the repository cannot be found, or the name cannot be part of a file name.
+    /// Places of the instance `name`. Fails when the repository cannot be found, or the name cannot be part of a file
+    /// name.
     pub fn new(name: &str) -> Result<Self> {
         if name.is_empty() || !name.chars().all(|c| c.is_ascii_alphanumeric() || c == '-') {
             bail!("instance name {name:?}: use letters, digits and dashes only");
@@ -50,9 +48,6 @@ impl Places {
     }
 
     /// The package that was built last.
-    ///
-    /// # Errors
-    /// When there is none.
     pub fn newest_package(&self) -> Result<PathBuf> {
         let dir = self.repo.join("target/deb");
         let newest = std::fs::read_dir(&dir)
@@ -88,7 +83,7 @@ impl Places {
         self.node(node).join("host")
     }
 
-    /// What the supervisor says; for the case that it cannot say it to anyone.
+    /// The supervisor's log, for errors that it cannot report to a client.
     #[must_use]
     pub fn supervisor_log(&self) -> PathBuf {
         self.instance.join("supervisor.log")

@@ -8,11 +8,8 @@ use anyhow::{Context, Result};
 use nix::sched::{CpuSet, sched_getaffinity, sched_setaffinity};
 use nix::unistd::Pid;
 
-/// Keeps this process, and what it starts, on one of the processors that it may use: nodes side by side are
-/// spread over all of them. `place` counts the nodes, those of all labs.
-///
-/// # Errors
-/// When the host refuses.
+/// Keeps this process, and what it starts, on one of the processors that it may use: nodes side by side are spread over
+/// all of them. `place` counts the nodes, those of all labs.
 pub fn keep_to_one(place: usize) -> Result<()> {
     let this = Pid::from_raw(0);
     let allowed = sched_getaffinity(this).context("ask for this process's processors")?;

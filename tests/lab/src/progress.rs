@@ -1,5 +1,4 @@
-//! What the lab says while it works: one line at the start of everything that may take over a
-//! second, and how long it took.
+//! Progress output: one line at the start of every step that may take over a second, and the step's duration.
 
 use std::time::{Duration, Instant};
 
@@ -9,11 +8,8 @@ pub fn seconds(duration: Duration) -> String {
     format!("{:.1} s", duration.as_secs_f64())
 }
 
-/// Runs `work`, telling what it is and how long it took. Everything goes to standard error, so that
-/// the output of a program run in a node stays clean.
-///
-/// # Errors
-/// Those of `work`.
+/// Runs `work`, printing its name and duration. Everything goes to standard error, so that the output of a program run
+/// in a node stays clean.
 pub fn step<T>(what: &str, work: impl FnOnce() -> anyhow::Result<T>) -> anyhow::Result<T> {
     let start = Instant::now();
     eprintln!("{what} …");

@@ -1,4 +1,4 @@
-//! A person's shell in a node.
+//! An interactive shell in a node.
 
 use crate::client::{Feeder, Lab};
 use crate::cluster::Node;
@@ -8,10 +8,10 @@ use nix::sys::termios::{SetArg, Termios, cfmakeraw, tcgetattr, tcsetattr};
 use std::io::{IsTerminal as _, Read as _, Write as _};
 use std::time::Duration;
 
-/// A day: whoever works longer logs in again.
+/// A shell lasts at most a day.
 const LIMIT: Duration = Duration::from_secs(24 * 3600);
 
-/// Gives the terminal its ways back, however the shell ends.
+/// Restores the terminal's settings, however the shell ends.
 struct Raw(Termios);
 
 impl Raw {
@@ -30,10 +30,8 @@ impl Drop for Raw {
     }
 }
 
-/// Runs a login shell on a terminal in the node; its exit code.
-///
-/// # Errors
-/// When standard input is no terminal, or the node goes down.
+/// Runs a login shell on a terminal in the node; its exit code. Fails when standard input is no terminal, or the node
+/// goes down.
 pub fn open(lab: &Lab, node: Node) -> Result<i32> {
     if !std::io::stdin().is_terminal() {
         bail!(

@@ -1,5 +1,5 @@
-//! Hours of service: what the agent and its hooks need does not grow. An hour has writes in its one half and rest in the
-//! other, and ends with a power cut of the voter.
+//! Checks over hours that the resource use of the agent and its hooks does not grow. Each hour is half writes and half
+//! idle, and ends with a power cut of the voter.
 
 use crate::campaign::{Agent, agents};
 use crate::client::Lab;
@@ -24,8 +24,8 @@ pub struct Wish {
     minutes: u32,
 }
 
-/// What an hour may differ from an earlier one and not have grown: an allocator keeps some, and a look at a moment sees
-/// what is open at that moment.
+/// The difference between hours that does not count as growth: an allocator retains memory, and a sample sees files
+/// that are open only briefly.
 const SLACK: [(&str, f64, u64); 5] = [
     ("memory (KiB)", 1.3, 1024),
     ("files", 1.0, 6),
@@ -34,13 +34,10 @@ const SLACK: [(&str, f64, u64); 5] = [
     ("journal", 1.5, 50),
 ];
 
-/// What was seen at an hour's end: of both nodes each column of [`SLACK`].
+/// The sample at an hour's end: each column of [`SLACK`] for both nodes.
 type Sample = [[u64; 5]; 2];
 
-/// Serves for so long; the exit code.
-///
-/// # Errors
-/// When a write is lost, or the cluster does not become whole by itself.
+/// Runs the soak and returns the exit code. Fails when a write is lost, or the cluster does not recover by itself.
 pub fn run(places: &Places, plan: &up::Plan, wish: &Wish) -> Result<i32> {
     let mut stage = Stage::raise(places, plan, Length::Whole)?;
     let mut samples = Vec::new();
@@ -131,8 +128,8 @@ fn table(samples: &[Sample], first: u32) -> String {
     text
 }
 
-/// What the later half of the hours needed more of than the earlier one ever did. Nodes change their roles, and are
-/// taken together.
+/// The resources whose use in the later half of the hours exceeded the earlier half's peak. The nodes swap roles, so
+/// they count together.
 fn grown(samples: &[Sample]) -> Vec<String> {
     let (early, late) = samples.split_at(samples.len().div_ceil(2));
     let most = |of: &[Sample], column: usize| {

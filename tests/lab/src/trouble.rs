@@ -10,11 +10,8 @@ const LIMIT: Duration = Duration::from_secs(60);
 /// Name of the file that fills a disk.
 pub const FILL: &str = ".two-node-ha-lab-fill";
 
-/// Delays and throttles what the node sends, on all its links; neither ends the slowness. The queue
-/// is in the node's own kernel, since not every host's kernel has one; a reboot ends it.
-///
-/// # Errors
-/// When the node's kernel refuses.
+/// Delays and throttles what the node sends, on all its links; with neither `delay` nor `rate`, restores full speed.
+/// The queue is in the node's own kernel, since not every host's kernel has one; a reboot ends it.
 pub fn slow(lab: &Lab, node: Node, delay: Option<&str>, rate: Option<&str>) -> Result<()> {
     for link in 0..LINKS.len() {
         let device = format!("vec{link}");
@@ -36,9 +33,6 @@ pub fn slow(lab: &Lab, node: Node, delay: Option<&str>, rate: Option<&str>) -> R
 }
 
 /// Fills the file system that holds `path`, to the last block.
-///
-/// # Errors
-/// When it is not full at the end.
 pub fn fill(lab: &Lab, node: Node, path: &str) -> Result<()> {
     // Allocated in ever smaller pieces, which is quick; then written, since a piece may be refused
     // where single blocks are left.
@@ -63,9 +57,6 @@ pub fn fill(lab: &Lab, node: Node, path: &str) -> Result<()> {
 }
 
 /// Ends [`fill`].
-///
-/// # Errors
-/// When the file cannot be removed.
 pub fn unfill(lab: &Lab, node: Node, path: &str) -> Result<()> {
     lab.run(node, &["rm", "-f", &format!("{path}/{FILL}")], LIMIT)
         .map(drop)

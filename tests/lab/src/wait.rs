@@ -5,25 +5,22 @@ use crate::progress;
 use anyhow::{Result, bail};
 use std::time::{Duration, Instant};
 
-/// What a look at the system found.
+/// The result of one check.
 pub enum Seen<T> {
-    /// What was waited for.
+    /// The awaited value.
     Ready(T),
-    /// Something else, in words.
+    /// A description of the state found instead.
     NotYet(String),
 }
 
-/// Looks until it is there. For waits of under a second.
-///
-/// # Errors
-/// When the limit has passed, or a look fails.
+/// Polls until the state is reached, the limit passes or a check fails. For waits of under a second.
 pub fn quietly<T>(
     what: &str,
     limit: Duration,
     mut look: impl FnMut() -> Result<Seen<T>>,
 ) -> Result<T> {
     let start = Instant::now();
-    // Grows, because a look costs the nodes time that they need for getting there.
+    // The pause grows, because each check slows the nodes down.
     let mut pause = Duration::from_millis(50);
     loop {
         let seen = match look()? {
@@ -42,10 +39,7 @@ pub fn quietly<T>(
     }
 }
 
-/// As [`quietly`], and tells on standard error what is waited for.
-///
-/// # Errors
-/// As [`quietly`].
+/// As [`quietly`], and prints on standard error what is waited for.
 pub fn until<T>(what: &str, limit: Duration, look: impl FnMut() -> Result<Seen<T>>) -> Result<T> {
     progress::step(&format!("waiting for {what}"), || {
         quietly(what, limit, look)

@@ -1,9 +1,8 @@
-//! Our fence handlers against drbd-utils', on a running cluster, in turns in one run.
+//! Compares our fence handlers with drbd-utils' on a running cluster, alternating in one run.
 //!
-//! DRBD's link is cut, Corosync's is not, and the handlers are called as drbdadm calls them. The
-//! constraint is taken away, or put there as the handler itself writes it, before each call. With
-//! the times goes how many processes and threads the node has started meanwhile, all of Pacemaker's
-//! own in it; how many a handler starts by itself, tests/bench/fence counts.
+//! DRBD's link is cut, Corosync's is not, and the handlers are called as drbdadm calls them. Before each call the
+//! constraint is removed, or placed as the handler itself writes it. Each result counts the processes and threads that
+//! the node started meanwhile, Pacemaker's included; tests/bench/fence counts those of the handler alone.
 
 use crate::agent;
 use crate::client::Lab;
@@ -13,12 +12,12 @@ use crate::wait::{self, Seen};
 use anyhow::{Context, Result, ensure};
 use std::time::Duration;
 
-/// How often each is called; but one that takes longer than this, once.
+/// The number of calls of each handler, and the duration above which a handler is called only once.
 const RUNS: u32 = 7;
 const SLOW: Duration = Duration::from_secs(30);
 
-/// What drbdadm gives a handler, besides the peer. Given to the whole script, so that the time has no
-/// `env` in it.
+/// The environment that drbdadm gives a handler, besides the peer. The whole script gets it, so that the time excludes
+/// `env`.
 const ENVIRONMENT: [&str; 10] = [
     "env",
     "-i",
@@ -66,12 +65,11 @@ after=$(started)
 echo "$took $((after - before - 2)) $code"
 "##;
 
-/// What is measured.
 struct Case {
     name: &'static str,
     handler: &'static str,
     what: &'static str,
-    /// What ours has to answer. Theirs is told with its time.
+    /// The exit code required of our handler. The code of drbd-utils' handler is only printed.
     answer: i32,
 }
 
@@ -104,10 +102,8 @@ const WHOLE: [Case; 2] = [
     },
 ];
 
-/// Measures on a settled lab, and prints it.
-///
-/// # Errors
-/// When ours does not do its work, so that its time means nothing.
+/// Measures on a settled lab and prints the results. Fails when our handler does not do its work, since its time then
+/// means nothing.
 pub fn run(lab: &Lab) -> Result<()> {
     let voter = agent::voter(lab, SETTLE)?;
     link::cut(lab, voter.peer())?;
@@ -129,7 +125,7 @@ pub fn run(lab: &Lab) -> Result<()> {
     lift(lab, voter)
 }
 
-/// What one call took, in milliseconds, how many processes, and its answer.
+/// One call's duration in milliseconds, process count and exit code.
 struct Call {
     time: f64,
     processes: i64,
@@ -199,7 +195,7 @@ fn median(mut calls: Vec<Call>) -> Result<Call> {
     calls.into_iter().nth(middle).context("no run")
 }
 
-/// Takes away what the last call was given.
+/// Removes the constraint that was placed for the last call.
 fn lift(lab: &Lab, voter: Node) -> Result<()> {
     let element = "<rsc_location id=\"drbd-fence-by-handler-r0-drbd_master_slave\"/>";
     lab.try_run(voter, &["cibadmin", "-D", "-X", element], COMMAND)

@@ -1,7 +1,7 @@
-//! What takes time on a running cluster: our fence handlers against drbd-utils', a resync against slower settings, and
+//! Benchmarks on a running cluster: our fence handlers against drbd-utils', a resync against slower settings, and
 //! takeovers.
 //!
-//! Nothing is asserted of a time. A run fails where something is lost, or is not there.
+//! No time is asserted. A run fails only when something is lost or missing.
 
 mod handlers;
 mod resync;
@@ -65,13 +65,13 @@ impl Case {
     }
 }
 
-/// Those that were asked for, or all.
+/// The requested items, or all if none was requested.
 fn chosen<T: Clone>(asked: &[T], all: &[T]) -> Vec<T> {
     if asked.is_empty() { all } else { asked }.to_vec()
 }
 
 impl Order {
-    /// In ascending order: the database only grows.
+    /// The sizes in ascending order, because the database only grows.
     fn sizes(&self) -> Vec<u32> {
         let mut sizes = chosen(&self.size, &[1, 100]);
         sizes.sort_unstable();
@@ -87,7 +87,7 @@ impl Order {
         self.what.is_empty() || self.what.contains(&what)
     }
 
-    /// Nodes for the largest database that is asked for.
+    /// Sizes the nodes for the largest requested database.
     fn make_room(&self, plan: &mut up::Plan) {
         let largest = self.sizes().last().copied().unwrap_or_default();
         if self.measures(What::Takeover) {
@@ -97,9 +97,6 @@ impl Order {
 }
 
 /// Brings up a lab of its own, measures, and ends it.
-///
-/// # Errors
-/// When the lab does not come up, something is lost, or is not there.
 pub fn run(places: &Places, mut plan: up::Plan, order: &Order) -> Result<()> {
     order.make_room(&mut plan);
     let mut stage = Stage::raise(places, &plan, Length::Smoke)?;

@@ -1,5 +1,5 @@
-//! A resync of the whole volume beside a datastore that writes: as it is rendered, and with less under way at a time
-//! (`c-fill-target`) or a lower floor (`c-min-rate`), in one run.
+//! Measures a full resync while the datastore writes. One run compares the rendered settings with less data in flight
+//! (`c-fill-target`) and with a lower floor (`c-min-rate`).
 
 use crate::agent;
 use crate::client::Lab;
@@ -10,7 +10,7 @@ use crate::scenario::{COMMAND, SETTLE, Stage, in_sync};
 use anyhow::Result;
 use std::time::{Duration, Instant};
 
-/// What is measured beside the rendered settings: its name, and the options of `drbdsetup disk-options`. 100 sectors are
+/// The alternatives to the rendered settings: a name, and the options of `drbdsetup disk-options`. 100 sectors are
 /// DRBD's own fill target.
 const OTHERS: [(&str, &[&str]); 2] = [
     ("by DRBD's own fill target", &["--c-fill-target=100"]),
@@ -27,10 +27,7 @@ struct Measured {
     writes: f64,
 }
 
-/// Measures on a settled lab, and prints it.
-///
-/// # Errors
-/// When the copies do not become equal, or a write is lost.
+/// Measures on a settled lab, and prints the results. Fails when the copies do not become equal, or a write is lost.
 pub fn run(stage: &mut Stage) -> Result<()> {
     let voter = agent::voter(&stage.lab, SETTLE)?;
     in_sync(&stage.lab, voter)?;

@@ -1,18 +1,18 @@
-//! How much a node has written by when.
+//! Samples a node's disk writes over time.
 
 use crate::client::Lab;
 use crate::cluster::Node;
 use crate::scenario::COMMAND;
 use anyhow::{Context, Result};
 
-/// What Linux counts as a sector, whatever the disk's are.
+/// The sector size of Linux's statistics, independent of the disk.
 const SECTOR: u64 = 512;
 
 const UNIT: &str = "lab-bench-sampler";
 const SAMPLES: &str = "/run/lab-bench.samples";
 
-/// A line whenever something was written: the time, and the sectors written so far on DRBD's device and
-/// on the node's disk. Starts no process for it: one takes a tenth of a second there.
+/// Prints a line after any write: the time, and the sectors written so far on DRBD's device and on the node's disk. The
+/// script starts no process, which takes a tenth of a second in a node.
 const SCRIPT: &str = r#"
 last=
 while :; do
@@ -26,12 +26,9 @@ while :; do
 done
 "#;
 
-/// Begins to write down what the node writes.
-///
-/// # Errors
-/// When it cannot be started.
+/// Starts the sampler on the node.
 pub fn start(lab: &Lab, node: Node) -> Result<()> {
-    // Its own samples are in memory, and a pipe that nobody writes into is what it waits at.
+    // The sampler keeps its samples in memory, and sleeps by reading a pipe that stays empty.
     let shell = format!(
         "rm -f /run/lab-bench.pipe && mkfifo /run/lab-bench.pipe && \
          exec 9<>/run/lab-bench.pipe >{SAMPLES}\n{SCRIPT}"
@@ -50,10 +47,7 @@ pub fn start(lab: &Lab, node: Node) -> Result<()> {
     lab.run(node, &argv, COMMAND).map(drop)
 }
 
-/// Ends it.
-///
-/// # Errors
-/// When it does not run, or has written down something else.
+/// Stops the sampler and returns its samples.
 pub fn stop(lab: &Lab, node: Node) -> Result<Samples> {
     let script = format!("systemctl stop {UNIT}; cat {SAMPLES}; rm {SAMPLES} /run/lab-bench.pipe");
     let text = lab.sh(node, &script, COMMAND)?;
@@ -73,8 +67,8 @@ impl Samples {
         Ok(Self(text.lines().map(line).collect::<Result<_>>()?))
     }
 
-    /// Bytes written between these two times: on DRBD's device, and on the node's whole disk, which what
-    /// DRBD's device has is a part of.
+    /// Bytes written between these two times: on DRBD's device, and on the node's whole disk, which includes DRBD's
+    /// device.
     #[must_use]
     pub fn between(&self, from: f64, to: f64) -> Option<(u64, u64)> {
         let until = |time: f64| self.0.iter().rfind(|(at, ..)| *at <= time);

@@ -1,5 +1,5 @@
-//! What a program's start takes in a node, beside the same program on the machine beneath it. Resource agents are
-//! shell scripts that start some hundred programs for a takeover: by this factor a lab's takeover is slower there.
+//! Compares a program's start-up time in a node and on the host. Resource agents are shell scripts that start some
+//! hundred programs for a takeover, so this factor slows their part of a takeover in the lab.
 
 use crate::client::Lab;
 use crate::cluster::Node;
@@ -9,12 +9,12 @@ use std::path::Path;
 use std::process::Command;
 use std::time::Duration;
 
-/// Each agent of DRBD's calls this one.
+/// Every DRBD agent calls this program.
 const PROGRAM: &str = "crm_attribute";
 
 const STARTS: u32 = 20;
 
-/// Prints the microseconds of them all.
+/// A script that prints the microseconds of all starts.
 fn script() -> String {
     format!(
         "PATH=/usr/sbin:/usr/bin:/sbin:/bin; began=${{EPOCHREALTIME/[.,]/}}; \
@@ -23,10 +23,7 @@ fn script() -> String {
     )
 }
 
-/// Measures both, one after the other; in a line. `tree` is what the nodes' disks are made of.
-///
-/// # Errors
-/// When the program does not run.
+/// Measures node and host in turn and returns one line. `tree` is the source of the nodes' disks.
 pub fn compare(lab: &Lab, tree: &Path) -> Result<String> {
     let script = script();
     let node = lab.run(

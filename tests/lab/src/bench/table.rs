@@ -1,15 +1,15 @@
-//! What was measured of takeovers, as a table.
+//! The table of takeover measurements.
 
 use super::Case;
 use std::collections::BTreeMap;
 use std::fmt::Write as _;
 
-/// What is measured of a takeover, in the order in which it is shown.
+/// The measurements of a takeover, in display order.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Measure {
     /// Seconds from the cut to the mounted volume.
     Mounted,
-    /// The same less token, consensus and fence agent.
+    /// `Mounted` minus token, consensus and fence agent.
     MountedOfOurs,
     /// Seconds from the last write before to the first after.
     Outage,
@@ -17,12 +17,12 @@ pub enum Measure {
     Write,
     /// Seconds from the start of k8s-dqlite's unit until it has loaded the database.
     Loading,
-    /// Seconds from then until it listens: it looks for the leader, and asks the dead member too.
+    /// Seconds from then until k8s-dqlite listens. Its search for the leader asks the dead member too.
     Looking,
-    /// `Write` less these two.
+    /// `Write` minus `Loading` and `Looking`.
     WriteOfOurs,
-    /// Seconds of it in which systemd did nothing else than read its units anew, as Pacemaker has it do
-    /// before it starts a unit of systemd's.
+    /// Seconds of that time which systemd spent reloading its units. Pacemaker requests a reload before it starts a
+    /// systemd unit.
     Reloading,
     /// Seconds of `Outage` that the failover unit took, to stop there and to start here, less the same.
     OutageOfOurs,
@@ -30,11 +30,11 @@ pub enum Measure {
     OnVolume,
     /// The same on the node's whole disk.
     OnDisk,
-    /// Bytes of memory that the agent had at most.
+    /// The agent's peak memory, in bytes.
     Memory,
     /// Seconds that the old voter took to become the spare, once it began.
     Rejoin,
-    /// Bytes that it was made a spare from.
+    /// The size of the bundle for that spare, in bytes.
     Bundle,
 }
 
@@ -80,12 +80,12 @@ impl Measure {
     }
 }
 
-/// All that was measured with one size of the database.
+/// All measurements for one database size.
 #[derive(Debug, Default)]
 pub struct Table(BTreeMap<(Case, Measure), f64>);
 
 impl Table {
-    /// Takes what was measured of one takeover.
+    /// Adds one takeover's measurements.
     pub fn add(&mut self, case: Case, measured: &[(Measure, f64)]) {
         let rows = measured.iter();
         self.0
@@ -109,7 +109,7 @@ impl Table {
     }
 }
 
-/// What was measured of one takeover, in one line.
+/// One takeover's measurements in one line.
 #[must_use]
 pub fn words(measured: &[(Measure, f64)]) -> String {
     let word = |(measure, value): &(Measure, f64)| {

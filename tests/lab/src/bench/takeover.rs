@@ -1,4 +1,4 @@
-//! From what makes the other node take over to the first write that it accepts, and back to two nodes.
+//! Measures a takeover from its cause to the first accepted write, and the return to two nodes.
 
 use super::sampler::{self, Samples};
 use super::table::{self, Measure, Table};
@@ -22,10 +22,8 @@ const TIMELINE: Duration = Duration::from_secs(180);
 /// Corosync's consensus where it is not configured, as a multiple of the token.
 const USUAL_CONSENSUS: f64 = 1.2;
 
-/// Measures all that is asked for on a settled lab, and prints a table for each size.
-///
-/// # Errors
-/// When something is lost, or is not there. What was measured until then is printed.
+/// Takes the requested measurements on a settled lab, and prints a table for each size. A failure still prints the
+/// earlier measurements.
 pub fn run(stage: &mut Stage, order: &Order) -> Result<()> {
     let mut filler = Filler::default();
     for mb in order.sizes() {
@@ -34,7 +32,7 @@ pub fn run(stage: &mut Stage, order: &Order) -> Result<()> {
         let measured = order.cases().into_iter().try_for_each(|case| {
             let name = format!("{}, {mb} MB", case.name());
             let found = progress::step(&name, || take_over(stage, case))?;
-            // The table comes at the end, and only then.
+            // The table appears only at the end.
             eprintln!("{name}: {}", table::words(&found));
             table.add(case, &found);
             anyhow::Ok(())
@@ -46,7 +44,7 @@ pub fn run(stage: &mut Stage, order: &Order) -> Result<()> {
     Ok(())
 }
 
-/// What the numbers were measured on.
+/// Describes the host that ran the measurements.
 fn machine() -> String {
     let load = std::fs::read_to_string("/proc/loadavg").unwrap_or_default();
     let load = load.split_whitespace().take(3).collect::<Vec<_>>();
@@ -122,7 +120,7 @@ fn cut(stage: &mut Stage, voter: Node, dropped: bool) -> Result<Vec<(Measure, f6
     sampler::start(lab, survivor)?;
     let outcome = demo::fail_over(lab);
     let samples = sampler::stop(lab, survivor);
-    // What comes next would wait for the dead as well.
+    // Later steps would wait for the dead node too.
     let answered = if dropped {
         neighbours(lab, survivor, voter, false)
     } else {
@@ -137,7 +135,7 @@ fn cut(stage: &mut Stage, voter: Node, dropped: bool) -> Result<Vec<(Measure, f6
         outcome.survivor
     );
     agent::wait_for(lab, survivor, "the voter", SETTLE, agent::Status::is_voter)?;
-    // Where the time went, for whoever wonders about the figures.
+    // The timeline explains the figures.
     eprint!(
         "{}",
         lab.run(survivor, &["two-node-ha", "timeline"], TIMELINE)?
@@ -149,8 +147,8 @@ fn cut(stage: &mut Stage, voter: Node, dropped: bool) -> Result<Vec<(Measure, f6
     let peak = peak(&status.unwrap_or_default()).context("no VmHWM of the agent")?;
     found.push((Measure::Memory, peak));
 
-    // User Mode Linux sometimes dies before its first program runs: that is nothing of ours, and an hour
-    // of measuring is not to end with it.
+    // User Mode Linux sometimes dies before its first program runs. That fault is not the product's, and must not end
+    // an hour of measuring.
     switch_on(lab, voter).or_else(|error| {
         eprintln!("{error:#}; once more");
         switch_on(lab, voter)
@@ -162,7 +160,7 @@ fn cut(stage: &mut Stage, voter: Node, dropped: bool) -> Result<Vec<(Measure, f6
     Ok(found)
 }
 
-/// Of one power cut, by what the survivor and its datastore have said.
+/// The times of one power cut, from the logs of the survivor and its datastore.
 fn times(
     lab: &Lab,
     records: &[Record],
@@ -210,7 +208,7 @@ fn rejoined(lab: &Lab, node: Node, since: SystemTime) -> Result<[(Measure, f64);
     Ok([(Measure::Rejoin, took), (Measure::Bundle, bundle)])
 }
 
-/// Seconds from the step's beginning to its last word; of the last one, where the first failed.
+/// Seconds from the step's start to its last record. After a failed attempt, the last attempt counts.
 fn rejoin(records: &[Record]) -> Option<f64> {
     let ended = records.iter().rfind(|r| {
         r.message
@@ -233,7 +231,7 @@ fn unit_stopped(records: &[Record], from: f64) -> Option<f64> {
     Some(ended - began)
 }
 
-/// Seconds between these two in which systemd read its units anew, by its own words.
+/// Seconds of this interval that systemd spent reloading, according to its log.
 fn reloading(records: &[Record], (from, to): (f64, f64)) -> f64 {
     let within = records.iter().filter(|r| r.at >= from && r.at <= to);
     within
@@ -282,9 +280,9 @@ fn patience(configuration: &str) -> Option<f64> {
     Some((token + consensus) / 1000.0)
 }
 
-/// Seconds from the order to the fence agent, its configured delay in it, to its success.
+/// Seconds from the call of the fence agent to its success, including the configured delay.
 fn fencing(records: &[Record], cut: f64) -> Option<f64> {
-    // Pacemaker puts a record's severity before its words.
+    // Pacemaker puts a record's severity before its message.
     let said = |r: &Record, words: [&str; 2]| {
         r.by == "pacemaker-fenced" && words.iter().all(|word| r.message.contains(word))
     };
@@ -297,7 +295,7 @@ fn fencing(records: &[Record], cut: f64) -> Option<f64> {
     Some(ended - ordered.at)
 }
 
-/// Bytes of memory that a process had at most, by its `/proc/PID/status`.
+/// A process's peak memory in bytes, from its `/proc/PID/status`.
 fn peak(status: &str) -> Option<f64> {
     let line = status
         .lines()

@@ -1,31 +1,27 @@
-//! What happens in a round. It follows from the seed and the round's number alone, so that a round can be
-//! played again without those before it.
+//! Draws a round's faults. The draw depends only on the seed and the round's number, so a round can be replayed without
+//! its predecessors.
 
 use super::faults::{self, Fault};
 use anyhow::{Context, Result, ensure};
 use fastrand::Rng;
 use std::time::Duration;
 
-/// One of so many rounds has a second fault.
+/// One round in this many has a second fault.
 const SECOND: u32 = 4;
 
-/// The second fault comes at most so long after the first: a takeover lasts about as long.
+/// The longest delay of the second fault: about the duration of a takeover.
 const APART: f64 = 40.0;
 
 /// One fault in a round.
 pub struct Blow {
-    /// Which.
     pub fault: &'static Fault,
-    /// How long after the round's beginning.
+    /// The delay from the round's start.
     pub after: Duration,
-    /// Its own dice: when it strikes, whom, and for how long.
+    /// The fault's own random generator, which picks moment, target and duration.
     pub dice: Rng,
 }
 
 /// Draws the round of that number, from 1. Each of the faults comes once before any comes again.
-///
-/// # Errors
-/// When there is no such fault, or none at all.
 pub fn round(seed: u64, number: u32, names: &[String]) -> Result<Vec<Blow>> {
     let mut deck = faults::choose(names)?;
     ensure!(number > 0, "rounds are counted from 1");
@@ -43,7 +39,7 @@ pub fn round(seed: u64, number: u32, names: &[String]) -> Result<Vec<Blow>> {
         .iter()
         .filter(|other| !std::ptr::eq(**other, first))
         .collect();
-    // Always drawn, so that the dice fall the same whatever comes of it.
+    // These values are always drawn, so that the random sequence does not depend on the outcome.
     let (second, after, own) = (dice.u32(..SECOND), dice.f64() * APART, dice.fork());
     if let (0, Some(other)) = (second, dice.choice(others)) {
         blows.push(Blow {
@@ -55,9 +51,9 @@ pub fn round(seed: u64, number: u32, names: &[String]) -> Result<Vec<Blow>> {
     Ok(blows)
 }
 
-/// Dice for one purpose and number.
+/// A random generator for one purpose and number.
 fn dice(seed: u64, purpose: u64, number: u32) -> Rng {
-    // Seeds next to each other are to have nothing in common: each is mixed before the next is added.
+    // Adjacent seeds must give unrelated sequences, so each value is mixed before the next is added.
     let mix = |seed: u64, by: u64| Rng::with_seed(seed ^ by).u64(..);
     Rng::with_seed(mix(mix(seed, purpose), u64::from(number)))
 }

@@ -14,16 +14,16 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread::JoinHandle;
 use std::time::{Duration, SystemTime};
 
-/// Who takes them from each other. Each node serves at least one.
+/// The number of competing clients. Each node serves at least one.
 const CLIENTS: usize = 3;
 
-/// What they take.
+/// The number of contested keys.
 const KEYS: usize = 2;
 
 /// The API server itself gives up after 2.5 s.
 const LIMIT: Duration = Duration::from_secs(4);
 
-/// After each try: few, beside the stream of writes.
+/// The pause after each attempt keeps the changes few compared with the stream of writes.
 const PACE: Duration = Duration::from_millis(400);
 
 /// One change in so many deletes the key.
@@ -32,20 +32,20 @@ const DELETED: u32 = 8;
 /// A change that was acknowledged.
 #[derive(Debug, Clone)]
 pub struct Change {
-    /// The key, what it was given, and the number of the change.
+    /// The key, its new value, and the change's revision.
     pub ack: Ack,
-    /// The number of the change that it was to follow; 0 for none.
+    /// The revision that the change expected; 0 for none.
     pub after: u64,
 }
 
-/// What clients do until they are stopped.
+/// The clients, which run until they are stopped.
 pub struct Leases {
     stop: std::sync::Arc<AtomicBool>,
     clients: Vec<JoinHandle<Vec<Change>>>,
 }
 
 impl Leases {
-    /// Starts them. `prefix` keeps the keys of several rounds apart.
+    /// Starts the clients. `prefix` keeps the keys of several rounds apart.
     #[must_use]
     pub fn start(supervisor: u32, prefix: &str) -> Self {
         let stop = std::sync::Arc::new(AtomicBool::new(false));
@@ -67,7 +67,7 @@ impl Leases {
         Self { stop, clients }
     }
 
-    /// Stops them; what was acknowledged.
+    /// Stops the clients and returns the acknowledged changes.
     #[must_use]
     pub fn stop(self) -> Vec<Change> {
         self.stop.store(true, Ordering::SeqCst);
@@ -76,7 +76,7 @@ impl Leases {
     }
 }
 
-/// One client's try to take one of the keys, from whoever has it.
+/// One client's attempt to take a key from its holder.
 fn change(prefix: &str, client: usize, count: usize) -> Result<Change> {
     let mut dice = Rng::new();
     let node = NODES[dice.usize(..NODES.len())];
@@ -102,7 +102,7 @@ fn change(prefix: &str, client: usize, count: usize) -> Result<Change> {
     })
 }
 
-/// The number of a key's newest change, and what it was given.
+/// A key's newest revision and value.
 fn newest(node: Node, key: &str) -> Result<(u64, String)> {
     let said = http::request(node, "GET", &format!("/kv/{key}?revision"), "", LIMIT)?;
     let (revision, value) = said.split_once('\t').context("no revision")?;
@@ -112,8 +112,8 @@ fn newest(node: Node, key: &str) -> Result<(u64, String)> {
     ))
 }
 
-/// Changes that followed another one than the last before them, as by two voters of which each has its own last:
-/// each of two clients takes itself for the holder then.
+/// Changes that did not follow the latest earlier change. Two voters with diverged logs cause this, and two clients
+/// then both believe that they hold the lease.
 #[must_use]
 pub fn parted(changes: &[Change]) -> Vec<String> {
     let mut sorted: Vec<&Change> = changes.iter().collect();
@@ -130,10 +130,7 @@ pub fn parted(changes: &[Change]) -> Vec<String> {
         .collect()
 }
 
-/// Keys whose last acknowledged change a node does not know. A later one may have come through, unheard.
-///
-/// # Errors
-/// When the node does not tell.
+/// Keys whose last acknowledged change a node lacks. A later change may have succeeded without an acknowledgement.
 pub fn missing(lab: &Lab, node: Node, changes: &[Change]) -> Result<Vec<String>> {
     let supervisor = lab.status()?.supervisor;
     let mut lost = Vec::new();

@@ -1,9 +1,8 @@
-//! The campaign: random faults at random moments under a stream of writes, and a judge that goes by what clients
-//! were told.
+//! The campaign: random faults at random moments under a stream of writes, judged by the clients' acknowledgements.
 //!
-//! [`draw`] says what happens in a round, from the seed and its number alone; [`faults`] are what can happen;
-//! [`round`] plays it, on a lab that has seen the rounds before; [`judge`] says what came of it; and [`report`]
-//! tells it. Each round leaves a [`record`], so that a campaign that was broken off goes on where it was.
+//! [`draw`] picks a round's [`faults`] from the seed and the round's number alone; [`round`] plays them on the lab of
+//! the earlier rounds; [`judge`] checks the outcome; and [`report`] presents it. Each round leaves a [`record`], so
+//! that an interrupted campaign can resume.
 
 mod draw;
 mod faults;
@@ -68,17 +67,14 @@ pub struct Wish {
 }
 
 impl Wish {
-    /// Whether nodes are needed for it.
+    /// Whether the command only prints, and so needs no nodes.
     #[must_use]
     pub const fn is_a_question(&self) -> bool {
         self.list || self.report
     }
 }
 
-/// Prints the faults, or what came of the rounds that were played; the exit code.
-///
-/// # Errors
-/// When a record cannot be read.
+/// Prints the faults, or the results of the played rounds. Returns the exit code.
 pub fn answer(places: &Places, wish: &Wish, suite: Suite) -> Result<i32> {
     if wish.list {
         for fault in &faults::FAULTS {
@@ -90,9 +86,6 @@ pub fn answer(places: &Places, wish: &Wish, suite: Suite) -> Result<i32> {
 }
 
 /// Plays the rounds that are wanted and have not been played with this package; the exit code.
-///
-/// # Errors
-/// When the images cannot be made.
 pub fn run(places: &Places, plan: &up::Plan, wish: &Wish) -> Result<i32> {
     let faults = faults::choose(&wish.faults)?;
     let rounds = wish
@@ -168,7 +161,7 @@ fn directory(places: &Places, wish: &Wish, suite: Suite) -> PathBuf {
     ))
 }
 
-/// Of what a package does. What it says in manuals and changelogs may change in the middle of a campaign.
+/// A digest of the package without manuals and changelogs, which may change during a campaign.
 fn digest(package: &Path) -> Result<String> {
     let question = ["--info".as_ref(), package.as_os_str(), "md5sums".as_ref()];
     let sums = host::run("dpkg-deb", &question)?;
@@ -190,7 +183,7 @@ fn of_programs(sums: &str) -> String {
 /// Prints the table, and writes it with all rounds beside their records; 1 if there is any flaw.
 fn told(dir: &Path) -> Result<i32> {
     let mut records = Record::all(dir)?;
-    // Of one package: what another one did says nothing of this.
+    // Only one package's records count: they prove nothing about another package.
     let newest = records
         .iter()
         .max_by(|one, other| one.began.total_cmp(&other.began));

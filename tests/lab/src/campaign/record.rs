@@ -1,44 +1,40 @@
-//! What is kept of a round: a file of its own, from which the reports are made, and by which a campaign that was
-//! broken off goes on.
+//! A round's record: one file, used to make the reports and to resume an interrupted campaign.
 
 use anyhow::{Context, Result};
 use serde::{Deserialize, Serialize};
 use std::fs;
 use std::path::{Path, PathBuf};
 
-/// One round.
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
 pub struct Record {
-    /// Its number, from 1.
+    /// The round's number, from 1.
     pub round: u32,
     /// The campaign's seed.
     pub seed: u64,
     /// Digest of the package that the nodes had.
     pub package: String,
-    /// Seconds since 1970 when it began.
+    /// The round's start, in seconds since 1970.
     pub began: f64,
     /// The faults, by name.
     pub faults: Vec<String>,
-    /// What was done, and what was seen.
+    /// The round's actions and observations.
     pub story: Vec<Moment>,
     /// Acknowledged writes in each second.
     pub writes: Vec<u32>,
-    /// What the judge says.
     pub verdict: Verdict,
     /// Both agents at the end.
     pub agents: Vec<Agent>,
 }
 
-/// Something happened.
+/// One event of a round.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub struct Moment {
     /// Seconds since the round's beginning.
     pub at: f64,
-    /// What.
     pub what: String,
 }
 
-/// What the judge has found. A flaw is whatever is not empty.
+/// The judge's findings. Every non-empty finding is a flaw.
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
 pub struct Verdict {
     /// How many writes were acknowledged in this round.
@@ -50,37 +46,35 @@ pub struct Verdict {
     pub lost: Vec<String>,
     /// Two acknowledged writes of one revision: two voters have taken writes.
     pub forked: Vec<String>,
-    /// Writes that lie before one that was acknowledged before they were sent.
+    /// Writes ordered before a write that was acknowledged before they were sent.
     pub disordered: Vec<String>,
-    /// Why the cluster did not become whole without a person.
+    /// Why the cluster did not recover without an administrator.
     pub manual: Option<String>,
-    /// What is still there of a trouble that is over.
+    /// The leftovers of faults that have ended.
     pub leftovers: Vec<String>,
     /// The longest time without an acknowledged write, in seconds.
     pub outage: f64,
-    /// From the first fault until voter, spare and both copies were as they are to be, in seconds.
+    /// Seconds from the first fault until voter, spare and both copies were healthy.
     pub whole_after: f64,
     /// The round could not be played as it was drawn.
     pub broken: Option<String>,
 }
 
-/// What an agent needs.
+/// An agent's resource use.
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
 pub struct Agent {
-    /// Its node.
     pub node: String,
     /// Memory, in KiB.
     pub memory: u64,
     /// Open files.
     pub files: u64,
-    /// Threads.
     pub threads: u64,
-    /// What is used of the node's disk, in KiB.
+    /// Used space on the node's disk, in KiB.
     pub disk: u64,
 }
 
 impl Verdict {
-    /// What is wrong, in words; nothing in a round that went well.
+    /// Describes each flaw; empty for a good round.
     #[must_use]
     pub fn flaws(&self) -> Vec<String> {
         let some = |count: usize, what: &str, which: &[String]| {
@@ -113,16 +107,13 @@ impl Verdict {
 }
 
 impl Record {
-    /// Its file in the campaign's directory.
+    /// The record's file in the campaign's directory.
     #[must_use]
     pub fn path(dir: &Path, round: u32) -> PathBuf {
         dir.join(format!("round-{round:04}.json"))
     }
 
-    /// Writes it there.
-    ///
-    /// # Errors
-    /// When the directory cannot be written.
+    /// Writes the record into the campaign's directory.
     pub fn keep(&self, dir: &Path) -> Result<()> {
         let path = Self::path(dir, self.round);
         let new = path.with_extension("new");
@@ -132,10 +123,7 @@ impl Record {
             .with_context(|| format!("write {}", path.display()))
     }
 
-    /// All that are there, by their numbers.
-    ///
-    /// # Errors
-    /// When one cannot be read.
+    /// All records in the directory, ordered by round.
     pub fn all(dir: &Path) -> Result<Vec<Self>> {
         let mut all = Vec::new();
         for entry in fs::read_dir(dir).into_iter().flatten() {

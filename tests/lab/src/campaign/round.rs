@@ -1,4 +1,4 @@
-//! One round: writes all the time, whatever the dice say, and nobody but a hand on the power buttons.
+//! One round: continuous writes and random faults. The only intervention is to switch nodes on.
 
 use super::draw::{self, Blow};
 use super::judge::{history, leftovers};
@@ -18,41 +18,37 @@ use serde::{Deserialize, Serialize};
 use std::path::PathBuf;
 use std::time::{Duration, Instant, SystemTime};
 
-/// After each acknowledged write of a stream: enough to see a second without writes, and few enough for all
-/// that were ever written to be listed after each round.
+/// The pause after each acknowledged write. Writes must be frequent enough to reveal a second's outage, and few enough
+/// to list them all after each round.
 const PACE: Duration = Duration::from_millis(150);
 
-/// A cluster that is whole has to be so once more after this time: what a fault has left behind may be noticed
-/// later than its end.
+/// A healthy cluster must still be healthy after this time, because a fault's effects may show late.
 const AGAIN: Duration = Duration::from_secs(4);
 
-/// Between two looks at a cluster that is not whole.
+/// The pause between two checks of an unhealthy cluster.
 const LOOK: Duration = Duration::from_secs(1);
 
 /// After so many rounds DRBD compares both copies of the volume, block by block.
 const COMPARED: u32 = 5;
 
-/// A round to be played, as a lane is told of it.
+/// A round to be played, as a lane receives it.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub struct Order {
     /// The campaign's seed.
     pub seed: u64,
     /// The round's number.
     pub round: u32,
-    /// The faults to draw from; all, where there is none.
+    /// The faults to draw from; empty means all.
     pub faults: Vec<String>,
     /// MB in the datastore before the first round.
     pub size: u32,
-    /// Where its record goes.
+    /// The directory for the round's record.
     pub dir: PathBuf,
     /// Digest of the package.
     pub package: String,
 }
 
-/// Plays it, and keeps its record.
-///
-/// # Errors
-/// When there is any flaw; or no cluster to begin with.
+/// Plays the round and saves its record. Fails on any flaw, or without a cluster to begin with.
 pub fn play(order: &Order, stage: &mut Stage) -> Result<()> {
     let blows = draw::round(order.seed, order.round, &order.faults)?;
     stage.settle().context("before the round itself")?;
@@ -79,7 +75,7 @@ pub fn play(order: &Order, stage: &mut Stage) -> Result<()> {
         story.say(format!("{error:#}"));
         record.verdict.broken = Some(format!("{error:#}"));
     }
-    // One that somebody has ended says nothing, and is played again.
+    // An interrupted round proves nothing, and is played again.
     interrupt::give_way();
     record.story = story.told();
     record.keep(&order.dir)?;
@@ -109,7 +105,7 @@ fn struck(blows: Vec<Blow>, stage: &mut Stage, story: &Story, record: &mut Recor
             };
             scope.spawn(move || strike(blow.fault, blow.after, scene))
         };
-        // All of them before the first is waited for.
+        // Start all faults before waiting for the first.
         let blows: Vec<_> = blows.into_iter().map(begin).collect();
         let ended = blows.into_iter().map(std::thread::ScopedJoinHandle::join);
         ended
@@ -160,7 +156,7 @@ fn judge(stage: &Stage, changes: &[Change], story: &Story, record: &mut Record) 
             Ok(lost) => verdict
                 .lost
                 .extend(lost.into_iter().map(|key| format!("{key} on {node}"))),
-            // One that needs a person may be unable to tell.
+            // A cluster that needs an administrator may be unable to answer.
             Err(_) if verdict.manual.is_some() => {
                 story.say(format!("{node} does not list its keys"))
             }
@@ -172,9 +168,9 @@ fn judge(stage: &Stage, changes: &[Change], story: &Story, record: &mut Record) 
     }
     let usual = stage.usual.as_ref().context("nothing to compare with")?;
     let mut left = Vec::new();
-    // What a takeover has put up goes when the peer is back, which the agents may be told a little later.
+    // A takeover's leftovers go when the peer is back, which the agents may learn a little later.
     let gone = wait::quietly("nothing to be left behind", COMMAND, || {
-        // What a node does not tell is not known to be gone.
+        // Leftovers do not count as gone while a node does not answer.
         left = match leftovers::list(lab) {
             Ok(now) => leftovers::new(usual, &now),
             Err(error) => vec![format!("{error:#}")],
@@ -194,12 +190,12 @@ fn judge(stage: &Stage, changes: &[Change], story: &Story, record: &mut Record) 
     Ok(())
 }
 
-/// Waits until the cluster is whole, and still is a little later.
+/// Waits until the cluster is healthy, and still is a little later.
 fn whole_twice(lab: &Lab, story: &Story) -> Result<Node> {
     let mut since: Option<Instant> = None;
     let mut told = String::new();
     wait::quietly("the cluster to be whole without a person", SETTLE, || {
-        // Each look takes the nodes a tenth of a second that they need for getting there.
+        // Each check costs the nodes a tenth of a second that they need to recover.
         std::thread::sleep(LOOK);
         let seen = whole(lab, story)?;
         let words = match &seen {
@@ -208,7 +204,7 @@ fn whole_twice(lab: &Lab, story: &Story) -> Result<Node> {
             }
             Seen::NotYet(words) => words.clone(),
         };
-        // The reasons change with each step; they are told where it ends with them.
+        // The reasons change with each step, so only a failed wait reports them.
         let states = words.split(": ").take(2).collect::<Vec<_>>().join(": ");
         if states != told {
             story.say(states.clone());
@@ -227,12 +223,12 @@ fn whole_twice(lab: &Lab, story: &Story) -> Result<Node> {
     })
 }
 
-/// One look, and a hand on the power buttons.
+/// Checks the cluster's health once, and switches on nodes that are off.
 fn whole(lab: &Lab, story: &Story) -> Result<Seen<Node>> {
     for node in lab.status()?.nodes {
         if !node.on {
             let why = node.off_because.unwrap_or_default();
-            // A panic is nothing that a cluster has to live with here: nobody has asked for one.
+            // A kernel panic fails the round: no fault asks for one.
             ensure!(!why.contains("its kernel ended"), "{}: {why}", node.name);
             story.say(format!("{} is off ({why}), and switched on", node.name));
             let _ = lab.boot(Node::parse(&node.name)?, &[]);
@@ -266,7 +262,7 @@ fn whole(lab: &Lab, story: &Story) -> Result<Seen<Node>> {
             words.join(" | ")
         )));
     };
-    // A node may be fenced while it is asked: that is nothing but one more look.
+    // A node may be fenced during the query. The check is then repeated.
     let apart = drbd::seen(lab, voter).and_then(|copies| match copies.is_equal() {
         true => members::apart_now(lab),
         false => Ok(Some(format!("the copies of the volume: {copies}"))),

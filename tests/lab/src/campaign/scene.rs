@@ -1,4 +1,4 @@
-//! What a fault works on: a lab of which another fault may take a node away at any moment.
+//! A fault's environment: a lab in which another fault may take a node down at any moment.
 
 use super::record::Moment;
 use crate::client::Lab;
@@ -8,10 +8,10 @@ use fastrand::Rng;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
-/// For a command in a node that may be slow for another reason.
+/// The time-out for a command in a node that may be slow for another reason.
 const COMMAND: Duration = Duration::from_secs(240);
 
-/// What has happened in a round, and what is still to be taken back.
+/// A round's events, and the undo commands that are still pending.
 pub struct Story {
     began: Instant,
     moments: Mutex<Vec<Moment>>,
@@ -19,7 +19,6 @@ pub struct Story {
 }
 
 impl Story {
-    /// Begins now.
     #[must_use]
     pub fn begin() -> Self {
         Self {
@@ -29,20 +28,20 @@ impl Story {
         }
     }
 
-    /// Adds what happens now.
+    /// Records an event at the current time.
     pub fn say(&self, what: impl Into<String>) {
         let (at, what) = (self.began.elapsed().as_secs_f64(), what.into());
         eprintln!("  {at:6.1} s  {what}");
         lock(&self.moments).push(Moment { at, what });
     }
 
-    /// All of it so far.
+    /// All events so far.
     #[must_use]
     pub fn told(&self) -> Vec<Moment> {
         lock(&self.moments).clone()
     }
 
-    /// Takes back what could not be taken back before, on nodes that are there again. Whether all is.
+    /// Runs the pending undo commands on nodes that are up again. Returns whether none is left.
     pub fn settle_debts(&self, lab: &Lab) -> bool {
         let owed = std::mem::take(&mut *lock(&self.owed));
         for (node, script) in owed {
@@ -60,13 +59,12 @@ fn lock<T>(of: &Mutex<T>) -> MutexGuard<'_, T> {
 
 /// One fault's view of the round.
 pub struct Scene<'a> {
-    /// The lab.
     pub lab: &'a Lab,
-    /// Who was the voter when the round began.
+    /// The voter at the round's start.
     pub voter: Node,
-    /// The fault's own.
+    /// The fault's own random generator.
     pub dice: Rng,
-    /// The round's.
+    /// The round's events.
     pub story: &'a Story,
 }
 
@@ -76,21 +74,18 @@ impl Scene<'_> {
         self.story.say(what);
     }
 
-    /// Waits for some time between these, in seconds: the moment is what is tried here, not a state.
+    /// Sleeps for a random number of seconds in this range: faults vary the moment, and wait for no state.
     pub fn pause(&mut self, from: f64, to: f64) {
         let seconds = self.dice.f64().mul_add(to - from, from);
         std::thread::sleep(Duration::from_secs_f64(seconds));
     }
 
-    /// The one or the other.
+    /// A random node.
     pub fn any(&mut self) -> Node {
         NODES[usize::from(self.dice.bool())]
     }
 
-    /// Cuts a node's power. One that is off stays off.
-    ///
-    /// # Errors
-    /// When the kernel does not die.
+    /// Cuts a node's power. A node that is off stays off.
     pub fn cut(&self, node: Node) -> Result<()> {
         if !self.lab.status()?.node(node).on {
             self.say(format!("{node} is off already"));
@@ -101,45 +96,36 @@ impl Scene<'_> {
     }
 
     /// Presses the power button of a node that is off.
-    ///
-    /// # Errors
-    /// When the lab has ended.
     pub fn boot(&self, node: Node) -> Result<()> {
         if !self.lab.status()?.node(node).on {
             self.say(format!("{node} is switched on"));
-            // Somebody may have been faster.
+            // The node may be on already.
             let _ = self.lab.boot(node, &[]);
         }
         Ok(())
     }
 
-    /// Runs a line of shell in a node; whether the node has lived to its end.
-    ///
-    /// # Errors
-    /// When it fails on a node that lives.
+    /// Runs a shell line in a node. Returns whether the node survived it; a failure on a live node is an error.
     pub fn sh(&self, node: Node, script: &str) -> Result<bool> {
         self.lives(self.lab.sh(node, script, COMMAND), node)
     }
 
-    /// The first line that a line of shell in a node prints, if any; nothing of a node that is not there.
+    /// The first line of a shell line's output in a node; empty if the node is down.
     pub fn ask(&self, node: Node, script: &str) -> String {
         let said = self.lab.try_run(node, &["sh", "-c", script], COMMAND);
         let said = said.map(|said| said.out).unwrap_or_default();
         said.lines().next().unwrap_or_default().trim().to_owned()
     }
 
-    /// Takes back what was done to a node, or ends what was begun there; where it is not there, once it is.
+    /// Runs an undo command on a node; if the node is down, once it is up again.
     pub fn undo(&self, node: Node, script: &str) {
         if self.lab.sh(node, script, COMMAND).is_err() {
             lock(&self.story.owed).push((node, script.to_owned()));
         }
     }
 
-    /// Does something to a node by a line of shell, and takes it back by another after some time between these, in
-    /// seconds.
-    ///
-    /// # Errors
-    /// When it cannot be done to a node that lives.
+    /// Runs a shell line on a node, and undoes it with another after a random number of seconds in this range. Only a
+    /// failure on a live node is an error.
     pub fn for_a_while(
         &mut self,
         node: Node,
@@ -153,10 +139,7 @@ impl Scene<'_> {
         Ok(())
     }
 
-    /// Whether the node has lived to the end of it.
-    ///
-    /// # Errors
-    /// When it has failed on a node that lives, and has not been started anew meanwhile.
+    /// Whether the node survived the action. Fails if the action failed on a live node that has not rebooted meanwhile.
     pub fn lives<T>(&self, done: Result<T>, node: Node) -> Result<bool> {
         let Err(error) = done else {
             return Ok(true);
@@ -171,10 +154,7 @@ impl Scene<'_> {
     }
 }
 
-/// Strikes; a fault that could not is part of the story, and of the verdict.
-///
-/// # Errors
-/// When it could not.
+/// Injects the fault. A failed injection goes into the story and the verdict.
 pub fn strike(fault: &super::faults::Fault, after: Duration, mut scene: Scene) -> Result<()> {
     std::thread::sleep(after);
     (fault.strike)(&mut scene)

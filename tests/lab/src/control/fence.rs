@@ -36,11 +36,8 @@ const METADATA: &str = r#"<?xml version="1.0" ?>
 </resource-agent>
 "#;
 
-/// Does what Pacemaker asks on standard input (`key=value` lines) or by `--action` and `--plug`.
-/// Returns the exit code.
-///
-/// # Errors
-/// When the lab does not answer: to Pacemaker the fencing has failed.
+/// Does what Pacemaker asks on standard input (`key=value` lines) or by `--action` and `--plug`. Returns the exit code.
+/// If the lab does not answer, Pacemaker sees a failed fencing.
 pub fn main(args: &[String]) -> Result<i32> {
     let options = options(args)?;
     let action = options.get("action").map_or("reboot", String::as_str);

@@ -1,7 +1,7 @@
-//! The hands of the lab in a node: starts programs and reads files for the host.
+//! The lab's guest service: starts programs and reads files in a node for the host.
 //!
-//! It talks over a serial line, so that it works without a network (partitions are what the lab is
-//! for), without polling, and from early boot to the last second of a shutdown.
+//! The service uses a serial line, so that it works during network partitions, without polling, and from early boot to
+//! the end of a shutdown.
 
 use super::output::send_on;
 use super::wire::{CHUNK, FromGuest, ToGuest};
@@ -31,7 +31,7 @@ struct Line(Arc<Mutex<File>>);
 
 impl Line {
     fn say(&self, record: &FromGuest) {
-        // A host that is gone ends this kernel too: nobody is left to tell.
+        // A write error needs no report: this kernel ends with the host side.
         let _ = lock(&self.0).write_all(record.encode().as_bytes());
     }
 }
@@ -51,9 +51,6 @@ type Jobs = Arc<Mutex<HashMap<u32, Job>>>;
 type Fences = Arc<Mutex<HashMap<u32, UnixStream>>>;
 
 /// Serves the host until the line ends.
-///
-/// # Errors
-/// When the line or the fence socket cannot be opened, or the line breaks.
 pub fn serve(tty: &Path) -> Result<()> {
     let file = OpenOptions::new()
         .read(true)
@@ -172,7 +169,7 @@ fn start(id: u32, argv: Vec<Vec<u8>>, line: &Line, jobs: &Jobs) {
     }
 }
 
-/// Sends on what the program writes, then how it ended.
+/// Forwards the program's output, then its exit status.
 fn follow(id: u32, mut child: Child, line: &Line, jobs: &Jobs) {
     let out = child.stdout.take().map(OwnedFd::from);
     let err = child.stderr.take().map(OwnedFd::from);

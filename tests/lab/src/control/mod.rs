@@ -1,4 +1,4 @@
-//! The hands of the lab in a node, at the other end of a serial line.
+//! The lab's guest service in a node, at the other end of a serial line.
 
 pub mod fence;
 pub mod guest;

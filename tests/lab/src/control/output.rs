@@ -1,4 +1,4 @@
-//! What a program in a node writes, to its last word.
+//! Forwards the complete output of a program in a node.
 
 use super::wire::CHUNK;
 use nix::errno::Errno;
@@ -8,14 +8,12 @@ use std::io::{ErrorKind, Read as _};
 use std::os::fd::AsFd as _;
 use std::os::unix::net::UnixStream;
 
-/// Sends on what comes out of the pipe, until nobody can write to it any more; or until the program has
-/// ended, which hangs up `running`, and all that it wrote itself is read: a daemon that it left behind may
-/// keep the pipe open for ever.
+/// Forwards the pipe's data until all writers have closed it, or until the program has ended (which hangs up `running`)
+/// and its own output is read. A daemon that the program left behind may keep the pipe open for ever.
 pub fn send_on(pipe: &mut File, running: &UnixStream, mut send: impl FnMut(Vec<u8>)) {
     let mut buffer = [0; CHUNK];
     loop {
-        // In this order, which is that in which the kernel looks: what a program has written before its end
-        // is in the pipe by the time that the pipe is looked at.
+        // The kernel polls in this order, so a finished program's output is in the pipe when the pipe is polled.
         let mut both = [
             PollFd::new(running.as_fd(), PollFlags::POLLIN),
             PollFd::new(pipe.as_fd(), PollFlags::POLLIN),

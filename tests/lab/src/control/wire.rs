@@ -1,18 +1,17 @@
-//! The line protocol between the host and the hands of the lab in a node.
+//! The line protocol between the host and the guest service in a node.
 //!
-//! One record a line, payloads in hexadecimal, so that a line torn by a crash cannot be taken for
-//! another. Records stay short, so that the output of one program does not hold up another's.
+//! One record a line, payloads in hexadecimal, so that a line torn by a crash cannot be taken for another. Records stay
+//! short, so that the output of one program does not hold up another's.
 //!
-//! The serial line of User Mode Linux 6.1 buffers 4 KiB towards the node, and stops for good once
-//! that is full. So the node tells how much it took, and the host never has more than [`WINDOW`]
-//! bytes under way.
+//! The serial line of User Mode Linux 6.1 buffers 4 KiB towards the node, and stops for good once that is full. So the
+//! node reports how much it has read, and the host never has more than [`WINDOW`] bytes in flight.
 
 use std::fmt::Write as _;
 
 /// Bytes of payload in one record.
 pub const CHUNK: usize = 1024;
 
-/// Bytes that may be under way towards the node.
+/// Bytes that may be in flight towards the node.
 pub const WINDOW: usize = 3500;
 
 /// From the host to the node.
@@ -28,14 +27,14 @@ pub enum ToGuest {
     In(u32, Vec<u8>),
     /// A signal for a program's process group.
     Kill(u32, i32),
-    /// The answer to [`FromGuest::Fence`]: exit code, and words to print.
+    /// The answer to [`FromGuest::Fence`]: exit code, and text to print.
     Fenced(u32, i32, String),
 }
 
 /// From the node to the host.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum FromGuest {
-    /// The hands are there. Boot id of the kernel.
+    /// The guest service is ready. Carries the kernel's boot id.
     Hello(String),
     /// Standard output of a program.
     Out(u32, Vec<u8>),
@@ -43,7 +42,7 @@ pub enum FromGuest {
     Err(u32, Vec<u8>),
     /// A program ended; 128 + N when by signal N, 126 or 127 when it could not be started.
     Exit(u32, i32),
-    /// So many bytes were taken from the line.
+    /// The node has read this many bytes from the line.
     Took(usize),
     /// A program in the node asks to fence: action, node.
     Fence(u32, String, String),

@@ -10,14 +10,14 @@ use nix::sys::prctl;
 use nix::sys::signal::Signal;
 use std::io::BufRead as _;
 
-/// What a lane is told to do.
+/// A lane's task.
 enum Work {
     Scenario(&'static Scenario),
     Round(campaign::Order),
 }
 
 impl Work {
-    /// From a line of standard input.
+    /// Parses a line of standard input.
     fn read(line: &str) -> Result<Self> {
         Ok(match line.starts_with('{') {
             true => Self::Round(serde_json::from_str(line).context("understand a round")?),
@@ -25,7 +25,7 @@ impl Work {
         })
     }
 
-    /// For the directory of its artefacts.
+    /// The name of the task's artefact directory.
     fn name(&self) -> String {
         match self {
             Self::Scenario(scenario) => scenario.name.to_owned(),
@@ -41,14 +41,10 @@ impl Work {
     }
 }
 
-/// Reads its tasks on standard input until its end; a verdict for each on standard output. A
-/// failed one is followed by a fresh lab, so that each verdict is its own.
-///
-/// # Errors
-/// When a lab cannot be brought up, twice in a row: this lane is of no use then.
+/// Reads tasks from standard input and prints a verdict for each. A fresh lab follows a failed task, so that verdicts
+/// are independent. Fails when a lab does not come up twice in a row.
 pub fn main(places: &Places, plan: &up::Plan, length: Length, keep: bool) -> Result<i32> {
-    // SIGTERM and not SIGKILL: it ends its lab then. Where that comes too late, the lab's own
-    // lifeline ends it.
+    // SIGTERM, unlike SIGKILL, lets the lane end its lab. If that comes too late, the lab's lifeline ends the lab.
     prctl::set_pdeathsig(Signal::SIGTERM).context("ask to be told of the parent's death")?;
     let (mut stage, mut raised) = (None, true);
     for line in std::io::stdin().lock().lines() {
@@ -70,7 +66,7 @@ pub fn main(places: &Places, plan: &up::Plan, length: Length, keep: bool) -> Res
         raised = true;
         match work.play(&mut on) {
             Ok(()) => {
-                // Some end the lab themselves.
+                // Some scenarios end the lab themselves.
                 if Lab::is_up(places) {
                     stage = Some(on);
                 } else {
@@ -91,7 +87,7 @@ pub fn main(places: &Places, plan: &up::Plan, length: Length, keep: bool) -> Res
                     println!("{}", Line::Failed(format!("{error:#}")).encode());
                     break;
                 }
-                // Before the verdict: whoever hears it last may end this process.
+                // Clean up before the verdict: the parent may end this process after the last one.
                 drop(on);
                 println!("{}", Line::Failed(format!("{error:#}")).encode());
             }

@@ -1,13 +1,11 @@
-//! What a lane writes on its standard output: what its scenarios print, and verdicts among it.
+//! A lane's standard output: its scenarios' text, interleaved with verdicts.
 
-/// One line.
 #[derive(Debug, PartialEq, Eq)]
 pub enum Line {
-    /// For whoever reads along.
+    /// Text for the user.
     Text(String),
-    /// The scenario has proved what it is to prove.
     Passed,
-    /// It has not; why.
+    /// The scenario failed for this reason.
     Failed(String),
 }
 
@@ -15,7 +13,7 @@ pub enum Line {
 const MARK: char = '\u{1e}';
 
 impl Line {
-    /// Without the newline; a newline within stays one line.
+    /// Encodes as one line, even if the text contains newlines, without the final newline.
     #[must_use]
     pub fn encode(&self) -> String {
         match self {
@@ -25,7 +23,7 @@ impl Line {
         }
     }
 
-    /// The line, without its newline.
+    /// Decodes a line without its newline.
     #[must_use]
     pub fn decode(line: &str) -> Self {
         let verdict = line.strip_prefix(MARK);

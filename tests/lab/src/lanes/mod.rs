@@ -28,19 +28,19 @@ use std::time::Instant;
 
 /// One thing for a lane to do: a scenario, or a round of a campaign.
 pub struct Task {
-    /// For whoever reads along.
+    /// The name shown to the user.
     pub name: String,
-    /// What it proves, or does.
+    /// A description of the task.
     pub proves: String,
-    /// What the lane is told: a scenario's name, or a round in JSON.
+    /// The lane's input: a scenario's name, or a round in JSON.
     pub order: String,
 }
 
-/// What is to be run, and how.
+/// The tasks and the options of a run.
 pub struct Order {
-    /// All of it, in its order.
+    /// All tasks, in order.
     pub tasks: Vec<Task>,
-    /// How much each repeats.
+    /// How much each scenario repeats.
     pub length: Length,
     /// Labs side by side.
     pub lanes: usize,
@@ -48,11 +48,11 @@ pub struct Order {
     pub keep: bool,
     /// Begin nothing more once something has failed.
     pub first_only: bool,
-    /// When it is too late to begin another scenario. Each lane begins one all the same.
+    /// The deadline for starting another scenario. Each lane starts at least one.
     pub until: Option<Instant>,
 }
 
-/// What all lanes take from and add to.
+/// The queue and the results that all lanes share.
 #[derive(Default)]
 struct Board<'a> {
     waiting: VecDeque<&'a Task>,
@@ -60,7 +60,7 @@ struct Board<'a> {
     failed: Vec<String>,
     /// Why no further scenario is begun, though some may be waiting.
     over: Option<String>,
-    /// Whether that is because of the time, and nobody's fault.
+    /// Whether the reason is the deadline rather than a failure.
     late: bool,
 }
 
@@ -74,12 +74,9 @@ struct Lane<'a> {
 }
 
 /// Runs the scenarios; the exit code.
-///
-/// # Errors
-/// When the images cannot be made.
 pub fn run(places: &Places, plan: &up::Plan, order: &Order) -> Result<i32> {
     let start = Instant::now();
-    // Once, and not by the first of the lanes while the others wait for it.
+    // Prepare once here, rather than in the first lane while the others wait.
     up::prepare(places, plan)?;
     let count = order.lanes.clamp(1, order.tasks.len().max(1));
     let lanes = (1..=count)
@@ -122,7 +119,7 @@ pub fn run(places: &Places, plan: &up::Plan, order: &Order) -> Result<i32> {
         let not_run = format!("{}: not run: {why}", task.name);
         board.failed.push(not_run);
     }
-    // Once more, where whoever reads only the end finds it.
+    // Repeat the failures at the end of the output.
     for failure in &board.failed {
         println!("FAILED {failure}");
     }
@@ -162,7 +159,7 @@ impl Lane<'_> {
             (Some(names), Some(said)) => self.hand_out(board, names, BufReader::new(said)),
             (None, _) | (_, None) => Err(anyhow::anyhow!("the lane has no pipes")),
         };
-        // Reaped only once nobody would send it a signal any more.
+        // Reap the child only once no thread can signal it any more.
         interrupt::wait_for(child.id());
         drop(under_watch);
         let status = child.wait().context("wait for the lane")?;
@@ -171,14 +168,13 @@ impl Lane<'_> {
         }
         let kept = handed.with_context(|| format!("the lane has ended with {status}"))?;
         if !kept {
-            // What a lane that was killed could not remove itself.
+            // A killed lane cannot clean up after itself.
             ending::end(&self.places)?;
         }
         Ok(())
     }
 
-    /// Started from the thread that attends to it, which outlives it: when this process dies, the lane
-    /// is told to end.
+    /// Starts the lane. The calling thread must outlive it: the lane is signalled to end when this process dies.
     fn start(&self) -> Result<Child> {
         let mut command = Command::new(host::SELF);
         command.args(["--instance", &self.places.name, "internal-lane"]);
@@ -197,7 +193,7 @@ impl Lane<'_> {
             .context("start a lane")
     }
 
-    /// Whether the lab was left as it is.
+    /// Returns whether the lab was left as it is.
     fn hand_out(
         &self,
         board: &Mutex<Board<'_>>,
@@ -251,7 +247,7 @@ impl Lane<'_> {
                     }
                 }
             }
-            // Already told as this scenario's failure: a lane that has ended takes no other.
+            // The error was already reported as this scenario's failure: a lane that has ended takes no other.
             if verdict.is_err() {
                 return Ok(false);
             }
@@ -259,7 +255,7 @@ impl Lane<'_> {
         Ok(false)
     }
 
-    /// What the lane says of the scenario that it has: none for a success.
+    /// Reads the verdict of the lane's current scenario; `None` means success.
     fn verdict(&self, said: &mut BufReader<ChildStdout>) -> Result<Option<String>> {
         let mut bytes = Vec::new();
         loop {

@@ -1,4 +1,4 @@
-//! What the first released version, which had no `init`, had its administrator type.
+//! The manual set-up of the first released version, which had no `init`.
 
 use crate::client::Lab;
 use crate::cluster::{NODES, Node};
@@ -9,7 +9,7 @@ use std::time::Duration;
 
 const STEP: Duration = Duration::from_secs(120);
 
-/// Both nodes, up to the moment before the first start.
+/// Prepares both nodes for the first start.
 pub fn make_ready(lab: &Lab, toml: &str) -> Result<()> {
     progress::step("configuring both nodes by hand", || {
         both(|node| configure(lab, node, toml))?;
@@ -67,14 +67,14 @@ fn volume(lab: &Lab) -> Result<()> {
         })
     })?;
     lab.sh(Node::One, "drbdadm secondary r0", STEP)?;
-    // One after the other: two that disconnect at once refuse each other.
+    // One after the other: two nodes that disconnect at once refuse each other.
     for node in NODES {
         lab.sh(node, "drbdadm down r0", STEP)?;
     }
     Ok(())
 }
 
-/// Pacemaker gets its resources, and the volume its first place where the data is.
+/// Creates Pacemaker's resources, and places the volume on the node that has the data.
 pub fn first_start(lab: &Lab) -> Result<()> {
     wait::quietly("both nodes in the cluster", STEP, || {
         let controller = lab.try_run(Node::One, &["crmadmin", "-D", "-q", "-t", "5s"], STEP)?;
@@ -85,7 +85,7 @@ pub fn first_start(lab: &Lab) -> Result<()> {
             false => Seen::NotYet(format!("{}{}", members.out, controller.err)),
         })
     })?;
-    // In maintenance until the move stands: DRBD would be promoted on either node before it does.
+    // Maintenance mode lasts until the move is in place; otherwise either node could be promoted.
     let script = "crm_attribute -n maintenance-mode -v true
         two-node-ha render pacemaker >/run/pacemaker.xml
         cibadmin -M -c -o configuration -p </run/pacemaker.xml 2>&1

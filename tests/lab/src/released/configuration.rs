@@ -5,7 +5,7 @@ use crate::host;
 use anyhow::{Context as _, Result, ensure};
 use std::path::Path;
 
-/// Reads it out of the package.
+/// Reads the example out of the package.
 pub fn of(package: &Path) -> Result<String> {
     let script = "dpkg-deb --fsys-tarfile \"$1\" |
         tar --extract --to-stdout ./usr/share/doc/two-node-ha/two-node-ha.toml.example";
@@ -20,7 +20,7 @@ pub fn of(package: &Path) -> Result<String> {
     for_the_lab(&example)
 }
 
-/// Every default without its `#`, and what belongs to the lab in the place of the example's machines.
+/// Uncomments every default, and replaces the example's machines with the lab's.
 fn for_the_lab(example: &str) -> Result<String> {
     let mut text = String::new();
     let mut device = 0;

@@ -1,7 +1,7 @@
-//! From a released package to another one on a running cluster, one node after the other, under writes.
+//! Upgrades from a released package to another one on a running cluster, one node after the other, under writes.
 //!
-//! The released package runs with its whole example file written out, as an administrator may have it who has
-//! taken each `#` away.
+//! The released package runs with its whole example file written out, as if an administrator had uncommented every
+//! default.
 
 mod by_hand;
 mod configuration;
@@ -22,10 +22,8 @@ use std::time::{Duration, SystemTime};
 
 const STEP: Duration = Duration::from_secs(120);
 
-/// Upgrades from the package `from` to the one of the plan; returns the exit code.
-///
-/// # Errors
-/// When the released version does not come up, or the upgrade costs a write or the role.
+/// Upgrades from the package `from` to the one of the plan; returns the exit code. Fails when the released version does
+/// not come up, or the upgrade costs a write or the role.
 pub fn run(places: &Places, plan: &up::Plan, from: &Path) -> Result<i32> {
     let today = plan.package.as_deref().context("there is no package")?;
     let toml = configuration::of(from)?;
@@ -74,7 +72,7 @@ fn put(lab: &Lab, node: Node, package: &[u8]) -> Result<()> {
     lab.sh(node, install, SETTLE).map(drop)
 }
 
-/// Waits for a status of whichever version. The first one had `status --json` for what is `--here` since.
+/// Waits for a status from any version. The first version's `status --json` is today's `--here`.
 fn standing(lab: &Lab, node: Node, what: &str, wanted: fn(&Status) -> bool) -> Result<()> {
     wait::until(&format!("{what} on {node}"), SETTLE, || {
         let mut last = String::new();
@@ -92,7 +90,7 @@ fn standing(lab: &Lab, node: Node, what: &str, wanted: fn(&Status) -> bool) -> R
     })
 }
 
-/// The spare first, as one would, and then the voter, which goes on meanwhile.
+/// Upgrades the spare first, as an administrator would, and then the voter, which keeps serving.
 fn upgrade(lab: &Lab, package: &[u8]) -> Result<()> {
     let supervisor = lab.status()?.supervisor;
     let writer = Writer::start(supervisor, "released");

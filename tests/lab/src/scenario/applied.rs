@@ -1,4 +1,4 @@
-//! What was set up drifts from the TOML file: somebody types at three in the morning, or the file changes.
+//! The set-up drifts from the TOML file, by a manual change or by an edit of the file.
 
 use super::{COMMAND, SETTLE, Scenario, Stage};
 use crate::agent;
@@ -17,9 +17,9 @@ pub const SCENARIO: Scenario = Scenario {
 
 const CONFIG: &str = "/etc/two-node-ha.toml";
 const COROSYNC: &str = "/etc/corosync/corosync.conf";
-/// For what passes by itself.
+/// The time-out for transient conditions.
 const SOON: Duration = Duration::from_secs(90);
-/// Its checks ask a fence device and the other node.
+/// The checks of `apply` query a fence device and the peer.
 const APPLY: Duration = Duration::from_secs(180);
 
 fn run(stage: &mut Stage) -> Result<()> {
@@ -43,7 +43,7 @@ fn run(stage: &mut Stage) -> Result<()> {
     };
     let since = began(lab)?;
 
-    // By hand.
+    // A manual change.
     let by_hand = format!(
         "cp {COROSYNC} /run/right
         echo '# by hand' >{COROSYNC}
@@ -66,14 +66,14 @@ fn run(stage: &mut Stage) -> Result<()> {
     let (code, said) = typed(lab, voter, "two-node-ha apply --yes")?;
     ensure!(code == 0, "apply ended with {code}: {said}");
     lab.sh(voter, &format!("cmp {COROSYNC} /run/right"), COMMAND)?;
-    // What Debian's package had there first, and not what came after it.
+    // The kept file is Debian's original, not a later version.
     let first = format!("grep -F 'cluster_name: debian' {COROSYNC}.orig");
     lab.sh(voter, &first, COMMAND)?;
     finds(lab, voter, &[])?;
 
     moved_head_start(lab, voter)?;
 
-    // In the file: the agent takes it at once, and Pacemaker would mount the volume anew for it.
+    // A change in the file: the agent accepts it at once, and Pacemaker would remount the volume for it.
     let whole = lab.read(voter, CONFIG)?.context("no configuration")?;
     let changed = whole.replace("[volume]", "[volume]\nmount_options = [\"nodev\"]");
     lab.write(voter, CONFIG, changed.as_bytes())?;
@@ -98,7 +98,7 @@ fn run(stage: &mut Stage) -> Result<()> {
     stage.check_writes()
 }
 
-/// Where both devices waited, the nodes would shoot each other at the same moment.
+/// If both devices had a delay, the nodes would fence each other at the same moment.
 fn moved_head_start(lab: &Lab, node: Node) -> Result<()> {
     const DELAY: &str = "delay = \"1s\"\n";
     let delays = |wanted: &str| {
@@ -136,8 +136,8 @@ fn typed(lab: &Lab, node: Node, line: &str) -> Result<(i32, String)> {
     Ok((output.code, format!("{}{}", output.out, output.err)))
 }
 
-/// Doctor says soon that these checks are not good, and no other. The nodes have no time server, and share the
-/// host's clock. On a busy machine the other node may be late with an answer once.
+/// Waits until doctor flags exactly these checks. The nodes have no time server, and share the host's clock. On a busy
+/// machine the other node may be late with an answer once.
 fn finds(lab: &Lab, node: Node, wanted: &[&str]) -> Result<()> {
     let what = format!("doctor on {node} to find {wanted:?} wrong");
     wait::until(&what, SOON, || {

@@ -18,11 +18,11 @@ pub const SCENARIO: Scenario = Scenario {
     run,
 };
 
-/// On the survivor, before its fence-peer begins: a busy node takes so long to get there. It waits until the
-/// cluster sees the peer again and has not let it in, and not longer than the promotion has time for.
+/// Delays the survivor's fence-peer, as a busy node would. The script waits until the cluster sees the peer but has not
+/// admitted it, within the promotion's time-out.
 const LATE: &str = "/run/back-at-once.sh";
 
-/// What the cluster knew of the peer when fence-peer began.
+/// The file with the peer's cluster state at the start of fence-peer.
 const BEGAN: &str = "/run/back-at-once";
 
 fn late(peer: Node) -> String {
@@ -41,7 +41,7 @@ exec /usr/sbin/two-node-ha-hook fence-peer
     )
 }
 
-/// DRBD calls that in place of the handler: it reads its configuration at each call.
+/// Makes DRBD call that script in place of the handler. DRBD reads its configuration at each call.
 fn replace() -> String {
     format!(
         "sed -i.kept 's,\\bfence-peer \"[^\"]*\",fence-peer \"sh {LATE}\",' /etc/drbd.d/r0.res
@@ -85,8 +85,8 @@ fn run(stage: &mut Stage) -> Result<()> {
     stage.check_writes()
 }
 
-/// fence-peer has begun while the peer was joining, has known at once that it was fenced, and nothing has
-/// failed: no time-out has run out.
+/// Checks that fence-peer began while the peer was joining and recognized the fencing at once, and that nothing failed
+/// or timed out.
 fn not_held_up(lab: &Lab, survivor: Node, dead: Node, end: &str) -> Result<()> {
     let began = lab.read(survivor, BEGAN)?.unwrap_or_default();
     ensure!(

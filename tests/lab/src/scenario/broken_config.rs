@@ -1,5 +1,5 @@
-//! A slip in the TOML file of a node that has accepted none, noticed when it boots. What was accepted
-//! before is gone on with: that is the scenario `typo`.
+//! A node without an accepted configuration boots with an error in its TOML file. The scenario `typo` covers the
+//! fallback to an accepted configuration.
 
 use std::time::Duration;
 
@@ -18,7 +18,7 @@ pub const SCENARIO: Scenario = Scenario {
 
 const CONFIG: &str = "/etc/two-node-ha.toml";
 const ACCEPTED: &str = "/var/lib/two-node-ha/accepted.toml";
-/// The agent's start, which ends once it has looked around.
+/// The time-out of the agent's start, which ends after the first observation.
 const START: Duration = Duration::from_secs(180);
 
 fn run(stage: &mut Stage) -> Result<()> {
@@ -36,7 +36,7 @@ fn run(stage: &mut Stage) -> Result<()> {
         .position(|l| l.contains("backing_flie"))
         .context("no broken line")?;
     lab.write(node, CONFIG, broken.as_bytes())?;
-    // As on the first day.
+    // As at initial set-up.
     lab.sh(node, &format!("rm {ACCEPTED}"), COMMAND)?;
     lab.sh(node, "systemctl poweroff --no-block 2>&1", COMMAND)?;
     lab.wait_off(node, SETTLE)?;
@@ -48,7 +48,7 @@ fn run(stage: &mut Stage) -> Result<()> {
         journal.contains(&place),
         "the journal does not name {place}\n{journal}"
     );
-    // The unit is for everybody to read, and the file is not: its text is shown by the command alone.
+    // Every user can read the unit but not the file, so only the command shows the file's text.
     ensure!(
         journal.contains("two-node-ha check") && !journal.contains("backing_flie"),
         "the journal names no command, or the file's text:\n{journal}"
@@ -84,10 +84,7 @@ fn run(stage: &mut Stage) -> Result<()> {
     stage.check_writes()
 }
 
-/// What the failing unit has said on this boot.
-///
-/// # Errors
-/// When it has not failed.
+/// The error unit's output in this boot. Fails unless the unit has failed.
 pub fn error_unit(lab: &Lab, node: Node) -> Result<String> {
     let failed = lab.sh(node, "systemctl --failed --no-legend --plain", COMMAND)?;
     ensure!(

@@ -1,4 +1,4 @@
-//! Blocks of the spare's copy that are not the voter's, and of which DRBD knows nothing.
+//! Blocks of the spare's copy differ from the voter's without DRBD's knowledge.
 
 use super::{COMMAND, Length, SETTLE, Scenario, Stage};
 use crate::agent;
@@ -12,7 +12,7 @@ pub const SCENARIO: Scenario = Scenario {
     run,
 };
 
-/// As `two-node-ha verify` ends where the copies differ.
+/// The exit code of `two-node-ha verify` when the copies differ.
 const DIFFERENT: i32 = 3;
 
 fn run(stage: &mut Stage) -> Result<()> {
@@ -21,7 +21,7 @@ fn run(stage: &mut Stage) -> Result<()> {
     let spare = voter.peer();
     let before = lab.status()?;
     super::copies_are_the_same(lab)?;
-    // Below DRBD, as a disk does it that has lost a write: 32 KiB in the middle of the volume.
+    // Simulates a lost write below DRBD: 32 KiB in the middle of the volume.
     lab.sh(
         spare,
         "dd if=/dev/urandom of=/opt/drbd0-backstore bs=4096 seek=8192 count=8 conv=notrunc,fsync",
@@ -35,7 +35,7 @@ fn run(stage: &mut Stage) -> Result<()> {
         found.out,
         found.err
     );
-    // Each node has heard of it by itself.
+    // Each node has learned of the difference independently.
     for node in [voter, spare] {
         warned(lab, node, spare)?;
     }
@@ -55,7 +55,7 @@ fn run(stage: &mut Stage) -> Result<()> {
     stage.check_writes()
 }
 
-/// As once a month: where the volume is, and nowhere else. Each node keeps what came of it in mind.
+/// The monthly comparison runs only on the node with the volume. Both nodes record the result.
 fn by_the_timer(lab: &Lab, voter: Node) -> Result<()> {
     let last = |node| anyhow::Ok(agent::status(lab, node)?.trust.verified.clone());
     for node in [voter.peer(), voter] {

@@ -51,7 +51,7 @@ fn resync(lab: &Lab, voter: Node, writer: &Writer) -> Result<()> {
     let count = writer.count();
     writer.wait_count(count + 20, Duration::from_secs(120))?;
     link::heal(lab, spare)?;
-    // The kernel's own word: there is no room for a record.
+    // Ask the kernel, since the disk has no room for a record.
     wait::until("the spare to refuse the resync", SETTLE, || {
         let log = lab.sh(
             spare,
@@ -85,7 +85,7 @@ fn resync(lab: &Lab, voter: Node, writer: &Writer) -> Result<()> {
     Ok(())
 }
 
-/// So that none can make room by going, or count as that of now.
+/// Drops the old copies, so that none can be deleted to make room or be mistaken for the new one.
 fn drop_copies(lab: &Lab, node: Node) -> Result<()> {
     lab.run(
         node,
@@ -95,7 +95,7 @@ fn drop_copies(lab: &Lab, node: Node) -> Result<()> {
     .map(drop)
 }
 
-/// Whether the link and the disk there are so, and the peer's, where that matters.
+/// Checks the state of the link, of the local disk and optionally of the peer's disk.
 fn state(
     lab: &Lab,
     node: Node,

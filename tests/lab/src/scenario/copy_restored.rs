@@ -19,8 +19,7 @@ pub const SCENARIO: Scenario = Scenario {
 };
 
 fn run(stage: &mut Stage) -> Result<()> {
-    // As an operator makes one before a risky change: nothing writes, and the data is current, as that of the
-    // node is which goes last.
+    // An operator's copy before a risky change: nothing writes, and the data is current because this node stops last.
     write(stage, "kept")?;
     let voter = agent::voter(&stage.lab, SETTLE)?;
     stop(&stage.lab)?;
@@ -33,7 +32,7 @@ fn run(stage: &mut Stage) -> Result<()> {
     put_back(&stage.lab, voter, &current)?;
     stage.check_writes()?;
 
-    // As a resync makes one: of a node that was away, and whose data is outdated.
+    // A resync's copy: the node was away, and its data is outdated.
     write(stage, "away")?;
     let spare = agent::voter(&stage.lab, SETTLE)?.peer();
     stage.lab.cut(spare)?;
@@ -64,7 +63,7 @@ fn write(stage: &mut Stage, name: &str) -> Result<()> {
     Ok(())
 }
 
-/// Writes that it has not, and that are given up with it.
+/// Writes that the copy lacks, and that the restore discards.
 fn given_up(stage: &Stage, name: &str) -> Result<()> {
     let writer = Writer::start(stage.lab.status()?.supervisor, name);
     writer.wait_count(30, SETTLE)?;
@@ -124,7 +123,7 @@ fn put_back(lab: &Lab, node: Node, copy: &str) -> Result<()> {
     start(lab)
 }
 
-/// What `restore` has said is to be typed, and where.
+/// The commands that `restore` printed, each with its node.
 fn steps(said: &str) -> Vec<(Node, String)> {
     let step = |line: &str| {
         let (name, command) = line.split_once(":  ")?;
@@ -147,7 +146,7 @@ fn source(lab: &Lab, node: Node) -> Result<()> {
     })
 }
 
-/// The databases are older than both nodes remember: an epoch of their own says that this is meant.
+/// The databases are older than both nodes remember: a new epoch marks this as intended.
 fn next_epoch(lab: &Lab, node: Node) -> Result<()> {
     let mut highest = 0;
     for node in NODES {
@@ -166,7 +165,7 @@ fn next_epoch(lab: &Lab, node: Node) -> Result<()> {
     epoch["epoch"] = json!(highest + 1);
     epoch["databases"] = json!({"k8sd": "pending", "k8s-dqlite": "pending"});
     lab.write(node, "/mnt/drbd0/epoch.json", epoch.to_string().as_bytes())?;
-    // The agent may be looking at it.
+    // The agent may be reading the volume.
     let left = "until umount /mnt/drbd0; do sleep 0.2; done; drbdadm secondary r0";
     lab.sh(node, left, COMMAND).map(drop)
 }

@@ -1,5 +1,5 @@
-//! Corosync and Pacemaker end on a node that nobody fences for it, since it had not joined the cluster yet: what a file
-//! system that is read-only for a minute does to them.
+//! Corosync and Pacemaker exit on a node that has not joined the cluster yet, and so is not fenced. A file system that
+//! is read-only for a minute causes this.
 
 use super::{COMMAND, SETTLE, Scenario, Stage, full_disk, return_as_spare};
 use crate::agent;
@@ -38,15 +38,15 @@ fn run(stage: &mut Stage) -> Result<()> {
         )
     };
     is("corosync", "ActiveState=active")?;
-    // Nothing can be written where Corosync stores its memberships, and it cannot start without.
+    // Corosync cannot start while the directory of its memberships is read-only.
     let read_only = "mount -t tmpfs -o ro tmpfs /var/lib/corosync
         systemctl kill --signal=KILL corosync
         pkill --signal KILL -x pacemakerd";
     lab.sh(spare, read_only, COMMAND)?;
-    // Pacemaker has started it again, once.
+    // Pacemaker has restarted Corosync once.
     is("corosync", "Result=exit-code")?;
     is("pacemaker", "ActiveState=activating")?;
-    // Pacemaker, which begins anew, will find nothing to stop, and leaves a unit that has failed to the agent.
+    // The restarted Pacemaker finds nothing to stop, and leaves a failed unit to the agent.
     let failed = format!("systemctl start --no-block {ROLE}; systemctl kill --signal=KILL {ROLE}");
     lab.sh(spare, &failed, COMMAND)?;
     is(ROLE, "ActiveState=failed")?;

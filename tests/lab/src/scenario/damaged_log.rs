@@ -1,5 +1,5 @@
-//! The database on the volume is damaged, and then its node dies: the survivor finds it before it takes
-//! over, or when its datastore cannot load it.
+//! The database on the volume is damaged, and then its node dies: the survivor finds the damage before it takes over,
+//! or when its datastore cannot load the database.
 
 use super::{COMMAND, Length, SETTLE, Scenario, Stage, return_as_spare};
 use crate::agent;
@@ -19,13 +19,13 @@ pub const SCENARIO: Scenario = Scenario {
 
 const DIR: &str = "/mnt/drbd0/k8s-dqlite";
 
-/// The newest closed segment. What dqlite has closed, it does not write into again.
+/// The newest closed segment. dqlite never writes to a closed segment.
 const CLOSED: &str = "ls | grep -E '^[0-9]{16}-[0-9]{16}$' | sort | tail -n 1";
 
 /// The open segment that dqlite writes into.
 const OPEN: &str = "ls | grep -E '^open-[0-9]+$' | sort -t - -k 2 -n | head -n 1";
 
-/// Makes a byte of a file another one, and the same again.
+/// Changes one byte of a file; a second run restores it.
 const TURN: &str = "byte=$(od -A n -t u1 -j $at -N 1 \"$file\"); \
      printf \"\\\\$(printf %o $((byte ^ 1)))\" | dd of=\"$file\" bs=1 seek=$at conv=notrunc,fsync status=none";
 
@@ -33,11 +33,11 @@ const TURN: &str = "byte=$(od -A n -t u1 -j $at -N 1 \"$file\"); \
 const SNAPSHOT: &str =
     "ls snapshot-* | grep -v '[.]meta$' | sort -t - -k 2n -k 3n -k 4n | tail -n 1";
 
-/// Of the first entry in an open segment.
+/// An offset within the first entry in an open segment.
 const ENTRY: &str = "at=300";
 
 fn run(stage: &mut Stage) -> Result<()> {
-    // What is found once the datastore cannot load it, and what is found before.
+    // Some damage shows only when the datastore fails to load; other damage is found before.
     let snapshot =
         format!("file=$({SNAPSHOT}); at=$(($(stat -c %s \"$file\") / 2)); {TURN}; echo \"$file\"");
     let segment = format!(
@@ -51,7 +51,7 @@ fn run(stage: &mut Stage) -> Result<()> {
     with_loss(stage)
 }
 
-/// dqlite refuses to start on it, and nothing of it is missing.
+/// Damage that keeps dqlite from starting, but loses no data.
 fn without_loss(stage: &mut Stage, name: &str, damage: &str) -> Result<()> {
     let survivor = dies_with(stage, name, damage)?;
     agent::wait_for(
@@ -77,7 +77,7 @@ fn without_loss(stage: &mut Stage, name: &str, damage: &str) -> Result<()> {
     whole(stage, survivor)
 }
 
-/// One bit in the middle of the log. Turned again it is as it was, so that nothing is lost in the end.
+/// Flips one bit in the middle of the log. Flipping it back restores the log, so nothing is lost in the end.
 fn with_loss(stage: &mut Stage) -> Result<()> {
     let survivor = dies_with(
         stage,
@@ -104,8 +104,8 @@ fn with_loss(stage: &mut Stage) -> Result<()> {
     whole(stage, survivor)
 }
 
-/// Damages the datastore beneath its voter by a script, which runs in its directory, and cuts the voter's
-/// power; the survivor.
+/// Damages the datastore beneath its voter by a script, which runs in its directory, and cuts the voter's power.
+/// Returns the survivor.
 fn dies_with(stage: &mut Stage, name: &str, damage: &str) -> Result<Node> {
     let lab = &stage.lab;
     let voter = agent::voter(lab, SETTLE)?;

@@ -17,7 +17,7 @@ pub const SCENARIO: Scenario = Scenario {
 
 const DEMOTE: &str = "on_local_io_error = \"demote\"";
 
-/// Whatever is read or written there lies beyond the end of the device.
+/// Makes every read and write fall beyond the end of the device.
 const FAIL: &str = "loop=$(losetup --noheadings --output NAME --associated /opt/drbd0-backstore)
     stat --format=%s /opt/drbd0-backstore
     truncate --size=512 /opt/drbd0-backstore
@@ -36,7 +36,7 @@ fn run(stage: &mut Stage) -> Result<()> {
     })?;
     stage.acks.extend(writer.stop());
     let lab = &stage.lab;
-    // As somebody who has put another disk in.
+    // Simulates a disk replacement.
     let replace = format!(
         "truncate --size={size} /opt/drbd0-backstore
         fallocate --zero-range --length={size} /opt/drbd0-backstore

@@ -1,4 +1,4 @@
-//! An administrator tries out what a failover rests on.
+//! An administrator drills the mechanisms that a failover needs.
 
 use super::{COMMAND, SETTLE, Scenario, Stage, maintained};
 use crate::agent;
@@ -29,7 +29,7 @@ fn hold(stage: &mut Stage, voter: Node) -> Result<()> {
     let before = lab.status()?;
     let writer = Writer::start(before.supervisor, "drill");
     writer.wait_count(20, COMMAND)?;
-    // The one that would cut itself off is refused.
+    // A drill that would cut off its own node is refused.
     let refused = lab.try_run(
         voter,
         &["two-node-ha", "drill", "failover", "--yes"],
@@ -63,7 +63,7 @@ fn hold(stage: &mut Stage, voter: Node) -> Result<()> {
     );
     let well = format!("{spare} is the voter, and {voter} can take over.");
     maintained::says(lab, voter, 0, &well)?;
-    // Each node remembers its own, and a screen shows those of whoever answers in time.
+    // Each node records its own drills. The screen shows those of the nodes that answer in time.
     wait::quietly("both drills on the screen", COMMAND, || {
         let screen = lab.try_run(spare, &maintained::STATUS, COMMAND)?.out;
         let told = |line: &str| line.starts_with("drills") && !line.contains("never");

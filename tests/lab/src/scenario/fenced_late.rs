@@ -42,7 +42,7 @@ fn run(stage: &mut Stage) -> Result<()> {
         if let Some(ack) = writer.first_after(cut) {
             anyhow::bail!("{} was written while nobody knew of {spare}", ack.key);
         }
-        // What the warning says to whoever has pulled the plug.
+        // Follow the warning's advice to an administrator who has pulled the plug.
         let confirmed = SystemTime::now();
         lab.sh(voter, &format!("{alone} --yes"), SETTLE)?;
         let first = writer.wait_after(confirmed, SETTLE)?;

@@ -1,4 +1,4 @@
-//! Another fencing than the lab's, for the time of a scenario.
+//! Replaces the lab's fencing during a scenario.
 
 use super::{COMMAND, Stage, hooks, link};
 use crate::client::Lab;
@@ -7,7 +7,7 @@ use anyhow::{Context, Result, ensure};
 use std::time::{Duration, SystemTime};
 use two_node_ha_drbd::Decision;
 
-/// Of `[hooks]`: fence-peer soon gives up.
+/// A `[hooks]` line that makes fence-peer give up soon.
 pub const DEADLINE: &str = "fence_peer_deadline = \"20s\"";
 
 const BREAK: &str = "mv /usr/sbin/fence_lab /usr/sbin/fence_lab.real
@@ -16,11 +16,8 @@ const BREAK: &str = "mv /usr/sbin/fence_lab /usr/sbin/fence_lab.real
 const MEND: &str =
     "! [ -e /usr/sbin/fence_lab.real ] || mv /usr/sbin/fence_lab.real /usr/sbin/fence_lab";
 
-/// Runs it while no fence agent works, on a node whose fence-peer soon gives up. It has to leave both
-/// nodes as members: one that still misses its peer would kill it with the agent that works again.
-///
-/// # Errors
-/// When what is run fails, or the cluster does not settle.
+/// Runs the closure while no fence agent works, on a node whose fence-peer soon gives up. The closure must leave both
+/// nodes as members: a node that still misses its peer would fence it once the agent works again.
 pub fn out_of_order(
     stage: &mut Stage,
     voter: Node,
@@ -33,7 +30,7 @@ pub fn out_of_order(
             .try_for_each(|node| lab.sh(node, BREAK, COMMAND).map(drop))
             .and_then(|()| run(stage));
         let mended = mend(&stage.lab, voter);
-        // The first is the reason for the second: a node that is off cannot be mended.
+        // The first error causes the second: a node that is off cannot be repaired.
         result?;
         mended
     })?;
@@ -43,7 +40,7 @@ pub fn out_of_order(
 fn mend(lab: &Lab, voter: Node) -> Result<()> {
     for node in NODES {
         lab.sh(node, MEND, COMMAND)?;
-        // Its failures are forgotten, so that it counts again.
+        // Clear the device's failures, so that Pacemaker uses it again.
         let device = format!("fence_{node}");
         lab.run(
             voter,
@@ -54,10 +51,7 @@ fn mend(lab: &Lab, voter: Node) -> Result<()> {
     Ok(())
 }
 
-/// fence-peer has given up since then, and has claimed nothing.
-///
-/// # Errors
-/// When it has not.
+/// Checks that fence-peer has given up since then, and has claimed nothing.
 pub fn gave_up(lab: &Lab, node: Node, since: SystemTime) -> Result<()> {
     let said = link::answered(lab, node, "fence-peer to give up", since)?;
     ensure!(
@@ -69,11 +63,8 @@ pub fn gave_up(lab: &Lab, node: Node, since: SystemTime) -> Result<()> {
     Ok(())
 }
 
-/// Runs it while the configuration has this `[fencing]`, and the cluster's own fencing is off. The
-/// lab's comes back whatever comes of it.
-///
-/// # Errors
-/// When a node does not take the configuration, what is run fails, or the cluster does not settle.
+/// Runs the closure while the configuration has this `[fencing]`, and the cluster's own fencing is off. Always restores
+/// the lab's fencing.
 pub fn instead(
     stage: &mut Stage,
     fencing: &str,

@@ -28,7 +28,7 @@ fn without(stage: &mut Stage, voter: Node) -> Result<()> {
     lab.partition(None)?;
     let cut = SystemTime::now();
     let said = fencing::gave_up(lab, voter, cut);
-    // Whoever has written now, has done so without the other.
+    // Any write since the cut was made without the peer.
     let alone = writer.first_after(cut);
     let state = drbd::seen(lab, voter)?;
     let rules = link::constraints(lab, voter)?;
@@ -57,7 +57,7 @@ fn without(stage: &mut Stage, voter: Node) -> Result<()> {
     stage.check_writes()
 }
 
-/// What a person sees with `journalctl -p crit`.
+/// Looks for the alarm in `journalctl -p crit`.
 fn alarm(lab: &Lab, node: Node, since: SystemTime) -> Result<String> {
     let seconds = since.elapsed().unwrap_or_default().as_secs() + 2;
     let script =

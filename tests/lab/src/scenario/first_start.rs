@@ -50,7 +50,7 @@ fn run(stage: &mut Stage) -> Result<()> {
             );
         }
     }
-    // The first synchronisation of all overwrote nothing, and no copy of nothing was made.
+    // The initial synchronisation overwrote no data, so no copy was made.
     let copies = lab.run(
         voter.peer(),
         &["two-node-ha", "copies", "list", "--json"],

@@ -1,5 +1,5 @@
-//! A node that could not run the voter three times, and is a good spare again: Pacemaker would not give it the
-//! role although there is nobody else, should the voter die now.
+//! A node has failed three times as the voter and is a healthy spare again. If the voter died now, Pacemaker would
+//! refuse this only remaining node the role.
 
 use super::{COMMAND, SETTLE, Scenario, Stage, service};
 use crate::agent;
@@ -29,7 +29,7 @@ fn run(stage: &mut Stage) -> Result<()> {
     lab.sh(spare, &fail, COMMAND)?;
     let before = counted()?;
     ensure!(before.contains("value=3"), "{before}");
-    // It is a good spare anew then.
+    // The restart makes the node a healthy spare anew.
     let restart = format!("systemctl restart {}", service::AGENT);
     lab.sh(spare, &restart, COMMAND)?;
     wait::until(
@@ -43,7 +43,7 @@ fn run(stage: &mut Stage) -> Result<()> {
             })
         },
     )?;
-    // Pacemaker forgets by itself, too, some time.
+    // Pacemaker also expires the failures by itself eventually.
     let said = format!(
         "journalctl --boot --quiet --unit={} | grep 'forgets 3 failures of {RESOURCE}'",
         service::AGENT

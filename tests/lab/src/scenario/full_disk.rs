@@ -1,4 +1,4 @@
-//! The voter cannot write a byte onto its own disk, and has to be left.
+//! The voter cannot write a byte onto its own disk, and has to give up its role.
 
 use super::{COMMAND, SETTLE, Scenario, Stage, return_as_spare};
 use crate::agent;
@@ -28,7 +28,7 @@ fn run(stage: &mut Stage) -> Result<()> {
     read_only(stage, Leave::PowerCut)
 }
 
-/// How a voter is left.
+/// How the voter gives up its role.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Leave {
     Move,
@@ -58,8 +58,7 @@ fn full(stage: &mut Stage) -> Result<()> {
     stage.check_writes()
 }
 
-/// Takes each block that becomes free: whoever replaces a file, and journald when it is told that the
-/// disk is full, gives some back.
+/// Takes each block that becomes free. Replacing a file frees blocks, and so does journald on a full disk.
 pub(super) fn keep_full(lab: &Lab, node: Node) -> Result<()> {
     let script = format!(
         "while :; do dd if=/dev/zero of=/{FULL} oflag=append conv=notrunc bs=4096; sleep 0.1; done 2>/dev/null"
@@ -82,7 +81,7 @@ pub(super) fn keep_full(lab: &Lab, node: Node) -> Result<()> {
     })
 }
 
-/// Ends it, and what filled / before.
+/// Stops the filling unit and frees / again.
 pub(super) fn empty(lab: &Lab, node: Node) -> Result<()> {
     lab.run(node, &["systemctl", "stop", FULL], COMMAND)?;
     lab.run(node, &["rm", "-f", &format!("/{FULL}")], COMMAND)?;
@@ -107,7 +106,7 @@ fn read_only(stage: &mut Stage, leave: Leave) -> Result<()> {
     let lab = &stage.lab;
     left?;
     if leave == Leave::Move {
-        // Only a reboot makes it writable again.
+        // Only a reboot makes / writable again.
         cut_until_fenced(lab, voter)?;
     }
     agent::wait_for(lab, to, "the voter", SETTLE, agent::Status::is_voter)?;
@@ -117,7 +116,7 @@ fn read_only(stage: &mut Stage, leave: Leave) -> Result<()> {
     stage.check_writes()
 }
 
-/// What ext4 does by itself when it meets an error: nobody remounts a / that is being written.
+/// Makes / read-only the way ext4 does after an error: a / that is being written cannot be remounted.
 pub(super) fn make_read_only(lab: &Lab, node: Node) -> Result<()> {
     let refused = lab.sh(
         node,
@@ -130,7 +129,8 @@ pub(super) fn make_read_only(lab: &Lab, node: Node) -> Result<()> {
     Ok(())
 }
 
-/// The spare's power is cut. Nobody waits for it, so that it could be on again before it is fenced.
+/// Cuts the spare's power and waits for its fencing. Nothing else waits for the spare, so it could otherwise be on
+/// again first.
 pub(super) fn cut_until_fenced(lab: &Lab, spare: Node) -> Result<()> {
     let before = lab.status()?.fencings.len();
     lab.cut(spare)?;

@@ -19,10 +19,10 @@ pub const SCENARIO: Scenario = Scenario {
     run,
 };
 
-/// Until somebody serves, where both nodes may have to boot for it.
+/// The time-out until a node serves; both nodes may have to boot first.
 const LIMIT: Duration = Duration::from_secs(600);
 
-/// What ails the spare's /.
+/// The fault of the spare's /.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Ailment {
     Full,
@@ -34,10 +34,9 @@ fn run(stage: &mut Stage) -> Result<()> {
     voter_dies(stage, Ailment::Full)
 }
 
-/// The spare's disk takes nothing, and the voter's node loses its power. Corosync ends there with the
-/// next change of the membership, which it could not store: then nobody is left to fence anybody, and
-/// somebody has to come. Where Corosync could store it, the spare's agent cannot note what it is about to
-/// do, says so, and leaves the role to the other node, which boots after its fencing. Nothing is lost
+/// The spare's disk refuses writes, and the voter loses its power. If the spare's Corosync cannot store the new
+/// membership, it exits: no node is left to fence, and an administrator must act. Otherwise the spare's agent cannot
+/// record its next step, reports that, and leaves the role to the peer, which boots after its fencing. Nothing is lost
 /// either way.
 fn voter_dies(stage: &mut Stage, ailment: Ailment) -> Result<()> {
     let lab = &stage.lab;
@@ -52,8 +51,8 @@ fn voter_dies(stage: &mut Stage, ailment: Ailment) -> Result<()> {
         }
         Ailment::ReadOnly => full_disk::make_read_only(lab, spare)?,
     }
-    // The replica lies in a file on the same disk, so that the very write that tells DRBD of its loss is on
-    // the voter's disk alone. That the voter dies in that moment is another matter: two disks at once.
+    // The spare's copy is a file on the same disk, so the write by which DRBD detects the failure reaches only the
+    // voter's disk. The voter's death at that moment would be a different case: two disks failing at once.
     writer.wait_count(writer.count() + 50, SETTLE)?;
     eprintln!("{voter}: {}", drbd::seen(lab, voter)?);
     lab.auto_boot(true)?;
@@ -75,7 +74,7 @@ fn voter_dies(stage: &mut Stage, ailment: Ailment) -> Result<()> {
     stage.check_writes()
 }
 
-/// What comes of it.
+/// The outcome of the voter's death.
 enum End {
     /// A write was accepted.
     Served(Ack),
@@ -83,14 +82,14 @@ enum End {
     NoCorosync,
 }
 
-/// What comes of it, and what the agent that cannot write a byte says until then.
+/// Waits for the outcome, and follows the status of the spare's agent until then.
 fn end(lab: &Lab, spare: Node, writer: &Writer, dead: SystemTime) -> Result<End> {
     let mut said = String::new();
     wait::until("the first accepted write", LIMIT, || {
         if let Some(first) = writer.first_after(dead) {
             return Ok(Seen::Ready(End::Served(first)));
         }
-        // It may be fenced as well.
+        // The spare may be fenced as well.
         let now = agent::status(lab, spare).map_or_else(|e| format!("{e:#}"), |s| s.words());
         if now != said {
             eprintln!("{spare}: {now}");
@@ -118,7 +117,7 @@ fn tell(end: &End, dead: SystemTime) {
     }
 }
 
-/// What somebody would do who has come for it.
+/// Repairs the spare as an administrator would.
 fn mend(lab: &Lab, ailment: Ailment, spare: Node, end: &End) -> Result<()> {
     let voter = spare.peer();
     match (ailment, end) {
@@ -130,7 +129,7 @@ fn mend(lab: &Lab, ailment: Ailment, spare: Node, end: &End) -> Result<()> {
             full_disk::empty(lab, spare)?;
             lab.sh(spare, "systemctl restart corosync pacemaker", SETTLE)?;
         }
-        // Only a reboot makes it writable again.
+        // Only a reboot makes / writable again.
         (Ailment::ReadOnly, End::Served(first)) => {
             if first.by == spare {
                 return_as_spare::switch_on(lab, voter)?;

@@ -1,5 +1,4 @@
-//! Pacemaker's tools hang, or refuse, while a fence handler needs them and the database's I/O stands
-//! still.
+//! Pacemaker's tools hang, or refuse, while a fence handler needs them and the database's I/O is suspended.
 
 use super::return_as_spare::in_sync;
 use super::{COMMAND, SETTLE, Scenario, Stage, hooks, link};
@@ -17,7 +16,7 @@ pub const SCENARIO: Scenario = Scenario {
     run,
 };
 
-/// In place of the program.
+/// Scripts that replace the program.
 const TROUBLES: [(&str, &str); 2] = [
     ("hangs", "exec sleep 600"),
     (
@@ -35,11 +34,11 @@ fn run(stage: &mut Stage) -> Result<()> {
     writer.wait_count(20, Duration::from_secs(120))?;
     hooks::with(stage, voter, DEADLINE, |stage| {
         TROUBLES.into_iter().try_for_each(|(what, body)| {
-            // Writes go on before the link is back, where DRBD has asked once more and was answered; and a
-            // link that is not there yet cannot be lost.
+            // Writes resume before the link is back if DRBD's second call was answered. The link must be up before it
+            // can be lost again.
             in_sync(&stage.lab, voter)?;
             trouble(&stage.lab, voter, what, body)?;
-            // DRBD lets the I/O go on when the peer is back, whatever the handler could not say.
+            // DRBD resumes I/O when the peer is back, even without an answer from the handler.
             writer.wait_after(SystemTime::now(), SETTLE).map(drop)
         })
     })?;
@@ -48,7 +47,7 @@ fn run(stage: &mut Stage) -> Result<()> {
     stage.settle()
 }
 
-/// Cuts DRBD's link while the program is another one, until the handler has answered.
+/// Cuts DRBD's link while the program is replaced, until the handler has answered.
 fn trouble(lab: &Lab, voter: Node, what: &str, body: &str) -> Result<()> {
     let replace = format!(
         "mv /usr/sbin/cibadmin /usr/sbin/cibadmin.real

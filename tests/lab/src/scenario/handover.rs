@@ -17,7 +17,7 @@ pub const SCENARIO: Scenario = Scenario {
     run,
 };
 
-/// In its full length writes go on for so long after the kill, as when it was first seen that they were lost.
+/// In a full-length run, writes continue this long after the kill, as in the run that first showed their loss.
 const SPAN: u32 = 45;
 
 fn run(stage: &mut Stage) -> Result<()> {
@@ -25,7 +25,7 @@ fn run(stage: &mut Stage) -> Result<()> {
     cut_at_once(stage)
 }
 
-/// While both live.
+/// Both nodes stay up after the handover.
 fn noticed(stage: &mut Stage) -> Result<()> {
     let lab = &stage.lab;
     let voter = agent::voter(lab, SETTLE)?;
@@ -61,7 +61,8 @@ fn noticed(stage: &mut Stage) -> Result<()> {
     stage.check_writes()
 }
 
-/// Before anybody can have noticed: the newest log is the survivor's own, and no longer the volume's.
+/// Cuts the power before an agent can notice the handover: the newest log is the survivor's own, and no longer the
+/// volume's.
 fn cut_at_once(stage: &mut Stage) -> Result<()> {
     let lab = &stage.lab;
     let voter = agent::voter(lab, SETTLE)?;
@@ -91,7 +92,7 @@ fn cut_at_once(stage: &mut Stage) -> Result<()> {
     stage.check_writes()
 }
 
-/// The plain kill, until the process has ended: the role is the spare's then.
+/// Sends a plain kill and waits for the process to end. The spare then has the role.
 fn handed_over(lab: &Lab, voter: Node) -> Result<()> {
     let pid = service::pid(lab, voter, service::DATASTORE)?;
     lab.sh(

@@ -1,5 +1,5 @@
-//! Another `[hooks]` on a node, for the time of a scenario. The handlers read the configuration at each
-//! call, so that nothing is to be restarted.
+//! Changes `[hooks]` on a node during a scenario. The handlers read the configuration at each call, so that nothing is
+//! to be restarted.
 
 use super::Stage;
 use crate::cluster::Node;
@@ -7,11 +7,7 @@ use anyhow::{Context, Result};
 
 const CONFIGURATION: &str = "/etc/two-node-ha.toml";
 
-/// Runs it while the node's configuration has this line in `[hooks]`. What was there before comes back
-/// whatever comes of it.
-///
-/// # Errors
-/// When what is run fails, or the node does not take the configuration.
+/// Runs the closure while the node's configuration has this line in `[hooks]`. Always restores the configuration.
 pub fn with(
     stage: &mut Stage,
     node: Node,

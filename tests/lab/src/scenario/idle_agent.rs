@@ -15,19 +15,19 @@ pub const SCENARIO: Scenario = Scenario {
     run,
 };
 
-/// The span that the claim is about; here alone the lab waits for a time.
+/// The measured span. Only here does the lab wait for a fixed time.
 const SPAN: Duration = Duration::from_secs(60);
 
 /// The agent's thread that reads the datastore of a voter, and asks a spare's for its watches.
 const READER: &str = "datastore";
-/// How often it does so by default (`agent.health_interval`).
+/// How often that thread reads by default (`agent.health_interval`).
 const INTERVAL: Duration = Duration::from_secs(10);
 /// How often a spare is asked how its watches are.
 const WATCHES: Duration = Duration::from_secs(60);
-/// How long the services of a spare may take to arrive.
+/// How long the services of a spare may take to start.
 const ARRIVAL: Duration = Duration::from_secs(120);
-/// For how long nothing may have happened to an agent that rests: longer than between two events of a
-/// service that starts.
+/// An agent counts as idle after this long without an event: longer than the gap between two events of a starting
+/// service.
 const STILL: Duration = Duration::from_secs(3);
 /// How often a thread may wait within one read: for its time, and for each of the few pieces in which
 /// the answer comes.
@@ -39,7 +39,7 @@ fn run(stage: &mut Stage) -> Result<()> {
     for node in NODES {
         arrived(lab, node)?;
     }
-    // Whoever asks an agent wakes it.
+    // A query wakes the agent.
     let voter = agent::voter(lab, SETTLE)?;
     for node in NODES {
         before.insert(node, quiet(lab, node)?);
@@ -76,9 +76,8 @@ fn run(stage: &mut Stage) -> Result<()> {
     Ok(())
 }
 
-/// Waits until systemd has nothing left to do on a node, and no service of the snap is on its way. A spare
-/// has settled before that: its other services are asked for and not waited for, and each that arrives
-/// later is a change of which the agent is told.
+/// Waits until systemd has no jobs on a node and no service of the snap is starting. A spare settles earlier: the agent
+/// starts its other services without waiting, and each of them wakes the agent later.
 fn arrived(lab: &Lab, node: Node) -> Result<()> {
     let script = "systemctl list-jobs --no-legend
         systemctl list-units 'snap.*' --all --plain --no-legend \
@@ -92,8 +91,7 @@ fn arrived(lab: &Lab, node: Node) -> Result<()> {
     })
 }
 
-/// The counts once they stand still: what was going on has come to its end. An agent that never rests is
-/// found here.
+/// The counts once they stop changing. An agent that is never idle fails here.
 fn quiet(lab: &Lab, node: Node) -> Result<BTreeMap<String, u64>> {
     let mut last = threads(lab, node)?;
     wait::until(&format!("the agent on {node} to rest"), ARRIVAL, || {

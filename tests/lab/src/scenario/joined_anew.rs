@@ -50,7 +50,7 @@ fn remove(lab: &Lab, voter: Node) -> Result<()> {
     runbook::typed(lab, voter, &remove, SETTLE).map(drop)
 }
 
-/// Joins the other node by what it says.
+/// Joins the peer by the runbook's commands.
 fn join(lab: &Lab, voter: Node) -> Result<()> {
     let spare = voter.peer();
     told(lab, spare, OUT)?;
@@ -66,7 +66,7 @@ fn join(lab: &Lab, voter: Node) -> Result<()> {
     agent::spare(lab, spare, SETTLE).map(drop)
 }
 
-/// Waits until the node names this entry for what to do.
+/// Waits until the node's status names this runbook entry.
 fn told(lab: &Lab, node: Node, entry: &str) -> Result<()> {
     let names = |status: &agent::Status| {
         let remedy = status.remedy.as_deref().unwrap_or_default();

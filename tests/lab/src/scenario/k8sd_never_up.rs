@@ -34,7 +34,7 @@ fn run(stage: &mut Stage) -> Result<()> {
         b"[Service]\nExecStart=\nExecStart=/bin/false\n",
     )?;
     lab.run(survivor, &["systemctl", "daemon-reload"], COMMAND)?;
-    // As a power cut leaves it while k8sd writes it: the k8sd that runs has read it long ago.
+    // Simulates a power cut while k8sd writes the file. The running k8sd read it long ago.
     lab.run(survivor, &["truncate", "--size=7", DAEMON], COMMAND)?;
     let writer = Writer::start(before.supervisor, "without-k8sd");
     writer.wait_count(20, Duration::from_secs(120))?;
@@ -42,7 +42,7 @@ fn run(stage: &mut Stage) -> Result<()> {
     let went_on = goes_on(lab, survivor, &writer, dead);
     stage.acks.extend(writer.stop());
     let lab = &stage.lab;
-    // Whatever was seen: the next scenario needs a k8sd.
+    // Clean up even after a failure: the next scenario needs a k8sd.
     lab.sh(
         survivor,
         &format!("rm -rf {DROP_INS} && systemctl daemon-reload"),
@@ -83,14 +83,14 @@ fn goes_on(lab: &Lab, survivor: Node, writer: &Writer, dead: SystemTime) -> Resu
         said.contains("journalctl -b -u 'snap.*.k8sd.service'"),
         "nothing says what to type: {said}"
     );
-    // Beyond some of the agent's tries.
+    // Keep watching across several of the agent's attempts.
     let seen = SystemTime::now();
     progress::step("leaving the voter without k8sd", || {
         std::thread::sleep(Duration::from_secs(45));
         Ok(())
     })?;
     writer.wait_after(seen + Duration::from_secs(40), Duration::from_secs(60))?;
-    // In the seconds of a try systemd starts it again and again, and it may look as if it ran.
+    // During an attempt systemd restarts k8sd repeatedly, so k8sd may seem to run.
     let missed = |status: &agent::Status| status.is_voter() && is_said(status);
     agent::wait_for(
         lab,
@@ -116,7 +116,7 @@ fn is_said(status: &agent::Status) -> bool {
     status.warnings.iter().any(about)
 }
 
-/// What was torn is whole on the volume, and what was left of it is kept.
+/// Checks that the torn file is intact on the volume again, and that its remains are kept.
 fn made_again(lab: &Lab, survivor: Node) -> Result<()> {
     let script = format!(
         "grep -q '^name: .*{survivor}' \"$0\" && grep -q '^address: .*:6400' \"$0\" && \

@@ -54,6 +54,6 @@ fn run(stage: &mut Stage) -> Result<()> {
         lost.len(),
         acks.len()
     );
-    // Nothing else can be tried out on what is left.
+    // No other scenario can use this lab.
     ending::end(stage.lab.places())
 }

@@ -1,4 +1,4 @@
-//! Both nodes lose their power under writes, and only one has it again: what people buy two machines for.
+//! Both nodes lose their power under writes, and only one comes back: the reason for having two machines.
 
 use super::{COMMAND, SETTLE, Scenario, Stage, return_as_spare};
 use crate::agent;
@@ -19,13 +19,13 @@ fn run(stage: &mut Stage) -> Result<()> {
     let voter = agent::voter(&stage.lab, SETTLE)?;
     left(stage, voter, "voter-back")?;
     if stage.length.choose(0, 1) == 1 {
-        // The one that returned last is the spare now.
+        // The node that returned last is the spare now.
         left(stage, voter.peer(), "spare-back")?;
     }
     Ok(())
 }
 
-/// Both are cut, and this one is switched on.
+/// Cuts both nodes' power, and switches `alone` on.
 fn left(stage: &mut Stage, alone: Node, name: &str) -> Result<()> {
     let lab = &stage.lab;
     let away = alone.peer();
@@ -57,7 +57,7 @@ fn left(stage: &mut Stage, alone: Node, name: &str) -> Result<()> {
         stage.acks.len(),
         lost[0]
     );
-    // Under writes, too: what is written while it comes back has to be there as well.
+    // Writes made during the peer's return must survive too.
     let writer = Writer::start(before.supervisor, &format!("{name}-both"));
     return_as_spare::switch_on(lab, away)?;
     agent::spare(lab, away, SETTLE)?;
@@ -92,7 +92,8 @@ fn says_what_to_type(lab: &Lab, alone: Node) -> Result<()> {
     )
 }
 
-/// The command refuses to decide what may be lost, and goes all the way once it was told. Returns when it was given.
+/// The command refuses to decide on a possible loss, and completes once that is confirmed. Returns the time of the
+/// command.
 fn goes_on(lab: &Lab, alone: Node) -> Result<SystemTime> {
     let away = alone.peer().name();
     let command = ["two-node-ha", "alone", "--yes"];

@@ -1,4 +1,4 @@
-//! The volume takes no change of its names for a moment, just when the datastore closes a segment of its log.
+//! The volume refuses directory changes for a moment, just when the datastore closes a segment of its log.
 
 use super::{COMMAND, SETTLE, Scenario, Stage, return_as_spare};
 use crate::agent;
@@ -13,7 +13,7 @@ pub const SCENARIO: Scenario = Scenario {
     run,
 };
 
-/// Until the datastore has gone on in another segment, while the one before is still there.
+/// The refusal lasts until the datastore has moved to another segment while the previous one still exists.
 const REFUSE: &str = "cd /mnt/drbd0/k8s-dqlite
     used() { for open in open-*; do head --bytes=1 $open | grep --quiet --text $(printf '\\001') && echo $open; done; }
     chattr +i .

@@ -1,4 +1,4 @@
-//! DRBD's link alone, Corosync's apart.
+//! Cuts DRBD's link and leaves Corosync's intact.
 
 use super::{COMMAND, SETTLE};
 use crate::client::Lab;
@@ -8,8 +8,8 @@ use anyhow::{Context, Result, ensure};
 use std::time::{SystemTime, UNIX_EPOCH};
 use two_node_ha_drbd::Decision;
 
-/// In the node's kernel: what goes to and comes from DRBD's port is dropped, as by a pulled cable.
-/// (Its nf_tables has no table for IP.)
+/// The node's kernel drops all packets to and from DRBD's port, like a pulled cable. (Its nf_tables has no table for
+/// IP.)
 pub const CUT: &str = "tc qdisc add dev vec0 clsact
     for way in ingress egress; do
         for port in sport dport; do
@@ -21,18 +21,12 @@ pub const CUT: &str = "tc qdisc add dev vec0 clsact
 /// Ends [`CUT`].
 pub const HEAL: &str = "tc qdisc del dev vec0 clsact";
 
-/// Cuts it.
-///
-/// # Errors
-/// When the node's kernel refuses.
+/// Cuts DRBD's link.
 pub fn cut(lab: &Lab, node: Node) -> Result<()> {
     lab.sh(node, CUT, COMMAND).map(drop)
 }
 
-/// Ends [`cut`].
-///
-/// # Errors
-/// When it is not cut.
+/// Ends [`cut`]. Fails when it is not cut.
 pub fn heal(lab: &Lab, node: Node) -> Result<()> {
     lab.sh(node, HEAL, COMMAND).map(drop)
 }
@@ -41,10 +35,7 @@ pub fn heal(lab: &Lab, node: Node) -> Result<()> {
 /// again.
 const HASTE: &str = "timeout 10; ping-int 2; ping-timeout 5; connect-int 2;";
 
-/// Runs it while DRBD sees within seconds that its link is gone, or back.
-///
-/// # Errors
-/// When what is run fails, or DRBD does not take the options.
+/// Runs the closure while DRBD sees within seconds that its link is gone, or back.
 pub fn hastily<T>(lab: &Lab, run: impl FnOnce() -> Result<T>) -> Result<T> {
     let options = |edit: String| {
         NODES.into_iter().try_for_each(|node| {
@@ -59,9 +50,6 @@ pub fn hastily<T>(lab: &Lab, run: impl FnOnce() -> Result<T>) -> Result<T> {
 }
 
 /// The constraints of DRBD's handlers, as XML.
-///
-/// # Errors
-/// When there is no CIB to be read.
 pub fn constraints(lab: &Lab, node: Node) -> Result<String> {
     lab.sh(
         node,
@@ -70,10 +58,7 @@ pub fn constraints(lab: &Lab, node: Node) -> Result<String> {
     )
 }
 
-/// Waits until the last of them is gone.
-///
-/// # Errors
-/// When one stays.
+/// Waits until no handler's constraint is left.
 pub fn none_left(lab: &Lab, node: Node) -> Result<()> {
     wait::until("the last constraint to go", SETTLE, || {
         let found = constraints(lab, node)?;
@@ -85,22 +70,18 @@ pub fn none_left(lab: &Lab, node: Node) -> Result<()> {
     })
 }
 
-/// What fence-peer has answered.
+/// An answer of fence-peer.
 pub struct Answered {
-    /// Its decision.
     pub decision: Decision,
-    /// Its exit code.
+    /// The exit code.
     pub code: String,
-    /// When it said so, in seconds since 1970 by the node's clock.
+    /// The time of the answer, in seconds since 1970 by the node's clock.
     pub at: f64,
 }
 
 impl Answered {
-    /// It has let the node go on since its peer is down: by the fencer's word, or, where that does not
-    /// name a fencing that succeeded (yet), by the cluster's.
-    ///
-    /// # Errors
-    /// When it has answered something else.
+    /// Checks that fence-peer resumed the node because its peer is down. The proof comes from the fencer or, while that
+    /// lists no successful fencing, from the cluster's state.
     pub fn let_it_go_on(&self, node: Node) -> Result<()> {
         ensure!(
             matches!(
@@ -115,10 +96,7 @@ impl Answered {
     }
 }
 
-/// What fence-peer has answered since then, once it has.
-///
-/// # Errors
-/// When it does not.
+/// Waits for an answer of fence-peer after `since`.
 pub fn answered(lab: &Lab, node: Node, what: &str, since: SystemTime) -> Result<Answered> {
     last_answer(lab, node, what, || {
         let seconds = since.elapsed().unwrap_or_default().as_secs() + 2;
@@ -126,10 +104,7 @@ pub fn answered(lab: &Lab, node: Node, what: &str, since: SystemTime) -> Result<
     })
 }
 
-/// All that fence-peer has said since then, for whoever has to understand a failure.
-///
-/// # Errors
-/// When the node does not tell.
+/// All messages of fence-peer after `since`, to explain a failure.
 pub fn words(lab: &Lab, node: Node, since: SystemTime) -> Result<String> {
     let seconds = since.elapsed().unwrap_or_default().as_secs() + 2;
     let script =
@@ -138,9 +113,6 @@ pub fn words(lab: &Lab, node: Node, since: SystemTime) -> Result<String> {
 }
 
 /// Where the node's journal ends.
-///
-/// # Errors
-/// When the node does not tell.
 pub fn end_of_journal(lab: &Lab, node: Node) -> Result<String> {
     let said = lab.run(node, &["journalctl", "-n0", "--show-cursor"], COMMAND)?;
     let (_, cursor) = said
@@ -149,11 +121,8 @@ pub fn end_of_journal(lab: &Lab, node: Node) -> Result<String> {
     Ok(cursor.trim().to_owned())
 }
 
-/// What fence-peer has answered behind that end of the journal, once it has: to the moment, where
-/// [`answered`] may see a call shortly before.
-///
-/// # Errors
-/// When it does not.
+/// Waits for an answer of fence-peer after this journal position. The position is exact, whereas [`answered`] may see a
+/// slightly earlier call.
 pub fn answered_behind(lab: &Lab, node: Node, what: &str, end: &str) -> Result<Answered> {
     last_answer(lab, node, what, || format!("--after-cursor='{end}'"))
 }
@@ -180,7 +149,7 @@ fn last_answer(lab: &Lab, node: Node, what: &str, from: impl Fn() -> String) -> 
                     at: field("__REALTIME_TIMESTAMP")?.parse::<f64>().ok()? / 1e6,
                 })
             })
-            // One that is not needed any more was asked for a link that has come back since.
+            // `NotNeeded` answers a call for a link that has come back since.
             .rfind(|answered| answered.decision != Decision::NotNeeded);
         Ok(last.map_or_else(
             || Seen::NotYet("it has said nothing".to_owned()),
@@ -190,9 +159,6 @@ fn last_answer(lab: &Lab, node: Node, what: &str, from: impl Fn() -> String) -> 
 }
 
 /// How far the node's clock is ahead of this machine's, at most.
-///
-/// # Errors
-/// When the node does not tell.
 pub fn clock_ahead(lab: &Lab, node: Node) -> Result<f64> {
     let mut ahead = f64::INFINITY;
     for _ in 0..3 {
@@ -203,11 +169,8 @@ pub fn clock_ahead(lab: &Lab, node: Node) -> Result<f64> {
     Ok(ahead)
 }
 
-/// The cluster has fenced this node's peer, and fence-peer has let the writes go on only once the
-/// peer's kernel was dead.
-///
-/// # Errors
-/// When it has not.
+/// Checks that the cluster has fenced this node's peer, and fence-peer has let the writes go on only once the peer's
+/// kernel was dead.
 pub fn dead_before_answer(lab: &Lab, survivor: Node, since: SystemTime) -> Result<()> {
     let said = answered(lab, survivor, "fence-peer to answer", since)?;
     said.let_it_go_on(survivor)?;

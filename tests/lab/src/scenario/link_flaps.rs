@@ -19,7 +19,7 @@ pub const SCENARIO: Scenario = Scenario {
     run,
 };
 
-/// In CI, and in its full length.
+/// The number of flaps in CI, and in a full-length run.
 const FLAPS: [u32; 2] = [10, 50];
 
 fn run(stage: &mut Stage) -> Result<()> {
@@ -87,7 +87,7 @@ fn flaps(lab: &Lab, spare: Node, count: u32) -> Result<()> {
     );
     link::hastily(lab, || {
         let result = lab.sh(spare, &script, Duration::from_secs(1200));
-        // Where a flap has failed it may still be cut.
+        // A failed flap may leave the link cut.
         let _ = lab.sh(spare, HEAL, COMMAND);
         result.map(drop)
     })

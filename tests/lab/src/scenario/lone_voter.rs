@@ -1,5 +1,5 @@
-//! The voter's node is dead, and what is sent to it is answered by nobody, not even by its router; or
-//! its clock was ahead when it died. Programs that ask each member in turn wait for it.
+//! The voter's node is dead, and packets to it get no answer, not even from its router; or its clock was ahead when it
+//! died. Programs that ask each member in turn wait for it.
 
 use super::{COMMAND, SETTLE, Scenario, Stage, link, ports, return_as_spare, service};
 use crate::agent;
@@ -16,16 +16,16 @@ pub const SCENARIO: Scenario = Scenario {
     run,
 };
 
-/// From the first accepted write, or the start of the agent, to a confirmed voter. A confirmation that
-/// needs the dead node's answer gives up after 93 s.
+/// The limit from the first accepted write, or the start of the agent, to a confirmed voter. A confirmation that needs
+/// the dead node's answer gives up after 93 s.
 const BOUND: Duration = Duration::from_secs(60);
 
 /// How the dead voter makes it hard for the survivor.
 #[derive(Clone, Copy)]
 struct Hardship {
-    /// Packets to it are sent, and dropped: no ARP says that there is nobody.
+    /// Packets to the dead node are sent and dropped; no ARP failure reveals its absence.
     dropped: bool,
-    /// Its clock was five minutes ahead.
+    /// The dead node's clock was five minutes ahead.
     ahead: bool,
     name: &'static str,
 }
@@ -75,7 +75,7 @@ fn dies(stage: &mut Stage, hardship: Hardship) -> Result<()> {
     }
     let dead = lab.cut(voter)?;
     let confirmed = confirmed(lab, survivor, &writer, dead);
-    // What comes next would wait for the dead as well.
+    // Later steps would wait for the dead node too.
     let answered = if hardship.dropped {
         neighbours(lab, survivor, voter, false)
     } else {
@@ -108,7 +108,7 @@ fn confirmed(lab: &Lab, survivor: Node, writer: &Writer, dead: SystemTime) -> Re
     );
     lab.run(survivor, &["systemctl", "restart", service::AGENT], COMMAND)?;
     soon_the_voter(lab, survivor, "the agent's start")?;
-    // The one that ended has taken its rules away; this one has asked Pacemaker.
+    // The old agent has removed its rules; the new agent has asked Pacemaker.
     ports::refused(lab, survivor)?;
     let again = writer.wait_after(SystemTime::now(), Duration::from_secs(60))?;
     ensure!(again.by == survivor, "{} took a write", again.by);
@@ -125,10 +125,7 @@ fn soon_the_voter(lab: &Lab, node: Node, since: &str) -> Result<()> {
     Ok(())
 }
 
-/// Whether the node knows where to send what is for the other, whoever is there.
-///
-/// # Errors
-/// When the node's kernel refuses.
+/// Adds or removes a static ARP entry for `other` on the node.
 pub fn neighbours(lab: &Lab, node: Node, other: Node, known: bool) -> Result<()> {
     for (link, net) in LINKS.iter().enumerate() {
         let number = other.number();

@@ -15,7 +15,7 @@ pub const SCENARIO: Scenario = Scenario {
     run,
 };
 
-/// As `two-node-ha status` ends while the next failure would be one too many.
+/// The exit code of `two-node-ha status` while the cluster could not survive another failure.
 const UNSETTLED: i32 = 4;
 
 fn run(stage: &mut Stage) -> Result<()> {
@@ -29,7 +29,7 @@ fn run(stage: &mut Stage) -> Result<()> {
     let writer = Writer::start(lab.status()?.supervisor, "kept");
     writer.wait_count(20, COMMAND)?;
 
-    // Nobody takes over meanwhile, and what runs goes on.
+    // During maintenance no node takes over, and running services continue.
     typed(lab, voter, "maintenance on")?;
     let away =
         format!("{voter} is the voter. {other} CANNOT TAKE OVER: the cluster is in maintenance.");
@@ -50,7 +50,7 @@ fn run(stage: &mut Stage) -> Result<()> {
     );
     let alone = format!("{other} is the voter. {voter} CANNOT TAKE OVER: it is on standby.");
     says(lab, other, UNSETTLED, &alone)?;
-    // The other one has nobody to give the role to.
+    // The other node has no peer to give the role to.
     let refused = lab.try_run(
         other,
         &["two-node-ha", "maintenance", "on", other.name()],
@@ -81,7 +81,7 @@ fn typed(lab: &Lab, node: Node, command: &str) -> Result<()> {
 /// A login alone takes these nodes two seconds and more.
 pub const STATUS: [&str; 4] = ["two-node-ha", "status", "--within", "20"];
 
-/// The first line of the screen, and how the command ends.
+/// Checks the screen's first line and the exit code.
 pub fn says(lab: &Lab, node: Node, code: i32, first: &str) -> Result<()> {
     wait::quietly(&format!("{node} to say `{first}`"), COMMAND, || {
         let screen = lab.try_run(node, &STATUS, COMMAND)?;

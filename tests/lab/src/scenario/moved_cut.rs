@@ -1,5 +1,5 @@
-//! The voter hands its role over and loses its power while the other node starts. What that writes is held back
-//! until the dead one is fenced, and Pacemaker would fence it only when the start has ended.
+//! The voter hands its role over and loses its power while the other node starts. The new voter's writes are suspended
+//! until the dead node is fenced, and Pacemaker would fence it only when the start has ended.
 
 use super::{COMMAND, SETTLE, Scenario, Stage, return_as_spare};
 use crate::agent;
@@ -11,7 +11,7 @@ pub const SCENARIO: Scenario = Scenario {
     run,
 };
 
-/// Until Pacemaker mounts the volume here: less than a second later the datastore starts.
+/// Waits until Pacemaker mounts the volume here: less than a second later the datastore starts.
 const MOUNTS: &str = "until pgrep -f '[F]ilesystem start' >/dev/null; do sleep 0.05; done";
 
 fn run(stage: &mut Stage) -> Result<()> {
@@ -19,7 +19,7 @@ fn run(stage: &mut Stage) -> Result<()> {
     let mut from = agent::voter(lab, SETTLE)?;
     let mut to = from.peer();
     agent::spare(lab, to, SETTLE)?;
-    // Where the dead node was the DC, the new one begins from the start, and with the fencing.
+    // If the dead node was the DC, the new DC starts over and fences first.
     let dc = lab.run(to, &["crmadmin", "--dc_lookup"], COMMAND)?;
     if dc.contains(from.name()) {
         lab.run(to, &["two-node-ha", "move", to.name()], SETTLE)?;

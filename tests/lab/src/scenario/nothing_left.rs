@@ -1,4 +1,4 @@
-//! The end of the lab itself, in the worst of ways.
+//! The lab itself is killed, and must leave nothing behind.
 
 use super::{Scenario, Stage};
 use crate::ending;
@@ -72,7 +72,7 @@ fn run(stage: &mut Stage) -> Result<()> {
     Ok(())
 }
 
-/// Command lines of live processes that speak of this directory.
+/// Command lines of live processes that mention this directory.
 fn processes(instance: &Path) -> Result<Vec<String>> {
     let instance = instance.to_string_lossy().into_owned();
     let own = std::process::id().to_string();

@@ -37,7 +37,7 @@ fn run(stage: &mut Stage) -> Result<()> {
     let lab = &stage.lab;
     agent::wait_for(lab, survivor, "the voter", SETTLE, agent::Status::is_voter)?;
 
-    // Back while the cables are still cut: alone, and so nothing.
+    // The loser boots while still partitioned, and so gets no role.
     up::boot(lab, &[loser])?;
     let state = agent::status(lab, loser)?;
     ensure!(
@@ -67,7 +67,7 @@ fn run(stage: &mut Stage) -> Result<()> {
     stage.check_writes()
 }
 
-/// Waits for one more fencing than `before`; who it was.
+/// Waits for one more fencing than `before`, and returns its target.
 fn fenced(lab: &Lab, before: usize) -> Result<Node> {
     wait::until("one of the two to be fenced", SETTLE, || {
         let fencings = lab.status()?.fencings;

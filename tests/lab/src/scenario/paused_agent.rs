@@ -1,5 +1,5 @@
-//! An agent that is about to take the constraint of DRBD's handler away is paused, the link is lost
-//! meanwhile, and the agent goes on with what it knew.
+//! An agent is paused just before it removes the constraint of DRBD's handler. The link is lost meanwhile, and the
+//! agent resumes with outdated knowledge.
 
 use super::link::{self, CUT, HEAL};
 use super::{COMMAND, SETTLE, Scenario, Stage, service};
@@ -15,14 +15,14 @@ pub const SCENARIO: Scenario = Scenario {
     run,
 };
 
-/// How many pauses must have met a constraint, in CI and in its full length. Where a pause falls is chance:
-/// there are flaps until it has fallen there so often.
+/// How many pauses must meet a constraint, in CI and in a full-length run. Pauses fall at random, so the link flaps
+/// until this count is reached.
 const MET: [u32; 2] = [2, 25];
 
-/// How many flaps there are at most, for each of those. Most pauses meet one.
+/// The most flaps for each required pause. Most pauses meet a constraint.
 const TRIES: u32 = 8;
 
-/// For one flap, which takes some 20 s.
+/// The time-out for one flap, which takes some 20 s.
 const FLAP: Duration = Duration::from_secs(90);
 
 fn run(stage: &mut Stage) -> Result<()> {
@@ -47,7 +47,7 @@ fn run(stage: &mut Stage) -> Result<()> {
                 lab.sh(voter, UNFENCE_OFF, COMMAND)?;
                 let argv = ["bash", "-euc", &script(wanted, seed), "flaps"];
                 let held = lab.run(voter, &argv, FLAP * wanted * TRIES);
-                // Where a flap has failed it may still be cut, and the agent still be paused.
+                // A failed flap may leave the link cut and the agent paused.
                 let _ = lab.sh(voter, HEAL, COMMAND);
                 lab.sh(voter, RESUME, COMMAND)?;
                 lab.sh(voter, UNFENCE_ON, COMMAND)?;
@@ -57,7 +57,7 @@ fn run(stage: &mut Stage) -> Result<()> {
     );
     let held = held?;
     eprintln!("{}", held.trim());
-    // How each sweep ended that was stopped, and how often.
+    // Count the outcomes of the paused sweeps.
     let ends = lab.sh(
         voter,
         &format!(
@@ -89,8 +89,8 @@ fn met(said: &str) -> Result<u32> {
 const RESUME: &str = "agent=$(systemctl show -P MainPID two-node-ha-k8s)
     kill -CONT $agent $(pgrep -P $agent) || true";
 
-/// DRBD's handler takes the constraint away at the end of a resync, and leaves nothing for the agent:
-/// what is left to it is what the handler could not do.
+/// Disables the handler that removes the constraint after a resync. The agent removes only constraints that the handler
+/// has left.
 const UNFENCE_OFF: &str =
     "sed -i.kept 's/unfence-peer \"[^\"]*\"/unfence-peer \"true\"/' /etc/drbd.d/r0.res
     grep -q 'unfence-peer \"true\"' /etc/drbd.d/r0.res";
@@ -98,14 +98,14 @@ const UNFENCE_OFF: &str =
 /// Ends [`UNFENCE_OFF`].
 const UNFENCE_ON: &str = "mv /etc/drbd.d/r0.res.kept /etc/drbd.d/r0.res";
 
-/// The link is back, the copies are the same again, the constraint still stands, and the agent is stopped
-/// somewhere on its way to take it away. The link goes again, the handler answers, there is a write, the
-/// agent goes on. From there until the link is healed nothing but the constraint keeps the other copy,
-/// which misses that write, from being promoted.
+/// The link is back, the copies are the same again, the constraint still stands, and the agent is stopped somewhere on
+/// its way to take it away. The link goes again, the handler answers, there is a write, the agent goes on. From there
+/// until the link is healed nothing but the constraint keeps the other copy, which misses that write, from being
+/// promoted.
 ///
-/// Where the agent is, its children tell: it reads the constraint by one `cibadmin --query`, and deletes
-/// it by a `cibadmin --delete`. A third of the pauses begins at random after the link is back, a third
-/// at random after a query has begun, a third with the delete. It ends once so many have met a constraint.
+/// The agent's children show its progress: the agent reads the constraint by one `cibadmin --query`, and deletes it by
+/// a `cibadmin --delete`. A third of the pauses begins at random after the link is back, a third at random after a
+/// query has begun, a third with the delete. The script ends once `wanted` pauses have met a constraint.
 fn script(wanted: u32, seed: u64) -> String {
     let most = wanted * TRIES;
     format!(

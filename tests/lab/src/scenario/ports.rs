@@ -1,4 +1,4 @@
-//! Connections to the databases of a dead node: refused on the survivor, and on nobody once it is back.
+//! The survivor refuses connections to a dead node's databases, until that node is back.
 
 use super::{COMMAND, SETTLE};
 use crate::client::Lab;
@@ -6,16 +6,14 @@ use crate::cluster::Node;
 use crate::wait::{Seen, until};
 use anyhow::{Result, ensure};
 
-/// As `ip rule show` names the agent's rules.
+/// The mark of the agent's rules in `ip rule show`.
 const MARK: &str = "proto 147";
 
 /// The ports of k8sd and of k8s-dqlite.
 const PORTS: [u16; 2] = [6400, 9000];
 
-/// Waits until the node refuses its own connections to the other's databases, and dials them.
-///
-/// # Errors
-/// When it does not, or a call waits although it does.
+/// Waits until the node refuses its own connections to the other's databases, and checks that a connection fails
+/// without waiting.
 pub fn refused(lab: &Lab, node: Node) -> Result<()> {
     rules(lab, node, PORTS.len())?;
     let address = node.peer().address();
@@ -32,9 +30,6 @@ pub fn refused(lab: &Lab, node: Node) -> Result<()> {
 }
 
 /// Waits until the node refuses nothing.
-///
-/// # Errors
-/// When it goes on refusing.
 pub fn open(lab: &Lab, node: Node) -> Result<()> {
     rules(lab, node, 0)
 }

@@ -30,7 +30,7 @@ fn run(stage: &mut Stage) -> Result<()> {
         "the survivor went on without fencing its peer: {fenced:?}"
     );
     stage.acks.extend(outcome.acks);
-    // Leaves the cluster whole for whoever comes next; how it gets there is the next scenario's.
+    // Leave a healthy cluster behind. The next scenario checks how the node returns.
     super::return_as_spare::switch_on(&stage.lab, outcome.survivor.peer())?;
     Ok(())
 }

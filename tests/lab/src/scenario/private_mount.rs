@@ -21,7 +21,7 @@ const UNIT: &str = "two-node-ha-lab-pod.service";
 /// A second mount on the host.
 const SECOND: &str = "/srv/look";
 
-/// Its process, and how many mounts of DRBD's devices (major number 147) that sees.
+/// Prints the unit's PID, and how many mounts of DRBD's devices (major number 147) that process sees.
 const COPIES: &str = r#"pid=$(systemctl show -P MainPID "$0") && echo "$pid $(grep -c ' 147:' "/proc/$pid/mountinfo")""#;
 
 fn run(stage: &mut Stage) -> Result<()> {
@@ -63,7 +63,7 @@ fn run(stage: &mut Stage) -> Result<()> {
     stage.check_writes()
 }
 
-/// Starts the process, and waits until it has its copy. Its number.
+/// Starts the process, and waits until it has its copy. Returns its PID.
 fn start(lab: &Lab, node: Node) -> Result<String> {
     let unit = format!("--unit={UNIT}");
     let pod = [

@@ -23,7 +23,7 @@ fn run(stage: &mut Stage) -> Result<()> {
     let writer = Writer::start(lab.status()?.supervisor, "refreshed");
     writer.wait_count(20, COMMAND)?;
 
-    // As somebody types it who knows nothing of the agent.
+    // A refresh by a user who knows nothing of the agent.
     let next = offer(lab, voter)?;
     progress::step(&format!("snap refresh k8s, on {spare}"), || {
         lab.run(spare, &["snap", "refresh", "k8s"], SETTLE)
@@ -85,7 +85,7 @@ fn installed(lab: &Lab, node: Node) -> Result<String> {
     Ok(current.trim().to_owned())
 }
 
-/// The store has a newer revision than this node, for both.
+/// Makes the store offer both nodes a newer revision than this node's.
 fn offer(lab: &Lab, than: Node) -> Result<String> {
     let now = installed(lab, than)?;
     let number = now
@@ -101,7 +101,7 @@ fn offer(lab: &Lab, than: Node) -> Result<String> {
     Ok(next)
 }
 
-/// What the stand-ins of services become that have nothing to do.
+/// The program that idle stand-in services execute.
 const IDLE: &str = " /usr/bin/sleep";
 
 /// Every service of the snap runs, and from this revision.

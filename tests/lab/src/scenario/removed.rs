@@ -1,4 +1,4 @@
-//! Two-node-ha is taken off both nodes, the way back from `init`.
+//! Removes two-node-ha from both nodes, undoing `init`.
 
 use super::{COMMAND, SETTLE, Scenario, Stage, switch_on};
 use crate::client::Lab;
@@ -32,7 +32,7 @@ fn run(stage: &mut Stage) -> Result<()> {
     remove(lab, voter)?;
     writer.wait_after(SystemTime::now(), SETTLE)?;
 
-    // What brings it up again is the snap alone.
+    // The snap alone brings Kubernetes up again.
     for node in NODES {
         lab.run(node, &["dpkg", "--purge", "two-node-ha"], SETTLE)?;
     }
@@ -45,7 +45,7 @@ fn run(stage: &mut Stage) -> Result<()> {
     writer.wait_after(SystemTime::now(), SETTLE)?;
     stage.acks.extend(writer.stop());
     stage.check_writes()?;
-    // Nothing else can be tried out on what is left.
+    // No other scenario can use this lab.
     ending::end(stage.lab.places())
 }
 

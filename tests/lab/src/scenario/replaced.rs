@@ -1,4 +1,4 @@
-//! A machine is gone for good, and a new one takes its place, by what the runbook says, as it stands there.
+//! A machine is gone for good, and a new one takes its place, by the runbook's literal commands.
 
 use super::{COMMAND, SETTLE, Scenario, Stage, runbook};
 use crate::client::Lab;
@@ -24,7 +24,7 @@ fn run(stage: &mut Stage) -> Result<()> {
     agent::spare(lab, gone, SETTLE)?;
     let writer = Writer::start(lab.status()?.supervisor, "replaced");
     writer.wait_count(20, COMMAND)?;
-    // Whoever has set both up has logged in there before: ssh knows the host key of the old machine.
+    // The administrator has logged in there before: ssh knows the host key of the old machine.
     form::log_in(lab, left)?;
     let login = format!("root@{gone}");
     lab.run(left, &["ssh", &login, "true"], COMMAND)?;
@@ -57,7 +57,7 @@ fn run(stage: &mut Stage) -> Result<()> {
     stage.check_writes()
 }
 
-/// The disk of another machine, on which nothing but the packages is installed, where that of this node was.
+/// Replaces the node's disk with a fresh one that has only the packages installed.
 fn new_machine(stage: &Stage, node: Node) -> Result<()> {
     let places = stage.lab.places();
     let (_, system) = up::images(places, &stage.plan)?;
@@ -65,8 +65,8 @@ fn new_machine(stage: &Stage, node: Node) -> Result<()> {
     up::boot(&stage.lab, &[node])
 }
 
-/// Types a command of the page, which calls the node that is left haone and the new one hatwo, where it belongs.
-/// Takes what the one before has said, and gives what this one says.
+/// Runs a runbook command on the right node; the runbook calls the survivor haone and the new node hatwo. Takes the
+/// previous command's output and returns this one's.
 fn typed(lab: &Lab, left: Node, command: &str, said: &str) -> Result<String> {
     let new = left.peer();
     // The lab's volume is a file.
@@ -99,7 +99,7 @@ fn typed(lab: &Lab, left: Node, command: &str, said: &str) -> Result<String> {
     Ok(said)
 }
 
-/// Kubernetes answers, before what was kept is deleted.
+/// Checks that Kubernetes answers before the kept data is deleted.
 fn answers(lab: &Lab, node: Node) -> Result<()> {
     let asks = "PATH=$PATH:/snap/bin; k8s kubectl get nodes && k8s status";
     wait::until("`k8s kubectl get nodes` to answer", SETTLE, || {

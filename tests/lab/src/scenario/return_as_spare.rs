@@ -19,7 +19,7 @@ fn run(stage: &mut Stage) -> Result<()> {
     let voter = agent::voter(lab, SETTLE)?;
     let dead = voter.peer();
     let before = agent::status(lab, voter)?.epoch;
-    // Cut as the voter: its raft log then ends where nobody else's does.
+    // Cut the node while it is the voter, so that its raft log ends differently from any other.
     lab.cut(voter)?;
     let survivor = agent::wait_for(lab, dead, "the voter", SETTLE, agent::Status::is_voter)?;
     ensure!(
@@ -43,8 +43,8 @@ fn run(stage: &mut Stage) -> Result<()> {
     in_sync(lab, dead)?;
     ports::open(lab, dead)?;
     ports::open(lab, voter)?;
-    // What was overwritten is kept, and no more of it than is configured. (What a split brain's resolution
-    // has given up stays until a person drops it, and this lab may have had one.)
+    // The overwritten data is kept, up to the configured number of copies. (Data discarded after a split brain stays
+    // until an administrator drops it, and this lab may have had one.)
     let copies = lab.run(voter, &["two-node-ha", "copies", "list", "--json"], COMMAND)?;
     let copies: serde_json::Value = serde_json::from_str(&copies)?;
     let all = copies["copies"].as_array().into_iter().flatten();
@@ -57,9 +57,6 @@ fn run(stage: &mut Stage) -> Result<()> {
 }
 
 /// Switches a node on that was fenced or cut, and waits for its start.
-///
-/// # Errors
-/// When it does not come up.
 pub fn switch_on(lab: &Lab, node: Node) -> Result<()> {
     if !lab.status()?.node(node).on {
         up::boot(lab, &[node])?;
@@ -67,10 +64,7 @@ pub fn switch_on(lab: &Lab, node: Node) -> Result<()> {
     Ok(())
 }
 
-/// Both copies are equal, and no constraint of a handler is left behind.
-///
-/// # Errors
-/// When it does not get there.
+/// Waits until both copies are equal, and no constraint of a handler is left behind.
 pub fn in_sync(lab: &Lab, voter: Node) -> Result<()> {
     crate::wait::until("both copies of the volume to be equal", SETTLE, || {
         let seen = drbd::seen(lab, voter)?;

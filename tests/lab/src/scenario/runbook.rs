@@ -1,4 +1,4 @@
-//! What the runbook tells an administrator to type, taken from its page: a scenario types just that.
+//! Extracts the runbook's commands from its page, so that scenarios run exactly those.
 
 use crate::client::Lab;
 use crate::cluster::Node;
@@ -6,7 +6,6 @@ use crate::progress;
 use anyhow::Result;
 use std::time::Duration;
 
-/// The page.
 const PAGE: &str = include_str!("../../../../man/two-node-ha-runbook.7");
 
 /// The commands of an entry, in their order, without the remarks behind them.
@@ -31,10 +30,7 @@ pub fn commands(entry: &str) -> Vec<String> {
     found.into_iter().map(plain).collect()
 }
 
-/// Types a line as root does who has logged in there: with the snap's commands at hand.
-///
-/// # Errors
-/// When it fails.
+/// Runs a line as a logged-in root would, with the snap's commands on the path.
 pub fn typed(lab: &Lab, on: Node, line: &str, limit: Duration) -> Result<String> {
     // A token has a thousand characters.
     let short: String = line.chars().take(60).collect();

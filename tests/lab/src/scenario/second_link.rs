@@ -16,7 +16,7 @@ pub const SCENARIO: Scenario = Scenario {
 };
 
 const CONFIG: &str = "/etc/two-node-ha.toml";
-/// Longer than the lab's token and consensus: whatever a broken network brings about has begun by then.
+/// Longer than the lab's token and consensus: any effect of a broken network has begun by then.
 const LONG_ENOUGH: Duration = Duration::from_secs(16);
 
 fn run(stage: &mut Stage) -> Result<()> {
@@ -40,7 +40,7 @@ fn run(stage: &mut Stage) -> Result<()> {
     }
     for broken in 0..LINKS.len() {
         let result = breaks(&stage.lab, broken);
-        // Also where it was never cut.
+        // Heal the network even if it was never cut.
         for node in NODES {
             let mend = format!("tc qdisc del dev vec{broken} clsact 2>/dev/null || true");
             stage.lab.sh(node, &mend, COMMAND)?;
@@ -60,7 +60,7 @@ fn run(stage: &mut Stage) -> Result<()> {
     stage.check_writes()
 }
 
-/// Both nodes have this configuration, and Corosync has been told as `apply` says.
+/// Gives both nodes this configuration, and updates Corosync as `apply` instructs.
 fn take(lab: &Lab, config: &str) -> Result<()> {
     for node in NODES {
         lab.write(node, CONFIG, config.as_bytes())?;
@@ -88,12 +88,12 @@ fn breaks(lab: &Lab, broken: usize) -> Result<()> {
     for node in NODES {
         linked(lab, node, &connected)?;
     }
-    // That nothing comes of it can be seen in no other way.
+    // Only waiting can show that nothing happens.
     std::thread::sleep(LONG_ENOUGH);
     crate::members::united(lab, COMMAND)
 }
 
-/// Corosync on the node has these links to the other, and they are connected or not.
+/// Checks which of Corosync's links to the peer are connected.
 fn linked(lab: &Lab, node: Node, wanted: &[bool]) -> Result<()> {
     let what = format!("Corosync's links on {node} to be {wanted:?}");
     wait::until(&what, COMMAND, || {
@@ -106,7 +106,7 @@ fn linked(lab: &Lab, node: Node, wanted: &[bool]) -> Result<()> {
     })
 }
 
-/// From what `corosync-cfgtool -s` says: of each link, whether that node is connected by it.
+/// Parses `corosync-cfgtool -s`: for each link, whether the peer is connected.
 fn links(said: &str, peer: Node) -> Vec<bool> {
     let peer = format!("nodeid: {}:", peer.number());
     let lines = said.lines().map(|line| {

@@ -1,20 +1,15 @@
-//! A service of the snap on a node, as somebody sees it who has logged in there.
+//! A service of the snap on a node, as a logged-in user sees it.
 
 use super::COMMAND;
 use crate::client::Lab;
 use crate::cluster::Node;
 use anyhow::{Context, Result, ensure};
 
-/// The datastore.
 pub const DATASTORE: &str = "snap.k8s.k8s-dqlite.service";
 
-/// The agent.
 pub const AGENT: &str = "two-node-ha-k8s.service";
 
-/// Its main process.
-///
-/// # Errors
-/// When it does not run.
+/// The unit's main PID. Fails when the unit does not run.
 pub fn pid(lab: &Lab, node: Node, unit: &str) -> Result<String> {
     let said = lab.run(node, &["systemctl", "show", "-P", "MainPID", unit], COMMAND)?;
     let pid = said.trim().to_owned();
@@ -25,10 +20,7 @@ pub fn pid(lab: &Lab, node: Node, unit: &str) -> Result<String> {
     Ok(pid)
 }
 
-/// Sends its main process a signal, such as TERM, as `kill` does: systemd is not told.
-///
-/// # Errors
-/// When it does not run.
+/// Sends the unit's main process a signal, such as TERM, with `kill`, bypassing systemd.
 pub fn signal(lab: &Lab, node: Node, unit: &str, name: &str) -> Result<()> {
     let pid = pid(lab, node, unit)?;
     lab.run(node, &["kill", "-s", name, &pid], COMMAND)
@@ -36,9 +28,6 @@ pub fn signal(lab: &Lab, node: Node, unit: &str, name: &str) -> Result<()> {
 }
 
 /// Addresses of the voters, by the raft log in a directory on the node.
-///
-/// # Errors
-/// When it cannot be read.
 pub fn voters(lab: &Lab, node: Node, dir: &str) -> Result<Vec<String>> {
     let said = lab.run(
         node,

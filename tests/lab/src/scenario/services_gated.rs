@@ -55,7 +55,7 @@ fn run(stage: &mut Stage) -> Result<()> {
         skipped.trim() == "no",
         "k8s-dqlite was not skipped by its condition, but {skipped}"
     );
-    // And once the role can settle, they do start.
+    // And once the role can settle, the services start.
     lab.sh(
         node,
         "systemctl unmask two-node-ha-k8s.service 2>&1; systemctl start two-node-ha-k8s.service",

@@ -37,7 +37,7 @@ fn run(stage: &mut Stage) -> Result<()> {
     agent::spare(lab, node, SETTLE)?;
 
     let records = journal(lab, node, from)?;
-    // Positions in the journal, not times: what a record says first was said first.
+    // Compare positions in the journal, not times: positions give the true order.
     let find = |what: &str, matches: &dyn Fn(&Record) -> bool| {
         records
             .iter()

@@ -25,7 +25,7 @@ fn run(stage: &mut Stage) -> Result<()> {
     of_the_spare(stage)
 }
 
-/// The voter's agent is gone, and the voter is to move: the other node waits for a word of it, in vain.
+/// The voter's agent is gone, and the voter is to move: the other node waits in vain for its report.
 fn of_the_voter(stage: &mut Stage) -> Result<()> {
     let lab = &stage.lab;
     let voter = agent::voter(lab, SETTLE)?;
@@ -56,8 +56,8 @@ fn of_the_voter(stage: &mut Stage) -> Result<()> {
     stage.check_writes()
 }
 
-/// The spare's agent is gone, and the voter's node loses its power. The survivor cannot take over: there
-/// is nobody to take the role. What ends the outage is the node that was cut, which boots again.
+/// The spare's agent is gone, and the voter's node loses its power. The survivor cannot take over: there is nobody to
+/// take the role. The outage ends when the old voter boots again.
 fn of_the_spare(stage: &mut Stage) -> Result<()> {
     let lab = &stage.lab;
     let voter = agent::voter(lab, SETTLE)?;
@@ -93,7 +93,7 @@ fn of_the_spare(stage: &mut Stage) -> Result<()> {
     stage.check_writes()
 }
 
-/// Until the next boot.
+/// Disables the node's agent until the next boot.
 fn silence(lab: &Lab, node: Node) -> Result<()> {
     lab.run(
         node,
@@ -110,8 +110,8 @@ fn back(lab: &Lab, node: Node) -> Result<()> {
     agent::spare(lab, node, SETTLE).map(drop)
 }
 
-/// Somebody has found out what ailed the agent, and starts it. Its failed starts as the voter must not
-/// decide the next scenario.
+/// Starts the agent, as an administrator would after a repair. Its failed starts as the voter must not decide the next
+/// scenario.
 fn wake(lab: &Lab, node: Node) -> Result<()> {
     up::hands(lab, node)?;
     let agent = service::AGENT;

@@ -1,4 +1,4 @@
-//! A bad day that is no failure: a slow link, a full disk.
+//! A slow link and a full disk cause no failure.
 
 use super::{COMMAND, SETTLE, Scenario, Stage};
 use crate::agent;
@@ -26,7 +26,7 @@ fn run(stage: &mut Stage) -> Result<()> {
     writer.wait_count(20, Duration::from_secs(120))?;
     trouble::slow(lab, spare, None, None)?;
 
-    // Its blocks were allocated beforehand: DRBD goes on writing into it.
+    // The backing file was preallocated, so DRBD keeps writing to it.
     for node in NODES {
         let holes = lab.sh(
             node,
@@ -38,7 +38,7 @@ fn run(stage: &mut Stage) -> Result<()> {
             "{node}: the backing file has holes of {} bytes",
             holes.trim()
         );
-        // Nor is a block of it only allocated: what is written to one for the first time can be gone after a power cut.
+        // No block may be allocated but unwritten: a power cut can lose the first write to such a block.
         let unwritten = lab.sh(
             node,
             "extents=$(filefrag -v /opt/drbd0-backstore); echo \"$extents\" | grep unwritten || true",

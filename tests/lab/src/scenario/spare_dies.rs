@@ -30,7 +30,7 @@ fn run(stage: &mut Stage) -> Result<()> {
     stage.acks.extend(writer.stop());
     let lab = &stage.lab;
     let first = first.and_then(|first| {
-        // It boots from the moment when it was fenced on.
+        // The spare starts to boot as soon as it is fenced.
         link::dead_before_answer(lab, voter, cut)?;
         up::hands(lab, spare)?;
         agent::spare(lab, spare, SETTLE)?;
@@ -45,7 +45,7 @@ fn run(stage: &mut Stage) -> Result<()> {
     stage.check_writes()
 }
 
-/// Who is the voter, with the cluster's DC on the other node: where it is not there, the voter moves.
+/// Returns the voter, after moving it if necessary so that the other node is the DC.
 fn beside_the_dc(lab: &Lab) -> Result<Node> {
     let voter = agent::voter(lab, SETTLE)?;
     let said = lab.run(voter, &["crmadmin", "--dc_lookup", "--quiet"], COMMAND)?;

@@ -17,7 +17,7 @@ pub const SCENARIO: Scenario = Scenario {
     run,
 };
 
-/// What the administrator of a cluster without fencing writes.
+/// The configuration of a cluster without fencing.
 const WITHOUT_FENCING: &str = "[fencing]\nmode = \"none\"\npromote_without_fencing = true\n";
 
 fn run(stage: &mut Stage) -> Result<()> {
@@ -75,7 +75,7 @@ fn split(stage: &mut Stage) -> Result<()> {
     let would = lab.run(new, &[&resolve[..5], &["--dry-run"][..]].concat(), COMMAND)?;
     eprintln!("{would}");
     killed(lab, old, &resolve)?;
-    // What was begun on one node goes on from the other.
+    // A resolution begun on one node continues from the other.
     let said = crate::progress::step("resolving the split brain", || {
         lab.run(new, &resolve, SETTLE)
     })?;
@@ -106,7 +106,7 @@ fn split(stage: &mut Stage) -> Result<()> {
     stage.check_writes()
 }
 
-/// Begins on this node, and is killed when the data of the other is about to be copied.
+/// Starts the resolution on this node, and kills it just before the peer's data is copied.
 fn killed(lab: &Lab, node: Node, resolve: &[&str]) -> Result<()> {
     let script = "log=$(mktemp); \"$@\" >\"$log\" 2>&1 & \
         until grep -q 'copy the data of' \"$log\"; do \
@@ -122,8 +122,8 @@ fn killed(lab: &Lab, node: Node, resolve: &[&str]) -> Result<()> {
     Ok(())
 }
 
-/// DRBD has found out, and an agent has added both sides to the evidence. What is missing tells who is at fault: DRBD,
-/// which has called no handler, the handler, or the agent.
+/// Checks that DRBD has detected the split brain and an agent has added both sides to the evidence. The missing part
+/// identifies the culprit: DRBD (no handler called), the handler, or the agent.
 fn reported(lab: &Lab) -> Result<()> {
     let found = wait::until("both sides in the evidence of a node", SETTLE, || {
         let mut seen = Vec::new();
@@ -150,8 +150,8 @@ fn reported(lab: &Lab) -> Result<()> {
     })
 }
 
-/// Both agents read the databases' logs for the evidence, from a volume that Pacemaker is about to take away. One that is
-/// still on it then is killed.
+/// Both agents read the databases' logs for the evidence, from a volume that Pacemaker is about to take away. An agent
+/// that still uses the volume then is killed.
 fn not_killed(lab: &Lab) -> Result<()> {
     for node in NODES {
         let ask = [
@@ -169,7 +169,7 @@ fn not_killed(lab: &Lab) -> Result<()> {
     Ok(())
 }
 
-/// What DRBD and the project's programs have said last, for the end of a failed run.
+/// The last messages of DRBD and the project's programs, for the end of a failed run.
 fn what_happened(lab: &Lab, node: Node) -> String {
     let script = "journalctl -b -q -o short-precise -n 25 -g 'drbd r0|evidence|split-brain' | cut -c 1-200 | tac";
     lab.sh(node, script, COMMAND)

@@ -1,5 +1,5 @@
-//! The spare is dead, and its DRBD's place is free: somebody else takes it. Needs DRBD 8.4, which asks nobody for
-//! his address.
+//! The spare is dead, and a stranger connects to DRBD in its place. Needs DRBD 8.4, which does not check the peer's
+//! address.
 
 mod greeting;
 
@@ -55,7 +55,7 @@ fn both_ways(lab: &Lab, supervisor: u32, voter: Node) -> Result<()> {
         })
     };
     let refused = greeted("which has a secret")?;
-    // That he speaks it well enough to be let in shows that it was the secret.
+    // Without the secret the stranger is accepted, which proves that the secret caused the refusal.
     let forgotten = lab.sh(voter, FORGET, COMMAND);
     let taken = forgotten.and_then(|_| greeted("which has none for now"));
     lab.sh(voter, REMEMBER, COMMAND)?;
@@ -68,7 +68,7 @@ fn both_ways(lab: &Lab, supervisor: u32, voter: Node) -> Result<()> {
         taken == Answer::TakenForThePeer,
         "without a secret he was {taken:?}"
     );
-    // He has not kept the real one from coming back.
+    // The stranger has not blocked the real peer's return.
     waits(lab, voter)
 }
 

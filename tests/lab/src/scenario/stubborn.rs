@@ -43,7 +43,7 @@ fn run(stage: &mut Stage) -> Result<()> {
         left.out.trim() != "active",
         "the process that held a file of the volume still runs on {from}"
     );
-    // What ends on SIGTERM may be k8s-dqlite, which hands its role over first.
+    // A process that gets SIGTERM may be k8s-dqlite, which hands its role over first.
     let asked = lab.sh(
         from,
         &format!("journalctl --after-cursor='{end}' -q -o cat --no-pager | grep 'sending signal TERM' || true"),

@@ -18,7 +18,7 @@ pub const SCENARIO: Scenario = Scenario {
 };
 
 const CONFIG: &str = "/etc/two-node-ha.toml";
-/// Its checks ask the other node, and it may wait for the cluster.
+/// `apply` queries the peer, and may wait for the cluster.
 const APPLY: Duration = Duration::from_secs(300);
 /// Each of the outlets is tried more than once.
 const FENCING: Duration = Duration::from_secs(180);
@@ -46,7 +46,7 @@ fn run(stage: &mut Stage) -> Result<()> {
     stage.settle()
 }
 
-/// Two for each node. haone shoots first, as ever.
+/// Two outlets for each node. haone fences first, as usual.
 fn outlets() -> String {
     let mut text = String::new();
     for node in NODES {
@@ -84,7 +84,7 @@ fn cut_off(stage: &mut Stage) -> Result<()> {
     let result = hooks::with(stage, voter, fencing::DEADLINE, |stage| {
         without_and_with(stage, voter)
     });
-    // A node that was fenced has forgotten it. What was switched off of the other one is on again.
+    // A fenced node has forgotten its dead outlets. The other node's outlets are on again.
     for node in NODES {
         let mend = format!(
             "rm -f {DEAD_OUTLETS}

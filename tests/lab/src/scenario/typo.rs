@@ -1,4 +1,4 @@
-//! A line of nonsense in the TOML file, and the agent started anew before anybody has looked.
+//! The TOML file gets an invalid line, and the agent restarts before anybody notices.
 
 use super::{COMMAND, SETTLE, Scenario, Stage, broken_config, return_as_spare, service};
 use crate::agent::{self, Status};
@@ -29,7 +29,7 @@ fn run(stage: &mut Stage) -> Result<()> {
     let writer = Writer::start(before.supervisor, "typo");
     writer.wait_count(20, Duration::from_secs(120))?;
     let went_on = broken(lab, voter, &whole, &writer);
-    // Whatever came of it, the next scenario gets a configuration that can be read.
+    // Even after a failure, the next scenario gets a configuration that can be read.
     let mended = mend(lab, voter, &whole);
     went_on?;
     mended?;
@@ -50,7 +50,7 @@ fn run(stage: &mut Stage) -> Result<()> {
     stage.check_writes()
 }
 
-/// On the voter, while it runs.
+/// Breaks the file on the running voter.
 fn broken(lab: &Lab, voter: Node, whole: &str, writer: &Writer) -> Result<()> {
     let processes = |lab: &Lab| -> Result<Vec<String>> {
         NODES
@@ -97,7 +97,7 @@ fn broken(lab: &Lab, voter: Node, whole: &str, writer: &Writer) -> Result<()> {
     named(lab, voter, whole)
 }
 
-/// The unit that fails says where the typo is, and what is gone on with.
+/// Checks that the failing unit names the typo's position and the configuration still in use.
 fn named(lab: &Lab, node: Node, whole: &str) -> Result<()> {
     let said = broken_config::error_unit(lab, node)?;
     let place = format!("{CONFIGURATION}:{}:", whole.lines().count() + 2);
@@ -108,7 +108,7 @@ fn named(lab: &Lab, node: Node, whole: &str) -> Result<()> {
     Ok(())
 }
 
-/// On the spare, which finds it when it boots.
+/// Breaks the file on the spare, which finds the typo at boot.
 fn booted(lab: &Lab, spare: Node, whole: &str) -> Result<()> {
     lab.write(
         spare,

@@ -60,9 +60,6 @@ fn run(stage: &mut Stage) -> Result<()> {
 }
 
 /// Writes a large file in a node over the lab's network: the serial line takes a minute for a package.
-///
-/// # Errors
-/// When the node dies, or does not get all of it.
 pub fn carry(lab: &Lab, node: Node, data: &[u8], path: &str) -> Result<()> {
     let supervisor = lab.status()?.supervisor;
     std::thread::scope(|scope| {
@@ -82,7 +79,7 @@ pub fn carry(lab: &Lab, node: Node, data: &[u8], path: &str) -> Result<()> {
         );
         let fetched = lab.run(node, &["bash", "-euc", &fetch], COMMAND);
         if fetched.is_err() {
-            // Whatever happened there, nobody may wait here for ever.
+            // The wait here must end even if the node failed.
             let _ = scope
                 .spawn(move || net::enter(supervisor).map(|()| drop(TcpStream::connect(address))));
         }
@@ -111,7 +108,7 @@ fn newer(package: &Path, scratch: &Path) -> Result<Vec<u8>> {
     std::fs::read(scratch.join("newer.deb")).context("read the newer package")
 }
 
-/// The numbers of the processes that matter.
+/// The PIDs of the processes that matter.
 struct Processes {
     agent: String,
     others: Vec<String>,

@@ -13,8 +13,8 @@ pub const SCENARIO: Scenario = Scenario {
     run,
 };
 
-/// Writes down when the agent has which file of the volume open (DRBD's major number is 147), while two ask it for its
-/// databases' logs, as `split-brain show` does.
+/// Records when the agent has which file of the volume open (DRBD's major number is 147), while two clients ask it for
+/// its databases' logs, as `split-brain show` does.
 const WATCH: &str = r#"cat >/run/watch.pl <<'PERL'
 use IO::Socket::UNIX;
 use Time::HiRes qw(time sleep);
@@ -68,7 +68,7 @@ fn run(stage: &mut Stage) -> Result<()> {
     stage.check_writes()
 }
 
-/// Moves the voter, once it was seen that the agent which has it is on the volume now and then.
+/// Moves the voter, after the watcher has seen its agent access the volume.
 fn while_watched(lab: &Lab, from: Node, to: Node) -> Result<()> {
     wait::until("the agent to be seen on the volume", COMMAND, || {
         let seen = lab.sh(from, "cat /run/touched 2>/dev/null | wc -l", COMMAND)?;

@@ -13,8 +13,7 @@ pub const SCENARIO: Scenario = Scenario {
     run,
 };
 
-/// Three reads in vain, 10 s apart, the way down and up again on either node. Far above what it takes
-/// on a machine that does nothing else.
+/// Covers three failed reads 10 s apart, the release, and a start on either node. An idle host needs far less.
 const BOUND: Duration = Duration::from_secs(240);
 
 fn run(stage: &mut Stage) -> Result<()> {
@@ -31,7 +30,7 @@ fn run(stage: &mut Stage) -> Result<()> {
     let first = match first {
         Ok(first) => first,
         Err(error) => {
-            // For whoever goes on with this lab.
+            // Keep the lab usable for the next scenario.
             let _ = service::signal(lab, voter, service::DATASTORE, "CONT");
             return Err(error);
         }
@@ -41,7 +40,7 @@ fn run(stage: &mut Stage) -> Result<()> {
         progress::seconds(first.acked.duration_since(stopped).unwrap_or_default())
     );
     let now = agent::voter(lab, SETTLE)?;
-    // Killed on the way down, stopped as it was, so that nobody had to be fenced for it.
+    // The release killed the stopped process, so no node had to be fenced.
     super::whole_again(lab, now, &before, 0)?;
     ensure!(
         lab.status()?.nodes.iter().all(|node| node.on),

@@ -1,5 +1,5 @@
-//! Each node is in a zone of its own. k8sd starts a database again that has the failure domain of another one: after
-//! a takeover that would be a second outage.
+//! Each node is in a zone of its own. k8sd restarts a database that has another zone's failure domain: after a takeover
+//! that would be a second outage.
 
 use super::{COMMAND, SETTLE};
 use crate::client::Lab;
@@ -8,17 +8,15 @@ use crate::wait::{self, Seen};
 use anyhow::{Context as _, Result, ensure};
 use sha2::{Digest as _, Sha256};
 
-/// What k8sd reads in both databases' directories.
+/// Prints the failure domains that k8sd reads in both databases' directories.
 const DOMAINS: &str = "cd /var/snap/k8s/common/var/lib
     for dir in k8s-dqlite k8sd/state/database; do cat $dir/failure-domain; echo; done";
 
-/// What the k8sd that runs here has said.
+/// Prints the log of the running k8sd.
 const SAID: &str = "journalctl -o cat _PID=$(systemctl show -P MainPID snap.k8s.k8sd)";
 
-/// The databases here have this node's failure domain, k8sd has seen so, and has started none for it since the boot.
-///
-/// # Errors
-/// When one has another.
+/// Checks that the databases have this node's failure domain, and that k8sd has seen it and restarted neither for it
+/// since the boot.
 pub fn kept(lab: &Lab, node: Node) -> Result<()> {
     wait::until(
         &format!("k8sd on {node} to look at its zone"),
@@ -49,7 +47,7 @@ pub fn kept(lab: &Lab, node: Node) -> Result<()> {
     Ok(())
 }
 
-/// As k8sd makes it of the zone, which is called like the node.
+/// The failure domain that k8sd derives from the zone, which is named after the node.
 fn domain(node: Node) -> Result<u64> {
     let digest = Sha256::digest(node.name());
     let first = digest.first_chunk().context("a digest of no length")?;

@@ -19,7 +19,7 @@ const OUTLETS: [&str; 2] = ["a", "b"];
 pub(super) struct Outlets(BTreeSet<(Node, String)>);
 
 impl Outlets {
-    /// Whether the node still has power then.
+    /// Switches an outlet. Returns whether the node still has power.
     fn switch(&mut self, node: Node, outlet: &str, on: bool) -> bool {
         let key = (node, outlet.to_owned());
         if on {
@@ -34,7 +34,7 @@ impl Outlets {
         !self.0.contains(&(node, outlet.to_owned()))
     }
 
-    /// Somebody switches the node on, and so its outlets.
+    /// Switches the node's outlets on, as switching the node on does.
     pub(super) fn reset(&mut self, node: Node) {
         self.0.retain(|(other, _)| *other != node);
     }
@@ -74,7 +74,7 @@ fn obey(shared: &Arc<Shared>, by: Node, action: &str, target: &str) -> Result<i3
     let (node, outlet) = parse(target)?;
     let boot = || drop(shared.orders.send(Order::Boot(node, Vec::new(), None)));
     match (action, outlet) {
-        // What fence agents answer: 0 on, 2 off.
+        // The exit codes of fence agents: 0 on, 2 off.
         ("status", None) => {
             return Ok(if shared.machine(node).status().on {
                 0
@@ -117,7 +117,7 @@ fn obey(shared: &Arc<Shared>, by: Node, action: &str, target: &str) -> Result<i3
     Ok(0)
 }
 
-/// Ends the node's kernel, and notes it. Whether a fenced node is started again.
+/// Ends the node's kernel and records the fencing. Returns whether a fenced node is started again.
 fn cut(shared: &Arc<Shared>, by: Node, action: &str, target: Node) -> Result<bool> {
     let at = SystemTime::now().duration_since(UNIX_EPOCH);
     let start = Instant::now();

@@ -1,4 +1,4 @@
-//! One node's kernel: started, listened to, ended.
+//! Starts, monitors and ends one node's kernel.
 
 use super::protocol::{Event, NodeStatus, Spec};
 use crate::cluster::{LINKS, Node, PREFIX};
@@ -54,7 +54,7 @@ impl Kernel {
         self.pump();
     }
 
-    /// Puts on the line what it has room for. Never blocks: the socket holds more than the window.
+    /// Sends the waiting records that fit the window. Never blocks: the socket holds more than the window.
     fn pump(&mut self) {
         while let Some(record) = self.waiting.front() {
             if self.under_way + record.len() > WINDOW {
@@ -71,7 +71,7 @@ impl Kernel {
 /// Why a kernel is no longer there.
 #[derive(Debug, PartialEq, Eq)]
 pub enum End {
-    /// It asked for a reboot.
+    /// The kernel asked for a reboot.
     Reboot,
     /// Anything else.
     Off,
@@ -109,13 +109,11 @@ impl Machine {
         self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Which node this is.
     #[must_use]
     pub const fn node(&self) -> Node {
         self.node
     }
 
-    /// What is known about it.
     #[must_use]
     pub fn status(&self) -> NodeStatus {
         let state = self.lock();
@@ -128,11 +126,8 @@ impl Machine {
         }
     }
 
-    /// Starts the kernel. Must be called from the supervisor's main thread: the kernel dies with
-    /// the thread that started it. The returned parts go to [`Machine::attend`] in a thread.
-    ///
-    /// # Errors
-    /// When it runs already, or the host refuses.
+    /// Starts the kernel. Must be called from the supervisor's main thread: the kernel dies with the thread that
+    /// started it. The returned parts go to [`Machine::attend`] in a thread. Fails when the kernel runs already.
     pub fn start(&self, spec: &Spec, words: &[String]) -> Result<(Child, UnixStream)> {
         let mut state = self.lock();
         if state.kernel.is_some() {
@@ -263,7 +258,7 @@ impl Machine {
         let mut state = self.lock();
         let cut = state.kernel.take().is_some_and(|k| k.cut);
         let code = status.ok().and_then(|s| s.code());
-        // User Mode Linux exits 0 in both cases; its last words tell them apart.
+        // User Mode Linux exits 0 in both cases; its last console lines tell them apart.
         let rebooted = !cut && last_words(console).contains("reboot: Restarting system");
         let end = if rebooted { End::Reboot } else { End::Off };
         let why = match (cut, rebooted, code) {
@@ -287,9 +282,6 @@ impl Machine {
     }
 
     /// Power cut. Returns once every process of the kernel is gone; at once if it is off already.
-    ///
-    /// # Errors
-    /// When it does not die.
     pub fn cut(&self) -> Result<()> {
         let mut state = self.lock();
         let boots = state.boots;
@@ -327,10 +319,8 @@ impl Machine {
         }
     }
 
-    /// Starts a job in the node: `orders` makes its records from the job's number.
-    ///
-    /// # Errors
-    /// When the node is off or its hands have not reported yet.
+    /// Starts a job in the node: `orders` makes its records from the job's number. Fails when the node is off or its
+    /// guest service is not ready.
     pub fn submit(
         &self,
         orders: impl FnOnce(u32) -> Vec<ToGuest>,

@@ -37,7 +37,7 @@ struct Facts {
     outlets: fencing::Outlets,
 }
 
-/// For the main thread.
+/// A request to the main thread.
 enum Order {
     Boot(Node, Vec<String>, Option<Sender<Result<()>>>),
     Shutdown(Option<Sender<()>>),
@@ -54,9 +54,6 @@ impl Shared {
 }
 
 /// Takes the instance's lock; `None` when a supervisor holds it.
-///
-/// # Errors
-/// When the lock file cannot be made.
 pub fn try_lock(dir: &Path) -> Result<Option<nix::fcntl::Flock<File>>> {
     let path = dir.join("lock");
     let file = File::options()
@@ -71,11 +68,8 @@ pub fn try_lock(dir: &Path) -> Result<Option<nix::fcntl::Flock<File>>> {
     }
 }
 
-/// The supervisor's whole life. Says `ready` on standard output. Standard input is its lifeline: at
-/// its end the lab ends too, unless a byte came before, which lets the lab stay.
-///
-/// # Errors
-/// When the instance cannot be set up.
+/// Runs the supervisor, and prints `ready` on standard output. Standard input is the lifeline: its end ends the lab,
+/// unless a byte came first.
 pub fn main(dir: &Path) -> Result<()> {
     nix::unistd::setsid().context("leave the terminal")?;
     let spec: Spec =
@@ -150,8 +144,8 @@ pub fn main(dir: &Path) -> Result<()> {
     Ok(())
 }
 
-/// Makes the socket, and its directory. Another lab that ends removes the directory when it is empty:
-/// between the two it may go again.
+/// Creates the socket and its directory. Another lab removes the empty directory when it ends, possibly between these
+/// two steps.
 fn listen(socket: &Path) -> Result<UnixListener> {
     wait::quietly("the socket", Duration::from_secs(5), || {
         if let Some(parent) = socket.parent() {

@@ -1,4 +1,4 @@
-//! What the supervisor is asked and answers: one JSON value a line over its socket.
+//! The supervisor's requests and replies: one JSON value a line over its socket.
 
 use crate::cluster::Node;
 use anyhow::{Context, Result};
@@ -6,14 +6,14 @@ use serde::{Deserialize, Serialize};
 use std::io::{BufRead, Write};
 use std::path::PathBuf;
 
-/// What an instance is made of; given to the supervisor at its start.
+/// An instance's specification; given to the supervisor at its start.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub struct Spec {
     /// The User Mode Linux program.
     pub kernel: PathBuf,
-    /// The library to preload into it.
+    /// The library to preload into the kernel.
     pub preload: PathBuf,
-    /// Its C library and loader.
+    /// The kernel's C library and loader.
     pub libraries: PathBuf,
     /// Memory of each node, in MiB.
     pub memory: u32,
@@ -21,14 +21,13 @@ pub struct Spec {
     pub instance: String,
     /// The instance's directory.
     pub dir: PathBuf,
-    /// Its socket.
+    /// The supervisor's socket.
     pub socket: PathBuf,
 }
 
-/// A question or order.
 #[derive(Debug, Serialize, Deserialize)]
 pub enum Request {
-    /// What is there.
+    /// Report the instance's state.
     Status,
     /// Start a program in a node. The connection then carries [`Input`] one way and [`Event`] the other.
     Run {
@@ -39,7 +38,7 @@ pub enum Request {
         /// Send a file's content instead; `argv` is its path alone.
         read: bool,
     },
-    /// Start a node that is off, with more words on its kernel's command line.
+    /// Start a node that is off, with more arguments on its kernel's command line.
     Boot(String, Vec<String>),
     /// Power cut: answers once the node's kernel is dead.
     Cut(String),
@@ -58,7 +57,6 @@ pub enum Request {
 /// Answer to all but [`Request::Run`].
 #[derive(Debug, Serialize, Deserialize)]
 pub enum Reply {
-    /// Done.
     Done,
     /// Not done, and why.
     Failed(String),
@@ -66,7 +64,7 @@ pub enum Reply {
     Status(Status),
 }
 
-/// What the supervisor knows.
+/// The supervisor's view of the instance.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub struct Status {
     /// Process id of the supervisor; its network namespace is the lab's.
@@ -84,15 +82,14 @@ pub struct Status {
 /// One node as the supervisor sees it.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub struct NodeStatus {
-    /// Its name.
     pub name: String,
     /// Whether its kernel runs.
     pub on: bool,
-    /// Boot id, once its hands have reported.
+    /// Boot id, once the guest service has reported.
     pub boot_id: Option<String>,
-    /// How often it was started.
+    /// How often the node was started.
     pub boots: u32,
-    /// Why it is off.
+    /// Why the node is off.
     pub off_because: Option<String>,
 }
 
@@ -116,7 +113,6 @@ pub struct Fencing {
 pub enum Input {
     /// Bytes for standard input; none closes it.
     Stdin(Vec<u8>),
-    /// A signal.
     Signal(i32),
 }
 
@@ -127,16 +123,13 @@ pub enum Event {
     Out(Vec<u8>),
     /// Standard error.
     Err(Vec<u8>),
-    /// The end.
+    /// The program's exit code.
     Exit(i32),
     /// The node died, or was not there to begin with.
     Lost(String),
 }
 
 /// Writes one value and its newline.
-///
-/// # Errors
-/// When the connection is broken.
 pub fn send<T: Serialize>(to: &mut impl Write, value: &T) -> Result<()> {
     let mut line = serde_json::to_vec(value).context("write a message")?;
     line.push(b'\n');
@@ -144,9 +137,6 @@ pub fn send<T: Serialize>(to: &mut impl Write, value: &T) -> Result<()> {
 }
 
 /// Reads one value; `None` at the end of the connection.
-///
-/// # Errors
-/// When the connection is broken or the value is none of ours.
 pub fn receive<T: for<'a> Deserialize<'a>>(from: &mut impl BufRead) -> Result<Option<T>> {
     let mut line = String::new();
     if from

@@ -13,9 +13,6 @@ use std::sync::Arc;
 use std::sync::mpsc::channel;
 
 /// Serves a client until it hangs up.
-///
-/// # Errors
-/// When the connection breaks in mid-message.
 pub fn serve(shared: &Arc<Shared>, connection: UnixStream) -> Result<()> {
     let mut output = connection.try_clone()?;
     let mut input = BufReader::new(connection);
@@ -130,7 +127,7 @@ fn run(
                 Input::Signal(signal) => machine.tell(&ToGuest::Kill(id, signal)),
             }
         }
-        // The client is gone; what it started must not stay. After the end this hits nothing.
+        // The client is gone, so its program must end. The signal is harmless if the program has ended.
         machine.tell(&ToGuest::Kill(id, SIGKILL));
     });
     for event in events {

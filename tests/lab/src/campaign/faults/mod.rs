@@ -1,5 +1,4 @@
-//! The faults: each a function that hurts the cluster and takes its hand away again. What the cluster makes of
-//! it is not their business.
+//! The faults. Each function injects one fault and removes it again, without checking the cluster's reaction.
 
 mod network;
 mod node;
@@ -12,15 +11,14 @@ use anyhow::{Context, Result};
 
 /// One way to hurt a cluster.
 pub struct Fault {
-    /// Its name, for `--fault`.
+    /// The name for `--fault`.
     pub name: &'static str,
-    /// What it does, in words.
+    /// A description.
     pub does: &'static str,
-    /// Does it. What is left to chance comes from the scene's dice alone.
+    /// Injects the fault. All randomness comes from the scene's generator.
     pub strike: fn(&mut Scene) -> Result<()>,
 }
 
-/// All of them.
 pub static FAULTS: [Fault; 30] = [
     power::VOTER_CUT,
     power::SPARE_CUT,
@@ -54,10 +52,7 @@ pub static FAULTS: [Fault; 30] = [
     typed::UPGRADED,
 ];
 
-/// Those of these names, or all.
-///
-/// # Errors
-/// When there is none of a name; says which there are.
+/// The named faults, or all. The error for an unknown name lists the known ones.
 pub fn choose(names: &[String]) -> Result<Vec<&'static Fault>> {
     if names.is_empty() {
         return Ok(FAULTS.iter().collect());

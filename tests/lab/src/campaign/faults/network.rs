@@ -109,7 +109,7 @@ fn healed(scene: &Scene) -> Result<()> {
     Ok(())
 }
 
-/// Drops packets of the peer's on these nodes, for a while: all, or those of one of the matches.
+/// Drops the peer's packets on these nodes for a while: all packets, or those that fit one of the matches.
 fn dropped(scene: &mut Scene, nodes: &[Node], what: &str, matches: &str) -> Result<()> {
     for node in nodes {
         scene.say(format!("{node} drops {what}"));

@@ -1,4 +1,4 @@
-//! What else can go wrong in a machine.
+//! Other faults within a node.
 
 use super::Fault;
 use crate::trouble;
@@ -10,11 +10,11 @@ pub const CLOCK: Fault = Fault {
         let node = scene.any();
         let by = scene.dice.i64(5..7200) * if scene.dice.bool() { 1 } else { -1 };
         scene.say(format!("the clock of {node} jumps by {by} s"));
-        // Once back it is as right as before, for whatever happened in between.
+        // The jump is relative, so jumping back restores the clock however much time has passed.
         let jump = |by: i64| format!("date --set=\"@$(($(date +%s) + {by}))\" >/dev/null");
         if scene.sh(node, &jump(by))? {
             scene.pause(5.0, 60.0);
-            // A reboot has set it, too.
+            // A reboot also resets the clock.
             scene.sh(node, &jump(-by))?;
             scene.say(format!("the clock of {node} is right again"));
         }
@@ -33,7 +33,7 @@ pub const FULL: Fault = Fault {
             _ => (voter, "/mnt/drbd0"),
         };
         scene.say(format!("{path} of {node} fills up"));
-        // Full but for what others free at the same time.
+        // The disk is full except for blocks that other processes free meanwhile.
         match trouble::fill(scene.lab, node, path) {
             Ok(()) => scene.say(format!("{path} of {node} is full")),
             Err(error) => scene.say(format!("{path} of {node} is not quite full: {error:#}")),
@@ -55,7 +55,7 @@ pub const STALLED: Fault = Fault {
         let node = scene.any();
         let seconds = scene.dice.u32(2..40);
         scene.say(format!("the disk of {node} takes no write for {seconds} s"));
-        // One shell for all of it: nothing could be started meanwhile that writes before it runs.
+        // One shell freezes and thaws: a command that writes before it runs could not start in between.
         let stall = format!("{ALONE}; fsfreeze --freeze /; sleep {seconds}; fsfreeze --unfreeze /");
         scene.sh(node, &stall)?;
         scene.say(format!("the disk of {node} takes writes again"));
@@ -88,7 +88,7 @@ pub const SLUGGISH: Fault = Fault {
 /// data (drbd_int.h), and the rate is in percent.
 const FAULTS: &str = "/sys/module/drbd/parameters";
 
-/// DRBD does not take a disk back by itself that has had errors.
+/// DRBD does not reattach a disk by itself after errors.
 const ATTACH: &str = "drbdadm dstate r0 | grep -q ^Diskless && drbdadm attach r0 || true";
 
 pub const FAILING: Fault = Fault {
@@ -105,7 +105,7 @@ pub const FAILING: Fault = Fault {
             "{rate} % of what DRBD reads and writes fails on {node}"
         ));
         let fail = format!("echo 63 >{FAULTS}/enable_faults; echo {rate} >{FAULTS}/fault_rate");
-        // Another disk is in, or the cable.
+        // Simulates a replaced disk or cable.
         let mend = format!("echo 0 >{FAULTS}/fault_rate; {ATTACH}");
         scene.for_a_while(node, &fail, (1.0, 40.0), &mend)?;
         scene.say(format!("the disk of {node} is as good as new"));
@@ -113,8 +113,8 @@ pub const FAILING: Fault = Fault {
     },
 };
 
-/// ext4 is never written again where a file was open that had been deleted; the kernel says so, and a person reboots.
-/// The rest is done after that.
+/// ext4 refuses a read-write remount if a deleted file was open. The kernel logs that, and an administrator reboots.
+/// The rest of the repair follows the reboot.
 const REBOOT: &str = "{ ! dmesg | grep -q 'RDWR because of unprocessed orphan' || systemctl reboot --force; exit 1; }";
 
 pub const READ_ONLY: Fault = Fault {

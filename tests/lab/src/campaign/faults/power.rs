@@ -51,7 +51,7 @@ pub const SURVIVOR_CUT: Fault = Fault {
     strike: |scene| {
         let voter = scene.voter;
         scene.cut(voter)?;
-        // From the first word of Corosync to the first write.
+        // The range lasts from Corosync's first message to the first write.
         scene.pause(8.0, 45.0);
         scene.cut(voter.peer())?;
         let first = scene.any();
@@ -94,8 +94,8 @@ pub const SHUT_DOWN: Fault = Fault {
         scene.pause(0.0, 40.0);
         scene.sh(first.peer(), "systemctl poweroff --no-block")?;
         for (node, before) in before {
-            // One that does not go down is fenced, or hangs: whoever waits for it sees what comes of it. One that was
-            // being rebooted is up again, and stays so.
+            // A node that does not go down is fenced or hangs; a later wait sees the outcome. A node that was being
+            // rebooted is up again and stays up.
             let _ = wait::quietly(&format!("{node} to go down"), DOWN, || {
                 let (on, starts) = starts(scene, node);
                 Ok(match on && starts == before {
@@ -119,7 +119,7 @@ fn starts(scene: &Scene, node: Node) -> (bool, u32) {
         .map_or((false, 0), |one| (one.on, one.boots))
 }
 
-/// The power is back, before anybody has noticed or long after.
+/// Restores the power, either before the cluster notices the cut or long after.
 fn back(scene: &mut Scene, node: Node) -> Result<()> {
     scene.pause(0.0, 60.0);
     scene.boot(node)

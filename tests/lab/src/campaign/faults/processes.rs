@@ -1,11 +1,11 @@
-//! Signals to everything that takes part.
+//! Signals to every process involved.
 
 use super::super::scene::Scene;
 use super::Fault;
 use crate::cluster::Node;
 use anyhow::Result;
 
-/// What a signal may hit: how it is called, and how its process is found.
+/// The targets of signals: a name, and the command that finds the process.
 const VICTIMS: [(&str, &str); 13] = [
     (
         "the agent",
@@ -38,7 +38,7 @@ pub const PAUSED: Fault = Fault {
     strike: |scene| {
         let (node, what, find) = victim(scene);
         scene.say(format!("{what} on {node} stands still"));
-        // By its number: another one that was started meanwhile is not meant.
+        // The PID excludes any process that is started meanwhile.
         let pid = scene.ask(node, find);
         signal(scene, node, "STOP", &pid)?;
         scene.pause(0.5, 60.0);
@@ -83,7 +83,7 @@ fn struck(scene: &mut Scene, name: &str) -> Result<()> {
     signal(scene, node, name, &pid)
 }
 
-/// To whoever has that number, if anybody has: a spare runs no API server at times.
+/// Signals the process with this PID, if any: a spare sometimes runs no API server.
 fn signal(scene: &Scene, node: Node, name: &str, pid: &str) -> Result<()> {
     if ["", "0"].contains(&pid) {
         scene.say("there is no such process");

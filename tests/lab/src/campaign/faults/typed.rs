@@ -1,4 +1,4 @@
-//! What people type, at any time.
+//! Commands that an administrator may type at any time.
 
 use super::Fault;
 use crate::scenario::upgraded;
@@ -11,7 +11,7 @@ pub const MOVED: Fault = Fault {
     strike: |scene| {
         let to = scene.voter.peer();
         scene.say(format!("two-node-ha move {to}"));
-        // What it says when the move cannot be is for a person, who may try again later.
+        // A refused move is no failure: an administrator can try again later.
         if scene.sh(to, &format!("two-node-ha move {to} || true"))? {
             scene.say("the move has ended");
         }
@@ -26,7 +26,7 @@ pub const MOVE_CUT: Fault = Fault {
         let to = scene.voter.peer();
         let typed = scene.any();
         scene.say(format!("two-node-ha move {to}, on {typed}"));
-        // Beside it, so that the cut can come at any moment of it.
+        // The move runs in the background, so that the cut can hit it at any moment.
         let start = format!("systemd-run --collect --quiet two-node-ha move {to}");
         scene.sh(typed, &start)?;
         scene.pause(0.0, 20.0);
@@ -56,7 +56,7 @@ pub const TYPO: Fault = Fault {
     strike: |scene| {
         let node = scene.any();
         scene.say(format!("a typo in the TOML file of {node}"));
-        // Nobody can save a file where another fault has filled the disk, or made it read-only; and only there.
+        // Saving the file may fail only if another fault has filled the disk or made it read-only.
         let break_it = format!(
             "cp -p {CONFIGURATION} {CONFIGURATION}.whole && echo 'this line = is [ nonsense' >>{CONFIGURATION} || {{
                 rm -f {CONFIGURATION}.whole
@@ -74,7 +74,7 @@ pub const TYPO: Fault = Fault {
             scene.sh(node, "systemctl restart two-node-ha-k8s.service || true")?;
         }
         scene.pause(0.0, 30.0);
-        // As the runbook has it.
+        // The repair follows the runbook.
         let mend = format!(
             "if [ -e {CONFIGURATION}.whole ]; then
                 mv {CONFIGURATION}.whole {CONFIGURATION}

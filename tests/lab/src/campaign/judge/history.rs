@@ -1,8 +1,7 @@
-//! What the acknowledgements say about each other.
+//! Checks that the acknowledgements are consistent with each other.
 //!
-//! The datastore numbers its writes, and tells the number with each acknowledgement: its revision. One log gives
-//! each number once, and a higher one to whatever comes later. Where two voters take writes, each goes on with its
-//! own log from where they have parted, and both give the same numbers.
+//! The datastore numbers its writes, and each acknowledgement carries that revision. One log assigns each revision
+//! once, in ascending order. If two voters accept writes, their logs diverge and both assign the same revisions.
 
 use crate::demo::writer::Ack;
 use std::collections::HashMap;
@@ -24,7 +23,7 @@ pub fn forked(acks: &[Ack]) -> Vec<String> {
     found
 }
 
-/// Writes whose revision is lower than that of one that was acknowledged before they were sent.
+/// Writes with a lower revision than a write that was acknowledged before they were sent.
 #[must_use]
 pub fn disordered(acks: &[Ack]) -> Vec<String> {
     let mut sent: Vec<&Ack> = acks.iter().collect();

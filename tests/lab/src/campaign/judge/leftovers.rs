@@ -1,4 +1,4 @@
-//! What is there that was not there before: constraints, rules, marks, copies, tarballs, failed units.
+//! Finds the leftovers of a round: constraints, rules, marks, copies, tarballs, failed units.
 
 use super::super::record::Agent;
 use crate::client::Lab;
@@ -9,7 +9,7 @@ use std::time::Duration;
 
 const LOOK: Duration = Duration::from_secs(120);
 
-/// One line for each thing that could stay behind. Numbers in names change from one to the next: each is a `#`.
+/// Prints one line for each possible leftover. Numbers in names vary, so each becomes `#`.
 const LIST: &str = r##"
 # Apart, since of a pipe only the end may fail.
 constraints=$(cibadmin -Q -o constraints)
@@ -24,32 +24,32 @@ systemctl list-units --failed --plain --no-legend | sed 's/ .*//; s/^/failed uni
 grep -E ' /mnt| /opt| /var/snap' /proc/mounts | cut -d' ' -f1,2 | sed 's/^/mounted: /'
 "##;
 
-/// What comes with the first trouble and is kept on purpose, within limits of its own.
+/// Files that appear with the first fault and are kept on purpose, each within its own limit.
 const KEPT: [&str; 8] = [
     // When both copies of the volume were compared last.
     "/var/lib/two-node-ha/trust.json",
     // One for each boot of a service.
     "/tmp/systemd-private-",
     "/var/tmp/systemd-private-",
-    // Whoever holds a lock is alive; the file itself says nothing.
+    // A lock ends with its holder; the file itself means nothing.
     "/run/two-node-ha/fence.",
     // Databases that were replaced: the newest few.
     "/var/lib/two-node-ha/quarantine",
     // How this node became the voter, for `status`.
     "/var/lib/two-node-ha/takeover.json",
-    // What a resync was about to overwrite: as many as the configuration says.
+    // Copies made before a resync, up to the configured number.
     "/opt/.two-node-ha-copies",
-    // What DRBD's handlers have said and the agent has read.
+    // Events from DRBD's handlers that the agent has read.
     "/var/lib/two-node-ha/events",
 ];
 
-/// What has no place in a cluster that is whole, even before the first round: it decides who may be promoted.
+/// Entries that restrict promotion. A healthy cluster has none, even before the first round.
 const NEVER: [&str; 2] = [
     "constraint id=\"cli-",
     "constraint id=\"drbd-fence-by-handler",
 ];
 
-/// What an agent needs: memory in KiB, files, threads, and the disk's use.
+/// An agent's resource use: memory in KiB, files, threads, and the disk's use.
 const AGENT: &str = r#"
 pid=$(systemctl show -P MainPID two-node-ha-k8s.service)
 awk '/^VmRSS|^Threads/ { print $2 }' /proc/$pid/status
@@ -60,10 +60,7 @@ df --output=used / | tail -n 1
 /// How many there are of each thing.
 pub type Things = BTreeMap<String, usize>;
 
-/// What is on both nodes now.
-///
-/// # Errors
-/// When a node does not tell.
+/// Lists the possible leftovers on both nodes.
 pub fn list(lab: &Lab) -> Result<[Things; 2]> {
     let of = |node: Node| -> Result<Things> {
         let text = lab
@@ -74,8 +71,8 @@ pub fn list(lab: &Lab) -> Result<[Things; 2]> {
     Ok([of(Node::One)?, of(Node::Two)?])
 }
 
-/// What there is now and was not before, or more of it. A node may have what the other one had: they change their
-/// roles.
+/// The entries that are new or more numerous than before. A node may have its peer's earlier entries, because the nodes
+/// swap roles.
 #[must_use]
 pub fn new(before: &[Things; 2], now: &[Things; 2]) -> Vec<String> {
     let had = |name: &str| {
@@ -109,7 +106,7 @@ fn names(text: &str) -> Things {
     things
 }
 
-/// With `#` in the place of each number.
+/// Replaces each number with `#`.
 fn numberless(line: &str) -> String {
     let mut name = String::new();
     for letter in line.chars() {
@@ -122,10 +119,7 @@ fn numberless(line: &str) -> String {
     name
 }
 
-/// What both agents need.
-///
-/// # Errors
-/// When a node does not tell.
+/// The resource use of both agents.
 pub fn agents(lab: &Lab) -> Result<Vec<Agent>> {
     let of = |node: Node| -> Result<Agent> {
         let said = lab.sh(node, AGENT, LOOK).context("look at the agent")?;
@@ -161,13 +155,13 @@ mod tests {
         ];
         assert_eq!(new(&before, &now), ["hatwo: rule b"]);
         assert!(new(&now, &before).is_empty());
-        // A bar that was there from the beginning is none that may stay.
+        // A ban on promotion is a leftover even if it existed from the start.
         let bar = [
             set(&["constraint id=\"cli-ban-fs_res-on-hatwo\""]),
             set(&[]),
         ];
         assert_eq!(new(&bar, &bar).len(), 1);
-        // Each with a number of its own, and one more each time.
+        // The names differ only in their numbers, and their count grows.
         let more = [set(&["/tmp/x-18", "/tmp/x-19"]), set(&[])];
         assert_eq!(
             new(&before, &more),

@@ -1,5 +1,4 @@
-//! The judge: goes by what clients were told, and by what is there afterwards; never by what the project's own
-//! programs say of themselves.
+//! Judges a round by the clients' acknowledgements and the state afterwards, never by the product's own reports.
 
 pub mod history;
 pub mod leftovers;

@@ -1,4 +1,4 @@
-//! What came of a campaign: a table for the terminal, the same as JSON, and a page with each round.
+//! A campaign's results: a table for the terminal, the same as JSON, and a page with each round.
 
 mod page;
 
@@ -9,17 +9,16 @@ use super::record::Record;
 use serde::Serialize;
 use std::fmt::Write as _;
 
-/// Rounds with two faults are told apart: whose outage it was, nobody can say.
+/// Rounds with two faults get their own row, because their outage cannot be attributed to either fault.
 const TWO: &str = "two at once";
 
-/// What came of one fault.
+/// The results of one fault.
 #[derive(Debug, Default, PartialEq, Serialize)]
 pub struct Row {
-    /// Its name.
     pub fault: String,
-    /// What it does.
+    /// The fault's description.
     pub does: String,
-    /// How often it was played.
+    /// How often the fault was played.
     pub rounds: usize,
     /// Acknowledged writes that were lost.
     pub lost: usize,
@@ -33,16 +32,13 @@ pub struct Row {
     pub broken: usize,
     /// Seconds without an acknowledged write.
     pub outage: Spread,
-    /// Seconds until the cluster was whole.
+    /// Seconds until the cluster was healthy.
     pub whole_after: Spread,
 }
 
-/// The middle one and the worst.
 #[derive(Debug, Default, PartialEq, Serialize)]
 pub struct Spread {
-    /// Half are below.
     pub median: f64,
-    /// None is above.
     pub worst: f64,
 }
 
@@ -100,7 +96,7 @@ fn row(name: &str, does: &str, records: &[&Record]) -> Row {
     }
 }
 
-/// For a terminal.
+/// Formats the rows for a terminal.
 #[must_use]
 pub fn text(rows: &[Row]) -> String {
     let mut text = format!(

@@ -1,4 +1,4 @@
-//! The page: one file that needs no other, for a browser or a mail.
+//! The page: one self-contained file, for a browser or a mail.
 
 use super::{Row, text};
 use crate::campaign::record::Record;

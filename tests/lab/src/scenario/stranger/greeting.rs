@@ -11,7 +11,7 @@ use std::time::Duration;
 
 /// `drbd.port` of the lab's cluster.
 const PORT: u16 = 7788;
-/// DRBD looks for its dead peer for ten seconds at a time before it answers whoever has come meanwhile.
+/// DRBD looks for its dead peer for ten seconds at a time before it answers incoming connections.
 const PATIENCE: Duration = Duration::from_secs(60);
 
 /// `DRBD_MAGIC`, before both have said which versions they speak.
@@ -29,19 +29,17 @@ const CONNECTION_FEATURES: u16 = 0xfffe;
 const AUTH_CHALLENGE: u16 = 0x10;
 const PROTOCOL: u16 = 0x0b;
 
-/// What a node makes of a stranger that speaks DRBD.
+/// A node's reaction to a stranger that speaks DRBD.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Answer {
-    /// It asked for the secret, said nothing else, and hung up.
+    /// The node asked for the secret, sent nothing else, and hung up.
     Refused,
-    /// It took him for its peer.
+    /// The node accepted the stranger as its peer.
     TakenForThePeer,
 }
 
-/// Speaks to the node's DRBD from the lab's own address, which is neither node's.
-///
-/// # Errors
-/// When the node does not answer as DRBD 8.4 does.
+/// Speaks to the node's DRBD from the lab's own address, which is neither node's. Fails when the node does not answer
+/// as DRBD 8.4 does.
 pub fn greet(supervisor: u32, node: Node) -> Result<Answer> {
     let speaking = std::thread::spawn(move || {
         net::enter(supervisor)?;
@@ -52,7 +50,7 @@ pub fn greet(supervisor: u32, node: Node) -> Result<Answer> {
             stream.set_read_timeout(Some(PATIENCE))?;
             Ok(stream)
         };
-        // DRBD takes them in this order.
+        // DRBD accepts the connections in this order.
         let mut data = connect()?;
         data.write_all(&header(INITIAL_DATA, 0))?;
         let mut meta = connect()?;
@@ -86,7 +84,7 @@ fn shake_hands(data: &mut (impl Read + Write)) -> Result<Answer> {
     data.write_all(&ours)?;
     match next(data)? {
         Some(PROTOCOL) => Ok(Answer::TakenForThePeer),
-        // He has nothing to answer.
+        // The stranger cannot answer the challenge.
         Some(AUTH_CHALLENGE) => match next(data)? {
             None => Ok(Answer::Refused),
             Some(more) => bail!("after the question for the secret it said {more:#06x}"),
@@ -95,7 +93,7 @@ fn shake_hands(data: &mut (impl Read + Write)) -> Result<Answer> {
     }
 }
 
-/// The command of the next packet, `p_header100`, whose payload is passed over; nothing where it hung up.
+/// The command of the next packet (`p_header100`), skipping its payload; `None` if the node hung up.
 fn next(data: &mut impl Read) -> Result<Option<u16>> {
     let mut header = [0; 16];
     match data.read_exact(&mut header) {
@@ -121,7 +119,7 @@ mod tests {
     use super::*;
     use std::os::unix::net::UnixStream;
 
-    /// A DRBD that says this after the versions, and hangs up.
+    /// A DRBD that sends these packets after the versions, and hangs up.
     fn greeted(then: &[(u16, usize)]) -> Result<Answer> {
         let (mut ours, mut node) = UnixStream::pair().unwrap();
         let mut says = [
