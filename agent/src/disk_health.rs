@@ -27,8 +27,8 @@ impl std::fmt::Display for DiskTrouble {
         match self.fault {
             Fault::Full => write!(
                 f,
-                "{whose} file system of {directory} is full: make room there (`df -h {directory}`; \
-                 `du -x` tells by what)"
+                "{whose} file system of {directory} is full: make room there (`df -h {directory}`; `du -x` shows \
+                 what uses it)"
             ),
             Fault::NoInodes => write!(
                 f,
@@ -37,8 +37,8 @@ impl std::fmt::Display for DiskTrouble {
             ),
             Fault::ReadOnly => write!(
                 f,
-                "{whose} file system of {directory} is read-only: `journalctl -k` tells why; once that \
-                 is mended, `mount -o remount,rw` it or reboot"
+                "{whose} file system of {directory} is read-only: `journalctl -k` shows why; once that is repaired, \
+                 `mount -o remount,rw` it or reboot"
             ),
         }
     }

@@ -55,7 +55,7 @@ impl Failure {
             false => format!("error: {}\n", self.reason),
         };
         if self.denied && !is_root {
-            lines += "help: this needs the rights of root: `sudo two-node-ha …`\n";
+            lines += "help: this needs root privileges: `sudo two-node-ha …`\n";
         }
         lines
     }

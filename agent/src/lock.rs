@@ -40,7 +40,7 @@ impl fmt::Display for LockOwner {
         match (self.pid, &self.unit) {
             (Some(pid), Some(unit)) => write!(f, "process {pid} of {unit}"),
             (Some(pid), None) => write!(f, "process {pid}"),
-            (None, _) => f.write_str("a process that has not said its number"),
+            (None, _) => f.write_str("a process that has not recorded its PID"),
         }
     }
 }
@@ -61,7 +61,7 @@ pub fn take(paths: &Paths, path: &Path) -> io::Result<Result<Lock, LockOwner>> {
     if !other.pid.is_some_and(ended) {
         return Ok(Err(other));
     }
-    tracing::warn!("{other} was killed and has not gone yet; its lock is passed over");
+    tracing::warn!("{other} was killed and has not exited yet; its lock is ignored");
     fs::remove_file(path)?;
     let file = open(path)?;
     // The file is new, and no other process uses it.
@@ -134,7 +134,7 @@ fn write_owner(mut file: File) -> Lock {
         .and_then(|()| file.rewind())
         .and_then(|()| writeln!(file, "{}", std::process::id()));
     if let Err(error) = said {
-        tracing::debug!(%error, "the lock's file does not say whose it is");
+        tracing::debug!(%error, "the lock file does not name its owner");
     }
     Lock { _file: file }
 }

@@ -80,16 +80,16 @@ impl Login {
             // The message of ssh comes first, with the reason.
             let _ = complaining.join();
             return Err(format!(
-                "`ssh {destination}` does not log in. It has to, for this command alone, as root or as somebody \
-                 who may use sudo without a password: --ssh USER@HOST. `ssh {destination} id`, typed by hand, says \
-                 what it lacks"
+                "`ssh {destination}` does not log in. Only this command needs the login, as root or as a user who \
+                 may use sudo without a password: --ssh USER@HOST. `ssh {destination} id`, run by hand, shows what \
+                 is missing"
             ));
         }
         if !login.root {
             succeed(&System::new(), &login.call(&["true"], SUDO)).map_err(|why| {
                 format!(
-                    "`ssh {destination}` logs in as somebody who may not use sudo without a password: --ssh \
-                     root@{}, or allow it there, with `visudo` ({why})",
+                    "`ssh {destination}` logs in as a user who may not use sudo without a password: --ssh root@{}, \
+                     or allow it there, with `visudo` ({why})",
                     login.host
                 )
             })?;

@@ -62,11 +62,11 @@ enum Command {
     Plan(commands::plan::Args),
     /// Move the voter to a node, as planned and without losing a write
     Move(commands::r#move::Args),
-    /// Take a node out of service for a while, or keep Pacemaker's hands off both
+    /// Take a node out of service for a while, or stop Pacemaker from managing both
     #[command(subcommand)]
     Maintenance(commands::maintenance::Command),
     Refresh(commands::refresh::Args),
-    /// Cut a node off for real, by its fence device, and see what comes of it
+    /// Really fence a node, with its fence device, and report the result
     #[command(subcommand)]
     Drill(commands::drill::Command),
     Alone(commands::alone::Args),
@@ -80,10 +80,10 @@ enum Command {
     /// The channel between the two agents
     #[command(subcommand)]
     Peer(commands::peer::Command),
-    /// What a dqlite state directory holds, what it is worth, and its repair
+    /// Inspect, verify and repair a dqlite state directory
     #[command(subcommand)]
     Raft(commands::raft::Command),
-    /// A split brain: what it is, and how it ends
+    /// Show and resolve a split brain
     #[command(subcommand)]
     SplitBrain(commands::split_brain::Command),
     /// Copies of this node's data from before it was overwritten

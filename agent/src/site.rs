@@ -28,7 +28,7 @@ impl Site {
     /// Fails where the configuration was read for no node in particular.
     pub fn new(paths: Paths, config: Config) -> Result<Self, String> {
         let nodes = config.this_node().zip(config.peer_node());
-        let (me, peer) = nodes.ok_or("this host is none of the two nodes")?;
+        let (me, peer) = nodes.ok_or("this host is neither of the two nodes")?;
         Ok(Self {
             me: me.clone(),
             peer: peer.clone(),
@@ -45,7 +45,7 @@ impl Site {
             name if name == first.name => Ok(second),
             name if name == second.name => Ok(first),
             name => Err(format!(
-                "{name} is none of the two nodes, {} and {}",
+                "{name} is neither of the two nodes, {} and {}",
                 first.name, second.name
             )),
         }
@@ -77,7 +77,7 @@ mod tests {
         assert_eq!(site.other("haone").unwrap().name, "hatwo");
         assert_eq!(site.other("hatwo").unwrap().name, "haone");
         let why = site.other("gamma").unwrap_err();
-        assert_eq!(why, "gamma is none of the two nodes, haone and hatwo");
+        assert_eq!(why, "gamma is neither of the two nodes, haone and hatwo");
         config.this = None;
         assert!(Site::new(paths(), config).is_err());
     }

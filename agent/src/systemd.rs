@@ -45,7 +45,7 @@ pub enum Error {
         result: String,
     },
     /// The units are not wanted any more. Their jobs go on.
-    #[error("{action} {unit} was given up")]
+    #[error("{action} {unit} was cancelled")]
     Interrupted {
         action: &'static str,
         /// The first unit that was still waited for.
@@ -360,7 +360,7 @@ impl Units for Systemd {
         match self.manager.system_state() {
             Ok(state) => state == "stopping",
             Err(error) => {
-                tracing::debug!(%error, "systemd did not say in what state the machine is");
+                tracing::debug!(%error, "systemd did not report the system state");
                 false
             }
         }

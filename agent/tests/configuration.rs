@@ -187,7 +187,7 @@ fn a_host_that_was_given_another_name_goes_on_as_the_node_that_it_was_and_says_w
     for args in [&["copies", "list"][..], &["check"], &["check", "--agent"]] {
         let (code, _, said) = run("vm-17", args);
         assert_eq!(code, Some(0), "{args:?}: {said}");
-        assert!(said.contains("goes on as `alpha`"), "{args:?}: {said}");
+        assert!(said.contains("continues as `alpha`"), "{args:?}: {said}");
         assert!(said.contains("hostnamectl set-hostname alpha"), "{said}");
         assert!(said.contains("hostname = \"vm-17\""), "{said}");
         let (code, _, said) = run("alpha", args);

@@ -95,7 +95,7 @@ fn a_copy_is_made_listed_put_back_and_dropped() {
     let told = node.refused(&["drop", "--all"]);
     assert!(told.contains(&name), "{told}");
     let told = node.refused(&["drop", &name]);
-    assert!(told.contains("for good"), "{told}");
+    assert!(told.contains("permanently"), "{told}");
     assert_eq!(
         node.good(&["drop", &name, "--yes"]),
         format!("{name} dropped\n")

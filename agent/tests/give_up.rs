@@ -196,7 +196,7 @@ fn a_lost_nodes_log_is_called_complete_by_an_empty_one_that_says_how_much_is_not
     let node = Node::new();
     let (code, out, _) = node.give_up(&["beta"]);
     assert_eq!(code, Some(1));
-    assert!(out.contains("nobody here knows how much"), "{out}");
+    assert!(out.contains("the amount is unknown"), "{out}");
     let before = node.files();
     assert_eq!(node.give_up(&["beta", YES]).0, Some(0));
     assert!(node.files() == before);
@@ -233,9 +233,9 @@ fn a_log_that_was_fetched_is_put_aside_beside_its_place_and_every_byte_is_still_
 fn it_is_refused_away_from_the_volume_beside_databases_that_may_run_and_for_another_node() {
     let node = Node::new();
     node.own();
-    node.refuses(&["gamma", YES], "gamma is none of the two nodes");
+    node.refuses(&["gamma", YES], "gamma is neither of the two nodes");
     node.write("run/two-node-ha/k8s.allowed", "");
-    node.refuses(&["alpha", YES], "run, or may start");
+    node.refuses(&["alpha", YES], "are running or may start");
     fs::remove_file(node.at("run/two-node-ha/k8s.allowed")).unwrap();
     let mut others = vec![String::new()];
     others.push(MOUNTED.replace(" rw", " ro"));

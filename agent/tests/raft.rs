@@ -211,7 +211,7 @@ fn what_is_missing_is_found_in_another_directory_and_in_an_archive() {
             let source = source.to_str().unwrap();
             let done = raft(&["repair", "--yes", "--source", source], &dir);
             assert_eq!(done.status.code(), Some(0), "{done:?}");
-            assert!(text(&done).contains("of the same log"), "{done:?}");
+            assert!(text(&done).contains("from the same log"), "{done:?}");
             let compared = raft(&["compare", whole.dir("state").0.to_str().unwrap()], &dir);
             assert_eq!(compared.status.code(), Some(0), "{compared:?}");
         }

@@ -171,12 +171,12 @@ fn a_gate_that_sees_nothing_stays_shut() {
     fs::remove_file(node.at("proc/self/mountinfo")).unwrap();
     let shut = node.gate();
     assert_eq!(shut.status.code(), Some(1), "{}", said(&shut));
-    assert!(said(&shut).contains("cannot be seen"), "{}", said(&shut));
+    assert!(said(&shut).contains("cannot check"), "{}", said(&shut));
 }
 
 #[test]
 fn the_reason_of_a_lost_role_is_the_last_that_systemd_hears_and_the_way_down_does_not_cover_it() {
-    const REASON: &str = "blocked: this node's log has parted from the volume's";
+    const REASON: &str = "blocked: this node's log has diverged from the volume's";
     let node = Node::new();
     let agent = UnixListener::bind(node.at("run/two-node-ha/agent.sock")).unwrap();
     thread::spawn(move || {

@@ -66,7 +66,7 @@ fn output(env: &Env, source: Source, log: &KernLog) -> Output {
                 Ok(output) => {
                     log.error(&problem.lines(PATH));
                     log.error(&format!(
-                        "{PATH}: the units are of {}",
+                        "{PATH}: the units are generated from {}",
                         fallback.accepted_in_words()
                     ));
                     output
@@ -79,7 +79,7 @@ fn output(env: &Env, source: Source, log: &KernLog) -> Output {
                 Some(before) => {
                     log.error(&problem.lines(PATH));
                     log.error(&format!(
-                        "{PATH}: the units are those of before the upgrade"
+                        "{PATH}: the units are those from before the upgrade"
                     ));
                     generate::previous(before, &problem, origin(env))
                 }

@@ -37,7 +37,7 @@ pub fn all(
         let open = changeable_by_others(program);
         if let Some(why) = &open {
             log_error(format!(
-                "the alert of {} was not run, as root would obey somebody else: {why}",
+                "the alert of {} was not run, as another user could control what root runs: {why}",
                 event.handler
             ));
         }

@@ -122,7 +122,7 @@ fn write_event(call: &Call, journal: &Journal, event: &Event) -> Option<PathBuf>
         Ok(path) => Some(path),
         Err(error) => {
             let text = format!(
-                "the agent will not hear of {} of {}: {}",
+                "the agent will not be notified of {} of {}: {}",
                 event.handler,
                 call.request.subject(),
                 chain(&error)

@@ -1,6 +1,6 @@
 # Alerts on the metrics of two-node-ha: what they mean is in two-node-ha(8), section MONITORING.
 #
-# critical: the datastore stands still, or is about to. warning: it works, and a failover would not, or
+# critical: the datastore is down, or is about to be. warning: it works, and a failover would not, or
 # worse. info: something to know of. `action` is what to type next, as root on the node that is named.
 #
 # two-node-ha.rules.test.yml tests them: promtool test rules two-node-ha.rules.test.yml
@@ -78,7 +78,7 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: The agent on {{ $labels.instance }} does not arrive in its state.
+          summary: The agent on {{ $labels.instance }} does not settle.
           description: A takeover, or the return of a node, takes longer than it should.
           action: two-node-ha status; two-node-ha plan
 
@@ -97,7 +97,7 @@ groups:
         labels:
           severity: info
         annotations:
-          summary: The databases have changed hands, as {{ $labels.instance }} sees it.
+          summary: The databases have been taken over, as {{ $labels.instance }} sees it.
           description: By a failover, or by a planned move.
           action: two-node-ha timeline
 
@@ -109,7 +109,7 @@ groups:
         labels:
           severity: critical
         annotations:
-          summary: DRBD on {{ $labels.instance }} holds all writes back.
+          summary: DRBD on {{ $labels.instance }} has suspended all writes.
           description: >-
             Most often it has lost its peer, and nobody has made sure that this one is off. If you have, tell
             Pacemaker by `stonith_admin --confirm PEER`.
@@ -135,7 +135,7 @@ groups:
         annotations:
           summary: The volume of {{ $labels.instance }} is not replicated.
           description: >-
-            What is written now is on one node alone. If that one fails, the other has older data.
+            Writes now reach only one node. If that one fails, the other has older data.
           action: two-node-ha status; drbdadm status
 
       - alert: TwoNodeHaCopyNotCurrent
@@ -220,7 +220,7 @@ groups:
             Nothing is started there, and what ran was stopped. After a start of the whole cluster both nodes are
             waited for.
           action: >-
-            Switch the other node on. Where that cannot be, make sure that its power is off, then, on
+            Switch the other node on. If that is not possible, make sure that its power is off, then, on
             {{ $labels.instance }}: two-node-ha alone
 
       - alert: TwoNodeHaPacemakerFailures
@@ -229,7 +229,7 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: Pacemaker has {{ $value }} failed operation(s) in mind, as {{ $labels.instance }} sees it.
+          summary: Pacemaker has recorded {{ $value }} failed operation(s), as {{ $labels.instance }} sees it.
           description: After too many of them a resource is not started on that node any more.
           action: crm_mon -1rf; with the cause removed, crm_resource --cleanup
 
@@ -241,7 +241,7 @@ groups:
         annotations:
           summary: Pacemaker does not fence, as {{ $labels.instance }} sees it.
           description: >-
-            A lost node may go on writing. Where `fencing.mode` is not "stonith" that was a choice: silence
+            A lost node may keep writing. If `fencing.mode` is not "stonith" that was a choice: silence
             this alert.
           action: two-node-ha apply --dry-run
 

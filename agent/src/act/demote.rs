@@ -36,7 +36,7 @@ fn demote(
     interrupt: &Interrupt,
 ) -> Result<String, String> {
     if live::drbd(runner, config).role != Role::Primary {
-        return Ok("this node is not primary any more; nothing to take away".into());
+        return Ok("this node is not primary any more; nothing to demote".into());
     }
     let call = Call::new("crm_resource", PACEMAKER)
         .args([
@@ -53,8 +53,7 @@ fn demote(
         .interrupted_by(interrupt);
     succeed(runner, &call)?;
     Ok(format!(
-        "Pacemaker takes the primary away from {node}, for an hour; `crm_resource --clear \
-         --resource {} --node {node}` ends that earlier",
+        "Pacemaker demotes {node} for an hour; `crm_resource --clear --resource {} --node {node}` ends that earlier",
         config.pacemaker.drbd_clone
     ))
 }
@@ -113,7 +112,7 @@ mod tests {
     #[test]
     fn what_became_of_it_is_told_of_this_very_node() {
         for (role, said) in [
-            ("Primary", "takes the primary away from haone"),
+            ("Primary", "demotes haone"),
             ("Secondary", "not primary any more"),
         ] {
             let mut node = Node::new(NOTHING);

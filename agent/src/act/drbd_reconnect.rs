@@ -80,7 +80,7 @@ fn resync_marked(runner: &dyn Runner, paths: &Paths, config: &Config) -> Result<
     // From a secondary the blocks would be copied in the wrong direction, and a running resync copies them anyway.
     if drbd.role != Role::Primary || !drbd.equal {
         return Err(Error::guard(format!(
-            "this node is not the one with the volume and a whole copy beside it ({})",
+            "this node does not have both the volume and an intact local copy ({})",
             drbd.summary
         )));
     }

@@ -141,7 +141,7 @@ impl From<raft_repair::Error> for Error {
         };
         Self::new(
             kind,
-            format_args!("a damaged database could not be mended: {cause}"),
+            format_args!("a damaged database could not be repaired: {cause}"),
         )
     }
 }

@@ -46,8 +46,8 @@ impl Actor {
         tracing::warn!("`{call}`: {peer} is in the cluster, and its agent does not answer");
         succeed(&*self.runner, &call).map_err(|error| {
             Error::local(format!(
-                "{error}. `stonith_admin --verbose --history {peer}` tells more; if you have made sure \
-                 that {peer} is off: `two-node-ha alone`"
+                "{error}. `stonith_admin --verbose --history {peer}` shows more; if you have made sure that {peer} \
+                 is off: `two-node-ha alone`"
             ))
         })?;
         Ok(Outcome::PeerFenced)

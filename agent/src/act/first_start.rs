@@ -66,7 +66,7 @@ impl Actor {
         self.require_services_stopped()?;
         if live::leads(&self.paths, &self.config, database) != LinkTarget::Directory {
             return Err(Error::guard(format!(
-                "the state directory of {database} is no real directory any more"
+                "the state directory of {database} is not a real directory any more"
             )));
         }
         let to = self.paths.spare(database);

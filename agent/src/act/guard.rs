@@ -61,7 +61,7 @@ impl Actor {
     fn require_volume_device(&self, root: &File) -> Result<(), Error> {
         let refuse = |why: String| {
             Err(Error::guard(format!(
-                "the volume is not what is open: {why}"
+                "the opened directory is not on the volume: {why}"
             )))
         };
         match nix::sys::stat::fstat(root.as_fd()) {
@@ -187,7 +187,7 @@ mod tests {
         let error = node.actor.require_volume_device(&opened).unwrap_err();
         assert_eq!(error.kind, FailureKind::Guard, "{error}");
         let why = error.to_string();
-        assert!(why.contains("not what is open: its device is"), "{why}");
+        assert!(why.contains("not on the volume: its device is"), "{why}");
     }
 
     #[test]

@@ -76,7 +76,7 @@ impl Actor {
             .identity(database)
             .and_then(|me| self.note_identity(database, &me));
         if let Err(error) = noted {
-            tracing::warn!("this node's identity of {database} is not noted: {error}");
+            tracing::warn!("this node's identity of {database} could not be recorded: {error}");
         }
     }
 
@@ -190,7 +190,7 @@ fn copy_below(from: &Path, to: &Path, below: &str) -> Result<(), Error> {
         let content = files::read(&source)?;
         if let Err(why) = snap_files::check(&name, &content) {
             tracing::warn!(
-                "{} is not whole ({why}), and is not copied to {}",
+                "{} is incomplete ({why}), and is not copied to {}",
                 source.display(),
                 to.display()
             );

@@ -32,7 +32,7 @@ impl Actor {
         if self.datastore.read(ANSWER_LIMIT).is_ok() {
             return Ok(true);
         }
-        progress(&format!("verifying what {DATABASE} loads"));
+        progress(&format!("verifying the files that {DATABASE} loads"));
         let raft = raft_directory(DATABASE, &self.paths.on_volume(&self.config, DATABASE));
         let began = Instant::now();
         let interrupt = &self.interrupt;
@@ -42,7 +42,7 @@ impl Actor {
             Err(error) => {
                 tracing::info!(
                     database = DATABASE.name(),
-                    "what {DATABASE} loads is not verified: {error}"
+                    "the files that {DATABASE} loads are not verified: {error}"
                 );
                 return Ok(true);
             }
@@ -52,7 +52,7 @@ impl Actor {
                 tracing::info!(
                     database = DATABASE.name(),
                     ms = began.elapsed().as_millis() as u64,
-                    "what {DATABASE} loads is sound"
+                    "the files that {DATABASE} loads are sound"
                 );
                 Ok(true)
             }
@@ -83,7 +83,7 @@ impl Actor {
                 return false;
             }
             progress(&format!(
-                "{DATABASE} loads what is damaged: waiting until it answers or ends"
+                "{DATABASE} is loading damaged files: waiting until it answers or exits"
             ));
             std::thread::sleep(INTERVAL);
         }

@@ -46,7 +46,7 @@ impl Actor {
             match self.client.fetch(&request, &part, FETCH)? {
                 Response::Bundle { .. } => {}
                 Response::Refused { reason } => return self.refused(reason),
-                other => return Err(Error::peer(format!("no log but {other:?}"))),
+                other => return Err(Error::peer(format!("expected a log, got {other:?}"))),
             }
             files::rename_new(&part, &to)?;
         }
@@ -97,7 +97,7 @@ impl Actor {
                     first,
                     last,
                     from = node,
-                    "the log of {database} went on off the volume, and was taken from {}: {stray}",
+                    "the log of {database} continued outside the volume, and was taken from {}: {stray}",
                     log.display()
                 );
                 epoch.stray.insert(database, stray);
@@ -107,14 +107,14 @@ impl Actor {
             LogRelation::Diverged {
                 volume, other: end, ..
             } => Err(Error::local(format!(
-                "the log of {database} in {} has parted from the volume's (index {} there, {} on the \
-                 volume); `two-node-ha raft compare` shows both",
+                "the log of {database} in {} has diverged from the volume's (index {} there, {} on the volume); \
+                 `two-node-ha raft compare` shows both",
                 log.display(),
                 end.index,
                 volume.index
             ))),
             LogRelation::Unknown(why) => Err(Error::local(format!(
-                "whether {} has more of {database} than the volume cannot be told: {why}",
+                "cannot determine whether {} has more of {database} than the volume: {why}",
                 log.display()
             ))),
         }
@@ -153,7 +153,7 @@ impl Actor {
             let relation = logs::compare(&raft, &old);
             if relation != LogRelation::Within {
                 return Err(Error::local(format!(
-                    "the new log of {database} reads back without all that {whose} has ({relation:?}); \
+                    "the new log of {database} lacks entries, when read back, that {whose} has ({relation:?}); \
                      nothing was replaced"
                 )));
             }

@@ -285,7 +285,7 @@ impl Actor {
         tracing::info!("the voter on {} works", self.node.name);
         if let Err(error) = self.note_confirmed() {
             // The voter works whether or not this can be recorded.
-            tracing::warn!("where the logs end could not be recorded on the volume: {error}");
+            tracing::warn!("the logs' last indexes could not be recorded on the volume: {error}");
         }
         Ok(Outcome::VoterConfirmed)
     }

@@ -71,13 +71,13 @@ impl Actor {
         let text = std::fs::read_to_string(&from).map_err(Error::io("reading", &from))?;
         let members = parse_cluster(&text).map_err(|error| {
             Error::peer(format!(
-                "the members of {database} that {} has sent make no sense: {error}",
+                "the members of {database} that {} has sent are invalid: {error}",
                 self.peer.name
             ))
         })?;
         let Some(mine) = members.iter().find(|member| member.id == me.id) else {
             return Err(Error::local(format!(
-                "{} is no member of {database} on {} (ID {}, {}); it must be joined to the cluster again",
+                "{} is not a member of {database} on {} (ID {}, {}); it must be joined to the cluster again",
                 self.node.name, self.peer.name, me.id, me.address
             )));
         };
@@ -266,7 +266,7 @@ mod tests {
     fn a_log_that_names_another_cluster_or_is_damaged_is_not_taken_over_and_stays_as_it_is() {
         for database in Database::ALL {
             for (damaged, why) in [
-                (false, "is no member of this cluster"),
+                (false, "is not a member of this cluster"),
                 (true, "there is nothing to repair"),
             ] {
                 let (mut node, _me, raft) = taking_over(database);
@@ -423,7 +423,7 @@ mod tests {
         )
         .unwrap();
         let error = spare_of(&node, database, stranger.path()).unwrap_err();
-        assert!(error.to_string().contains("make no sense"), "{error}");
+        assert!(error.to_string().contains("are invalid"), "{error}");
     }
 
     #[test]

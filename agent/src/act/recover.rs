@@ -100,12 +100,12 @@ impl Actor {
         match undone {
             Ok(()) => tracing::info!(
                 database = database.name(),
-                "{database} is again as it was before the recovery that failed"
+                "{database} was restored to its state before the failed recovery"
             ),
             Err(error) => tracing::error!(
                 database = database.name(),
-                "a recovery of {database} failed, and so did putting back what it changed; the \
-                 next attempt tries that first: {error}"
+                "a recovery of {database} failed, and so did its rollback; the next attempt tries that first: \
+                 {error}"
             ),
         }
     }

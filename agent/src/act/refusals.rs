@@ -322,7 +322,7 @@ fn a_fault_of_this_node_is_never_taken_for_one_of_the_peer() {
     stuck.actor.runner = Box::new(suspended.answer("drbdadm disconnect", 1, ""));
     for (mut node, step, why) in [
         (nameless, Step::Recover(database), "has no info.yaml"),
-        (diverged, Step::Recover(database), "has parted from"),
+        (diverged, Step::Recover(database), "has diverged from"),
         (stuck, Step::AskFencePeer, "`drbdadm disconnect r0`"),
     ] {
         let error = node.actor.take(&step, &mut |_| {}).unwrap_err();

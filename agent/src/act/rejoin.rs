@@ -47,7 +47,7 @@ impl Actor {
                 )));
             }
             Response::Refused { reason } => return self.refused(reason),
-            other => return Err(Error::peer(format!("no bundle but {other:?}"))),
+            other => return Err(Error::peer(format!("expected a bundle, got {other:?}"))),
         };
         for database in databases(&self.config) {
             progress(&format!("making this node's spare directory of {database}"));
@@ -62,8 +62,8 @@ impl Actor {
                 first = astray.first,
                 last = astray.last,
                 from = astray.node,
-                "the log of {database} had gone on off the volume: {astray}; {} has all of them on the \
-                 volume since then",
+                "the log of {database} had continued outside the volume: {astray}; {} has all of them on the volume \
+                 since then",
                 self.peer.name
             );
         }

@@ -38,7 +38,7 @@ impl Actor {
         // A token that cannot be removed must not keep the databases running: the error is reported after they were
         // killed.
         let taken =
-            disk::remove_file_if_there(&token).map_err(Error::io("taking away the token", &token));
+            disk::remove_file_if_there(&token).map_err(Error::io("removing the token", &token));
         // I4: on SIGTERM k8s-dqlite would hand the voter's role over to the spare, whose disk is not replicated.
         // SIGKILL is as safe as a power cut, which dqlite is made for. Without the token `Restart=` does not start it
         // again.
@@ -92,8 +92,7 @@ impl Actor {
         match self.systemd.stop(&others, NO_WAIT, &mut || {}) {
             Ok(()) | Err(systemd::Error::Slow { .. }) => {}
             Err(error) => tracing::warn!(
-                "not every k8s service can be stopped, and none that writes a database is among \
-                 those: {error}"
+                "some k8s services cannot be stopped, but none of them writes a database: {error}"
             ),
         }
         Ok(())
@@ -112,7 +111,7 @@ impl Actor {
         }
         let token = self.paths.token();
         disk::atomic::replace_with_mode(&token, b"", 0o644)
-            .map_err(Error::io("giving the token", &token))?;
+            .map_err(Error::io("creating the token", &token))?;
         let datastore = vec![self.datastore_unit()];
         let datastore = self.units_where(datastore, |state| state != UnitState::Active)?;
         let rest =
@@ -150,7 +149,7 @@ impl Actor {
         }
         let token = self.paths.token();
         disk::atomic::replace_with_mode(&token, b"", 0o644)
-            .map_err(Error::io("giving the token", &token))?;
+            .map_err(Error::io("creating the token", &token))?;
         let k8sd = [self.config.k8s.unit(self.service(Database::K8sd))];
         request_start(&*self.systemd, &k8sd, &self.interrupt)?;
         Ok(Outcome::Done)
@@ -187,7 +186,7 @@ impl Actor {
         let mut units: Vec<String> = down.iter().map(|name| self.config.k8s.unit(name)).collect();
         let old = self.outdated_others()?;
         if !old.is_empty() {
-            let text = "stopping what runs from an old revision of the snap";
+            let text = "stopping services that run from an old revision of the snap";
             let clients_first: Vec<String> = old.iter().rev().cloned().collect();
             self.systemd
                 .stop(&clients_first, STOP, &mut || progress(text))?;
@@ -344,7 +343,7 @@ fn request_start(
             "systemd was asked to start the other k8s services"
         ),
         Err(error) => tracing::warn!(
-            "not every k8s service can be started, and the datastore is not among those: {error}"
+            "some k8s services cannot be started, but the datastore is not among them: {error}"
         ),
     }
     Ok(())

@@ -54,13 +54,13 @@ fn pem(content: &[u8]) -> Result<(), String> {
     const BEGIN: &str = "-----BEGIN ";
     let text = text(content)?;
     if BEGIN.starts_with(text) {
-        return Err("nothing is in it, or no more than how it begins".into());
+        return Err("it is empty, or has only its opening".into());
     }
     let Some((_, last)) = text.rsplit_once(BEGIN) else {
         return Ok(());
     };
     let Some((label, rest)) = last.split_once("-----") else {
-        return Err("its last block does not begin as a whole one does".into());
+        return Err("its last block has an invalid beginning".into());
     };
     if rest.trim_end().ends_with(&format!("-----END {label}-----")) {
         Ok(())
@@ -73,7 +73,7 @@ fn pem(content: &[u8]) -> Result<(), String> {
 fn trusted(content: &[u8]) -> Result<(), String> {
     let text = text(content)?;
     if !text.ends_with('\n') {
-        return Err("it does not end with the end of a line".into());
+        return Err("it does not end with a newline".into());
     }
     let is_one = ["name:", "address:", "certificate:"].map(|key| text.contains(key));
     if is_one == [false; 3] {
@@ -95,11 +95,11 @@ fn values(content: &[u8]) -> Result<BTreeMap<String, String>, String> {
     let text = text(content)?;
     // A complete YAML file ends with a line break.
     if !text.ends_with('\n') {
-        return Err("it does not end with the end of a line".into());
+        return Err("it does not end with a newline".into());
     }
     let (mut values, mut depth, mut key) = (BTreeMap::new(), 0_u32, None);
     for event in Parser::new_from_str(text) {
-        match event.map_err(|error| format!("it is no YAML: {error}"))?.0 {
+        match event.map_err(|error| format!("it is not YAML: {error}"))?.0 {
             Event::MappingStart(..) | Event::SequenceStart(..) => {
                 if depth == 1 {
                     key = None;
@@ -125,7 +125,7 @@ fn text(content: &[u8]) -> Result<&str, String> {
     if content.len() > LARGEST {
         return Err(format!("it is longer than {LARGEST} bytes"));
     }
-    std::str::from_utf8(content).map_err(|_| "it is no text".into())
+    std::str::from_utf8(content).map_err(|_| "it is not text".into())
 }
 
 #[cfg(test)]

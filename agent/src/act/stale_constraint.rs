@@ -66,25 +66,24 @@ fn remove(
     match fence::remove_and_verify(runner, &constraint, CHANGE) {
         Ok(()) => {}
         Err(error @ ChangeError::Renewed) => {
-            return Err(format!("the constraint {id} was not taken away: {error}"));
+            return Err(format!("the constraint {id} was not removed: {error}"));
         }
         // The message does not say how to remove the constraint by hand, because a handler may rely on it by now.
         Err(error @ ChangeError::Unknown(_)) => {
             return Err(format!(
-                "the constraint {id} was to be taken away, but {error}; it is looked at again"
+                "the constraint {id} should have been removed, but {error}; it is checked again"
             ));
         }
         Err(error) => {
             return Err(format!(
-                "the constraint {id} could not be taken away ({error}); by hand: `cibadmin --delete \
-                 --xml-text '{}'`",
+                "the constraint {id} could not be removed ({error}); by hand: `cibadmin --delete --xml-text '{}'`",
                 constraint.name()
             ));
         }
     }
     tracing::info!(
         id,
-        "took the constraint away: both copies are the same again"
+        "removed the constraint: both copies are the same again"
     );
     Ok(())
 }
@@ -276,7 +275,7 @@ mod tests {
         // After the deletion the handler places it again, and the error says so.
         for at in delete + 1..calls {
             let shared = Shared::new("haone", at, Happens::Relied);
-            assert!(swept(&shared).unwrap_err().contains("placed anew"));
+            assert!(swept(&shared).unwrap_err().contains("placed again"));
             assert!(shared.constraint.borrow().is_some());
         }
     }

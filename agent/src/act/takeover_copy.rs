@@ -48,7 +48,7 @@ impl Actor {
             tracing::warn!(
                 database = database.name(),
                 copy = %copy.display(),
-                "a takeover of {database} was interrupted; it begins anew from the copy in {}",
+                "a takeover of {database} was interrupted; it restarts from the copy in {}",
                 copy.display()
             );
             self.put_back(database, epoch)?;

@@ -52,9 +52,9 @@ impl Actor {
             let Some(made) = self.find_whole(database, name, me)? else {
                 if let Some(why) = torn {
                     tracing::error!(
-                        "{} is not whole ({why}), and there is no other copy of it on this node: \
-                         {database} will not start with it. Put it back from a backup of this node; see \
-                         two-node-ha-runbook(7), \"A file of k8sd is not whole\"",
+                        "{} is incomplete ({why}), and there is no other copy of it on this node: {database} will \
+                         not start with it. Put it back from a backup of this node; see two-node-ha-runbook(7), \"A \
+                         file of k8sd is incomplete\"",
                         path.display()
                     );
                 }
@@ -63,8 +63,7 @@ impl Actor {
             if let Some(why) = torn {
                 let kept = self.quarantine_torn(database, &path, name);
                 tracing::warn!(
-                    "{} was not whole ({why}), as after a power cut while k8sd wrote it: it is made \
-                     again{kept}",
+                    "{} was incomplete ({why}), as after a power cut while k8sd wrote it: it is recreated{kept}",
                     path.display()
                 );
             }
@@ -99,7 +98,7 @@ impl Actor {
             .identity(database)
             .and_then(|me| self.mend(database, &me, &state));
         if let Err(error) = mended {
-            tracing::warn!("whether k8sd can start with its files is not known: {error}");
+            tracing::warn!("cannot determine whether k8sd can start with its files: {error}");
         }
     }
 
@@ -140,15 +139,14 @@ impl Actor {
                 Some(other) => {
                     let kept = self.quarantine_torn(database, &path, &name);
                     tracing::warn!(
-                        "{} was not whole ({why}): the one of this node's spare directory takes its \
-                         place{kept}",
+                        "{} was incomplete ({why}): the file from this node's spare directory takes its place{kept}",
                         path.display()
                     );
                     replace(&path, &other)?;
                 }
                 None => tracing::error!(
-                    "{} is not whole ({why}), and this node's spare directory has no whole one; see \
-                     two-node-ha-runbook(7), \"A file of k8sd is not whole\"",
+                    "{} is incomplete ({why}), and this node's spare directory has no complete one; see \
+                     two-node-ha-runbook(7), \"A file of k8sd is incomplete\"",
                     path.display()
                 ),
             }
@@ -175,9 +173,9 @@ impl Actor {
             drop_surplus(&quarantine, &kept, self.config.agent.keep_backups)
         };
         match keep() {
-            Ok(()) => format!(", and what was there is kept in {}", quarantine.display()),
+            Ok(()) => format!(", and the previous file is kept in {}", quarantine.display()),
             Err(error) => {
-                tracing::warn!("what was left of {} is not kept: {error}", path.display());
+                tracing::warn!("the remains of {} could not be saved: {error}", path.display());
                 String::new()
             }
         }
@@ -203,7 +201,7 @@ fn check_own(name: &str, content: &[u8], me: &NodeInfo) -> Result<(), String> {
         Ok(())
     } else {
         Err(format!(
-            "its address is {} and by info.yaml it is {}",
+            "its address is {} but info.yaml has {}",
             daemon.address, me.address
         ))
     }

@@ -115,7 +115,7 @@ impl Actor {
             )));
         }
         progress(&format!(
-            "mending {database} on the volume, of which nothing is lost"
+            "repairing {database} on the volume; nothing is lost"
         ));
         self.require_services_stopped()?;
         let done = raft_repair::repair(&dir, &plan, &self.interrupt, &mut |_| {})?;
@@ -126,7 +126,7 @@ impl Actor {
             last_term = done.report.last_term,
             original = %done.original().display(),
             undo = %format!("two-node-ha raft undo --yes {}", done.aside.display()),
-            "{database} on the volume was damaged and has been mended, and nothing of it is lost: {}. The \
+            "{database} on the volume was damaged and has been repaired, and nothing of it is lost: {}. The \
              original is in {}; once k8s is stopped, `two-node-ha raft undo --yes {}` puts it back",
             describe_problems(&plan.before),
             done.original().display(),
@@ -141,7 +141,7 @@ impl Actor {
         let elsewhere: Vec<_> = elsewhere.iter().map(|p| p.display().to_string()).collect();
         let elsewhere = match &elsewhere[..] {
             [] => String::new(),
-            some => format!("; what is missing may be in {}", some.join(", ")),
+            some => format!("; the missing entries may be in {}", some.join(", ")),
         };
         format!("{}: {found}{elsewhere}", raft.display())
     }
@@ -174,7 +174,7 @@ impl Actor {
             // The next observation includes the record, and the planner decides by it.
             Ok(()) => Error::guard(found),
             Err(unwritten) => {
-                tracing::warn!("what was found of {database} cannot be noted: {unwritten}");
+                tracing::warn!("the findings for {database} cannot be recorded: {unwritten}");
                 Error::local(found)
             }
         }

@@ -22,23 +22,23 @@ use crate::site::Site;
 use crate::systemd::RESTART_OF_THE_AGENT;
 use crate::wait;
 
-/// Bring this node and the cluster to what the configuration says.
+/// Apply the configuration to this node and the cluster.
 ///
-/// Shows what differs, asks, and writes it: the files of DRBD, Corosync and multipathd, and Pacemaker's
-/// resources. What an earlier configuration had there is taken away; what others have put there stays. The agent goes
-/// on with the new configuration. Nothing is stopped or moved for it: what would interrupt the datastore is left out,
-/// and said, unless --interrupt is given.
+/// Shows what differs, asks, and writes it: the files of DRBD, Corosync and multipathd, and Pacemaker's resources.
+/// Settings of an earlier configuration are removed; settings that others have added stay. The agent continues with
+/// the new configuration. Nothing is stopped or moved: changes that would interrupt the datastore are skipped and
+/// reported, unless --interrupt is given.
 ///
 /// Exits with 0 when all is as it should be, with 3 when something is left to do.
 #[derive(Debug, Clone, clap::Args)]
 pub struct Args {
-    /// Change nothing, show only what would be
+    /// Show the changes without making them
     #[arg(long)]
     dry_run: bool,
     /// Do not ask
     #[arg(long)]
     yes: bool,
-    /// Also change what Pacemaker restarts the volume or the voter for
+    /// Also make changes for which Pacemaker restarts the volume or the voter
     #[arg(long)]
     interrupt: bool,
     #[command(flatten)]
@@ -64,7 +64,7 @@ fn go(args: &Args) -> Result<bool, Failure> {
     let chosen = choose(&args.selection, &paths)?;
     if let Some(fallback) = chosen.fallback {
         return Err(format!(
-            "nothing is applied of a configuration that cannot be used: {}",
+            "nothing was applied, because the configuration cannot be used: {}",
             fallback.warning()
         )
         .into());
@@ -77,7 +77,7 @@ fn go(args: &Args) -> Result<bool, Failure> {
     }
     if work.is_nothing() {
         if work.left.is_empty() {
-            outln!("nothing to do: this node is as {PATH} says");
+            outln!("nothing to do: this node matches {PATH}");
         }
         return Ok(work.left.is_empty());
     }
@@ -145,8 +145,8 @@ impl Work {
             ClusterState::Away(why) | ClusterState::Forming(why) => {
                 work.joined = false;
                 work.left.push(format!(
-                    "Pacemaker's resources are not looked at: {why}. Once `crm_mon -1` shows both nodes \
-                     online, run this again"
+                    "Pacemaker's resources were not checked: {why}. Once `crm_mon -1` shows both nodes online, run \
+                     this again"
                 ));
             }
             ClusterState::New => work.cluster = Some(Load::First),
@@ -160,7 +160,7 @@ impl Work {
         let disturbing: Vec<_> = change.drifts.iter().filter(|d| d.restarts).collect();
         if !disturbing.is_empty() && !interrupt {
             self.left.push(format!(
-                "Pacemaker restarts what the datastore stands on for this, so that it is not changed now; \
+                "this change makes Pacemaker restart resources that the datastore depends on, so it was skipped; \
                  `two-node-ha apply --interrupt` does it:\n{}",
                 lines(disturbing)
             ));
@@ -230,7 +230,7 @@ impl Work {
         for (wanted, _) in &self.files {
             let kept = wanted.write(paths)?;
             let kept = kept.map_or(String::new(), |kept| {
-                format!("; what was there is kept in {}", kept.display())
+                format!("; the previous file is kept in {}", kept.display())
             });
             outln!("{}: written{kept}", wanted.path.display());
         }
@@ -249,7 +249,7 @@ impl Work {
             None => {}
             Some(Load::Change(shown)) => {
                 change::make(runner, config, &self.xml, shown)?;
-                outln!("Pacemaker: has it");
+                outln!("Pacemaker: updated");
             }
             Some(Load::First) => first(&self.xml, site)?,
         }
@@ -278,8 +278,8 @@ fn first(xml: &str, site: &Site) -> Result<(), Failure> {
         .all(|d| d.leads != LinkTarget::Directory || d.original_voter == Some(true));
     if !voter {
         return Err(format!(
-            "the voter of the databases is {peer}, and Pacemaker begins where this is run: run \
-             `two-node-ha apply` there"
+            "the voter of the databases is {peer}, and Pacemaker starts the voter on the node that runs this \
+             command: run `two-node-ha apply` there"
         )
         .into());
     }
@@ -305,15 +305,15 @@ fn held(
     let first = if constraint.starts_with("cli-") {
         "`two-node-ha clear` removes it".to_owned()
     } else if constraint.starts_with("drbd-fence-by-handler-") {
-        "it goes once both copies of the volume are equal".to_owned()
+        "it is removed once both copies of the volume are equal".to_owned()
     } else {
         format!(
-            "it is none of this project's: `cibadmin --delete --xpath \"//*[@id='{constraint}']\"` removes it"
+            "two-node-ha did not create it: `cibadmin --delete --xpath \"//*[@id='{constraint}']\"` removes it"
         )
     };
     format!(
-        "Pacemaker's resources are not changed: {resource} is to be taken away, and the constraint {constraint} is \
-         about it; {first}. Then run this again"
+        "Pacemaker's resources are not changed: {resource} has to be removed, and the constraint {constraint} \
+         refers to it; {first}. Then run this again"
     )
 }
 
@@ -329,7 +329,7 @@ fn lines<'a>(drifts: impl IntoIterator<Item = &'a Drift>) -> String {
         };
         let _ = match (&drift.now, &drift.wanted) {
             _ if drift.surplus && drift.is_whole() => {
-                writeln!(text, "    {owner}: is no longer wanted, and is taken away")
+                writeln!(text, "    {owner}: is no longer wanted, and is removed")
             }
             (None, _) if drift.surplus => {
                 writeln!(text, "    {owner}: {} should not be there", drift.what)

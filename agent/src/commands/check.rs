@@ -26,10 +26,10 @@ pub struct Args {
     /// The file to check.
     #[arg(default_value = two_node_ha_config::PATH)]
     file: PathBuf,
-    /// The same, as other commands have it.
+    /// The file to check, given as for other commands.
     #[arg(long, value_name = "FILE", conflicts_with = "file")]
     config: Option<PathBuf>,
-    /// The node to check it as, where it is not this host.
+    /// The node to check it as, if it is not this host.
     #[arg(long, value_name = "NAME", env = "TWO_NODE_HA_NODE")]
     node: Option<String>,
     /// Prints one JSON object to standard output instead.

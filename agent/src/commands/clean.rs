@@ -16,10 +16,10 @@ use super::{Selection, confirmed, finished, site};
 use crate::failure::Failure;
 use crate::raft_repair;
 
-/// Delete databases of this node that were replaced: of the first day, in quarantine, and from before repairs
+/// Delete this node's replaced databases: from the initial set-up, in quarantine, and from before repairs
 ///
-/// The agent keeps the newest few of them, for they may hold what was written last before something went wrong.
-/// This deletes all, once both nodes are well. Nothing on the volume is touched. Copies from before a resync are
+/// The agent keeps the newest few of them, because they may hold the last writes before something went wrong. This
+/// deletes all, once both nodes are healthy. Nothing on the volume is touched. Copies from before a resync are
 /// deleted by `copies drop`.
 #[derive(Debug, Clone, clap::Args)]
 pub struct Args {
@@ -44,7 +44,7 @@ fn go(args: &Args) -> Result<(), Failure> {
     let (outlook, words) = picture_of(&site).outlook();
     if outlook != Outlook::Well {
         return Err(format!(
-            "nothing was deleted: it may be needed yet. {words} See `two-node-ha status`"
+            "nothing was deleted: it may still be needed. {words} See `two-node-ha status`"
         )
         .into());
     }

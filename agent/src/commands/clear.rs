@@ -9,11 +9,11 @@ use two_node_ha_config::Config;
 use super::{Selection, finished, site};
 use crate::failure::Failure;
 
-/// Have Pacemaker forget failures, and where it was told to run something
+/// Clear Pacemaker's failure counts, and the constraints left by moves
 ///
-/// After too many failures Pacemaker does not try a node any more, and after a `crm_resource --move` no other
-/// one. Once the cause is gone, this lets it choose again. What forbids a node the volume by itself stays: a
-/// fencing constraint, and that of a split brain.
+/// After too many failures Pacemaker does not try a node any more, and after a `crm_resource --move` no other one.
+/// Once the cause is gone, this lets it choose again. Constraints that protect the volume stay: a fencing constraint,
+/// and that of a split brain.
 #[derive(Debug, Clone, clap::Args)]
 pub struct Args {
     #[command(flatten)]
@@ -31,7 +31,7 @@ pub fn run(args: &Args) -> ExitCode {
 fn go(args: &Args) -> Result<(), Failure> {
     let site = site(&args.selection)?;
     forget(&site.config, &site.runner)?;
-    outln!("Pacemaker chooses anew: see `two-node-ha status`");
+    outln!("Pacemaker places the resources again: see `two-node-ha status`");
     Ok(())
 }
 
@@ -48,8 +48,8 @@ fn forget(config: &Config, runner: &dyn Runner) -> Result<(), String> {
             let output = runner.run(&call).map_err(|error| describe_error(&error))?;
             if output.exit == Exit::Code(NOT_CONNECTED) {
                 return Err(
-                    "Pacemaker does not run on this node, and only it can forget: `systemctl start pacemaker`, \
-                     then this again; or run this on the other node"
+                    "Pacemaker does not run on this node, and only it can clear this state: `systemctl start \
+                     pacemaker`, then run this again; or run this on the other node"
                         .into(),
                 );
             }

@@ -18,7 +18,7 @@ pub struct Selection {
     /// Configuration file
     #[arg(long, value_name = "FILE")]
     pub config: Option<PathBuf>,
-    /// Take this host for that node instead of asking `uname -n`
+    /// Treat this host as that node instead of asking `uname -n`
     #[arg(long, value_name = "NAME", env = NODE_VARIABLE)]
     pub node: Option<String>,
 }

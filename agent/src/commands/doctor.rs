@@ -15,10 +15,10 @@ use crate::output::wrapped;
 use crate::site::Site;
 use crate::{exit, output};
 
-/// Look at all that a failover needs, and say what to type where something lacks.
+/// Check everything that a failover needs, and say what to type if something is missing.
 ///
-/// The machine, what was set up from the configuration, and what runs; on this node, so that it is worth
-/// running on both. Nothing is changed.
+/// It checks the machine, the set-up made from the configuration, and the running services. It covers only this node,
+/// so run it on both. Nothing is changed.
 ///
 /// Exits with 0 when all is well, with 3 when something is worth a look, with 4 when something does not
 /// work.
@@ -30,7 +30,7 @@ pub struct Args {
     /// Configuration file
     #[arg(long, value_name = "FILE", default_value = PATH)]
     config: PathBuf,
-    /// Take this host for that node instead of asking `uname -n`
+    /// Treat this host as that node instead of asking `uname -n`
     #[arg(long, value_name = "NAME", env = "TWO_NODE_HA_NODE")]
     node: Option<String>,
 }

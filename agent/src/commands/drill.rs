@@ -23,11 +23,11 @@ use crate::store::history::keep_drill;
 pub enum Command {
     /// The spare's node: does its fence device work, and does it come back?
     ///
-    /// Writes go on. It is run on the voter's node.
+    /// Writes continue. Run it on the voter's node.
     Fencing(Args),
-    /// The voter's node: how long is the API away, and does everything come back?
+    /// The voter's node: how long is the API down, and does everything come back?
     ///
-    /// It is run on the spare's node, which takes over.
+    /// Run it on the spare's node, which takes over.
     Failover(Args),
 }
 
@@ -61,14 +61,14 @@ fn go(args: &Args, kind: Kind) -> Result<(), Failure> {
     let spared = devices_answer(&site.config, &site.runner, &node)?;
     if !spared.is_empty() {
         outln!(
-            "{} answers, and is not tried out: it is for when the others fail.",
+            "{} answers, but is not tested: it is the fallback if the others fail.",
             spared.join(" and ")
         );
     }
     outln!(
         "{node} is cut off by its fence device, as if its power had failed: whatever runs there ends at once.{}",
         match kind {
-            Kind::Fencing => " Writes go on here.",
+            Kind::Fencing => " Writes continue here.",
             Kind::Failover => " Until this node has taken over, the API does not answer.",
         }
     );
@@ -91,7 +91,7 @@ fn go(args: &Args, kind: Kind) -> Result<(), Failure> {
 /// The node that is cut off, if nothing is lost by it.
 fn may_begin(config: &Config, picture: &Picture, kind: Kind) -> Result<String, String> {
     let (outlook, words) = picture.outlook();
-    let off = "fencing is off, and there is nothing to try out: see fencing in two-node-ha.toml(5)";
+    let off = "fencing is off, so there is nothing to test: see fencing in two-node-ha.toml(5)";
     if config.fencing.mode != FencingMode::Stonith {
         return Err(off.into());
     }
@@ -100,13 +100,13 @@ fn may_begin(config: &Config, picture: &Picture, kind: Kind) -> Result<String, S
         Ok(_) => {}
         Err(why) => {
             return Err(format!(
-                "nothing was done: Pacemaker does not answer here, and it is what fences: {why}; {START}"
+                "nothing was done: Pacemaker does not answer here, and fencing needs it: {why}; {START}"
             ));
         }
     }
     let (Outlook::Well, Some(voter)) = (outlook, picture.voter()) else {
         return Err(format!(
-            "nothing was done: {words} A drill begins while all is well; see `two-node-ha status`"
+            "nothing was done: {words} A drill needs a healthy cluster; see `two-node-ha status`"
         ));
     };
     let spare = picture.other(&voter.name);
@@ -152,7 +152,7 @@ fn hold(site: &Site, kind: Kind, node: &str, within: Duration) -> Result<String,
     ]);
     succeed(&site.runner, &call).map_err(|error| {
         format!(
-            "{node} was not fenced: {error}. `stonith_admin --verbose --history {node}` tells more"
+            "{node} was not fenced: {error}. `stonith_admin --verbose --history {node}` shows more"
         )
     })?;
     let fenced = began.elapsed();

@@ -25,7 +25,7 @@ pub struct Args {
 pub fn run(args: &Args) -> ExitCode {
     let view = gate::observe(&Paths::from_env(), args.database.as_deref(), args.minor);
     let judged = view
-        .map_err(|error| format!("it cannot be seen whether it may: {error}"))
+        .map_err(|error| format!("cannot check whether it may start: {error}"))
         .and_then(|view| view.judge());
     match judged {
         Ok(()) => ExitCode::SUCCESS,

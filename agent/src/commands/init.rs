@@ -17,10 +17,9 @@ use crate::{exit, output};
 
 /// Make two nodes of a k8s cluster a highly available pair: once, from one of them.
 ///
-/// It logs in to the other node by ssh, looks at both, shows what there is to do, asks, and does it: the
-/// configuration and the files made from it, keys, the volume, the cluster, and the move of the databases.
-/// Where it was cut off it goes on when it is run again. What holds data is not overwritten, unless it was
-/// named.
+/// It logs in to the other node by ssh, checks both, shows what there is to do, asks, and does it: the configuration
+/// and the files made from it, keys, the volume, the cluster, and the move of the databases. If it is interrupted,
+/// run it again to resume. A device or file that holds data is overwritten only if --overwrite names it.
 ///
 /// Exits with 0 when both are set up, with 3 when something is left to do.
 #[derive(Debug, Clone, clap::Args)]
@@ -28,16 +27,16 @@ pub struct Args {
     /// How ssh reaches the other node, as root or with sudo; its address by default
     #[arg(long, value_name = "DESTINATION")]
     ssh: Option<String>,
-    /// Change nothing, show only what would be
+    /// Show the changes without making them
     #[arg(long)]
     dry_run: bool,
     /// Do not ask
     #[arg(long)]
     yes: bool,
-    /// Make all ready, but start neither the cluster nor the agents
+    /// Prepare everything, but start neither the cluster nor the agents
     #[arg(long)]
     no_start: bool,
-    /// Overwrite what lies beneath the volume there, although it holds data
+    /// Overwrite the volume's backing device or file there, even if it holds data
     #[arg(long, value_name = "NODE:PATH")]
     overwrite: Vec<Overwrite>,
 }
@@ -75,7 +74,7 @@ fn go(args: &Args) -> Result<bool, Failure> {
         toml: toml.clone(),
     };
     let there = There::open(args.ssh.as_ref().unwrap_or(&address), peer, paths, &toml)?;
-    errln!("looking at both nodes …");
+    errln!("checking both nodes …");
     let seen = [
         look(&here)?,
         look(&there).map_err(|why| format!("{}: {why}", peer.name))?,
@@ -95,8 +94,8 @@ fn go(args: &Args) -> Result<bool, Failure> {
     )?
     else {
         outln!(
-            "both nodes are set up, or Pacemaker is about to: `two-node-ha status` says how far, and \
-             `two-node-ha doctor` what lacks"
+            "both nodes are set up, or Pacemaker is about to: `two-node-ha status` shows the progress, and \
+             `two-node-ha doctor` shows what is missing"
         );
         return Ok(true);
     };
@@ -109,7 +108,7 @@ fn go(args: &Args) -> Result<bool, Failure> {
     carry_out(&plan, names, [&here, &there], &mut |words| {
         outln!("{words}")
     })
-    .map_err(|why| format!("{why}\nRun `two-node-ha init` again to go on from there"))?;
+    .map_err(|why| format!("{why}\nRun `two-node-ha init` again to resume"))?;
     if args.no_start && !plan.is_set_up() {
         outln!("all is ready; `two-node-ha init` starts it");
         return Ok(false);
@@ -122,13 +121,13 @@ fn look(node: &dyn NodeInterface) -> Result<NodeState, String> {
     match node.ask(&Task::Look)? {
         Answer::State(state) => Ok(*state),
         // The answer is not printed: it may be a secret.
-        _ => Err("it has answered another question: install the same two-node-ha on both".into()),
+        _ => Err("it sent an unexpected answer: install the same two-node-ha on both".into()),
     }
 }
 
 fn describe(plan: &Plan, seen: &[NodeState; 2], config: &Config) {
     if plan.is_set_up() {
-        outln!("both nodes are set up, but DRBD takes whoever connects for the other node:");
+        outln!("both nodes are set up, but DRBD accepts any host that connects as the other node:");
     } else {
         outln!(
             "{} is the voter; its databases go onto {}, which DRBD keeps on both nodes.",

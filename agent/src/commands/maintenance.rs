@@ -15,9 +15,9 @@ use crate::site::Site;
 /// Whether it begins or ends.
 #[derive(Debug, Clone, clap::Subcommand)]
 pub enum Command {
-    /// Begin: of a node, so that it can be switched off, or of the whole cluster
+    /// Begin maintenance of a node, so that it can be switched off, or of the whole cluster
     ///
-    /// Of a node: its role is moved to the other one, and it is put on standby. Without one: Pacemaker starts,
+    /// With a node: its role is moved to the other one, and it is put on standby. Without one: Pacemaker starts,
     /// stops and moves nothing until that is over, whatever fails.
     On(Args),
     /// End it, and wait until the other node can take over again
@@ -30,7 +30,7 @@ pub struct Args {
     /// The node; without it, the whole cluster
     #[arg(value_name = "NODE")]
     target: Option<String>,
-    /// Give up waiting after this long; what was begun goes on
+    /// Stop waiting after this long; the operation continues
     #[arg(long, value_name = "SECONDS", default_value_t = 600)]
     timeout: u64,
     #[command(flatten)]
@@ -68,14 +68,14 @@ fn go(args: &Args, on: bool) -> Result<(), Failure> {
             until_both(&site, within, said)?;
             outln!(
                 "Pacemaker leaves everything as it is, whatever fails: if a node dies now, nobody takes over.\n\
-                 What runs goes on. To end it: two-node-ha maintenance off"
+                 Running services keep running. To end it: two-node-ha maintenance off"
             );
             Ok(())
         }
         (None, false) => {
             maintenance(&site.runner, false)?;
             outln!(
-                "Pacemaker looks after the cluster again; waiting until either node can take over"
+                "Pacemaker manages the cluster again; waiting until either node can take over"
             );
             until_both(&site, within, Picture::is_well)
         }

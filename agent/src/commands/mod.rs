@@ -72,7 +72,7 @@ fn typed(question: &str, name: &str) -> Result<(), String> {
 
 fn answer(question: &str) -> Result<String, String> {
     if !io::stdin().is_terminal() {
-        return Err("nobody is there to confirm; pass --yes".into());
+        return Err("cannot ask for confirmation; pass --yes".into());
     }
     out!("{question}");
     let mut typed = String::new();

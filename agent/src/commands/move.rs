@@ -22,7 +22,7 @@ pub struct Args {
     /// The node that is to be the voter
     #[arg(value_name = "NODE")]
     target: String,
-    /// Give up waiting after this long; the move itself goes on
+    /// Stop waiting after this long; the move continues
     #[arg(long, value_name = "SECONDS", default_value_t = 300)]
     timeout: u64,
     #[command(flatten)]
@@ -99,9 +99,9 @@ fn promotable(drbd: &Drbd, promotion: &Promotion, target: &str) -> Result<(), St
     match promotion {
         Promotion::Allowed | Promotion::PeerForbidden(_) => Ok(()),
         Promotion::Forbidden(id) => Err(format!(
-            "the constraint {id} keeps Pacemaker from promoting {target}, and nothing was moved. It \
-             goes when the resync is over: `two-node-ha status` on {target} then says settled; see \
-             two-node-ha-runbook(7), \"A constraint keeps a node from being promoted\""
+            "the constraint {id} keeps Pacemaker from promoting {target}, and nothing was moved. It is removed when \
+             the resync is over: `two-node-ha status` on {target} then says settled; see two-node-ha-runbook(7), \
+             \"A constraint keeps a node from being promoted\""
         )),
     }
 }
@@ -132,9 +132,8 @@ fn doubted(trust: &Trust, target: &str) -> Option<String> {
     let concerned = doubt.copy.as_ref().is_none_or(|copy| copy == target);
     concerned.then(|| {
         format!(
-            "{target}'s copy of the volume may lack what was acknowledged, although DRBD calls it current, \
-             and nothing was moved. `two-node-ha status` says why; see two-node-ha-runbook(7), \
-             \"The copies may differ\""
+            "{target}'s copy of the volume may lack acknowledged writes, although DRBD considers it current, and \
+             nothing was moved. `two-node-ha status` says why; see two-node-ha-runbook(7), \"The copies may differ\""
         )
     })
 }

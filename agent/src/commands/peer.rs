@@ -21,9 +21,9 @@ use crate::{output, peer_ports};
 pub enum Command {
     /// Exchange keys with the peer, once
     Setup(Setup),
-    /// Ask the other node's agent, by the way that the agents take
+    /// Ask the other node's agent, over the channel that the agents use
     Check(Selection),
-    /// Let this node's own connections to the peer's databases out again
+    /// Allow this node's connections to the peer's databases again
     OpenPorts,
     /// Carry the peer's requests to the agent (the forced command; not for people)
     Serve,
@@ -81,9 +81,9 @@ fn both_ways(address: Option<String>) -> String {
         "two-node-ha peer setup --import -",
     );
     format!(
-        "error: --export or --import says in which direction. Both, from this node:\n\n    \
-         {export} | {there} {import}\n    {there} {export} | {import}\n\n\
-         Before the first start `two-node-ha init` does it, with all else\n"
+        "error: specify --export or --import. For both directions, from this node:\n\n    {export} | {there} \
+         {import}\n    {there} {export} | {import}\n\n\
+         Before the first start `two-node-ha init` does it, along with the rest of the set-up\n"
     )
 }
 
@@ -106,14 +106,14 @@ fn setup(setup: &Setup) -> Result<(), Failure> {
             let from = keys::sources(&site.config, peer);
             keys::import(&site.paths, &peer.name, &from, &text).map_err(Failure::of)?;
             let from = match from.as_slice() {
-                [] => "any address, as peer.ssh_options lead its requests another way".to_owned(),
+                [] => "any address, as peer.ssh_options route its requests differently".to_owned(),
                 from => {
                     let from: Vec<String> = from.iter().map(ToString::to_string).collect();
                     from.join(", ")
                 }
             };
             errln!(
-                "{} may now speak to this node, from {from}, and its host keys are pinned",
+                "{} may now connect to this node, from {from}, and its host keys are pinned",
                 peer.name
             );
         }
@@ -166,7 +166,7 @@ fn open_ports() -> Result<(), String> {
     // Silent where there was nothing, as nearly always.
     if changed.removed > 0 {
         errln!(
-            "{} routing rules are taken away; connections to the peer's databases go out again",
+            "{} routing rules were removed; connections to the peer's databases are allowed again",
             changed.removed
         );
     }

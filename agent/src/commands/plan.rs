@@ -86,21 +86,21 @@ struct Saved {
 
 impl Versioned for Saved {
     const VERSION: u32 = VERSION;
-    const REMEDY: &'static str = "decide from it with the two-node-ha that printed it";
+    const REMEDY: &'static str = "use the version of two-node-ha that printed it";
 }
 
 /// Reads the output of `plan --json`, or an observation alone, of this version or an earlier one.
 fn saved(file: &Path, text: &[u8]) -> Result<Observation, String> {
     let file = file.display();
     let value = Saved::value_from_json(text).map_err(|why| match why {
-        Unreadable::Malformed(why) => format!("{file} is no observation: {why}"),
+        Unreadable::Malformed(why) => format!("{file} is not an observation: {why}"),
         Unreadable::Newer { .. } => format!("{file} {why}"),
     })?;
     let observation = match value.get("observation") {
         Some(_) => serde_json::from_value(value).map(|saved: Saved| saved.observation),
         None => serde_json::from_value(value),
     };
-    observation.map_err(|error| format!("{file} is no observation: {error}"))
+    observation.map_err(|error| format!("{file} is not an observation: {error}"))
 }
 
 fn describe(decision: &Decision) -> String {
@@ -144,7 +144,7 @@ mod tests {
         assert_eq!(
             saved(file, &newer).unwrap_err(),
             format!(
-                "seen.json has format {}, and this version knows {VERSION}: decide from it with the \
+                "seen.json has format {}, and this version knows {VERSION}: use the version of \
                  two-node-ha that printed it",
                 VERSION + 1
             )

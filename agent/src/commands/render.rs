@@ -21,7 +21,7 @@ use crate::setup::rendered::{self, secret};
 
 /// Prints what DRBD, Corosync, Pacemaker or multipathd needs, from the configuration.
 ///
-/// Nothing is changed; the first lines of what is printed say where it belongs.
+/// Nothing is changed; the first lines of the output say where it belongs.
 #[derive(Debug, clap::Args)]
 pub struct Args {
     #[command(subcommand)]
@@ -46,7 +46,7 @@ enum Component {
     /// A resource file for /etc/drbd.d.
     Drbd {
         /// For which DRBD. `auto` asks the running kernel, and takes 8.4, which every mainline kernel
-        /// has, where it does not know.
+        /// has, if it does not know.
         #[arg(long, value_enum, default_value_t = Drbd::Auto)]
         drbd: Drbd,
     },
@@ -58,7 +58,7 @@ enum Component {
         #[arg(long, value_enum, default_value_t = Format::CibXml)]
         format: Format,
         /// For which resource-agents. `auto` looks at the Filesystem agent of this machine, and takes
-        /// 4.12, which every later one understands, where there is none.
+        /// 4.12, which every later one understands, if there is none.
         #[arg(long, value_enum, default_value_t = Agents::Auto)]
         resource_agents: Agents,
     },
@@ -172,8 +172,8 @@ fn exposed(out: impl AsFd, what: &str) -> Option<String> {
     let name = fs::read_link(format!("/proc/self/fd/{}", file.as_raw_fd()))
         .map_or_else(|_| "FILE".to_owned(), |path| path.display().to_string());
     Some(format!(
-        "{name} holds {what} now, and others than its owner can use it (mode {mode:04o}); \
-         run: chmod 0600 {name}"
+        "{name} holds {what} now, and users other than its owner can use it (mode {mode:04o}); run: chmod 0600 \
+         {name}"
     ))
 }
 

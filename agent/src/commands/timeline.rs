@@ -16,7 +16,7 @@ use crate::failure::Failure;
 use crate::login::Login;
 use crate::output;
 
-/// Show the last takeover: who was waited for, and how long
+/// Show the last takeover: which components it waited for, and how long
 ///
 /// It is rebuilt from this node's journal, from the first sign of trouble, or of a move, to a voter that works.
 /// The other node's part needs --ssh.
@@ -81,9 +81,10 @@ fn none(args: &Args) -> String {
     let since = args.since.as_ref().map(|when| format!(" since {when}"));
     let since = since.unwrap_or_default();
     let mut text = match args.ssh {
-        Some(_) => format!("neither node has taken over{since}, by its journal"),
+        Some(_) => format!("neither node has taken over{since}, according to its journal"),
         None => format!(
-            "this node has not taken over{since}, by its journal; --ssh DESTINATION reads the other one's, too"
+            "this node has not taken over{since}, according to its journal; --ssh DESTINATION reads the other \
+             one's, too"
         ),
     };
     if !nix::unistd::geteuid().is_root() {

@@ -28,7 +28,7 @@ pub fn until_both(
     })?;
     arrived.ok_or_else(|| {
         format!(
-            "that has not come to its end within {} s, and goes on: `two-node-ha status --watch`",
+            "the operation has not finished within {} s, and continues: `two-node-ha status --watch`",
             within.as_secs()
         )
         .into()

@@ -21,14 +21,14 @@ use crate::wait::{self, Printed};
 
 /// Compare the two copies of the volume, while the cluster runs
 ///
-/// DRBD does it, within the rates of a resync, and it takes as long as reading both disks. Either node can
-/// have it begin. Exit 0 when the copies are the same, 3 when they differ.
+/// DRBD does it, within the rates of a resync, and it takes as long as reading both disks. Either node can start it.
+/// Exit 0 when the copies are the same, 3 when they differ.
 #[derive(Debug, Clone, clap::Args)]
 pub struct Args {
-    /// Copy what was found to differ from this node, which must be the voter, to the other
+    /// Copy the differing blocks from this node, which must be the voter, to the other
     #[arg(long, conflicts_with_all = ["trust", "scheduled"])]
     mend: bool,
-    /// Take this node's copy as it is, although it may lack writes: the other one is lost for good
+    /// Accept this node's copy, although it may lack writes: the other one is permanently lost
     #[arg(long, conflicts_with = "scheduled")]
     trust: bool,
     /// With --trust: do it
@@ -152,7 +152,7 @@ fn when_possible(site: &Site) -> Result<Found, Failure> {
     })?;
     found.ok_or_else(|| {
         let why = printed.last();
-        format!("there was no good moment for a day: {why}").into()
+        format!("the comparison could not start for a day: {why}").into()
     })
 }
 
@@ -178,7 +178,7 @@ fn compare(site: &Site) -> Result<Found, Stopped> {
     })?;
     let Some(verified) = recorded else {
         return Err(Stopped::from(format!(
-            "the comparison ended before its time; DRBD: {}",
+            "the comparison ended early; DRBD: {}",
             site.agent().status()?.drbd.summary
         )));
     };
@@ -203,7 +203,7 @@ fn result(site: &Site, differ: Option<u64>, size: u64, took: Duration) -> Found 
         Some(kib) => writeln!(
             text,
             "{kib} KiB of {name} DIFFER between the two nodes. The voter has the good copy; on the voter, \
-             `two-node-ha verify --mend` copies what differs to the other node"
+             `two-node-ha verify --mend` copies the differing blocks to the other node"
         ),
         None => writeln!(
             text,
@@ -223,8 +223,8 @@ fn mend(site: &Site) -> Result<Found, Failure> {
     let resource = drbd(site)?;
     if !resource.is_primary() {
         return Err(format!(
-            "this node does not have the volume, and what differs would be copied from here; run this \
-             on {peer}"
+            "this node does not have the volume, and the differing blocks would be copied from here; run this on \
+             {peer}"
         )
         .into());
     }
@@ -242,7 +242,7 @@ fn mend(site: &Site) -> Result<Found, Failure> {
     })?;
     if connected.is_none() {
         return Err(format!(
-            "{name} is not connected again; `drbdadm connect {name}` does that, and what differs is copied \
+            "{name} is not connected again; `drbdadm connect {name}` does that, and the differing blocks are copied \
              then"
         )
         .into());
@@ -264,7 +264,7 @@ fn trust(site: &Site, yes: bool) -> Result<Found, Failure> {
     let status = site.agent().status()?;
     if status.trust.doubt.is_none() {
         return Ok(Found::done(
-            "nothing speaks against this node's copy; nothing to do\n".into(),
+            "this node's copy is not in doubt; nothing to do\n".into(),
         ));
     }
     if status.drbd.connected {
@@ -275,14 +275,14 @@ fn trust(site: &Site, yes: bool) -> Result<Found, Failure> {
     }
     if !yes {
         return Err(format!(
-            "this node's copy of {name} may lack writes that were acknowledged, and {peer} may have them. If \
-             that one is lost for good, --yes takes the copy here as it is"
+            "this node's copy of {name} may lack writes that were acknowledged, and {peer} may have them. If that \
+             node is permanently lost, --yes accepts the copy here as it is"
         )
         .into());
     }
     site.agent().trust_copy()?;
     Ok(Found::done(
-        "this node's copy is taken as it is; `two-node-ha status` says what comes next\n".into(),
+        "this node's copy is accepted as it is; `two-node-ha status` says what comes next\n".into(),
     ))
 }
 

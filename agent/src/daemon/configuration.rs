@@ -87,14 +87,14 @@ fn remember(paths: &Paths, node: &str) -> Option<String> {
     let path = paths.at(Path::new(ACCEPTED_NODE));
     let error = accepted::keep(&path, format!("{node}\n").as_bytes()).err()?;
     Some(format!(
-        "that this host is {node} cannot be kept as {} ({error}): another host name would keep the agent from \
-         starting. {ROOM}",
+        "this host's node name, {node}, cannot be saved in {} ({error}): another host name would keep the agent \
+         from starting. {ROOM}",
         path.display()
     ))
 }
 
 /// The remedy for a disk that accepts no changes.
-const ROOM: &str = "Make room, or the file system writable, then `systemctl restart two-node-ha-k8s`; see \
+const ROOM: &str = "Free some space or make the file system writable, then `systemctl restart two-node-ha-k8s`; see \
                     two-node-ha-runbook(7), \"A file system is full\"";
 
 #[cfg(test)]
@@ -140,7 +140,7 @@ mod tests {
         std::fs::create_dir(paths.accepted()).unwrap();
         let said = ConfigSource::of(&chosen).accept(&paths).unwrap();
         assert!(
-            said.contains("cannot be kept") && said.ends_with(". another name"),
+            said.contains("cannot be saved") && said.ends_with(". another name"),
             "{said}"
         );
     }

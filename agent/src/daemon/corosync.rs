@@ -49,7 +49,7 @@ pub(super) fn start(paths: &Paths, peer: &str, changes: Receiver<()>) -> Result<
             }
         })
         .map(drop)
-        .map_err(|error| format!("starting the thread that looks after Corosync: {error}"))
+        .map_err(|error| format!("starting the thread that monitors Corosync: {error}"))
 }
 
 /// State of the checks.
@@ -92,8 +92,8 @@ impl UnitChecks {
         if is_voter {
             if !logged {
                 tracing::warn!(
-                    "{units} ended on this node, and systemd does not start it again. The voter runs on here, and \
-                     {peer} cannot take over. Switch {peer} on first, and then type `systemctl restart corosync \
+                    "{units} ended on this node, and systemd does not start it again. The voter keeps running here, \
+                     and {peer} cannot take over. Switch {peer} on first, and then type `systemctl restart corosync \
                      pacemaker`: alone this node has no quorum, and Pacemaker would stop the voter"
                 );
             }

@@ -242,7 +242,7 @@ impl WatchChecks {
         match are_alive(datastore) {
             Ok(alive) => {
                 self.unreported = 0;
-                let why = format!("they were told nothing for {} s", QUERY.as_secs());
+                let why = format!("they received nothing for {} s", QUERY.as_secs());
                 Some(alive.then_some(()).ok_or(why))
             }
             Err(why) => {
@@ -252,8 +252,8 @@ impl WatchChecks {
                 }
                 if self.unreported == UNREPORTED {
                     tracing::info!(
-                        "whether the watches of k8s-dqlite are alive cannot be told ({why}): this node goes \
-                         by reads alone"
+                        "cannot determine whether the watches of k8s-dqlite are alive ({why}): this node relies on \
+                         reads only"
                     );
                 }
                 None

@@ -43,7 +43,7 @@ pub(super) fn clear(runner: &dyn Runner, resource: &str, node: &str) -> Result<(
         tracing::info!(
             resource,
             count,
-            "Pacemaker counts {count} failures of {resource} here. They are not forgotten while {} stands",
+            "Pacemaker counts {count} failures of {resource} here. They are not cleared while {} exists",
             one.id
         );
         return Ok(());
@@ -55,7 +55,7 @@ pub(super) fn clear(runner: &dyn Runner, resource: &str, node: &str) -> Result<(
     tracing::info!(
         resource,
         count,
-        "{node} is a good spare again: Pacemaker forgets {count} failures of {resource} here, and may give it the \
+        "{node} is a healthy spare again: Pacemaker clears {count} failures of {resource} here, and may give it the \
          role. Their reasons are in `journalctl -u two-node-ha-k8s-failover -u pacemaker`"
     );
     Ok(())

@@ -57,7 +57,7 @@ impl Housekeeping {
         if self.without_move != Some(voter) {
             match end_move(&System::new(), &self.config, &self.node) {
                 Ok(()) => self.without_move = Some(voter),
-                Err(why) => tracing::debug!(why, "whether a move is left is not known"),
+                Err(why) => tracing::debug!(why, "cannot determine whether a move has left a constraint"),
             }
         }
     }
@@ -75,9 +75,8 @@ impl Housekeeping {
         let kept = private.join(format!("{LEFTOVER_PREFIX}{database}"));
         set_aside(&raft, &all, &kept).map_err(|error| {
             format!(
-                "dqlite has left {} in {} behind, would take it for the end of the log when it starts again, and it \
-                 cannot be moved out of its way: {error}; see \
-                 two-node-ha-runbook(7), \"The volume is mounted read-only\"",
+                "dqlite has left {} in {} behind, would mistake it for the end of the log when it starts again, and \
+                 it cannot be moved aside: {error}; see two-node-ha-runbook(7), \"The volume is mounted read-only\"",
                 names(&all),
                 raft.display()
             )
@@ -85,8 +84,8 @@ impl Housekeeping {
         tracing::warn!(
             database = database.name(),
             kept = %kept.display(),
-            "dqlite has left {} of {database} behind when a write to the volume was refused. A snapshot has all that \
-             is in it by now: it is kept in {}, out of the way of the next start",
+            "dqlite has left {} of {database} behind when a write to the volume was refused. A snapshot now \
+             contains all its entries: it is kept in {}, out of the way of the next start",
             names(&all),
             kept.display()
         );
@@ -132,7 +131,7 @@ fn end_move(runner: &dyn Runner, config: &Config, node: &str) -> Result<(), Stri
     succeed(runner, &call)?;
     tracing::info!(
         id = left.id,
-        "took the constraint of the move away: the voter is here"
+        "removed the constraint of the move: the voter is here"
     );
     Ok(())
 }

@@ -32,15 +32,14 @@ impl InstanceLock {
 fn what_to_type(other: &LockOwner) -> String {
     match (other.pid, &other.unit) {
         (_, Some(unit)) if unit == UNIT => format!(
-            "`two-node-ha status` tells what it does, `journalctl -u {UNIT}` what it did, and \
-             `systemctl restart {UNIT}` starts it anew"
+            "`two-node-ha status` shows what it does, `journalctl -u {UNIT}` what it did, and `systemctl restart \
+             {UNIT}` restarts it"
         ),
         (Some(pid), _) => format!(
-            "It is not the one of {UNIT}, so somebody has started it by hand: `kill {pid}` ends it, and \
-             `systemctl start {UNIT}` starts the one that is meant"
+            "It does not belong to {UNIT}, so somebody has started it by hand: `kill {pid}` ends it, and `systemctl \
+             start {UNIT}` starts the proper one"
         ),
-        (None, _) => "`two-node-ha status` tells what it does, and `fuser -v \
-                      /run/two-node-ha/agent.lock` its number"
+        (None, _) => "`two-node-ha status` shows what it does, and `fuser -v /run/two-node-ha/agent.lock` its PID"
             .into(),
     }
 }

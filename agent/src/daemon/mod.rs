@@ -115,7 +115,7 @@ impl From<Input> for Message {
     }
 }
 
-const NO_NODE: &str = "this host is none of the two nodes";
+const NO_NODE: &str = "this host is neither of the two nodes";
 
 /// The interfaces through which the loop reaches the outside world, replaced in tests.
 struct Interfaces {
@@ -184,7 +184,7 @@ pub fn run(chosen: Chosen, paths: Paths) -> Result<(), String> {
         let step = begun.describe();
         tracing::warn!(
             step,
-            "the last agent ended while it was to {step}, or right after that; looking what is left"
+            "the previous agent ended during or right after the step to {step}; checking the current state"
         );
     }
     let trust = CopyTrust::read(&paths).map_err(|e| e.to_string())?;
@@ -451,7 +451,7 @@ fn clear_unfinished_records(paths: &Paths) {
         clear_unfinished(&record);
     }
     if let Err(error) = two_node_ha_events::clear_unfinished(&paths.events()) {
-        tracing::debug!("what dead hooks have left cannot be removed: {error}");
+        tracing::debug!("leftovers of dead hooks cannot be removed: {error}");
     }
 }
 

@@ -142,14 +142,14 @@ fn log_failure(ports: PeerPorts, why: &str, logged: &mut [bool; 2]) {
     match ports {
         PeerPorts::Open if !std::mem::replace(open, true) => tracing::error!(
             ports = "open",
-            "the rules by which this node refuses connections to the peer's databases cannot be looked \
-             for and taken away: {why}. It is tried again; by hand: `two-node-ha peer open-ports`, and \
-             `ip rule show` tells what is there"
+            "the rules by which this node refuses connections to the peer's databases cannot be listed and removed: \
+             {why}. It is tried again; by hand: `two-node-ha peer open-ports`, and `ip rule show` shows what is \
+             there"
         ),
         PeerPorts::Refused if !std::mem::replace(refused, true) => tracing::warn!(
             ports = "refused",
-            "connections to the databases of the dead peer cannot be refused on this node: {why}. What \
-             dials it waits until its time is out; the takeover goes on"
+            "connections to the databases of the dead peer cannot be refused on this node: {why}. Clients wait \
+             until they time out; the takeover continues"
         ),
         PeerPorts::Open | PeerPorts::Refused => tracing::debug!(?ports, "again: {why}"),
     }
@@ -168,7 +168,7 @@ fn set(
             if changed.removed > 0 {
                 tracing::info!(
                     ports = "open",
-                    "connections to the databases of {} go out again",
+                    "connections to the databases of {} are allowed again",
                     peer.name
                 );
             }
@@ -181,7 +181,7 @@ fn set(
             let addresses: Vec<_> = addresses.iter().map(ToString::to_string).collect();
             tracing::info!(
                 ports = "refused",
-                "{} is off: connections to its databases ({}) are refused here at once, until it is heard",
+                "{} is off: connections to its databases ({}) are refused here at once, until it responds",
                 peer.name,
                 addresses.join(", ")
             );

@@ -114,7 +114,7 @@ impl Questions for QuestionThreads {
                     config: facts,
                 };
                 if let Err(error) = client.ask(&request, within) {
-                    tracing::debug!(%error, "the peer does not hear this node's configuration");
+                    tracing::debug!(%error, "the peer did not receive this node's configuration");
                 }
             }
         });
@@ -168,7 +168,7 @@ impl Questions for QuestionThreads {
             thread::sleep(takeover_history::DELAY);
             if let Err(why) = takeover_history::record(&System::new(), &paths, epoch) {
                 tracing::debug!(
-                    "`two-node-ha status` will not tell how long the takeover took: {why}"
+                    "`two-node-ha status` will not show how long the takeover took: {why}"
                 );
             }
         });
@@ -178,11 +178,11 @@ impl Questions for QuestionThreads {
         let (resources, node) = (self.resources.clone(), self.node.clone());
         thread::spawn(move || {
             if let Err(why) = failures::reset_unit(&System::new()) {
-                tracing::debug!(why, "whether the role's unit has failed here is not known");
+                tracing::debug!(why, "cannot determine whether the role's unit has failed here");
             }
             for resource in resources {
                 if let Err(why) = failures::clear(&System::new(), &resource, &node) {
-                    tracing::debug!(why, "whether Pacemaker counts failures here is not known");
+                    tracing::debug!(why, "cannot determine whether Pacemaker counts failures here");
                 }
             }
         });

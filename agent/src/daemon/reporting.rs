@@ -31,7 +31,7 @@ impl Reporting {
                 .retain(|warning| decision.warnings.contains(warning));
             if self.logged.len() < before {
                 tracing::info!(
-                    "the warning of before no longer holds: {}",
+                    "an earlier warning no longer applies: {}",
                     decision.reasons.join("; ")
                 );
             }
@@ -99,7 +99,7 @@ pub(super) fn status(snapshot: &Snapshot) -> Status {
             Asked::NotYet => "not asked".into(),
             Asked::Silent(why) => format!("silent: {why}"),
             Asked::Answer(report) if !snapshot.peer_configuration_known => format!(
-                "{} (epoch {}); of an older version, which does not tell its configuration",
+                "{} (epoch {}); an older version, which does not report its configuration",
                 report.state, report.epoch
             ),
             Asked::Answer(report) => format!("{} (epoch {})", report.state, report.epoch),

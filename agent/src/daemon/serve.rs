@@ -42,7 +42,7 @@ pub fn start(shared: &Arc<Shared>, _lock: &InstanceLock) -> Result<(), String> {
     let control = listen(&shared.paths.agent_socket(), 0o600, None)?;
     let group = nix::unistd::Group::from_name(PEER_GROUP).ok().flatten();
     if group.is_none() {
-        tracing::warn!("there is no group {PEER_GROUP}: only root can speak for the peer");
+        tracing::warn!("there is no group {PEER_GROUP}: only root can connect on behalf of the peer");
     }
     let peer = listen(
         &shared.paths.peer_socket(),
@@ -105,7 +105,7 @@ fn accept(
                 // The connection is closed without an answer. The client tries again later and finds a free slot.
                 let Some(slot) = slots.reserve() else {
                     tracing::warn!(
-                        "{most} connections to the {name} socket stand; one more is refused"
+                        "{most} connections to the {name} socket are open; one more is refused"
                     );
                     continue;
                 };

@@ -97,7 +97,7 @@ impl Shared {
                     "the agent on {} is still busy after {} s{}",
                     self.node.name,
                     within.as_secs(),
-                    doing.map_or_else(String::new, |doing| format!(": it is to {doing}"))
+                    doing.map_or_else(String::new, |doing| format!(": its current step is to {doing}"))
                 ))
             }
         }

@@ -222,7 +222,7 @@ fn new_events(directory: &Path, delivered: &mut BTreeSet<PathBuf>) -> Vec<Pendin
         // An earlier version has left an event for each uevent of a DRBD device. Nothing follows from these.
         if event.handler.as_str() == "udev" {
             if let Err(error) = pending.ack() {
-                tracing::warn!("an event of a hook stays behind: {error}");
+                tracing::warn!("an event of a hook cannot be removed: {error}");
             }
             continue;
         }

@@ -54,8 +54,8 @@ impl CopyTrust {
                 let copy = node_name(config, side);
                 self.skipped = self.trust.note_skipped_resync(copy, mark);
                 tracing::warn!(
-                    "the resync towards {copy} was cut off, and DRBD does not go on with it: it calls \
-                     the two copies of the volume the same"
+                    "the resync towards {copy} was interrupted, and DRBD does not resume it: it considers the two \
+                     copies of the volume the same"
                 );
             }
             CopyEvent::GoesOn => {
@@ -67,7 +67,7 @@ impl CopyTrust {
                 let state = match query::now(runner) {
                     Ok(state) => state,
                     Err(error) => {
-                        tracing::warn!("what is out of sync is not known: {error}");
+                        tracing::warn!("the out-of-sync amount is not known: {error}");
                         return;
                     }
                 };
@@ -84,7 +84,7 @@ impl CopyTrust {
                 }
             }
             CopyEvent::VerifyBroken => {
-                tracing::warn!("an online verification of the volume ended before its time");
+                tracing::warn!("an online verification of the volume ended early");
             }
         }
         self.write_changes(&before, paths);
@@ -108,7 +108,7 @@ impl CopyTrust {
         settled
             .write(&paths.trust())
             .map_err(|error| error.to_string())?;
-        tracing::warn!("an operator takes this node's copy of the volume as it is");
+        tracing::warn!("an operator has accepted this node's copy of the volume as it is");
         self.trust = settled;
         Ok(())
     }
@@ -119,7 +119,7 @@ impl CopyTrust {
             return;
         }
         if let Err(error) = self.trust.write(&paths.trust()) {
-            tracing::error!("{error}; what is known of the copies is forgotten with this agent");
+            tracing::error!("{error}; the state of the copies is lost when this agent ends");
         }
     }
 }

@@ -54,7 +54,7 @@ impl Daemon {
     }
 
     fn start_job(&mut self, job: Job) {
-        debug_assert!(!self.busy, "{job:?} is to begin while another job is done");
+        debug_assert!(!self.busy, "{job:?} was requested while another job is running");
         self.busy = true;
         self.jobs.add(job);
     }
@@ -88,7 +88,7 @@ impl Daemon {
             Action::HandlerDone(ticket) => {
                 if let Some(pending) = self.handler_events.remove(&ticket) {
                     if let Err(error) = pending.ack() {
-                        tracing::warn!("an event of a hook stays behind: {error}");
+                        tracing::warn!("an event of a hook cannot be removed: {error}");
                     }
                 }
             }
@@ -107,7 +107,7 @@ impl Daemon {
         match notice {
             Notice::NothingChanged(steps) => tracing::error!(
                 steps = ?steps,
-                "the last step changed nothing that can be seen; waiting before the next try"
+                "the last step had no visible effect; waiting before the next try"
             ),
             Notice::WasFenced(why) => {
                 tracing::warn!(
@@ -120,11 +120,11 @@ impl Daemon {
             }
             Notice::TooLate(handler) => tracing::warn!(
                 handler,
-                "{handler} is too long ago to take the primary away for it"
+                "{handler} ran too long ago to demote this node for it"
             ),
             Notice::NotPrimary(handler) => tracing::warn!(
                 handler,
-                "{handler}: this node is not primary any more; nothing to take away"
+                "{handler}: this node is not primary any more; nothing to demote"
             ),
         }
     }

@@ -154,7 +154,7 @@ impl Worker {
     pub(super) fn flush_journal(&mut self) {
         if std::mem::take(&mut self.unwritten) {
             if let Err(error) = self.actor.write_journal() {
-                tracing::warn!("that the last step has ended is not written down: {error}");
+                tracing::warn!("cannot record the end of the last step: {error}");
             }
         }
     }
@@ -270,7 +270,7 @@ impl Worker {
                 Ok(outcome)
             }
             Err(error) if error.is_interruption() => {
-                tracing::info!(step = ?step, "gave up to {words}: {error}");
+                tracing::info!(step = ?step, "cancelled the step to {words}: {error}");
                 Err(self.step_failure(&words, &error))
             }
             Err(error) => {
@@ -322,12 +322,12 @@ impl Worker {
         match taken {
             Ok(()) => Ok(Outcome::Done),
             Err(why) => {
-                tracing::error!(step = ?step, "split brain: not taken: {why}");
+                tracing::error!(step = ?step, "split brain: step refused: {why}");
                 let failure = self.other_failure(&words, why.clone());
                 // The command that asked prints itself which step failed, so it gets only the reason.
                 let why = match failure.kind {
                     FailureKind::Interruption => format!(
-                        "{} was asked for something that goes before it ({why})",
+                        "{} received a request of higher priority ({why})",
                         self.actor.node.name
                     ),
                     FailureKind::Guard
@@ -360,7 +360,7 @@ impl Worker {
         tracing::warn!(
             from = journal.highest_epoch,
             to = epoch,
-            "epochs above {epoch} are forgotten: their data is given up"
+            "epochs above {epoch} are forgotten: their data is discarded"
         );
         journal.forget_above(epoch);
         journal

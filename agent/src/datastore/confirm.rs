@@ -21,7 +21,7 @@ pub enum Missing {
     #[error("the log of {0} does not say who votes: {1}")]
     Unsaid(Database, String),
     /// Raft has another voter, or an additional one.
-    #[error("by the log of {0} this node is not its only voter")]
+    #[error("according to the log of {0}, this node is not its only voter")]
     Elsewhere(Database),
     /// Pacemaker is taking the role away.
     #[error("something else has to be done first")]

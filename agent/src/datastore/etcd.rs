@@ -131,7 +131,7 @@ async fn check_answer(answer: Response<RecvStream>) -> Result<(), String> {
         let _ = body.flow_control().release_capacity(chunk.len());
         message.extend_from_slice(&chunk);
         if message.len() > LARGEST {
-            return Err("its answer has no end".into());
+            return Err("its answer is incomplete".into());
         }
     }
     let trailers = body.trailers().await.map_err(describe)?.unwrap_or_default();
@@ -141,7 +141,7 @@ async fn check_answer(answer: Response<RecvStream>) -> Result<(), String> {
     let response = unframe(&mut message.freeze())?;
     match response.header {
         Some(_) => Ok(()),
-        None => Err("its answer is none to a read".into()),
+        None => Err("its answer is not a response to a read".into()),
     }
 }
 
@@ -191,7 +191,7 @@ fn unframe(frame: &mut Bytes) -> Result<RangeResponse, String> {
     if usize::try_from(frame.get_u32()) != Ok(frame.len()) {
         return Err("its answer is cut off".into());
     }
-    RangeResponse::decode(frame).map_err(|error| format!("its answer is none to a read: {error}"))
+    RangeResponse::decode(frame).map_err(|error| format!("its answer is not a response to a read: {error}"))
 }
 
 pub(super) fn describe(error: h2::Error) -> String {

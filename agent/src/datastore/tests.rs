@@ -181,7 +181,7 @@ fn an_answer_that_is_none_to_a_read_is_no_answer() {
                 .send_response(head(&[GRPC, ("grpc-status", "0")]), true)
                 .unwrap();
         }),
-        ("none to a read", |mut respond| {
+        ("not a response to a read", |mut respond| {
             let mut body = respond.send_response(head(&[GRPC]), false).unwrap();
             body.send_data(etcd::frame(&RangeResponse { header: None }), false)
                 .unwrap();
@@ -254,7 +254,7 @@ fn watches_are_alive_once_they_are_told_of_a_revision_and_not_known_where_nobody
             (progress(&[0, 0, 42]), LONG, Ok(true)),
             (progress(&[0, 0, 0]), Duration::from_secs(2), Ok(false)),
             // Versions 1.2 and 1.3 ignore the request.
-            (progress(&[]), LONG, Err("does not tell how far")),
+            (progress(&[]), LONG, Err("does not report the progress")),
         ] {
             scope.spawn(move || {
                 // Moved as a whole, because its drop removes the directory.

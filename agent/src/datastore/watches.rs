@@ -71,7 +71,7 @@ async fn wait_for_progress(
     let began = Instant::now();
     sleep(TURN).await;
     ask(&mut questions)?;
-    let silent = |_| "it does not tell how far its watches are".to_owned();
+    let silent = |_| "it does not report the progress of its watches".to_owned();
     let answer = timeout(ANSWER, answer).await.map_err(silent)?;
     let (head, body) = answer.map_err(etcd::describe)?.into_parts();
     if head.status != StatusCode::OK {
@@ -117,7 +117,7 @@ impl Answers {
         loop {
             if let Some(mut message) = self.message()? {
                 let answer = WatchResponse::decode(&mut message);
-                let answer = answer.map_err(|error| format!("its answer is none: {error}"))?;
+                let answer = answer.map_err(|error| format!("its answer is invalid: {error}"))?;
                 return Ok(answer.header.unwrap_or_default().revision);
             }
             let Some(chunk) = self.body.data().await else {
@@ -139,7 +139,7 @@ impl Answers {
         let [compressed, length @ ..] = *head;
         let length = usize::try_from(u32::from_be_bytes(length)).unwrap_or(usize::MAX);
         if compressed != 0 || length > LARGEST {
-            return Err("its answer is compressed, or has no end".into());
+            return Err("its answer is compressed, or incomplete".into());
         }
         if rest.len() < length {
             return Ok(None);

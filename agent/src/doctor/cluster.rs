@@ -45,24 +45,24 @@ fn resources(node: &Node<'_>) -> Finding {
     let wanted = cluster::wanted(node.config, node.paths);
     match cluster::state(node.runner, node.config, &wanted) {
         ClusterState::Drift(change) if change.drifts.is_empty() => {
-            Finding::good(CHECK, "as the configuration has them")
+            Finding::good(CHECK, "they match the configuration")
         }
         ClusterState::Drift(change) => Finding::warning(
             CHECK,
             format!(
-                "{} values are not those of the configuration",
+                "{} values differ from the configuration",
                 change.drifts.len()
             ),
             "two-node-ha apply --dry-run",
         ),
         ClusterState::New => Finding::bad(
             CHECK,
-            "Pacemaker has none of this project's",
+            "Pacemaker has none of two-node-ha's resources",
             "two-node-ha apply, on the node that is the dqlite voter",
         ),
         ClusterState::Away(why) | ClusterState::Forming(why) => Finding::warning(
             CHECK,
-            format!("cannot be looked at: {why}"),
+            format!("cannot be checked: {why}"),
             "see `cluster`",
         ),
     }
@@ -78,13 +78,13 @@ fn constraints(node: &Node<'_>) -> Option<Finding> {
             Finding::warning(
                 CHECK,
                 format!(
-                    "{id} is left of `crm_resource --move` or `--ban`, and decides the next failover{}",
+                    "{id} is left over from `crm_resource --move` or `--ban`, and decides the next failover{}",
                     until.unwrap_or_default()
                 ),
                 "two-node-ha clear",
             )
         }
-        None => Finding::good(CHECK, "none is left of a move"),
+        None => Finding::good(CHECK, "none is left over from a move"),
     })
 }
 
@@ -100,7 +100,7 @@ fn drbd(node: &Node<'_>) -> Finding {
         let resource = &node.config.volume.resource;
         Finding::bad(
             CHECK,
-            format!("{}: what is written now is on one node alone", drbd.summary),
+            format!("{}: writes now reach only one node", drbd.summary),
             format!(
                 "drbdadm status {resource}, on both nodes; after a split brain `two-node-ha split-brain \
                  show`; see two-node-ha-runbook(7), \"The volume has no replica\""
@@ -126,7 +126,7 @@ fn agent(node: &Node<'_>) -> Finding {
         }
         (_, Some(warning)) => Finding::warning(CHECK, warning.clone(), "two-node-ha status"),
         (_, None) if !status.settled => {
-            let found = format!("{}, on its way: {}", status.state, reasons());
+            let found = format!("{}, in progress: {}", status.state, reasons());
             Finding::warning(CHECK, found, "two-node-ha status --watch")
         }
         (_, None) => Finding::good(CHECK, format!("{}: {}", status.state, reasons())),
@@ -165,7 +165,7 @@ fn drills(drills: &[Drill]) -> Finding {
         (None, Some(last)) => Finding::good(CHECK, format!("{}: passed", told(last))),
         (None, None) => Finding::good(
             CHECK,
-            "none was held from here; `two-node-ha drill failover` tries out all of the above at once",
+            "none was run from here; `two-node-ha drill failover` tests all of the above at once",
         ),
     }
 }

@@ -158,7 +158,7 @@ fn clock(node: &Node<'_>) -> Finding {
         }
         _ => Finding::warning(
             "clock",
-            "follows no time server: k8s believes no member whose clock is far away",
+            "follows no time server: k8s rejects a member whose clock is far off",
             "apt-get install systemd-timesyncd, or chrony; `timedatectl` shows it",
         ),
     }
@@ -194,7 +194,7 @@ fn snap(node: &Node<'_>) -> Finding {
     } else {
         Finding::warning(
             CHECK,
-            format!("{version}, and snapd refreshes it at a time of its own choosing"),
+            format!("{version}, and snapd may refresh it at any time"),
             format!("snap refresh --hold {name}"),
         )
     }
@@ -209,7 +209,7 @@ fn etcd(node: &Node<'_>) -> Option<Finding> {
         Finding::bad(
             "datastore",
             "is etcd, and this version serves clusters whose datastore is k8s-dqlite",
-            "it cannot be changed afterwards: form the cluster anew, with `datastore-type: k8s-dqlite` in the file \
+            "it cannot be changed afterwards: form the cluster again, with `datastore-type: k8s-dqlite` in the file \
              for `k8s bootstrap --file`",
         )
     })

@@ -23,12 +23,12 @@ pub fn troubles(config: &Config, status: &Status) -> Vec<Finding> {
         all.push(Finding::bad(
             CHECK,
             format!(
-                "it waits for both nodes since its start, and has no quorum: until {away} is there, nothing is started, \
+                "it waits for both nodes after a start, and has no quorum: until {away} joins, nothing is started, \
                  and nobody is the voter"
             ),
             format!(
-                "switch {away} on. Where that cannot be: `two-node-ha alone`, here; see two-node-ha-runbook(7), \"A node \
-                 has started alone\""
+                "switch {away} on. If that is not possible: `two-node-ha alone`, here; see two-node-ha-runbook(7), \
+                 \"A node has started alone\""
             ),
         ));
     }
@@ -37,8 +37,8 @@ pub fn troubles(config: &Config, status: &Status) -> Vec<Finding> {
             CHECK,
             format!("{} is not in it", node.name),
             format!(
-                "where it is up: systemctl start corosync pacemaker, on {}. Both need the same \
-                 /etc/corosync/authkey, and UDP port {} open",
+                "if it is up: systemctl start corosync pacemaker, on {}. Both need the same /etc/corosync/authkey, \
+                 and UDP port {} open",
                 node.name, config.corosync.port
             ),
         ));

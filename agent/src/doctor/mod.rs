@@ -127,7 +127,7 @@ pub fn examine(node: &Node<'_>) -> Vec<Finding> {
         let mut all = vec![Finding::bad(
             "first start",
             "this node is not set up yet",
-            "two-node-ha init, on one of the nodes, once the rest of this is well",
+            "two-node-ha init, on one of the nodes, once the other checks pass",
         )];
         all.extend(machine::examine(node));
         all.extend(setup::examine(node));

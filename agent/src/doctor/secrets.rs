@@ -16,7 +16,7 @@ pub(super) fn examine(node: &Node<'_>) -> Vec<Finding> {
         .filter_map(|file| found(CHECK, &file, &node.paths.at(file.path)))
         .collect();
     if all.is_empty() {
-        let nobody = "nobody but root reads a secret, or changes what root obeys";
+        let nobody = "only root can read the secrets, or change the files that root relies on";
         all.push(Finding::good(CHECK, nobody));
     }
     all.extend(drbd(node));
@@ -84,7 +84,7 @@ fn found(check: &'static str, file: &File<'_>, path: &Path) -> Option<Finding> {
         // Other checks say whether the file is needed.
         Err(error) if error.kind() == io::ErrorKind::NotFound => None,
         Err(error) => {
-            let found = format!("{} could not be looked at: {error}", path.display());
+            let found = format!("{} could not be checked: {error}", path.display());
             Some(Finding::warning(check, found, "run this as root"))
         }
     }

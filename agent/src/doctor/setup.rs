@@ -56,7 +56,7 @@ fn programs(node: &Node<'_>) -> Finding {
         None => Finding::good(CHECK, "all there"),
         Some((key, path)) => Finding::bad(
             CHECK,
-            format!("{key} is {path}, which is no program"),
+            format!("{key} is {path}, which is not executable"),
             format!("put it there, or correct {key} in /etc/two-node-ha.toml"),
         ),
     }
@@ -70,7 +70,7 @@ fn files(node: &Node<'_>) -> Finding {
     });
     let states = match states {
         Ok(states) => states,
-        Err(why) => return Finding::bad(CHECK, why, "put that in order, then run this again"),
+        Err(why) => return Finding::bad(CHECK, why, "fix that, then run this again"),
     };
     let wrong: Vec<_> = states
         .iter()
@@ -78,9 +78,9 @@ fn files(node: &Node<'_>) -> Finding {
         .map(|(path, _)| path.display().to_string())
         .collect();
     if wrong.is_empty() {
-        Finding::good(CHECK, "as the configuration has them")
+        Finding::good(CHECK, "they match the configuration")
     } else {
-        let found = format!("not as the configuration has them: {}", wrong.join(", "));
+        let found = format!("do not match the configuration: {}", wrong.join(", "));
         Finding::bad(CHECK, found, "two-node-ha apply --dry-run")
     }
 }
@@ -89,7 +89,7 @@ fn key(node: &Node<'_>) -> Finding {
     const CHECK: &str = "corosync key";
     const KEY: &str = "/etc/corosync/authkey";
     match fs::metadata(node.paths.at(Path::new(KEY))) {
-        Ok(meta) if meta.mode() & 0o077 == 0 => Finding::good(CHECK, "there, and private"),
+        Ok(meta) if meta.mode() & 0o077 == 0 => Finding::good(CHECK, "present and private"),
         Ok(_) => Finding::bad(
             CHECK,
             format!("others can read {KEY}"),
@@ -122,7 +122,7 @@ fn backing_file(node: &Node<'_>) -> Option<Finding> {
             format!("{name} has holes: a full file system becomes an I/O error beneath DRBD"),
             format!("fallocate --length {} {name}", meta.len()),
         ),
-        Ok(_) => Finding::good(CHECK, "whole and private"),
+        Ok(_) => Finding::good(CHECK, "fully allocated and private"),
     })
 }
 
@@ -132,7 +132,7 @@ fn fencing(node: &Node<'_>) -> Vec<Finding> {
     if fencing.mode != FencingMode::Stonith {
         return vec![Finding::warning(
             FENCE_DEVICE,
-            "there is none: a dead node cannot be told from one that is not reached",
+            "there is none: a dead node cannot be distinguished from an unreachable one",
             "[fencing] in two-node-ha.toml(5); see two-node-ha-runbook(7), \"There is no fence device\"",
         )];
     }
@@ -165,7 +165,7 @@ fn answers(node: &Node<'_>, device: &FenceDevice, answer: &Answer, runs: bool) -
         // A fencing in which another device has failed leaves this.
         Answer::Off if runs => Finding::warning(
             FENCE_DEVICE,
-            format!("{name} is off, and the node runs by what its other devices feed"),
+            format!("{name} is off, and the node is powered through its other devices"),
             format!("stonith_admin --unfence {}", device.node),
         ),
         Answer::On | Answer::Off => Finding::good(FENCE_DEVICE, format!("{name} answers")),
@@ -178,7 +178,7 @@ fn answers(node: &Node<'_>, device: &FenceDevice, answer: &Answer, runs: bool) -
         Answer::Refused(why) => Finding::bad(
             FENCE_DEVICE,
             format!("{name} does not say whether the node is on: {why}"),
-            "put `params` of its [[fencing.device]] in order: without it no dead voter is replaced",
+            "correct `params` of its [[fencing.device]]: without it no dead voter is replaced",
         ),
         Answer::Missing(why) => Finding::bad(
             FENCE_DEVICE,
@@ -215,7 +215,7 @@ fn watchdog(node: &Node<'_>) -> Option<Finding> {
         None => Finding::bad(
             CHECK,
             "it runs without a shared disk, and resets this node as soon as the other one is lost",
-            "systemctl disable sbd, on both nodes, and start each anew while it is the spare; or name a disk that both \
+            "systemctl disable sbd, on both nodes, and reboot each while it is the spare; or name a disk that both \
              reach as SBD_DEVICE in /etc/default/sbd: see two-node-ha.toml(5), FENCE DEVICES",
         ),
     })

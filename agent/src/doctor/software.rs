@@ -68,7 +68,7 @@ fn services(node: &Node<'_>) -> Option<Finding> {
                 "{} do not run from the installed revision, {installed}",
                 old.join(", ")
             ),
-            "on a spare they are restarted by themselves; on the voter by a planned move: two-node-ha move NODE",
+            "on a spare they restart automatically; on the voter by a planned move: two-node-ha move NODE",
         )
     })
 }

@@ -45,8 +45,8 @@ pub(super) fn plan(nodes: [&NodeState; 2], config: &Config) -> Result<Option<Pla
 fn one_is_new(old: &NodeState, new: &NodeState) -> String {
     let (old, new) = (&old.node, &new.node);
     format!(
-        "nothing was done: {old} is set up, and {new} is not. Where {new} is a new machine in the place of one that is \
-         gone, {old} is taken out first, and both are set up anew: on {old}, `two-node-ha remove`; see \
+        "nothing was done: {old} is set up, and {new} is not. If {new} is a new machine that replaces one that is \
+         gone, {old} is taken out first, and both are set up again: on {old}, `two-node-ha remove`; see \
          two-node-ha-runbook(7), \"A machine is replaced\""
     )
 }

@@ -119,7 +119,7 @@ impl Node<'_> {
     fn names(&self) -> Result<(&str, &str), String> {
         match (self.config.this_node(), self.config.peer_node()) {
             (Some(node), Some(peer)) => Ok((&node.name, &peer.name)),
-            _ => Err("this host is none of the two nodes".into()),
+            _ => Err("this host is neither of the two nodes".into()),
         }
     }
 
@@ -349,7 +349,7 @@ impl Node<'_> {
             None => Err(format!("{name} is not there")),
             Some(Content::FileSystem(there)) if there == volume.fstype => Ok(()),
             Some(Content::FileSystem(what) | Content::Data(what)) => Err(format!(
-                "{name} holds {what}, and no {} is made over it. If nobody needs that: `drbdadm primary {}`, \
+                "{name} holds {what}, and no {} is made over it. If that data is not needed: `drbdadm primary {}`, \
                  `wipefs --all {name}`, `drbdadm secondary {}`",
                 volume.fstype, volume.resource, volume.resource
             )),

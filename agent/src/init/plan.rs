@@ -138,7 +138,7 @@ pub(super) fn two_secrets(nodes: [&NodeState; 2], config: &Config) -> Option<Str
     (all && nodes[0].secret != nodes[1].secret).then(|| {
         format!(
             "each node has a secret of its own for DRBD: remove {} on the one that DRBD does not run on, or on \
-             either where it runs on both; init gives it the other's",
+             either if it runs on both; init gives it the other's",
             secret::path(config).display()
         )
     })
@@ -173,7 +173,7 @@ fn in_the_way(node: &NodeState, config: &Config, path: &Path, allowed: bool) -> 
     let (name, shown) = (&node.node, path.display());
     if node.configuration == Configuration::Other {
         all.push(format!(
-            "{name}: has another /etc/two-node-ha.toml; remove it there, or copy it here, whichever is right"
+            "{name}: has a different /etc/two-node-ha.toml; remove it there, or copy it here, whichever is right"
         ));
     }
     match (&node.backing, &config.volume.backing) {
@@ -188,8 +188,7 @@ fn in_the_way(node: &NodeState, config: &Config, path: &Path, allowed: bool) -> 
                 return all;
             };
             all.push(format!(
-                "{name}: {shown} holds {what}, which would be lost. If nobody needs it: \
-                 --overwrite {name}:{shown}"
+                "{name}: {shown} holds {what}, which would be lost. If it is not needed: --overwrite {name}:{shown}"
             ));
         }
         _ => {}
@@ -277,7 +276,7 @@ fn steps(
         };
         steps.push((Step::Key, vec![words]));
     }
-    let words = "let the two agents speak to each other, by ssh keys that allow nothing else";
+    let words = "let the two agents connect to each other, with ssh keys that allow nothing else";
     steps.push((Step::ExchangeKeys, vec![words.to_owned()]));
     if !volume_is_made(nodes, plan.voter, config) {
         let mut words = Vec::new();
@@ -307,8 +306,8 @@ fn steps(
         steps.push((
             Step::Resources,
             vec![format!(
-                "give Pacemaker its resources: {voter}'s databases move onto the volume, and {spare} becomes \
-                 the spare. Kubernetes' API is away meanwhile, some ten seconds and the copy's"
+                "give Pacemaker its resources: {voter}'s databases move onto the volume, and {spare} becomes the \
+                 spare. Kubernetes' API is unavailable meanwhile, for about ten seconds plus the time to copy them"
             )],
         ));
     }
@@ -459,7 +458,7 @@ pub(super) mod tests {
         for words in [
             "alpha: corosync is not installed",
             "alpha: 1 MiB are free for /srv/drbd0, which takes 2000",
-            "beta: has another /etc/two-node-ha.toml",
+            "beta: has a different /etc/two-node-ha.toml",
             "alpha cannot tell whether it is the voter, beta is not",
             "remove /etc/corosync/authkey",
             "remove /etc/two-node-ha.drbd-secret",

@@ -86,8 +86,8 @@ impl There {
         let login = Login::open(destination, paths)?;
         if login.host() != peer.hostname {
             return Err(format!(
-                "`ssh {destination}` leads to {}, and the other node is {}: nothing was sent there. --ssh \
-                 root@{} names the way; where the host has another name now, correct its [[node]] in {}",
+                "`ssh {destination}` leads to {}, and the other node is {}: nothing was sent there. --ssh root@{} \
+                 selects the right host; if the host has another name now, correct its [[node]] in {}",
                 login.host(),
                 peer.hostname,
                 peer.address,
@@ -115,7 +115,7 @@ impl NodeInterface for There {
             })?;
         let said: Result<Answer, String> =
             serde_json::from_slice(&output.stdout).map_err(|error| {
-                format!("its answer makes no sense ({error}): install the same two-node-ha on both")
+                format!("its answer is invalid ({error}): install the same two-node-ha on both")
             })?;
         said
     }

@@ -113,7 +113,7 @@ impl Nodes<'_> {
 
     fn nonsense(&self, which: usize) -> String {
         let name = self.names[which];
-        format!("{name} has answered another question: install the same two-node-ha on both")
+        format!("{name} sent an unexpected answer: install the same two-node-ha on both")
     }
 
     fn exchange_keys(&self) -> Result<(), String> {
@@ -191,8 +191,8 @@ impl Nodes<'_> {
         })?;
         over.ok_or_else(|| {
             format!(
-                "{}: DRBD has not come {what} ({last}). Is the port of drbd.port open between the nodes? \
-                 `journalctl -k` on both says more",
+                "{}: DRBD has failed {what} ({last}). Is the port of drbd.port open between the nodes? `journalctl \
+                 -k` on both says more",
                 self.names[which]
             )
         })

@@ -72,7 +72,7 @@ impl Snapd {
             Ok(answer) => is_refreshing(&answer, snap, now),
             Err(error) if error.kind() == std::io::ErrorKind::NotFound => false,
             Err(error) => {
-                tracing::debug!(%error, "snapd does not say whether it refreshes");
+                tracing::debug!(%error, "snapd does not report whether a refresh is running");
                 *silent = Some(Instant::now());
                 false
             }

@@ -129,7 +129,7 @@ fn note_ends(runner: &dyn Runner, paths: &Paths, resource: &str) -> bool {
                 tracing::info!(file = %path.display(), "the split brain is over: {OTHERWISE}")
             }
             Err(error) => tracing::error!(
-                "{error}; the split brain that it is about is over, and will be warned of again"
+                "{error}; the split brain that it records is over, but the warning will appear again"
             ),
         }
     }

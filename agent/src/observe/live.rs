@@ -342,7 +342,7 @@ pub fn leads(paths: &Paths, config: &Config, database: Database) -> LinkTarget {
     match link::inspect(&paths.state_directory(config, database)) {
         Ok(link::PathKind::Missing) => LinkTarget::Nowhere,
         Ok(link::PathKind::Directory) => LinkTarget::Directory,
-        Ok(link::PathKind::Foreign) => LinkTarget::Elsewhere("it is no directory".into()),
+        Ok(link::PathKind::Foreign) => LinkTarget::Elsewhere("it is not a directory".into()),
         Ok(link::PathKind::Link(to)) if to == paths.on_volume(config, database) => {
             LinkTarget::ToVolume
         }
@@ -386,7 +386,7 @@ fn link_trap(state: &Path, database: Database) -> Option<Contents> {
         .into_iter()
         .find(|path| beneath::is_link(path))?;
     Some(Contents::Trap(format!(
-        "{} is a link; a database lies in a directory of its own",
+        "{} is a link; a database must be in a directory of its own",
         link.display()
     )))
 }

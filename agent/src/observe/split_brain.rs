@@ -195,7 +195,7 @@ fn databases(
     let earlier = earlier(here);
     let then = |database| {
         let log = earlier.get(&database).cloned().unwrap_or_else(|| {
-            Log::Unknown("the volume is not mounted there, and was not when it was seen".into())
+            Log::Unknown("the volume is not mounted there, and was not when the split brain was detected".into())
         });
         (database, log)
     };
@@ -206,7 +206,7 @@ fn log(here: NodeContext<'_>, database: Database, left: &IsCancelled<'_>) -> Log
     let state = here.paths.on_volume(here.config, database);
     match dqlite::read_fingerprints(&raft_directory(database, &state), MAX_ENTRIES, left) {
         Ok(prints) => Log::Read(prints),
-        Err(_) if left() => Log::Unknown("the volume was being left there when it was seen".into()),
+        Err(_) if left() => Log::Unknown("the volume was being released there when the split brain was detected".into()),
         Err(error) => Log::Unknown(error.to_string()),
     }
 }

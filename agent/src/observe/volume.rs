@@ -119,9 +119,9 @@ impl VolumeReader {
                 }
                 (Ok(_), Err(RecvTimeoutError::Timeout)) => self.pending = Some(receiver),
                 (Ok(_), Err(RecvTimeoutError::Disconnected)) => {
-                    tracing::error!("the look at the volume ended without a result");
+                    tracing::error!("the check of the volume ended without a result");
                 }
-                (Err(error), _) => tracing::error!(%error, "no thread to look at the volume"),
+                (Err(error), _) => tracing::error!(%error, "no thread to check the volume"),
             }
         }
         (self.last.clone().unwrap_or_else(VolumeView::unknown), true)

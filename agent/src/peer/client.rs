@@ -35,7 +35,7 @@ pub enum Error {
     #[error("{host} did not answer within {} s", within.as_secs())]
     Slow { host: String, within: Duration },
     /// The answer is not wanted any more.
-    #[error("the question to {host} was given up")]
+    #[error("the request to {host} was cancelled")]
     Interrupted { host: String },
     /// The answer could not be read.
     #[error("{host} answered with something else: {detail}")]
@@ -207,7 +207,7 @@ impl Client {
                     ended
                 })?;
                 Err(ssh(match status {
-                    Ok(status) => format!("it ended without a word ({status})"),
+                    Ok(status) => format!("it exited without a message ({status})"),
                     Err(error) => error.to_string(),
                 }))
             }
@@ -301,7 +301,7 @@ pub(crate) fn receive_all(
     if total > most {
         return Err(store(io::Error::new(
             io::ErrorKind::StorageFull,
-            format!("{host} announces {total} bytes, and {most} may be stored there"),
+            format!("{host} announces {total} bytes, but at most {most} may be stored there"),
         )));
     }
     disk::private_directory(directory).map_err(store)?;
@@ -333,7 +333,7 @@ fn receive(
     let longest = BundleFile::longest(&file.name);
     if file.length > longest {
         return Err(garbled(format!(
-            "{} of {} bytes, of which it may have {longest}",
+            "{} of {} bytes, but the limit is {longest}",
             file.name, file.length
         )));
     }

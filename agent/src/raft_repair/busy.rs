@@ -79,7 +79,7 @@ fn locked(path: &Path) -> io::Result<Option<String>> {
         Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(None),
         other => other?,
     };
-    let locked = || Ok(Some(format!("somebody holds the lock {}", path.display())));
+    let locked = || Ok(Some(format!("another process holds the lock {}", path.display())));
     if has_record_lock(&file)? {
         return locked();
     }

@@ -55,21 +55,20 @@ pub fn undo(aside: &Path) -> Result<std::path::PathBuf, Error> {
     };
     let Some(journal) = Journal::read(aside)? else {
         return Err(nothing(
-            "it is no folder of a repair: there is no journal.json in it".to_owned(),
+            "it is not a repair folder: there is no journal.json in it".to_owned(),
         ));
     };
     let (dir, original) = (journal.directory.as_path(), aside.join(STATE));
     let _lock = super::lock(dir)?;
     if !original.is_dir() || Inode::of(&original)? != journal.original {
         return Err(nothing(format!(
-            "the original of {} is not in it: the repair was undone already, or never came to its end",
+            "the original of {} is not in it: the repair was undone already, or never finished",
             dir.display()
         )));
     }
     if !is_done(dir, &journal)? {
         return Err(nothing(format!(
-            "what is in {} now is not what this repair has made of it, but newer: undo later \
-             repairs first",
+            "the content of {} is newer than the result of this repair: undo later repairs first",
             dir.display()
         )));
     }

@@ -198,7 +198,7 @@ mod tests {
     #[test]
     fn a_newer_journal_of_a_repair_says_which_version_it_has_and_what_to_do() {
         let why = read(r#"{"format": 2, "step": 1}"#).unwrap_err().to_string();
-        let said = "journal.json makes no sense: it has format 2, and this version knows 1: finish the repair with the \
+        let said = "journal.json is invalid: it has format 2, and this version knows 1: finish the repair with the \
                     two-node-ha that wrote it. It was not touched";
         assert!(why.ends_with(said), "{why}");
     }

@@ -55,8 +55,8 @@ pub enum Error {
     )]
     Unexpected { copy: PathBuf, detail: String },
     #[error(
-        "{} is in use: {user}. Stop it, and see to it that nothing starts it again (of the snap: \
-         `snap stop k8s`, and on a node of the cluster `crm node standby` first)",
+        "{} is in use: {user}. Stop it, and make sure that nothing starts it again (for the snap: `snap stop k8s`, \
+         and on a node of the cluster `crm node standby` first)",
         dir.display()
     )]
     Busy {
@@ -84,7 +84,7 @@ pub enum Error {
         /// The free space, in bytes.
         free: u64,
     },
-    #[error("{} makes no sense: {detail}. It was not touched", path.display())]
+    #[error("{} is invalid: {detail}. It was not touched", path.display())]
     Journal { path: PathBuf, detail: String },
     #[error("{}: {detail}", aside.display())]
     NothingToUndo {

@@ -143,7 +143,7 @@ fn release_volume(
                 if obstacles.reported.is_some() {
                     log.status("the volume is free".into());
                 }
-                log.info("no database runs here, and nobody is on the volume".into());
+                log.info("no database runs here, and no process uses the volume".into());
                 return;
             }
         } else {
@@ -164,8 +164,8 @@ fn remove_token(paths: &Paths, log: &LogThread, obstacles: &mut Obstacles) {
         Err(error) => {
             if !std::mem::replace(&mut obstacles.token_logged, true) {
                 log.error(format!(
-                    "the token {} cannot be taken away ({error}); the databases are killed all the \
-                     same, and their gates stay shut while nobody holds the voter's role",
+                    "the token {} cannot be removed ({error}); the databases are killed anyway, and their gates \
+                     stay shut while nobody holds the voter's role",
                     token.display()
                 ));
             }
@@ -223,7 +223,7 @@ impl Obstacles {
             Ok(_) => {
                 log.warn_with(describe(
                     private,
-                    "It is unmounted there, and the process goes on",
+                    "It is unmounted there, and the process keeps running",
                 ));
                 return private.to_string();
             }
@@ -309,8 +309,8 @@ impl Obstacles {
         // Whatever goes at the first kill is not worth a warning.
         if !first {
             log.warn(format!(
-                "the volume is not free yet: {who}. This goes on until it is; if it is not before \
-                 Pacemaker's stop of the failover resource runs out of time, this node is fenced"
+                "the volume is not free yet: {who}. Retrying until it is; if it is still busy when Pacemaker's stop \
+                 of the failover resource times out, this node is fenced"
             ));
         }
     }
@@ -327,8 +327,8 @@ fn describe(private: &PrivateMount, then: &str) -> impl FnOnce() -> String + Sen
             .map(|name| format!(" (pod {name})"))
             .unwrap_or_default();
         format!(
-            "{text}{name}, which the host's unmount does not reach: DRBD could not be demoted. {then}; \
-             see two-node-ha-runbook(7), \"A pod has the volume mounted for itself\""
+            "{text}{name}, which the host's unmount does not reach: DRBD could not be demoted. {then}; see \
+             two-node-ha-runbook(7), \"A pod has a private mount of the volume\""
         )
     }
 }
@@ -357,7 +357,7 @@ impl ProcScanner {
             // The result of a late scan is outdated.
             match receiver.try_recv() {
                 Err(TryRecvError::Empty) => {
-                    return Err("a look through /proc hangs, as a process there does".into());
+                    return Err("the scan of /proc is blocked by a hung process".into());
                 }
                 Ok(_) | Err(TryRecvError::Disconnected) => self.pending = None,
             }
@@ -377,9 +377,9 @@ impl ProcScanner {
             Ok(found) => found.map_err(|why| why.to_string()),
             Err(RecvTimeoutError::Timeout) => {
                 self.pending = Some(receiver);
-                Err("a look through /proc hangs, as a process there does".into())
+                Err("the scan of /proc is blocked by a hung process".into())
             }
-            Err(RecvTimeoutError::Disconnected) => Err("a look through /proc has failed".into()),
+            Err(RecvTimeoutError::Disconnected) => Err("the scan of /proc has failed".into()),
         }
     }
 }

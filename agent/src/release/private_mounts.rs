@@ -106,7 +106,7 @@ impl fmt::Display for PrivateMount {
             write!(f, "of pod {pod} ")?;
         }
         let points = self.points.join(", ");
-        write!(f, "has the volume mounted for itself at {points}")
+        write!(f, "has the volume mounted privately at {points}")
     }
 }
 

@@ -90,7 +90,7 @@ impl SecondMount {
     /// The consequence for them when the role leaves this node.
     pub fn outlook(&self) -> String {
         format!(
-            "{self}: before the role leaves this node it is unmounted there, and whoever uses it is ended"
+            "{self}: before the role leaves this node it is unmounted there, and processes that use it are killed"
         )
     }
 

@@ -96,7 +96,7 @@ fn stopped(runner: &dyn Runner, resources: &[String]) -> Result<(), String> {
     })?;
     stopped.ok_or_else(|| {
         format!(
-            "{last} did not stop, and goes on under its name of before: `crm_mon -1rf` says why"
+            "{last} did not stop, and keeps running under its old name: `crm_mon -1rf` says why"
         )
     })
 }

@@ -59,8 +59,8 @@ pub fn resource(config: &Config, secret: Option<&str>) -> Wanted {
         text: rendered::drbd(config, None, secret),
         // A node that asks for a secret would refuse a peer that does not know it yet.
         effect: format!(
-            "drbdadm adjust {resource}    # once both nodes have the same file; `drbdadm -d adjust {resource}` shows \
-             before what it does"
+            "drbdadm adjust {resource}    # once both nodes have the same file; `drbdadm -d adjust {resource}` \
+             previews what it does"
         ),
         first: Some(format!(
             "drbdadm create-md {resource}    # once, on a new volume"

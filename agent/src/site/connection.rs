@@ -61,7 +61,7 @@ impl Connection {
             .map_err(|error| match error.kind() {
                 // The kernel calls a time-out "Resource temporarily unavailable".
                 ErrorKind::WouldBlock => {
-                    "the agent is there and does not answer; see `journalctl -u two-node-ha-k8s`"
+                    "the agent is running but does not answer; see `journalctl -u two-node-ha-k8s`"
                         .into()
                 }
                 _ => format!("the agent's answer: {error}"),

@@ -49,7 +49,8 @@ fn while_little(
         }
         tracing::info!(
             directory = %copy.display(),
-            "{} of the volume's {} MiB are free: the copy from before epoch {epoch} gives way to the databases",
+            "{} of the volume's {} MiB are free: the copy from before epoch {epoch} is deleted to make room for the \
+             databases",
             free >> 20,
             whole >> 20
         );

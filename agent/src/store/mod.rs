@@ -131,7 +131,7 @@ pub fn clear_unfinished(path: &Path) {
     };
     if let Err(error) = atomic::clear_unfinished(directory, |meant| name == meant) {
         tracing::debug!(
-            "what is left of a {} cannot be removed: {error}",
+            "the remains of a {} cannot be removed: {error}",
             path.display()
         );
     }

@@ -135,7 +135,7 @@ impl Fallback {
             }
         };
         format!(
-            "THE CONFIGURATION CANNOT BE USED: {}. This node goes on with {}. {remedy}; see \
+            "THE CONFIGURATION CANNOT BE USED: {}. This node continues with {}. {remedy}; see \
              two-node-ha-runbook(7), \"The configuration cannot be used\"",
             self.broken.brief(),
             self.accepted_in_words()

@@ -62,7 +62,7 @@ fn named(c: char) -> Option<(&'static str, &'static str)> {
         | '\u{AD}'
         | '\u{202A}'..='\u{202E}' => (
             "an invisible character",
-            "delete it; typing the line anew is the surest way",
+            "delete it; retyping the line is the surest way",
         ),
         '\u{2010}'..='\u{2015}' | '\u{2212}' | '\u{FF0D}' => {
             ("a dash that is not a plain one", "type a plain one: -")

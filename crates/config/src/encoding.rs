@@ -80,8 +80,8 @@ fn zero(bytes: &[u8]) -> Option<Fault> {
     std::str::from_utf8(&bytes[..at]).ok()?;
     Some(Fault {
         at,
-        message: "a byte of zero stands here, and the file is not TOML".to_owned(),
-        public: "a byte of zero stands in it: it is not TOML",
+        message: "there is a NUL byte here, so the file is not TOML".to_owned(),
+        public: "it contains a NUL byte: it is not TOML",
         encoding: None,
     })
 }

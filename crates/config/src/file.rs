@@ -49,7 +49,7 @@ pub fn read(path: &Path, name: &str) -> ConfigFile {
                 FileContent::Missing
             } else {
                 FileContent::Unreadable(format!(
-                    "{error}; it is a link, and where it leads to may not be mounted yet"
+                    "{error}; it is a link, and its target may not be mounted yet"
                 ))
             }
         }
@@ -83,7 +83,7 @@ fn content(path: &Path) -> io::Result<(Vec<u8>, Option<SystemTime>)> {
     file.take(SIZE_LIMIT + 1).read_to_end(&mut bytes)?;
     if bytes.len() as u64 > SIZE_LIMIT {
         return Err(io::Error::other(format!(
-            "it is larger than {} KiB, and no configuration",
+            "it is larger than {} KiB, too large for a configuration",
             SIZE_LIMIT >> 10
         )));
     }

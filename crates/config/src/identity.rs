@@ -60,8 +60,8 @@ pub(crate) fn renamed(config: &Config, host: Host<'_>) -> Option<String> {
         .this_node()
         .filter(|node| node.hostname != hostname)?;
     Some(format!(
-        "THIS HOST HAS ANOTHER NAME: it is called `{hostname}`, which is neither of the two nodes, and goes on as \
-         `{}`, as which it has run. {}; see two-node-ha-runbook(7), \"This host has another name\"",
+        "THIS HOST HAS ANOTHER NAME: it is called `{hostname}`, which is neither of the two nodes, and continues as \
+         `{}`, as before. {}; see two-node-ha-runbook(7), \"This host has another name\"",
         node.name,
         capital(&remedy(node, hostname))
     ))

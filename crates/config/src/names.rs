@@ -49,7 +49,7 @@ fn host(text: &str, what: &str, most: usize) -> Result<(), Fault> {
     }
     for label in text.split('.') {
         if label.is_empty() || label.len() > 63 {
-            return Err(fault("between its dots must stand 1 to 63 characters"));
+            return Err(fault("each part between dots must have 1 to 63 characters"));
         }
         if label.starts_with('-') || label.ends_with('-') {
             return Err(fault("a part of it starts or ends with `-`"));
@@ -67,7 +67,7 @@ pub(crate) fn node(text: &str) -> Result<(), Fault> {
     if text.bytes().any(|b| b.is_ascii_uppercase()) {
         let small = text.to_ascii_lowercase();
         return Err(Fault::from(format!(
-            "`{text}` is no node name: Kubernetes wants small letters"
+            "`{text}` is not a valid node name: Kubernetes requires lower-case letters"
         ))
         .help(format!(
             "name = \"{small}\", with hostname = \"{text}\" if that is what `uname -n` prints"
@@ -92,12 +92,12 @@ pub(crate) fn cluster(text: &str) -> Result<(), Fault> {
         }
         Ok(())
     })
-    .map_err(|why| format!("`{text}` is no cluster name: {why}").into())
+    .map_err(|why| format!("`{text}` is not a valid cluster name: {why}").into())
 }
 
 /// The name of a DRBD resource. It becomes a file name, an argument of drbdadm and part of a unit's name.
 pub(crate) fn drbd_resource(text: &str) -> Result<(), Fault> {
-    let fault = |why: &str| Fault::from(format!("`{text}` is no DRBD resource name: {why}"));
+    let fault = |why: &str| Fault::from(format!("`{text}` is not a valid DRBD resource name: {why}"));
     all(text, |c| {
         c.is_ascii_alphanumeric() || matches!(c, '-' | '_' | '.')
     })
@@ -109,7 +109,7 @@ pub(crate) fn drbd_resource(text: &str) -> Result<(), Fault> {
         return Err(fault("it is longer than 48 characters"));
     }
     if text == "all" {
-        return Err(fault("drbdadm takes it for every resource"));
+        return Err(fault("drbdadm reads it as every resource"));
     }
     Ok(())
 }
@@ -145,13 +145,13 @@ pub(crate) fn cib_id(text: &str) -> Result<(), Fault> {
 pub(crate) fn fence_agent(text: &str) -> Result<(), Fault> {
     if let Some(agent) = text.strip_prefix("stonith:") {
         return Err(
-            Fault::from("the agent goes without `stonith:`").help(format!("agent = \"{agent}\""))
+            Fault::from("write the agent without `stonith:`").help(format!("agent = \"{agent}\""))
         );
     }
     all(text, |c| {
         c.is_ascii_alphanumeric() || matches!(c, '-' | '_' | '.' | '/')
     })
-    .map_err(|why| format!("`{text}` is no fence agent: {why}").into())
+    .map_err(|why| format!("`{text}` is not a valid fence agent: {why}").into())
 }
 
 /// The name of a fence agent's parameter.
@@ -171,7 +171,7 @@ pub(crate) fn fence_param(text: &str) -> Result<(), Fault> {
             }
             Err("it must start with a letter".to_owned())
         })
-        .map_err(|why| format!("`{text}` is no parameter name: {why}").into()),
+        .map_err(|why| format!("`{text}` is not a valid parameter name: {why}").into()),
     }
 }
 
@@ -180,7 +180,7 @@ pub(crate) fn snap(text: &str) -> Result<(), Fault> {
     all(text, |c| {
         c.is_ascii_lowercase() || c.is_ascii_digit() || matches!(c, '-' | '_')
     })
-    .map_err(|why| format!("`{text}` is no snap name: {why}").into())
+    .map_err(|why| format!("`{text}` is not a valid snap name: {why}").into())
 }
 
 /// `TRACK/RISK[/BRANCH]`.
@@ -194,7 +194,7 @@ pub(crate) fn snap_channel(text: &str) -> Result<(), Fault> {
         }
         Ok(())
     })
-    .map_err(|why| format!("`{text}` is no channel: {why}").into())
+    .map_err(|why| format!("`{text}` is not a valid channel: {why}").into())
 }
 
 /// A service of the snap.
@@ -206,17 +206,17 @@ pub(crate) fn service(text: &str) -> Result<(), Fault> {
         let service = service.strip_prefix("k8s.").unwrap_or(service);
         let service = service.strip_suffix(".service").unwrap_or(service);
         return Err(Fault::from(format!(
-            "`{text}`: services go without the name of the snap"
+            "`{text}`: write services without the name of the snap"
         ))
         .help(format!("write \"{service}\"")));
     }
     all(text, |c| c.is_ascii_alphanumeric() || c == '-')
-        .map_err(|why| format!("`{text}` is no service of a snap: {why}").into())
+        .map_err(|why| format!("`{text}` is not a valid service of a snap: {why}").into())
 }
 
 /// A node attribute of Pacemaker. It becomes the value of an XML attribute, and an argument.
 pub(crate) fn attribute(text: &str) -> Result<(), Fault> {
-    let fault = |why: &str| Fault::from(format!("`{text}` is no name of a node attribute: {why}"));
+    let fault = |why: &str| Fault::from(format!("`{text}` is not a valid name of a node attribute: {why}"));
     all(text, |c| {
         c.is_ascii_alphanumeric() || matches!(c, '-' | '_' | '.' | '#')
     })
@@ -232,13 +232,13 @@ pub(crate) fn attribute(text: &str) -> Result<(), Fault> {
 
 /// A login name that adduser accepts.
 pub(crate) fn user(text: &str) -> Result<(), Fault> {
-    let fault = |why: &str| Fault::from(format!("`{text}` is no user name: {why}"));
+    let fault = |why: &str| Fault::from(format!("`{text}` is not a valid user name: {why}"));
     all(text, |c| {
         c.is_ascii_lowercase() || c.is_ascii_digit() || matches!(c, '-' | '_')
     })
     .map_err(|why| fault(&why))?;
     if !text.starts_with(|c: char| c.is_ascii_lowercase() || c == '_') {
-        return Err(fault("it must start with a small letter"));
+        return Err(fault("it must start with a lower-case letter"));
     }
     if text.len() > 32 {
         return Err(fault("it is longer than 32 characters"));
@@ -258,7 +258,7 @@ pub(crate) fn mount_option(text: &str) -> Result<(), Fault> {
     all(text, |c| {
         c.is_ascii_graphic() && !matches!(c, '"' | '\'' | '\\')
     })
-    .map_err(|why| format!("`{text}` is no mount option: {why}").into())
+    .map_err(|why| format!("`{text}` is not a valid mount option: {why}").into())
 }
 
 /// An absolute path in its shortest form, which comparisons of paths need.
@@ -331,14 +331,14 @@ pub(crate) fn dev_symlink(text: &str) -> Result<(), Fault> {
         c.is_ascii_alphanumeric()
             || matches!(c, '#' | '+' | '-' | '.' | ':' | '=' | '@' | '_' | '/')
     })
-    .map_err(|why| format!("`{text}` is no name that udev can give: {why}").into())
+    .map_err(|why| format!("`{text}` is not a valid name that udev can give: {why}").into())
 }
 
 /// A block device that may be below DRBD. drbd.conf(5) has quoted strings, but no escape for a quote or a newline.
 pub(crate) fn backing_device(text: &str) -> Result<(), Fault> {
     if !text.starts_with("/dev/") {
         return Err(
-            Fault::from(format!("`{text}` is not below /dev")).help("a file goes to backing_file")
+            Fault::from(format!("`{text}` is not below /dev")).help("a file belongs in backing_file")
         );
     }
     if text.starts_with("/dev/drbd") {
@@ -399,11 +399,11 @@ pub(crate) fn mount_point(text: &str) -> Result<(), Fault> {
 pub(crate) fn backing_file(text: &str) -> Result<(), Fault> {
     if within(text, "/dev") {
         return Err(Fault::from(format!("`{text}` is a device, not a file"))
-            .help("a device goes to backing_device"));
+            .help("a device belongs in backing_device"));
     }
     const NOT_KEPT: [&str; 5] = ["/proc", "/run", "/sys", "/tmp", "/var/tmp"];
     if let Some(dir) = NOT_KEPT.iter().find(|dir| within(text, dir)) {
-        return Err(format!("`{text}`: what lies in {dir} does not last").into());
+        return Err(format!("`{text}`: files in {dir} are not persistent").into());
     }
     fits_a_unit(text, "two-node-ha-loop@", ".service")
 }
@@ -454,7 +454,7 @@ pub(crate) fn within(path: &str, dir: &str) -> bool {
 pub(crate) fn ssh_option(text: &str) -> Result<(), Fault> {
     if let Some(option) = text.strip_prefix('-') {
         let option = option.strip_prefix('o').unwrap_or(option).trim_start();
-        return Err(Fault::from(format!("`{text}`: options go without `-o`"))
+        return Err(Fault::from(format!("`{text}`: write options without `-o`"))
             .help(format!("write \"{option}\"")));
     }
     let (name, value) = match text.split_once(['=', ' ']) {
@@ -462,7 +462,7 @@ pub(crate) fn ssh_option(text: &str) -> Result<(), Fault> {
         None => ("", ""),
     };
     if name.is_empty() || value.is_empty() || !name.bytes().all(|b| b.is_ascii_alphanumeric()) {
-        return Err(Fault::from(format!("`{text}` is no option of ssh"))
+        return Err(Fault::from(format!("`{text}` is not a valid option of ssh"))
             .help("write \"Option=value\" as in ssh_config(5)"));
     }
     let value = value.trim_matches('"').to_ascii_lowercase();

@@ -47,7 +47,7 @@ pub fn readable_passwords(path: &Path, name: &str) -> Option<Diagnostics> {
             is_password(key.get_ref()) && value.get_ref().as_str() != Some(PLACEHOLDER)
         });
         if let Some((key, _)) = secret {
-            let what = "others may read this file, and a password stands in it";
+            let what = "others may read this file, and it contains a password";
             let help = format!(
                 "`chmod 600 {name}`; if others have been on this machine, change the password, too"
             );

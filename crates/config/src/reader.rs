@@ -30,7 +30,7 @@ impl From<String> for Fault {
         Self {
             message,
             help: None,
-            public: "what stands there cannot be used",
+            public: "the value cannot be used",
         }
     }
 }

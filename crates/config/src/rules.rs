@@ -71,7 +71,7 @@ pub(crate) fn backing(r: &mut Reader<'_>) {
     if file && device {
         let line = r.line("volume.backing_file", 0);
         r.mark_unusable("volume.backing_file", 0);
-        let fault = Fault::from("the volume lies either in a file or on a device, not in both")
+        let fault = Fault::from("the volume is either in a file or on a device, not in both")
             .help(format!("remove this line or line {line}"));
         r.error_at("volume.backing_device", 0, fault);
     } else if !file && !device && backing.iter().all(|key| r.absence_is_error(key)) {
@@ -230,7 +230,7 @@ fn fencing(r: &mut Reader<'_>, c: &Config) {
         && r.usable(&["fencing.mode", "fencing.promote_without_fencing"])
     {
         let fault = Fault::from("`promote_without_fencing` contradicts mode = \"stonith\"")
-            .help("remove it: a node that can be powered off is never guessed dead");
+            .help("remove it: a node that can be powered off is never assumed dead");
         r.error_at("fencing.promote_without_fencing", 0, fault);
     }
 }
@@ -267,7 +267,7 @@ fn services(r: &mut Reader<'_>, c: &Config) {
     }
     for service in &c.k8s.datastore_services {
         if !c.k8s.services.contains(service) && service != "k8s-dqlite" && service != "k8sd" {
-            let fault = format!("the datastore service `{service}` is none of `services`");
+            let fault = format!("the datastore service `{service}` is not in `services`");
             r.error_at("k8s.datastore_services", 0, fault);
         }
     }
@@ -317,8 +317,8 @@ fn warnings(r: &mut Reader<'_>, c: &Config) {
         FencingMode::Constraint => r.warning_at(
             "fencing.mode",
             0,
-            Fault::from("a dead Corosync cannot be told from a dead node")
-                .help("use mode = \"stonith\" where a fence device can be had"),
+            Fault::from("a dead Corosync cannot be distinguished from a dead node")
+                .help("use mode = \"stonith\" if a fence device is available"),
         ),
         FencingMode::None => r.warning_at(
             "fencing.mode",
@@ -326,7 +326,7 @@ fn warnings(r: &mut Reader<'_>, c: &Config) {
             Fault::from(
                 "in a partition both nodes can become primary, and one side's writes will be lost",
             )
-            .help("use mode = \"stonith\" where a fence device can be had"),
+            .help("use mode = \"stonith\" if a fence device is available"),
         ),
     }
     if c.fencing.promote_without_fencing {
@@ -349,7 +349,7 @@ fn warnings(r: &mut Reader<'_>, c: &Config) {
             "pacemaker.no_quorum_policy",
             0,
             Fault::from(
-                "after a start of both nodes apart from each other, both would run the database",
+                "if the nodes start without reaching each other, both would run the database",
             )
             .help("use \"stop\": with two nodes a lone survivor has quorum anyway"),
         );
@@ -363,7 +363,7 @@ fn warnings(r: &mut Reader<'_>, c: &Config) {
             r.warning_at(
                 path,
                 0,
-                Fault::from("after a split brain one side's writes are thrown away unasked")
+                Fault::from("after a split brain one side's writes are discarded without confirmation")
                     .help("use \"disconnect\" and let a person decide"),
             );
         }

@@ -102,7 +102,7 @@ fn diagnostic(
         let first = first_key(root, key.trim_matches(['"', '\'']), span.start)
             .map(|at| source.line_of(at))
             .or_else(|| first_header(source, span.start));
-        let help = first.map(|line| format!("it stands on line {} already", line + 1));
+        let help = first.map(|line| format!("it is on line {} already", line + 1));
         return d.with(Some(key), help);
     }
     let line = source.line_at(span.start);
@@ -151,7 +151,7 @@ fn help(source: &Source<'_>, span: &Range<usize>) -> Option<String> {
         return Some(format!("write {key} = {truth}"));
     }
     let bare = !value.contains(['"', '\'', '[', ']', '{', '}']);
-    bare.then(|| format!("strings stand in quotes: {key} = \"…\""))
+    bare.then(|| format!("strings need quotes: {key} = \"…\""))
 }
 
 fn is_boolean(name: &str) -> bool {

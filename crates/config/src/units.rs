@@ -77,7 +77,7 @@ pub(crate) fn size(text: &str) -> Result<u64, String> {
     }
     let (number, unit, behind) = split(text)?;
     if !behind.trim().is_empty() {
-        return Err(format!("`{}` stands behind the unit", behind.trim()));
+        return Err(format!("`{}` follows the unit", behind.trim()));
     }
     let lower = unit.to_ascii_lowercase();
     let Some((_, factor)) = SIZE.iter().find(|(name, _)| *name == lower) else {
@@ -259,7 +259,7 @@ mod tests {
     fn bad_sizes_say_why() {
         assert!(size("2000").unwrap_err().contains("no unit"));
         assert!(size("2G").unwrap_err().contains("GiB"));
-        assert!(size("2GiB 3").unwrap_err().contains("behind the unit"));
+        assert!(size("2GiB 3").unwrap_err().contains("follows the unit"));
         assert!(size("9999999TiB").unwrap_err().contains("larger"));
     }
 

@@ -39,7 +39,7 @@ fn said(text: &str) -> String {
 }
 
 const FIRST: &str = "delay = \"5s\"";
-const AT_ONCE: &str = "both are shot at once";
+const AT_ONCE: &str = "both are fenced at once";
 
 /// 9ec99dc accepted such files, so that an agent has to start with them.
 #[track_caller]

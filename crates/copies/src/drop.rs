@@ -115,7 +115,7 @@ impl Copies {
     ) -> Result<(), Error> {
         if snapshot.rsplit('/').next() != Some(name) {
             return Err(Error::Lvm(format!(
-                "the record of {name} names {snapshot}, which is no copy; it stays"
+                "the record of {name} names {snapshot}, which is not a copy; it stays"
             )));
         }
         let path = self.snapshot_path(snapshot);

@@ -97,7 +97,7 @@ pub enum Refused {
         allowed: Duration,
     },
     /// The caller has cancelled the copy.
-    #[error("the copy was given up for something else; nothing of it is left")]
+    #[error("the copy was cancelled for another operation; nothing of it is left")]
     Cancelled,
     /// Any other operation failed.
     #[error(transparent)]

@@ -94,11 +94,11 @@ pub enum Cleanup {
 const NEVER_USED: &str = "this node's disk has never held data that DRBD knows of";
 const HALF: &str = "an unfinished resync has overwritten a part of this node's data, and there is \
                     no copy from before that";
-const SAME: &str = "the copy from before the resync that did not begin is of the same data";
+const SAME: &str = "the copy from before the resync that did not begin holds the same data";
 const BEFORE_HALF: &str = "an unfinished resync has overwritten a part of this node's data; the \
                            copy from before it is kept";
-const BEFORE: &str = "a resync that was let begin has not been seen to end; the copy from before \
-                      it is kept";
+const BEFORE: &str = "a resync that was allowed to start is not known to have finished; the copy from before it is \
+                      kept";
 
 impl Copies {
     /// Protects this node's data, which is about to be overwritten, by a copy.

@@ -45,12 +45,12 @@ pub fn open(root: &Path, below: &Path, longest: u64) -> io::Result<File> {
     let found = File::from(found);
     let meta = found.metadata()?;
     if !meta.is_file() {
-        return no(io::ErrorKind::InvalidData, "it is no regular file".into());
+        return no(io::ErrorKind::InvalidData, "it is not a regular file".into());
     }
     if meta.len() > longest {
         return no(
             io::ErrorKind::InvalidData,
-            format!("it has {} bytes, and may have {longest}", meta.len()),
+            format!("it has {} bytes, but the limit is {longest}", meta.len()),
         );
     }
     // /proc/self/fd opens the same file that was checked, even if its name now leads elsewhere.
@@ -192,16 +192,16 @@ mod tests {
             ("directory/../../secret", 100, "leads out of"),
             ("/etc/passwd", 100, "leads out of"),
             ("", 100, "leads out of"),
-            ("pipe", 100, "no regular file"),
-            ("directory", 100, "no regular file"),
-            ("file", 3, "has 4 bytes, and may have 3"),
+            ("pipe", 100, "not a regular file"),
+            ("directory", 100, "not a regular file"),
+            ("file", 3, "has 4 bytes, but the limit is 3"),
         ] {
             let error = read(&root, Path::new(below), longest).unwrap_err();
             assert!(error.to_string().contains(why), "{below}: {error}");
         }
         assert_eq!(read(&root, Path::new("file"), 4).unwrap(), b"good");
         let device = read(Path::new("/dev"), Path::new("zero"), 100).unwrap_err();
-        assert!(device.to_string().contains("no regular file"), "{device}");
+        assert!(device.to_string().contains("not a regular file"), "{device}");
         assert!(is_link(&root.join("out")) && !is_link(&root.join("file")));
         drop(dir);
     }

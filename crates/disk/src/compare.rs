@@ -21,7 +21,7 @@ pub enum Error {
         source: io::Error,
     },
     /// The caller has interrupted the copy.
-    #[error("the copy of {path} was given up")]
+    #[error("the copy of {path} was cancelled")]
     Interrupted {
         /// The directory that was being copied.
         path: PathBuf,

@@ -110,7 +110,7 @@ pub fn restore_directory(path: &Path, directory: &Path) -> io::Result<()> {
             return Err(io::Error::new(
                 io::ErrorKind::InvalidInput,
                 format!(
-                    "{} is no link, or {} no directory to replace it by",
+                    "{} is not a link, or {} is not a directory that can replace it",
                     path.display(),
                     directory.display()
                 ),

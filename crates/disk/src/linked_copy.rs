@@ -47,7 +47,7 @@ pub fn create(from: &Path, to: &Path, how: &dyn Fn(&str) -> Treatment) -> Result
     if beneath::is_link(from) {
         let error = io::Error::new(
             io::ErrorKind::InvalidInput,
-            "it is a link, and no directory",
+            "it is a link, not a directory",
         );
         return Err(io_error(from)(error));
     }

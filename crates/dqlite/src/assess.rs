@@ -117,8 +117,8 @@ fn check_metadata(
             wrong(
                 "metadata2",
                 format!(
-                    "it is of version {} as metadata1 is, and dqlite refuses to start: move away \
-                     the one with the lower term",
+                    "it has version {}, the same as metadata1, and dqlite refuses to start: move away the one with \
+                     the lower term",
                     second.version
                 ),
                 older,
@@ -165,7 +165,7 @@ fn check_snapshots(
         if !snapshot.is_candidate() {
             notes.push(Note {
                 file: Some(file),
-                detail: "half a snapshot, left by a crash: dqlite passes over it".to_owned(),
+                detail: "half a snapshot, left by a crash: dqlite ignores it".to_owned(),
             });
             continue;
         }
@@ -381,8 +381,8 @@ fn check_identity(
             Trap::NoIdentity => notes.push(Note {
                 file: None,
                 detail:
-                    "there is neither info.yaml nor cluster.yaml: a program that uses go-dqlite's \
-                         `app` would take itself for the founder here"
+                    "there is neither info.yaml nor cluster.yaml: a program that uses go-dqlite's `app` would \
+                         consider itself the founder here"
                         .to_owned(),
             }),
             // The data exists, and only the term is missing.
@@ -411,12 +411,12 @@ fn check_identity(
     match configuration.iter().find(|server| server.id == info.id) {
         None => notes.push(Note {
             file: Some(crate::INFO_FILE.to_owned()),
-            detail: format!("by raft, {} is no member of this cluster", info.id),
+            detail: format!("according to raft, {} is not a member of this cluster", info.id),
         }),
         Some(server) if server.address != info.address => notes.push(Note {
             file: Some(crate::INFO_FILE.to_owned()),
             detail: format!(
-                "by raft, the address of this node is {}, not {}",
+                "according to raft, the address of this node is {}, not {}",
                 server.address, info.address
             ),
         }),

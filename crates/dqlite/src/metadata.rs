@@ -35,7 +35,7 @@ pub enum MetadataFault {
     #[error("it has {0} bytes and not 32")]
     Long(u64),
     /// The file has another format. dqlite refuses to start.
-    #[error("it is of format {0}, not 1")]
+    #[error("it has format {0}, not 1")]
     Format(u64),
     /// The version is 0. dqlite refuses to start.
     #[error("its version is 0")]

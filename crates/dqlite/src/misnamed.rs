@@ -55,8 +55,7 @@ pub(crate) fn correct_names(scan: &Scan) -> (Cow<'_, Scan>, Vec<Problem>) {
             remedy.push(Step::leave_out(&other.file));
         }
         let detail = format!(
-            "it holds {} sound entries and not the {} of its name, and dqlite does not take it: rename it \
-             to {to}",
+            "it holds {} sound entries and not the {} of its name, and dqlite does not accept it: rename it to {to}",
             segment.content.entries,
             (segment.last - segment.first).saturating_add(1),
         );

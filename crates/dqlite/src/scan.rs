@@ -454,7 +454,7 @@ fn yaml<T>(read: Result<Option<T>, ReadError>) -> Result<Option<Result<T, String
         Ok(content) => Ok(content.map(Ok)),
         Err(ReadError::Io { path, source }) => {
             if source.kind() == io::ErrorKind::InvalidData {
-                Ok(Some(Err("it is no text".to_owned())))
+                Ok(Some(Err("it is not text".to_owned())))
             } else {
                 Err(ScanError::Io { path, source })
             }

@@ -22,8 +22,7 @@ pub enum ScanError {
     },
     /// A file has the unsupported format 2.
     #[error(
-        "{} is of format 2, which only builds of dqlite with DQLITE_NEXT write, and which cannot be \
-         checked",
+        "{} has format 2, which only builds of dqlite with DQLITE_NEXT write, and which cannot be checked",
         .0.display()
     )]
     Next(PathBuf),

@@ -37,7 +37,7 @@ pub struct Meta {
 #[derive(Debug, Clone, PartialEq, Eq, Error)]
 pub enum MetaFault {
     /// The file has another format.
-    #[error("it is of format {0}, not 1")]
+    #[error("it has format {0}, not 1")]
     Format(u64),
     /// The file ends too early.
     #[error("it ends too early")]
@@ -131,7 +131,7 @@ pub enum DataFault {
     #[error("its LZ4 frame lacks the content's size or checksum: dqlite did not write it")]
     FrameForeign,
     /// The decompressed data has another format.
-    #[error("its content is of format {0}, not 1")]
+    #[error("its content has format {0}, not 1")]
     Format(u64),
     /// The decompressed data ends too early.
     #[error("its content ends within a database")]
@@ -140,7 +140,7 @@ pub enum DataFault {
     #[error("a database's name is too long, or does not end")]
     Name,
     /// The size of a database is not a multiple of its page size.
-    #[error("the size of database {0} is no whole number of pages")]
+    #[error("the size of database {0} is not a whole number of pages")]
     Pages(String),
 }
 

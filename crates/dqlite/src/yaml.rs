@@ -49,7 +49,7 @@ pub enum ReadError {
         source: io::Error,
     },
     /// The content is invalid.
-    #[error("{} is no dqlite file: {source}", path.display())]
+    #[error("{} is not a dqlite file: {source}", path.display())]
     Yaml {
         /// The file's path.
         path: PathBuf,
@@ -63,7 +63,7 @@ pub enum ReadError {
 #[derive(Debug, Error)]
 pub enum WriteError {
     /// The address is invalid.
-    #[error("not written: `{0}` is no address of the form host:port or [IPv6]:port")]
+    #[error("not written: `{0}` is not an address of the form host:port or [IPv6]:port")]
     Address(String),
     /// An I/O error.
     #[error("cannot write {}: {source}", path.display())]
@@ -256,7 +256,7 @@ impl<'a> Events<'a> {
         }
         let strange = |c: char| c.is_control() && !matches!(c, '\n' | '\r' | '\t');
         if let Some(index) = text.lines().position(|line| line.contains(strange)) {
-            return Err(error(index + 1, "it has a control character: no text file"));
+            return Err(error(index + 1, "it has a control character: not a text file"));
         }
         let mut events = Self(Parser::new_from_str(text));
         for _ in ["start of the stream", "start of the document"] {
@@ -338,7 +338,7 @@ impl<'a> Events<'a> {
             (Event::Scalar(value, ScalarStyle::Plain, ..), line) => value.parse().map_err(|_| {
                 error(
                     line,
-                    format!("{key} is `{value}`, no whole number from 0 to 2^64-1"),
+                    format!("{key} is `{value}`, not a whole number from 0 to 2^64-1"),
                 )
             }),
             (other, line) => Err(error(

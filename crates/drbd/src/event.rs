@@ -231,7 +231,7 @@ fn parse(line: &str) -> Result<Event, &'static str> {
                 "call" => Ok(Event::Call { key, helper }),
                 "response" => {
                     let status = fields.get("status").ok_or("no status")?;
-                    let status: u32 = status.parse().map_err(|_| "a status that is no number")?;
+                    let status: u32 = status.parse().map_err(|_| "a status that is not a number")?;
                     Ok(Event::Response {
                         key,
                         helper,
@@ -288,7 +288,7 @@ impl<'a> Fields<'a> {
                     value.push(' ');
                     value.push_str(word);
                 }
-                (None, None) => return Err("a word that is no field"),
+                (None, None) => return Err("a word that is not a field"),
             }
         }
         Ok(Self(fields))
@@ -312,7 +312,7 @@ impl<'a> Fields<'a> {
         match self.get(name).map(str::parse) {
             None => Ok(None),
             Some(Ok(number)) => Ok(Some(number)),
-            Some(Err(_)) => Err("a number that is none"),
+            Some(Err(_)) => Err("an invalid number"),
         }
     }
 

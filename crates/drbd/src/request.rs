@@ -250,7 +250,7 @@ impl Request {
         for word in words {
             match word.parse() {
                 Ok(number) => numbers.push(number),
-                Err(_) => self.problems.push(format!("{key} has `{word}`, no number")),
+                Err(_) => self.problems.push(format!("{key} has `{word}`, not a number")),
             }
         }
         numbers
@@ -260,7 +260,7 @@ impl Request {
         let value = self.get(key)?.to_owned();
         let number = value.parse().ok();
         if number.is_none() {
-            self.problems.push(format!("{key} is `{value}`, no number"));
+            self.problems.push(format!("{key} is `{value}`, not a number"));
         }
         number
     }
@@ -273,7 +273,7 @@ impl Request {
         let mask = u64::from_str_radix(digits.unwrap_or(&value), 16).ok();
         if mask.is_none() {
             self.problems
-                .push(format!("{key} is `{value}`, no mask of nodes"));
+                .push(format!("{key} is `{value}`, not a mask of nodes"));
         }
         mask
     }
@@ -289,7 +289,7 @@ impl Request {
         let address = bare.split('%').next().and_then(|bare| bare.parse().ok());
         if address.is_none() {
             self.problems
-                .push(format!("{key} is `{value}`, no IP address"));
+                .push(format!("{key} is `{value}`, not an IP address"));
         }
         address
     }

@@ -88,7 +88,7 @@ impl<'a> Reader<'a> {
             (2, false) => Kind::Connection,
             (4, true) => Kind::PeerVolume,
             _ => {
-                let (_, fields) = self.object.as_mut().ok_or("fields of nothing")?;
+                let (_, fields) = self.object.as_mut().ok_or("fields without an object")?;
                 fields.push(first);
                 fields.extend(words);
                 return Ok(());

@@ -179,7 +179,7 @@ fn what_is_no_verbose_status_is_named() {
         (
             "r0 role:Primary suspended:no\n  volume:x minor:0 disk:UpToDate\n\n",
             3,
-            "a number that is none",
+            "an invalid number",
         ),
         (
             "r0 role:Primary suspended:no\n  volume:0 minor:0\n\n",
@@ -201,7 +201,7 @@ fn what_is_no_verbose_status_is_named() {
             1,
             "no resource before it",
         ),
-        ("      size:1\n", 1, "fields of nothing"),
+        ("      size:1\n", 1, "fields without an object"),
         (
             "r0 role:Primary suspended:no\nr1 role:Primary suspended:no\n\n",
             2,

@@ -238,9 +238,9 @@ fn a_line_that_is_no_event_is_named() {
         ("", "nothing"),
         ("exists", "no object"),
         ("exists resource", "no resource name"),
-        ("exists resource r0", "a word that is no field"),
+        ("exists resource r0", "a word that is not a field"),
         ("exists device name:r0 minor:0", "no volume number"),
-        ("exists device name:r0 volume:x", "a number that is none"),
+        ("exists device name:r0 volume:x", "an invalid number"),
         ("exists connection name:r0", "no peer"),
         (
             "exists peer-device name:r0 peer-node-id:1",
@@ -250,7 +250,7 @@ fn a_line_that_is_no_event_is_named() {
         ("response helper name:r0 helper:x", "no status"),
         (
             "response helper name:r0 helper:x status:-1",
-            "a status that is no number",
+            "a status that is not a number",
         ),
         ("rename resource name:r0", "no new name"),
     ] {

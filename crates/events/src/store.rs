@@ -240,7 +240,7 @@ fn read(path: &Path) -> Result<Event, Unreadable> {
     // Only regular files are events: a FIFO, for instance, would block the agent.
     match fs::symlink_metadata(path) {
         Ok(meta) if meta.is_file() => {}
-        Ok(_) => return Err(Unreadable::Because("it is no regular file".to_owned())),
+        Ok(_) => return Err(Unreadable::Because("it is not a regular file".to_owned())),
         Err(e) if e.kind() == io::ErrorKind::NotFound => return Err(Unreadable::Gone),
         Err(e) => return Err(Unreadable::Because(e.to_string())),
     }

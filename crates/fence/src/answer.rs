@@ -113,7 +113,7 @@ impl Answer {
             LossAction::None => (Decision::Recorded, ""),
             LossAction::Demote => (
                 Decision::Demote,
-                ". The agent asks Pacemaker to take the primary away from this node",
+                ". The agent asks Pacemaker to demote this node",
             ),
             LossAction::Reboot => (Decision::Reboot, ". This node is being reset now"),
         };

@@ -34,10 +34,9 @@ fn consequence(subject: &Subject) -> String {
 pub fn no_fencing(subject: &Subject) -> String {
     let Subject { resource, peer, .. } = subject;
     format!(
-        "fencing.mode is \"none\": answered 1, nothing is claimed about {peer}. DRBD asks only \
-         where its `fencing` is not `dont-care`: install what `two-node-ha render drbd` prints on \
-         both nodes and run `drbdadm adjust {resource}`; `drbdadm resume-io {resource}` where I/O \
-         is suspended"
+        "fencing.mode is \"none\": answered 1, nothing is claimed about {peer}. DRBD asks only if its `fencing` is \
+         not `dont-care`: install what `two-node-ha render drbd` prints on both nodes and run `drbdadm adjust \
+         {resource}`; `drbdadm resume-io {resource}` if I/O is suspended"
     )
 }
 
@@ -47,10 +46,10 @@ pub fn not_needed(s: &Situation<'_>) -> String {
     let constraint = match (s.done.removal, &s.done.last_error) {
         (Removal::NotTried, _) => String::new(),
         (Removal::Settled | Removal::Failed, None) => {
-            "; the constraint was taken away again".to_owned()
+            "; the constraint was removed again".to_owned()
         }
         (Removal::Settled | Removal::Failed, Some(trouble)) => {
-            format!("; the constraint could not be taken away ({trouble}), the agent will")
+            format!("; the constraint could not be removed ({trouble}), the agent will")
         }
     };
     format!(
@@ -88,9 +87,9 @@ pub fn unusable(subject: &Subject, disks: &Disks) -> String {
 pub fn stale(subject: &Subject, disks: &Disks) -> String {
     let Subject { peer, .. } = subject;
     format!(
-        "{peer} is not there, and this node's data is only {}: {peer}'s may be newer, so this \
-         node is not to be promoted; answered 1. Bring {peer} back. If that cannot be: \
-         `two-node-ha alone` on this node says which copy is newer, and goes on from this one",
+        "{peer} is absent, and this node's data is only {}: {peer}'s may be newer, so this node must not be \
+         promoted; answered 1. Bring {peer} back. If that is not possible: `two-node-ha alone` on this node says \
+         which copy is newer, and continues from this one",
         Disks::words(&disks.local)
     )
 }
@@ -98,8 +97,8 @@ pub fn stale(subject: &Subject, disks: &Disks) -> String {
 /// Pacemaker does not run on this node.
 pub fn no_cluster(s: &Situation<'_>, why: &str) -> String {
     format!(
-        "the cluster cannot be asked ({why}), so nothing keeps {} from being promoted. {}. \
-         `systemctl status pacemaker corosync` tells why",
+        "the cluster cannot be asked ({why}), so nothing keeps {} from being promoted. {}. `systemctl status \
+         pacemaker corosync` shows why",
         s.subject.peer,
         consequence(s.subject)
     )
@@ -135,10 +134,9 @@ pub fn rejected(subject: &Subject, constraint: &FencingConstraint) -> String {
         names => names.join(" and "),
     };
     format!(
-        "the constraint {id} lets {allowed} be promoted and not this node: {peer} has fenced it, \
-         and may hold newer data. {}. Should `drbdadm status {resource}` show both nodes UpToDate \
-         later on, the agent takes the constraint away; if {peer} is lost for good: `cibadmin \
-         --delete --xml-text '{}'`",
+        "the constraint {id} lets {allowed} be promoted and not this node: {peer} has fenced it, and may hold newer \
+         data. {}. Should `drbdadm status {resource}` show both nodes UpToDate later on, the agent removes the \
+         constraint; if {peer} is permanently lost: `cibadmin --delete --xml-text '{}'`",
         consequence(subject),
         constraint.name()
     )
@@ -147,8 +145,8 @@ pub fn rejected(subject: &Subject, constraint: &FencingConstraint) -> String {
 /// The existing constraint forbids neither node.
 pub fn loose(subject: &Subject, constraint: &FencingConstraint) -> String {
     format!(
-        "the constraint {} stands and does not keep {} from being promoted, so somebody has \
-         changed it. {}. Take it away: `cibadmin --delete --xml-text '{}'`",
+        "the constraint {} exists but does not keep {} from being promoted, so somebody has changed it. {}. Remove \
+         it: `cibadmin --delete --xml-text '{}'`",
         constraint.id,
         subject.peer,
         consequence(subject),
@@ -191,7 +189,7 @@ pub fn fenced(s: &Situation<'_>, view: &View, how: &str) -> String {
 pub fn returning(s: &Situation<'_>, view: &View, fenced: Option<&String>) -> String {
     let was = match fenced {
         Some(how) => format!("was fenced ({how})"),
-        None => "has left in good order".to_owned(),
+        None => "has left cleanly".to_owned(),
     };
     format!(
         "{0} {was} and has not joined the cluster since, so it runs nothing of the volume; the constraint \
@@ -231,9 +229,9 @@ pub fn lost(subject: &Subject, view: &View) -> String {
 /// The policy treats a lost peer as a dead one.
 pub fn assumed(s: &Situation<'_>, view: &View, why: &str) -> String {
     format!(
-        "{why}; by fencing.mode = \"constraint\" it is taken as outdated, which nobody has checked. \
-         The constraint {} keeps it from being promoted where it can be heard of. If {} still \
-         writes, its writes will be lost",
+        "{why}; by fencing.mode = \"constraint\" it is treated as outdated, which nobody has checked. The \
+         constraint {} keeps it from being promoted only on nodes that receive it. If {} still writes, its writes \
+         will be lost",
         view.id(),
         s.subject.peer
     )
@@ -256,9 +254,8 @@ pub fn undecided(s: &Situation<'_>, why: &str) -> String {
                 )
             });
             format!(
-                ". The constraint that this call has placed may still be there and keep {peer} from \
-                 being promoted ({trouble}): the agent takes it away once both copies are the same \
-                 again{by_hand}"
+                ". The constraint that this call has placed may still be there and keep {peer} from being promoted \
+                 ({trouble}): the agent removes it once both copies are the same again{by_hand}"
             )
         }
         (Removal::NotTried | Removal::Settled, None) => String::new(),
@@ -269,7 +266,7 @@ pub fn undecided(s: &Situation<'_>, why: &str) -> String {
     let look = match mode {
         FencingMode::Stonith => {
             format!(
-                ". `stonith_admin --verbose --history {peer}` and `crm_mon -1` tell how fencing went"
+                ". `stonith_admin --verbose --history {peer}` and `crm_mon -1` show how fencing went"
             )
         }
         FencingMode::Constraint | FencingMode::None => String::new(),

@@ -47,9 +47,9 @@ pub fn allocate(path: &Path, file: &File) -> io::Result<Allocation> {
     }
     let sparse = |why: &str| {
         Ok(Allocation::Sparse(format!(
-            "{path:?} is sparse, {missing} of {size} bytes have no place on the disk, and {why}: \
-             when the file system is full, DRBD gets write errors; make room and run `fallocate -l \
-             {size} {path:?}`, which changes no data"
+            "{path:?} is sparse, {missing} of {size} bytes are not allocated on the disk, and {why}: when the file \
+             system is full, DRBD gets write errors; make room and run `fallocate -l {size} {path:?}`, which \
+             changes no data"
         )))
     };
     let system = fstatvfs(file)?;

@@ -34,13 +34,13 @@ pub enum Error {
         owner: u32,
     },
     /// The path is a directory, a FIFO or the like.
-    #[error("{0:?} is no regular file; only a regular file can back a loop device")]
+    #[error("{0:?} is not a regular file; only a regular file can back a loop device")]
     NotRegular(PathBuf),
     /// The size is zero or not a multiple of a sector. The loop device would be smaller than the file, and DRBD would
     /// not find its internal metadata at the end.
     #[error(
-        "{path:?} has {size} bytes, which is not a multiple of 512 above zero; make it anew with \
-         `fallocate -l SIZE {path:?}`; if it holds data, `truncate -s %512 {path:?}` rounds it up"
+        "{path:?} has {size} bytes, which is not a multiple of 512 above zero; recreate it with `fallocate -l SIZE \
+         {path:?}`; if it holds data, `truncate -s %512 {path:?}` rounds it up"
     )]
     Size {
         /// The backing file.
@@ -62,8 +62,9 @@ pub enum Error {
     },
     /// Another process holds the lock on the file.
     #[error(
-        "{path:?} is locked by another process since {seconds} s; `lslocks` shows which one. The first start fills a \
-         large file with zeros, which may take minutes: `journalctl -u 'two-node-ha-loop@*'` tells how far it is"
+        "{path:?} has been locked by another process for {seconds} s; `lslocks` shows which one. The first start \
+         fills a large file with zeros, which may take minutes: `journalctl -u 'two-node-ha-loop@*'` shows the \
+         progress"
     )]
     Locked {
         /// The backing file.
@@ -73,15 +74,15 @@ pub enum Error {
     },
     /// The stable name is taken by something else than a link.
     #[error(
-        "{link:?} exists and is no link to the loop device of the volume; remove it, or choose \
-         another volume.loop_symlink"
+        "{link:?} exists and is not a link to the loop device of the volume; remove it, or choose another \
+         volume.loop_symlink"
     )]
     LinkTaken {
         /// The path of the stable name.
         link: PathBuf,
     },
     /// The stable name does not lie below `/dev`.
-    #[error("{0:?} is no name below /dev")]
+    #[error("{0:?} is not a name below /dev")]
     BadLink(String),
     /// DRBD, a mount or another exclusive user has the device open.
     #[error(

@@ -25,7 +25,7 @@ pub(crate) fn restrict(path: &Path, file: &File) -> Result<Option<String>, Error
         was += &format!(" and belonged to the user {owner}");
     }
     file.set_permissions(Permissions::from_mode(mode & 0o700))
-        .map_err(failed("narrow the mode of", path))?;
+        .map_err(failed("restrict the mode of", path))?;
     Ok(Some(format!(
         "{path:?} had {was}, so that other users could read every secret on the volume, or change it \
          without DRBD; the file belongs to root now, with mode {:04o}",

@@ -58,10 +58,10 @@ pub enum ChangeError {
     #[error("the constraint is there already")]
     Exists,
     /// The constraint that was read no longer exists: it was deleted or renewed.
-    #[error("the constraint is not the one any more that was read")]
+    #[error("the constraint has changed since it was read")]
     Changed,
     /// The constraint was to be deleted, and exists with another mark than the one that was read.
-    #[error("it was renewed or placed anew meanwhile, so somebody relies on it and it stays")]
+    #[error("it was renewed or placed again meanwhile, so somebody relies on it and it stays")]
     Renewed,
     /// The constraint was to be deleted, Pacemaker did not refuse, and the CIB cannot be read.
     #[error("whether it is gone is not known: {0}")]

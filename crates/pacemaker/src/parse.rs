@@ -31,7 +31,7 @@ pub enum Error {
     #[error("the output is not XML: {0}")]
     Xml(#[from] roxmltree::Error),
     /// The output is XML, but of another kind than expected.
-    #[error("the output makes no sense: {0}")]
+    #[error("the output is invalid: {0}")]
     Schema(String),
 }
 
@@ -253,7 +253,7 @@ fn required_flag(element: Element<'_, '_>, name: &str) -> Result<bool, Error> {
     required(element, name)?;
     optional_flag(element, name).ok_or_else(|| {
         Error::Schema(format!(
-            "`{name}` of <{}> is no boolean",
+            "`{name}` of <{}> is not a boolean",
             element.tag_name().name()
         ))
     })
@@ -274,5 +274,5 @@ fn optional_flag(element: Element<'_, '_>, name: &str) -> Option<bool> {
 fn number(element: &str, name: &str, value: &str) -> Result<i32, Error> {
     value
         .parse()
-        .map_err(|_| Error::Schema(format!("`{name}` of <{element}> is `{value}`, no number")))
+        .map_err(|_| Error::Schema(format!("`{name}` of <{element}> is `{value}`, not a number")))
 }

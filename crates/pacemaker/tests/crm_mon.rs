@@ -223,7 +223,7 @@ fn a_cluster_that_does_not_run_is_told_from_a_broken_answer() {
         ),
         (
             &FENCED.replace(" unclean=\"false\"", " unclean=\"maybe\""),
-            "no boolean",
+            "not a boolean",
         ),
         (
             &FENCED.replace("<status code=\"0\"", "<status code=\"1\""),

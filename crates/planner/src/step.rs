@@ -156,7 +156,7 @@ impl Step {
             Self::AskPacemaker => "ask Pacemaker about the peer".into(),
             Self::AskPromotion => "ask Pacemaker whether both nodes may be promoted".into(),
             Self::RemoveConstraint(id) => {
-                format!("take the constraint {id} away, which has outlived its reason")
+                format!("remove the stale constraint {id}")
             }
             Self::AskFencePeer => "have DRBD ask its fence-peer handler again".into(),
             Self::StopPeer => "have the peer stop its databases".into(),
@@ -166,20 +166,20 @@ impl Step {
             Self::RememberEpoch(epoch) => format!("remember epoch {epoch}"),
             Self::KeepIdentity(database) => format!("keep this node's identity of {database}"),
             Self::Leave(database) => {
-                format!("keep this node's identity of {database} and lead it off the volume")
+                format!("keep this node's identity of {database} and point it away from the volume")
             }
             Self::KeepOriginal(database) => {
-                format!("make the first day's {database} directory this node's spare directory")
+                format!("make the original {database} directory this node's spare directory")
             }
-            Self::Flip(database, Target::Volume) => format!("lead {database} onto the volume"),
+            Self::Flip(database, Target::Volume) => format!("point {database} to the volume"),
             Self::Flip(database, Target::Spare) => {
-                format!("lead {database} to this node's spare directory")
+                format!("point {database} to this node's spare directory")
             }
             Self::BeginEpoch => "record on the volume that this node takes over".into(),
             Self::FencePeer => "have Pacemaker fence the peer, whose agent is silent".into(),
             Self::FetchLogs => "fetch the peer's logs".into(),
             Self::RenewEpoch(epoch) => {
-                format!("record on the volume that epoch {epoch} goes on from the newer log")
+                format!("record on the volume that epoch {epoch} continues from the newer log")
             }
             Self::Recover(database) => format!("recover {database} with this node as only voter"),
             Self::Rejoin(epoch) => format!("rejoin as the spare of epoch {epoch}"),

@@ -63,9 +63,8 @@ impl Request {
         let mut value = Self::value_from_json(line.as_bytes()).map_err(|why| match why {
             Unreadable::Malformed(why) => format!("this is no request: {why}"),
             Unreadable::Newer { found, known, .. } => format!(
-                "the command speaks version {found} with the agent, which knows {known}: the agent \
-                 is of an older two-node-ha than the command; restart it, \
-                 `systemctl restart two-node-ha-k8s`"
+                "the command uses protocol version {found} with the agent, which knows {known}: the agent is older \
+                 than the command; restart it, `systemctl restart two-node-ha-k8s`"
             ),
         })?;
         // The type has no field for the version, and refuses unknown fields.
@@ -85,8 +84,8 @@ impl Response {
     pub fn read(line: &str) -> Result<Self, String> {
         serde_json::from_str(line).map_err(|error| {
             format!(
-                "the agent's answer makes no sense: {error}. Where two-node-ha was upgraded and the \
-                 agent runs since before, restart it: `systemctl restart two-node-ha-k8s`"
+                "the agent's answer is invalid: {error}. If two-node-ha was upgraded after the agent started, \
+                 restart the agent: `systemctl restart two-node-ha-k8s`"
             )
         })
     }

@@ -24,10 +24,10 @@ pub fn text(takeover: &Takeover, began: &str) -> String {
         }
         let _ = writeln!(text, "{:who_width$}  {}", moment.who.name(), moment.what);
     }
-    text.push_str("\n* a tenth of the whole, or more\n");
+    text.push_str("\n* a tenth of the total, or more\n");
     if takeover.wall {
         text.push_str(
-            "Two nodes, or two boots, are in this: their times are those of their clocks, which may differ.\n",
+            "This spans two nodes or two boots, whose clocks may differ.\n",
         );
     }
     text

@@ -45,8 +45,8 @@ impl<'a> Services<'a> {
         for name in all.iter().chain([&k8s.snap.as_str()]) {
             if !is_name(name) {
                 return Err(InvalidValue(
-                    "`k8s.snap`, `k8s.services` or `k8s.datastore_services` holds what cannot be the \
-                     name of a snap or of one of its services"
+                    "`k8s.snap`, `k8s.services` or `k8s.datastore_services` holds a value that cannot be the name \
+                     of a snap or of one of its services"
                         .to_owned(),
                 ));
             }

@@ -96,7 +96,7 @@ pub fn write(tree: &mut Tree, problem: &Problem, salvage: &Salvage, origin: Orig
 /// Writes the failing unit beside the units of the accepted configuration, with which the agent runs.
 pub fn write_beside(tree: &mut Tree, fallback: &Fallback, origin: Origin<'_>) {
     let mut report = format!(
-        "{}\nNothing that runs is changed: this node goes on with {}\n({}).\n\n",
+        "{}\nNothing that runs is changed: this node continues with {}\n({}).\n\n",
         fallback.broken.public(),
         fallback.accepted_in_words(),
         fallback.accepted,
@@ -125,12 +125,13 @@ pub fn write_beside(tree: &mut Tree, fallback: &Fallback, origin: Origin<'_>) {
 /// Writes the failing unit beside the units from before an upgrade, with which an agent of that version runs.
 pub fn write_beside_previous(tree: &mut Tree, problem: &Problem, origin: Origin<'_>) {
     let report = format!(
-        "{}\nNothing that runs is changed: the agent of before the upgrade goes on with what it has read.\n\
-         It is not to be restarted, nor this node, before the file is correct: Kubernetes would stay off.\n\n\
+        "{}\n\
+         Nothing that runs is changed: the agent from before the upgrade keeps its configuration.\n\
+         Do not restart it or this node before the file is correct: Kubernetes would stay off.\n\n\
          {THEN_RESTART}\n",
         problem.report()
     );
-    failing_unit(tree, "what runs is left as it is", &report, origin);
+    failing_unit(tree, "running services are unchanged", &report, origin);
 }
 
 /// Writes the unit whose failure shows the error. The text is in the unit itself, as the standard input of `cat`:

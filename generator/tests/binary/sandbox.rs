@@ -124,7 +124,7 @@ fn in_systemds_sandbox_errors_go_to_the_kernels_log_one_record_each() {
         run.kmsg.lines().collect::<Vec<_>>(),
         [
             "<3>two-node-ha-generator: /etc/two-node-ha.toml:11:1: an unknown key",
-            "<3>two-node-ha-generator: /etc/two-node-ha.toml:18:8: `fencing.device.node`: what stands there cannot be used",
+            "<3>two-node-ha-generator: /etc/two-node-ha.toml:18:8: `fencing.device.node`: the value cannot be used",
         ]
     );
     assert!(
@@ -161,7 +161,7 @@ fn a_host_that_is_neither_node_is_a_configuration_error() {
         return;
     };
     assert_run("01-example", &run.output, "");
-    let what = "this host's name is that of neither of the two nodes";
+    let what = "this host's name matches neither of the two nodes";
     assert!(run.kmsg.contains(what), "{}", run.kmsg);
     let Some(Entry::File(_, unit)) = run.tree.get("normal/two-node-ha-config-error.service") else {
         panic!("{:?}", run.tree.keys());

@@ -50,11 +50,11 @@ fn the_units_of_a_node_that_runs_stay_as_they_are_where_nothing_was_accepted_yet
     preinst(root.path());
 
     let (mut after, said) = generate(Some(&format!("{good}\nthis is nonsense\n")));
-    assert!(said.contains("those of before the upgrade"), "{said}");
+    assert!(said.contains("those from before the upgrade"), "{said}");
     let Some(Entry::File(_, error)) = after.remove("two-node-ha-config-error.service") else {
         panic!("no error unit")
     };
-    assert!(error.contains("what runs is left as it is"), "{error}");
+    assert!(error.contains("running services are unchanged"), "{error}");
     assert!(!error.contains("Kubernetes stays off"), "{error}");
     after.remove("multi-user.target.wants/two-node-ha-config-error.service");
     assert_eq!(before, after);

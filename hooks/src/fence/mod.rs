@@ -90,7 +90,7 @@ fn take_lock(
     .inspect_err(|why| {
         let handler = call.request.handler.as_str();
         let text = format!(
-            "{handler} of {} goes on without a lock: {why}",
+            "{handler} of {} continues without a lock: {why}",
             subject.resource
         );
         journal.send(&Record::new(Level::Warning, text));
@@ -116,7 +116,7 @@ fn subject(call: &Call, settings: &Settings, programs: &Programs) -> Result<Subj
     Ok(Subject {
         resource,
         me,
-        peer: peer.ok_or("neither /etc/two-node-ha.toml nor DRBD tells the peer's name")?,
+        peer: peer.ok_or("neither /etc/two-node-ha.toml nor DRBD provides the peer's name")?,
         mode: settings.fencing(),
     })
 }

@@ -170,8 +170,9 @@ impl Run<'_> {
         }
         done.fencing_requested = true;
         (self.note)(&format!(
-            "{peer} is lost, and for {} s nobody has begun to fence it: Pacemaker does so only when all that it has \
-             begun has ended, and what writes to the volume ends only after it. Having {peer} fenced from here",
+            "{peer} is lost, and for {} s nobody has begun to fence it: Pacemaker does so only when its pending \
+             actions have finished, and those that write to the volume finish only after the fencing. Fencing \
+             {peer} from here",
             FENCING_START_LIMIT.as_secs()
         ));
         let left = self.last_attempt().saturating_sub(self.started.elapsed());
@@ -303,7 +304,7 @@ impl Run<'_> {
                 FencerRecord::Confirmed(format!("`{}`{when}", event.action))
             }
             Ok(Some(_)) => FencerRecord::Unconfirmed("its last fencing failed".into()),
-            Ok(None) => FencerRecord::Unconfirmed("it left in good order".into()),
+            Ok(None) => FencerRecord::Unconfirmed("it left cleanly".into()),
             Err(why) => {
                 FencerRecord::Unconfirmed(format!("whether it was fenced is not known: {why}"))
             }

@@ -28,7 +28,7 @@ const ATTEMPTS: usize = 3;
 /// from the moment at which *the primary* has lost the link. This node may notice the loss some seconds later, and see
 /// both copies connected and the same until then.
 pub fn unfence(runner: &dyn Runner, subject: &Subject, minors: &[u32]) -> Answer {
-    let later = "; the agent takes it away later";
+    let later = "; the agent removes it later";
     let constraints = constraints(runner, &subject.resource);
     let disks = match disks::read(runner, &subject.resource, minors, LIMIT) {
         Ok(disks) => disks,
@@ -50,12 +50,12 @@ pub fn unfence(runner: &dyn Runner, subject: &Subject, minors: &[u32]) -> Answer
     let constraints = match constraints {
         Ok(constraints) => constraints,
         Err(error @ query::Error::NotRunning(_)) => {
-            let reason = format!("the constraint cannot be looked for: {error}");
+            let reason = format!("the constraint cannot be looked up: {error}");
             return Answer::ignored(Level::Notice, reason);
         }
         Err(error) => {
             let reason = format!(
-                "the constraint cannot be looked for{later}: {}",
+                "the constraint cannot be looked up{later}: {}",
                 chain(&error)
             );
             return Answer::ignored(Level::Warning, reason);
@@ -64,8 +64,8 @@ pub fn unfence(runner: &dyn Runner, subject: &Subject, minors: &[u32]) -> Answer
     if constraints.is_empty() {
         return Answer::ignored(
             Level::Info,
-            "both nodes are UpToDate, and there is no constraint, or none that Pacemaker has on its disk \
-             (yet): the agent takes that away",
+            "both nodes are UpToDate, and there is no constraint, or none that Pacemaker has on its disk (yet): the \
+             agent removes that",
         );
     }
     if let Some(theirs) = constraints
@@ -73,8 +73,8 @@ pub fn unfence(runner: &dyn Runner, subject: &Subject, minors: &[u32]) -> Answer
         .find(|constraint| disks.peer_primary && constraint.forbids(&subject.me))
     {
         let reason = format!(
-            "both nodes are UpToDate, and the constraint {} is that of {}, which is the primary: it \
-             is left to {} to take it away",
+            "both nodes are UpToDate, and the constraint {} belongs to {}, which is the primary: it is left to {} \
+             to remove it",
             theirs.id, subject.peer, subject.peer
         );
         return Answer::ignored(Level::Info, reason);
@@ -83,8 +83,8 @@ pub fn unfence(runner: &dyn Runner, subject: &Subject, minors: &[u32]) -> Answer
     for constraint in &constraints {
         if let Err(error) = remove(runner, constraint) {
             let reason = format!(
-                "both nodes are UpToDate, but the constraint {} could not be taken away{later}: \
-                 {error}. By hand: `cibadmin --delete --xml-text '{}'`",
+                "both nodes are UpToDate, but the constraint {} could not be removed{later}: {error}. By hand: \
+                 `cibadmin --delete --xml-text '{}'`",
                 constraint.id,
                 constraint.name()
             );
@@ -93,8 +93,8 @@ pub fn unfence(runner: &dyn Runner, subject: &Subject, minors: &[u32]) -> Answer
         gone.push(constraint.id.as_str());
     }
     let reason = format!(
-        "both nodes are UpToDate again: took away the constraint {}, either may be promoted. One \
-         that a fence-peer has placed or renewed in this moment stays",
+        "both nodes are UpToDate again: removed the constraint {}, either may be promoted. One that a fence-peer \
+         has placed or renewed in this moment stays",
         gone.join(", ")
     );
     Answer {

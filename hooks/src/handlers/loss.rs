@@ -13,8 +13,8 @@ pub fn local_io_error(action: LossAction) -> Answer {
     Answer::loss(
         Level::Critical,
         action,
-        "the backing device failed: DRBD goes on with the peer's data if it can. Check the disk \
-         (`dmesg`), replace it, then `drbdadm create-md` and `drbdadm adjust`",
+        "the backing device failed: DRBD continues with the peer's data if it can. Check the disk (`dmesg`), \
+         replace it, then `drbdadm create-md` and `drbdadm adjust`",
     )
 }
 

@@ -75,9 +75,9 @@ fn answer_without_copy(policy: NoCopyPolicy, why: &str) -> Answer {
         ),
         NoCopyPolicy::Refuse => {
             let reason = format!(
-                "{ABOUT}, there is no copy of it, and hooks.no_copy = \"refuse\": {why}. The resync \
-                 is refused and the connection dropped; the peer's data is the only current copy \
-                 until it is not. See to that, then `drbdadm connect` the resource"
+                "{ABOUT}, there is no copy of it, and hooks.no_copy = \"refuse\": {why}. The resync is refused and \
+                 the connection dropped; the peer's data is the only current copy until a resync succeeds. Fix the \
+                 cause, then `drbdadm connect` the resource"
             );
             Answer::new(Code::Resync(ResyncCode::Refuse), Decision::Refuse, reason)
                 .with_level(Level::Error)
@@ -137,13 +137,13 @@ pub fn after_target(call: &Call, settings: &Settings) -> Answer {
         Ok(Cleanup::Done(_, problems)) => Answer::ignored(
             Level::Warning,
             format!(
-                "{ENDED}; the data is UpToDate; copies that should go stay: {}",
+                "{ENDED}; the data is UpToDate; old copies could not be removed: {}",
                 problems.join("; ")
             ),
         ),
         Err(error) => Answer::ignored(
             Level::Warning,
-            format!("{ENDED}; the data is {state}; its copies could not be looked after: {error}"),
+            format!("{ENDED}; the data is {state}; its copies could not be cleaned up: {error}"),
         ),
     }
 }
@@ -155,7 +155,7 @@ fn config_of_volume<'a>(call: &Call, settings: &'a Settings) -> Result<&'a Confi
             .problem
             .as_deref()
             .unwrap_or("there is no configuration");
-        return Err(format!("what lies under DRBD is not known: {why}"));
+        return Err(format!("DRBD's backing device is not known: {why}"));
     };
     let volume = &config.volume;
     let minors = call.request.minors();

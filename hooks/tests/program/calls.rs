@@ -306,7 +306,7 @@ fn an_event_that_cannot_be_kept_is_in_the_journal_and_the_answer_stands() {
     );
     let records = machine.records();
     assert_eq!(records.len(), 2);
-    assert!(records[1]["MESSAGE"].contains("the agent will not hear of fence-peer of r0"));
+    assert!(records[1]["MESSAGE"].contains("the agent will not be notified of fence-peer of r0"));
 }
 
 #[test]

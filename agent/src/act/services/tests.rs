@@ -145,7 +145,7 @@ fn the_databases_are_stopped_whether_the_token_is_there_or_gone_or_cannot_be_tak
             Ok(_) => assert!(removable),
             Err(error) => {
                 let why = error.to_string();
-                assert!(!removable && why.contains("taking away the token"), "{why}");
+                assert!(!removable && why.contains("removing the token"), "{why}");
             }
         }
     }

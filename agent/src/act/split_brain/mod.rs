@@ -124,7 +124,7 @@ impl Executor<'_> {
         if let Some(noted) = side.noted() {
             if noted.discarding.is_some() && side.disk != Disk::UpToDate {
                 return Err(format!(
-                    "the data of {} is being discarded already, and is no longer whole",
+                    "the data of {} is being discarded already, and is no longer intact",
                     noted.loser
                 ));
             }
@@ -152,10 +152,10 @@ impl Executor<'_> {
                 Ok(noted.clone())
             }
             Known::Present(noted) => Err(format!(
-                "{} has noted a resolution that keeps {}",
+                "{} has recorded a resolution that keeps {}",
                 self.here.node, noted.winner
             )),
-            Known::Absent => Err(format!("{} has noted no resolution", self.here.node)),
+            Known::Absent => Err(format!("{} has recorded no resolution", self.here.node)),
             Known::Unreadable(why) => Err(why.clone()),
         }
     }
@@ -241,7 +241,7 @@ impl Executor<'_> {
             self.write(&noted)?;
         }
         tracing::warn!(
-            "giving up the data of {} for that of {}",
+            "discarding the data of {} in favour of that of {}",
             asked.loser,
             asked.winner
         );

@@ -231,7 +231,7 @@ fn a_node_that_is_half_overwritten_goes_on_and_never_the_other_way_round() {
     node.take(&runner, &Step::Discard).unwrap();
     assert_eq!(changes(&runner), ["drbdadm connect --discard-my-data r0"]);
     let error = node.take(&half(), &Step::Begin).unwrap_err();
-    assert!(error.contains("no longer whole"), "{error}");
+    assert!(error.contains("no longer intact"), "{error}");
 }
 
 #[test]
@@ -323,7 +323,7 @@ fn a_step_that_was_decided_on_another_resolution_than_the_one_that_is_noted_by_n
                 };
                 let runner = drbd("Secondary", link, "UpToDate", "7");
                 let why = node.take_as(&runner, &step, &seen(old, &step)).unwrap_err();
-                assert!(why.contains("noted since"), "{step:?}: {why}");
+                assert!(why.contains("since recorded"), "{step:?}: {why}");
                 assert_eq!(changes(&runner), Vec::<String>::new(), "{step:?}");
                 assert_eq!(node.noted().as_ref(), Some(&newer), "{step:?}");
             }

@@ -54,8 +54,8 @@ pub fn drbd_is_up(
     match is_up {
         true => Ok(()),
         false => Err(format!(
-            "Pacemaker has not started DRBD's resource {name} in time. See `crm_mon -1rf`, and type this command \
-             again: it goes on where it was"
+            "Pacemaker has not started DRBD's resource {name} in time. See `crm_mon -1rf`, and run this command \
+             again to resume"
         )),
     }
 }
@@ -109,8 +109,8 @@ fn go_on_with(
         // The peer's handler has placed it when the peer went on alone.
         Some(constraint) if !given_up => {
             return Err(format!(
-                "the constraint {} says that the other node has gone on without this one, so that its copy is newer. \
-                 Switch it on. Only if it is lost for good: `two-node-ha alone --give-up` with its name",
+                "the constraint {} says that the other node has continued without this one, so its copy is newer. \
+                 Switch it on. Only if it is permanently lost: `two-node-ha alone --give-up` with its name",
                 constraint.id
             ));
         }

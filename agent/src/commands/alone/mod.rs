@@ -26,20 +26,20 @@ use crate::site::Site;
 use crate::wait;
 use steps::{Seen, Step};
 
-/// Go on without the other node, which you have made sure is off
+/// Continue without the other node, after you have made sure that it is off
 ///
-/// For the case that the other node is lost and its fence device cannot say that it is off: writes stand still then, or
-/// this node does not take over. For the case, too, that both have lost their power, and only this one has it again. It
-/// refuses where anything shows that the other one lives, and shows what it is about to do, and the risk of each step.
+/// Use it if the other node is lost and its fence device cannot confirm that it is off: writes are then suspended, or
+/// this node does not take over. Also use it if both nodes lost power and only this one is back. It refuses if
+/// anything shows that the other node is alive, and shows what it is about to do, and the risk of each step.
 #[derive(Debug, Clone, clap::Args)]
 pub struct Args {
     /// Do not ask whether the other node is off
     #[arg(long)]
     yes: bool,
-    /// Go on from this node's copy of the volume, and lose what that node, the other one, has written alone
+    /// Continue from this node's copy of the volume, and lose the writes that only the named peer has
     #[arg(long, value_name = "NODE")]
     give_up: Option<String>,
-    /// Give up waiting after this long; what was begun goes on
+    /// Stop waiting after this long; the operation continues
     #[arg(long, value_name = "SECONDS", default_value_t = 600)]
     timeout: u64,
     #[command(flatten)]
@@ -65,13 +65,13 @@ fn go(args: &Args) -> Result<(), Failure> {
     let picture = picture_of(&site);
     if let Some(sign) = sign_of_life(&picture, peer).or_else(|| answers(&site)) {
         return Err(format!(
-            "{peer} lives: {sign}. Nothing was done: two nodes that write apart from each other lose what one of \
-             them has written. Switch {peer} off first, at its power"
+            "{peer} is alive: {sign}. Nothing was done: two nodes that write independently lose the writes of one \
+             of them. Power {peer} off first"
         )
         .into());
     }
     if picture.is_voter_here() && !stands_still(&picture) {
-        outln!("this node is the voter, and writes go on: there is nothing to do");
+        outln!("this node is the voter, and writes continue: there is nothing to do");
         return Ok(());
     }
     let Site { config, runner, .. } = &site;
@@ -85,7 +85,7 @@ fn go(args: &Args) -> Result<(), Failure> {
     let given_up = args.give_up.is_some();
     let left = steps::left(&seen, given_up).map_err(|why| format!("nothing was done: {why}"))?;
     outln!(
-        "Nothing is heard of {peer}. That does not show that it is off: it may run behind a broken network.\n"
+        "{peer} does not respond. That does not prove that it is off: it may run behind a broken network.\n"
     );
     for (number, step) in left.iter().enumerate() {
         outln!("  {}. {}", number + 1, steps::explained(*step, &seen));
@@ -110,7 +110,7 @@ fn go(args: &Args) -> Result<(), Failure> {
         picture.is_voter_here() && !stands_still(picture)
     })?;
     outln!(
-        "{here} is the voter, and writes go on. {}",
+        "{here} is the voter, and writes continue. {}",
         steps::afterwards(peer, older)
     );
     Ok(())
@@ -131,11 +131,11 @@ fn agree(args: &Args, seen: &Seen) -> Result<(), String> {
     let Seen { here, peer, .. } = seen;
     if args.yes {
         return Err(format!(
-            "{here}'s copy of the volume is whole, and nobody knows whether {peer}'s is newer. `--yes` does not say that \
-             its writes may be lost: `two-node-ha alone --yes --give-up {peer}`"
+            "{here}'s copy of the volume is intact, but {peer}'s may be newer. `--yes` does not accept the loss of \
+             its writes: `two-node-ha alone --yes --give-up {peer}`"
         ));
     }
-    let question = format!("To go on from {here}'s copy of the volume, type {here}: ");
+    let question = format!("To continue from {here}'s copy of the volume, type {here}: ");
     typed(&question, here)
 }
 
@@ -165,7 +165,7 @@ fn go_on(
         let worth = seen.copy.map(|copy| copy.worth);
         carry_out::take_copy(runner, config, &seen.here, worth, given_up)?;
         carry_out::look_again(runner, config)?;
-        outln!("  DRBD takes this copy for the newest; Pacemaker promotes it");
+        outln!("  DRBD treats this copy as the newest; Pacemaker promotes it");
     }
     carry_out::forget_failures(runner, config)?;
     Ok(older)
@@ -197,7 +197,7 @@ fn sign_of_life(picture: &Picture, peer: &str) -> Option<&'static str> {
     } else if connected {
         Some("DRBD is connected to it")
     } else if online {
-        Some("Pacemaker has it in the cluster")
+        Some("Pacemaker lists it as a cluster member")
     } else {
         None
     }
@@ -228,7 +228,7 @@ mod tests {
         assert_eq!(sign(&picture), Some("DRBD is connected to it"));
         let drbd = &mut picture.nodes[0].status.as_mut().unwrap().drbd;
         drbd.connected = false;
-        assert_eq!(sign(&picture), Some("Pacemaker has it in the cluster"));
+        assert_eq!(sign(&picture), Some("Pacemaker lists it as a cluster member"));
         picture.cluster.as_mut().unwrap().nodes[1].online = false;
         assert_eq!(sign(&picture), None);
         picture.cluster = Err("Pacemaker does not run here".into());

@@ -44,16 +44,16 @@ pub fn left(seen: &Seen, given_up: bool) -> Result<Vec<Step>, String> {
         Some(Worth::Older) if given_up => steps.push(Step::TakeCopy),
         Some(Worth::Older) => {
             return Err(format!(
-                "{here}'s copy of the volume is known to be older than {peer}'s: {}. Switch {peer} on, \
-                 and everything is there. Only if it is lost for good: `two-node-ha alone --give-up {peer}`",
+                "{here}'s copy of the volume is known to be older than {peer}'s: {}. Switch {peer} on, and nothing \
+                 is lost. Only if it is permanently lost: `two-node-ha alone --give-up {peer}`",
                 lost(seen)
             ));
         }
         Some(Worth::Partial) => {
             return Err(format!(
-                "{here}'s copy of the volume was being overwritten by {peer}'s when that was lost, and is neither the old \
-                 one nor the new one. Switch {peer} on. If it is lost for good, {here} has a copy of \
-                 before, perhaps: `two-node-ha copies list`"
+                "{here}'s copy of the volume was being overwritten by {peer}'s when that node was lost, and is \
+                 neither the old one nor the new one. Switch {peer} on. If it is permanently lost, {here} may have \
+                 an earlier copy: `two-node-ha copies list`"
             ));
         }
         Some(Worth::None) => {
@@ -83,12 +83,12 @@ pub fn explained(step: Step, seen: &Seen) -> String {
     let Seen { here, peer, .. } = seen;
     match step {
         Step::Confirm => format!(
-            "Nobody has made sure that {peer} is off. Pacemaker is told that it is.\n     If it is not, both write, and the \
-             writes of one of them are lost."
+            "Nobody has made sure that {peer} is off. Pacemaker will treat it as off.\n     If it is not, both \
+             write, and the writes of one of them are lost."
         ),
         Step::StopWaiting => format!(
-            "The cluster waits for both nodes since {here} has started, and starts nothing. Corosync is told to wait for \
-             {peer} no more."
+            "The cluster has been waiting for both nodes since {here} started, and starts nothing. Corosync will \
+             stop waiting for {peer}."
         ),
         Step::TakeCopy => {
             let was = match seen.copy {
@@ -114,7 +114,7 @@ pub fn explained(step: Step, seen: &Seen) -> String {
                 ),
             };
             format!(
-                "{was}\n     DRBD is told to take it as the newest. If {peer} has gone on alone after that, {}.",
+                "{was}\n     DRBD will treat it as the newest. If {peer} continued alone after that, {}.",
                 lost(seen)
             )
         }
@@ -127,13 +127,13 @@ pub fn explained(step: Step, seen: &Seen) -> String {
 pub fn afterwards(peer: &str, older: bool) -> String {
     if older {
         return format!(
-            "When {peer} is switched on again DRBD says that there is a split brain, since its copy of the volume has what \
-             this one lacks. Nothing is overwritten: `two-node-ha split-brain show` compares both"
+            "When {peer} is switched on again, DRBD reports a split brain, since its copy of the volume has writes \
+             that this one lacks. Nothing is overwritten: `two-node-ha split-brain show` compares both"
         );
     }
     format!(
-        "Switch {peer} on when it is mended: its copy of the volume is brought up to date from this one, and it becomes the \
-         spare. Should it have written anything by itself since, DRBD says that there is a split brain, nothing is \
+        "Switch {peer} on when it is repaired: its copy of the volume is brought up to date from this one, and it \
+         becomes the spare. If it has written anything on its own since, DRBD reports a split brain, nothing is \
          overwritten, and `two-node-ha split-brain show` compares both"
     )
 }

@@ -60,11 +60,11 @@ impl Step {
         match self {
             Self::Stop => "stop Pacemaker and DRBD on both nodes".into(),
             Self::Restore => format!("put the copy back on {here}"),
-            Self::KeepOther => format!("keep what {there} has, in a copy there"),
+            Self::KeepOther => format!("save a copy of {there}'s data on that node"),
             Self::Forget => format!("make {there} forget that its data is newer"),
             Self::Connect => format!("connect both, with {here} as the source"),
-            Self::Synchronise => format!("wait until {there} is the same"),
-            Self::Epoch => "note on the volume that these databases are meant".into(),
+            Self::Synchronise => format!("wait until {there} is in sync"),
+            Self::Epoch => "record on the volume that these databases were restored on purpose".into(),
             Self::Start => "start Pacemaker on both nodes, and wait for the voter".into(),
         }
     }
@@ -132,13 +132,14 @@ pub fn run(
         };
         taken.map_err(|why| match step {
             Step::Start => {
-                format!("{name} is in place on both nodes, which are not well yet: {why}").into()
+                format!("{name} is in place on both nodes, which are not healthy yet: {why}").into()
             }
-            _ => format!("{why}. The same command goes on from here").into(),
+            _ => format!("{why}. The same command resumes from here").into(),
         })
     })?;
     Ok(format!(
-        "{name} is the data of both nodes. What {} had is in the newest of `two-node-ha copies list` there\n",
+        "{name} is the data of both nodes. The previous data of {} is in the newest of `two-node-ha copies list` \
+         there\n",
         there.name
     ))
 }

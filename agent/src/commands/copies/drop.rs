@@ -35,14 +35,14 @@ pub fn run(site: &Site, name: Option<&str>, yes: bool) -> Result<String, Failure
         let needed = listing.unfinished.and_then(|note| note.copy);
         let needed = needed.filter(|needed| names.contains(needed));
         let warning = needed.map_or_else(String::new, |name| {
-            format!("; {name} is from before a resync that has not been seen to end")
+            format!("; {name} is from before a resync that is not known to have finished")
         });
         return Err(match names.as_slice() {
             [] => {
-                "there is nothing to drop; with --yes, what a crash left is cleared away".to_owned()
+                "there is nothing to drop; with --yes, leftovers of a crash are removed".to_owned()
             }
             names => format!(
-                "this would drop for good: {}{warning}. With --yes it is done",
+                "this would permanently drop: {}{warning}. Add --yes to proceed",
                 names.join(", ")
             ),
         }

@@ -96,13 +96,13 @@ fn text(resource: &str, dir: &Path, listing: &Listing) -> String {
         };
         let _ = writeln!(
             text,
-            "a resync onto this node was let begin and has not been seen to end; {before}"
+            "a resync onto this node was allowed to start and is not known to have finished; {before}"
         );
     }
     if !listing.leftovers.is_empty() {
         let _ = writeln!(
             text,
-            "{} files of copies that were never whole; the next copy clears them away",
+            "{} files of incomplete copies; the next copy removes them",
             listing.leftovers.len()
         );
     }

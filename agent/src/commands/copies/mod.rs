@@ -51,7 +51,7 @@ pub enum Command {
     },
     /// Put a copy back as this node's data, and say how the other node is made to follow
     ///
-    /// Only while the resource is down on this node, or without its disk. What is there now is
+    /// Only while the resource is down on this node, or without its disk. The current data is
     /// copied first.
     Restore {
         /// Name of the copy
@@ -60,12 +60,12 @@ pub enum Command {
         /// Do it
         #[arg(long)]
         yes: bool,
-        /// Do not keep what is there now
+        /// Do not save the current data
         #[arg(long)]
         no_copy: bool,
         /// Do the rest as well: stop the cluster, make the other node follow, and start it again
         ///
-        /// It logs in to the other node by ssh. Cut off anywhere, the same command goes on.
+        /// It logs in to the other node by ssh. If it is interrupted, the same command resumes.
         #[arg(long)]
         both: bool,
         /// How ssh reaches the other node, as root or with sudo; its address by default
@@ -83,7 +83,7 @@ pub enum Command {
             conflicts_with = "all"
         )]
         copy: Option<String>,
-        /// All copies, and what a crash left of others
+        /// All copies, and incomplete ones left by a crash
         #[arg(long)]
         all: bool,
         /// Do it
@@ -145,7 +145,7 @@ fn go(command: &Command) -> Result<String, Failure> {
                 (true, true) => both::run(&site, copy, ssh.as_deref(), !*no_copy),
                 (true, false) => Err(format!(
                     "this would stop the cluster, put {copy} back on this node, and make the other one follow it: \
-                     what was written since is given up, after a copy on each node. With --yes it is done"
+                     later writes are discarded, after a copy is made on each node. Add --yes to proceed"
                 )
                 .into()),
             }

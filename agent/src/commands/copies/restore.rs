@@ -51,8 +51,8 @@ pub fn put_back(site: &Site, copy: &Copy, yes: bool, keep: bool) -> Result<Strin
     let resource = copies.resource();
     if state(site)?.is_some_and(|drbd| drbd.attached) {
         return Err(format!(
-            "{resource} is up on this node and has its disk. With --both that is seen to, and so is all that \
-             comes after; two-node-ha-copies(8) has the steps"
+            "{resource} is up on this node and has its disk. --both handles that and all later steps; \
+             two-node-ha-copies(8) has the steps"
         )
         .into());
     }
@@ -71,8 +71,8 @@ pub fn put_back(site: &Site, copy: &Copy, yes: bool, keep: bool) -> Result<Strin
     }
     if !yes {
         return Err(format!(
-            "this would replace the data of {resource} on this node by {name}, of {}; the other \
-             node's newer data is lost when it is made to follow. With --yes it is done",
+            "this would replace the data of {resource} on this node by {name}, of {}; the other node's newer data \
+             is lost when it is made to follow. Add --yes to proceed",
             copy.record.made
         )
         .into());
@@ -80,13 +80,13 @@ pub fn put_back(site: &Site, copy: &Copy, yes: bool, keep: bool) -> Result<Strin
     // The target is held to the end: neither DRBD nor a mount can come between.
     let target = Target::claim(backing, &loops).map_err(Failure::of)?;
     let kept = if keep {
-        let mut bar = Bar::new("keeping what is there now");
+        let mut bar = Bar::new("saving the current data");
         let kept = copies.make(CopyReason::BeforeRestore, Limits::default(), &mut bar);
         drop(bar);
         let kept = kept.map_err(|refused| {
             format!(
-                "nothing was changed: what is there now cannot be kept: {refused}. `two-node-ha \
-                 copies drop` makes room; --no-copy does without"
+                "nothing was changed: the current data cannot be saved: {refused}. `two-node-ha copies drop` makes \
+                 room; --no-copy skips the copy"
             )
         })?;
         Some(kept)
@@ -98,7 +98,7 @@ pub fn put_back(site: &Site, copy: &Copy, yes: bool, keep: bool) -> Result<Strin
     drop(bar);
     drop(target);
     let restored = restored.map_err(|error| {
-        format!("{error}; DRBD does not attach what is half restored: begin anew")
+        format!("{error}; DRBD does not attach partly restored data: run the restore again")
     })?;
     Ok(done(copy, kept.as_ref(), restored))
 }
@@ -112,7 +112,7 @@ pub fn is_a_source(record: &Record) -> bool {
 
 fn done(copy: &Copy, kept: Option<&Copy>, restored: Restored) -> String {
     let kept = kept.map_or_else(String::new, |kept| {
-        format!("What was there is in {}.\n", kept.name)
+        format!("The previous data is in {}.\n", kept.name)
     });
     format!(
         "{} is restored: {} of {} bytes differed, all were compared.\n{kept}",
@@ -128,25 +128,22 @@ fn next(site: &Site, copy: &Copy) -> String {
         String::new()
     } else {
         format!(
-            "{this}:  drbdadm primary --force {resource} && drbdadm secondary {resource}\n        \
-             (DRBD did not call this data current, and would not take it as a source)\n"
+            "{this}:  drbdadm primary --force {resource} && drbdadm secondary {resource}\n        (DRBD did not \
+             consider this data current, and would not take it as a source)\n"
         )
     };
     format!(
-        "\nThe other node's data is newer in DRBD's eyes: if they connect now, it overwrites what was\n\
+        "\nDRBD considers the other node's data newer: if they connect now, it overwrites what was\n\
          restored. So, with Pacemaker stopped on both nodes:\n\n\
-         {other}:  two-node-ha copies make\n        \
-         (what is lost there otherwise)\n\
-         {other}:  drbdadm down {resource}; drbdadm create-md --force {resource}\n        \
-         (forgets that it has newer data)\n\
+         {other}:  two-node-ha copies make\n        (saves the data that would be lost there)\n\
+         {other}:  drbdadm down {resource}; drbdadm create-md --force {resource}\n        (forgets that it has \
+         newer data)\n\
          {this}:  drbdadm up {resource}\n\
-         {force}\
-         {other}:  drbdadm up {resource}\n\
-         {this}:  drbdadm status {resource}\n        \
-         (must say SyncSource here; if not: drbdadm disconnect {resource}, at once)\n\
+         {force}{other}:  drbdadm up {resource}\n\
+         {this}:  drbdadm status {resource}\n        (must say SyncSource here; if not: drbdadm disconnect \
+         {resource}, at once)\n\
          both:   when it is UpToDate/UpToDate, systemctl start pacemaker\n\n\
-         The databases are then older than both nodes remember, and the agents wait: see \
-         two-node-ha-copies(8).\n"
+         The databases are then older than both nodes remember, and the agents wait: see two-node-ha-copies(8).\n"
     )
 }
 

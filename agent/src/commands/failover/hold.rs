@@ -146,9 +146,9 @@ impl Hold {
                 match (was, self.stopping) {
                     (false, _) => Vec::new(),
                     (true, None) if self.working => vec![Action::Warn(format!(
-                        "{why}. The voter goes on without it for {} s, then Pacemaker starts it anew. If the \
-                         agent is not back by itself: `systemctl status two-node-ha-k8s`; see \
-                         two-node-ha-runbook(7), \"The agent does not answer\"",
+                        "{why}. The voter continues without it for {} s, then Pacemaker restarts it. If the agent \
+                         is not back by itself: `systemctl status two-node-ha-k8s`; see two-node-ha-runbook(7), \
+                         \"The agent does not answer\"",
                         AGENT_GRACE.as_secs()
                     ))],
                     (true, _) => vec![Action::Warn(format!(
@@ -221,7 +221,7 @@ impl Hold {
                 ))
             } else if now >= last + SILENT {
                 Some(format!(
-                    "the agent has not said anything for {} s",
+                    "the agent has been silent for {} s",
                     SILENT.as_secs()
                 ))
             } else {

@@ -41,10 +41,10 @@ pub struct Args {
     /// Only make sure that the node is off the volume (ExecStopPost=)
     #[arg(long)]
     release: bool,
-    /// Taken for the sake of units that name one: the role needs no configuration
+    /// Accepted for units that name one: the role needs no configuration
     #[arg(long, value_name = "FILE")]
     config: Option<PathBuf>,
-    /// Taken likewise
+    /// Accepted and ignored, like --config
     #[arg(long, value_name = "NAME")]
     node: Option<String>,
 }
@@ -55,7 +55,7 @@ pub fn run(args: &Args) -> ExitCode {
     logging::start("two-node-ha-failover", LogLevel::Info);
     if args.config.is_some() || args.node.is_some() {
         tracing::info!(
-            "--config and --node change nothing here: the agent alone reads a configuration"
+            "--config and --node change nothing here: only the agent reads a configuration"
         );
     }
     // The signals are blocked before the first thread starts: a thread that is ended by a signal would leave the unit
@@ -77,9 +77,9 @@ pub fn run(args: &Args) -> ExitCode {
             // this process, `ExecStopPost=` does so before the unit is failed.
             Ok(Err(other)) => {
                 tracing::error!(
-                    "{other} holds the voter's role on this node; this one has changed nothing. \
-                     Pacemaker alone starts and stops {FAILOVER_UNIT}: `crm_mon -1r` tells where, and \
-                     `two-node-ha move NODE` moves it"
+                    "{other} holds the voter's role on this node; this one has changed nothing. Only Pacemaker \
+                     starts and stops {FAILOVER_UNIT}: `crm_mon -1r` shows where, and `two-node-ha move NODE` moves \
+                     it"
                 );
                 return exit::FAILURE.into();
             }

@@ -26,7 +26,7 @@ use text::Seen;
 /// seconds is left out, and `two_node_ha_up` says so.
 #[derive(Debug, Clone, clap::Args)]
 pub struct Args {
-    /// Put them into this file at once, for the node exporter to read, instead of printing them
+    /// Write the metrics to this file atomically, for the node exporter to read, instead of printing them
     #[arg(long, value_name = "FILE")]
     output: Option<PathBuf>,
     #[command(flatten)]

@@ -36,7 +36,7 @@ pub fn text(seen: &Seen<'_>) -> String {
     let mut out = Text(String::new());
     out.family(
         "build_info",
-        "The version of two-node-ha that has collected these.",
+        "The version of two-node-ha that collected these metrics.",
         "version",
         [(seen.version, 1)],
     );
@@ -83,13 +83,13 @@ pub fn text(seen: &Seen<'_>) -> String {
 fn agent(out: &mut Text, status: &Status) {
     out.states(
         "state",
-        "The agent's state, as `two-node-ha status` tells it.",
+        "The agent's state, as `two-node-ha status` reports it.",
         "state",
         State::ALL.map(|state| (state.name(), state == status.state)),
     );
     out.flag(
         "settled",
-        "Whether the agent has arrived in its state.",
+        "Whether the agent has settled in its state.",
         Some(status.settled),
     );
     out.states(
@@ -108,7 +108,7 @@ fn agent(out: &mut Text, status: &Status) {
     );
     out.value(
         "epoch",
-        "How often the databases have changed hands.",
+        "How often the databases have been taken over.",
         Some(status.epoch),
     );
     out.states(
@@ -150,7 +150,7 @@ fn drbd(out: &mut Text, resource: &Resource) {
     );
     out.states(
         "drbd_up_to_date",
-        "Whether DRBD takes the copy of the volume here, and the other node's, for current.",
+        "Whether DRBD considers the copy of the volume here, and the other node's, current.",
         "copy",
         [
             ("here", resource.is_uptodate()),
@@ -159,7 +159,7 @@ fn drbd(out: &mut Text, resource: &Resource) {
     );
     out.flag(
         "drbd_suspended",
-        "Whether DRBD holds all reads and writes of the volume back.",
+        "Whether DRBD has suspended all reads and writes of the volume.",
         Some(resource.suspended),
     );
     out.value(
@@ -194,7 +194,7 @@ fn pacemaker(out: &mut Text, cluster: &Cluster, config: &Config) {
     let role = &config.pacemaker.failover_resource;
     out.flag(
         "pacemaker_voter_placed",
-        "Whether a node, whichever, has the voter's role from Pacemaker.",
+        "Whether either node has the voter's role from Pacemaker.",
         Some(cluster.active_on(role).is_some()),
     );
     out.flag(
@@ -209,7 +209,7 @@ fn pacemaker(out: &mut Text, cluster: &Cluster, config: &Config) {
     );
     out.value(
         "pacemaker_failures",
-        "How many failed operations Pacemaker has in mind.",
+        "How many failed operations Pacemaker has recorded.",
         Some(cluster.failures.len()),
     );
     out.flag(

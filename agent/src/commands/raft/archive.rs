@@ -89,8 +89,8 @@ fn room_for(surveyed: Survey) -> io::Result<()> {
         return Ok(());
     }
     Err(io::Error::other(format!(
-        "it would unpack to {} MiB, and of the {} MiB that are free in {PLACE}, {} are to stay so: unpack it \
-         where there is room, and name the directory",
+        "it would unpack to {} MiB, and of the {} MiB that are free in {PLACE}, {} must stay free: unpack it where \
+         there is room, and name the directory",
         needed >> 20,
         free >> 20,
         SPARE >> 20

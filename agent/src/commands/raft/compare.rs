@@ -17,7 +17,7 @@ pub struct Args {
     a: PathBuf,
     /// Another one
     b: PathBuf,
-    /// Which directory of an archive, where it has several
+    /// Which directory of an archive, if it has several
     #[arg(long, value_name = "FOLDER")]
     inside: Option<PathBuf>,
     /// Print one JSON object for a program
@@ -45,7 +45,7 @@ pub fn run(args: &Args) -> ExitCode {
     let (a, b) = (a.name(), b.name());
     for (name, side) in [(&a, &comparison.a), (&b, &comparison.b)] {
         if side.verdict == Verdict::NotDqlite {
-            shown::complain(&format!("{name} is no dqlite directory"));
+            shown::complain(&format!("{name} is not a dqlite directory"));
             return exit::NOT_DQLITE.into();
         }
     }
@@ -133,13 +133,12 @@ fn conclusion(comparison: &Comparison) -> &'static str {
         Relation::AAhead => "A is ahead: it has all that B has, and more.\n",
         Relation::BAhead => "B is ahead: it has all that A has, and more.\n",
         Relation::Diverged => {
-            "SPLIT: each holds writes that the other one has not, and they cannot be merged. Keep \
-             both; one of them can be carried on.\n"
+            "SPLIT: each holds writes that the other one lacks, and they cannot be merged. Keep both; one of them \
+             can be put into service.\n"
         }
         Relation::Unconnected => {
-            "CANNOT TELL: the older entries of one are gone into its snapshot, and the other ends \
-             before that. A higher index alone proves nothing. Compare with a copy that reaches \
-             further back.\n"
+            "CANNOT TELL: the older entries of one were compacted into its snapshot, and the other ends before \
+             that. A higher index alone proves nothing. Compare with a copy that reaches further back.\n"
         }
     }
 }

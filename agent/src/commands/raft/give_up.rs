@@ -60,13 +60,13 @@ fn go(args: &Args) -> Result<bool, Failure> {
     }
     if paths.token().exists() {
         return Err(
-            "the databases of this node run, or may start: nothing is given up beside them".into(),
+            "the databases of this node are running or may start: nothing can be given up meanwhile".into(),
         );
     }
     if let Some(doing) = at_work(&paths) {
         return Err(format!(
-            "the agent of this node is at work on the databases ({doing}): wait until `two-node-ha \
-             status` says `blocked`, which is when there is something to give up"
+            "the agent of this node is working on the databases ({doing}): wait until `two-node-ha status` says \
+             `blocked`; only then is there something to give up"
         )
         .into());
     }
@@ -79,7 +79,7 @@ fn go(args: &Args) -> Result<bool, Failure> {
     }
     if !args.yes {
         outln!(
-            "Nothing was changed. With --yes this is given up; what is here of it is kept aside."
+            "Nothing was changed. With --yes this is given up; any local copy of it is set aside."
         );
         return Ok(false);
     }
@@ -93,7 +93,7 @@ fn go(args: &Args) -> Result<bool, Failure> {
         done.map_err(|error| format!("giving up {}: {error}", place.display()))?;
     }
     outln!(
-        "What {} has beyond the volume is given up. `crm_resource --cleanup` lets Pacemaker try again",
+        "The entries that {} has and the volume lacks are given up. `crm_resource --cleanup` lets Pacemaker try again",
         args.whose
     );
     Ok(true)
@@ -130,14 +130,14 @@ fn said(paths: &Paths, config: &Config, database: Database, place: &Path, node: 
     let volume = raft_directory(database, &paths.on_volume(config, database));
     if !place.is_dir() {
         return format!(
-            "whatever was written on {node} after the end of the volume's log; nobody here knows how much"
+            "everything written on {node} after the end of the volume's log; the amount is unknown"
         );
     }
     match logs::compare(&volume, place) {
         LogRelation::Within => "nothing: the volume has all of it".into(),
         LogRelation::Ahead { first, last } => format!(
-            "the entries {first} to {last} in {}, which go on from the volume's and would be TAKEN if \
-             they were not given up",
+            "the entries {first} to {last} in {}, which continue the volume's log and would be TAKEN if they were \
+             not given up",
             place.display()
         ),
         LogRelation::Diverged { volume, other, at } => format!(

@@ -43,7 +43,7 @@ pub(super) fn note(
     });
     told.map_err(|error| {
         format!(
-            "{error}. Until it is known there that this was given up, nothing is started on it: remove \
+            "{error}. Until the volume records that these entries were given up, nothing is started on it: remove \
              `confirmed` from {} by hand",
             path.display()
         )

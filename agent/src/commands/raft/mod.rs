@@ -27,29 +27,29 @@ pub enum Command {
     ///
     /// Term and index of the last entry, who is the voter by raft's own record, snapshots and the
     /// databases in them, and segments. Nothing is written, no lock is taken, and the node may be
-    /// running. Exits with 0, or with 3 where there is no dqlite directory or it cannot be read.
+    /// running. Exits with 0, or with 3 if there is no dqlite directory or it cannot be read.
     Inspect(Args),
     /// Say whether dqlite would start on a state directory with all that is in it
     ///
     /// Checks every checksum, the order of the segments, the terms, names against content, and
     /// info.yaml, cluster.yaml and join. Nothing is written, no lock is taken, and the node may be
     /// running. Exits with 0 if it is sound, with 1 if it is damaged and can be repaired without
-    /// loss, with 2 if something is lost, and with 3 where there is no dqlite directory or it cannot
+    /// loss, with 2 if something is lost, and with 3 if there is no dqlite directory or it cannot
     /// be read.
     Verify(Args),
-    /// Say which of two state directories has more, and where their logs part
+    /// Say which of two state directories has more, and where their logs diverge
     ///
     /// Entries that both have are compared byte by byte: terms and indexes alone do not tell, since
     /// the two sides of a split brain can use the same ones. Nothing is written. Exits with 0 if both
     /// hold the same, with 1 if one is ahead, with 2 if each has what the other has not or if that
-    /// cannot be told, and with 3 where one is no dqlite directory or cannot be read.
+    /// cannot be determined, and with 3 if one is no dqlite directory or cannot be read.
     Compare(compare::Args),
     /// Repair a state directory the way that loses the least
     ///
     /// A copy is repaired and verified, and then takes the directory's place; the original is kept
     /// beside it. Nothing is done while a process uses the directory, without --yes, or at the price
     /// of entries without --allow-loss. Exits with 0 if it is done or there is nothing to do, with 1
-    /// if it failed or was not confirmed, with 2 if it would lose something, and with 3 where there
+    /// if it failed or was not confirmed, with 2 if it would lose something, and with 3 if there
     /// is no dqlite directory or it cannot be read. With --dry-run, 1 says that it can be repaired
     /// without loss.
     Repair(repair::Args),
@@ -58,20 +58,20 @@ pub enum Command {
     /// It is done as a repair is: in a copy that is verified and then takes the directory's place, with the
     /// original kept beside it for `raft undo`. Nothing is done while a process uses the directory, or
     /// without --yes. Exits with 0 if it is done or there is nothing to do, with 1 if it failed or was not
-    /// confirmed, and with 3 where there is no dqlite directory or it cannot be read. With --dry-run, 2
+    /// confirmed, and with 3 if there is no dqlite directory or it cannot be read. With --dry-run, 2
     /// says that entries would be given up, and 1 that none would.
     Rollback(rollback::Args),
-    /// Give a repaired directory's place back to the original
+    /// Replace a repaired directory with its original
     ///
-    /// What the repair made of it, and whatever was written there since, is kept in the original's
+    /// The repaired directory, with everything written to it since, is kept in the original's
     /// place.
     Undo(repair::Undo),
-    /// Give up what a node's own log has, and the volume lacks
+    /// Give up the entries that a node's own log has and the volume lacks
     ///
-    /// Where the voter role was handed over to a node's own disk, and that disk is lost or its log has
-    /// parted from the volume's, nobody becomes the voter before the operator has said so. To be run
-    /// on the node where the volume is mounted. Without --yes it only says what would be given up. What
-    /// there is of it on this node is kept aside.
+    /// If the voter role was handed over to a node's own disk, and that disk is lost or its log has
+    /// diverged from the volume's, no node becomes the voter until you accept the loss. Run it
+    /// on the node where the volume is mounted. Without --yes it only says what would be given up. Any
+    /// copy of it on this node is set aside.
     GiveUp(give_up::Args),
 }
 
@@ -80,7 +80,7 @@ pub enum Command {
 pub struct Args {
     /// The state directory, a copy of one, or an archive with one (.tar, .tar.gz)
     dir: PathBuf,
-    /// Which directory of an archive, where it has several
+    /// Which directory of an archive, if it has several
     #[arg(long, value_name = "FOLDER")]
     inside: Option<PathBuf>,
     /// Print one JSON object for a program
@@ -128,9 +128,8 @@ fn look(args: &Args, text: fn(&str, &Report) -> String) -> Verdict {
         }
     } else if report.verdict == Verdict::NotDqlite {
         shown::complain(&format!(
-            "{name} is no dqlite directory: it has neither metadata1, nor a segment, nor \
-             info.yaml. Of k8s-dqlite that is the state directory itself, of k8sd its folder \
-             `database`"
+            "{name} is not a dqlite directory: it has neither metadata1, nor a segment, nor info.yaml. For \
+             k8s-dqlite that is the state directory itself, for k8sd its folder `database`"
         ));
         String::new()
     } else {
@@ -161,7 +160,7 @@ fn at_least(lost: IndexRange) -> String {
 }
 
 /// The way to accept an offer.
-const OFFER: &str = "`raft repair --offered` takes it for that, and loses nothing if it is";
+const OFFER: &str = "`raft repair --offered` assumes this, and loses nothing if it is true";
 
 /// The problems and notes of a report, a line each.
 fn findings(report: &Report) -> String {

@@ -30,10 +30,10 @@ pub struct Args {
     /// Only say what would be done
     #[arg(long)]
     dry_run: bool,
-    /// Do what is offered; it loses nothing if what the offer rests on is true
+    /// Apply the offered repair; it loses nothing if its assumption is true
     #[arg(long)]
     offered: bool,
-    /// Give up what cannot be had from anywhere
+    /// Give up the entries that no source has
     #[arg(long)]
     allow_loss: bool,
     /// Do it
@@ -176,7 +176,7 @@ fn go(
     }
     if !order.yes {
         print_report(None);
-        errln!("nothing was done: add --yes to have it done");
+        errln!("nothing was done: add --yes to proceed");
         return Ok(exit::FAILURE.into());
     }
     let repaired = raft_repair::repair(&dir, &plan, &Interrupt::default(), &mut progress())?;
@@ -205,7 +205,7 @@ fn words_of(leftover: &Leftover) -> String {
             folder.display()
         ),
         Leftover::Finished(folder) => format!(
-            "an earlier repair had come to its end but not said so; the original is in {}",
+            "an earlier repair finished without recording it; the original is in {}",
             folder.display()
         ),
     }
@@ -275,12 +275,11 @@ fn text(dir: &Path, plan: &Plan, found: &[Found], repaired: Option<&Repaired>) -
     let mut text = format!("{place}: {}\n", super::words(plan.before.verdict));
     for (source, found) in plan.sources.iter().zip(found) {
         let words = match source.log {
-            SourceLog::Same { same } => format!("of the same log: {same} are the same in both"),
+            SourceLog::Same { same } => format!("from the same log: {same} are the same in both"),
             SourceLog::Other { index } => {
-                format!("NOT of the same log: index {index} differs; nothing is taken from it")
+                format!("NOT from the same log: index {index} differs; nothing is taken from it")
             }
-            SourceLog::Unknown => "no entry in common that would show that it is of the same log; \
-                                 nothing is taken from it"
+            SourceLog::Unknown => "no common entry proves that it is from the same log; nothing is taken from it"
                 .to_owned(),
         };
         text += &format!("{:<10}{}: {words}\n", "source", found.name());
@@ -379,8 +378,8 @@ fn step(step: &Step, found: &[Found]) -> String {
 pub fn undo(args: &Undo) -> ExitCode {
     if !args.yes {
         errln!(
-            "nothing was done: this gives the place of what was repaired, and of whatever was \
-             written there since, back to the original in {}. Add --yes to have it done",
+            "nothing was done: this replaces the repaired directory, and everything written to it since, with the \
+             original in {}. Add --yes to proceed",
             args.folder.display()
         );
         return exit::FAILURE.into();
@@ -388,7 +387,7 @@ pub fn undo(args: &Undo) -> ExitCode {
     match raft_repair::undo(&args.folder) {
         Ok(dir) => {
             shown::print(&format!(
-                "{} is the original again; what it was repaired to is in {}\n",
+                "{} is the original again; the repaired directory is in {}\n",
                 shown::path(&dir),
                 shown::path(&args.folder.join("state"))
             ));

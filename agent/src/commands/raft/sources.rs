@@ -126,7 +126,7 @@ fn state_directories(dir: &Path, depth: u32, found: &mut Vec<(PathBuf, bool)>) -
     const DEEPEST: u32 = 32;
     if depth > DEEPEST {
         return Err(io::Error::other(
-            "its folders are nested too deeply: it is no archive of a state directory",
+            "its folders are nested too deeply: it is not an archive of a state directory",
         ));
     }
     match inspect(dir) {

@@ -41,7 +41,7 @@ pub fn survey(mut archive: impl Read, limits: Limits) -> io::Result<Survey> {
             break;
         }
         if header.cksum().ok() != Some(sum(header.as_bytes())) {
-            return Err(refused("it is no tar archive, or a damaged one"));
+            return Err(refused("it is not a tar archive, or a damaged one"));
         }
         let stored = header.entry_size()?;
         let mut unpacked = stored;
@@ -137,7 +137,7 @@ fn skip(archive: &mut impl Read, size: u64) -> io::Result<()> {
 fn record(archive: &mut impl Read, size: u64) -> io::Result<Vec<u8>> {
     if size > RECORD {
         return Err(refused(&format!(
-            "a name in it has {size} bytes: it is no archive of a state directory"
+            "a name in it has {size} bytes: it is not an archive of a state directory"
         )));
     }
     let mut record = Vec::new();
@@ -156,8 +156,8 @@ fn understood(record: &[u8]) -> io::Result<()> {
         let key = line.splitn(2, |byte| *byte == b' ').nth(1).unwrap_or(line);
         if key.starts_with(b"size=") || key.starts_with(b"GNU.sparse.") {
             return Err(refused(
-                "it has files of more than 8 GiB, or with holes in the way of pax, which are not read here: \
-                 unpack it with tar, and name the directory",
+                "it has files of more than 8 GiB, or sparse files in pax format, which are not read here: unpack it \
+                 with tar, and name the directory",
             ));
         }
     }
@@ -166,7 +166,7 @@ fn understood(record: &[u8]) -> io::Result<()> {
 
 /// The size of a file with holes. The list of its holes is read, too.
 fn sparse(archive: &mut impl Read, header: &Header) -> io::Result<u64> {
-    let wrong = || refused("a file with holes in it makes no sense: it is damaged");
+    let wrong = || refused("a sparse file in it is invalid: it is damaged");
     let gnu = header.as_gnu().ok_or_else(wrong)?;
     let mut further = gnu.is_extended();
     // The holes of a file of 8 MiB with a hole in every other page fit in.

@@ -23,11 +23,11 @@ use crate::wait;
 use installed::{Installed, Offered};
 use plan::Step;
 
-/// Refresh the k8s snap on both nodes, with no interruption but that of one planned move
+/// Refresh the k8s snap on both nodes, interrupted only by one planned move
 ///
 /// The spare first; then the voter's role is moved there, and the other node is refreshed. It logs in to the other
-/// node by ssh, shows what there is to do, and asks. Where it was cut off it goes on when it is run again. snapd
-/// refreshes the snap by itself neither before nor after.
+/// node by ssh, shows what there is to do, and asks. If it is interrupted, run it again to resume. Automatic
+/// refreshes stay held before and after.
 #[derive(Debug, Clone, clap::Args)]
 pub struct Args {
     /// The channel to follow from now on, such as 1.35-classic/stable; by default the one that is followed
@@ -39,13 +39,13 @@ pub struct Args {
     /// Refresh this node alone, which must not be the voter
     #[arg(long, conflicts_with = "ssh")]
     here: bool,
-    /// Change nothing, show only what would be
+    /// Show the changes without making them
     #[arg(long)]
     dry_run: bool,
     /// Do not ask
     #[arg(long)]
     yes: bool,
-    /// Give up waiting for a node after this long; what was begun goes on
+    /// Stop waiting for a node after this long; the operation continues
     #[arg(long, value_name = "SECONDS", default_value_t = 1200)]
     timeout: u64,
     #[command(flatten)]
@@ -123,7 +123,7 @@ fn both(args: &Args) -> Result<(), Failure> {
         let well = taken.and_then(|()| until_both(&site, within, Picture::is_well));
         well.map_err(|why| {
             format!(
-                "{why}. The same command goes on from here once `two-node-ha status` says that all is well; see \
+                "{why}. The same command resumes from here once `two-node-ha status` shows a healthy cluster; see \
                  two-node-ha-runbook(7), \"A newer k8s snap is to be installed\""
             )
         })?;
@@ -149,7 +149,7 @@ fn roles(picture: &Picture) -> Result<[String; 2], String> {
             Ok([voter.name.clone(), picture.other(&voter.name).name.clone()])
         }
         _ => Err(format!(
-            "nothing was done: {words} A refresh begins while all is well; see `two-node-ha status`"
+            "nothing was done: {words} A refresh needs a healthy cluster; see `two-node-ha status`"
         )),
     }
 }
@@ -205,7 +205,7 @@ fn here(args: &Args) -> Result<(), Failure> {
         outln!("snap {}", refresh.join(" "));
         return Ok(());
     }
-    let question = "The snap of this node is refreshed, and its API server restarted. Go on?";
+    let question = "The snap of this node is refreshed, and its API server restarted. Continue?";
     confirmed(args.yes, question, "nothing was done")?;
     let said = succeed(&site.runner, &Call::new("snap", DOWNLOAD).args(refresh));
     // Also after a failure: snapd would refresh by itself from a channel that is new to it.

@@ -20,7 +20,7 @@ impl Step {
                 "refresh the snap on {node}, which is the spare then, and wait until it can take over again"
             ),
             Self::Move(node) => {
-                format!("move the voter's role to {node}: the API is away for some seconds")
+                format!("move the voter's role to {node}: the API is unavailable for a few seconds")
             }
         }
     }
@@ -39,7 +39,7 @@ pub fn channel<'a>(
         Some(named) => Ok(named),
         None if voter.1.channel == spare.1.channel => Ok(&voter.1.channel),
         None => Err(format!(
-            "{} follows {}, and {} follows {}: name the one that is meant, by --channel",
+            "{} follows {}, and {} follows {}: choose one with --channel",
             voter.0, voter.1.channel, spare.0, spare.1.channel
         )),
     }
@@ -55,7 +55,7 @@ pub fn steps(
     let version = offered.and_then(|offered| minor(&offered.version));
     let to = version.or_else(|| minor(channel));
     let to = to.ok_or_else(|| {
-        format!("which version of Kubernetes {channel} has is not known; name a track, such as 1.35-classic/stable")
+        format!("the Kubernetes version of {channel} is not known; name a track, such as 1.35-classic/stable")
     })?;
     for (node, installed) in [voter, spare] {
         allowed(node, installed, to)?;
@@ -96,7 +96,7 @@ fn allowed(node: &str, installed: &Installed, to: u32) -> Result<(), String> {
         ))
     } else if to < from {
         Err(format!(
-            "{node} has 1.{from}, and Kubernetes does not go back to 1.{to}; {nothing}"
+            "{node} has 1.{from}, and Kubernetes cannot be downgraded to 1.{to}; {nothing}"
         ))
     } else {
         Ok(())
@@ -151,7 +151,7 @@ mod tests {
         for (from, to, words) in [
             (35, 36, "has no k8s-dqlite"),
             (33, 35, "--channel 1.34-classic/stable"),
-            (34, 33, "does not go back"),
+            (34, 33, "cannot be downgraded"),
         ] {
             let why = of(&on(from), &on(from), &offered(to, "18")).unwrap_err();
             assert!(

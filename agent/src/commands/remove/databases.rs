@@ -60,7 +60,7 @@ pub fn settle(
             // A link that the peer has left on the volume would replace the database with any directory of this node.
             if beneath::is_link(&from) {
                 return Err(format!(
-                    "nothing was put in the place of {}: {} is a link, and no database",
+                    "{} was not replaced: {} is a link, not a database",
                     place.display(),
                     from.display()
                 ));

@@ -29,11 +29,11 @@ use crate::systemd::{JOB, Systemd, UnitState, Units as _};
 
 /// Take this node out of two-node-ha: it runs the snap as before `init`, with the databases in their own places
 ///
-/// First on the spare, then on the voter. Kubernetes' datastore is down while the voter's node is taken out.
-/// Nothing is deleted: what is not needed any more is named at the end. Cut off anywhere, run it again.
+/// First on the spare, then on the voter. Kubernetes' datastore is down while the voter's node is taken out. Nothing
+/// is deleted: files that are no longer needed are listed at the end. If it is interrupted, run it again.
 #[derive(Debug, Clone, clap::Args)]
 pub struct Args {
-    /// This node had the voter's role last, and the cluster cannot be started any more to tell so
+    /// This node had the voter's role last, and the cluster cannot be started any more to confirm that
     #[arg(long)]
     voter: bool,
     /// Do not ask
@@ -82,8 +82,8 @@ fn go(args: &Args) -> Result<(), Failure> {
         None if databases::are_plain(paths, config) => Part::Spare,
         None if !paths.accepted().exists() && !databases::have_moved(paths, config) => {
             return Err(format!(
-                "nothing was done: two-node-ha has never run on this node, and there is nothing to take out. Its \
-                 configuration is forgotten by: rm {}",
+                "nothing was done: two-node-ha has never run on this node, and there is nothing to remove. To \
+                 delete its configuration: rm {}",
                 paths.config().display()
             )
             .into());
@@ -163,8 +163,8 @@ fn part(peer: &str, picture: &Picture) -> Result<Part, String> {
         )),
         State::PrimaryRunning => Ok(Part::Voter),
         _ => Err(format!(
-            "nothing was done: this node is neither the voter nor the spare now. {} See `two-node-ha status`; \
-             where this node was the voter last and the cluster does not start any more, --voter says so",
+            "nothing was done: this node is neither the voter nor the spare now. {} See `two-node-ha status`; if \
+             this node was the last voter and the cluster no longer starts, pass --voter",
             picture.outlook().1
         )),
     }
@@ -226,8 +226,8 @@ impl Work<'_> {
         let epoch = epoch.ok_or_else(|| format!("there is no {}", record.display()))?;
         if epoch.owner != this || !epoch.is_complete() {
             return Err(format!(
-                "the databases on this node's volume are not those of {this} as the voter (epoch {}, of {}): take the \
-                 other node out first, as the voter that it is. To undo what was stopped: systemctl enable --now \
+                "the databases on this node's volume are not those of {this} as the voter (epoch {}, of {}): take \
+                 the other node out first, as it is the voter. To undo what was stopped: systemctl enable --now \
                  corosync pacemaker; systemctl start two-node-ha-k8s; rm {}",
                 epoch.epoch,
                 epoch.owner,
@@ -289,9 +289,9 @@ impl Volume {
             Call::new("mount", COMMAND).args(["-t", fstype, "-o", &options, &volume.device]);
         succeed(&system, &mount.args([&volume.dir])).map_err(|why| {
             format!(
-                "{why}. Where it was not unmounted in good order, have the cluster do that: systemctl enable --now \
-                 corosync pacemaker; systemctl start two-node-ha-k8s; and once `two-node-ha status` shows the \
-                 voter, begin anew"
+                "{why}. If it was not unmounted cleanly, have the cluster do that: systemctl enable --now corosync \
+                 pacemaker; systemctl start two-node-ha-k8s; and once `two-node-ha status` shows the voter, run \
+                 this command again"
             )
         })?;
         Ok(volume)
@@ -320,8 +320,9 @@ fn left(config: &Config, kept: &[PathBuf]) -> String {
     let snap = &config.k8s.snap;
     format!(
         "This node runs the snap by itself again: see `k8s status`.\n\n\
-         Kept, and to be deleted once all is well:\n{kept}  {backing}, the volume\n\n\
-         Corosync's key is still in /etc/corosync/authkey, for whatever other cluster has it\n\
+         Kept, and to be deleted once all is well:\n\
+         {kept}  {backing}, the volume\n\n\
+         Corosync's key is still in /etc/corosync/authkey, in case another cluster uses it\n\
          Refreshes of the snap are still held: snap refresh --unhold {snap}\n\
          The package is not needed any more:   apt-get remove two-node-ha"
     )

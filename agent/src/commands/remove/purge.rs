@@ -14,7 +14,7 @@ use crate::failure::Failure;
 
 /// Delete what `remove` has kept on this node: the volume, older databases and the configuration
 ///
-/// Only where this node has been taken out, and its databases are in their own places again. A volume on a block
+/// Only after this node has been taken out, and its databases are in their own places again. A volume on a block
 /// device stays as it is.
 #[derive(Debug, Clone, clap::Args)]
 pub struct Args {
@@ -39,8 +39,8 @@ fn go(args: &Args) -> Result<(), Failure> {
     let paths = Paths::from_env();
     if !paths.accepted().exists() && apart::kept(&paths.config())?.is_empty() {
         return Err(format!(
-            "nothing was deleted: two-node-ha has never run on this node, and nothing is kept. A configuration is \
-             forgotten by: rm {}",
+            "nothing was deleted: two-node-ha has never run on this node, and nothing is kept. To delete a \
+             configuration: rm {}",
             paths.config().display()
         )
         .into());
@@ -56,7 +56,8 @@ fn go(args: &Args) -> Result<(), Failure> {
     let config = read(newest, Host::Any)?.config;
     if !databases::are_plain(&paths, &config) {
         return Err(
-            "nothing was deleted: a state directory of the snap is none, and its database may be among this"
+            "nothing was deleted: a state directory of the snap is not a directory, and its database may be among \
+             these files"
                 .into(),
         );
     }
@@ -72,7 +73,7 @@ fn go(args: &Args) -> Result<(), Failure> {
     if !args.yes {
         let name = files[0].display().to_string();
         typed(
-            "All of these are deleted. The first is typed to confirm: ",
+            "All of these will be deleted. Type the first one to confirm: ",
             &name,
         )?;
     }

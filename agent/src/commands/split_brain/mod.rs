@@ -14,7 +14,7 @@ use crate::site::{NoAnswer, Site};
 /// What to do about it.
 #[derive(Debug, Clone, clap::Subcommand)]
 pub enum Command {
-    /// Put both sides next to each other, and say which node to keep, and why
+    /// Compare both sides, and say which node to keep, and why
     ///
     /// Exits with 0 when there is no split brain, with 3 when there is one, and with 4 when the other node cannot be
     /// asked.
@@ -22,7 +22,7 @@ pub enum Command {
     /// Keep one node's data and give up the other's, of which a copy is made first
     ///
     /// Exits with 0 when the split brain is over, or there was none, and with 4 when it is not over within the time of
-    /// --timeout. The same command goes on then.
+    /// --timeout. The same command then resumes.
     Resolve(resolve::Args),
 }
 
@@ -43,7 +43,7 @@ fn peer_side(site: &Site, logs: bool) -> Result<Side, String> {
     match site.peer_agent().side(logs, within) {
         Ok(side) if side.node == site.peer.name => Ok(side),
         Ok(side) => Err(format!(
-            "a node named {} answers in the place of {}",
+            "a node named {} answers instead of {}",
             side.node, site.peer.name
         )),
         Err(NoAnswer::Refused { peer, reason }) => Err(format!("{peer}: {reason}")),

@@ -29,10 +29,10 @@ pub struct Args {
     /// Do not ask
     #[arg(long)]
     yes: bool,
-    /// Give the other node's data up although no copy of it can be made
+    /// Discard the other node's data even if no copy of it can be made
     #[arg(long)]
     without_copy: bool,
-    /// Stop waiting after this long; run it again to go on
+    /// Stop waiting after this long; run it again to resume
     #[arg(long, value_name = "SECONDS", default_value_t = 3600)]
     timeout: u64,
     #[command(flatten)]
@@ -145,7 +145,7 @@ impl Task {
                         // Before the first step there is nothing to be patient about.
                         if silent > PATIENCE || !taken {
                             let then = match taken {
-                                true => "; the same command goes on then",
+                                true => "; the same command then resumes",
                                 false => "",
                             };
                             return Err(Failure::from(format!(
@@ -184,7 +184,7 @@ impl Task {
         })?;
         if over.is_none() {
             errln!(
-                "error: not over after {} s; the same command goes on",
+                "error: not finished after {} s; the same command resumes",
                 args.timeout
             );
             return Ok(exit::UNFINISHED.into());
@@ -206,10 +206,10 @@ impl Task {
         let within = if *step == Step::Copy { COPY } else { STEP };
         self.order_step(node, step, asked, within).map_err(|why| {
             let more = if *step == Step::Copy {
-                ". Nothing is discarded without a copy; --without-copy does, and its writes are \
-                     then lost for good"
+                ". Nothing is discarded without a copy; --without-copy skips the copy, and the discarded writes are \
+                     then permanently lost"
             } else {
-                ". The same command goes on once the cause is gone"
+                ". The same command resumes once the cause is gone"
             };
             format!("could not {words}: {why}{more}")
         })
@@ -236,7 +236,7 @@ impl Task {
 
     fn confirm(&self) -> Result<(), String> {
         let lost = if self.order.without_copy {
-            "WITHOUT a copy: what was written there alone is lost for good"
+            "WITHOUT a copy: writes made only there are permanently lost"
         } else {
             "after a copy of it was made there"
         };

@@ -78,7 +78,7 @@ pub fn run(args: &Args) -> Result<ExitCode, Failure> {
         if let Some(why) = &silent {
             outln!("\n{} cannot be asked now: {why}", site.peer.name);
             if there.is_some() {
-                outln!("what is said of it is from the evidence of this node");
+                outln!("its details come from the evidence on this node");
             }
         }
     }
@@ -174,11 +174,11 @@ fn conclude(text: &mut String, sides: &[&Side], comparison: &Comparison) {
     let [a, b] = sides else { return };
     let _ = writeln!(text);
     let relation = match comparison.relation {
-        None => "cannot be told from the identifiers".to_owned(),
+        None => "cannot be determined from the identifiers".to_owned(),
         Some(Relation::Same) => "the same".into(),
         Some(Relation::FirstAhead) => format!("{} is ahead", a.node),
         Some(Relation::SecondAhead) => format!("{} is ahead", b.node),
-        Some(Relation::SplitBrain) => "each has what the other does not know".into(),
+        Some(Relation::SplitBrain) => "each has writes that the other lacks".into(),
         Some(Relation::Unrelated) => "never were copies of each other".into(),
     };
     let _ = writeln!(text, "{:<12}{relation}", "copies");
@@ -218,7 +218,7 @@ fn parted(parting: &FingerprintComparison, a: &str, b: &str) -> String {
     match (parting.relation, parting.differs) {
         (Order::Same, _) => "the same on both".into(),
         (Order::Unconnected, _) => "too far apart to be compared".into(),
-        (Order::Diverged, Some(index)) => format!("parted at index {index}: {apart}"),
+        (Order::Diverged, Some(index)) => format!("diverged at index {index}: {apart}"),
         (Order::AAhead | Order::BAhead | Order::Diverged, _) => apart,
     }
 }

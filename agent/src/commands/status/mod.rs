@@ -26,25 +26,25 @@ use crate::{exit, output};
 use picture::{INIT, Outlook, Picture};
 use screen::{Look, patience, screen};
 
-/// How both nodes stand, and what to type where something is wrong
+/// Show the state of both nodes, and what to type if something is wrong
 ///
-/// It asks both agents, Pacemaker and DRBD, and shows what has answered within three seconds. A node that has not,
-/// while the cluster and DRBD have it there, is busy, and judged by what was heard of it last.
+/// It asks both agents, Pacemaker and DRBD, and shows the answers that arrive within three seconds. A node that does
+/// not answer, but is in the cluster and connected to DRBD, counts as busy and is judged by its last report.
 ///
-/// Exits with 0 when one node is the voter and the other can take over, 3 when a person has to do something,
-/// 4 when it is on its way there or the next failure is one too many, 1 when the agent here does not answer.
+/// Exits with 0 when one node is the voter and the other can take over, 3 when a person has to do something, 4 when
+/// the cluster is still settling or would not survive another failure, 1 when the agent here does not answer.
 #[derive(Debug, Clone, clap::Args)]
 pub struct Args {
-    /// Only what the agent of this node says, which asks nobody
+    /// Show only the local agent's status, without other queries
     #[arg(long)]
     here: bool,
     /// Print JSON, one object a line
     #[arg(long)]
     json: bool,
-    /// Go on, and show each change
+    /// Keep running, and show each change
     #[arg(long)]
     watch: bool,
-    /// How long an answer may take; more where the way to the other node is slow
+    /// How long an answer may take; raise it if the link to the other node is slow
     #[arg(long, value_name = "SECONDS", default_value_t = 3,
         value_parser = clap::value_parser!(u64).range(1..=600))]
     within: u64,

@@ -209,7 +209,7 @@ impl Picture {
         let name = &voter.name;
         let stands = |status: &Status| status.drbd.suspended.is_some();
         if voter.status.as_ref().is_ok_and(stands) {
-            let words = format!("{name} is the voter, and ALL WRITES STAND STILL.");
+            let words = format!("{name} is the voter, and ALL WRITES ARE SUSPENDED.");
             return (Outlook::Blocked, words);
         }
         let other = self.other(name);
@@ -244,7 +244,7 @@ impl Picture {
                 "two-node-ha has not been set up here yet.".to_owned()
             }
             _ if self.started_alone() => {
-                "NO NODE IS THE VOTER: the cluster waits for both nodes since its start.".to_owned()
+                "NO NODE IS THE VOTER: the cluster waits for both nodes after a start.".to_owned()
             }
             (Some(given), Some(silent)) if silent.name == given => {
                 format!("{given} has the voter's role, and its agent does not answer.")
@@ -298,7 +298,7 @@ impl Picture {
                 Silence::NoAnswer(_) => "its agent does not answer",
                 Silence::NotSetUp => "it has not been set up yet",
                 Silence::NotYet(_) => "its agent has not answered yet",
-                Silence::Older(_) => "its agent, of an older version, does not say how it stands",
+                Silence::Older(_) => "its agent is an older version and does not report its state",
             });
         };
         match self.here() {
@@ -384,7 +384,7 @@ impl Picture {
                     .iter()
                     .any(|state| words.starts_with(state.name()))
             })
-            .map(|words| format!("; the agent here heard last that it was {words}"));
+            .map(|words| format!("; it last reported that it was {words}"));
         Problem {
             weight: Weight::Busy,
             node: Some(node.name.clone()),
@@ -422,8 +422,8 @@ impl Node {
         let status = match &self.status {
             Ok(status) => status,
             Err(silence @ Silence::Older(_)) => {
-                let remedy = "install the same two-node-ha there; until then `two-node-ha status` there says the \
-                              rest; see two-node-ha-runbook(7), \"A newer version is to be installed\"";
+                let remedy = "install the same two-node-ha there; until then `two-node-ha status` there shows the \
+                              details; see two-node-ha-runbook(7), \"A newer version is to be installed\"";
                 return vec![one(
                     Weight::Warning,
                     silence.to_string(),
@@ -448,7 +448,7 @@ impl Node {
         } else if let Some(doing) = &status.doing {
             all.push(one(
                 Weight::Busy,
-                format!("{reasons}: it is to {doing}"),
+                format!("{reasons}: it is about to {doing}"),
                 None,
             ));
         } else if !status.settled {

@@ -176,7 +176,7 @@ fn cluster(picture: &Picture, now: SystemTime) -> Vec<(&'static str, String)> {
     }
     if let Ok(cluster) = &picture.cluster {
         let fencing = match (cluster.stonith_enabled, cluster.fence_history.first()) {
-            (Some(false), _) => "OFF: a lost node may go on writing".to_owned(),
+            (Some(false), _) => "OFF: a lost node may continue writing".to_owned(),
             (_, None) => "on; nobody was fenced".to_owned(),
             (_, Some(last)) => {
                 let how = match &last.status {
@@ -221,13 +221,13 @@ fn copies(picture: &Picture, status: &Status, now: SystemTime) -> String {
         let speed = speed.map_or_else(String::new, |(speed, seconds)| {
             format!(" at {}/s, {} to go", size(speed), duration(seconds))
         });
-        return format!("being made the same: {} left{speed}", size(resync.left));
+        return format!("resyncing: {} left{speed}", size(resync.left));
     }
     let drbd = &status.drbd;
     let how = match (drbd.connected, drbd.equal) {
         (true, true) => "replicated",
-        (true, false) => "NOT THE SAME YET",
-        (false, _) => "NOT CONNECTED: what is written is on one node alone",
+        (true, false) => "NOT IN SYNC YET",
+        (false, _) => "NOT CONNECTED: writes reach only one node",
     };
     // Each node knows only the comparisons that it has observed.
     let told = picture

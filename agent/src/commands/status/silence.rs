@@ -48,7 +48,7 @@ impl fmt::Display for Silence {
             Self::NotSetUp => f.write_str("two-node-ha has not been set up here yet"),
             Self::Older(report) => {
                 f.write_str(
-                    "its two-node-ha is of an older version, which does not tell all of its status",
+                    "its two-node-ha is of an older version, which does not report its full status",
                 )?;
                 match report {
                     Some(report) => {

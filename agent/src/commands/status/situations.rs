@@ -83,8 +83,8 @@ pub fn resyncing_agents() -> [Status; 2] {
     spare.state = State::Syncing;
     spare.reasons = vec!["waiting for DRBD to bring this node's copy up to date".into()];
     voter.warnings = vec![
-        "hatwo's copy of the volume is not current yet: until DRBD has brought it up to date, what is \
-         written is on this node's disk alone, and hatwo cannot take over"
+        "hatwo's copy of the volume is not current yet: until DRBD has brought it up to date, writes reach only \
+         this node's disk, and hatwo cannot take over"
             .into(),
     ];
     [voter, spare]

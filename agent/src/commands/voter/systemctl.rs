@@ -19,7 +19,7 @@ pub fn state() -> Result<State, String> {
             .lines()
             .find_map(|line| line.strip_prefix(name)?.strip_prefix('='))
             .map(str::to_owned)
-            .ok_or_else(|| format!("systemctl show says no {name} of {FAILOVER_UNIT}"))
+            .ok_or_else(|| format!("systemctl show reports no {name} of {FAILOVER_UNIT}"))
     };
     Ok(State::read(&value("LoadState")?, &value("ActiveState")?))
 }

@@ -37,7 +37,7 @@ impl fmt::Display for State {
             Self::Active => "active",
             Self::Inactive => "inactive",
             Self::Failed => "failed",
-            Self::Changing => "on its way",
+            Self::Changing => "changing state",
             Self::NotThere => "not there",
         })
     }

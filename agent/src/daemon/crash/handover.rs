@@ -178,7 +178,7 @@ fn a_node_that_raft_made_a_voter_does_not_take_over_past_its_own_log_that_cannot
     bench.mount(1);
     bench.hold(1, false);
     let why = why_blocked(&bench, 1);
-    assert!(why.contains("cannot be told"), "{why}");
+    assert!(why.contains("cannot determine"), "{why}");
 }
 
 #[test]

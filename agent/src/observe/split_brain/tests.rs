@@ -68,6 +68,6 @@ fn on_a_volume_that_is_being_left_no_log_is_read() {
         let Log::Unknown(why) = log else {
             panic!("{database} was read");
         };
-        assert!(why.contains("being left"), "{why}");
+        assert!(why.contains("being released"), "{why}");
     }
 }

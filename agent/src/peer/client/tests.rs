@@ -244,11 +244,11 @@ fn what_ssh_complains_of_last_is_why_there_is_no_answer() {
         ),
         (
             "exit 255",
-            "ssh to hatwo: it ended without a word (exit status: 255)",
+            "ssh to hatwo: it exited without a message (exit status: 255)",
         ),
         (
             "sleep 0.3; exit 0",
-            "ssh to hatwo: it ended without a word (exit status: 0)",
+            "ssh to hatwo: it exited without a message (exit status: 0)",
         ),
         (
             r#"printf '{"response":"wo'"#,
@@ -368,7 +368,7 @@ fn a_bundle_that_is_not_what_was_announced_is_refused_and_ssh_is_ended() {
         (
             announcing(&["a.crt"], (1 << 20) + 1, &good, "abcd"),
             false,
-            "a.crt of 1048577 bytes, of which it may have 1048576",
+            "a.crt of 1048577 bytes, but the limit is 1048576",
         ),
         (
             announcing(&[".a"], 4, &good, "abcd"),

@@ -39,7 +39,8 @@ pub const REMEDY: &str =
 /// The risk of a DRBD without a secret.
 pub fn risk(config: &Config) -> String {
     format!(
-        "whoever reaches port {} while the other node is away is taken for it, and given the whole volume",
+        "any host that reaches port {} while the other node is down is accepted as that node, and receives the \
+         whole volume",
         config.drbd.port
     )
 }

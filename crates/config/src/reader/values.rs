@@ -46,7 +46,7 @@ impl Reader<'_> {
             key.kind.describe(),
             article(value.get_ref())
         ))
-        .public("its value is of another kind")
+        .public("its value has the wrong type")
         .help(format!("for example, {} = {}", key.name(), key.example));
         self.reject(s, key, value.span(), fault);
     }
@@ -116,7 +116,7 @@ impl Reader<'_> {
                     None => format!("it may be {}", quoted.join(", ")),
                 };
                 Fault::from(format!("`{name}` cannot be \"{text}\""))
-                    .public("it is none of the values that it may have")
+                    .public("it is not one of the allowed values")
                     .help(help)
             })
         })
@@ -132,7 +132,7 @@ impl Reader<'_> {
     ) -> Option<Duration> {
         self.converted(s, name, |text| {
             let value = units::duration(text)
-                .map_err(|why| Fault::from(format!("`{name}` is no duration: {why}")))?;
+                .map_err(|why| Fault::from(format!("`{name}` is not a duration: {why}")))?;
             if value < least || value > most {
                 return Err(out_of_range(format!(
                     "`{name}` must be from {} to {}",
@@ -154,7 +154,7 @@ impl Reader<'_> {
     ) -> Option<u64> {
         self.converted(s, name, |text| {
             let value = units::size(text)
-                .map_err(|why| Fault::from(format!("`{name}` is no size: {why}")))?;
+                .map_err(|why| Fault::from(format!("`{name}` is not a size: {why}")))?;
             if value < least || value > most {
                 return Err(out_of_range(format!(
                     "`{name}` must be from {} to {}",
@@ -244,7 +244,7 @@ impl Reader<'_> {
             let answer = match item.get_ref() {
                 DeValue::String(text) if seen.contains(&text.as_ref()) => {
                     let what: &str = if key.is_public() { text } else { "…" };
-                    Err(format!("`{what}` stands twice in `{name}`").into())
+                    Err(format!("`{what}` appears twice in `{name}`").into())
                 }
                 DeValue::String(text) => {
                     seen.push(text.as_ref());

@@ -27,7 +27,7 @@ const OF_ONE_MACHINE: [&str; 12] = [
 pub(crate) fn check(r: &mut Reader<'_>, c: &Config) {
     for (i, device) in c.fencing.devices.iter().enumerate() {
         if !is_name(&device.agent) && r.usable(&["fencing.device.agent"]) {
-            let fault = Fault::from("this is no name of a fence agent").help(
+            let fault = Fault::from("this is not a name of a fence agent").help(
                 "such as \"fence_ipmilan\"; `stonith_admin --list-installed` has all of them",
             );
             r.error_at("fencing.device.agent", i, fault);
@@ -97,8 +97,8 @@ pub(crate) fn warnings(r: &mut Reader<'_>, c: &Config) {
         if a.node == b.node && Switched::of(a) == Switched::of(b) {
             let line = r.line("fencing.device.params", i);
             let fault = Fault::from(format!(
-                "two fence devices of `{}` switch the same thing: a second power supply stays on, and where one \
-                 device fails, so does the other",
+                "two fence devices of `{}` switch the same thing: a second power supply stays on, and if one device \
+                 fails, so does the other",
                 a.node
             ))
             .public("two fence devices of one node switch the same thing")
@@ -124,7 +124,7 @@ pub(crate) fn warnings(r: &mut Reader<'_>, c: &Config) {
             r.warning_at(
                 "fencing.device.delay",
                 fencing.devices.len() - 1,
-                Fault::from("when the nodes lose each other, both are shot at once")
+                Fault::from("when the nodes lose each other, both are fenced at once")
                     .help("give one of the two devices a `delay`, such as \"5s\""),
             );
         }
@@ -133,8 +133,8 @@ pub(crate) fn warnings(r: &mut Reader<'_>, c: &Config) {
             "fencing.voter_head_start",
             0,
             Fault::from(
-                "`voter_head_start` is less than twice the longest `delay`, which may use it up: when the nodes lose \
-                 each other, the voter can be shot, or both can",
+                "`voter_head_start` is less than twice the longest `delay`, which may use it up: when the nodes \
+                 lose each other, the voter can be fenced, or both can",
             )
             .help(format!(
                 "write voter_head_start = \"{}s\"",

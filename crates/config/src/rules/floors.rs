@@ -17,14 +17,14 @@ pub(crate) fn raise(r: &mut Reader<'_>, c: &mut Config) {
         "pacemaker.failover_start_timeout",
         &mut c.pacemaker.failover_start_timeout,
         &start,
-        "Pacemaker would give up a takeover that goes well",
+        "Pacemaker would abort a takeover that is proceeding normally",
     );
     floor(
         r,
         "pacemaker.failover_stop_timeout",
         &mut c.pacemaker.failover_stop_timeout,
         &stop,
-        "Pacemaker would have the node fenced for a stop that goes well",
+        "Pacemaker would have the node fenced for a stop that is proceeding normally",
     );
 }
 

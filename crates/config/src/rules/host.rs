@@ -27,7 +27,7 @@ fn by_name(r: &mut Reader<'_>, c: &Config, name: &str) -> Option<usize> {
     let this = c.nodes.iter().position(|n| n.name == name);
     if this.is_none() && r.usable(&["node.name"]) {
         let fault = Fault::from(format!("there is no node `{name}` in this file"))
-            .public("this host was said to be a node that is not in this file")
+            .public("the node name given for this host is not in this file")
             .help(format!("the nodes are {}", both(c)));
         r.error_at("node.name", 0, fault);
     }
@@ -56,11 +56,10 @@ fn as_before(r: &mut Reader<'_>, c: &Config, hostname: &str, known: usize) -> Op
         return None;
     }
     let fault = Fault::from(format!(
-        "this host is called `{hostname}`, which is neither of the two nodes; it goes on as `{}`, as which it \
-         has run",
+        "this host is called `{hostname}`, which is neither of the two nodes; it continues as `{}`, as before",
         node.name
     ))
-    .public("this host's name is that of neither of the two nodes")
+    .public("this host's name matches neither of the two nodes")
     .help(identity::remedy(node, hostname));
     r.warning_at("node.name", known, fault);
     Some(known)
@@ -85,7 +84,7 @@ fn by_hostname(r: &mut Reader<'_>, c: &Config, name: &str) -> Option<usize> {
         let fault = Fault::from(format!(
             "this host is called `{name}`, which is neither of the two nodes"
         ))
-        .public("this host's name is that of neither of the two nodes")
+        .public("this host's name matches neither of the two nodes")
         .help(help);
         let at = if r.given("node.hostname", near.unwrap_or(0)) {
             "node.hostname"

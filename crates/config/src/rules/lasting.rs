@@ -16,8 +16,8 @@ pub(crate) fn warnings(r: &mut Reader<'_>, c: &Config) {
             ))
             .public("the kernel may give that name to another disk at the next boot")
             .help(format!(
-                "write the name that lasts: `udevadm info --query=symlink {path}` lists them, those in disk/by-id \
-                 and disk/by-partlabel among them"
+                "write a persistent name: `udevadm info --query=symlink {path}` lists them, those in disk/by-id and \
+                 disk/by-partlabel among them"
             ));
             r.warning_at("volume.backing_device", 0, fault);
         }

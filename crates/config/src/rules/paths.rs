@@ -35,7 +35,7 @@ pub(crate) fn check(r: &mut Reader<'_>, c: &Config) {
             if (within(value, dir) || within(dir, value)) && r.usable(&[path, other]) {
                 let at = if r.given(path, 0) { path } else { other };
                 let fault = Fault::from(format!(
-                    "`{path}` ({value}) and `{other}` ({dir}) lie in each other"
+                    "`{path}` ({value}) and `{other}` ({dir}) overlap"
                 ));
                 r.error_at(at, 0, fault);
             }
@@ -43,7 +43,7 @@ pub(crate) fn check(r: &mut Reader<'_>, c: &Config) {
         for ours in OURS {
             if (within(value, ours) || within(ours, value)) && r.usable(&[path]) {
                 let fault = Fault::from(format!(
-                    "`{path}` ({value}) and the agent's own {ours} lie in each other"
+                    "`{path}` ({value}) and the agent's own {ours} overlap"
                 ));
                 r.error_at(path, 0, fault);
             }
@@ -79,22 +79,22 @@ fn copies(r: &mut Reader<'_>, c: &Config, databases: &[(&'static str, &str)]) {
     for (path, other) in databases {
         if (within(dir, other) || within(other, dir)) && r.usable(&[path]) {
             let fault = Fault::from(format!(
-                "`{KEY}` ({dir}) and `{path}` ({other}) lie in each other"
+                "`{KEY}` ({dir}) and `{path}` ({other}) overlap"
             ));
             r.error_at(KEY, 0, fault);
         }
     }
     if let Backing::File { path, .. } = &c.volume.backing {
         if within(text(path), dir) && r.usable(&["volume.backing_file"]) {
-            let fault = Fault::from(format!("the backing file lies in `{KEY}` ({dir})"))
-                .help("name a directory of its own, which root alone may enter");
+            let fault = Fault::from(format!("the backing file is in `{KEY}` ({dir})"))
+                .help("name a directory of its own, which only root may enter");
             r.error_at(KEY, 0, fault);
         }
     }
     for ours in OURS {
         if (within(dir, ours) || within(ours, dir)) && !within(dir, COPIES) {
             let fault = Fault::from(format!(
-                "`{KEY}` ({dir}) and the agent's own {ours} lie in each other"
+                "`{KEY}` ({dir}) and the agent's own {ours} overlap"
             ))
             .help(format!("{COPIES} is made for them"));
             r.error_at(KEY, 0, fault);
@@ -114,9 +114,9 @@ fn lies_on_volume(r: &mut Reader<'_>, mount: &str, path: &'static str, value: &P
             _ => "…",
         };
         let fault = Fault::from(format!(
-            "`{path}` ({shown}) would lie on the volume, which is not always mounted"
+            "`{path}` ({shown}) would be on the volume, which is not always mounted"
         ))
-        .public("it would lie on the volume, which is not always mounted");
+        .public("it would be on the volume, which is not always mounted");
         r.error_at(at, 0, fault);
     }
 }

@@ -54,7 +54,7 @@ pub(crate) fn check(r: &mut Reader<'_>, c: &Config) {
         r,
         ("hooks.fence_peer_deadline", c.hooks.fence_peer_deadline),
         ("pacemaker.promote_timeout", p.promote_timeout),
-        "the handler must answer before Pacemaker gives the promotion up",
+        "the handler must answer before Pacemaker aborts the promotion",
     );
 
     if c.hooks.resync_deadline >= DRBD_KO && r.usable(&["hooks.resync_deadline"]) {

@@ -39,8 +39,8 @@ impl<'a> Log<'a> {
     pub(super) fn report_duplicates(&mut self, held: &[(&'a ClosedSegment, &'a str)]) {
         for (segment, holder) in held {
             let detail = format!(
-                "{holder} has all that is in this one, and it is a matter of luck which one dqlite \
-                 loads and whether it starts: move this one away"
+                "{holder} contains everything in this one, and it is a matter of luck which one dqlite loads and \
+                 whether it starts: move this one away"
             );
             let remedy = vec![Step::leave_out(&segment.file)];
             let last = last_possible(segment);
@@ -104,11 +104,10 @@ impl<'a> Log<'a> {
                 ProblemKind::Misnamed,
                 Some(&last.file),
                 format!(
-                    "it holds {} sound entries and not the {} of its name; they follow index \
-                     {kept}, where dqlite has closed a segment of this directory under another \
-                     one's name: make it an open segment again. What its name promises was never \
-                     written here: look beneath the mount point. dqlite says that it is past last \
-                     {snapshot}",
+                    "it holds {} sound entries and not the {} of its name; they follow index {kept}, where dqlite \
+                     has closed a segment of this directory under another one's name: make it an open segment \
+                     again. The entries that its name lists were never written here: look beneath the mount point. \
+                     dqlite says that it is past last {snapshot}",
                     last.content.entries,
                     entries_by_name(last),
                 ),
@@ -183,8 +182,8 @@ impl<'a> Log<'a> {
                 }
             ),
             None => format!(
-                "dqlite says that it is past last {snapshot}: the names of the segments before it reach into \
-                 its own, and what is in them does not tell which is right"
+                "dqlite says that it is past last {snapshot}: the names of the segments before it overlap its own, \
+                 and their content does not show which is right"
             ),
         };
         // If the open segments stayed, dqlite would give their entries the indexes of the missing ones.
@@ -340,9 +339,9 @@ fn find_offer(
             content.entries,
         )],
         evidence: format!(
-            "{file} holds exactly as many sound entries as are missing here, {}, it is the only open \
-             segment that does, and their terms fit between both sides. That they are these nothing in \
-             it says: entries carry no index. Where another copy has them, it is the better source",
+            "{file} holds exactly as many sound entries as are missing here, {}, it is the only open segment that \
+             does, and their terms fit between both sides. Nothing in it proves that they are the missing ones: \
+             entries carry no index. If another copy has them, it is the better source",
             content.entries
         ),
     })

@@ -60,8 +60,8 @@ impl<'a> Log<'a> {
                     ProblemKind::Damaged,
                     Some(&segment.file),
                     format!(
-                        "all entries of its name are sound, but bytes follow them, and dqlite does \
-                         not take it: cut it off at byte {}",
+                        "all entries of its name are sound, but bytes follow them, and dqlite does not accept it: \
+                         cut it off at byte {}",
                         content.used
                     ),
                     true,
@@ -73,8 +73,8 @@ impl<'a> Log<'a> {
                         ProblemKind::Damaged,
                         Some(&segment.file),
                         format!(
-                            "{}, and dqlite does not take it; the snapshot has all that the segments \
-                             have, up to index {traced_to}: move them all away",
+                            "{}, and dqlite does not accept it; the snapshot has all that the segments have, up to \
+                             index {traced_to}: move them all away",
                             fault_of(segment)
                         ),
                         true,
@@ -92,7 +92,7 @@ impl<'a> Log<'a> {
                         last: traced_to,
                     };
                     let silently = if is_last && !matches!(content.end, SegmentEnd::Short) {
-                        "; dqlite starts without it and what follows, and says nothing"
+                        "; dqlite starts without it and what follows, and reports no error"
                     } else {
                         ", and dqlite refuses to start"
                     };
@@ -196,7 +196,7 @@ impl<'a> Log<'a> {
                 self.problem(
                     ProblemKind::Damaged,
                     Some(file),
-                    format!("it is of format {format} and holds no entries: move it away"),
+                    format!("it has format {format} and holds no entries: move it away"),
                     behind == 0,
                     nothing_here(self),
                 );
@@ -207,8 +207,8 @@ impl<'a> Log<'a> {
                     ProblemKind::Damaged,
                     file,
                     format!(
-                        "it is of format {format}, not 1, but holds {entries} whole entries; \
-                         dqlite starts without them and says nothing"
+                        "it has format {format}, not 1, but holds {entries} complete entries; dqlite starts without \
+                         them and reports no error"
                     ),
                     lost(*entries),
                     self.end_log_at(file, true, next, (0, 0)),
@@ -230,8 +230,8 @@ impl<'a> Log<'a> {
                 self.note(
                     file,
                     format!(
-                        "the last write, at byte {}, did not reach the disk whole ({}): a crash cut \
-                         it off before it was acknowledged, and dqlite drops it when it starts",
+                        "the last write, at byte {}, did not reach the disk completely ({}): a crash cut it off \
+                         before it was acknowledged, and dqlite drops it when it starts",
                         damage.at, damage.fault
                     ),
                 );
@@ -246,7 +246,7 @@ impl<'a> Log<'a> {
                     | BatchFault::TooMany(_)
                     | BatchFault::Header { .. }
                     | BatchFault::Data { .. } => {
-                        "dqlite starts without it and what follows, and says nothing"
+                        "dqlite starts without it and what follows, and reports no error"
                     }
                 };
                 let detail = format!("{}; {consequence}", fault_at(damage));
@@ -331,7 +331,7 @@ pub(super) fn fault_of(segment: &ClosedSegment) -> String {
         ),
         SegmentEnd::Empty => "it is empty".to_owned(),
         SegmentEnd::Short => "it is too short to hold anything".to_owned(),
-        SegmentEnd::Format { format, .. } => format!("it is of format {format}, not 1"),
+        SegmentEnd::Format { format, .. } => format!("it has format {format}, not 1"),
         SegmentEnd::Bad(damage) => fault_at(damage),
     }
 }
@@ -343,7 +343,7 @@ fn fault_at(damage: &Damage) -> String {
     };
     let behind = match damage.behind {
         0 => String::new(),
-        entries => format!(", and {entries} whole entries behind it are cut off from the log"),
+        entries => format!(", and {entries} complete entries behind it are cut off from the log"),
     };
     format!(
         "the batch of entries at byte {} cannot be read: {}{nature}{behind}",

@@ -122,7 +122,7 @@ pub(crate) fn assemble_log<'a>(scan: &'a Scan, base: Option<&'a Snapshot>) -> Lo
             log.problem(
                 ProblemKind::Misnamed,
                 Some(&segment.file),
-                "its name is no range of indexes, and dqlite aborts on it: move the file away"
+                "its name is not a range of indexes, and dqlite aborts on it: move the file away"
                     .to_owned(),
                 segment.content.entries == 0,
                 vec![Step::leave_out(&segment.file)],
@@ -263,10 +263,10 @@ impl<'a> Log<'a> {
         Offer {
             steps: steps.copied().map(Step::leave_out).collect(),
             evidence: format!(
-                "dqlite leaves a segment behind when a write is refused, as on a file system that is read-only \
-                 for a while, and goes on in others. If {before} was written to last before the newest closed \
-                 segment was, by the dates of `ls -l --full-time`, it is one of those: what is in it comes before what was \
-                 closed since, and {file} goes on where the closed ones end"
+                "dqlite leaves a segment behind when a write is refused, as on a file system that is read-only for \
+                 a while, and continues in others. If {before} was last written before the newest closed segment \
+                 was, by the dates of `ls -l --full-time`, it is one of those: its entries precede the segments \
+                 closed since, and {file} continues where the closed ones end"
             ),
         }
     }
@@ -301,7 +301,7 @@ impl<'a> Log<'a> {
             self.loss(
                 ProblemKind::Order,
                 file,
-                "its terms fall: it is of another log than what precedes it, or of an older copy"
+                "its terms decrease: it is from another log than what precedes it, or from an older copy"
                     .to_owned(),
                 IndexRange {
                     first: first.saturating_add(before),

@@ -38,7 +38,7 @@ pub struct Applied {
 pub enum ApplyError {
     /// An operation on a file failed.
     #[error(
-        "cannot {doing} {}: {source}. Nothing of the log is lost: mend that and run the recovery again",
+        "cannot {doing} {}: {source}. Nothing of the log is lost: fix that and run the recovery again",
         path.display()
     )]
     Io {
@@ -55,13 +55,13 @@ pub enum ApplyError {
     Membership(#[from] MembershipError),
     /// A node or another recovery holds dqlite's lock. Nothing was changed.
     #[error(
-        "somebody holds the lock {}: a node is running there, or another recovery. Stop it first",
+        "another process holds the lock {}: a node is running there, or another recovery. Stop it first",
         .0.display()
     )]
     Running(PathBuf),
     /// The directory has changed since the plan was made.
     #[error(
-        "{} has changed since it was looked at: stop whatever writes to it, and run the recovery again",
+        "{} has changed since it was checked: stop whatever writes to it, and run the recovery again",
         .0.display()
     )]
     Changed(PathBuf),

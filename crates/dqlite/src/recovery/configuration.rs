@@ -15,9 +15,9 @@ const LONGEST: usize = 4096 - 8 - 8 - 24;
 pub enum MembershipError {
     /// This node is not a member.
     #[error(
-        "by raft, node {id} ({address}) is no member of this cluster: its info.yaml is of another \
-         database, or it has never joined this one. Put the info.yaml of a member in place, or have the \
-         node join again"
+        "according to raft, node {id} ({address}) is not a member of this cluster: its info.yaml belongs to another \
+         database, or it has never joined this one. Put the info.yaml of a member in place, or have the node join \
+         again"
     )]
     NoMember {
         /// This node's id.

@@ -80,9 +80,9 @@ pub enum PlanError {
     Scan(#[from] ScanError),
     /// The directory has neither entries nor a snapshot.
     #[error(
-        "there is no entry of a log and no snapshot in {}, so that there is nothing to take over: a node \
-         that starts there as the only voter would begin with an empty database. Look whether this is the \
-         right directory, and whether its file system is mounted", .0.display()
+        "there is no entry of a log and no snapshot in {}, so there is nothing to take over: a node that starts \
+         there as the only voter would begin with an empty database. Check whether this is the right directory, and \
+         whether its file system is mounted", .0.display()
     )]
     Nothing(PathBuf),
     /// There is a log, but no term.
@@ -107,8 +107,7 @@ pub enum PlanError {
     },
     /// The position of a segment's entries in the log is unknown.
     #[error(
-        "nothing says which entries of the log are those in {}: `two-node-ha raft verify` shows the \
-         directory as it is", .0.display()
+        "cannot determine which log entries are in {}: `two-node-ha raft verify` shows the directory as it is", .0.display()
     )]
     Unplaced(PathBuf),
 }

@@ -35,7 +35,7 @@ pub enum ApplyError {
     #[error(transparent)]
     Scan(#[from] ScanError),
     /// A source has changed since the plan was made.
-    #[error("{} has changed since it was looked at: stop whatever writes to it", .0.display())]
+    #[error("{} has changed since it was checked: stop whatever writes to it", .0.display())]
     Changed(PathBuf),
 }
 

@@ -83,10 +83,10 @@ pub enum PlanError {
     #[error(transparent)]
     Scan(#[from] ScanError),
     /// The directory is not dqlite's.
-    #[error("it is no dqlite directory")]
+    #[error("it is not a dqlite directory")]
     NotDqlite,
     /// No remedy is known for this problem.
-    #[error("nothing that can be done in the directory would settle this: {}", .0.detail)]
+    #[error("no change within the directory can repair this: {}", .0.detail)]
     NoRemedy(Box<Problem>),
     /// The whole log would be lost. A member without a log would wait for a leader that does not exist.
     #[error(

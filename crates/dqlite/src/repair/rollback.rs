@@ -49,10 +49,10 @@ impl Plan {
         let lost = (last > to.index).then_some(last);
         let detail = match lost {
             Some(last) => format!(
-                "going back to it gives up what was written since, index {} to {last}",
+                "going back to it discards everything written since, index {} to {last}",
                 to.index.saturating_add(1)
             ),
-            None => "nothing that was written since is there".to_owned(),
+            None => "it holds no later writes".to_owned(),
         };
         let mut simulation = Simulation::new(dir, scanned);
         for step in &steps {

@@ -79,17 +79,17 @@ fn a_mistake_is_named_with_its_line() {
         (
             "ID: -1\nAddress: 10.0.0.1:9000\nRole: 0\n",
             1,
-            "no whole number",
+            "not a whole number",
         ),
         (
             "ID: 18446744073709551616\nAddress: 10.0.0.1:9000\nRole: 0\n",
             1,
-            "no whole number",
+            "not a whole number",
         ),
         (
             "ID: 1.0\nAddress: 10.0.0.1:9000\nRole: 0\n",
             1,
-            "no whole number",
+            "not a whole number",
         ),
         (
             "ID: '1'\nAddress: 10.0.0.1:9000\nRole: 0\n",
@@ -127,7 +127,7 @@ fn a_mistake_is_named_with_its_line() {
             3,
             "control character",
         ),
-        ("ID: 1\n  Address: 10.0.0.1:9000\n", 1, "no whole number"),
+        ("ID: 1\n  Address: 10.0.0.1:9000\n", 1, "not a whole number"),
     ] {
         let error = parse_info(text).unwrap_err();
         assert!(error.problem.contains(problem), "{text:?}: {error}");
@@ -181,7 +181,7 @@ fn a_file_that_makes_no_sense_is_named() {
     let error = read_info(dir.path()).unwrap_err().to_string();
     assert!(error.contains("info.yaml"), "{error}");
     assert!(
-        error.ends_with(": line 1: ID is `x`, no whole number from 0 to 2^64-1"),
+        error.ends_with(": line 1: ID is `x`, not a whole number from 0 to 2^64-1"),
         "{error}"
     );
     std::fs::write(dir.path().join("info.yaml"), vec![b'a'; 100_000]).unwrap();

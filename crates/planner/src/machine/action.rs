@@ -81,7 +81,7 @@ impl Task {
             Self::StopForPeer => "stop the k8s services for the peer".into(),
             Self::Resolve(step, resolution) => step.describe(node, &resolution.loser),
             Self::Demote(handler) => {
-                format!("have Pacemaker take the primary away from {node}, as {handler} wants")
+                format!("have Pacemaker demote {node}, as {handler} requests")
             }
         }
     }

@@ -65,13 +65,13 @@ impl Machine {
             return decision;
         }
         let said = format!(
-            "k8s-dqlite on {} answers reads, and its watches are dead ({why}): controllers hear of no change, \
-             and no lease runs out",
+            "k8s-dqlite on {} answers reads, and its watches are dead ({why}): controllers see no changes, and no \
+             lease expires",
             o.node
         );
         if self.reads.watches.restarted {
             return decision.warning(format!(
-                "{said}. It was started anew for that, which has not helped, and is left alone; {SEE}"
+                "{said}. It was restarted for that, which has not helped, and is left alone; {SEE}"
             ));
         }
         // k8s-dqlite is stopped only if it would be started again at once.
@@ -99,7 +99,7 @@ impl Machine {
                     ..decision
                 };
                 return later.warning(format!(
-                    "{said}. It is to be started anew, and could not be at the moment: {}; {SEE}",
+                    "{said}. It needs a restart, which is not possible at the moment: {}; {SEE}",
                     then.reasons.join("; ")
                 ));
             }
@@ -111,7 +111,7 @@ impl Machine {
         Decision::act(
             state,
             vec![Step::StopServices],
-            format!("{said}; it is started anew"),
+            format!("{said}; it is restarted"),
         )
     }
 }

@@ -42,8 +42,7 @@ pub(super) fn mounted(o: &Observation, config: &Config) -> Decision {
     );
     if !o.just_mounted {
         // Pacemaker may have tried to start the unit, and given up.
-        waits += ". Where that lasts, see two-node-ha-runbook(7), \
-                  \"This node could not become the voter\"";
+        waits += ". If that lasts, see two-node-ha-runbook(7), \"This node could not become the voter\"";
     }
     let steps = steps(o, config);
     if steps.is_empty() {

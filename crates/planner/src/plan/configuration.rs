@@ -17,7 +17,7 @@ pub(super) fn warn(o: &Observation, decision: &mut Decision) {
         let consequence = if critical(o).is_empty() {
             ""
         } else {
-            ", and while they do the role is not taken over from a node that lives"
+            ", and while they do the role is not taken over from a live node"
         };
         decision.warnings.push(format!(
             "the two nodes' configurations differ{consequence}: {}. {}",
@@ -40,8 +40,8 @@ pub(super) fn check(o: &Observation) -> Option<Decision> {
     (answers && !critical.is_empty()).then(|| {
         Decision::blocked(
             format!(
-                "{} runs with another configuration, and with both of them there could be two \
-                 voters, or a wrong device: {}",
+                "{} runs with a different configuration, and with both of them there could be two voters, or a \
+                 wrong device: {}",
                 o.peer,
                 in_words(critical.into_iter(), &o.peer)
             ),

@@ -11,13 +11,13 @@ pub(super) fn check(o: &Observation) -> Option<Decision> {
     let mine = doubt.copy.as_ref().is_none_or(|copy| *copy == o.node);
     let blocked = Decision::blocked(
         format!(
-            "this node's copy of the volume may lack what was acknowledged: {}",
+            "this node's copy of the volume may lack acknowledged writes: {}",
             why(o, doubt)
         ),
         format!(
-            "leave the role to {0}, and bring this copy up to date there: {1}. Where {0} is lost for good, \
-             `two-node-ha verify --trust` on this node takes the copy here as it is; see \
-             two-node-ha-runbook(7), \"The copies may differ\"",
+            "leave the role to {0}, and bring this copy up to date there: {1}. If {0} is permanently lost, \
+             `two-node-ha verify --trust` on this node accepts the copy here as it is; see two-node-ha-runbook(7), \
+             \"The copies may differ\"",
             o.peer,
             remedy(o, doubt)
         ),
@@ -36,8 +36,8 @@ pub(super) fn warn(o: &Observation, decision: &mut Decision) {
         None => "neither node takes over with its own".to_owned(),
     };
     decision.warnings.push(format!(
-        "the copies of the volume may differ, although DRBD calls them the same: {}, and {whose}. What to \
-         type: {}; see two-node-ha-runbook(7), \"The copies may differ\"",
+        "the copies of the volume may differ, although DRBD considers them the same: {}, and {whose}. What to type: \
+         {}; see two-node-ha-runbook(7), \"The copies may differ\"",
         why(o, doubt),
         remedy(o, doubt)
     ));
@@ -51,11 +51,10 @@ fn why(o: &Observation, doubt: &Doubt) -> String {
     };
     match doubt.found_kib {
         Some(found) => format!(
-            "an online verification has found {found} KiB that differ, and {copy}'s copy is the one that \
-             followed"
+            "an online verification has found {found} KiB that differ, and {copy}'s copy is the replica"
         ),
         None => format!(
-            "a resync towards {copy} was cut off, and DRBD did not go on with it when the link came back"
+            "a resync towards {copy} was interrupted, and DRBD did not resume it when the link came back"
         ),
     }
 }
@@ -69,6 +68,6 @@ fn remedy(o: &Observation, doubt: &Doubt) -> String {
         _ => &o.node,
     };
     format!(
-        "`two-node-ha verify --mend` on {good}, while it is the voter, has DRBD copy what differs from there"
+        "`two-node-ha verify --mend` on {good}, while it is the voter, has DRBD copy the differing blocks from there"
     )
 }

@@ -9,7 +9,7 @@ pub(super) fn plan(o: &Observation) -> Decision {
     if suspended_io::is_suspended(o) && o.mount == Mount::ReadWrite {
         // A suspended volume cannot be read, so that the identities cannot be copied from it, and it cannot be
         // unmounted.
-        let why = "the volume is to be left, and its I/O stands still";
+        let why = "the volume has to be released, but its I/O is suspended";
         return if steps.is_empty() {
             Decision::wait(State::Draining, why)
         } else {
@@ -46,9 +46,8 @@ pub(super) fn plan(o: &Observation) -> Decision {
 /// after the unmount, and a remaining token opens no gate while no failover unit holds the role.
 fn leave_without_disk(o: &Observation, why: &str) -> Decision {
     let warning = format!(
-        "{why}. The k8s services are stopped, so the volume is left all the same; until this node's own \
-         disk can be written again nothing starts here; see two-node-ha-runbook(7), \
-         \"A file system is full\""
+        "{why}. The k8s services are stopped, so the volume is released anyway; until this node's own disk can be \
+         written again nothing starts here; see two-node-ha-runbook(7), \"A file system is full\""
     );
     let decision = match o.request {
         Request::Release => Decision::act(

@@ -65,12 +65,11 @@ fn damaged(o: &Observation, config: &Config, database: Database, why: &str) -> D
     Decision::blocked(
         format!("{database} on the volume is damaged: {why}"),
         format!(
-            "nothing is recovered from half a database. `two-node-ha raft verify {dir}` says what is lost; \
-             `two-node-ha raft repair --dry-run {dir}` what would mend it and at what price, with `--source \
-             OTHER` for each copy that may have what is missing ({}'s, .two-node-ha/before-epoch-N on the \
-             volume, a backup). With --yes in place of --dry-run it is done, with --offered where it offers \
-             a way without loss that is the right one, with --allow-loss where something has to be given \
-             up, and then this node goes on by itself; see \
+            "a damaged database is not recovered. `two-node-ha raft verify {dir}` says what is lost; `two-node-ha \
+             raft repair --dry-run {dir}` shows the repair and its cost, with `--source OTHER` for each copy that \
+             may have what is missing ({}'s, .two-node-ha/before-epoch-N on the volume, a backup). To repair it, \
+             replace --dry-run with --yes; add --offered if it offers a lossless repair that is the right one, or \
+             --allow-loss if entries have to be given up. This node then continues automatically; see \
              two-node-ha-runbook(7), \"A database is damaged\"",
             o.peer
         ),
@@ -87,9 +86,9 @@ fn check_length(database: Database, end: &End, epoch: &Epoch) -> Option<Decision
                  its voter was last confirmed: some of it is gone",
                 end.last.index, confirmed.index
             ),
-            "do not start anything here. `two-node-ha raft verify` on the directory tells more; the \
-             other node's copy and the copies in .two-node-ha/before-epoch-N on the volume may have \
-             what is missing; see two-node-ha-runbook(7), \"A database is damaged\"",
+            "do not start anything here. `two-node-ha raft verify` on the directory shows more; the other node's \
+             copy and the copies in .two-node-ha/before-epoch-N on the volume may have what is missing; see \
+             two-node-ha-runbook(7), \"A database is damaged\"",
         )
     })
 }
@@ -112,7 +111,7 @@ fn judge(relation: &LogRelation, whose: &str, place: &str) -> Judgement {
     match relation {
         LogRelation::Within => Ok(None),
         LogRelation::Ahead { first, last } => Ok(Some(format!(
-            "{whose} goes on from the volume's ({})",
+            "{whose} continues from the volume's ({})",
             entries(*first, *last)
         ))),
         LogRelation::Diverged { volume, other, at } => Err(Box::new(diverged(
@@ -144,8 +143,8 @@ fn judge_peer(
     let peer = &o.peer;
     let suspicion = if by_raft {
         format!(
-            "raft's last configuration on the volume makes {peer} a voter of {database}: the role was \
-             handed over, and what was written since lies on {peer}'s own disk"
+            "raft's last configuration on the volume makes {peer} a voter of {database}: the role was handed over, \
+             and later writes are on {peer}'s own disk"
         )
     } else {
         format!("{peer} reports a log of {database} that goes further than the volume's")
@@ -184,9 +183,9 @@ fn judge_peer(
             Decision::blocked(
                 format!("{suspicion}, and {peer} does not answer"),
                 format!(
-                    "start {peer} and its agent: its log is fetched, and goes on from there. If its disk \
-                     is lost for good, what was written there after index {} is lost with it: \
-                     `two-node-ha raft give-up {peer}` says so, and then this node goes on without; see \
+                    "start {peer} and its agent: its log is fetched, and the voter continues from it. If its disk \
+                     is permanently lost, what was written there after index {} is lost with it: `two-node-ha raft \
+                     give-up {peer}` accepts that loss, and then this node continues without those entries; see \
                      two-node-ha-runbook(7), \"The role was handed over\"",
                     end.last.index
                 ),
@@ -248,13 +247,13 @@ fn diverged(whose: &str, (volume, other, at): (u64, u64, Option<u64>), place: &s
     };
     Decision::blocked(
         format!(
-            "{whose} and the volume's have parted: the volume's ends at index {volume}, the other at \
-             {other}, and {where_}. Both may hold acknowledged writes"
+            "{whose} and the volume's have diverged: the volume's ends at index {volume}, the other at {other}, and \
+             {where_}. Both may hold acknowledged writes"
         ),
         format!(
-            "nothing is chosen here. Compare them with `two-node-ha raft compare` (the other is in \
-             {place}); `two-node-ha raft give-up NODE` gives one up; see two-node-ha-runbook(7), \
-             \"Two logs have parted\""
+            "neither log is chosen automatically. Compare them with `two-node-ha raft compare` (the other is in \
+             {place}); `two-node-ha raft give-up NODE` gives one up; see two-node-ha-runbook(7), \"The logs have \
+             diverged\""
         ),
     )
     .only_here()
@@ -262,9 +261,9 @@ fn diverged(whose: &str, (volume, other, at): (u64, u64, Option<u64>), place: &s
 
 fn incomparable(whose: &str, why: &str) -> Decision {
     Decision::blocked(
-        format!("whether {whose} has more than the volume's cannot be told: {why}"),
-        "`two-node-ha raft verify` and `raft compare` on the directories tell more; see \
-         two-node-ha-runbook(7), \"Two logs have parted\"",
+        format!("cannot determine whether {whose} has more than the volume's: {why}"),
+        "`two-node-ha raft verify` and `raft compare` on the directories show more; see two-node-ha-runbook(7), \
+         \"The logs have diverged\"",
     )
     .only_here()
 }

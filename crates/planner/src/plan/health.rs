@@ -23,10 +23,9 @@ pub(super) fn plan(o: &Observation) -> Option<Decision> {
                 o.health.misses,
                 last_miss(o)
             ),
-            "Pacemaker is told, stops the voter here and starts it again, here or on the other node \
-             (`crm_mon -1rf`). What k8s-dqlite waits for may be seen by `systemctl status \
-             'snap.*.k8s-dqlite.service'`, `journalctl -k` and `drbdadm status`; see \
-             two-node-ha-runbook(7), \"The datastore does not answer\"",
+            "Pacemaker is notified, stops the voter here and starts it again, here or on the other node (`crm_mon \
+             -1rf`). To see what k8s-dqlite waits for, run `systemctl status 'snap.*.k8s-dqlite.service'`, \
+             `journalctl -k` and `drbdadm status`; see two-node-ha-runbook(7), \"The datastore does not answer\"",
         )
         .only_here(),
     )

@@ -17,7 +17,7 @@ pub(super) fn plan(o: &Observation) -> Option<Decision> {
     if holds(&Contents::Joining) {
         return Some(Decision::wait(
             State::Syncing,
-            "`k8s join-cluster` is at work here: its services and directories are left alone until it has ended",
+            "`k8s join-cluster` is running here: its services and directories are left alone until it has ended",
         ));
     }
     let k8sd = o.databases.get(&Database::K8sd)?;
@@ -29,8 +29,8 @@ pub(super) fn plan(o: &Observation) -> Option<Decision> {
     if halfway && o.services.may_write() {
         return Some(Decision::wait(
             State::Syncing,
-            "`k8s remove-node` is at work here, and k8sd is left alone until it has ended. Where nobody has typed that, \
-             `snap stop k8s` has the state directory of k8s-dqlite put back",
+            "`k8s remove-node` is running here, and k8sd is left alone until it has ended. If nobody has typed \
+             that, `snap stop k8s` restores the state directory of k8s-dqlite",
         ));
     }
     let is_empty =
@@ -44,11 +44,11 @@ pub(super) fn plan(o: &Observation) -> Option<Decision> {
         return Some(Decision::act(
             State::SecondaryWait,
             vec![Step::StartServices],
-            "this node is in no Kubernetes cluster; k8sd may start, as it is what joins one",
+            "this node is in no Kubernetes cluster; k8sd may start, as it is needed to join one",
         ));
     }
     Some(Decision::blocked(
-        "this node is in no Kubernetes cluster, and can take nothing over",
+        "this node is in no Kubernetes cluster, and cannot take over",
         format!(
             "on {}: `k8s get-join-token {}`; here: `k8s join-cluster TOKEN`. Then it becomes the spare by itself; \
              see two-node-ha-runbook(7), \"This node is in no Kubernetes cluster\"",
@@ -62,8 +62,8 @@ pub(super) fn plan(o: &Observation) -> Option<Decision> {
 pub(super) fn struck_off(o: &Observation) -> Option<Decision> {
     o.databases.values().any(|d| d.struck_off).then(|| {
         Decision::blocked(
-            "`k8s remove-node` has taken this node out of the Kubernetes cluster while it was off: it is no member, and \
-             can take nothing over",
+            "`k8s remove-node` has taken this node out of the Kubernetes cluster while it was off: it is not a \
+             member, and cannot take over",
             "have it join again; see two-node-ha-runbook(7), \"This node was removed while it was off\"",
         )
     })

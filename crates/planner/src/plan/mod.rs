@@ -39,9 +39,9 @@ pub fn plan(o: &Observation, config: &Config) -> Decision {
                 "the journal on this disk was written by {}, and this is {}",
                 o.journal.node, o.node
             ),
-            "this disk is a copy of the other node's, with that one's identity in the databases, or this \
-             node had another name: nothing is begun with either; see two-node-ha-runbook(7), \
-             \"The journal is of another node\"",
+            "this disk is a copy of the other node's, with that node's identity in the databases, or this node had \
+             another name: nothing is started in either case; see two-node-ha-runbook(7), \"The journal belongs to \
+             another node\"",
         )
     } else {
         match o.request {
@@ -57,7 +57,7 @@ pub fn plan(o: &Observation, config: &Config) -> Decision {
                 if o.failover_unit {
                     Decision::wait(
                         State::PrimaryPrep,
-                        "the failover unit runs, and is about to tell the agent so",
+                        "the failover unit runs, and is about to notify the agent",
                     )
                 } else {
                     // The failover unit has died while services run on the volume. Pacemaker may unmount the volume at

@@ -78,12 +78,12 @@ fn without_report(o: &Observation, config: &Config, epoch: &Epoch) -> Verdict {
         (Asked::NotYet, _) => not(Decision::act(
             State::PrimaryPrep,
             vec![Step::AskPacemaker, Step::AskPeer],
-            format!("first it must be known what {} is doing", o.peer),
+            format!("the state of {} must be known first", o.peer),
         )),
         (_, None) => not(Decision::act(
             State::PrimaryPrep,
             vec![Step::AskPeer],
-            format!("first it must be known what {} is doing", o.peer),
+            format!("the state of {} must be known first", o.peer),
         )),
         (Asked::Answer(PeerNode::Online), Some(why)) => online_and_silent(o, config, epoch, why),
         (Asked::Answer(PeerNode::Lost | PeerNode::Unknown) | Asked::Silent(_), Some(why)) => {
@@ -128,8 +128,8 @@ fn online_and_silent(o: &Observation, config: &Config, epoch: &Epoch, why: &str)
         State::PrimaryPrep,
         vec![Step::FencePeer],
         format!(
-            "{silent}, for {} s now (peer.silent_timeout), and without its word only fencing makes sure \
-             that it writes no more",
+            "{silent}, for {} s now (peer.silent_timeout), and without its confirmation only fencing makes sure \
+             that it has stopped writing",
             limit.as_secs()
         ),
     ))

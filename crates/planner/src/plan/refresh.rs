@@ -72,8 +72,8 @@ fn restart_outdated(o: &Observation, config: &Config, decision: &mut Decision) {
     if decision.state == State::PrimaryRunning {
         decision.warnings.push(format!(
             "still running from a revision of the snap that is not the installed one: {names}. A restart here \
-             interrupts the datastore, and is yours to choose: `two-node-ha move {}` brings the role to the \
-             other node and restarts them; see two-node-ha-runbook(7), \"A service runs from an old revision\"",
+             interrupts the datastore, so you choose when: `two-node-ha move {}` moves the role to the other node \
+             and restarts them; see two-node-ha-runbook(7), \"A service runs from an old revision\"",
             o.peer
         ));
         return;

@@ -25,9 +25,9 @@ pub(super) fn plan(o: &Observation, decision: &mut Decision) {
         .map(|name| format!("-u 'snap.*.{name}.service'"))
         .collect();
     decision.warnings.push(format!(
-        "{subject} {verb} not run, or not for long, although the datastore does: the agent goes on trying to \
-         start what is missing (`journalctl -b {}`); see two-node-ha-runbook(7), \
-         \"A service of the snap does not run\"",
+        "{subject} {verb} not run, or not for long, although the datastore does: the agent keeps trying to start \
+         the missing services (`journalctl -b {}`); see two-node-ha-runbook(7), \"A service of the snap does not \
+         run\"",
         units.join(" ")
     ));
     if o.rest.due && decision.steps.is_empty() && may_start(o, decision) {

@@ -128,10 +128,10 @@ fn follow_implausible_epoch(o: &Observation, report: &Report) -> Decision {
     );
     if !is_confirmed_by_volume(o, report) {
         let warning = format!(
-            "{said}: that is too far ahead to be believed without the volume. Until both copies of it are \
-             equal ({}) nothing here is changed for it, and an older volume is not taken over. Where this \
-             node's disk is new, or was restored, that is all; else look at both nodes' `two-node-ha \
-             status`; see two-node-ha-runbook(7), \"The epoch is not believed\"",
+            "{said}: that is too far ahead to be trusted without the volume. Until both copies of it are equal ({}) \
+             nothing here is changed for it, and an older volume is not taken over. If this node's disk is new, or \
+             was restored, this is expected; otherwise look at both nodes' `two-node-ha status`; see \
+             two-node-ha-runbook(7), \"The epoch is not trusted\"",
             o.drbd.summary
         );
         return Decision::wait(
@@ -146,9 +146,9 @@ fn follow_implausible_epoch(o: &Observation, report: &Report) -> Decision {
         return decision;
     }
     decision.warning(format!(
-        "{said}. It is not remembered: the record on the volume says which it is once that is mounted here. \
-         Unless this node was restored from a backup, look at both nodes' `two-node-ha status`; see \
-         two-node-ha-runbook(7), \"The epoch is not believed\""
+        "{said}. It is not remembered: the record on the volume says which it is once that is mounted here. Unless \
+         this node was restored from a backup, look at both nodes' `two-node-ha status`; see \
+         two-node-ha-runbook(7), \"The epoch is not trusted\""
     ))
 }
 
@@ -179,9 +179,9 @@ fn become_spare(o: &Observation, epoch: u64) -> Decision {
                 })
         {
             return Decision::blocked(
-                format!("this node's directory of {database} is not in order: {why}"),
-                "put it back from a backup of this node, or join the node to the Kubernetes cluster \
-                 anew; see two-node-ha-runbook(7), \"A state directory is not in order\"",
+                format!("this node's directory of {database} is not usable: {why}"),
+                "put it back from a backup of this node, or join the node to the Kubernetes cluster again; see \
+                 two-node-ha-runbook(7), \"A state directory is not usable\"",
             );
         }
         let mut steps: Vec<Step> = stop_if_needed(o).into_iter().collect();
@@ -279,10 +279,9 @@ fn become_spare(o: &Observation, epoch: u64) -> Decision {
         Asked::Answer(Promotion::Forbidden(id)) => Decision::wait(
             State::Syncing,
             format!(
-                "the spare of epoch {epoch} runs here, but Pacemaker does not promote this node \
-                 while the constraint {id} stands; DRBD's handler on {} takes it away once the \
-                 resync is over. Where it stays, see two-node-ha-runbook(7), \
-                 \"A constraint keeps a node from being promoted\"",
+                "the spare of epoch {epoch} runs here, but Pacemaker does not promote this node while the \
+                 constraint {id} exists; DRBD's handler on {} removes it once the resync is over. If it stays, see \
+                 two-node-ha-runbook(7), \"A constraint keeps a node from being promoted\"",
                 o.peer
             ),
         ),
@@ -305,14 +304,14 @@ fn become_spare(o: &Observation, epoch: u64) -> Decision {
 fn wait_until_fetched(o: &Observation, database: Database, end: &End) -> Decision {
     let index = end.last.index;
     let reason = format!(
-        "raft has made this node the voter of {database}, off the volume: its log has come to index \
-         {index}, on this disk only"
+        "raft has made this node the voter of {database}, outside the volume: its log has reached index {index}, on \
+         this disk only"
     );
     let warning = format!(
-        "the voter role of {database} was handed over to this node's own disk, which is not replicated \
-         (somebody or something has asked k8s-dqlite on {0} to stop). The agent on {0} takes what was \
-         written here, up to index {index}, onto the volume and becomes the voter again. Until then a \
-         loss of this node loses writes; see two-node-ha-runbook(7), \"The role was handed over\"",
+        "the voter role of {database} was handed over to this node's own disk, which is not replicated (k8s-dqlite \
+         on {0} was asked to stop). The agent on {0} copies the entries written here, up to index {index}, onto the \
+         volume and becomes the voter again. Until then a loss of this node loses writes; see \
+         two-node-ha-runbook(7), \"The role was handed over\"",
         o.peer
     );
     Decision::wait(State::Syncing, reason).warning(warning)

@@ -19,9 +19,9 @@ pub fn settle(o: &Observation, state: State, reason: String) -> Decision {
     }
     match &o.promotion {
         Asked::NotYet => Decision::act(state, vec![Step::AskPromotion], reason)
-            .because("whether a fencing constraint has stayed is not known yet"),
+            .because("it is not known yet whether a fencing constraint remains"),
         Asked::Silent(why) => Decision::wait(state, reason).because(format!(
-            "whether a fencing constraint has stayed is not known: {why}"
+            "it is not known whether a fencing constraint remains: {why}"
         )),
         Asked::Answer(Promotion::PeerForbidden(id)) => {
             Decision::act(state, vec![Step::RemoveConstraint(id.clone())], reason)

@@ -30,17 +30,16 @@ pub(super) fn plan(o: &Observation) -> Option<Decision> {
     match &o.drbd.suspended {
         Some(Suspended::Fencing) => Some(await_fence_peer(o, state)),
         Some(Suspended::Other(why)) => Some(
-            Decision::wait(state, format!("every write stands still: {why}")).warning(format!(
-                "every write stands still: {why}. `drbdadm status` and `journalctl -k` tell more; \
-                 `drbdadm resume-io` ends what `drbdadm suspend-io` has begun; see \
-                 two-node-ha-runbook(7), \"All writes stand still\""
+            Decision::wait(state, format!("all writes are suspended: {why}")).warning(format!(
+                "all writes are suspended: {why}. `drbdadm status` and `journalctl -k` show more; `drbdadm \
+                 resume-io` undoes `drbdadm suspend-io`; see two-node-ha-runbook(7), \"All writes are suspended\""
             )),
         ),
         None if o.volume_silent => Some(
             Decision::wait(state, "the volume does not answer").warning(
-                "the volume does not answer: DRBD may be about to find out that it has lost its peer, \
-                 or the disk below it does not work. `drbdadm status` and `journalctl -k` tell more; see \
-                 two-node-ha-runbook(7), \"All writes stand still\"",
+                "the volume does not answer: DRBD may be about to find out that it has lost its peer, or the disk \
+                 below it does not work. `drbdadm status` and `journalctl -k` show more; see \
+                 two-node-ha-runbook(7), \"All writes are suspended\"",
             ),
         ),
         None => None,
@@ -79,9 +78,9 @@ fn check_usable_copy(o: &Observation) -> Option<Decision> {
             o.drbd.summary
         ),
         format!(
-            "start {peer}, whose copy is the good one: Pacemaker is told that the voter cannot start here, so that \
-             it lets {peer} in and has the voter there. What is wrong with the disk here: `journalctl -k`; see \
-             two-node-ha-runbook(7), \"All writes stand still\""
+            "start {peer}, whose copy is the good one: Pacemaker is notified that the voter cannot start here, so \
+             that it lets {peer} join and starts the voter there. For the fault of the local disk: `journalctl -k`; \
+             see two-node-ha-runbook(7), \"All writes are suspended\""
         ),
     );
     Some(blocked.only_here())
@@ -103,9 +102,9 @@ pub(super) fn awaits_joining_peer(o: &Observation) -> bool {
 
 fn await_fence_peer(o: &Observation, state: State) -> Decision {
     let peer = &o.peer;
-    let lost = format!("every write stands still: DRBD has lost {peer}");
+    let lost = format!("all writes are suspended: DRBD has lost {peer}");
     if o.drbd.connected {
-        return Decision::wait(state, format!("{lost}, and is finding it again"));
+        return Decision::wait(state, format!("{lost}, and is reconnecting"));
     }
     if o.split_brain.is_some() {
         return Decision::wait(
@@ -117,38 +116,38 @@ fn await_fence_peer(o: &Observation, state: State) -> Decision {
         FencePeer::Running => {
             return Decision::wait(
                 state,
-                format!("{lost}, and fence-peer is at work on whether this node may go on"),
+                format!("{lost}, and fence-peer is deciding whether this node may continue"),
             );
         }
         FencePeer::Requested => {
             return Decision::wait(
                 state,
-                format!("{lost}, and has just asked whether this node may go on"),
+                format!("{lost}, and has just asked whether this node may continue"),
             );
         }
         FencePeer::Idle => {}
     }
     if o.drbd.alone {
         return Decision::wait(state, lost.clone()).warning(format!(
-            "{lost}, and looks for it no more (StandAlone): somebody has disconnected it. `drbdadm \
-             connect` ends that; see two-node-ha-runbook(7), \"All writes stand still\""
+            "{lost}, and no longer tries to connect (StandAlone): somebody has disconnected it. `drbdadm connect` \
+             ends that; see two-node-ha-runbook(7), \"All writes are suspended\""
         ));
     }
-    let unanswered = format!("{lost}, and fence-peer could not say that this node may go on");
+    let unanswered = format!("{lost}, and fence-peer could not confirm that this node may continue");
     match &o.peer_node {
         Asked::NotYet => Decision::act(state, vec![Step::AskPacemaker], unanswered),
         Asked::Answer(PeerNode::Down) => Decision::act(
             state,
             vec![Step::AskFencePeer],
-            format!("{unanswered}; {peer} is down by now, as Pacemaker knows"),
+            format!("{unanswered}; {peer} is now down, according to Pacemaker"),
         ),
         Asked::Answer(PeerNode::Online) => Decision::act(
             state,
             vec![Step::AskFencePeer],
-            format!("{unanswered}; Pacemaker reaches {peer}, and may be able to now"),
+            format!("{unanswered}; Pacemaker reaches {peer}, so fence-peer may succeed now"),
         ),
         Asked::Answer(PeerNode::Lost) => peer_not_fenced(o, state, &unanswered),
-        Asked::Answer(PeerNode::Unknown) => peer_not_known(state, &unanswered, "it is in between"),
+        Asked::Answer(PeerNode::Unknown) => peer_not_known(state, &unanswered, "it is joining or leaving"),
         Asked::Silent(why) => peer_not_known(state, &unanswered, why),
     }
 }
@@ -160,16 +159,15 @@ fn peer_not_fenced(o: &Observation, state: State, unanswered: &str) -> Decision 
     let reason = format!("{unanswered}: {peer} has not been fenced");
     let decision = if o.starting {
         let why =
-            format!("{reason}, and Pacemaker begins with that only once this start has ended");
+            format!("{reason}, and Pacemaker fences it only once this start has ended");
         Decision::act(state, vec![Step::AskFencePeer], why)
     } else {
         Decision::wait(state, reason)
     };
     decision.warning(format!(
-        "{unanswered}: {peer} is lost and has not been fenced. `stonith_admin --verbose --history \
-         {peer}` tells why. DRBD is made to ask again as soon as it is. If you have made sure \
-         that {peer} is powered off: `two-node-ha alone`; see two-node-ha-runbook(7), \
-         \"All writes stand still\""
+        "{unanswered}: {peer} is lost and has not been fenced. `stonith_admin --verbose --history {peer}` shows \
+         why. DRBD is made to ask again as soon as it is fenced. If you have made sure that {peer} is powered off: \
+         `two-node-ha alone`; see two-node-ha-runbook(7), \"All writes are suspended\""
     ))
 }
 
@@ -177,8 +175,8 @@ fn peer_not_known(state: State, unanswered: &str, why: &str) -> Decision {
     Decision::wait(
         state,
         format!(
-            "{unanswered}; what Pacemaker makes of it is not known: {why}; see two-node-ha-runbook(7), \
-             \"All writes stand still\""
+            "{unanswered}; Pacemaker's view is not known: {why}; see two-node-ha-runbook(7), \"All writes are \
+             suspended\""
         ),
     )
 }

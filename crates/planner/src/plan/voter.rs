@@ -63,7 +63,7 @@ pub(super) fn plan(o: &Observation, config: &Config) -> Decision {
     if o.drbd.role != Role::Primary {
         return Decision::wait(
             State::PrimaryPrep,
-            format!("DRBD does not call this node primary: {}", o.drbd.summary),
+            format!("DRBD does not report this node as primary: {}", o.drbd.summary),
         );
     }
     if let Some(decision) = suspended_io::plan(o) {
@@ -98,13 +98,13 @@ fn check_unproven_epoch(o: &Observation, epoch: u64) -> Option<Decision> {
     let said = o.unproven_epoch.filter(|said| *said > epoch)?;
     let blocked = Decision::blocked(
         format!(
-            "{} has said that it ran a voter of epoch {said}, and the volume here has epoch {epoch}. DRBD \
-             has not had both copies equal since: this may be an older copy of the data",
+            "{} reported that it ran a voter of epoch {said}, and the volume here has epoch {epoch}. DRBD has not \
+             had both copies equal since: this may be an older copy of the data",
             o.peer
         ),
         format!(
-            "start {0}, and look at DRBD on both nodes (`drbdadm status`). If the copy here is known to be \
-             the current one, `systemctl restart two-node-ha-k8s` forgets what {0} has said; see \
+            "start {0}, and look at DRBD on both nodes (`drbdadm status`). If the copy here is known to be the \
+             current one, `systemctl restart two-node-ha-k8s` forgets what {0} reported; see \
              two-node-ha-runbook(7), \"The volume is an older copy\"",
             o.peer
         ),
@@ -165,7 +165,7 @@ fn first_start(o: &Observation) -> Decision {
         Asked::Answer(report) if report.original_voter != Some(false) => Decision::blocked(
             match report.original_voter {
                 Some(_) => format!(
-                    "both nodes call their own node the voter, by raft's configuration ({} too)",
+                    "both nodes claim to be the voter, according to raft's configuration ({} too)",
                     o.peer
                 ),
                 None => format!(
@@ -206,8 +206,8 @@ fn check_movable(o: &Observation, database: Database, d: &Directories) -> Option
                 o.peer
             ),
             format!(
-                "Pacemaker is told so and moves the volume after some tries; `two-node-ha move {}` \
-                 does it at once",
+                "Pacemaker is notified and moves the volume after a few attempts; `two-node-ha move {}` does it at \
+                 once",
                 o.peer
             ),
         )
@@ -220,7 +220,7 @@ fn check_movable(o: &Observation, database: Database, d: &Directories) -> Option
         ),
         (LinkTarget::Directory, Contents::Trap(why), _) => blocked(
             format!("the state directory of {database} must not be started: {why}"),
-            "put it in order first; see two-node-ha-runbook(7), \"A state directory is not in order\""
+            "repair it first; see two-node-ha-runbook(7), \"A state directory is not usable\""
                 .into(),
         ),
         (
@@ -439,9 +439,8 @@ fn recoveries(o: &Observation, config: &Config, epoch: &Epoch) -> Result<Vec<Ste
             | Contents::Former => {
                 return blocked(
                     format!("the volume's record names {database}, but there is no database in it"),
-                    "nothing is recovered from nothing: look at the volume, and at the backups \
-                     beside the state directories; see two-node-ha-runbook(7), \
-                     \"A database is damaged\"",
+                    "there is nothing to recover: look at the volume, and at the backups beside the state \
+                     directories; see two-node-ha-runbook(7), \"A database is damaged\"",
                 );
             }
             Contents::Trap(why) => {
@@ -460,17 +459,17 @@ fn recoveries(o: &Observation, config: &Config, epoch: &Epoch) -> Result<Vec<Ste
             Contents::Database | Contents::IdentityOnly | Contents::Waiting => {}
             Contents::Missing | Contents::NoMember | Contents::Joining | Contents::Former => {
                 return blocked(
-                    format!("this node's identity of {database} is not known: it is no member"),
-                    "join this node to the Kubernetes cluster while the peer is up; see \
-                     two-node-ha-runbook(7), \"A state directory is not in order\"",
+                    format!("this node's identity of {database} is not known: it is not a member"),
+                    "join this node to the Kubernetes cluster while the peer is up; see two-node-ha-runbook(7), \"A \
+                     state directory is not usable\"",
                 );
             }
             // A spare's own files may be unusable, since only its identity is needed.
             Contents::Trap(why) if d.leads == LinkTarget::Directory => {
                 return blocked(
-                    format!("this node's own directory of {database} is not in order: {why}"),
-                    "put it back from a backup of this node, or join the node to the Kubernetes \
-                     cluster anew; see two-node-ha-runbook(7), \"A state directory is not in order\"",
+                    format!("this node's own directory of {database} is not usable: {why}"),
+                    "put it back from a backup of this node, or join the node to the Kubernetes cluster again; see \
+                     two-node-ha-runbook(7), \"A state directory is not usable\"",
                 );
             }
             Contents::Trap(_) => {}

@@ -26,9 +26,9 @@ pub(super) fn warn(o: &Observation, config: &Config, decision: &mut Decision) {
                 .into(),
         ),
         Some(SplitBrain::Resolving(winner)) => decision.warnings.push(format!(
-            "the resolution of a split brain is under way: `two-node-ha split-brain resolve --keep \
-             {winner}` goes on with it, and Pacemaker does not promote the other node before its end; \
-             see two-node-ha-runbook(7), \"There is a split brain\""
+            "the resolution of a split brain is under way: `two-node-ha split-brain resolve --keep {winner}` \
+             resumes it, and Pacemaker does not promote the other node before its end; see two-node-ha-runbook(7), \
+             \"There is a split brain\""
         )),
     }
     if config.fencing.mode != FencingMode::Stonith && config.fencing.promote_without_fencing {
@@ -55,23 +55,23 @@ fn no_replica(o: &Observation) -> Option<String> {
     let peer = &o.peer;
     let text = if !drbd.up_to_date {
         format!(
-            "this node's own copy of the volume is not current: what the voter here writes is on {peer}'s \
-             disk alone (`drbdadm status`, `journalctl -k`)"
+            "this node's own copy of the volume is not current: the voter's writes reach only {peer}'s disk \
+             (`drbdadm status`, `journalctl -k`)"
         )
     } else if drbd.connected {
         format!(
-            "{peer}'s copy of the volume is not current yet: until DRBD has brought it up to date, what is \
-             written is on this node's disk alone, and {peer} cannot take over"
+            "{peer}'s copy of the volume is not current yet: until DRBD has brought it up to date, writes reach \
+             only this node's disk, and {peer} cannot take over"
         )
     } else if drbd.alone {
         format!(
-            "the volume has no replica, and DRBD does not look for {peer} any more (StandAlone): what is \
-             written is on this node's disk alone, until `drbdadm connect` on this node"
+            "the volume has no replica, and DRBD does not look for {peer} any more (StandAlone): writes reach only \
+             this node's disk, until `drbdadm connect` on this node"
         )
     } else {
         format!(
-            "the volume has no replica while DRBD does not reach {peer}: what is written is on this node's \
-             disk alone, and {peer} cannot take over"
+            "the volume has no replica while DRBD does not reach {peer}: writes reach only this node's disk, and \
+             {peer} cannot take over"
         )
     };
     Some(format!(

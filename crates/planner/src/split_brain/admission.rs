@@ -87,7 +87,7 @@ pub fn may_take(
             // Until the copies are equal, Pacemaker must not promote the loser, and the record has to stay.
             if !o.drbd.equal {
                 return Err(format!(
-                    "the two copies are not the same yet ({}); the same command waits for it",
+                    "the two copies are not in sync yet ({}); the same command waits for it",
                     o.drbd.summary
                 ));
             }
@@ -142,8 +142,8 @@ pub fn compare(
         |noted| format!("another resolution, which keeps {}", noted.winner),
     );
     Err(format!(
-        "{node} has noted since {what}; nothing was changed. `two-node-ha split-brain show` tells how \
-         both nodes stand"
+        "{node} has since recorded {what}; nothing was changed. `two-node-ha split-brain show` shows the state of \
+         both nodes"
     ))
 }
 
@@ -171,8 +171,8 @@ fn may_begin(here: LocalState<'_>, asked: &Resolution) -> Result<Admission, Stri
     let own = matches!(here.noted, Known::Present(_));
     if o.drbd.connected && !own {
         return Err(format!(
-            "there is no split brain on {}: DRBD is connected ({}); nothing was changed. \
-             `two-node-ha split-brain show` tells how both nodes stand",
+            "there is no split brain on {}: DRBD is connected ({}); nothing was changed. `two-node-ha split-brain \
+             show` shows the state of both nodes",
             o.node, o.drbd.summary
         ));
     }
@@ -181,9 +181,9 @@ fn may_begin(here: LocalState<'_>, asked: &Resolution) -> Result<Admission, Stri
     let given_up = matches!(here.noted, Known::Present(noted) if noted.loser == o.node);
     if asked.loser == o.node && serves && !sees && !given_up {
         return Err(format!(
-            "{} uses the volume, and sees no split brain: DRBD has reported none here, and looks for {} \
-             ({}); nothing was changed. `drbdadm connect` the resource on {1}: where the copies have \
-             parted, DRBD says so on both nodes; then try again",
+            "{} uses the volume, and sees no split brain: DRBD has reported none here, and looks for {} ({}); \
+             nothing was changed. `drbdadm connect` the resource on {1}: if the copies have diverged, DRBD says so \
+             on both nodes; then try again",
             o.node, o.peer, o.drbd.summary
         ));
     }
@@ -270,10 +270,10 @@ fn matching_resolution<'a>(
             Ok(noted)
         }
         Known::Present(noted) => Err(format!(
-            "{node} has noted a resolution that keeps {}",
+            "{node} has recorded a resolution that keeps {}",
             noted.winner
         )),
-        Known::Absent => Err(format!("{node} has noted no resolution")),
+        Known::Absent => Err(format!("{node} has recorded no resolution")),
         Known::Unreadable(why) => Err(why.clone()),
     }
 }

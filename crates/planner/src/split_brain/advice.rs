@@ -76,7 +76,7 @@ pub fn advise(a: &Side, b: &Side) -> Comparison {
 
 fn logs(a: &Side, b: &Side, database: Database) -> Logs {
     let of = |side: &Side| {
-        let unknown = || Log::Unknown("nothing is known of it".into());
+        let unknown = || Log::Unknown("nothing is known about it".into());
         side.logs.get(&database).cloned().unwrap_or_else(unknown)
     };
     match (of(a), of(b)) {
@@ -136,8 +136,8 @@ fn weigh(a: &Side, b: &Side, logs: &[(Database, Logs)]) -> Advice {
         },
         (true, true) => Advice::CannotTell {
             reasons: vec![format!(
-                "both nodes have written to their copy, and nothing that can be seen says whose \
-                 writes are worth more: compare what {} and {} have done since they lost each other",
+                "both nodes have written to their copy, and nothing shows whose writes are worth more: compare what \
+                 {} and {} have done since they lost each other",
                 a.node, b.node
             )],
         },
@@ -179,7 +179,7 @@ fn reasons_to_keep(side: &Side, other: &Side) -> Vec<String> {
     let whole = |side: &Side| matches!(side.disk, Disk::UpToDate | Disk::Consistent);
     if whole(side) && !whole(other) {
         reasons.push(format!(
-            "the copy of {} is not whole ({})",
+            "the copy of {} is not intact ({})",
             other.node, other.summary
         ));
     }

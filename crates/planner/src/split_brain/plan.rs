@@ -89,13 +89,13 @@ impl Step {
     #[must_use]
     pub fn describe(&self, node: &str, loser: &str) -> String {
         match self {
-            Self::Begin => format!("note on {node} that the data of {loser} is given up"),
+            Self::Begin => format!("record on {node} that the data of {loser} is discarded"),
             Self::Ban => format!("keep Pacemaker from promoting {loser}"),
             Self::Demote => format!("make DRBD secondary on {node}"),
             Self::Disconnect => format!("disconnect DRBD on {node}"),
             Self::Copy => format!("copy the data of {node}"),
             Self::Forget(epoch) => {
-                format!("forget on {node} the epochs above {epoch}, which are given up")
+                format!("forget on {node} the epochs above {epoch}, which are discarded")
             }
             Self::Discard => format!("connect DRBD on {node}, discarding its data"),
             Self::Connect => format!("connect DRBD on {node}"),
@@ -143,7 +143,7 @@ pub fn next(winner: &Side, loser: &Side, order: &Order) -> Next {
     for side in [winner, loser] {
         if let Known::Unreadable(why) = &side.resolution {
             return refuse(
-                format!("what was noted on {} cannot be read: {why}", side.node),
+                format!("the record on {} cannot be read: {why}", side.node),
                 "see two-node-ha-runbook(7), \"There is a split brain\"",
             );
         }
@@ -261,8 +261,8 @@ fn reason_not_to_begin(winner: &Side, loser: &Side) -> Option<Next> {
         }
         Some(Relation::Same | Relation::FirstAhead | Relation::SecondAhead) => {
             return Some(refuse(
-                "the nodes are not connected, but neither copy has what the other does not know: \
-                 this is no split brain",
+                "the nodes are not connected, but neither copy has writes that the other lacks: this is not a split \
+                 brain",
                 "`drbdadm connect` the resource on both nodes; DRBD knows what to do",
             ));
         }
@@ -273,7 +273,7 @@ fn reason_not_to_begin(winner: &Side, loser: &Side) -> Option<Next> {
             let why = why.map_or_else(String::new, |(side, e)| format!(" ({}: {e})", side.node));
             return Some(refuse(
                 format!(
-                    "whether this is a split brain cannot be told{why}, and DRBD has called no handler for one"
+                    "cannot determine whether this is a split brain{why}, and DRBD has called no handler for one"
                 ),
                 "bring the resource up on both nodes (`drbdadm up`) and see what DRBD says",
             ));
@@ -284,7 +284,7 @@ fn reason_not_to_begin(winner: &Side, loser: &Side) -> Option<Next> {
     if !matches!(winner.disk, Disk::UpToDate | Disk::Consistent) {
         return Some(refuse(
             format!(
-                "the copy of {}, which is to be kept, is not whole ({})",
+                "the copy of {}, which is to be kept, is not intact ({})",
                 winner.node, winner.summary
             ),
             format!("keep {}, or repair the disk of {}", loser.node, winner.node),
@@ -361,7 +361,7 @@ fn free_loser(winner: &Side, loser: &Side) -> Option<Next> {
                 "the volume is in use on {}, and Pacemaker does not run there",
                 loser.node
             ),
-            "stop what uses it and unmount it there, or start Pacemaker",
+            "stop the processes that use it and unmount it there, or start Pacemaker",
         ),
     })
 }

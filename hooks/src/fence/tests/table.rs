@@ -148,7 +148,7 @@ fn seven_is_answered_only_when_the_fencer_remembers_it() {
             ALPHA,
         ),
         (
-            "left in good order",
+            "left cleanly",
             down.clone(),
             &["place", "ask fencer"],
             4,

@@ -333,7 +333,7 @@ impl World {
                     done.fenced = Some(if world.fenced {
                         FencerRecord::Confirmed("`off` at 12:00".into())
                     } else {
-                        FencerRecord::Unconfirmed("it left in good order".into())
+                        FencerRecord::Unconfirmed("it left cleanly".into())
                     });
                     "ask fencer"
                 }

@@ -228,7 +228,7 @@ fn two_handlers_of_a_resource_take_turns_and_a_killed_one_leaves_no_lock() {
     let told = node.machine.records();
     assert!(
         told.iter()
-            .any(|r| r["MESSAGE"].contains("goes on without a lock")),
+            .any(|r| r["MESSAGE"].contains("continues without a lock")),
         "{told:?}"
     );
 }

@@ -179,7 +179,7 @@ fn screens_of_a_pair_that_needs_a_person() {
     let [mut voter, spare] = agents();
     voter.drbd.suspended = Some(Suspended::Fencing);
     voter.warnings = vec![
-        "ALL WRITES STAND STILL: hatwo is lost and has not been fenced. If you have made sure that hatwo is \
+        "ALL WRITES ARE SUSPENDED: hatwo is lost and has not been fenced. If you have made sure that hatwo is \
          powered off: `two-node-ha alone`"
             .into(),
     ];
@@ -191,7 +191,7 @@ fn screens_of_a_pair_that_needs_a_person() {
     spare.state = State::Blocked;
     spare.settled = false;
     spare.reasons =
-        vec!["the state directory of k8sd is not in order: info.yaml is missing".into()];
+        vec!["the state directory of k8sd is not usable: info.yaml is missing".into()];
     spare.remedy =
         Some("put it back from a backup; see two-node-ha(8), section FIRST START".into());
     let both = [Ok(voter), Ok(spare)];

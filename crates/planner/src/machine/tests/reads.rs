@@ -70,7 +70,7 @@ fn an_answer_that_changes_nothing_or_no_longer_counts_is_not_looked_at() {
         then.contains(&Action::ReadDatastore(ReadPolicy::Excused)),
         "{then:?}"
     );
-    machine.handle(answered(round, Err("stands still")), NOW);
+    machine.handle(answered(round, Err("suspended")), NOW);
     assert_eq!(machine.poll(NOW), None);
     machine.handle(Input::Changed, NOW);
     o.drbd.suspended = None;

@@ -272,7 +272,7 @@ fn each_task_is_said_with_who_does_it_to_whom() {
         ),
         (
             Task::Demote("pri-lost".into()),
-            "have Pacemaker take the primary away from hatwo, as pri-lost wants",
+            "have Pacemaker demote hatwo, as pri-lost requests",
         ),
     ] {
         assert_eq!(task.describe("hatwo"), said);

@@ -116,7 +116,7 @@ fn a_serving_primary_that_is_connected_is_neither_made_part_of_a_resolution_nor_
     let o = voter();
     assert!(o.drbd.connected);
     let why = refusal(&o, Known::Absent, Asked::Ban);
-    assert!(why.contains("noted since"), "{why}");
+    assert!(why.contains("since recorded"), "{why}");
     let begin = Resolution::new("hatwo", "haone", false).marked("one");
     let mut machine = machine();
     machine.handle(
@@ -186,7 +186,7 @@ fn nothing_is_discarded_without_a_copy_on_the_wrong_node_or_while_the_copies_dif
     refusal(&o, noted(), Asked::Connect);
     for step in [Asked::Unban, Asked::Finish] {
         let why = refusal(&o, noted(), step);
-        assert!(why.contains("not the same yet"), "{why}");
+        assert!(why.contains("not in sync yet"), "{why}");
     }
     let mut mounted = voter();
     mounted.journal.highest_epoch = 3;

@@ -99,7 +99,7 @@ fn a_k8s_dqlite_that_would_not_be_started_again_is_not_stopped() {
     assert_eq!(begun_task(&then), None);
     let warnings = snapshots(&then).pop().unwrap().decision.warnings.join(" ");
     assert!(
-        warnings.contains("could not be at the moment"),
+        warnings.contains("not possible at the moment"),
         "{warnings}"
     );
 }

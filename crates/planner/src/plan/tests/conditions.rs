@@ -68,11 +68,11 @@ fn a_mounted_volume_is_left_alone_until_drbd_calls_this_node_primary() {
     for role in [Role::Secondary, Role::Unknown] {
         for mut o in [holding(Epoch::first("hatwo")), voter()] {
             o.drbd.role = role;
-            waits(&decide(&o), State::PrimaryPrep, "does not call");
+            waits(&decide(&o), State::PrimaryPrep, "does not report");
         }
         let mut o = first_start(|_| ());
         o.drbd.role = role;
-        waits(&decide(&o), State::PrimaryPrep, "does not call");
+        waits(&decide(&o), State::PrimaryPrep, "does not report");
     }
 }
 
@@ -241,7 +241,7 @@ fn a_volume_that_stands_still_holds_the_way_down_up_only_while_it_is_mounted_her
     o.request = Request::Release;
     (o.services, o.token, o.confirmed) = (Services::Stopped, false, false);
     o.drbd.suspended = Some(Suspended::Fencing);
-    waits(&decide(&o), State::Draining, "stands still");
+    waits(&decide(&o), State::Draining, "suspended");
     o.mount = Mount::None;
     let steps = decide(&o).steps;
     assert_eq!(steps.last(), Some(&Step::ReportReleased), "{steps:?}");

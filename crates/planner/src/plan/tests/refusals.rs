@@ -137,7 +137,7 @@ fn on_the_first_day_two_nodes_that_both_claim_the_voter_are_left_alone() {
     let mut peer = report(State::SecondaryWait, 0);
     peer.original_voter = Some(true);
     o.peer_report = Asked::Answer(peer);
-    blocked(&o, "call their own node the voter");
+    blocked(&o, "claim to be the voter");
 }
 
 #[test]

@@ -26,7 +26,7 @@ fn refused(winner: &Side, loser: &Side) -> String {
 fn nodes_that_are_only_disconnected_are_told_so_and_nothing_is_given_up() {
     let (winner, mut loser) = pair();
     loser.generation.clone_from(&winner.generation);
-    assert!(refused(&winner, &loser).contains("this is no split brain"));
+    assert!(refused(&winner, &loser).contains("this is not a split brain"));
 }
 
 #[test]
