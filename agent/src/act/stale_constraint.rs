@@ -81,10 +81,7 @@ fn remove(
             ));
         }
     }
-    tracing::info!(
-        id,
-        "removed the constraint: both copies are the same again"
-    );
+    tracing::info!(id, "removed the constraint: both copies are the same again");
     Ok(())
 }
 

@@ -74,9 +74,7 @@ fn go(args: &Args, on: bool) -> Result<(), Failure> {
         }
         (None, false) => {
             maintenance(&site.runner, false)?;
-            outln!(
-                "Pacemaker manages the cluster again; waiting until either node can take over"
-            );
+            outln!("Pacemaker manages the cluster again; waiting until either node can take over");
             until_both(&site, within, Picture::is_well)
         }
     }

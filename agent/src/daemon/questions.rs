@@ -178,11 +178,17 @@ impl Questions for QuestionThreads {
         let (resources, node) = (self.resources.clone(), self.node.clone());
         thread::spawn(move || {
             if let Err(why) = failures::reset_unit(&System::new()) {
-                tracing::debug!(why, "cannot determine whether the role's unit has failed here");
+                tracing::debug!(
+                    why,
+                    "cannot determine whether the role's unit has failed here"
+                );
             }
             for resource in resources {
                 if let Err(why) = failures::clear(&System::new(), &resource, &node) {
-                    tracing::debug!(why, "cannot determine whether Pacemaker counts failures here");
+                    tracing::debug!(
+                        why,
+                        "cannot determine whether Pacemaker counts failures here"
+                    );
                 }
             }
         });

@@ -42,7 +42,9 @@ pub fn start(shared: &Arc<Shared>, _lock: &InstanceLock) -> Result<(), String> {
     let control = listen(&shared.paths.agent_socket(), 0o600, None)?;
     let group = nix::unistd::Group::from_name(PEER_GROUP).ok().flatten();
     if group.is_none() {
-        tracing::warn!("there is no group {PEER_GROUP}: only root can connect on behalf of the peer");
+        tracing::warn!(
+            "there is no group {PEER_GROUP}: only root can connect on behalf of the peer"
+        );
     }
     let peer = listen(
         &shared.paths.peer_socket(),

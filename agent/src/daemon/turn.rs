@@ -54,7 +54,10 @@ impl Daemon {
     }
 
     fn start_job(&mut self, job: Job) {
-        debug_assert!(!self.busy, "{job:?} was requested while another job is running");
+        debug_assert!(
+            !self.busy,
+            "{job:?} was requested while another job is running"
+        );
         self.busy = true;
         self.jobs.add(job);
     }

@@ -60,11 +60,9 @@ fn resources(node: &Node<'_>) -> Finding {
             "Pacemaker has none of two-node-ha's resources",
             "two-node-ha apply, on the node that is the dqlite voter",
         ),
-        ClusterState::Away(why) | ClusterState::Forming(why) => Finding::warning(
-            CHECK,
-            format!("cannot be checked: {why}"),
-            "see `cluster`",
-        ),
+        ClusterState::Away(why) | ClusterState::Forming(why) => {
+            Finding::warning(CHECK, format!("cannot be checked: {why}"), "see `cluster`")
+        }
     }
 }
 

@@ -97,7 +97,8 @@ pub(crate) fn cluster(text: &str) -> Result<(), Fault> {
 
 /// The name of a DRBD resource. It becomes a file name, an argument of drbdadm and part of a unit's name.
 pub(crate) fn drbd_resource(text: &str) -> Result<(), Fault> {
-    let fault = |why: &str| Fault::from(format!("`{text}` is not a valid DRBD resource name: {why}"));
+    let fault =
+        |why: &str| Fault::from(format!("`{text}` is not a valid DRBD resource name: {why}"));
     all(text, |c| {
         c.is_ascii_alphanumeric() || matches!(c, '-' | '_' | '.')
     })
@@ -216,7 +217,11 @@ pub(crate) fn service(text: &str) -> Result<(), Fault> {
 
 /// A node attribute of Pacemaker. It becomes the value of an XML attribute, and an argument.
 pub(crate) fn attribute(text: &str) -> Result<(), Fault> {
-    let fault = |why: &str| Fault::from(format!("`{text}` is not a valid name of a node attribute: {why}"));
+    let fault = |why: &str| {
+        Fault::from(format!(
+            "`{text}` is not a valid name of a node attribute: {why}"
+        ))
+    };
     all(text, |c| {
         c.is_ascii_alphanumeric() || matches!(c, '-' | '_' | '.' | '#')
     })
@@ -337,9 +342,8 @@ pub(crate) fn dev_symlink(text: &str) -> Result<(), Fault> {
 /// A block device that may be below DRBD. drbd.conf(5) has quoted strings, but no escape for a quote or a newline.
 pub(crate) fn backing_device(text: &str) -> Result<(), Fault> {
     if !text.starts_with("/dev/") {
-        return Err(
-            Fault::from(format!("`{text}` is not below /dev")).help("a file belongs in backing_file")
-        );
+        return Err(Fault::from(format!("`{text}` is not below /dev"))
+            .help("a file belongs in backing_file"));
     }
     if text.starts_with("/dev/drbd") {
         return Err(format!("`{text}` is a DRBD device itself").into());
@@ -462,8 +466,10 @@ pub(crate) fn ssh_option(text: &str) -> Result<(), Fault> {
         None => ("", ""),
     };
     if name.is_empty() || value.is_empty() || !name.bytes().all(|b| b.is_ascii_alphanumeric()) {
-        return Err(Fault::from(format!("`{text}` is not a valid option of ssh"))
-            .help("write \"Option=value\" as in ssh_config(5)"));
+        return Err(
+            Fault::from(format!("`{text}` is not a valid option of ssh"))
+                .help("write \"Option=value\" as in ssh_config(5)"),
+        );
     }
     let value = value.trim_matches('"').to_ascii_lowercase();
     let weakens = match name.to_ascii_lowercase().as_str() {

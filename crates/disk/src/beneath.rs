@@ -45,7 +45,10 @@ pub fn open(root: &Path, below: &Path, longest: u64) -> io::Result<File> {
     let found = File::from(found);
     let meta = found.metadata()?;
     if !meta.is_file() {
-        return no(io::ErrorKind::InvalidData, "it is not a regular file".into());
+        return no(
+            io::ErrorKind::InvalidData,
+            "it is not a regular file".into(),
+        );
     }
     if meta.len() > longest {
         return no(
@@ -201,7 +204,10 @@ mod tests {
         }
         assert_eq!(read(&root, Path::new("file"), 4).unwrap(), b"good");
         let device = read(Path::new("/dev"), Path::new("zero"), 100).unwrap_err();
-        assert!(device.to_string().contains("not a regular file"), "{device}");
+        assert!(
+            device.to_string().contains("not a regular file"),
+            "{device}"
+        );
         assert!(is_link(&root.join("out")) && !is_link(&root.join("file")));
         drop(dir);
     }

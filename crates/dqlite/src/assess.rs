@@ -411,7 +411,10 @@ fn check_identity(
     match configuration.iter().find(|server| server.id == info.id) {
         None => notes.push(Note {
             file: Some(crate::INFO_FILE.to_owned()),
-            detail: format!("according to raft, {} is not a member of this cluster", info.id),
+            detail: format!(
+                "according to raft, {} is not a member of this cluster",
+                info.id
+            ),
         }),
         Some(server) if server.address != info.address => notes.push(Note {
             file: Some(crate::INFO_FILE.to_owned()),

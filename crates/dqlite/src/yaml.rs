@@ -256,7 +256,10 @@ impl<'a> Events<'a> {
         }
         let strange = |c: char| c.is_control() && !matches!(c, '\n' | '\r' | '\t');
         if let Some(index) = text.lines().position(|line| line.contains(strange)) {
-            return Err(error(index + 1, "it has a control character: not a text file"));
+            return Err(error(
+                index + 1,
+                "it has a control character: not a text file",
+            ));
         }
         let mut events = Self(Parser::new_from_str(text));
         for _ in ["start of the stream", "start of the document"] {

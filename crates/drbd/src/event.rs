@@ -231,7 +231,9 @@ fn parse(line: &str) -> Result<Event, &'static str> {
                 "call" => Ok(Event::Call { key, helper }),
                 "response" => {
                     let status = fields.get("status").ok_or("no status")?;
-                    let status: u32 = status.parse().map_err(|_| "a status that is not a number")?;
+                    let status: u32 = status
+                        .parse()
+                        .map_err(|_| "a status that is not a number")?;
                     Ok(Event::Response {
                         key,
                         helper,

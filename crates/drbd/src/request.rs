@@ -250,7 +250,9 @@ impl Request {
         for word in words {
             match word.parse() {
                 Ok(number) => numbers.push(number),
-                Err(_) => self.problems.push(format!("{key} has `{word}`, not a number")),
+                Err(_) => self
+                    .problems
+                    .push(format!("{key} has `{word}`, not a number")),
             }
         }
         numbers
@@ -260,7 +262,8 @@ impl Request {
         let value = self.get(key)?.to_owned();
         let number = value.parse().ok();
         if number.is_none() {
-            self.problems.push(format!("{key} is `{value}`, not a number"));
+            self.problems
+                .push(format!("{key} is `{value}`, not a number"));
         }
         number
     }

@@ -272,7 +272,9 @@ fn optional_flag(element: Element<'_, '_>, name: &str) -> Option<bool> {
 }
 
 fn number(element: &str, name: &str, value: &str) -> Result<i32, Error> {
-    value
-        .parse()
-        .map_err(|_| Error::Schema(format!("`{name}` of <{element}> is `{value}`, not a number")))
+    value.parse().map_err(|_| {
+        Error::Schema(format!(
+            "`{name}` of <{element}> is `{value}`, not a number"
+        ))
+    })
 }

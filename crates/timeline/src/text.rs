@@ -26,9 +26,7 @@ pub fn text(takeover: &Takeover, began: &str) -> String {
     }
     text.push_str("\n* a tenth of the total, or more\n");
     if takeover.wall {
-        text.push_str(
-            "This spans two nodes or two boots, whose clocks may differ.\n",
-        );
+        text.push_str("This spans two nodes or two boots, whose clocks may differ.\n");
     }
     text
 }

@@ -228,7 +228,10 @@ mod tests {
         assert_eq!(sign(&picture), Some("DRBD is connected to it"));
         let drbd = &mut picture.nodes[0].status.as_mut().unwrap().drbd;
         drbd.connected = false;
-        assert_eq!(sign(&picture), Some("Pacemaker lists it as a cluster member"));
+        assert_eq!(
+            sign(&picture),
+            Some("Pacemaker lists it as a cluster member")
+        );
         picture.cluster.as_mut().unwrap().nodes[1].online = false;
         assert_eq!(sign(&picture), None);
         picture.cluster = Err("Pacemaker does not run here".into());

@@ -279,8 +279,10 @@ fn text(dir: &Path, plan: &Plan, found: &[Found], repaired: Option<&Repaired>) -
             SourceLog::Other { index } => {
                 format!("NOT from the same log: index {index} differs; nothing is taken from it")
             }
-            SourceLog::Unknown => "no common entry proves that it is from the same log; nothing is taken from it"
-                .to_owned(),
+            SourceLog::Unknown => {
+                "no common entry proves that it is from the same log; nothing is taken from it"
+                    .to_owned()
+            }
         };
         text += &format!("{:<10}{}: {words}\n", "source", found.name());
     }

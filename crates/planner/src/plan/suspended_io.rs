@@ -133,7 +133,8 @@ fn await_fence_peer(o: &Observation, state: State) -> Decision {
              ends that; see two-node-ha-runbook(7), \"All writes are suspended\""
         ));
     }
-    let unanswered = format!("{lost}, and fence-peer could not confirm that this node may continue");
+    let unanswered =
+        format!("{lost}, and fence-peer could not confirm that this node may continue");
     match &o.peer_node {
         Asked::NotYet => Decision::act(state, vec![Step::AskPacemaker], unanswered),
         Asked::Answer(PeerNode::Down) => Decision::act(
@@ -147,7 +148,9 @@ fn await_fence_peer(o: &Observation, state: State) -> Decision {
             format!("{unanswered}; Pacemaker reaches {peer}, so fence-peer may succeed now"),
         ),
         Asked::Answer(PeerNode::Lost) => peer_not_fenced(o, state, &unanswered),
-        Asked::Answer(PeerNode::Unknown) => peer_not_known(state, &unanswered, "it is joining or leaving"),
+        Asked::Answer(PeerNode::Unknown) => {
+            peer_not_known(state, &unanswered, "it is joining or leaving")
+        }
         Asked::Silent(why) => peer_not_known(state, &unanswered, why),
     }
 }
@@ -158,8 +161,7 @@ fn peer_not_fenced(o: &Observation, state: State, unanswered: &str) -> Decision 
     let peer = &o.peer;
     let reason = format!("{unanswered}: {peer} has not been fenced");
     let decision = if o.starting {
-        let why =
-            format!("{reason}, and Pacemaker fences it only once this start has ended");
+        let why = format!("{reason}, and Pacemaker fences it only once this start has ended");
         Decision::act(state, vec![Step::AskFencePeer], why)
     } else {
         Decision::wait(state, reason)

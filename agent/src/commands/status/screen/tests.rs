@@ -190,8 +190,7 @@ fn screens_of_a_pair_that_needs_a_person() {
     let [voter, mut spare] = agents();
     spare.state = State::Blocked;
     spare.settled = false;
-    spare.reasons =
-        vec!["the state directory of k8sd is not usable: info.yaml is missing".into()];
+    spare.reasons = vec!["the state directory of k8sd is not usable: info.yaml is missing".into()];
     spare.remedy =
         Some("put it back from a backup; see two-node-ha(8), section FIRST START".into());
     let both = [Ok(voter), Ok(spare)];
