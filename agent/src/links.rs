@@ -10,7 +10,7 @@ pub fn leads(paths: &Paths, config: &Config, database: Database) -> LinkTarget {
     match link::inspect(&paths.state_directory(config, database)) {
         Ok(link::PathKind::Missing) => LinkTarget::Nowhere,
         Ok(link::PathKind::Directory) => LinkTarget::Directory,
-        Ok(link::PathKind::Foreign) => LinkTarget::Elsewhere("it is no directory".into()),
+        Ok(link::PathKind::Foreign) => LinkTarget::Elsewhere("it is not a directory".into()),
         Ok(link::PathKind::Link(to)) if to == paths.on_volume(config, database) => {
             LinkTarget::ToVolume
         }

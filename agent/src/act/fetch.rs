@@ -39,7 +39,7 @@ impl Actor {
                 )));
             }
             Response::Refused { reason } => return self.refused(reason),
-            other => return Err(Error::peer(format!("no bundle but {other:?}"))),
+            other => return Err(Error::peer(format!("expected a bundle, got {other:?}"))),
         };
         for database in self.config.k8s.databases() {
             progress(&format!("making this node's spare directory of {database}"));
@@ -54,8 +54,8 @@ impl Actor {
                 first = astray.first,
                 last = astray.last,
                 from = astray.node,
-                "the log of {database} had gone on off the volume: {astray}; {} has all of them on the \
-                 volume since then",
+                "the log of {database} had continued outside the volume: {astray}; {} has all of them on the volume \
+                 since then",
                 self.peer.name
             );
         }
@@ -84,7 +84,7 @@ impl Actor {
             match self.client.fetch(&request, &part, FETCH)? {
                 Response::Bundle { .. } => {}
                 Response::Refused { reason } => return self.refused(reason),
-                other => return Err(Error::peer(format!("no log but {other:?}"))),
+                other => return Err(Error::peer(format!("expected a log, got {other:?}"))),
             }
             files::rename_new(&part, &to)?;
         }

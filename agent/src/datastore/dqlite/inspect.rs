@@ -121,7 +121,7 @@ fn link_trap(state: &Path, database: Database) -> Option<Contents> {
         .into_iter()
         .find(|path| beneath::is_link(path))?;
     Some(Contents::Trap(format!(
-        "{} is a link; a database lies in a directory of its own",
+        "{} is a link; a database must be in a directory of its own",
         link.display()
     )))
 }

@@ -68,7 +68,7 @@ impl StepContext<'_> {
                     first,
                     last,
                     from = node,
-                    "the log of {database} went on off the volume, and was taken from {}: {stray}",
+                    "the log of {database} continued outside the volume, and was taken from {}: {stray}",
                     log.display()
                 );
                 epoch.stray.insert(database, stray);
@@ -78,14 +78,14 @@ impl StepContext<'_> {
             LogRelation::Diverged {
                 volume, other: end, ..
             } => Err(Error::local(format!(
-                "the log of {database} in {} has parted from the volume's (index {} there, {} on the \
-                 volume); `two-node-ha raft compare` shows both",
+                "the log of {database} in {} has diverged from the volume's (index {} there, {} on the volume); \
+                 `two-node-ha raft compare` shows both",
                 log.display(),
                 end.index,
                 volume.index
             ))),
             LogRelation::Unknown(why) => Err(Error::local(format!(
-                "whether {} has more of {database} than the volume cannot be told: {why}",
+                "cannot determine whether {} has more of {database} than the volume: {why}",
                 log.display()
             ))),
         }
@@ -124,7 +124,7 @@ impl StepContext<'_> {
             let relation = logs::compare(&raft, &old);
             if relation != LogRelation::Within {
                 return Err(Error::local(format!(
-                    "the new log of {database} reads back without all that {whose} has ({relation:?}); \
+                    "the new log of {database} lacks entries, when read back, that {whose} has ({relation:?}); \
                      nothing was replaced"
                 )));
             }

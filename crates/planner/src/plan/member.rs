@@ -19,7 +19,7 @@ pub(super) fn plan(o: &Observation, config: &Config) -> Option<Decision> {
     if holds(&Contents::Joining) {
         return Some(Decision::wait(
             State::Syncing,
-            "`k8s join-cluster` is at work here: its services and directories are left alone until it has ended",
+            "`k8s join-cluster` is running here: its services and directories are left alone until it has ended",
         ));
     }
     let k8sd = o.databases.get(&Database::K8sd)?;
@@ -46,11 +46,11 @@ pub(super) fn plan(o: &Observation, config: &Config) -> Option<Decision> {
         return Some(Decision::act(
             State::SecondaryWait,
             vec![Step::StartServices],
-            "this node is in no Kubernetes cluster; k8sd may start, as it is what joins one",
+            "this node is in no Kubernetes cluster; k8sd may start, as it is needed to join one",
         ));
     }
     Some(Decision::blocked(
-        "this node is in no Kubernetes cluster, and can take nothing over",
+        "this node is in no Kubernetes cluster, and cannot take over",
         format!(
             "on {}: `k8s get-join-token {}`; here: `k8s join-cluster TOKEN`. Then it becomes the spare by itself; \
              see two-node-ha-runbook(7), \"This node is in no Kubernetes cluster\"",
@@ -64,8 +64,8 @@ pub(super) fn plan(o: &Observation, config: &Config) -> Option<Decision> {
 pub(super) fn struck_off(o: &Observation) -> Option<Decision> {
     o.databases.values().any(|d| d.struck_off).then(|| {
         Decision::blocked(
-            "`k8s remove-node` has taken this node out of the Kubernetes cluster while it was off: it is no member, and \
-             can take nothing over",
+            "`k8s remove-node` has taken this node out of the Kubernetes cluster while it was off: it is not a \
+             member, and cannot take over",
             "have it join again; see two-node-ha-runbook(7), \"This node was removed while it was off\"",
         )
     })
