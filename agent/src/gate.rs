@@ -18,7 +18,7 @@ use crate::mounts::Mounted;
 
 /// Where a state directory leads.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum Leads {
+pub enum StateDirTarget {
     /// To the mounted volume.
     Volume,
     /// To this node's own disk: its spare directory, or the original directory before the initial set-up.
@@ -35,7 +35,7 @@ pub struct GateState {
     /// Whether the token exists: the agent has allowed the services to run.
     pub token: bool,
     /// Where the state directory leads, if the service has one.
-    pub leads: Option<Leads>,
+    pub leads: Option<StateDirTarget>,
     /// The volume's mount on this node.
     pub volume: Option<Mounted>,
     /// Whether the failover unit's process holds the role.
@@ -68,15 +68,15 @@ fn leads(
     database: &Path,
     all: &[Mounted],
     is_ours: &dyn Fn(&Mounted) -> bool,
-) -> io::Result<Leads> {
+) -> io::Result<StateDirTarget> {
     let to = match link::inspect(&paths.at(database))? {
-        PathKind::Missing => return Ok(Leads::Nowhere),
-        PathKind::Foreign => return Ok(Leads::Elsewhere(database.into())),
-        PathKind::Directory => return Ok(Leads::Own),
+        PathKind::Missing => return Ok(StateDirTarget::Nowhere),
+        PathKind::Foreign => return Ok(StateDirTarget::Elsewhere(database.into())),
+        PathKind::Directory => return Ok(StateDirTarget::Own),
         PathKind::Link(to) => to,
     };
     if to.starts_with(paths.spares()) {
-        return Ok(Leads::Own);
+        return Ok(StateDirTarget::Own);
     }
     let below = to.strip_prefix(paths.root()).unwrap_or(&to);
     let below = Path::new("/").join(below);
@@ -86,8 +86,8 @@ fn leads(
         .filter(|mounted| below.starts_with(&mounted.point))
         .max_by_key(|mounted| mounted.point.len());
     Ok(match mount {
-        Some(mount) if is_ours(mount) => Leads::Volume,
-        Some(_) | None => Leads::Elsewhere(to),
+        Some(mount) if is_ours(mount) => StateDirTarget::Volume,
+        Some(_) | None => StateDirTarget::Elsewhere(to),
     })
 }
 
@@ -98,29 +98,29 @@ impl GateState {
             return Err("two-node-ha has not allowed it".into());
         }
         match (&self.leads, &self.volume) {
-            (Some(Leads::Volume), Some(volume)) if volume.read_only => {
+            (Some(StateDirTarget::Volume), Some(volume)) if volume.read_only => {
                 Err("the volume is mounted read-only".into())
             }
-            (Some(Leads::Volume) | None, Some(_)) if self.held => Ok(()),
-            (Some(Leads::Volume) | None, Some(_)) => Err(
+            (Some(StateDirTarget::Volume) | None, Some(_)) if self.held => Ok(()),
+            (Some(StateDirTarget::Volume) | None, Some(_)) => Err(
                 "the volume is mounted here, but the failover unit does not hold the voter's role"
                     .into(),
             ),
-            (Some(Leads::Volume), None) => Err("the volume is not mounted here".into()),
-            (Some(Leads::Own), Some(volume)) => Err(format!(
+            (Some(StateDirTarget::Volume), None) => Err("the volume is not mounted here".into()),
+            (Some(StateDirTarget::Own), Some(volume)) => Err(format!(
                 "it would run beside the volume, which is mounted here on {}",
                 volume.point
             )),
-            (Some(Leads::Own) | None, None) if self.held => Err(
+            (Some(StateDirTarget::Own) | None, None) if self.held => Err(
                 "this node holds the voter's role, and the database is not on the volume".into(),
             ),
-            (Some(Leads::Own) | None, None) => Ok(()),
-            (Some(Leads::Elsewhere(to)), _) => Err(format!(
+            (Some(StateDirTarget::Own) | None, None) => Ok(()),
+            (Some(StateDirTarget::Elsewhere(to)), _) => Err(format!(
                 "its directory leads to {}, which is neither on the mounted volume nor this node's \
                  own",
                 to.display()
             )),
-            (Some(Leads::Nowhere), _) => Err("its directory is missing".into()),
+            (Some(StateDirTarget::Nowhere), _) => Err("its directory is missing".into()),
         }
     }
 }

@@ -194,7 +194,7 @@ mod tests {
     }
 
     #[test]
-    fn one_holds_it_everybody_sees_that_and_it_ends_with_the_holder() {
+    fn the_lock_is_exclusive_visible_and_ends_with_its_holder() {
         let node = Node::new();
         let path = node.paths.agent_lock();
         assert!(!is_held(&path).unwrap());
@@ -207,7 +207,7 @@ mod tests {
     }
 
     #[test]
-    fn whoever_is_refused_hears_the_number_and_the_unit_of_the_one_that_has_it() {
+    fn a_refusal_names_the_pid_and_unit_of_the_locks_owner() {
         let node = Node::new();
         let _held = node.take().unwrap();
         let me = std::process::id();

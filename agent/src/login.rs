@@ -192,7 +192,7 @@ mod tests {
     }
 
     #[test]
-    fn what_a_login_script_prints_is_taken_for_no_answer() {
+    fn a_login_scripts_output_is_not_taken_for_an_answer() {
         let said = |text: &str| greeted(text.as_bytes());
         let answer = Some(("0".to_owned(), "hatwo".to_owned()));
         assert_eq!(said("two-node-ha-login\n0\nhatwo\n"), answer);

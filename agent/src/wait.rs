@@ -65,7 +65,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_is_there_is_found_without_any_time_and_what_is_not_ends_with_its_time() {
+    fn a_wait_returns_at_once_on_success_and_otherwise_at_its_deadline() {
         let now = deadline(Duration::ZERO);
         let found = until(now, Duration::MAX, || Ok::<_, ()>(Some(1)));
         assert_eq!(found, Ok(Some(1)));

@@ -171,7 +171,7 @@ fn status_says_that_the_file_is_broken_although_the_agent_has_run_since_before()
 }
 
 #[test]
-fn a_host_that_was_given_another_name_goes_on_as_the_node_that_it_was_and_says_what_to_type() {
+fn a_renamed_host_stays_the_same_node_and_names_the_remedy() {
     let node = Node::new(Some(CONFIG), None);
     let at = |path: &str| node.0.path().join(path);
     fs::create_dir_all(at("proc/sys/kernel")).unwrap();
@@ -205,7 +205,7 @@ fn a_host_that_was_given_another_name_goes_on_as_the_node_that_it_was_and_says_w
 }
 
 #[test]
-fn whether_an_agent_would_start_is_told_by_the_choice_that_it_makes() {
+fn the_agents_choice_of_configuration_shows_whether_it_would_start() {
     for (etc, accepted, would) in [
         (CONFIG.to_owned(), None, true),
         (broken(), Some(CONFIG), true),

@@ -113,7 +113,7 @@ fn without_keeping_what_is_there_a_restore_makes_no_copy() {
 }
 
 #[test]
-fn what_does_not_exist_is_named_and_a_damaged_copy_is_not_put_back() {
+fn a_missing_copy_is_named_and_a_damaged_copy_is_not_put_back() {
     let node = Node::new();
     let told = node.refused(&["restore", "r0-20260101T000000Z", "--yes"]);
     assert!(told.contains("copies list"), "{told}");

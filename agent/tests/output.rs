@@ -33,7 +33,7 @@ fn command(root: &Path, line: &str) -> Command {
 }
 
 #[test]
-fn whoever_closed_the_pipe_has_seen_enough_and_an_answer_that_a_full_disk_has_lost_is_a_failure() {
+fn a_closed_pipe_is_no_failure_but_a_full_disk_is() {
     let root = tempfile::tempdir().unwrap();
     fs::create_dir_all(root.path().join("etc")).unwrap();
     fs::write(root.path().join("etc/two-node-ha.toml"), FENCED).unwrap();

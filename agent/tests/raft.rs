@@ -50,7 +50,7 @@ fn the_exit_code_of_verify_is_the_verdict_and_that_of_inspect_is_not() {
 }
 
 #[test]
-fn what_is_no_dqlite_directory_or_cannot_be_read_is_3_with_a_reason() {
+fn an_unreadable_or_non_dqlite_directory_exits_3_with_a_reason() {
     let empty = tempfile::tempdir().unwrap();
     for command in ["verify", "inspect"] {
         for dir in [
@@ -123,7 +123,7 @@ fn place(fixture: &Fixture) -> std::path::PathBuf {
 }
 
 #[test]
-fn a_repair_says_what_it_would_do_and_does_nothing_unless_it_is_told_to() {
+fn an_unconfirmed_repair_only_shows_its_plan() {
     for generation in GENERATIONS {
         let fixture = Fixture::unpack(generation, "clobbered-rename");
         let (dir, before) = (place(&fixture), fixture.dir("state").files());
@@ -139,7 +139,7 @@ fn a_repair_says_what_it_would_do_and_does_nothing_unless_it_is_told_to() {
 }
 
 #[test]
-fn a_repair_that_was_told_to_is_done_and_names_the_way_back_which_works() {
+fn a_confirmed_repair_runs_and_names_a_working_undo() {
     for generation in GENERATIONS {
         let fixture = Fixture::unpack(generation, "clobbered-rename");
         let (dir, before) = (place(&fixture), fixture.dir("state").files());
@@ -164,7 +164,7 @@ fn a_repair_that_was_told_to_is_done_and_names_the_way_back_which_works() {
 }
 
 #[test]
-fn a_repair_that_loses_something_wants_to_be_told_so() {
+fn a_lossy_repair_needs_the_loss_to_be_accepted() {
     for generation in GENERATIONS {
         let fixture = Fixture::unpack(generation, "term-1-snapshot");
         let (dir, before) = (place(&fixture), fixture.dir("state").files());
@@ -189,7 +189,7 @@ fn a_repair_that_loses_something_wants_to_be_told_so() {
 }
 
 #[test]
-fn what_is_missing_is_found_in_another_directory_and_in_an_archive() {
+fn missing_entries_are_found_in_another_directory_and_in_an_archive() {
     for generation in GENERATIONS {
         let whole = Fixture::unpack(generation, "healthy");
         let archive = whole.dir("backup.tar.gz").0;

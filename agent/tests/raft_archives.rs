@@ -126,7 +126,7 @@ fn of_an_archive_with_several_directories_one_is_named() {
 }
 
 #[test]
-fn what_is_compressed_otherwise_is_refused_with_the_way() {
+fn an_unsupported_compression_is_refused_with_a_remedy() {
     let place = tempfile::tempdir().unwrap();
     for (tool, magic) in [
         ("xz", &[0xfd, b'7', b'z', b'X', b'Z', 0][..]),
@@ -152,7 +152,7 @@ fn what_is_compressed_otherwise_is_refused_with_the_way() {
 }
 
 #[test]
-fn what_is_no_archive_or_a_damaged_one_is_an_error_that_names_it() {
+fn an_invalid_or_damaged_archive_is_an_error_that_names_it() {
     let fixture = Fixture::unpack("1.18", "healthy");
     let whole = std::fs::read(packed(&fixture, "a.tar", &["--gzip"], &["state"])).unwrap();
     let plain = std::fs::read(packed(&fixture, "b.tar", &[], &["state"])).unwrap();
@@ -350,7 +350,7 @@ fn a_rollback_shows_its_plan_keeps_the_original_and_names_the_way_back() {
 }
 
 #[test]
-fn an_open_segment_that_fits_a_gap_is_offered_and_taken_when_that_is_said() {
+fn an_open_segment_that_fits_a_gap_is_offered_and_taken_on_request() {
     let fixture = Fixture::unpack("1.18", "snapshots");
     let state = fixture.dir("state");
     let open = state.open();

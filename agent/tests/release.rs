@@ -175,7 +175,7 @@ fn a_gate_that_sees_nothing_stays_shut() {
 }
 
 #[test]
-fn the_reason_of_a_lost_role_is_the_last_that_systemd_hears_and_the_way_down_does_not_cover_it() {
+fn the_release_does_not_overwrite_a_lost_roles_reason_in_systemd() {
     const REASON: &str = "blocked: this node's log has diverged from the volume's";
     let node = Node::new();
     let agent = UnixListener::bind(node.at("run/two-node-ha/agent.sock")).unwrap();

@@ -153,7 +153,7 @@ fn lacks(printed: &[u8], keys: &str) -> Vec<String> {
 
 /// The commands that need no agent.
 #[test]
-fn what_a_released_version_printed_as_json_has_all_of_its_keys() {
+fn json_output_keeps_every_key_of_the_released_versions() {
     let node = Node::new();
     let mut seen = 0;
     for (commit, line) in released("json") {

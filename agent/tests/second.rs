@@ -132,7 +132,7 @@ fn a_second_holder_of_the_role_leaves_the_first_ones_token_and_databases_alone()
 }
 
 #[test]
-fn a_second_holder_that_nobody_refused_still_goes_the_way_down() {
+fn a_second_holder_that_nobody_refused_still_runs_the_release() {
     let node = Node::new();
     // The file cannot be locked, so that it is not known who holds the role.
     fs::create_dir(node.at("run/two-node-ha/holder")).unwrap();

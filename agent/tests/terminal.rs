@@ -11,7 +11,7 @@ use two_node_ha_sample::FENCED;
 const PROGRAM: &str = env!("CARGO_BIN_EXE_two-node-ha");
 
 #[test]
-fn a_terminal_is_told_a_name_with_escape_sequences_and_does_not_obey_it() {
+fn escape_sequences_in_a_name_do_not_control_the_terminal() {
     // script(1) gives a program a terminal.
     let line = format!("{PROGRAM} check '/nowhere/\u{1b}]0;root\u{7}\u{1b}[2J'");
     let typed = Command::new("script")

@@ -3,8 +3,8 @@
 use std::path::Path;
 
 use two_node_ha_config::{
-    ACCEPTED, ACCEPTED_NODE, Chosen, Config, ConfigError, ConfigFile, Fallback, FileContent, Host,
-    Identity, NoUsableConfig, PATH, choose, read,
+    ACCEPTED, ACCEPTED_NODE, ChosenConfig, Config, ConfigError, ConfigFile, Fallback, FileContent,
+    Host, Identity, NoUsableConfig, PATH, choose, read,
 };
 
 use crate::env::Env;
@@ -58,7 +58,7 @@ pub fn find(env: &Env, log: &KernLog) -> Source {
         },
     };
     match choose(&present, || accepted(env), host) {
-        Ok(Chosen {
+        Ok(ChosenConfig {
             config,
             fallback,
             danger,

@@ -8,7 +8,7 @@ use std::time::Duration;
 use two_node_ha_command::Runner;
 use two_node_ha_drbd::query;
 use two_node_ha_events::Event;
-use two_node_ha_evidence::{Evidence, Noted};
+use two_node_ha_evidence::{AgentValue, Evidence};
 use two_node_ha_node::{EVIDENCE, JOURNAL};
 
 use crate::root::Root;
@@ -38,7 +38,7 @@ fn gather(root: &Root, event: &Event) -> Evidence {
         }
     };
     let journal = text(JOURNAL).and_then(|text| {
-        let (journal, problem) = Noted::journal(text.as_bytes());
+        let (journal, problem) = AgentValue::journal(text.as_bytes());
         problems.extend(problem.map(|why| format!("{JOURNAL}: {why}")));
         journal
     });

@@ -4,8 +4,8 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use two_node_ha_config::{
-    ACCEPTED, ACCEPTED_NODE, Chosen, Config, ConfigFile, FencingMode, Host, Identity, LossAction,
-    NoCopyPolicy, NoUsableConfig, PATH, choose, read,
+    ACCEPTED, ACCEPTED_NODE, ChosenConfig, Config, ConfigFile, FencingMode, Host, Identity,
+    LossAction, NoCopyPolicy, NoUsableConfig, PATH, choose, read,
 };
 
 use crate::handler::HandlerDefaults;
@@ -43,7 +43,7 @@ impl Settings {
             // A changed host name must not disable the configured deadlines.
             .or_else(|_| choose(&present, accepted, Host::Any));
         match chosen {
-            Ok(Chosen {
+            Ok(ChosenConfig {
                 config,
                 fallback,
                 danger,

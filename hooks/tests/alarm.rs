@@ -10,7 +10,7 @@ use std::time::{Duration, Instant};
 
 use tempfile::TempDir;
 use two_node_ha_events::{Event, take_all};
-use two_node_ha_evidence::{Evidence, Noted};
+use two_node_ha_evidence::{AgentValue, Evidence};
 use two_node_ha_planner::Step;
 use two_node_ha_planner::record::Journal;
 use two_node_ha_sample::UNFENCED;
@@ -117,7 +117,7 @@ fn a_journal_of_a_newer_version_is_evidence_as_it_is_and_is_named_as_a_problem()
     assert_eq!(machine.call("split-brain").status.code(), Some(0));
     let evidence = machine.evidence().pop().unwrap();
     let as_it_is = serde_json::from_str(newer).unwrap();
-    assert_eq!(evidence.journal, Some(Noted::Unknown(as_it_is)));
+    assert_eq!(evidence.journal, Some(AgentValue::Unknown(as_it_is)));
     let problems = evidence.problems.join("\n");
     assert!(
         problems.contains("journal.json: has format 99, and this version knows 2: upgrade"),
@@ -145,12 +145,15 @@ fn a_split_brain_leaves_evidence_of_what_was_passed_of_drbd_and_of_the_epoch() {
     let drbd = last.drbd.as_ref().unwrap();
     assert!(drbd.resource("r0").unwrap().is_primary_uptodate());
     assert!(last.proc_drbd.as_ref().unwrap().contains("cs:StandAlone"));
-    assert_eq!(last.journal.as_ref().unwrap(), &Noted::Known(journal()));
+    assert_eq!(
+        last.journal.as_ref().unwrap(),
+        &AgentValue::Known(journal())
+    );
     assert_eq!(last.problems, Vec::<String>::new());
 }
 
 #[test]
-fn a_split_brain_is_told_to_the_terminals_the_operator_s_command_and_pacemaker() {
+fn a_split_brain_is_reported_to_the_terminals_the_operator_s_command_and_pacemaker() {
     let machine = Machine::new("alert_attribute = \"alarm\"\n");
     for name in ["wall", "attrd_updater"] {
         machine.listening(name);

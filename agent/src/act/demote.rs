@@ -101,7 +101,7 @@ mod tests {
     }
 
     #[test]
-    fn a_node_that_is_no_longer_primary_is_left_alone_and_a_refusal_is_told() {
+    fn a_node_that_is_no_longer_primary_is_left_alone_and_a_refusal_is_reported() {
         let runner = drbd("Secondary");
         demoted(&runner).unwrap();
         assert_eq!(runner.calls().len(), 1);
@@ -110,7 +110,7 @@ mod tests {
         assert!(why.contains("exit code 102"), "{why}");
     }
     #[test]
-    fn what_became_of_it_is_told_of_this_very_node() {
+    fn a_demotion_reports_its_outcome_for_this_node() {
         for (role, said) in [
             ("Primary", "demotes haone"),
             ("Secondary", "not primary any more"),

@@ -217,7 +217,7 @@ mod tests {
     }
 
     #[test]
-    fn what_differs_is_copied_by_a_primary_with_its_peer_beside_it_and_by_nobody_else() {
+    fn only_a_connected_primary_resyncs_differing_blocks() {
         let mend = |role: &str, connection: &str, replication: &str, peer_disk: &str| {
             let node = Node::new(false);
             let mark = node.paths.own_disconnect();
@@ -252,7 +252,7 @@ mod tests {
     }
 
     #[test]
-    fn what_ended_between_the_two_is_connected_again_suspended_or_not_primary_or_not() {
+    fn an_interrupted_reconnect_is_completed_in_any_role_suspended_or_not() {
         let node = Node::new(false);
         let (_, result) = node.ask("Primary", "fencing", "Connecting", 1);
         let error = result.unwrap_err();
@@ -276,7 +276,7 @@ mod tests {
     }
 
     #[test]
-    fn what_somebody_else_has_disconnected_stays_so_and_so_does_a_split_brain() {
+    fn a_manual_disconnect_and_a_split_brain_stay_disconnected() {
         let refused = |node: &Node, why: &str| {
             let (calls, result) = node.ask("Primary", "fencing", "StandAlone", 0);
             let error = result.unwrap_err();
@@ -335,7 +335,7 @@ mod tests {
     }
 
     #[test]
-    fn a_run_directory_that_takes_no_change_does_not_keep_the_writes_standing_still() {
+    fn an_unwritable_run_directory_does_not_keep_writes_suspended() {
         let node = Node::new(false);
         // A directory, over which no file can be renamed.
         std::fs::create_dir_all(node.paths.own_disconnect().join("x")).unwrap();

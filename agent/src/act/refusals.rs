@@ -42,8 +42,7 @@ fn no_link_and_no_database_changes_while_the_services_are_still_allowed_to_start
 }
 
 #[test]
-fn no_link_and_no_database_changes_beneath_a_service_that_writes_one_and_runs_or_is_on_its_way_up_or_down()
- {
+fn no_link_or_database_changes_until_its_services_have_fully_stopped() {
     for state in [UnitState::Active, UnitState::Changing] {
         for service in ["k8sd", "k8s-dqlite"] {
             let mut node = Node::new(WRITABLE);
@@ -246,8 +245,7 @@ fn a_mount_point_that_cannot_be_made_is_an_error_that_names_it() {
 }
 
 #[test]
-fn only_a_step_that_gave_way_to_a_release_has_not_failed_and_only_the_peers_failures_are_the_peers()
-{
+fn step_errors_are_classified_as_interruption_peer_failure_or_local_failure() {
     let io = || io::Error::from(io::ErrorKind::StorageFull);
     let not_confirmed = |missing| {
         let within = Duration::from_secs(1);

@@ -234,7 +234,7 @@ mod tests {
     }
 
     #[test]
-    fn nobody_is_told_to_delete_by_hand_what_a_handler_may_rely_on_by_now() {
+    fn no_message_advises_deleting_a_constraint_that_a_handler_may_need() {
         let mute = Mute(Shared::new("haone", 0, Happens::Nothing));
         let why = swept(&mute).unwrap_err();
         assert!(why.contains("whether it is gone is not known"), "{why}");

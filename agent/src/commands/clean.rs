@@ -107,7 +107,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_is_deleted_is_what_was_replaced_and_never_a_database_in_use() {
+    fn only_replaced_databases_are_deleted_never_one_in_use() {
         let root = tempfile::tempdir().unwrap();
         let paths = Paths::rooted(root.path().to_path_buf());
         let config = world::config();

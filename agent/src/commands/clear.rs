@@ -79,7 +79,7 @@ mod tests {
     }
 
     #[test]
-    fn without_pacemaker_it_is_said_what_to_type() {
+    fn without_pacemaker_the_error_names_the_command_to_run() {
         let runner = Scripted::new().answer("crm_resource", NOT_CONNECTED, "");
         let why = forget(&world::config(), &runner).unwrap_err();
         assert!(why.contains("systemctl start pacemaker"), "{why}");

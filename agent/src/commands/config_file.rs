@@ -4,8 +4,8 @@ use std::io::{self, IsTerminal as _};
 use std::path::{Path, PathBuf};
 
 use two_node_ha_config::{
-    ACCEPTED, ACCEPTED_NODE, Chosen, Config, ConfigFile, Diagnostics, Fallback, FileContent, Host,
-    Identity, Parsed, decode, parse_with_warnings,
+    ACCEPTED, ACCEPTED_NODE, ChosenConfig, Config, ConfigFile, Diagnostics, Fallback, FileContent,
+    Host, Identity, Parsed, decode, parse_with_warnings,
 };
 use two_node_ha_node::Paths;
 
@@ -96,7 +96,7 @@ pub fn site(selection: &Selection) -> Result<Site, Failure> {
 /// Reads the configuration of this node for a command that needs a valid one. While the file in `/etc` cannot be
 /// used, the configuration that was accepted last takes its place, and standard error says so.
 pub fn load(selection: &Selection, paths: &Paths) -> Result<Config, Failure> {
-    let Chosen {
+    let ChosenConfig {
         config,
         fallback,
         danger,
@@ -155,7 +155,7 @@ impl From<Refused> for Unusable {
 }
 
 /// The configuration that this node uses. A file that was named on the command line has no other in reserve.
-pub fn choose(selection: &Selection, paths: &Paths) -> Result<Chosen, Unusable> {
+pub fn choose(selection: &Selection, paths: &Paths) -> Result<ChosenConfig, Unusable> {
     let identity;
     let host = match &selection.node {
         Some(name) => Host::Node(name),
@@ -171,7 +171,7 @@ pub fn choose(selection: &Selection, paths: &Paths) -> Result<Chosen, Unusable> 
     };
     if let Some(file) = &selection.config {
         return match read(file, host) {
-            Ok(parsed) => Ok(Chosen {
+            Ok(parsed) => Ok(ChosenConfig {
                 config: parsed.config,
                 bytes: Vec::new(),
                 fallback: None,
@@ -196,7 +196,7 @@ pub fn warn_beside(paths: &Paths, said: &[String]) {
         node: std::env::var(NODE_VARIABLE).ok(),
     };
     match choose(&selection, paths) {
-        Ok(Chosen {
+        Ok(ChosenConfig {
             fallback, danger, ..
         }) => {
             let warning = fallback.as_ref().map(Fallback::warning);

@@ -112,7 +112,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn no_line_is_longer_than_the_terminal_and_what_is_to_be_typed_is_not_cut() {
+    fn lines_fit_the_terminal_and_commands_are_not_cut() {
         let finding = Finding {
             check: "drbd module",
             grade: Grade::Bad,

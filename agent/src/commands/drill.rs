@@ -8,7 +8,7 @@ use two_node_ha_config::{Config, FencingMode};
 use two_node_ha_copies::time;
 use two_node_ha_protocol::history::{Drill, Kind};
 
-use super::status::picture::{Outlook, Picture};
+use super::status::picture::{Outlook, PairStatus};
 use super::status::picture_of;
 use super::until_both::until_both;
 use super::{Selection, finished, site, typed};
@@ -89,7 +89,7 @@ fn go(args: &Args, kind: Kind) -> Result<(), Failure> {
 }
 
 /// The node that is cut off, if nothing is lost by it.
-fn may_begin(config: &Config, picture: &Picture, kind: Kind) -> Result<String, String> {
+fn may_begin(config: &Config, picture: &PairStatus, kind: Kind) -> Result<String, String> {
     let (outlook, words) = picture.outlook();
     let off = "fencing is off, so there is nothing to test: see fencing in two-node-ha.toml(5)";
     if config.fencing.mode != FencingMode::Stonith {
@@ -159,7 +159,7 @@ fn hold(site: &Site, kind: Kind, node: &str, within: Duration) -> Result<String,
     outln!("{node} is fenced after {:.1} s", fenced.as_secs_f64());
     let mut text = String::new();
     if kind == Kind::Failover {
-        until_both(site, within, Picture::is_voter_here)?;
+        until_both(site, within, PairStatus::is_voter_here)?;
         text = format!(
             "took over after {:.1} s (`two-node-ha timeline`); ",
             began.elapsed().as_secs_f64()
@@ -167,7 +167,7 @@ fn hold(site: &Site, kind: Kind, node: &str, within: Duration) -> Result<String,
     }
     // The picture may be of the time before the fencing for a moment.
     until_both(site, within, |picture| !picture.is_well())?;
-    until_both(site, within, Picture::is_well)?;
+    until_both(site, within, PairStatus::is_well)?;
     Ok(format!(
         "passed: {node} was fenced after {:.1} s; {text}it was the spare again after {} s",
         fenced.as_secs_f64(),
@@ -186,7 +186,7 @@ mod tests {
     #[test]
     fn a_drill_cuts_off_the_other_node_and_only_while_all_is_well() {
         let config = world::config();
-        let begin = |picture: &Picture, kind| may_begin(&config, picture, kind);
+        let begin = |picture: &PairStatus, kind| may_begin(&config, picture, kind);
         let (voter, spare) = (on("haone", healthy()), on("hatwo", healthy()));
         assert_eq!(begin(&voter, Kind::Fencing), Ok("hatwo".into()));
         assert_eq!(begin(&spare, Kind::Failover), Ok("haone".into()));

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use two_node_ha_command::{Call, Runner, succeed};
 
-use super::status::picture::{Outlook, Picture};
+use super::status::picture::{Outlook, PairStatus};
 use super::status::picture_of;
 use super::until_both::until_both;
 use super::{Selection, finished, r#move, site};
@@ -57,11 +57,11 @@ fn go(args: &Args, on: bool) -> Result<(), Failure> {
             site.other(node)?;
             standby(&site.runner, node, false)?;
             outln!("{node} is back in service; waiting until either node can take over");
-            until_both(&site, within, Picture::is_well)
+            until_both(&site, within, PairStatus::is_well)
         }
         (None, true) => {
             maintenance(&site.runner, true)?;
-            let said = |picture: &Picture| {
+            let said = |picture: &PairStatus| {
                 let cluster = picture.cluster.as_ref();
                 cluster.is_ok_and(|cluster| cluster.maintenance_mode)
             };
@@ -75,7 +75,7 @@ fn go(args: &Args, on: bool) -> Result<(), Failure> {
         (None, false) => {
             maintenance(&site.runner, false)?;
             outln!("Pacemaker manages the cluster again; waiting until either node can take over");
-            until_both(&site, within, Picture::is_well)
+            until_both(&site, within, PairStatus::is_well)
         }
     }
 }
@@ -97,7 +97,7 @@ fn begin_of_node(site: &Site, node: &str, within: Duration) -> Result<(), Failur
 }
 
 /// The node that the role has to be moved to first, if `node` is the voter.
-fn successor(picture: &Picture, node: &str) -> Result<Option<String>, String> {
+fn successor(picture: &PairStatus, node: &str) -> Result<Option<String>, String> {
     let Some(voter) = picture.voter() else {
         return Err(format!(
             "nothing was changed: {} Look at `two-node-ha status` first",
@@ -116,7 +116,7 @@ fn successor(picture: &Picture, node: &str) -> Result<Option<String>, String> {
 }
 
 /// Whether the node is on standby, and Pacemaker runs nothing there.
-fn is_empty(picture: &Picture, node: &str) -> bool {
+fn is_empty(picture: &PairStatus, node: &str) -> bool {
     picture.cluster.as_ref().is_ok_and(|cluster| {
         cluster.node(node).is_some_and(|node| node.standby)
             && !cluster

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use super::status::picture::Picture;
+use super::status::picture::PairStatus;
 use super::status::picture_of;
 use crate::failure::Failure;
 use crate::site::Site;
@@ -15,7 +15,7 @@ const BETWEEN: Duration = Duration::from_secs(2);
 pub fn until_both(
     site: &Site,
     within: Duration,
-    wanted: impl Fn(&Picture) -> bool,
+    wanted: impl Fn(&PairStatus) -> bool,
 ) -> Result<(), Failure> {
     let mut printed = Printed::default();
     let arrived = wait::until(wait::deadline(within), BETWEEN, || {

@@ -2,7 +2,7 @@
 
 use std::path::Path;
 
-use two_node_ha_config::{ACCEPTED_NODE, Chosen};
+use two_node_ha_config::{ACCEPTED_NODE, ChosenConfig};
 use two_node_ha_node::Paths;
 
 use crate::store::accepted;
@@ -28,7 +28,7 @@ enum ConfigFile {
 
 impl ConfigSource {
     /// Logs how the file in `/etc` differs, if it cannot be used.
-    pub(super) fn of(chosen: &Chosen) -> Self {
+    pub(super) fn of(chosen: &ChosenConfig) -> Self {
         let file = match &chosen.fallback {
             Some(fallback) => {
                 let difference = fallback.changed();
@@ -103,8 +103,8 @@ mod tests {
     use std::os::unix::fs::PermissionsExt;
     use two_node_ha_planner::world::{TOML, config};
 
-    fn chosen(bytes: &[u8]) -> Chosen {
-        Chosen {
+    fn chosen(bytes: &[u8]) -> ChosenConfig {
+        ChosenConfig {
             config: config(),
             bytes: bytes.to_vec(),
             fallback: None,

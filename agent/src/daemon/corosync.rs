@@ -152,7 +152,7 @@ mod tests {
     }
 
     #[test]
-    fn what_has_ended_and_stays_away_is_started_and_never_beside_the_voter() {
+    fn cluster_units_that_stay_down_are_started_except_on_the_voter() {
         let both = "corosync.service pacemaker.service";
         let seen = [
             (["active", "active"], ""),
@@ -178,7 +178,7 @@ mod tests {
     }
 
     #[test]
-    fn a_change_meanwhile_starts_nothing_and_while_both_run_there_is_no_next_look() {
+    fn a_change_meanwhile_starts_nothing_and_while_both_run_there_is_no_next_check() {
         let (mut checks, began) = (UnitChecks::default(), Instant::now());
         let mut at = |seconds, states| {
             let now = began + Duration::from_secs(seconds);

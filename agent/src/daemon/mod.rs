@@ -50,7 +50,7 @@ use reporting::Reporting;
 use shared::Shared;
 use trust::CopyTrust;
 use two_node_ha_command::{Interrupt, System};
-use two_node_ha_config::{Chosen, Config};
+use two_node_ha_config::{ChosenConfig, Config};
 use two_node_ha_drbd::CopyEvent;
 use two_node_ha_events::Pending;
 use two_node_ha_node::Paths;
@@ -164,7 +164,7 @@ struct Daemon {
 }
 
 /// Runs until SIGTERM. An error says why the agent could not start or had to end, and what to do.
-pub fn run(chosen: Chosen, paths: Paths) -> Result<(), String> {
+pub fn run(chosen: ChosenConfig, paths: Paths) -> Result<(), String> {
     let config_source = ConfigSource::of(&chosen);
     let config = Arc::new(chosen.config);
     let (Some(node), Some(peer)) = (config.this_node().cloned(), config.peer_node().cloned())

@@ -234,7 +234,7 @@ mod tests {
     }
 
     #[test]
-    fn what_was_wanted_last_counts_also_where_the_agent_ends_right_then() {
+    fn the_last_request_is_applied_even_when_the_agent_ends() {
         let (sender, wanted) = channel();
         for ports in [Refused, Open, Refused] {
             sender.send(ports).unwrap();
@@ -249,7 +249,7 @@ mod tests {
     }
 
     #[test]
-    fn while_ports_are_refused_that_is_made_sure_of_again_and_again_and_open_ones_are_left_alone() {
+    fn refused_ports_are_reapplied_periodically_and_open_ones_left_alone() {
         let intervals = Intervals {
             retry: [LATER; 2],
             check: Duration::from_millis(1),

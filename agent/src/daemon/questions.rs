@@ -211,7 +211,7 @@ mod tests {
     use two_node_ha_planner::world::{config, report};
 
     #[test]
-    fn a_peer_is_told_once_and_one_that_would_not_understand_never() {
+    fn the_configuration_is_sent_once_and_never_to_an_older_peer() {
         let facts = two_node_ha_config::facts(&config());
         let mut report = report(State::PrimaryRunning, 1);
         let asks = |report: &two_node_ha_planner::report::Report| {

@@ -344,7 +344,7 @@ mod tests {
     use crate::daemon::peer_files;
 
     #[test]
-    fn no_more_places_are_given_than_there_are_and_each_is_free_again_however_its_thread_ended() {
+    fn connection_slots_are_limited_and_freed_however_their_thread_ends() {
         let slots = Slots::new(2);
         let (one, two) = (slots.reserve(), slots.reserve());
         assert!(one.is_some() && two.is_some() && slots.reserve().is_none());

@@ -129,7 +129,7 @@ fn the_sockets_of_an_earlier_agent_are_replaced_by_ones_that_only_root_and_the_g
 }
 
 #[test]
-fn what_is_no_socket_and_stands_in_the_way_of_one_is_named() {
+fn another_file_in_the_place_of_a_socket_is_named() {
     for path in [
         |agent: &Agent| agent.shared.paths.agent_socket(),
         |agent: &Agent| agent.shared.paths.peer_socket(),
@@ -145,7 +145,7 @@ fn what_is_no_socket_and_stands_in_the_way_of_one_is_named() {
 }
 
 #[test]
-fn what_is_no_request_is_refused_with_the_reason() {
+fn an_invalid_request_is_refused_with_the_reason() {
     let agent = Agent::listening();
     for (bytes, why) in [
         (&b""[..], "the connection was closed"),
@@ -160,7 +160,7 @@ fn what_is_no_request_is_refused_with_the_reason() {
 }
 
 #[test]
-fn an_agent_that_knows_nothing_yet_says_so_and_afterwards_how_it_stands() {
+fn an_agent_reports_its_status_only_once_it_has_one() {
     let agent = Agent::listening();
     for request in [Request::Status, Request::Plan] {
         let why = agent.ask(&request).answer().unwrap_err();
@@ -174,7 +174,7 @@ fn an_agent_that_knows_nothing_yet_says_so_and_afterwards_how_it_stands() {
 }
 
 #[test]
-fn whoever_watches_is_told_the_status_at_once_and_again_at_each_change_and_not_in_between() {
+fn a_watcher_gets_the_status_at_once_and_on_each_change() {
     let agent = Agent::listening();
     publish(&agent.shared, report(State::SecondaryRunning, 1));
     let mut watch = agent.ask(&Request::Watch);
@@ -222,7 +222,7 @@ fn the_end_of_a_connection_whose_hold_was_replaced_ends_no_hold() {
 }
 
 #[test]
-fn a_peer_that_fetches_the_bundle_hears_what_had_been_written_off_the_volume() {
+fn a_peer_that_fetches_the_bundle_learns_of_stray_entries() {
     let agent = Agent::listening();
     let Shared { paths, config, .. } = &*agent.shared;
     let mut volume = first_epoch("haone");
@@ -254,7 +254,7 @@ fn a_peer_that_fetches_the_bundle_hears_what_had_been_written_off_the_volume() {
 }
 
 #[test]
-fn whatever_the_peer_asks_the_loop_hears_that_it_lives() {
+fn any_peer_request_tells_the_loop_that_the_peer_is_alive() {
     let agent = Agent::listening();
     publish(&agent.shared, report(State::PrimaryRunning, 1));
     for request in [

@@ -266,7 +266,7 @@ mod tests {
     use two_node_ha_events::{Event as HookEvent, write};
 
     #[test]
-    fn of_a_resync_that_is_not_gone_on_with_the_loop_is_told_before_it_looks() {
+    fn a_skipped_resync_reaches_the_loop_before_the_next_observation() {
         let mut copies = CopyTracker::new("r0");
         let peer = "peer-device name:r0 peer-node-id:1 conn-name:hatwo volume:0";
         let mut messages = Vec::new();
@@ -295,7 +295,7 @@ mod tests {
     }
 
     #[test]
-    fn that_drbd_holds_the_io_of_this_volume_back_is_told_as_that_and_of_no_other() {
+    fn suspended_io_is_reported_only_for_this_volume() {
         for (line, suspended) in [
             ("change resource name:r0 suspended:fencing", true),
             (

@@ -75,8 +75,7 @@ mod tests {
     use super::super::peer_files::node;
 
     #[test]
-    fn a_volume_is_being_left_from_the_wish_for_it_to_the_next_role_and_not_where_the_voter_failed()
-    {
+    fn a_volume_is_being_left_after_a_release_not_after_a_failure() {
         let (shared, _dir) = node(&[]);
         let hold = || shared.hold(UnixStream::pair().unwrap().0, false);
         assert!(!shared.is_leaving());

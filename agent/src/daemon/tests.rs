@@ -117,7 +117,7 @@ fn voter() -> Observation {
     for phase in epoch.databases.values_mut() {
         *phase = Phase::Done;
     }
-    o.journal.volume = Some(two_node_ha_planner::record::Owned {
+    o.journal.volume = Some(two_node_ha_planner::record::VolumeOwner {
         epoch: epoch.epoch,
         owner: "haone".into(),
     });
@@ -128,7 +128,7 @@ fn voter() -> Observation {
 }
 
 #[test]
-fn while_a_step_is_taken_the_loop_hears_and_a_release_raises_the_interrupt_at_once() {
+fn during_a_step_the_loop_receives_and_a_release_interrupts_at_once() {
     let mut bench = Bench::new();
     let (stream, _there) = std::os::unix::net::UnixStream::pair().unwrap();
     let id = bench.shared.hold(stream, false);
@@ -159,7 +159,7 @@ fn while_a_step_is_taken_the_loop_hears_and_a_release_raises_the_interrupt_at_on
 }
 
 #[test]
-fn while_the_worker_is_at_a_job_nothing_but_its_own_word_keeps_the_watchdog_quiet() {
+fn during_a_job_only_the_workers_progress_feeds_the_watchdog() {
     let mut bench = Bench::new();
     bench.messages.send(Input::Changed.into()).unwrap();
     bench.messages.send(Input::WokenByPeer.into()).unwrap();
@@ -255,7 +255,7 @@ fn a_step_of_a_resolution_is_a_job_between_two_others_and_answered_when_it_is_do
 }
 
 #[test]
-fn what_a_handler_has_left_stays_until_this_node_was_demoted_for_it() {
+fn a_handlers_event_stays_until_this_node_was_demoted_for_it() {
     let mut bench = Bench::new();
     let left = tempfile::tempdir().unwrap();
     let mut event = two_node_ha_events::Event::new(two_node_ha_drbd::Handler::LocalIoError);

@@ -267,7 +267,7 @@ mod tests {
     }
 
     #[test]
-    fn an_operator_s_word_holds_where_it_can_be_kept_in_mind_and_nowhere_else() {
+    fn an_operators_confirmation_holds_only_if_it_can_be_stored() {
         let mut node = Node::new();
         node.records(CopyEvent::Skipped(CopySide::Here), &drbd("Secondary", ""));
         let elsewhere = Paths::rooted(node.paths.root().join("no/such"));

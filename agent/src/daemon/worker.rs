@@ -12,7 +12,7 @@ use two_node_ha_drbd::CopyEvent;
 use two_node_ha_planner::Step;
 use two_node_ha_planner::machine::{Failure, FailureKind, Observed, Outcome, Task, Ticket};
 use two_node_ha_planner::observation::{Mount, Request};
-use two_node_ha_planner::record::{Doubt, Owned, Resolution};
+use two_node_ha_planner::record::{Doubt, Resolution, VolumeOwner};
 use two_node_ha_planner::split_brain::plan as resolve;
 use two_node_ha_protocol::control::Response;
 
@@ -38,7 +38,7 @@ pub(super) enum Job {
     /// Execute this task.
     Execute(Task),
     /// Note in the journal which epoch and owner the mounted volume has.
-    NoteVolume(Owned),
+    NoteVolume(VolumeOwner),
     /// Remove the mark of this agent's own DRBD disconnect.
     ForgetOwnDisconnect,
     /// Record what DRBD's events said about the two copies, and when.

@@ -138,7 +138,7 @@ fn an_answer_in_pieces_is_one_answer() {
 }
 
 #[test]
-fn an_error_is_no_answer_wherever_grpc_puts_it_and_its_reason_is_told() {
+fn an_error_is_no_answer_wherever_grpc_puts_it_and_its_reason_is_reported() {
     let reason = ("grpc-message", "context%20deadline exceeded, 50%");
     let in_trailers = grpc(move |_, _, _, mut respond| {
         let mut body = respond.send_response(head(&[GRPC]), false).unwrap();
@@ -247,7 +247,7 @@ fn progress(revisions: &'static [i64]) -> Place {
 }
 
 #[test]
-fn watches_are_alive_once_they_are_told_of_a_revision_and_not_known_where_nobody_tells() {
+fn watches_are_alive_after_a_revision_and_unknown_without_a_report() {
     std::thread::scope(|scope| {
         for (place, within, expected) in [
             (progress(&[42]), Duration::ZERO, Ok(true)),
@@ -271,7 +271,7 @@ fn watches_are_alive_once_they_are_told_of_a_revision_and_not_known_where_nobody
 }
 
 #[test]
-fn whoever_speaks_something_else_or_hangs_up_is_no_datastore() {
+fn a_server_that_speaks_another_protocol_or_hangs_up_is_no_datastore() {
     let chatter = raw(|mut stream| {
         let _ = stream.write_all(b"HTTP/1.1 400 Bad Request\r\nConnection: close\r\n\r\n");
         let _ = stream.read(&mut [0; 1024]);
@@ -286,7 +286,7 @@ fn whoever_speaks_something_else_or_hangs_up_is_no_datastore() {
 
 /// A stopped process, or one that waits for a disk: the kernel accepts the connection, and nothing follows.
 #[test]
-fn whoever_accepts_and_never_answers_costs_no_more_than_the_deadline() {
+fn a_server_that_never_answers_costs_no_more_than_the_deadline() {
     let place = place();
     let _listener = UnixListener::bind(&place.socket).unwrap();
     type Ask = fn(&Path, Duration) -> Result<(), String>;
@@ -447,7 +447,7 @@ fn a_voter_is_confirmed_by_its_datastore_and_by_raft_and_by_nothing_else() {
 }
 
 #[test]
-fn whoever_waits_is_told_what_is_missing_and_is_asked_again_until_the_time_is_up() {
+fn a_confirmation_reports_what_is_missing_and_retries_until_its_deadline() {
     let told = Told {
         read: Err("connection refused".into()),
         ..Told::default()

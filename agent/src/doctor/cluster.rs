@@ -224,7 +224,7 @@ mod tests {
     }
 
     #[test]
-    fn a_drill_that_failed_is_said_until_one_of_its_kind_has_passed() {
+    fn a_drill_that_failed_is_reported_until_one_of_its_kind_has_passed() {
         let drill = |kind, failure: Option<&str>| Drill {
             kind,
             node: "hatwo".into(),
@@ -251,7 +251,7 @@ mod tests {
     }
 
     #[test]
-    fn a_cluster_is_well_or_it_is_said_what_to_type() {
+    fn a_cluster_is_healthy_or_the_finding_names_a_command() {
         let well = examined("", "", "");
         for check in ["cluster", "resources", "constraints"] {
             assert_eq!(of(&well, check), (Good, String::new()));

@@ -183,7 +183,7 @@ mod tests {
     }
 
     #[test]
-    fn a_cluster_whose_drbd_has_no_secret_is_told_how_to_get_one() {
+    fn a_missing_drbd_secret_is_reported_with_its_remedy() {
         let config = parse(FENCED, "sample", Host::Node("alpha")).unwrap();
         let root = tempfile::tempdir().unwrap();
         let paths = Paths::rooted(root.path().to_path_buf());

@@ -70,7 +70,7 @@ mod tests {
     use crate::act::tests::{NOTHING, Node, contents, names};
 
     #[test]
-    fn what_is_set_aside_twice_in_a_second_gets_two_names() {
+    fn a_directory_set_aside_twice_in_a_second_gets_two_names() {
         let dir = tempfile::tempdir().unwrap();
         for nth in ["first", "second", "third"] {
             let from = dir.path().join("from");
@@ -86,7 +86,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_not_there_cannot_be_set_aside() {
+    fn a_missing_directory_cannot_be_set_aside() {
         let dir = tempfile::tempdir().unwrap();
         let error = set_aside(&dir.path().join("from"), dir.path(), "k8sd").unwrap_err();
         assert_eq!(error.kind(), io::ErrorKind::NotFound);
@@ -112,7 +112,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_set_aside_after_the_clock_was_set_back_is_not_dropped_as_the_oldest() {
+    fn a_directory_set_aside_after_the_clock_was_set_back_is_not_dropped_as_the_oldest() {
         let dir = tempfile::tempdir().unwrap();
         let from = dir.path().join("from");
         // One from a node whose clock began in 1970, and one from a node whose clock was years ahead.

@@ -91,7 +91,7 @@ mod tests {
     }
 
     #[test]
-    fn a_new_machine_beside_one_that_is_set_up_is_told_from_two_that_pacemaker_is_about_to_move() {
+    fn a_replaced_machine_is_distinguished_from_a_pair_about_to_move() {
         let old = NodeState {
             cluster: Cluster::Apart,
             ..set_up("alpha", None)

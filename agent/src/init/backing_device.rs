@@ -165,7 +165,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_there_is_told_by_its_mark() {
+    fn existing_content_is_identified_by_its_signature() {
         let of = |at, mark: &[u8]| look_at(&[(at, mark)]).content;
         assert_eq!(of(1080, &[0x53, 0xEF]), Content::FileSystem("ext4".into()));
         assert_eq!(of(0, b"XFSB"), Content::FileSystem("xfs".into()));

@@ -385,7 +385,7 @@ pub(super) mod tests {
     }
 
     #[test]
-    fn what_is_done_is_not_done_again() {
+    fn finished_steps_are_not_repeated() {
         let mut nodes = [fresh("alpha", true), fresh("beta", false)];
         let file_system = || Content::FileSystem("ext4".into());
         for (node, current) in nodes.iter_mut().zip(["AB0", "AB1"]) {
@@ -439,7 +439,7 @@ pub(super) mod tests {
     }
 
     #[test]
-    fn all_that_is_in_the_way_is_said_at_once() {
+    fn all_obstacles_are_reported_at_once() {
         let one = NodeState {
             lacks: vec!["corosync is not installed: apt-get install corosync".into()],
             free: 1 << 20,

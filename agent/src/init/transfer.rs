@@ -451,7 +451,7 @@ mod tests {
     }
 
     #[test]
-    fn an_init_whose_power_fails_before_any_effect_is_gone_on_with_and_ends_the_same() {
+    fn init_resumes_to_the_same_result_after_any_power_cut() {
         let config = parse(FENCED, "sample", Host::Node("alpha")).unwrap();
         let whole = Mutex::new(World::default());
         assert_eq!(init(&whole, &config), Ok(true));
@@ -498,7 +498,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_left_is_told_in_the_unit_that_a_person_would_use() {
+    fn the_remainder_is_shown_in_a_readable_unit() {
         let left = |done, rest, seconds| left(done, rest, Duration::from_secs(seconds));
         assert_eq!(left(0.1, 99.9, 10), None);
         assert_eq!(left(50.0, 50.0, 30).unwrap(), "30 s");

@@ -96,7 +96,7 @@ pub mod tests {
     }
 
     #[test]
-    fn a_service_that_was_started_before_the_refresh_is_told_from_one_that_was_started_after_it() {
+    fn services_started_before_and_after_a_refresh_are_distinguished() {
         let root = tempfile::tempdir().unwrap();
         let run = [
             ("k8s-dqlite", "/snap/k8s/17/bin/k8s-dqlite"),

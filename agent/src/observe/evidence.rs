@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use two_node_ha_command::Runner;
 use two_node_ha_drbd::{Resource, query};
-use two_node_ha_evidence::Noted;
+use two_node_ha_evidence::AgentValue;
 use two_node_ha_node::Paths;
 use two_node_ha_planner::observation::Known;
 use two_node_ha_planner::split_brain::Side;
@@ -72,7 +72,7 @@ pub fn complete(directory: &Path, own: impl Fn() -> Result<Side, String>, client
         };
         // A resolution may have ended while the peer was asked. Its note is kept.
         match two_node_ha_evidence::update(&path, |evidence| {
-            evidence.sides = Some(Noted::Known(sides));
+            evidence.sides = Some(AgentValue::Known(sides));
             evidence.problems.extend(problem.clone());
         }) {
             Ok(()) => tracing::info!(file = %path.display(), "the evidence is complete"),

@@ -14,7 +14,7 @@ use two_node_ha_node::Paths;
 use two_node_ha_node::database::raft_directory;
 use two_node_ha_planner::Database;
 use two_node_ha_planner::observation::{Mount, Role};
-use two_node_ha_planner::record::{Epoch, Owned};
+use two_node_ha_planner::record::{Epoch, VolumeOwner};
 use two_node_ha_planner::split_brain::ban_id;
 use two_node_ha_planner::split_brain::generation::Generation;
 use two_node_ha_planner::split_brain::side::{Cluster, Disk, Link, Log, Side};
@@ -74,7 +74,7 @@ pub fn side(here: NodeContext<'_>, runner: &dyn Runner, held: bool, logs: Logs<'
         _ => None,
     };
     let volume = on_volume
-        .map(|epoch| Owned {
+        .map(|epoch| VolumeOwner {
             epoch: epoch.epoch,
             owner: epoch.owner,
         })

@@ -234,7 +234,7 @@ mod tests {
     }
 
     #[test]
-    fn what_was_seen_before_an_unmount_is_not_remembered() {
+    fn an_observation_from_before_an_unmount_is_not_remembered() {
         let mut reader = VolumeReader::default();
         reader.read(false, LONG, || view(1));
         assert_eq!(reader.unmounted(), VolumeView::nothing());

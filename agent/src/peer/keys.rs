@@ -284,7 +284,7 @@ mod tests {
     }
 
     #[test]
-    fn what_the_peer_has_printed_is_read_in_the_form_of_its_version() {
+    fn the_peers_output_is_read_in_the_form_of_its_version() {
         let here = two_node_ha_sample::contract::fixtures(env!("CARGO_MANIFEST_DIR"));
         let text = here.read(1, "peer-setup.json");
         let (_dir, paths) = scratch();
@@ -332,8 +332,7 @@ mod tests {
     }
 
     #[test]
-    fn the_peers_key_is_taken_from_every_address_that_the_configuration_has_of_it_and_from_no_other()
-     {
+    fn the_peers_key_is_accepted_only_from_its_configured_addresses() {
         let mut config = world::config();
         let mut peer = config.peer_node().unwrap().clone();
         peer.drbd_address = "fd00:1::2".parse().unwrap();
@@ -473,7 +472,7 @@ mod tests {
     }
 
     #[test]
-    fn the_peer_is_told_the_public_keys_alone_and_the_same_each_time() {
+    fn the_peer_gets_the_public_keys_alone_and_the_same_each_time() {
         let (_dir, paths) = with_host_key();
         let runner = keygen(0, "");
         for _ in 0..2 {
@@ -491,14 +490,14 @@ mod tests {
     }
 
     #[test]
-    fn what_ssh_keygen_complains_of_is_why_there_is_no_key() {
+    fn the_error_of_ssh_keygen_explains_a_missing_key() {
         let (_dir, paths) = with_host_key();
         let why = export(&paths, "haone", &keygen(1, "No space left\n")).unwrap_err();
         assert_eq!(why.to_string(), "making a key: No space left");
     }
 
     #[test]
-    fn a_machine_without_a_host_key_is_told_how_to_make_one() {
+    fn a_missing_host_key_is_reported_with_its_remedy() {
         let (dir, paths) = with_host_key();
         let key = dir.path().join("etc/ssh/ssh_host_ed25519_key.pub");
         std::fs::remove_file(key).unwrap();

@@ -112,7 +112,7 @@ mod tests {
     }
 
     #[test]
-    fn it_is_what_cluster_yaml_says_of_the_member_that_is_not_this_node() {
+    fn the_peers_address_comes_from_cluster_yaml() {
         let here = Here::new();
         here.members(Database::K8sd, &["10.0.0.1:6400", "10.0.0.2:6499"]);
         here.members(Database::K8sDqlite, &["10.7.0.2:9001", "10.0.0.1:9001"]);
@@ -136,7 +136,7 @@ mod tests {
     }
 
     #[test]
-    fn where_it_cannot_be_told_it_is_by_the_configuration_and_never_this_nodes_own_address() {
+    fn the_fallback_is_the_configured_address_and_never_this_nodes_own() {
         let by_configuration = ["10.0.0.2:6400", "10.0.0.2:9000"];
         let here = Here::new();
         assert_eq!(here.dialled(), by_configuration);

@@ -143,7 +143,7 @@ fn a_refused_port_of_the_peer_is_answered_at_once_and_nothing_else_is_touched() 
 }
 
 #[test]
-fn what_nobody_answers_is_waited_for_without_the_rule_and_not_with_it() {
+fn an_unanswered_connection_waits_only_without_the_rule() {
     let Some((here, peer)) = linked() else { return };
     peer.ip("link set v0 down");
     peer.ip("addr flush dev v0");

@@ -204,7 +204,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_there_already_is_not_added_twice() {
+    fn an_existing_rule_is_not_added_twice() {
         for (v4, v6, host) in [
             (OURS_4, NONE_6, "10.9.0.2"),
             (NONE_4, OURS_6, "[fd09::2]"),
@@ -290,7 +290,7 @@ mod tests {
     }
 
     #[test]
-    fn a_family_that_cannot_be_changed_keeps_the_other_from_nothing_and_is_told() {
+    fn a_failing_address_family_is_reported_and_does_not_block_the_other() {
         let runner = Scripted::new()
             .answer_with("ip -4", fails("Cannot talk to rtnetlink"))
             .answer("ip -6 -json", 0, OURS_6)

@@ -152,7 +152,7 @@ mod tests {
     }
 
     #[test]
-    fn a_list_without_any_rule_is_empty_and_what_is_no_list_is_an_error() {
+    fn a_list_without_any_rule_is_empty_and_other_output_is_an_error() {
         for empty in ["", "\n", "[]", "[ ]\n"] {
             assert_eq!(read(empty.as_bytes()).unwrap(), []);
         }

@@ -115,7 +115,7 @@ mod tests {
     use std::process::{Command, Stdio};
 
     #[test]
-    fn whoever_has_a_file_open_is_named() {
+    fn a_process_with_a_file_open_is_named() {
         let dir = tempfile::tempdir().unwrap();
         fs::create_dir(dir.path().join("inner")).unwrap();
         let file = dir.path().join("inner/open-1");
@@ -137,7 +137,7 @@ mod tests {
     }
 
     #[test]
-    fn whoever_stands_in_the_directory_uses_it() {
+    fn a_working_directory_counts_as_in_use() {
         let dir = tempfile::tempdir().unwrap();
         let mut other = Command::new("sleep");
         let mut other = other.arg("60").current_dir(dir.path()).spawn().unwrap();

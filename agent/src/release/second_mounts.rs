@@ -140,7 +140,7 @@ mod tests {
     }
 
     #[test]
-    fn what_lies_on_a_second_mount_goes_first_and_the_volumes_own_mount_stays() {
+    fn a_mount_on_a_second_mount_goes_first_and_the_volumes_own_mount_stays() {
         let more = "50 21 147:0 / /mnt rw - ext4 /dev/drbd0 rw\n\
                     51 50 0:44 / /mnt/tmp rw - tmpfs tmpfs rw\n";
         let points = ["/mnt/tmp", "/mnt"].map(str::to_owned).to_vec();

@@ -199,7 +199,7 @@ fn a_database_is_killed_at_once_whatever_it_ignores_and_wherever_it_was_started_
 }
 
 #[test]
-fn whoever_else_is_on_the_volume_has_a_moment_and_is_killed_then() {
+fn other_processes_on_the_volume_are_killed_after_a_grace_period() {
     let mut node = TestNode::new();
     let volume = node.at("mnt/drbd0");
     let shell = node.run("bash", |c| {
@@ -212,7 +212,7 @@ fn whoever_else_is_on_the_volume_has_a_moment_and_is_killed_then() {
 }
 
 #[test]
-fn whoever_is_on_another_device_of_drbds_is_left_alone() {
+fn a_process_on_another_drbd_device_is_left_alone() {
     let mut node = TestNode::new();
     fs::create_dir_all(node.at("var/lib/kubelet/pods/1/mount")).unwrap();
     let other = "41 21 147:1000 / /var/lib/kubelet/pods/1/mount rw - ext4 /dev/drbd1000 rw\n";
@@ -243,7 +243,7 @@ fn a_device_of_drbds_with_nothing_but_links_and_the_spare_on_it_is_not_taken_for
 }
 
 #[test]
-fn whoever_reads_on_this_nodes_own_disk_is_left_alone() {
+fn a_reader_on_this_nodes_own_disk_is_left_alone() {
     let mut node = TestNode::new();
     let spare = node.at("var/lib/two-node-ha/spare/k8sd");
     fs::write(spare.join("info.yaml"), "").unwrap();
@@ -280,7 +280,7 @@ fn the_agent_may_end_its_step_and_is_killed_where_it_does_not() {
 }
 
 #[test]
-fn it_does_not_end_while_somebody_who_cannot_be_killed_is_on_the_volume() {
+fn a_release_waits_while_an_unkillable_process_uses_the_volume() {
     let node = TestNode::new();
     let ghost = node.ghost(99_999_993, "0::/x\n", &node.at("mnt/drbd0/k8s-dqlite"));
     let running = node.start_release();
@@ -296,7 +296,7 @@ fn it_does_not_end_while_somebody_who_cannot_be_killed_is_on_the_volume() {
 }
 
 #[test]
-fn it_does_not_end_while_the_mounts_cannot_be_seen() {
+fn a_release_does_not_end_while_the_mounts_cannot_be_seen() {
     let node = TestNode::new();
     fs::remove_file(node.at("proc/self/mountinfo")).unwrap();
     let running = node.start_release();
@@ -427,7 +427,7 @@ fn an_agent_that_does_not_end_its_step_is_killed_after_its_time_and_not_before()
 }
 
 #[test]
-fn only_a_main_process_that_exited_with_success_has_gone_the_way_down_to_its_end() {
+fn only_a_successful_exit_of_the_main_process_proves_a_complete_release() {
     assert_eq!(
         EarlierRelease::of(Some("exited"), Some("0")),
         EarlierRelease::Done
@@ -451,7 +451,7 @@ fn only_a_main_process_that_exited_with_success_has_gone_the_way_down_to_its_end
 }
 
 #[test]
-fn a_way_down_after_another_still_kills_what_it_finds() {
+fn a_second_release_still_kills_what_it_finds() {
     let mut node = TestNode::new();
     let store = node.run("k8s-dqlite", |_| {});
     release(&node.paths, EarlierRelease::Done, DRBD_MAJOR);

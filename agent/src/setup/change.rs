@@ -183,7 +183,7 @@ mod tests {
     }
 
     #[test]
-    fn what_has_changed_since_it_was_shown_is_not_changed_and_no_password_is_in_an_error() {
+    fn a_cib_changed_since_the_preview_is_refused_and_errors_hide_passwords() {
         let config = world::config();
         let wanted = cluster::wanted(&config, &Paths::rooted("/nowhere".into()));
         let older = wanted.replace("value=\"stop\"", "value=\"ignore\"");

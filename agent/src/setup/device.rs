@@ -90,7 +90,7 @@ mod tests {
     }
 
     #[test]
-    fn the_agent_is_told_the_outlet_by_the_name_that_it_has_for_it() {
+    fn the_fence_agent_gets_the_outlet_under_its_own_parameter_name() {
         let told = |params, metadata| options(&device("fence_x", params), metadata);
         let plug = "<parameter name=\"plug\" unique=\"0\">";
         let both = "<parameter name='plug'><parameter name='port'>";

@@ -236,7 +236,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_written_is_right_and_what_was_there_first_is_kept_once() {
+    fn the_file_is_written_correctly_and_the_original_is_kept_once() {
         let (_root, paths, files) = scratch();
         assert_eq!(files.len(), 2, "there is no multipathd here");
         for file in &files {
@@ -259,7 +259,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_taken_back_leaves_what_was_there_first_and_never_takes_somebody_elses() {
+    fn undoing_a_write_restores_the_original_and_never_removes_foreign_files() {
         let (_root, paths, files) = scratch();
         for file in &files {
             let path = paths.at(&file.path);

@@ -46,7 +46,7 @@ mod tests {
     }
 
     #[test]
-    fn what_a_running_agent_has_taken_is_kept_for_root_alone() {
+    fn the_accepted_configuration_is_readable_only_by_root() {
         let dir = tempfile::tempdir().unwrap();
         let path = dir.path().join("state/accepted.toml");
         assert!(keep(&path, b"one").unwrap());

@@ -74,8 +74,7 @@ mod tests {
     use two_node_ha_planner::world;
 
     #[test]
-    fn the_oldest_copies_go_until_a_quarter_is_free_but_not_the_newest_nor_one_that_a_takeover_needs()
-     {
+    fn old_unneeded_copies_go_until_a_quarter_is_free_but_the_newest_stays() {
         let root = tempfile::tempdir().unwrap();
         let paths = Paths::rooted(root.path().to_path_buf());
         let config = world::config();

@@ -150,7 +150,7 @@ mod tests {
     }
 
     #[test]
-    fn what_a_power_cut_has_left_of_a_record_is_gone_when_it_is_written_again() {
+    fn rewriting_a_record_removes_the_leftovers_of_a_power_cut() {
         let dir = tempfile::tempdir().unwrap();
         let left = dir.path().join("tmp-epoch.json.dslnrQ");
         std::fs::write(&left, "{").unwrap();

@@ -84,7 +84,7 @@ fn after_any_other_configuration_of_any_version_there_is_what_is_wanted_and_noth
 
 /// pcs gives operations other ids. Pacemaker would see an operation with both ids as two.
 #[test]
-fn what_pcs_has_made_of_the_script_is_brought_to_the_same() {
+fn a_cib_made_by_pcs_converges_to_the_same_configuration() {
     let dir = tempfile::tempdir().unwrap();
     let wanted = render(&case("two-supplies"), &["pacemaker"]);
     let expected = elements(&cluster(dir.path(), &[&wanted]));
@@ -159,7 +159,7 @@ const OF_OTHERS: &str = "<configuration><crm_config><cluster_property_set id=\"c
     <fencing-level id=\"l2\" target=\"hatwo\" index=\"2\" devices=\"outlet\"/></fencing-topology></configuration>";
 
 #[test]
-fn what_others_have_put_there_stays() {
+fn foreign_cib_entries_stay() {
     let dir = tempfile::tempdir().unwrap();
     let example = render(&case("example"), &["pacemaker"]);
     let ours = elements(&cluster(dir.path(), &[&example]));
@@ -180,7 +180,7 @@ fn what_others_have_put_there_stays() {
 }
 
 #[test]
-fn a_renamed_file_system_is_stopped_first_and_whoever_else_names_it_is_asked_first() {
+fn a_renamed_file_system_stops_first_and_foreign_references_are_listed() {
     let dir = tempfile::tempdir().unwrap();
     let before = render(&case("example"), &["pacemaker"]);
     let after = before.replace("fs_res", "data");
@@ -289,7 +289,7 @@ fn the_master_of_old_becomes_a_clone() {
 }
 
 #[test]
-fn what_pacemaker_refuses_is_refused_as_a_whole() {
+fn a_change_that_pacemaker_refuses_is_refused_as_a_whole() {
     let dir = tempfile::tempdir().unwrap();
     let before = render(&case("example"), &["pacemaker"]);
     let file = cluster(dir.path(), &[&before]);

@@ -14,7 +14,7 @@ fn json(out: &Output) -> serde_json::Value {
 }
 
 #[test]
-fn a_valid_file_is_told_in_words_and_exits_with_0() {
+fn a_valid_file_is_summarized_and_exits_with_0() {
     let example = case("example");
     let example = example.to_str().unwrap();
     let out = two_node_ha(&["check", example, "--node", "hatwo"]);
@@ -31,7 +31,7 @@ fn a_valid_file_is_told_in_words_and_exits_with_0() {
 }
 
 #[test]
-fn warnings_are_told_and_do_not_change_the_exit_code() {
+fn warnings_are_reported_and_do_not_change_the_exit_code() {
     let guide = case("guide");
     let out = two_node_ha(&["check", guide.to_str().unwrap()]);
     assert_eq!(out.status.code(), Some(0));
@@ -139,7 +139,7 @@ fn only_the_installed_file_must_name_this_host() {
 }
 
 #[test]
-fn a_node_that_was_set_up_without_a_secret_for_drbd_is_told_so_and_no_other_machine_is() {
+fn only_a_node_set_up_without_a_drbd_secret_is_warned() {
     let dir = tempfile::tempdir().unwrap();
     let at = |path: &str| dir.path().join(path);
     for directory in ["etc", "proc/sys/kernel", "var/lib/two-node-ha"] {
@@ -176,7 +176,7 @@ fn a_node_that_was_set_up_without_a_secret_for_drbd_is_told_so_and_no_other_mach
 
 /// The hooks, the generator and the agent read none of these, so `check` must not call one good.
 #[test]
-fn what_no_other_program_reads_check_and_render_refuse_too() {
+fn check_and_render_refuse_files_that_no_other_program_reads() {
     let dir = tempfile::tempdir().unwrap();
     let at = |name: &str| dir.path().join(name);
     let good = fs::read_to_string(case("example")).unwrap();

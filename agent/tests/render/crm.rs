@@ -68,7 +68,7 @@ fn crmsh_makes_the_same_cluster_as_cibadmin() {
 }
 
 #[test]
-fn what_crmsh_would_garble_is_refused_and_goes_by_xml() {
+fn a_value_that_crmsh_would_garble_is_refused_and_goes_by_xml() {
     let dir = tempfile::tempdir().unwrap();
     let config = dir.path().join("x.toml");
     let text = fs::read_to_string(case("example")).unwrap();

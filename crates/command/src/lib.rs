@@ -293,7 +293,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn an_error_is_told_with_all_that_it_came_of() {
+    fn an_error_is_printed_with_all_its_causes() {
         #[derive(Debug, Error)]
         #[error("cannot read the state")]
         struct Unread(#[source] super::Error);

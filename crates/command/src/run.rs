@@ -264,7 +264,7 @@ mod tests {
     }
 
     #[test]
-    fn a_signal_is_told_from_an_exit_code() {
+    fn a_signal_is_distinguished_from_an_exit_code() {
         let output = System::new().run(&sh("kill -TERM $$", AMPLE)).unwrap();
         assert_eq!(output.exit, Exit::Signal(15));
     }

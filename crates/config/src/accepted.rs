@@ -10,7 +10,7 @@ use std::fmt;
 use std::time::SystemTime;
 
 use crate::diag::Diagnostics;
-use crate::difference::{self, Readers};
+use crate::difference::{self, Audience};
 use crate::encoding::decode;
 use crate::file::{ConfigFile, FileContent};
 use crate::identity;
@@ -90,7 +90,7 @@ impl fmt::Display for ConfigError {
 
 /// The configuration that is used.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Chosen {
+pub struct ChosenConfig {
     /// The configuration.
     pub config: Config,
     /// The bytes from which it was read.
@@ -219,10 +219,10 @@ pub fn choose(
     present: &ConfigFile,
     accepted: impl FnOnce() -> ConfigFile,
     host: Host<'_>,
-) -> Result<Chosen, NoUsableConfig> {
+) -> Result<ChosenConfig, NoUsableConfig> {
     let broken = match usable(present, host) {
         Ok((config, bytes)) => {
-            return Ok(Chosen {
+            return Ok(ChosenConfig {
                 danger: danger(&config, host),
                 config,
                 bytes: bytes.to_vec(),
@@ -247,9 +247,9 @@ fn fall_back(
     broken: ConfigError,
     accepted: &ConfigFile,
     host: Host<'_>,
-) -> Result<Chosen, NoUsableConfig> {
+) -> Result<ChosenConfig, NoUsableConfig> {
     match usable(accepted, host) {
-        Ok((config, bytes)) => Ok(Chosen {
+        Ok((config, bytes)) => Ok(ChosenConfig {
             danger: danger(&config, host),
             config,
             bytes: bytes.to_vec(),
@@ -257,8 +257,8 @@ fn fall_back(
                 broken,
                 accepted: accepted.name.clone(),
                 since: accepted.modified(),
-                difference: difference(present, bytes, Readers::Terminal),
-                changed: difference(present, bytes, Readers::Everybody),
+                difference: difference(present, bytes, Audience::Terminal),
+                changed: difference(present, bytes, Audience::Everybody),
             }),
         }),
         Err(ConfigError::Missing { .. }) => Err(NoUsableConfig {
@@ -272,7 +272,7 @@ fn fall_back(
     }
 }
 
-fn difference(present: &ConfigFile, accepted: &[u8], readers: Readers) -> Vec<String> {
+fn difference(present: &ConfigFile, accepted: &[u8], readers: Audience) -> Vec<String> {
     match &present.content {
         FileContent::Read { bytes: now, .. } => difference::lines(accepted, now, readers),
         FileContent::Missing | FileContent::Unreadable(_) => Vec::new(),

@@ -4,7 +4,7 @@ use std::fmt;
 use std::ops::Range;
 
 use crate::keys::{TABLES, key as key_of_ours};
-use crate::source::{Shown, Source};
+use crate::source::{Source, VisibleLine};
 
 /// The limit of diagnostics. Nobody reads more.
 const MAX_DIAGNOSTICS: usize = 200;
@@ -105,7 +105,7 @@ impl Diagnostic {
         let shown = if self.understood {
             source.shown(self.span.clone())
         } else {
-            Shown::key_alone(source.line_at(self.span.start))
+            VisibleLine::key_alone(source.line_at(self.span.start))
         };
         (self.source, self.mark) = (shown.text, shown.mark);
     }

@@ -9,7 +9,7 @@ use crate::source::{is_header, is_header_of_ours, key_of};
 
 /// The readers of the lines.
 #[derive(Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Readers {
+pub(crate) enum Audience {
     /// The user who has typed a command.
     Terminal,
     /// Everybody, for as long as a unit or the journal is kept.
@@ -23,7 +23,7 @@ const MAX_LINES: usize = 40;
 const MAX_ALIGNED_LINES: usize = 400;
 
 /// Each deleted line as `- 12 | line`, each new one as `+ 12 | line`.
-pub(crate) fn lines(before: &[u8], after: &[u8], readers: Readers) -> Vec<String> {
+pub(crate) fn lines(before: &[u8], after: &[u8], readers: Audience) -> Vec<String> {
     let (before, after) = (
         String::from_utf8_lossy(before),
         String::from_utf8_lossy(after),
@@ -100,12 +100,12 @@ fn changes(old: &[&str], new: &[&str]) -> Vec<Change> {
 }
 
 /// The part of a line that its readers may see.
-fn shown(line: &str, readers: Readers) -> String {
+fn shown(line: &str, readers: Audience) -> String {
     let text = line.trim();
     if text.is_empty() {
         return String::new();
     }
-    if is_header(text) && (readers == Readers::Terminal || is_header_of_ours(text)) {
+    if is_header(text) && (readers == Audience::Terminal || is_header_of_ours(text)) {
         return text.to_owned();
     }
     // The rest of a comment may be an old password, and a line without a key may be part of one that spans lines.
@@ -115,11 +115,11 @@ fn shown(line: &str, readers: Readers) -> String {
     let value = |key: &str| text[key.len()..].trim_start().strip_prefix('=');
     match key_of(text).and_then(|key| Some((key, value(key)?))) {
         Some((key, value))
-            if readers == Readers::Terminal && is_value_public(key) && is_plain(value.trim()) =>
+            if readers == Audience::Terminal && is_value_public(key) && is_plain(value.trim()) =>
         {
             text.to_owned()
         }
-        Some((key, _)) if readers == Readers::Terminal || is_ours(key) => format!("{key} = …"),
+        Some((key, _)) if readers == Audience::Terminal || is_ours(key) => format!("{key} = …"),
         _ => "… (no key, not shown)".to_owned(),
     }
 }
@@ -172,14 +172,14 @@ mod tests {
         let before = "[volume]\nbacking_file = \"/a\"\nmount_point = \"/mnt/x\"\n[drbd]\n";
         let after = "[volume]\nbacking_file = \"/a\"\nmount_pont = \"/mnt/x\"\n[drbd]\nport = 1\n";
         assert_eq!(
-            lines(before.as_bytes(), after.as_bytes(), Readers::Terminal),
+            lines(before.as_bytes(), after.as_bytes(), Audience::Terminal),
             [
                 "-   3 | mount_point = \"/mnt/x\"",
                 "+   3 | mount_pont = …",
                 "+   5 | port = 1"
             ]
         );
-        assert!(lines(before.as_bytes(), before.as_bytes(), Readers::Terminal).is_empty());
+        assert!(lines(before.as_bytes(), before.as_bytes(), Audience::Terminal).is_empty());
     }
 
     #[test]
@@ -207,7 +207,7 @@ mod tests {
             "port = correct horse",
         ] {
             for (a, b) in [(text, ""), ("", text)] {
-                let shown = lines(a.as_bytes(), b.as_bytes(), Readers::Terminal).join("\n");
+                let shown = lines(a.as_bytes(), b.as_bytes(), Audience::Terminal).join("\n");
                 assert!(!shown.contains(secret), "{text}: {shown}");
                 assert!(!shown.is_empty());
             }
@@ -217,7 +217,7 @@ mod tests {
     #[test]
     fn no_line_can_steer_a_terminal_and_bytes_that_are_no_text_do_no_harm() {
         let text = b"name = \"\x1b[31m\"\n\xff\xfe = 1\nport = 1\r\n";
-        let shown = lines(b"", text, Readers::Terminal);
+        let shown = lines(b"", text, Audience::Terminal);
         assert_eq!(
             shown,
             [
@@ -232,7 +232,7 @@ mod tests {
     fn another_file_altogether_ends_in_a_number() {
         let before: String = (0..2000).map(|i| format!("port = {i}\n")).collect();
         let after: String = (0..2000).map(|i| format!("id = {i}\n")).collect();
-        let shown = lines(before.as_bytes(), after.as_bytes(), Readers::Terminal);
+        let shown = lines(before.as_bytes(), after.as_bytes(), Audience::Terminal);
         assert_eq!(shown.len(), MAX_LINES + 1);
         assert_eq!(shown[MAX_LINES], "… and 3960 more lines");
     }

@@ -114,7 +114,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_other_formats_write_is_known_by_its_kind() {
+    fn the_syntax_of_other_formats_is_recognized() {
         for (line, kind) in [
             ("<<<<<<< HEAD", "conflict"),
             ("=======", "conflict"),

@@ -43,7 +43,7 @@ mod syntax;
 pub mod times;
 mod units;
 
-pub use accepted::{Chosen, ConfigError, Fallback, NoUsableConfig, choose};
+pub use accepted::{ChosenConfig, ConfigError, Fallback, NoUsableConfig, choose};
 pub use compare::{Difference, Facts, differences, facts};
 pub use database::Database;
 pub use diag::{Diagnostic, Diagnostics, Severity};

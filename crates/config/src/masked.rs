@@ -7,7 +7,7 @@ use toml::de::DeTable;
 use crate::parse::build;
 use crate::reader::Reader;
 use crate::schema::Host;
-use crate::source::{Shown, Source};
+use crate::source::{Source, VisibleLine};
 
 /// The text of a configuration, line by line, without possible secrets. It has the keys, and the values of this
 /// schema's keys that have no secret ([`Key::is_public`](crate::Key::is_public)). Other values and comments become `…`,
@@ -25,7 +25,7 @@ pub fn without_secrets(text: &str) -> String {
             let shown = if errors.is_empty() {
                 source.shown(source.line_span(index))
             } else {
-                Shown::key_alone(line)
+                VisibleLine::key_alone(line)
             };
             out += shown.text.trim_end();
         }

@@ -24,7 +24,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_a_node_keeps_is_in_one_directory() {
+    fn a_nodes_state_is_in_one_directory() {
         for path in [ACCEPTED, ACCEPTED_NODE, COPIES] {
             assert!(path.starts_with(&format!("{STATE}/")), "{path}");
         }

@@ -32,13 +32,13 @@ pub(crate) struct Place {
 }
 
 /// The part of a line that people may see.
-pub(crate) struct Shown {
+pub(crate) struct VisibleLine {
     pub(crate) text: String,
     /// The characters of `text` that the span covers; none if the line could not be parsed.
     pub(crate) mark: Option<Range<usize>>,
 }
 
-impl Shown {
+impl VisibleLine {
     /// The key of a line that could not be parsed, if it has one.
     pub(crate) fn key_alone(line: &str) -> Self {
         let text = match key_of(line) {
@@ -150,11 +150,11 @@ impl<'a> Source<'a> {
     /// The line shows keys, the syntax of TOML, and the values of this schema's keys that have no secret
     /// ([`Key::is_public`](crate::Key::is_public)). Everything else becomes `…`: other values, comments (which may have
     /// an old password), and whatever could not be parsed.
-    pub(crate) fn shown(&self, span: Range<usize>) -> Shown {
+    pub(crate) fn shown(&self, span: Range<usize>) -> VisibleLine {
         let line = self.line_span(self.line_of(span.start));
         let text = &self.text[line.clone()];
         if text.len() > MAX_SHOWN_BYTES {
-            return Shown::key_alone(text);
+            return VisibleLine::key_alone(text);
         }
         let header = is_header(text.trim());
         let within = |spans: &[Range<usize>], at: usize| spans.iter().any(|s| s.contains(&at));
@@ -208,7 +208,7 @@ impl<'a> Source<'a> {
                 mark = Some(start..position + 1);
             }
         }
-        Shown {
+        VisibleLine {
             text: out,
             mark: Some(mark.unwrap_or(count..count + 1)),
         }

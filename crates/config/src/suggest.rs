@@ -54,7 +54,7 @@ mod tests {
     }
 
     #[test]
-    fn slips_are_recognised() {
+    fn mistakes_are_recognised() {
         assert_eq!(suggest("mount_pont"), Some("mount_point"));
         assert_eq!(suggest("mountpoint"), Some("mount_point"));
         assert_eq!(suggest("MountPoint"), Some("mount_point"));

@@ -265,7 +265,7 @@ mod tests {
 
     proptest::proptest! {
         #[test]
-        fn what_is_written_reads_back(n in 0..=LONGEST, bytes in 0..=i64::MAX as u64) {
+        fn a_formatted_value_reads_back(n in 0..=LONGEST, bytes in 0..=i64::MAX as u64) {
             let d = Duration::from_millis(n);
             proptest::prop_assert_eq!(duration(&format_duration(d)), Ok(d));
             proptest::prop_assert_eq!(size(&format_size(bytes)), Ok(bytes));

@@ -70,7 +70,7 @@ fn a_valid_file_is_taken_and_the_accepted_one_not_even_read() {
 }
 
 #[test]
-fn with_a_line_of_nonsense_in_the_file_the_voter_goes_on_with_the_accepted_one_and_says_so() {
+fn an_invalid_line_makes_the_voter_use_the_accepted_file_and_warn() {
     let broken = GOOD.replace("[volume]", "[volume]\nthis is nonsense");
     let chosen = choose(&etc(&broken), || accepted(GOOD), HERE).unwrap();
     assert_eq!(chosen.bytes, GOOD.as_bytes());
@@ -90,7 +90,7 @@ fn with_a_line_of_nonsense_in_the_file_the_voter_goes_on_with_the_accepted_one_a
 }
 
 #[test]
-fn whatever_is_wrong_with_the_file_the_accepted_one_is_gone_on_with() {
+fn any_error_in_the_file_falls_back_to_the_accepted_one() {
     let unreadable = ConfigFile {
         name: "/etc/two-node-ha.toml".into(),
         content: FileContent::Unreadable("Input/output error".into()),
@@ -163,7 +163,7 @@ fn neither_the_difference_nor_the_warning_tells_a_password() {
 }
 
 #[test]
-fn a_file_is_read_a_missing_one_told_from_a_link_to_nowhere_and_nothing_else_is_opened() {
+fn only_files_are_opened_and_missing_ones_differ_from_dangling_links() {
     let dir = tempfile::tempdir().unwrap();
     let at = |name: &str| dir.path().join(name);
     let look = |path: &Path| read(path, "x.toml").content;
@@ -261,7 +261,7 @@ fn where_the_nodes_have_other_names_now_the_host_name_tells() {
 }
 
 #[test]
-fn who_this_host_is_comes_from_its_name_and_what_was_kept_of_it() {
+fn the_hosts_identity_comes_from_its_name_and_the_stored_record() {
     let kept = |text| found(ACCEPTED_NODE, text);
     let one = Identity::new("vm-17\n", &kept("haone\n"));
     assert_eq!(one.host(), known("vm-17"));

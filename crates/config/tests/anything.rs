@@ -158,7 +158,7 @@ proptest! {
     }
 
     #[test]
-    fn what_looks_like_toml_never_panics(
+    fn toml_like_text_never_panics(
         text in "([\\[\\]]{0,2}(node|volume|fencing\\.device|params|k8s|a)[\\]]{0,2}[ =.]{0,3}[\"'{\\[]{0,3}(1|true|x|10\\.0\\.0\\.1|-)?[\"'}\\],]{0,3}\r?\n?){0,30}",
         host in host()
     ) {
@@ -166,7 +166,7 @@ proptest! {
     }
 
     #[test]
-    fn the_example_with_slips_never_panics(
+    fn the_example_with_mistakes_never_panics(
         edits in prop::collection::vec(edit(), 1..8),
         host in host()
     ) {

@@ -65,7 +65,7 @@ fn every_key_is_compared() {
 }
 
 #[test]
-fn a_value_that_differs_is_told_with_both_and_with_whether_it_matters() {
+fn a_difference_is_reported_with_both_values_and_whether_it_matters() {
     let mine = of(GOOD, "haone");
     for (from, to, key, matters) in [
         ("10.0.0.2", "10.0.0.3", "node.hatwo.address", true),

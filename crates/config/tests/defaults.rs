@@ -100,7 +100,7 @@ fn an_ext4_that_finds_an_error_in_itself_writes_no_more_unless_the_options_are_g
 }
 
 #[test]
-fn what_a_node_leaves_out_follows_from_its_name_address_and_place() {
+fn a_nodes_defaults_follow_from_its_name_address_and_position() {
     let c = smallest().config;
     let [one, two] = &c.nodes;
     assert_eq!(one.hostname, "haone");

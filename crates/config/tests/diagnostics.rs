@@ -34,7 +34,7 @@ fn diagnostics(case: &Path) -> Diagnostics {
 }
 
 #[test]
-fn each_slip_is_told_with_its_place_and_what_to_do() {
+fn each_mistake_is_reported_with_its_position_and_remedy() {
     let update = std::env::var_os("UPDATE_GOLDEN").is_some();
     let mut wrong = Vec::new();
     for case in cases() {
@@ -104,7 +104,7 @@ mode = \"constraint\"
 ";
 
 #[test]
-fn a_host_that_is_neither_node_is_told_what_to_write() {
+fn a_host_that_is_neither_node_is_reported_with_a_remedy() {
     let told = |host| parse(GOOD, "x.toml", host).unwrap_err().to_string();
     assert_eq!(
         told(Host::Hostname("haone.example.com")),
@@ -121,7 +121,7 @@ fn a_host_that_is_neither_node_is_told_what_to_write() {
 }
 
 #[test]
-fn bytes_that_are_not_utf_8_are_told_with_their_place() {
+fn bytes_that_are_not_utf_8_are_reported_with_their_place() {
     let bytes = b"[cluster]\nname = \"h\xff\"\n";
     let d = decode(bytes, "x.toml").unwrap_err();
     assert_eq!((d.items()[0].line, d.items()[0].column), (2, 10));
@@ -150,14 +150,14 @@ fn the_json_has_all_but_the_source_line() {
 }
 
 #[test]
-fn a_mark_at_the_beginning_and_ends_of_line_as_on_windows_are_no_slip() {
+fn a_mark_at_the_beginning_and_ends_of_line_as_on_windows_are_no_mistake() {
     let text = format!("\u{feff}{}", GOOD.replace('\n', "\r\n"));
     let text = decode(text.as_bytes(), "x.toml").unwrap();
     assert!(parse(text, "x.toml", Host::Any).is_ok());
 }
 
 #[test]
-fn a_password_in_a_file_that_others_may_read_is_told_with_its_place_and_not_shown() {
+fn a_password_in_a_file_that_others_may_read_is_reported_with_its_place_and_not_shown() {
     use std::os::unix::fs::PermissionsExt as _;
     let dir = tempfile::tempdir().unwrap();
     let file = dir.path().join("x.toml");

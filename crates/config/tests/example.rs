@@ -169,7 +169,7 @@ fn every_key_is_in_the_example() {
 }
 
 #[test]
-fn what_is_off_by_default_is_valid_when_it_is_set() {
+fn a_key_that_is_off_by_default_is_valid_when_it_is_set() {
     let text = read()
         .replace("backing_file = ", "#backing_file = ")
         .replace("\n## ", "\n");

@@ -95,7 +95,7 @@ fn each_whole_file_that_a_released_version_accepted_is_accepted() {
 }
 
 #[test]
-fn of_the_example_of_9ec99dc_keys_without_meaning_and_a_short_time_are_said_and_no_more() {
+fn the_example_of_9ec99dc_warns_only_of_retired_keys_and_a_short_time() {
     let text = include_str!("released/9ec99dc.toml");
     let parsed = parse_with_warnings(text, "x.toml", Host::Any).unwrap();
     let said: Vec<_> = parsed
@@ -125,7 +125,7 @@ fn of_the_example_of_9ec99dc_keys_without_meaning_and_a_short_time_are_said_and_
 }
 
 #[test]
-fn a_takeover_by_k8sd_is_accepted_and_the_file_is_told_that_it_is_native() {
+fn a_takeover_by_k8sd_is_accepted_and_reported_as_native() {
     let text = with("k8s.recovery", "\"k8sd\"");
     let parsed = parse_with_warnings(&text, "x.toml", Host::Any).unwrap();
     let plain = parse(&with("k8s.snap", "\"k8s\""), "x.toml", Host::Any).unwrap();

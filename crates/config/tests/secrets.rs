@@ -89,7 +89,7 @@ fn a_value_of_ssh_options_or_of_a_shared_secret_is_shown_in_no_message() {
 }
 
 #[test]
-fn what_goes_into_a_unit_or_the_journal_holds_no_text_of_the_file_but_our_keys() {
+fn units_and_the_journal_quote_only_our_keys_from_the_file() {
     let mut slips: Vec<String> = SLIPS.iter().map(|slip| with(slip)).collect();
     for (good, bad) in [
         ("haone", "S3CRET"),
@@ -119,7 +119,7 @@ fn what_goes_into_a_unit_or_the_journal_holds_no_text_of_the_file_but_our_keys()
             neither.accepted.unwrap()
         );
         let fallback = choose(&found(&text), || found(GOOD), Host::Hostname("haone"));
-        if let Ok(Chosen {
+        if let Ok(ChosenConfig {
             fallback: Some(fallback),
             ..
         }) = fallback

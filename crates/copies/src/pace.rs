@@ -85,7 +85,7 @@ mod tests {
     }
 
     #[test]
-    fn one_that_may_yet_be_done_goes_on_to_the_half_and_no_further() {
+    fn a_copy_that_may_still_finish_continues_only_to_the_halfway_point() {
         assert_eq!(at(5.0, 400, 2000), Verdict::GoOn, "30 s by now");
         assert!(
             matches!(at(10.0, 800, 1600), Verdict::Slow(..)),

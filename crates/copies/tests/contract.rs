@@ -109,7 +109,7 @@ prop_compose! {
 
 proptest! {
     #[test]
-    fn whatever_is_written_is_read_back(record in any_record()) {
+    fn any_written_value_is_read_back(record in any_record()) {
         let text = serde_json::to_string(&record).unwrap();
         prop_assert_eq!(serde_json::from_str::<Record>(&text).unwrap(), record);
     }

@@ -203,7 +203,7 @@ mod tests {
     }
 
     #[test]
-    fn whoever_can_write_to_the_file_or_to_a_directory_above_it_is_found_with_what_to_type() {
+    fn write_access_to_a_file_or_its_parents_is_reported_with_a_remedy() {
         let (_root, [above, dir, file]) = tree();
         assert_eq!(find_exposure(&file).unwrap(), None);
         for (open, bits, back) in [
@@ -253,7 +253,7 @@ mod tests {
     }
 
     #[test]
-    fn what_another_user_owns_is_his_also_in_a_directory_with_the_sticky_bit() {
+    fn another_users_entry_is_unsafe_even_in_a_sticky_directory() {
         let (_root, [_, dir, file]) = tree();
         mode(&dir, 0o1777);
         assert_eq!(find_write_exposure(&file).unwrap(), None);

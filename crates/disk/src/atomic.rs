@@ -182,7 +182,7 @@ mod tests {
     }
 
     #[test]
-    fn what_a_dead_process_has_not_finished_goes_and_nothing_else_does() {
+    fn only_a_dead_processs_unfinished_files_are_removed() {
         let dir = tempfile::tempdir().unwrap();
         let all = ["record", "tmp-other.Xy", "tmp-record.Ab1", "tmp-record.Xy"];
         for name in all {
@@ -288,7 +288,7 @@ mod tests {
     }
 
     #[test]
-    fn what_a_cut_leaves_behind_says_what_it_was_to_be() {
+    fn a_power_cuts_leftover_is_named_after_its_target() {
         let dir = tempfile::tempdir().unwrap();
         let path = dir.path().join("r0.unfinished.json");
         let attic = dir.path().join("attic");

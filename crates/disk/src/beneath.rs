@@ -188,7 +188,7 @@ mod tests {
     }
 
     #[test]
-    fn what_leads_out_by_its_name_is_no_regular_file_or_is_too_long_is_refused_with_the_reason() {
+    fn escaping_paths_special_files_and_oversized_files_are_refused_with_reasons() {
         let (dir, root) = planted();
         for (below, longest, why) in [
             ("../secret", 100, "leads out of"),

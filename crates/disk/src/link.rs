@@ -199,7 +199,7 @@ mod tests {
     }
 
     #[test]
-    fn a_second_first_day_directory_is_refused_and_both_stay() {
+    fn a_second_initial_setup_directory_is_refused_and_both_stay() {
         let (_dir, path) = scratch();
         fs::create_dir(&path).unwrap();
         fs::create_dir(kept_name(&path)).unwrap();

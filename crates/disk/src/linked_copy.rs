@@ -183,7 +183,7 @@ mod tests {
     }
 
     #[test]
-    fn what_never_changes_is_linked_and_the_rest_copied_without_its_holes() {
+    fn immutable_files_are_linked_and_the_rest_copied_without_its_holes() {
         let (_dir, from, to) = scratch();
         let kept = create(&from, &to, &how).unwrap();
         assert_eq!((kept.linked, kept.copied), (1, 2));

@@ -72,7 +72,7 @@ mod tests {
 
     /// Runs only where a mount namespace can be created.
     #[test]
-    fn a_small_file_system_and_a_read_only_one_are_told_from_a_good_one() {
+    fn a_small_file_system_and_a_read_only_one_are_distinguished_from_a_good_one() {
         for (options, expected) in [
             ("size=1m", Some(Fault::Full)),
             ("size=64m,nr_inodes=1", Some(Fault::NoInodes)),

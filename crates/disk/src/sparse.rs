@@ -213,7 +213,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_written_into_a_hole_behind_the_reader_is_read_the_next_time() {
+    fn data_written_into_a_hole_behind_the_reader_is_read_the_next_time() {
         let written = file(&[(4096, 1), (1 << 20, 0)]);
         let mut sparse = SparseReader::new(written.try_clone().unwrap());
         sparse.read_to_end(&mut Vec::new()).unwrap();
@@ -225,7 +225,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_allocated_ahead_does_not_count_as_data_once_it_was_read() {
+    fn preallocated_space_does_not_count_as_data_once_it_was_read() {
         let ahead = file(&[(28 << 10, 1)]);
         if let Err(Errno::EOPNOTSUPP) = fallocate(&ahead, FallocateFlags::empty(), 0, 8 << 20) {
             eprintln!("not tried: this file system allocates nothing ahead");

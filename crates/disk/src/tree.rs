@@ -205,7 +205,7 @@ mod tests {
     }
 
     #[test]
-    fn what_an_interrupted_copy_left_is_started_over() {
+    fn an_interrupted_copy_is_started_over() {
         let dir = tempfile::tempdir().unwrap();
         let (from, to) = (dir.path().join("from"), dir.path().join("to"));
         sample(&from);

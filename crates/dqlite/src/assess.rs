@@ -12,7 +12,7 @@ use crate::report::{
 };
 use crate::scan::{Scan, Snapshot};
 use crate::segment::Segment;
-use crate::trap::{Trap, identity_trap};
+use crate::trap::{StartHazard, identity_trap};
 
 /// Reports what a state directory contains and whether dqlite would start on it.
 #[must_use]
@@ -378,7 +378,7 @@ fn check_identity(
         let has_data = directory.as_ref().is_some_and(crate::Directory::has_data);
         match &trap {
             // LXD and direct users of libdqlite keep the identity elsewhere.
-            Trap::NoIdentity => notes.push(Note {
+            StartHazard::NoIdentity => notes.push(Note {
                 file: None,
                 detail:
                     "there is neither info.yaml nor cluster.yaml: a program that uses go-dqlite's `app` would \
@@ -386,14 +386,14 @@ fn check_identity(
                         .to_owned(),
             }),
             // The data exists, and only the term is missing.
-            Trap::EmptyBootstrap { .. } | Trap::NoMetadata => {
+            StartHazard::EmptyBootstrap { .. } | StartHazard::NoMetadata => {
                 let remedy = has_data.then(|| raise_term(log));
                 let remedy = remedy.into_iter().collect();
                 wrong(None, trap.to_string(), has_data, remedy);
             }
-            Trap::NoCluster => wrong(None, trap.to_string(), true, rebuild_cluster(configuration)),
-            Trap::NoInfo => wrong(None, trap.to_string(), true, rebuild_info(configuration)),
-            Trap::BootstrapJoins { .. } | Trap::JoinsAgain => {
+            StartHazard::NoCluster => wrong(None, trap.to_string(), true, rebuild_cluster(configuration)),
+            StartHazard::NoInfo => wrong(None, trap.to_string(), true, rebuild_info(configuration)),
+            StartHazard::BootstrapJoins { .. } | StartHazard::JoinsAgain => {
                 // A node that raft does not know has crashed while it was joining.
                 let joined = scan.info.as_ref().and_then(|info| info.as_ref().ok());
                 let joined = joined.is_some_and(|info| is_member(configuration, info.id));

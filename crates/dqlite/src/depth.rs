@@ -2,7 +2,7 @@
 
 use std::collections::HashMap;
 
-use crate::listing::{Listing, Version};
+use crate::listing::{FileVersions, Version};
 use crate::name::{FileKind, SnapshotName};
 use crate::parallel::LargeFile;
 use crate::snapshot::Data;
@@ -40,7 +40,7 @@ impl Cache {
     }
 
     /// Marks a snapshot's data half as sound, so that it is not read.
-    fn skip_data(&mut self, listing: &Listing, snapshot: SnapshotName) {
+    fn skip_data(&mut self, listing: &FileVersions, snapshot: SnapshotName) {
         let data = snapshot.to_string();
         if let Some(Some(version)) = listing.get(&data) {
             let unread = Data {
@@ -53,7 +53,7 @@ impl Cache {
     }
 
     /// Marks the data halves of all snapshots except the newest as sound.
-    pub fn skip_older_snapshots(&mut self, listing: &Listing) {
+    pub fn skip_older_snapshots(&mut self, listing: &FileVersions) {
         let all = complete_snapshots(listing);
         let newest = all.iter().max().copied();
         for older in all.into_iter().filter(|name| Some(*name) != newest) {
@@ -62,7 +62,7 @@ impl Cache {
     }
 
     /// Removes from the listing what is not read at this depth, and marks the newest snapshot's data half as sound.
-    pub fn restrict_listing(&mut self, listing: &mut Listing, depth: Depth) {
+    pub fn restrict_listing(&mut self, listing: &mut FileVersions, depth: Depth) {
         let newest = complete_snapshots(listing).into_iter().max();
         let Some(newest) = newest else { return };
         // Entries in open segments follow the newest closed segment, wherever that ends.
@@ -86,14 +86,14 @@ impl Cache {
     }
 
     /// Removes the results of missing files and of outdated versions.
-    pub fn forget_missing(&mut self, listing: &Listing) {
+    pub fn forget_missing(&mut self, listing: &FileVersions) {
         self.0
             .retain(|(file, version), _| listing.get(file) == Some(&Some(*version)));
     }
 }
 
 /// The snapshots that have both halves and data.
-pub(crate) fn complete_snapshots(listing: &Listing) -> Vec<SnapshotName> {
+pub(crate) fn complete_snapshots(listing: &FileVersions) -> Vec<SnapshotName> {
     let has_data = |name: &SnapshotName| {
         let data = listing.get(&name.to_string()).copied().flatten();
         data.is_some_and(|version| version.size > 0)
@@ -107,7 +107,7 @@ pub(crate) fn complete_snapshots(listing: &Listing) -> Vec<SnapshotName> {
 }
 
 /// The last index of the newest closed segment.
-pub(crate) fn newest_closed(listing: &Listing) -> Option<u64> {
+pub(crate) fn newest_closed(listing: &FileVersions) -> Option<u64> {
     let last = |file: &String| match FileKind::of(file) {
         FileKind::Closed { last, .. } => Some(last),
         FileKind::Yaml

@@ -83,7 +83,7 @@ mod tests {
     }
 
     #[test]
-    fn what_was_encoded_decodes_as_it_was() {
+    fn encoded_data_decodes_unchanged() {
         assert_eq!(
             decode_configuration(&encode_configuration(&servers())),
             Ok(servers())

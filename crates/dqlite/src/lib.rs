@@ -73,7 +73,7 @@ pub use snapshot::{Data, DataFault, Database, Meta, MetaFault, decode_meta, read
 pub use spare::prepare_spare;
 pub use stale_segments::{StaleSegment, StaleSegments};
 pub use tail::{LogTail, Tail, TailCache, tail};
-pub use trap::{Trap, identity_trap};
+pub use trap::{StartHazard, identity_trap};
 pub use yaml::{
     CLUSTER_FILE, INFO_FILE, ReadError, WriteError, YamlError, cluster_text, format_cluster,
     format_info, info_text, parse_cluster, parse_info, read_cluster, read_info, write_cluster,

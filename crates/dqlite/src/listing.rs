@@ -39,11 +39,11 @@ impl Version {
     }
 }
 
-pub(crate) type Listing = HashMap<String, Option<Version>>;
+pub(crate) type FileVersions = HashMap<String, Option<Version>>;
 
 /// Lists a directory: regular files with their versions, everything else without.
-pub(crate) fn list(dir: &Path) -> Result<Listing, ScanError> {
-    let mut listing = Listing::new();
+pub(crate) fn list(dir: &Path) -> Result<FileVersions, ScanError> {
+    let mut listing = FileVersions::new();
     for entry in fs::read_dir(dir).map_err(io_error(dir))? {
         let entry = entry.map_err(io_error(dir))?;
         let metadata = match entry.metadata() {
@@ -59,8 +59,8 @@ pub(crate) fn list(dir: &Path) -> Result<Listing, ScanError> {
 }
 
 /// Whether two listings show the same state of the directory. Open segments may have grown.
-pub(crate) fn is_same_state(before: &Listing, after: &Listing) -> bool {
-    let relevant = |listing: &Listing| -> BTreeMap<String, Option<Version>> {
+pub(crate) fn is_same_state(before: &FileVersions, after: &FileVersions) -> bool {
+    let relevant = |listing: &FileVersions| -> BTreeMap<String, Option<Version>> {
         let files = listing
             .iter()
             .filter_map(|(name, version)| match FileKind::of(name) {
@@ -81,7 +81,7 @@ pub(crate) fn is_same_state(before: &Listing, after: &Listing) -> bool {
 /// Opens the files that have to be read, up to a limit; `None` if a file no longer exists.
 pub(crate) fn open_files(
     dir: &Path,
-    listing: &Listing,
+    listing: &FileVersions,
     is_known: &dyn Fn(&str, Version) -> bool,
 ) -> Result<Option<HashMap<String, File>>, ScanError> {
     let mut sources = HashMap::new();

@@ -98,7 +98,7 @@ mod tests {
     }
 
     #[test]
-    fn whatever_dqlite_would_not_take_is_a_fault() {
+    fn metadata_that_dqlite_would_refuse_is_a_fault() {
         assert_eq!(Metadata::decode(&[], 0), Err(MetadataFault::Short(0)));
         let whole = file([1, 3, 7, 0]);
         assert_eq!(

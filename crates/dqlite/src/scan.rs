@@ -18,7 +18,7 @@ use two_node_ha_disk::SparseReader;
 
 use crate::depth::{Cache, Depth, newest_closed};
 use crate::directory::Directory;
-use crate::listing::{Listing, Version, is_same_state, list, open_file, open_files};
+use crate::listing::{FileVersions, Version, is_same_state, list, open_file, open_files};
 use crate::metadata::{FORMAT_NEXT, METADATA_SIZE, Metadata, MetadataFault};
 use crate::name::{FileKind, SnapshotName};
 use crate::node::NodeInfo;
@@ -207,7 +207,7 @@ fn scan_by(
     depth: Depth,
     readers: &Readers<'_>,
 ) -> Result<Scan, ScanError> {
-    let list = |cache: &mut Cache| -> Result<(Listing, BTreeSet<u64>), ScanError> {
+    let list = |cache: &mut Cache| -> Result<(FileVersions, BTreeSet<u64>), ScanError> {
         let mut listing = list(dir)?;
         let newest = written_last(&listing);
         match depth {
@@ -253,7 +253,7 @@ fn scan_by(
 }
 
 /// Numbers of the open segments that were modified after every closed one.
-fn written_last(listing: &Listing) -> BTreeSet<u64> {
+fn written_last(listing: &FileVersions) -> BTreeSet<u64> {
     let versions = listing
         .iter()
         .filter_map(|(file, version)| Some((FileKind::of(file), (*version)?)));
@@ -285,7 +285,7 @@ fn may_be_partly_read(segment: &Segment) -> bool {
 /// Reads the files of a listing; `None` if a file that was not opened no longer exists.
 fn read(
     (dir, depth): (&Path, Depth),
-    listing: &Listing,
+    listing: &FileVersions,
     mut sources: HashMap<String, File>,
     (cache, readers): (&mut Cache, &Readers<'_>),
 ) -> Result<Option<Scan>, ScanError> {

@@ -10,7 +10,7 @@ use std::path::Path;
 use two_node_ha_disk::SparseReader;
 
 use crate::depth::complete_snapshots;
-use crate::listing::{Listing, Version, list, open_file};
+use crate::listing::{FileVersions, Version, list, open_file};
 use crate::name::FileKind;
 use crate::scan_error::{ScanError, io_error};
 use crate::segment::read_segment;
@@ -70,7 +70,7 @@ impl StaleSegments {
     }
 }
 
-fn open_segments(listing: &Listing) -> BTreeMap<u64, Version> {
+fn open_segments(listing: &FileVersions) -> BTreeMap<u64, Version> {
     let open = listing
         .iter()
         .filter_map(|(file, version)| match FileKind::of(file) {
@@ -81,7 +81,7 @@ fn open_segments(listing: &Listing) -> BTreeMap<u64, Version> {
 }
 
 /// Whether the newest closed segments reach back to the newest snapshot without a gap.
-fn follows_a_snapshot(listing: &Listing) -> bool {
+fn follows_a_snapshot(listing: &FileVersions) -> bool {
     let closed = listing.keys().filter_map(|file| match FileKind::of(file) {
         FileKind::Closed { first, last } => Some((first, last)),
         _ => None,
@@ -126,7 +126,7 @@ mod tests {
     }
 
     #[test]
-    fn what_stays_while_a_higher_number_is_closed_is_left_behind_and_told_once_a_snapshot_has_it() {
+    fn a_skipped_open_segment_is_stale_once_a_snapshot_covers_it() {
         let dir = running();
         let mut seen = StaleSegments::default();
         let mut find = || -> Vec<_> {

@@ -6,7 +6,7 @@ use crate::directory::Directory;
 
 /// Why dqlite must not be started on a directory: it would do harm or fail.
 #[derive(Debug, Clone, PartialEq, Eq, Error)]
-pub enum Trap {
+pub enum StartHazard {
     /// The directory has no identity. go-dqlite would create one with the bootstrap id, and found a new, empty cluster.
     #[error(
         "there is neither info.yaml nor cluster.yaml: dqlite would found a new, empty cluster \
@@ -52,20 +52,20 @@ pub enum Trap {
 ///
 /// A node that is about to join for the first time (own id, `join`, no raft state) is valid.
 #[must_use]
-pub fn identity_trap(directory: &Directory) -> Option<Trap> {
+pub fn identity_trap(directory: &Directory) -> Option<StartHazard> {
     let raft = directory.has_raft_state();
     match (&directory.info, &directory.cluster) {
         (Some(info), _) if info.is_bootstrap() && !raft => {
-            Some(Trap::EmptyBootstrap { id: info.id })
+            Some(StartHazard::EmptyBootstrap { id: info.id })
         }
-        _ if directory.has_data() && !raft => Some(Trap::NoMetadata),
-        (None, None) => Some(Trap::NoIdentity),
-        (Some(_), None) => Some(Trap::NoCluster),
-        (None, Some(_)) => Some(Trap::NoInfo),
+        _ if directory.has_data() && !raft => Some(StartHazard::NoMetadata),
+        (None, None) => Some(StartHazard::NoIdentity),
+        (Some(_), None) => Some(StartHazard::NoCluster),
+        (None, Some(_)) => Some(StartHazard::NoInfo),
         (Some(info), Some(_)) if directory.join && info.is_bootstrap() => {
-            Some(Trap::BootstrapJoins { id: info.id })
+            Some(StartHazard::BootstrapJoins { id: info.id })
         }
-        (Some(_), Some(_)) if directory.join && raft => Some(Trap::JoinsAgain),
+        (Some(_), Some(_)) if directory.join && raft => Some(StartHazard::JoinsAgain),
         (Some(_), Some(_)) => None,
     }
 }

@@ -136,7 +136,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn every_name_leads_back_to_its_handler_and_every_word_to_its_decision() {
+    fn handler_and_decision_names_round_trip() {
         assert_eq!(Handler::KNOWN.len(), 14);
         // Each has one name.
         assert_eq!(Handler::NAMES.len(), Handler::KNOWN.len());
@@ -150,7 +150,7 @@ mod tests {
     }
 
     #[test]
-    fn a_word_of_a_later_version_is_kept_as_it_is_and_is_no_other() {
+    fn a_decision_of_a_later_version_is_kept_as_it_is_and_is_no_other() {
         assert_eq!(Handler::of("split-brain-2"), None);
         let later: Decision = serde_json::from_str("\"demote-both\"").unwrap();
         assert_ne!(later, Decision::Demote);

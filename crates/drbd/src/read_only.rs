@@ -98,7 +98,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_safe_inside_a_handler_is_run() {
+    fn a_command_that_is_safe_inside_a_handler_is_run() {
         for line in [
             "/nowhere/drbdsetup events2 --now --statistics",
             "/nowhere/drbdsetup status --verbose",

@@ -63,7 +63,7 @@ const RESYNC: [(&str, &str); 3] = [
 ];
 
 #[test]
-fn a_peer_that_was_inconsistent_and_is_up_to_date_without_a_resync_is_told() {
+fn a_peer_that_was_inconsistent_and_is_up_to_date_without_a_resync_is_reported() {
     let mut tracker = primary();
     assert_eq!(told(&mut tracker, &LOST), []);
     assert_eq!(told(&mut tracker, &RESYNC), []);
@@ -79,7 +79,7 @@ fn a_peer_that_was_inconsistent_and_is_up_to_date_without_a_resync_is_told() {
 }
 
 #[test]
-fn a_target_that_was_not_brought_to_the_end_is_told_of_its_own_copy() {
+fn an_unfinished_resync_on_the_target_is_reported_for_the_local_copy() {
     let mut tracker = primary();
     told(&mut tracker, &LOST);
     told(
@@ -95,7 +95,7 @@ fn a_target_that_was_not_brought_to_the_end_is_told_of_its_own_copy() {
 }
 
 #[test]
-fn a_resync_that_is_gone_on_with_is_nothing_to_tell_but_its_end() {
+fn a_resumed_resync_reports_only_its_end() {
     let mut tracker = primary();
     for _ in 0..3 {
         told(&mut tracker, &LOST);
@@ -153,7 +153,7 @@ fn a_verification_has_an_end_or_is_broken_off() {
 }
 
 #[test]
-fn what_was_lost_of_the_stream_is_nothing_to_tell_of() {
+fn lost_events_cause_no_report() {
     let mut tracker = primary();
     told(&mut tracker, &LOST);
     told(&mut tracker, &RESYNC);
@@ -165,7 +165,7 @@ fn what_was_lost_of_the_stream_is_nothing_to_tell_of() {
 }
 
 #[test]
-fn what_stood_before_the_stream_began_is_a_beginning_and_no_news() {
+fn the_streams_initial_state_is_tracked_but_not_reported() {
     let mut tracker = CopyTracker::new("r0");
     let resyncing = BEGIN.map(|line| {
         line.replace("Established", "SyncSource")
@@ -204,7 +204,7 @@ fn life() -> impl Strategy<Value = Vec<u8>> {
 proptest! {
     /// If every resync is continued, none is ever reported as skipped. If one is not continued, it is.
     #[test]
-    fn only_a_resync_that_was_not_gone_on_with_is_told(life in life()) {
+    fn only_a_skipped_resync_is_reported(life in life()) {
         let mut tracker = primary();
         let (mut connected, mut behind, mut resyncing) = (true, false, false);
         for step in life {

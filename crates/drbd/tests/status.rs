@@ -161,7 +161,7 @@ fn an_output_that_was_cut_off_is_no_state() {
 }
 
 #[test]
-fn what_is_no_verbose_status_is_named() {
+fn output_that_is_no_verbose_status_is_named() {
     let missing = "a field is missing that --verbose prints";
     for (text, line, problem) in [
         ("r0 role:Primary\n\n", 2, missing),

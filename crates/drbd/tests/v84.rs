@@ -132,7 +132,7 @@ fn a_healthy_pair_is_up_to_date_on_both_sides() {
 }
 
 #[test]
-fn a_primary_that_lost_its_peer_stands_still_until_it_is_fenced() {
+fn a_primary_that_lost_its_peer_is_suspended_until_it_is_fenced() {
     let (a, b) = ends("peer-lost");
     assert!(a.is_primary_uptodate());
     assert!(a.suspended && a.suspended_by.fencing && !a.suspended_by.user);
@@ -319,7 +319,7 @@ fn machine() -> Scripted {
 }
 
 #[test]
-fn the_door_reads_the_state_and_on_8_4_the_progress_of_a_resync_from_proc() {
+fn the_query_reads_the_state_and_on_8_4_the_progress_of_a_resync_from_proc() {
     let runner = machine()
         .answer("drbdsetup", 0, fixture("resync.events2"))
         .file(PathBuf::from("/proc/drbd"), fixture("resync.proc"));
@@ -405,7 +405,7 @@ fn without_counters(mut state: State) -> State {
 }
 
 #[test]
-fn a_look_again_says_what_a_fresh_one_says_whatever_came_before() {
+fn a_cached_query_always_agrees_with_a_fresh_one() {
     let mut spared = 0;
     for before in SITUATIONS {
         for after in SITUATIONS {
@@ -429,7 +429,7 @@ fn a_look_again_says_what_a_fresh_one_says_whatever_came_before() {
 }
 
 #[test]
-fn a_resync_a_suspension_and_a_version_9_are_asked_for_at_each_look() {
+fn a_resync_a_suspension_and_a_version_9_are_asked_for_at_each_query() {
     let suspended = fixture("peer-lost.proc").replace(" C r-", " C s-");
     assert!(suspended.contains(" C s-"));
     for (events, proc) in [

@@ -270,7 +270,7 @@ fn json_that_is_none_and_json_without_resources() {
 }
 
 #[test]
-fn the_door_asks_9_no_more_than_events2() {
+fn the_query_runs_only_events2_on_drbd_9() {
     let runner = Scripted::new()
         .file("/sys/module/drbd/version", "9.2.14\n")
         .answer("drbdsetup", 0, RESYNC);

@@ -16,5 +16,7 @@ mod store;
 mod watch;
 
 pub use event::{Event, VERSION};
-pub use store::{Error, Pending, SIZE_LIMIT, Taken, UNREADABLE, clear_unfinished, take_all, write};
+pub use store::{
+    Error, Pending, PendingEvents, SIZE_LIMIT, UNREADABLE, clear_unfinished, take_all, write,
+};
 pub use watch::Watcher;

@@ -156,7 +156,7 @@ pub(crate) fn create(dir: &Path) -> Result<(), Error> {
 
 /// The waiting events.
 #[derive(Debug, Default)]
-pub struct Taken {
+pub struct PendingEvents {
     /// The events, the oldest first. Each stays on the disk until it is acknowledged.
     pub events: Vec<Pending>,
     /// Files that could not be read, their current paths, and the reasons.
@@ -195,8 +195,8 @@ impl Pending {
 /// # Errors
 ///
 /// If the directory cannot be listed.
-pub fn take_all(dir: &Path) -> Result<Taken, Error> {
-    let mut taken = Taken::default();
+pub fn take_all(dir: &Path) -> Result<PendingEvents, Error> {
+    let mut taken = PendingEvents::default();
     let entries = match fs::read_dir(dir) {
         Ok(entries) => entries,
         Err(e) if e.kind() == io::ErrorKind::NotFound => return Ok(taken),

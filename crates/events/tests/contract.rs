@@ -8,7 +8,7 @@ use proptest::option;
 use proptest::prelude::*;
 use proptest::sample::select;
 use two_node_ha_drbd::{Decision, Handler};
-use two_node_ha_events::{Event, Taken, VERSION, take_all, write};
+use two_node_ha_events::{Event, PendingEvents, VERSION, take_all, write};
 use two_node_ha_sample::contract::{Fixtures, fixtures};
 
 fn here() -> Fixtures {
@@ -33,7 +33,7 @@ fn event() -> Event {
 }
 
 /// The agent's result for these files.
-fn found(files: &[&str]) -> Taken {
+fn found(files: &[&str]) -> PendingEvents {
     let dir = tempfile::tempdir().unwrap();
     for (number, text) in files.iter().enumerate() {
         let name = format!("{number:020}-1-000000-x.json");
@@ -133,7 +133,7 @@ proptest! {
     #![proptest_config(ProptestConfig::with_cases(64))]
 
     #[test]
-    fn whatever_a_hook_writes_the_agent_reads(event in any_event()) {
+    fn the_agent_reads_any_event_that_a_hook_writes(event in any_event()) {
         let dir = tempfile::tempdir().unwrap();
         write(dir.path(), &event).unwrap();
         let taken = take_all(dir.path()).unwrap();

@@ -113,7 +113,7 @@ fn events_written_at_once_by_many_are_all_kept() {
 }
 
 #[test]
-fn what_cannot_be_read_is_set_aside_and_stops_nobody() {
+fn an_unreadable_event_is_set_aside_and_stops_nobody() {
     let dir = tempfile::tempdir().unwrap();
     let future = Event {
         format: VERSION + 1,
@@ -264,7 +264,7 @@ proptest::proptest! {
 }
 
 #[test]
-fn what_a_dead_hook_was_writing_is_removed_and_what_a_living_one_writes_is_not() {
+fn a_partial_event_is_removed_only_if_its_hook_is_dead() {
     let root = tempfile::tempdir().unwrap();
     let written_by = |pid: u32| {
         let name = format!("tmp-{:020}-{pid:010}-000000-fence-peer.json.dslnrQ", 17);

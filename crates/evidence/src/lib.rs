@@ -71,14 +71,14 @@ pub struct Evidence {
     /// its volume. (A handler must not read the volume itself: its I/O may be suspended until the handler has
     /// answered.)
     #[serde(default)]
-    pub journal: Option<Noted<Journal>>,
+    pub journal: Option<AgentValue<Journal>>,
     /// The parts that could not be read, and why.
     #[serde(default)]
     pub problems: Vec<String>,
     /// The reports of both nodes' agents afterwards. If several files belong to one split brain, the newest has the
     /// reports, and the others have an empty list.
     #[serde(default, deserialize_with = "read_sides")]
-    pub sides: Option<Noted<Vec<Side>>>,
+    pub sides: Option<AgentValue<Vec<Side>>>,
     /// How the split brain was resolved, as text; `None` while it is not.
     #[serde(default)]
     pub resolved: Option<String>,
@@ -92,7 +92,7 @@ impl Versioned for Evidence {
 /// the file is changed.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 #[serde(untagged)]
-pub enum Noted<T> {
+pub enum AgentValue<T> {
     /// The format is known.
     Known(T),
     /// The format is unknown.
@@ -100,12 +100,14 @@ pub enum Noted<T> {
 }
 
 /// One of the sides is the peer's report, which an older version may have stored without a check.
-fn read_sides<'de, D: Deserializer<'de>>(from: D) -> Result<Option<Noted<Vec<Side>>>, D::Error> {
-    let said = Option::<Printable<Noted<Vec<Side>>>>::deserialize(from)?;
+fn read_sides<'de, D: Deserializer<'de>>(
+    from: D,
+) -> Result<Option<AgentValue<Vec<Side>>>, D::Error> {
+    let said = Option::<Printable<AgentValue<Vec<Side>>>>::deserialize(from)?;
     Ok(said.map(|Printable(sides)| sides))
 }
 
-impl<T> Noted<T> {
+impl<T> AgentValue<T> {
     /// The value, if its format is known.
     #[must_use]
     pub fn known(self) -> Option<T> {
@@ -116,7 +118,7 @@ impl<T> Noted<T> {
     }
 }
 
-impl Noted<Journal> {
+impl AgentValue<Journal> {
     /// The journal from the disk, and what is wrong with it.
     #[must_use]
     pub fn journal(text: &[u8]) -> (Option<Self>, Option<Unreadable>) {

@@ -9,7 +9,7 @@ use proptest::option;
 use proptest::prelude::*;
 use tempfile::TempDir;
 use two_node_ha_drbd::{DiskState, Handler, Resource, Role, State, Volume};
-use two_node_ha_evidence::{Evidence, Noted, VERSION, read, replace, update};
+use two_node_ha_evidence::{AgentValue, Evidence, VERSION, read, replace, update};
 use two_node_ha_planner::Step;
 use two_node_ha_planner::record::{InProgress, Journal};
 use two_node_ha_sample::contract::{Fixtures, fixtures};
@@ -86,7 +86,7 @@ fn newer_evidence_says_which_file_and_version_it_is_and_what_to_do() {
 }
 
 #[test]
-fn what_an_agent_of_another_version_has_noted_stays_when_the_file_is_changed() {
+fn notes_of_another_agent_version_survive_a_change_of_the_file() {
     let text = r#"{"format":1,"handler":"split-brain-2","time":7,"sides":[{"who":"haone"}],
         "journal":{"nodes":["haone"]}}"#;
     let (_dir, path) = file(text);
@@ -99,7 +99,7 @@ fn what_an_agent_of_another_version_has_noted_stays_when_the_file_is_changed() {
     assert_eq!(kept["journal"]["nodes"][0], "haone");
     assert_eq!(kept["handler"], "split-brain-2");
     let evidence = read(&path).unwrap();
-    assert_eq!(evidence.sides.and_then(Noted::known), None);
+    assert_eq!(evidence.sides.and_then(AgentValue::known), None);
     assert_eq!(evidence.resolved.as_deref(), Some("haone was kept"));
 }
 
@@ -118,7 +118,7 @@ prop_compose! {
         (proc_drbd, resolved) in (option::of(".*"), option::of(".*")),
         node in option::of(".*"),
         problems in vec(".*", 0..3),
-        sides in option::of(Just(Noted::Known(Vec::new()))),
+        sides in option::of(Just(AgentValue::Known(Vec::new()))),
     ) -> Evidence {
         let state = |disk: String| State {
             resources: vec![Resource {
@@ -132,7 +132,7 @@ prop_compose! {
         let journal = |node: String| {
             let mut journal = Journal::new(&node);
             journal.note(Some(&Step::StopServices));
-            Noted::Known(journal)
+            AgentValue::Known(journal)
         };
         Evidence {
             host, resource, peer, minors, env, proc_drbd, problems, sides, resolved,
@@ -147,7 +147,7 @@ proptest! {
     #![proptest_config(ProptestConfig::with_cases(64))]
 
     #[test]
-    fn whatever_is_written_is_read_back(evidence in any_evidence()) {
+    fn any_written_value_is_read_back(evidence in any_evidence()) {
         let dir = tempfile::tempdir().unwrap();
         let path = dir.path().join("x.json");
         replace(&path, &evidence).unwrap();

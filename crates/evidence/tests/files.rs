@@ -6,7 +6,7 @@ use std::path::Path;
 
 use two_node_ha_drbd::Handler;
 use two_node_ha_evidence::{
-    Error, Evidence, KEEP, Noted, list, read, replace, unresolved, update, write,
+    AgentValue, Error, Evidence, KEEP, list, read, replace, unresolved, update, write,
 };
 
 fn evidence(time: u64) -> Evidence {
@@ -50,7 +50,7 @@ fn only_so_many_files_are_kept_the_first_unresolved_one_among_them() {
 }
 
 #[test]
-fn what_is_no_evidence_is_an_error_with_the_files_name_and_does_not_hide_the_rest() {
+fn an_invalid_file_is_named_and_does_not_hide_the_others() {
     let dir = tempfile::tempdir().unwrap();
     write(dir.path(), &evidence(2)).unwrap();
     let newer = dir.path().join("00000000000000000001-0000000001-x.json");
@@ -76,13 +76,13 @@ fn both_sides_logs_fit_into_a_file() {
     let entries = vec![u32::MAX; 16_384];
     let side = serde_json::json!({ "k8sd": entries.clone(), "k8s-dqlite": entries });
     let mut large = evidence(1);
-    large.sides = Some(Noted::Unknown(serde_json::json!([side.clone(), side])));
+    large.sides = Some(AgentValue::Unknown(serde_json::json!([side.clone(), side])));
     let path = write(dir.path(), &large).unwrap();
     assert_eq!(read(&path).unwrap(), large);
 }
 
 #[test]
-fn what_was_noted_while_a_change_was_thought_of_is_kept() {
+fn a_concurrent_note_survives_a_change() {
     let dir = tempfile::tempdir().unwrap();
     let path = write(dir.path(), &evidence(1)).unwrap();
     // Two readers have read the file already.

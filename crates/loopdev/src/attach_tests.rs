@@ -9,14 +9,14 @@ fn make(dir: &Path, size: u64) -> PathBuf {
 }
 
 #[test]
-fn a_missing_file_is_told_with_how_to_make_it() {
+fn a_missing_file_is_reported_with_how_to_make_it() {
     let error = open_backing(Path::new("/nonexistent/backing")).unwrap_err();
     assert!(matches!(error, Error::Missing(_)));
     assert!(error.to_string().contains("fallocate -l"), "{error}");
 }
 
 #[test]
-fn what_is_no_regular_file_is_refused() {
+fn anything_but_a_regular_file_is_refused() {
     let error = open_backing(Path::new("/")).unwrap_err();
     assert!(matches!(error, Error::NotRegular(_)), "{error}");
     let error = open_backing(Path::new("/dev/null")).unwrap_err();
@@ -58,7 +58,7 @@ fn the_holes_of_a_sparse_file_are_allocated_and_its_data_stays() {
 }
 
 #[test]
-fn what_was_allocated_and_never_written_is_written_and_the_data_stays() {
+fn unwritten_extents_are_written_and_the_data_stays() {
     let dir = tempfile::tempdir().unwrap();
     let path = make(dir.path(), 3 << 20);
     let file = open_backing(&path).unwrap();
@@ -77,7 +77,7 @@ fn what_was_allocated_and_never_written_is_written_and_the_data_stays() {
 }
 
 #[test]
-fn holes_that_would_fill_the_file_system_are_left_and_told() {
+fn holes_that_would_fill_the_file_system_are_left_and_reported() {
     let dir = tempfile::tempdir().unwrap();
     // 8 TiB are more than any test machine has.
     let path = make(dir.path(), 1 << 43);

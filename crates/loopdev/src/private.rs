@@ -61,7 +61,7 @@ mod tests {
     }
 
     #[test]
-    fn a_backing_file_that_others_can_use_is_narrowed_and_that_is_said() {
+    fn a_backing_file_that_others_can_use_is_narrowed_and_reported() {
         let dir = tempfile::tempdir().unwrap();
         let path = dir.path().join("backing");
         fs::write(&path, "x").unwrap();

@@ -268,7 +268,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_is_kept_and_what_ends_with_the_boot_are_each_below_one_directory() {
+    fn persistent_and_runtime_files_each_have_one_directory() {
         let paths = Paths::rooted("/root".into());
         for path in [
             paths.journal(),

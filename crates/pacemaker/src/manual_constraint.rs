@@ -70,7 +70,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_move_for_a_while_is_told_from_one_for_good_and_from_a_ban() {
+    fn a_move_for_a_while_is_distinguished_from_one_for_good_and_from_a_ban() {
         let xml = "<constraints>\
             <rsc_location id=\"cli-prefer-fs_res\" rsc=\"fs_res\" role=\"Started\">\
             <rule id=\"cli-prefer-rule-fs_res\" score=\"INFINITY\" boolean-op=\"and\">\

@@ -85,7 +85,7 @@ fn a_node_state_means_the_same_in_words_and_in_seconds() {
 }
 
 #[test]
-fn what_is_not_said_is_not_taken_for_good_news() {
+fn a_missing_value_is_not_taken_for_good_news() {
     for attributes in [
         "",
         "crmd=\"online\" join=\"member\" expected=\"member\"",
@@ -267,7 +267,7 @@ fn no_mark_comes_twice_and_it_is_read_as_it_was_written() {
 }
 
 #[test]
-fn a_constraint_that_was_renewed_stays_and_that_is_said() {
+fn a_constraint_that_was_renewed_stays_and_is_reported() {
     let read = FencingConstraint::new("r0", CLONE, "alpha");
     let after = |left: Option<&FencingConstraint>| {
         let left = left.map_or(String::new(), |left| left.element("Promoted"));
@@ -298,7 +298,7 @@ fn a_constraint_that_was_renewed_stays_and_that_is_said() {
 }
 
 #[test]
-fn a_local_cib_that_cannot_be_had_is_told_from_a_pacemaker_that_does_not_run() {
+fn a_local_cib_that_cannot_be_had_is_distinguished_from_a_pacemaker_that_does_not_run() {
     let runner = Scripted::new().answer("cibadmin --query --local", 0, CIB);
     assert_eq!(fence::local_cib(&runner, LIMIT).unwrap().nodes.len(), 2);
     let gone = fence::local_cib(&Scripted::new().answer("cibadmin", 102, ""), LIMIT);

@@ -172,7 +172,7 @@ fn a_confirmed_fencing_makes_the_peer_certainly_down() {
 }
 
 #[test]
-fn fencing_counts_only_when_it_is_the_last_word_about_the_peer() {
+fn fencing_counts_only_when_it_is_the_last_event_about_the_peer() {
     for (xml, events) in [
         (FENCED, String::new()),
         (FENCED, FAILED.to_owned()),
@@ -200,7 +200,7 @@ fn fencing_that_is_switched_off_confirms_nothing() {
 }
 
 #[test]
-fn a_cluster_that_does_not_run_is_told_from_a_broken_answer() {
+fn a_cluster_that_does_not_run_is_distinguished_from_a_broken_answer() {
     let not_connected = include_str!("fixtures/not-running.2.1.5.txt");
     assert!(matches!(
         parse_crm_mon(not_connected),
@@ -243,7 +243,7 @@ fn entities_do_not_explode() {
 }
 
 #[test]
-fn the_door_asks_crm_mon_for_xml_and_passes_on_how_it_went() {
+fn the_query_asks_crm_mon_for_xml_and_passes_on_how_it_went() {
     let runner = Scripted::new().answer("crm_mon", 0, FENCED);
     let status = query::status(&runner).unwrap();
     assert_eq!(status.peer_state("beta"), PeerNode::CleanOffline);

@@ -136,7 +136,7 @@ fn a_node_that_was_down_returns_from_when_it_is_seen_again_until_it_has_joined()
 }
 
 #[test]
-fn a_joining_node_counts_as_down_by_its_record_or_by_the_fencers_word_and_a_later_cib() {
+fn a_joining_node_is_down_by_its_record_or_by_fencer_and_later_cib() {
     let event = |status: &str, action: &str| {
         format!(
             "<pacemaker-result api-version=\"2.25\" request=\"x\"><fence_event target=\"beta\" \

@@ -70,8 +70,8 @@ pub struct Observation {
     /// The state of the snap's services.
     pub services: Services,
     /// The snap's other services that should run and do not.
-    #[serde(default, skip_serializing_if = "Rest::is_up")]
-    pub rest: Rest,
+    #[serde(default, skip_serializing_if = "MissingServices::is_up")]
+    pub rest: MissingServices,
     /// The state of the snap itself: a refresh in progress, and services of an old revision.
     #[serde(default, skip_serializing_if = "Snap::is_quiet")]
     pub snap: Snap,
@@ -374,7 +374,7 @@ pub enum Services {
     Others,
     /// The datastore, k8s-dqlite, does not run, but another service that writes a database is active or activating.
     Partly,
-    /// The datastore runs. [`Rest`] says whether the others do: a node does not give up the voter for them.
+    /// The datastore runs. [`MissingServices`] says whether the others do: a node does not give up the voter for them.
     Running,
 }
 
@@ -391,14 +391,14 @@ impl Services {
 
 /// The services beside the datastore that should run and do not.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
-pub struct Rest {
+pub struct MissingServices {
     /// The names of the services that have been down for some seconds.
     pub down: BTreeSet<String>,
     /// Whether the next attempt to start them is due.
     pub due: bool,
 }
 
-impl Rest {
+impl MissingServices {
     /// Whether all services run.
     #[must_use]
     pub fn is_up(&self) -> bool {

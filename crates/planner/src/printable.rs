@@ -94,7 +94,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_ends_a_line_or_speaks_to_a_terminal_is_shown_escaped() {
+    fn line_breaks_and_terminal_controls_are_escaped() {
         for (said, shown) in [
             ("busy\nREADY=1", "busy\\nREADY=1"),
             ("\u{1b}]0;root\u{7}", "\\u{1b}]0;root\\u{7}"),

@@ -70,7 +70,7 @@ fn a_state_and_a_database_are_called_the_same_in_words_and_in_records() {
 }
 
 #[test]
-fn no_two_steps_have_the_same_words_and_each_names_what_it_is_about() {
+fn no_two_steps_have_the_same_description_and_each_names_what_it_is_about() {
     let words: BTreeSet<String> = steps().iter().map(|(step, _)| step.describe()).collect();
     assert_eq!(words.len(), steps().len(), "{words:?}");
     for (step, _) in steps() {
@@ -93,7 +93,7 @@ fn no_two_steps_have_the_same_words_and_each_names_what_it_is_about() {
 }
 
 #[test]
-fn a_full_disk_keeps_no_step_of_the_way_down_and_no_question_from_being_taken() {
+fn a_full_disk_keeps_no_step_of_the_release_and_no_question_from_being_taken() {
     for (step, needs) in steps() {
         assert_eq!(step.needs_the_journal(), needs, "{step:?}");
     }

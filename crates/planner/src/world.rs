@@ -93,7 +93,7 @@ pub fn booted() -> Observation {
             .map(|d| (d, directories.clone()))
             .collect(),
         services: Services::Stopped,
-        rest: Rest::default(),
+        rest: MissingServices::default(),
         snap: Snap::default(),
         token: false,
         confirmed: false,
@@ -287,7 +287,7 @@ pub fn take(o: &mut Observation, step: &Step, peer: &Report) {
             o.snap.outdated.retain(|name| !writes(name));
         }
         Step::StartRest => {
-            o.rest = Rest::default();
+            o.rest = MissingServices::default();
             o.snap.outdated.clear();
         }
         Step::ConfirmVoter => o.confirmed = true,

@@ -11,7 +11,7 @@ use proptest::sample::select;
 use serde::Serialize;
 use two_node_ha_dqlite::Position;
 use two_node_ha_planner::record::{
-    CopyMade, Epoch, InProgress, Journal, Owned, Resolution, StrayEntries, Trust,
+    CopyMade, Epoch, InProgress, Journal, Resolution, StrayEntries, Trust, VolumeOwner,
 };
 use two_node_ha_planner::{Database, Step, Target};
 use two_node_ha_sample::contract::{Fixtures, fixtures};
@@ -82,7 +82,7 @@ fn epoch() -> Epoch {
 fn journal() -> Journal {
     let mut journal = Journal::new("haone");
     journal.highest_epoch = 7;
-    journal.volume = Some(Owned {
+    journal.volume = Some(VolumeOwner {
         epoch: 7,
         owner: "haone".into(),
     });
@@ -178,7 +178,7 @@ fn a_journal_with_a_sentence_names_its_step() {
 
 /// The step in progress decides nothing, so it may be any text.
 #[test]
-fn what_was_in_progress_and_is_not_known_keeps_nobody_from_reading_the_rest() {
+fn an_unknown_step_in_progress_leaves_the_rest_readable() {
     for (written, what) in [
         (r#""wait for better times""#, "wait for better times"),
         (r#"{"unknown":"wait"}"#, "wait"),
@@ -287,7 +287,7 @@ prop_compose! {
     ) -> Journal {
         let mut journal = Journal::new(&node);
         journal.highest_epoch = highest_epoch;
-        journal.volume = volume.map(|(epoch, owner)| Owned { epoch, owner });
+        journal.volume = volume.map(|(epoch, owner)| VolumeOwner { epoch, owner });
         journal.spare_epoch = spare_epoch;
         journal.note(step.as_ref());
         journal
@@ -312,7 +312,7 @@ prop_compose! {
 
 proptest! {
     #[test]
-    fn whatever_is_written_is_read_back(
+    fn any_written_value_is_read_back(
         epoch in any_epoch(),
         journal in any_journal(),
         resolution in any_resolution(),

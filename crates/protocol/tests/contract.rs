@@ -15,7 +15,7 @@ use two_node_ha_dqlite::{Fingerprints, Position};
 use two_node_ha_planner::Database;
 use two_node_ha_planner::observation::{End, Known, Mount, Voters};
 use two_node_ha_planner::printable::Printable;
-use two_node_ha_planner::record::{Doubt, Owned};
+use two_node_ha_planner::record::{Doubt, VolumeOwner};
 use two_node_ha_planner::report::{Report, SpareLog};
 use two_node_ha_planner::split_brain::generation::Generation;
 use two_node_ha_planner::split_brain::{Cluster, Log, Side};
@@ -86,7 +86,7 @@ fn a_node_tells_its_whole_status_to_a_person_on_the_other() {
 }
 
 #[test]
-fn what_the_agent_of_the_version_before_says_is_understood() {
+fn messages_of_the_previous_agent_version_are_understood() {
     let requests: Vec<_> = here()
         .read(1, "peer-requests.jsonl")
         .lines()
@@ -104,7 +104,7 @@ fn what_the_agent_of_the_version_before_says_is_understood() {
 }
 
 #[test]
-fn what_a_command_or_an_agent_of_the_version_before_says_is_understood() {
+fn messages_of_the_previous_command_and_agent_versions_are_understood() {
     let requests: Vec<_> = here()
         .read(1, "control-requests.jsonl")
         .lines()
@@ -137,7 +137,7 @@ fn a_status_that_was_printed_by_the_version_before_is_read() {
 }
 
 #[test]
-fn a_peer_of_a_newer_version_is_told_which_it_speaks_which_is_known_and_what_to_do() {
+fn a_newer_peer_gets_both_versions_and_a_remedy() {
     let newer = peer::VERSION + 1;
     // The same applies to a request that does not exist yet.
     for line in [
@@ -160,7 +160,7 @@ fn a_peer_of_a_newer_version_is_told_which_it_speaks_which_is_known_and_what_to_
 }
 
 #[test]
-fn a_command_of_a_newer_version_is_told_so_and_one_of_today_need_not_say_its_own() {
+fn a_newer_command_is_refused_and_a_current_one_may_omit_its_version() {
     let newer = control::VERSION + 1;
     let line = format!(r#"{{"request":"swap-roles","version":{newer},"nodes":[]}}"#);
     let why = control::Request::read(&line).unwrap_err();
@@ -189,7 +189,7 @@ fn a_command_of_a_newer_version_is_told_so_and_one_of_today_need_not_say_its_own
 }
 
 #[test]
-fn no_text_of_the_peers_ends_a_line_or_speaks_to_a_terminal_whichever_message_it_is_in() {
+fn no_peer_message_carries_line_breaks_or_terminal_controls() {
     let evil = "busy\nREADY=1\nMAINPID=1\u{1b}]0;x\u{7}";
     let shown = "busy\\nREADY=1\\nMAINPID=1\\u{1b}]0;x\\u{7}";
     let refused = peer::Response::Refused {
@@ -295,7 +295,7 @@ prop_compose! {
             generation: if parsed { Ok(generation) } else { Err(words[2].clone()) },
             writes: parsed.then(|| words[3].clone()),
             mount, held, cluster, resolution,
-            volume: held.then(|| Owned { epoch: numbers[0], owner: words[4].clone() }),
+            volume: held.then(|| VolumeOwner { epoch: numbers[0], owner: words[4].clone() }),
             highest_epoch: numbers[1],
             logs: [(Database::K8sd, Log::Read(prints))].into(),
             evidence: words,
@@ -336,7 +336,7 @@ prop_compose! {
 
 proptest! {
     #[test]
-    fn whatever_is_said_is_heard(
+    fn any_message_round_trips(
         side in any_side(),
         report in any_report(),
         (node, reason) in (".*", ".*"),

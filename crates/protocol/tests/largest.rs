@@ -36,7 +36,7 @@ fn tell(response: &Response) {
 }
 
 #[test]
-fn the_largest_number_in_any_place_of_an_answer_ends_nobody_who_tells_it() {
+fn the_largest_number_in_any_field_is_displayed_without_a_panic() {
     let mut tried = Vec::new();
     for name in ["peer-responses.jsonl", "peer-status.jsonl"] {
         for line in fixtures(env!("CARGO_MANIFEST_DIR")).read(1, name).lines() {

@@ -2,7 +2,7 @@
 //! took. `systemd-analyze critical-chain` and `plot` do the same for a boot.
 //!
 //! [`Record`] is a record of the journal. [`rebuild`] turns records into a [`Takeover`], which is a list of
-//! [`Moment`]s, and [`text`] and [`picture`] print it. This crate uses no clock, no file and no program.
+//! [`Milestone`]s, and [`text`] and [`picture`] print it. This crate uses no clock, no file and no program.
 
 mod picture;
 mod record;
@@ -14,6 +14,6 @@ mod text;
 pub use picture::picture;
 pub use record::{FIELDS, Record};
 pub use senders::senders;
-pub use signs::{Component, Moment};
+pub use signs::{Component, Milestone};
 pub use takeover::{ANCHOR, Takeover, rebuild};
 pub use text::text;

@@ -125,7 +125,7 @@ mod tests {
     }
 
     #[test]
-    fn nobody_is_taken_for_another_whatever_he_calls_himself() {
+    fn a_sender_cannot_pose_as_another_by_its_name() {
         let genuine = |by: &str, set_by_journald: &str| {
             let line = format!(
                 r#"{{"__REALTIME_TIMESTAMP":"1","SYSLOG_IDENTIFIER":"{by}","TWO_NODE_HA_STEP":"BeginEpoch",{set_by_journald}}}"#
@@ -151,7 +151,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_no_record_is_passed_over() {
+    fn a_line_that_is_no_record_is_passed_over() {
         for line in [
             "",
             "-- No entries --",

@@ -39,7 +39,7 @@ impl Component {
 
 /// An event within a takeover.
 #[derive(Debug, Clone, PartialEq)]
-pub struct Moment {
+pub struct Milestone {
     /// Seconds since 1970, by the clock of the node.
     pub at: f64,
     /// The node.
@@ -128,7 +128,7 @@ static SIGNS: [Sign; 23] = {
     ]
 };
 
-impl Moment {
+impl Milestone {
     /// The moment that a record shows, if any.
     #[must_use]
     pub fn of(record: &Record) -> Option<Self> {
@@ -167,7 +167,7 @@ mod tests {
     use crate::senders::is_listened_to;
 
     #[test]
-    fn whoever_has_a_sign_is_asked_for_by_what_nobody_can_pretend() {
+    fn every_signs_sender_is_selected_by_unforgeable_fields() {
         for sign in &SIGNS {
             assert!(is_listened_to(sign.by), "{}", sign.by);
         }

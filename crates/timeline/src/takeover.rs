@@ -3,7 +3,7 @@
 use serde_json::{Value, json};
 
 use crate::signs::Meaning;
-use crate::{Moment, Record};
+use crate::{Milestone, Record};
 
 /// Matches for journalctl, which select the record with which a node takes over the databases. Every takeover has
 /// exactly one such record. journald confirms that the agent has sent it.
@@ -27,7 +27,7 @@ pub struct Takeover {
     /// Whether the voter is running.
     pub works: bool,
     /// The moments in the order of their time; at least one.
-    pub moments: Vec<Moment>,
+    pub moments: Vec<Milestone>,
     /// Whether some times are from another node or another boot. Those are wall-clock times, which may differ and be
     /// set.
     pub wall: bool,
@@ -56,9 +56,9 @@ fn is_of_boot(anchor: &Record, record: &Record) -> bool {
 #[must_use]
 pub fn rebuild(anchor: &Record, records: &[Record]) -> Takeover {
     let records = steady(anchor, records);
-    let mut moments: Vec<Moment> = records.iter().filter_map(Moment::of).collect();
+    let mut moments: Vec<Milestone> = records.iter().filter_map(Milestone::of).collect();
     moments.sort_by(|a, b| a.at.total_cmp(&b.at));
-    let own = |moment: &Moment| moment.node == anchor.node;
+    let own = |moment: &Milestone| moment.node == anchor.node;
     let middle = moments.partition_point(|moment| moment.at < anchor.at);
     let last = moments[middle..]
         .iter()
@@ -78,7 +78,7 @@ pub fn rebuild(anchor: &Record, records: &[Record]) -> Takeover {
         .rev()
         .find(|&index| moments[index].at - moments[index - 1].at > SILENCE)
         .unwrap_or(well);
-    let begins = |moment: &Moment| match moment.meaning {
+    let begins = |moment: &Milestone| match moment.meaning {
         Meaning::Begins => true,
         Meaning::GivesUp => !own(moment),
         Meaning::Within | Meaning::Promoted | Meaning::Well | Meaning::Works => false,
@@ -87,7 +87,7 @@ pub fn rebuild(anchor: &Record, records: &[Record]) -> Takeover {
         .iter()
         .position(begins)
         .map_or(promoted.max(connected), |first| connected + first);
-    let mut moments: Vec<Moment> = moments.drain(begin..end).collect();
+    let mut moments: Vec<Milestone> = moments.drain(begin..end).collect();
     moments.dedup_by(|next, before| {
         (&next.node, next.who, &next.what) == (&before.node, before.who, &before.what)
     });
@@ -100,7 +100,7 @@ pub fn rebuild(anchor: &Record, records: &[Record]) -> Takeover {
     let first = moments.first().map_or(anchor.at, |moment| moment.at);
     let others = |record: &Record| {
         (first..=until).contains(&record.at)
-            && Moment::of(record).is_some()
+            && Milestone::of(record).is_some()
             && (&record.node, &record.boot) != (&anchor.node, &anchor.boot)
     };
     Takeover {
@@ -131,7 +131,7 @@ impl Takeover {
     }
 
     /// Each moment, with the seconds since the beginning and the seconds since the previous moment.
-    pub fn waits(&self) -> impl Iterator<Item = (&Moment, f64, f64)> {
+    pub fn waits(&self) -> impl Iterator<Item = (&Milestone, f64, f64)> {
         let began = self.began();
         let mut before = began;
         self.moments.iter().map(move |moment| {
@@ -237,7 +237,7 @@ mod tests {
     }
 
     #[test]
-    fn what_somebody_else_says_in_the_name_of_the_kernel_or_the_agent_is_no_part_of_it() {
+    fn forged_kernel_or_agent_records_are_no_part_of_a_takeover() {
         let forged = |mut record: Record| {
             record.genuine = false;
             record
@@ -333,7 +333,7 @@ mod tests {
     }
 
     #[test]
-    fn it_begins_with_the_loss_of_the_peer_and_ends_with_a_voter_that_works() {
+    fn a_takeover_lasts_from_the_peers_loss_to_a_working_voter() {
         let mut epoch = said(51.0, "two-node-ha", "epoch 2 begins");
         (epoch.epoch, epoch.from) = (Some(2), "haone".into());
         let records = [
@@ -371,7 +371,7 @@ mod tests {
     }
 
     #[test]
-    fn one_that_has_not_ended_is_told_so_far_and_without_a_beginning_from_the_promotion_on() {
+    fn an_unfinished_takeover_without_a_known_beginning_is_shown_from_the_promotion() {
         let records = [said(45.0, "kernel", PROMOTED), step(50.0)];
         let takeover = rebuild(&records[1], &records);
         assert_eq!(
@@ -383,7 +383,7 @@ mod tests {
     }
 
     #[test]
-    fn what_was_lost_long_before_did_not_begin_it() {
+    fn a_much_earlier_loss_does_not_begin_the_takeover() {
         let records = [
             said(100.0, "corosync", LEFT),
             said(5000.0, "corosync", LEFT),

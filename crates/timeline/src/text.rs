@@ -9,7 +9,7 @@ use crate::Takeover;
 #[must_use]
 pub fn text(takeover: &Takeover, began: &str) -> String {
     let both = takeover.of_both();
-    let widest = |name: fn(&crate::Moment) -> &str| {
+    let widest = |name: fn(&crate::Milestone) -> &str| {
         let names = takeover.moments.iter().map(|moment| name(moment).len());
         names.max().unwrap_or(0)
     };

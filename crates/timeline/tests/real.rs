@@ -39,6 +39,6 @@ fn shown(name: &str) {
 }
 
 #[test]
-fn a_takeover_after_a_power_cut_is_told_from_the_loss_of_the_peer_to_a_voter_that_works() {
+fn a_takeover_after_a_power_cut_is_traced_from_the_loss_of_the_peer_to_a_voter_that_works() {
     shown("power-cut");
 }

@@ -123,7 +123,7 @@ mod tests {
     }
 
     #[test]
-    fn a_record_without_a_version_is_refused_in_the_same_words_whichever_it_is() {
+    fn a_record_without_a_version_is_refused_with_the_same_message_whichever_it_is() {
         for (text, said) in [
             (r#"{"node": "haone"}"#, "no format"),
             ("[]", "no format"),

@@ -160,7 +160,7 @@ fn with_a_line_of_nonsense_in_the_file_every_unit_of_the_accepted_one_stays_as_i
 }
 
 #[test]
-fn nothing_that_is_written_or_said_tells_a_password() {
+fn no_output_or_log_reveals_a_password() {
     for case in Case::all() {
         let out = tempfile::tempdir().unwrap();
         make_dirs(out.path());
@@ -177,7 +177,7 @@ fn nothing_that_is_written_or_said_tells_a_password() {
 }
 
 #[test]
-fn what_never_ends_in_the_place_of_the_configuration_holds_up_no_boot() {
+fn an_endless_configuration_file_does_not_block_the_boot() {
     for accepted in [false, true] {
         let root = tempfile::tempdir().unwrap();
         let path = root.path().join(if accepted {
@@ -264,7 +264,7 @@ fn a_missing_output_directory_is_made() {
 }
 
 #[test]
-fn an_output_directory_that_cannot_be_made_is_told() {
+fn an_output_directory_that_cannot_be_made_is_reported() {
     let out = tempfile::tempdir().unwrap();
     fs::write(out.path().join("normal"), "a file").unwrap();
     let output = Case::named("01-example")

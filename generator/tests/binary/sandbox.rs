@@ -172,7 +172,7 @@ fn a_host_that_is_neither_node_is_a_configuration_error() {
 }
 
 #[test]
-fn a_host_with_another_name_has_the_units_of_the_node_that_it_was_and_the_kernels_log_says_so() {
+fn a_renamed_host_keeps_its_nodes_units_and_logs_that() {
     let name = "14-host-with-another-name";
     let Some(run) = run(name, "vm-17") else {
         return;

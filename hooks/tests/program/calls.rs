@@ -432,7 +432,7 @@ fn an_option_behind_a_handlers_name_is_answered_and_calls_no_handler() {
 }
 
 #[test]
-fn what_drbd_passes_is_a_resource_whatever_its_name() {
+fn drbds_argument_is_a_resource_whatever_its_name() {
     let machine = Machine::configured(CONFIG);
     let kernel = [("DRBD_PEER_AF", "ipv4"), ("DRBD_PEER_ADDRESS", "10.0.0.2")];
     let output = machine.call(&["fence-peer", "--help"], &kernel);

@@ -133,7 +133,7 @@ fn there_is_no_way_to_a_program_but_the_one_that_refuses() {
 }
 
 #[test]
-fn an_alert_that_is_drbdadm_itself_is_refused_and_said_so() {
+fn an_alert_that_is_drbdadm_itself_is_refused_and_reported() {
     let machine = Machine::new();
     let root = machine.root.path();
     let program = root.join("drbdadm");

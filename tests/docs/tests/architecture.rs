@@ -59,7 +59,7 @@ fn uses(room: &str) -> BTreeSet<String> {
 }
 
 #[test]
-fn every_room_uses_what_the_page_says_and_nothing_else() {
+fn every_crate_uses_what_the_page_says_and_nothing_else() {
     let mut told = BTreeMap::new();
     for row in table("Crates") {
         let [room, _, used] = &row[..] else {
@@ -84,7 +84,7 @@ fn every_room_uses_what_the_page_says_and_nothing_else() {
 }
 
 #[test]
-fn what_only_tests_may_do_is_built_into_no_program() {
+fn test_only_code_is_built_into_no_program() {
     let mut made = BTreeSet::new();
     let mut switched_on = 0;
     for manifest in files("Cargo.toml") {

@@ -439,7 +439,7 @@ mod of_the_reader {
     }
 
     #[test]
-    fn a_circle_of_three_is_found_and_what_only_leads_to_it_is_none_of_it() {
+    fn a_circle_of_three_is_found_without_modules_that_only_import_it() {
         let files = [
             ("", "mod a;"),
             ("a", "use crate::b::X;"),

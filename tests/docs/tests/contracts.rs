@@ -64,7 +64,7 @@ fn the_page_lists_every_version_that_the_code_declares_and_no_other() {
 }
 
 #[test]
-fn there_are_fixtures_of_every_version_and_their_origin_is_told() {
+fn there_are_fixtures_of_every_version_and_their_origin_is_documented() {
     let contracts = contracts();
     assert!(contracts.len() > 10, "{contracts:?}");
     for (version, source, fixtures) in contracts {

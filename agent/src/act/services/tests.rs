@@ -153,7 +153,7 @@ fn the_databases_are_stopped_whether_the_token_is_there_or_gone_or_cannot_be_tak
 
 /// The caches of these services may contain writes of a volume that are discarded later.
 #[test]
-fn a_node_that_leaves_the_volume_has_its_other_services_stopped_and_waits_for_none_of_them() {
+fn leaving_the_volume_stops_the_other_services_without_waiting() {
     for databases_run in [true, false] {
         let mut node = Node::new(WRITABLE);
         node.lead_all(Target::Volume);
@@ -206,7 +206,7 @@ fn nothing_is_started_while_snapd_refreshes_the_snap() {
 }
 
 #[test]
-fn what_runs_from_an_old_revision_is_restarted_on_a_spare_and_never_beside_the_voter() {
+fn old_revision_services_are_restarted_on_a_spare_never_on_the_voter() {
     for target in [Target::Spare, Target::Volume] {
         let mounts = match target {
             Target::Volume => WRITABLE,
@@ -257,7 +257,7 @@ fn a_node_that_is_in_no_cluster_has_its_k8sd_started_and_no_datastore() {
 }
 
 #[test]
-fn what_is_down_is_started_again_beside_a_datastore_that_runs_and_nothing_else_is() {
+fn only_services_that_are_down_are_restarted_beside_a_running_datastore() {
     let mut node = Node::new(WRITABLE);
     node.record(&first_epoch("haone"));
     node.lead_all(Target::Volume);

@@ -88,7 +88,7 @@ mod tests {
     }
 
     #[test]
-    fn the_data_is_copied_and_on_the_way_it_is_said_how_far() {
+    fn the_data_is_copied_with_progress_reports() {
         let (_root, here) = node();
         let mut said = Vec::new();
         let name = here
@@ -106,7 +106,7 @@ mod tests {
     }
 
     #[test]
-    fn each_percent_is_said_once() {
+    fn each_percent_is_reported_once() {
         let mut said = Vec::new();
         let mut progress = |text: &str| said.push(text.to_owned());
         let mut way = Way {

@@ -144,7 +144,7 @@ fn only_data_that_is_half_overwritten_for_this_resolution_is_given_up_without_a_
 }
 
 #[test]
-fn by_the_operators_word_the_data_is_given_up_without_a_copy() {
+fn the_operator_may_discard_the_data_without_a_copy() {
     let node = Node::new();
     node.note(&Resolution::new("haone", "hatwo", true));
     let runner = quiet().answer(DISCARD, 0, "");

@@ -212,7 +212,7 @@ fn nothing_is_copied_or_given_up_while_it_could_change() {
 }
 
 #[test]
-fn a_copy_that_fails_leaves_no_word_of_one() {
+fn a_failed_copy_is_not_recorded() {
     let mut node = Node::new();
     node.copies = Copies(Err("no space".into()));
     node.note(&asked());
@@ -287,8 +287,7 @@ fn seen(mark: &str, step: &Step) -> Resolution {
 }
 
 #[test]
-fn a_step_that_was_decided_on_another_resolution_than_the_one_that_is_noted_by_now_changes_nothing()
-{
+fn a_step_of_a_superseded_resolution_changes_nothing() {
     let node = Node::new();
     let copy = Some(CopyMade {
         name: "r0-1".into(),
@@ -349,7 +348,7 @@ fn the_end_that_two_commands_ask_for_ends_one_resolution_and_not_the_one_after_i
 }
 
 #[test]
-fn a_beginning_that_is_asked_for_twice_does_not_take_what_was_done_since_back() {
+fn a_repeated_begin_does_not_undo_later_steps() {
     let node = Node::new();
     let begin = asked().marked("one").over("");
     node.take_as(&quiet(), &Step::Begin, &begin).unwrap();

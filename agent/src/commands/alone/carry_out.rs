@@ -6,7 +6,7 @@ use two_node_ha_command::{Call, Runner, describe_error, succeed};
 use two_node_ha_config::Config;
 use two_node_ha_pacemaker::{FencingConstraint, fence};
 
-use super::copy::{Worth, attached, worth};
+use super::copy::{Freshness, attached, worth};
 use crate::wait;
 
 const COMMAND: Duration = Duration::from_secs(60);
@@ -48,7 +48,7 @@ pub fn drbd_is_up(
     wait::until(deadline, BETWEEN, || {
         let copy = attached(runner, name)?.as_ref().map(worth);
         is_up = copy.is_some();
-        Ok::<_, String>(copy.filter(|worth| *worth != Worth::None))
+        Ok::<_, String>(copy.filter(|worth| *worth != Freshness::None))
     })?;
     // A volume that still has no disk is refused with its reason by the steps that follow.
     match is_up {
@@ -72,13 +72,13 @@ pub fn take_copy(
     runner: &dyn Runner,
     config: &Config,
     here: &str,
-    worth: Option<Worth>,
+    worth: Option<Freshness>,
     given_up: bool,
 ) -> Result<(), String> {
     let resource = &config.volume.resource;
     go_on_with(runner, resource, here, given_up)?;
     // DRBD promotes a copy that is known to be older by force only.
-    let force = (worth == Some(Worth::Older)).then_some("--force");
+    let force = (worth == Some(Freshness::Older)).then_some("--force");
     let words = ["primary"]
         .into_iter()
         .chain(force)
@@ -171,7 +171,7 @@ mod tests {
             &runner,
             &world::config(),
             "haone",
-            Some(Worth::Whole),
+            Some(Freshness::Whole),
             false,
         )
         .unwrap();
@@ -195,13 +195,20 @@ mod tests {
             &runner,
             &world::config(),
             "haone",
-            Some(Worth::Older),
+            Some(Freshness::Older),
             false,
         )
         .unwrap_err();
         assert!(refused.contains("--give-up"), "{refused}");
         assert!(changes(&runner).is_empty(), "{:?}", changes(&runner));
-        take_copy(&runner, &world::config(), "haone", Some(Worth::Older), true).unwrap();
+        take_copy(
+            &runner,
+            &world::config(),
+            "haone",
+            Some(Freshness::Older),
+            true,
+        )
+        .unwrap();
         let changes = changes(&runner);
         assert!(changes[0].starts_with("cibadmin --delete"), "{changes:?}");
         assert!(changes.contains(&"drbdadm primary --force r0".to_owned()));

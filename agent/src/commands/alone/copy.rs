@@ -13,7 +13,7 @@ const COMMAND: Duration = Duration::from_secs(15);
 
 /// How current a copy is, the best first.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub enum Worth {
+pub enum Freshness {
     /// The peer's copy is known to be older: Pacemaker may promote this copy.
     Newest,
     /// Whole, and the peer's copy may be newer.
@@ -29,7 +29,7 @@ pub enum Worth {
 /// A copy, as far as this node knows it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Copy {
-    pub worth: Worth,
+    pub worth: Freshness,
     /// Whether this node wrote to it when it lost its power.
     pub written_here: bool,
 }
@@ -77,19 +77,19 @@ impl Marks {
     }
 
     /// As DRBD reads the marks when it attaches the disk.
-    fn worth(self) -> Worth {
+    fn worth(self) -> Freshness {
         match self {
             Self {
                 consistent: false, ..
-            } => Worth::Partial,
+            } => Freshness::Partial,
             Self {
                 up_to_date: false, ..
-            } => Worth::Older,
+            } => Freshness::Older,
             Self {
                 peer_outdated: true,
                 ..
-            } => Worth::Newest,
-            Self { .. } => Worth::Whole,
+            } => Freshness::Newest,
+            Self { .. } => Freshness::Whole,
         }
     }
 }
@@ -123,22 +123,22 @@ pub fn look(runner: &dyn Runner, resource: &str) -> Result<Option<Copy>, String>
 }
 
 /// The worst of its volumes.
-pub fn worth(resource: &Resource) -> Worth {
+pub fn worth(resource: &Resource) -> Freshness {
     let of = |disk: &DiskState| match disk {
-        DiskState::UpToDate => Worth::Newest,
-        DiskState::Consistent => Worth::Whole,
-        DiskState::Outdated => Worth::Older,
-        DiskState::Inconsistent => Worth::Partial,
+        DiskState::UpToDate => Freshness::Newest,
+        DiskState::Consistent => Freshness::Whole,
+        DiskState::Outdated => Freshness::Older,
+        DiskState::Inconsistent => Freshness::Partial,
         DiskState::Diskless
         | DiskState::Attaching
         | DiskState::Detaching
         | DiskState::Failed
         | DiskState::Negotiating
         | DiskState::DUnknown
-        | DiskState::Unrecognised(_) => Worth::None,
+        | DiskState::Unrecognised(_) => Freshness::None,
     };
     let worths = resource.volumes.iter().map(|volume| of(&volume.disk));
-    worths.max().unwrap_or(Worth::None)
+    worths.max().unwrap_or(Freshness::None)
 }
 
 #[cfg(test)]
@@ -153,14 +153,14 @@ mod tests {
     fn before_drbd_is_up_its_metadata_say_what_the_copy_will_be() {
         for (marks, worth, written_here) in [
             // Cut while it was connected: as the voter, and as the spare.
-            ("1:1:1:1:0:0:0", Worth::Whole, true),
-            ("1:1:0:1:0:0:0", Worth::Whole, false),
+            ("1:1:1:1:0:0:0", Freshness::Whole, true),
+            ("1:1:0:1:0:0:0", Freshness::Whole, false),
             // It had seen its peer fenced.
-            ("1:1:1:0:0:1:0", Worth::Newest, true),
-            ("1:0:0:0:0:0:0", Worth::Older, false),
-            ("0:0:0:1:0:0:0", Worth::Partial, false),
+            ("1:1:1:0:0:1:0", Freshness::Newest, true),
+            ("1:0:0:0:0:0:0", Freshness::Older, false),
+            ("0:0:0:1:0:0:0", Freshness::Partial, false),
             // It has started since, and has not seen its peer.
-            ("1:1:0:0:0:0:1", Worth::Whole, true),
+            ("1:1:0:0:0:0:1", Freshness::Whole, true),
         ] {
             let runner = Scripted::new().answer("drbdadm get-gi r0", 0, format!("{IDS}:{marks}\n"));
             let copy = look(&runner, "r0").unwrap().unwrap();
@@ -179,11 +179,11 @@ mod tests {
     #[test]
     fn once_drbd_is_up_it_says_itself_what_the_copy_is() {
         for (disk, worth) in [
-            ("UpToDate", Worth::Newest),
-            ("Consistent", Worth::Whole),
-            ("Outdated", Worth::Older),
-            ("Inconsistent", Worth::Partial),
-            ("Diskless", Worth::None),
+            ("UpToDate", Freshness::Newest),
+            ("Consistent", Freshness::Whole),
+            ("Outdated", Freshness::Older),
+            ("Inconsistent", Freshness::Partial),
+            ("Diskless", Freshness::None),
         ] {
             let state = two_node_ha_drbd::parse_events2(&format!(
                 "exists resource name:r0 role:Secondary suspended:no\n\

@@ -16,7 +16,7 @@ use std::time::{Duration, Instant};
 use two_node_ha_command::Runner;
 use two_node_ha_config::Config;
 
-use super::status::picture::Picture;
+use super::status::picture::PairStatus;
 use super::status::picture_of;
 use super::until_both::until_both;
 use super::{Selection, finished, site, typed};
@@ -159,7 +159,7 @@ fn go_on(
     seen.copy = copy::look(runner, &config.volume.resource)?;
     let older = seen
         .copy
-        .is_some_and(|copy| copy.worth == copy::Worth::Older);
+        .is_some_and(|copy| copy.worth == copy::Freshness::Older);
     if steps::left(seen, given_up)?.contains(&Step::TakeCopy) {
         agreed(seen)?;
         let worth = seen.copy.map(|copy| copy.worth);
@@ -171,13 +171,13 @@ fn go_on(
     Ok(older)
 }
 
-fn stands_still(picture: &Picture) -> bool {
+fn stands_still(picture: &PairStatus) -> bool {
     let status = picture.me().status.as_ref().ok();
     status.is_none_or(|status| status.drbd.suspended.is_some())
 }
 
 /// The sign that the peer is alive, if there is one.
-fn sign_of_life(picture: &Picture, peer: &str) -> Option<&'static str> {
+fn sign_of_life(picture: &PairStatus, peer: &str) -> Option<&'static str> {
     let connected = picture.nodes.iter().any(|node| {
         let status = node.status.as_ref();
         status.is_ok_and(|status| status.drbd.connected)
@@ -220,9 +220,9 @@ mod tests {
     use super::*;
 
     #[test]
-    fn whatever_is_heard_of_the_other_node_shows_that_it_lives() {
+    fn any_sign_of_the_peer_shows_that_it_is_alive() {
         let mut picture = on("haone", healthy());
-        let sign = |picture: &Picture| sign_of_life(picture, "hatwo");
+        let sign = |picture: &PairStatus| sign_of_life(picture, "hatwo");
         assert_eq!(sign(&picture), Some("its agent answers"));
         silent(&mut picture, "hatwo");
         assert_eq!(sign(&picture), Some("DRBD is connected to it"));

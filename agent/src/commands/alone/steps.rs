@@ -4,7 +4,7 @@ use std::time::SystemTime;
 
 use two_node_ha_config::format_time;
 
-use super::copy::{Copy, Worth};
+use super::copy::{Copy, Freshness};
 
 /// The state of both nodes before the first step.
 #[derive(Debug, Clone)]
@@ -39,24 +39,24 @@ pub fn left(seen: &Seen, given_up: bool) -> Result<Vec<Step>, String> {
         steps.push(Step::StopWaiting);
     }
     match seen.copy.map(|copy| copy.worth) {
-        None | Some(Worth::Newest) => {}
-        Some(Worth::Whole) => steps.push(Step::TakeCopy),
-        Some(Worth::Older) if given_up => steps.push(Step::TakeCopy),
-        Some(Worth::Older) => {
+        None | Some(Freshness::Newest) => {}
+        Some(Freshness::Whole) => steps.push(Step::TakeCopy),
+        Some(Freshness::Older) if given_up => steps.push(Step::TakeCopy),
+        Some(Freshness::Older) => {
             return Err(format!(
                 "{here}'s copy of the volume is known to be older than {peer}'s: {}. Switch {peer} on, and nothing \
                  is lost. Only if it is permanently lost: `two-node-ha alone --give-up {peer}`",
                 lost(seen)
             ));
         }
-        Some(Worth::Partial) => {
+        Some(Freshness::Partial) => {
             return Err(format!(
                 "{here}'s copy of the volume was being overwritten by {peer}'s when that node was lost, and is \
                  neither the old one nor the new one. Switch {peer} on. If it is permanently lost, {here} may have \
                  an earlier copy: `two-node-ha copies list`"
             ));
         }
-        Some(Worth::None) => {
+        Some(Freshness::None) => {
             return Err(format!(
                 "{here} has no copy of the volume that can be read. See `drbdadm status` and \
                  `journalctl -k`, or switch {peer} on"
@@ -93,7 +93,7 @@ pub fn explained(step: Step, seen: &Seen) -> String {
         Step::TakeCopy => {
             let was = match seen.copy {
                 Some(Copy {
-                    worth: Worth::Older,
+                    worth: Freshness::Older,
                     ..
                 }) => {
                     format!("{here}'s copy of the volume is OLDER than {peer}'s.")
@@ -144,7 +144,7 @@ mod tests {
 
     use super::*;
 
-    fn seen(waits: bool, worth: Worth, written_here: bool) -> Seen {
+    fn seen(waits: bool, worth: Freshness, written_here: bool) -> Seen {
         Seen {
             here: "haone".into(),
             peer: "hatwo".into(),
@@ -159,23 +159,23 @@ mod tests {
 
     #[test]
     fn a_node_that_has_started_alone_after_a_power_cut_of_both_takes_three_steps_to_go_on() {
-        let all = left(&seen(true, Worth::Whole, true), false).unwrap();
+        let all = left(&seen(true, Freshness::Whole, true), false).unwrap();
         assert_eq!(all, [Step::Confirm, Step::StopWaiting, Step::TakeCopy]);
     }
 
     #[test]
     fn a_step_that_was_taken_is_not_taken_again() {
         // There is quorum since the last try.
-        let rest = left(&seen(false, Worth::Whole, true), false).unwrap();
+        let rest = left(&seen(false, Freshness::Whole, true), false).unwrap();
         assert_eq!(rest, [Step::Confirm, Step::TakeCopy]);
         // DRBD has taken the copy; the power was cut before Pacemaker promoted it.
-        let rest = left(&seen(true, Worth::Newest, true), false).unwrap();
+        let rest = left(&seen(true, Freshness::Newest, true), false).unwrap();
         assert_eq!(rest, [Step::Confirm, Step::StopWaiting]);
     }
 
     #[test]
-    fn a_copy_that_is_known_to_be_older_is_gone_on_with_only_where_the_loss_was_named() {
-        let older = seen(true, Worth::Older, false);
+    fn an_outdated_copy_is_used_only_if_the_loss_is_accepted() {
+        let older = seen(true, Freshness::Older, false);
         let refused = left(&older, false).unwrap_err();
         assert!(refused.contains("--give-up hatwo"), "{refused}");
         assert!(
@@ -187,7 +187,7 @@ mod tests {
     }
 
     #[test]
-    fn what_becomes_of_the_other_node_is_a_resync_or_a_split_brain_and_is_said() {
+    fn the_peers_coming_resync_or_split_brain_is_announced() {
         assert!(afterwards("hatwo", false).contains("it becomes the spare"));
         let older = afterwards("hatwo", true);
         assert!(
@@ -197,21 +197,21 @@ mod tests {
     }
 
     #[test]
-    fn half_a_copy_is_never_gone_on_with() {
-        for worth in [Worth::Partial, Worth::None] {
+    fn an_inconsistent_copy_is_never_used() {
+        for worth in [Freshness::Partial, Freshness::None] {
             assert!(left(&seen(true, worth, false), true).is_err(), "{worth:?}");
         }
     }
 
     #[test]
-    fn it_is_said_what_the_copy_has_and_what_may_be_lost() {
-        let voter = explained(Step::TakeCopy, &seen(true, Worth::Whole, true));
+    fn the_copys_content_and_the_possible_loss_are_shown() {
+        let voter = explained(Step::TakeCopy, &seen(true, Freshness::Whole, true));
         assert!(voter.contains("was the voter when it stopped"), "{voter}");
         assert!(
             voter.contains("what hatwo has written since about 2026"),
             "{voter}"
         );
-        let spare = explained(Step::TakeCopy, &seen(true, Worth::Whole, false));
+        let spare = explained(Step::TakeCopy, &seen(true, Freshness::Whole, false));
         assert!(spare.contains("was the spare when it stopped"), "{spare}");
     }
 }

@@ -14,7 +14,7 @@ use two_node_ha_versioned::Versioned;
 use super::mount::HARMLESS;
 use super::progress::Bar;
 use super::{copies, restore};
-use crate::commands::status::picture::Picture;
+use crate::commands::status::picture::PairStatus;
 use crate::commands::until_both::until_both;
 use crate::failure::Failure;
 use crate::login::Login;
@@ -303,7 +303,7 @@ impl Work<'_> {
         let start = ["systemctl", "start", "pacemaker"];
         self.here(&start, JOB)?;
         self.there(&start, JOB)?;
-        until_both(self.site, STARTS, Picture::is_well)?;
+        until_both(self.site, STARTS, PairStatus::is_well)?;
         // The API servers may hold newer objects in their memory than the datastore has now.
         let server = [
             "systemctl",

@@ -378,7 +378,7 @@ exists -
     }
 
     #[test]
-    fn what_is_not_known_is_left_out_and_never_a_zero() {
+    fn an_unknown_metric_is_omitted_and_never_zero() {
         let config = world::config();
         let seen = Seen {
             version: "1.2.3",

@@ -7,7 +7,7 @@ use std::time::{Duration, Instant};
 
 use serde::Serialize;
 use two_node_ha_command::Interrupt;
-use two_node_ha_dqlite::repair::{Plan, PlanError, Planned, Scope, SourceLog, Trust};
+use two_node_ha_dqlite::repair::{Plan, PlanError, Planned, RepairTrust, Scope, SourceLog};
 use two_node_ha_dqlite::{IndexRange, Position, Problem, ProblemKind, ScanError, Step, Verdict};
 use two_node_ha_node::Paths;
 
@@ -97,8 +97,8 @@ pub fn repair(args: &Args) -> ExitCode {
         json: args.json,
     };
     let trust = match args.offered {
-        true => Trust::Offered,
-        false => Trust::Shown,
+        true => RepairTrust::Offered,
+        false => RepairTrust::Shown,
     };
     carry_out(&order, |dir| {
         let found = sources::open(&args.source).map_err(Error::Scan)?;

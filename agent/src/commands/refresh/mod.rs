@@ -11,7 +11,7 @@ use std::time::Duration;
 
 use two_node_ha_command::{Call, succeed};
 
-use super::status::picture::{Outlook, Picture};
+use super::status::picture::{Outlook, PairStatus};
 use super::status::picture_of;
 use super::until_both::until_both;
 use super::{Selection, confirmed, finished, r#move, site};
@@ -120,7 +120,7 @@ fn both(args: &Args) -> Result<(), Failure> {
                 .map_err(Into::into),
             Step::Move(node) => r#move::to(&site, node, within),
         };
-        let well = taken.and_then(|()| until_both(&site, within, Picture::is_well));
+        let well = taken.and_then(|()| until_both(&site, within, PairStatus::is_well));
         well.map_err(|why| {
             format!(
                 "{why}. The same command resumes from here once `two-node-ha status` shows a healthy cluster; see \
@@ -142,7 +142,7 @@ fn both(args: &Args) -> Result<(), Failure> {
 }
 
 /// The voter and the spare, if the spare can take over.
-fn roles(picture: &Picture) -> Result<[String; 2], String> {
+fn roles(picture: &PairStatus) -> Result<[String; 2], String> {
     let (outlook, words) = picture.outlook();
     match picture.voter() {
         Some(voter) if outlook == Outlook::Well => {
@@ -217,7 +217,7 @@ fn here(args: &Args) -> Result<(), Failure> {
 }
 
 /// Refuses on the voter: snapd stops every service of the snap that it refreshes.
-fn may_be_stopped(picture: &Picture) -> Result<(), String> {
+fn may_be_stopped(picture: &PairStatus) -> Result<(), String> {
     let other = &picture.peer().name;
     match picture.voter() {
         Some(voter) if !voter.here => Ok(()),

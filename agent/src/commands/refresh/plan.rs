@@ -129,7 +129,7 @@ mod tests {
     }
 
     #[test]
-    fn the_spare_is_refreshed_first_and_what_was_done_before_a_cut_is_not_done_again() {
+    fn the_spare_is_refreshed_first_and_finished_steps_are_not_repeated() {
         let refresh = |node: &str| Step::Refresh(node.into());
         let (old, new) = (installed(35, "17"), installed(35, "18"));
         let to = offered(35, "18");

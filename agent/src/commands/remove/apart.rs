@@ -134,7 +134,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_was_configured_is_kept_where_nothing_reads_it() {
+    fn the_configuration_is_kept_where_nothing_reads_it() {
         let root = tempfile::tempdir().unwrap();
         let paths = Paths::rooted(root.path().to_path_buf());
         let cib = paths.at(Path::new(CIB));
@@ -161,7 +161,7 @@ mod tests {
     }
 
     #[test]
-    fn the_mount_point_goes_where_nothing_is_in_it_and_is_told_where_something_is() {
+    fn an_empty_mount_point_is_removed_and_a_nonempty_one_reported() {
         let root = tempfile::tempdir().unwrap();
         let point = root.path().join("drbd0");
         assert_eq!(give_back(&point), Ok(None));

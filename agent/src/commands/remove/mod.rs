@@ -17,7 +17,7 @@ use two_node_ha_planner::State;
 use two_node_ha_planner::record::Epoch;
 
 use super::copies::HARMLESS;
-use super::status::picture::Picture;
+use super::status::picture::PairStatus;
 use super::status::picture_of;
 use super::{Selection, confirmed, finished, site};
 use crate::failure::Failure;
@@ -145,7 +145,7 @@ fn note(paths: &Paths, part: Part) -> Result<(), String> {
 }
 
 /// The databases that this node has to keep. It fails if that is not certain.
-fn part(peer: &str, picture: &Picture) -> Result<Part, String> {
+fn part(peer: &str, picture: &PairStatus) -> Result<Part, String> {
     let status = picture.me().status.as_ref().map_err(|why| {
         format!("the agent does not say which databases are this node's: {why}. Nothing was done")
     })?;
@@ -334,7 +334,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_spare_goes_first_and_who_is_neither_is_refused() {
+    fn the_spare_goes_first_and_a_node_without_a_role_is_refused() {
         let well = on("haone", healthy());
         let why = part("hatwo", &well).unwrap_err();
         assert!(why.contains("First, on hatwo: two-node-ha remove"), "{why}");
@@ -357,7 +357,7 @@ mod tests {
     }
 
     #[test]
-    fn what_was_begun_goes_on_as_what_it_was_begun() {
+    fn a_begun_removal_remembers_the_nodes_role() {
         let root = tempfile::tempdir().unwrap();
         let paths = Paths::rooted(root.path().to_path_buf());
         assert_eq!(begun(&paths), Ok(None));

@@ -7,7 +7,7 @@ use serde::Serialize;
 use two_node_ha_dqlite::{FingerprintComparison, IndexRange, Relation as Order};
 use two_node_ha_planner::Database;
 use two_node_ha_planner::observation::{Known, Mount};
-use two_node_ha_planner::split_brain::advice::{Advice, Comparison, Logs, advise};
+use two_node_ha_planner::split_brain::advice::{Advice, Logs, SideComparison, advise};
 use two_node_ha_planner::split_brain::generation::Relation;
 use two_node_ha_planner::split_brain::{Cluster, Log, Side};
 
@@ -38,7 +38,7 @@ struct Shown<'a> {
     silent: Option<&'a str>,
     /// The peer's side is from the evidence, and not from now.
     earlier: bool,
-    comparison: Option<&'a Comparison>,
+    comparison: Option<&'a SideComparison>,
 }
 
 /// Prints both sides. Exit 0 when there is no split brain, 3 when there is one, 4 when the other
@@ -85,7 +85,7 @@ pub fn run(args: &Args) -> Result<ExitCode, Failure> {
     Ok(code.into())
 }
 
-fn code(comparison: Option<&Comparison>, silent: bool) -> u8 {
+fn code(comparison: Option<&SideComparison>, silent: bool) -> u8 {
     match comparison.map(|c| &c.advice) {
         _ if silent => exit::UNFINISHED,
         None => exit::UNFINISHED,
@@ -103,7 +103,7 @@ fn earlier(site: &Site) -> Option<Side> {
     })
 }
 
-fn describe(sides: &[&Side], comparison: Option<&Comparison>) -> String {
+fn describe(sides: &[&Side], comparison: Option<&SideComparison>) -> String {
     let mut text = String::new();
     let mut row = |label: &str, of: &dyn Fn(&Side) -> String| {
         let _ = write!(text, "{label:<12}");
@@ -170,7 +170,7 @@ fn describe(sides: &[&Side], comparison: Option<&Comparison>) -> String {
     text
 }
 
-fn conclude(text: &mut String, sides: &[&Side], comparison: &Comparison) {
+fn conclude(text: &mut String, sides: &[&Side], comparison: &SideComparison) {
     let [a, b] = sides else { return };
     let _ = writeln!(text);
     let relation = match comparison.relation {

@@ -9,7 +9,7 @@ use two_node_ha_node::Paths;
 use two_node_ha_pacemaker::query as pacemaker;
 use two_node_ha_protocol::control::Status;
 
-use super::picture::{Node, Picture, Resync};
+use super::picture::{Node, PairStatus, Resync};
 use super::silence::Silence;
 use crate::mounts;
 use crate::observe::live;
@@ -24,12 +24,12 @@ const DECISION: Duration = Duration::from_secs(15);
 const APART: Duration = Duration::from_secs(1);
 
 /// Both nodes, for a command that decides by it.
-pub fn picture_of(site: &Site) -> Picture {
+pub fn picture_of(site: &Site) -> PairStatus {
     picture(site, DECISION)
 }
 
 /// Both nodes, as far as they answer within that time.
-pub fn picture(site: &Site, within: Duration) -> Picture {
+pub fn picture(site: &Site, within: Duration) -> PairStatus {
     let Site { paths, config, .. } = site;
     let (own, theirs, cluster, resync) = thread::scope(|scope| {
         let theirs = scope.spawn(|| ask_peer(site, within));
@@ -73,7 +73,7 @@ pub fn picture(site: &Site, within: Duration) -> Picture {
     if config.nodes[0].name == site.peer.name {
         nodes.reverse();
     }
-    Picture::new(config, nodes, cluster, resync)
+    PairStatus::new(config, nodes, cluster, resync)
 }
 
 /// Whether no agent has ever run on this node: it keeps the configuration and the journal that it starts with.

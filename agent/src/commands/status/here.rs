@@ -130,7 +130,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_last_comparison_is_told_with_its_age_and_what_it_found() {
+    fn the_last_comparison_is_reported_with_its_age_and_what_it_found() {
         let mut trust = Trust::default();
         let at = |hours: u64| SystemTime::UNIX_EPOCH + Duration::from_secs(3600 * hours);
         assert!(compared(&trust, at(0)).starts_with("never compared"));

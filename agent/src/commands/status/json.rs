@@ -3,7 +3,7 @@
 use serde_json::{Map, Value, json};
 use two_node_ha_protocol::control::Status;
 
-use super::picture::{Picture, Weight};
+use super::picture::{PairStatus, Urgency};
 
 /// The version of the JSON of `two-node-ha status --json`. Versions 1 and 2 describe one node alone, as `--here` still
 /// does. Their fields are still there beside those of version 3.
@@ -29,7 +29,7 @@ const OF_THIS_NODE: [&str; 15] = [
 ];
 
 /// The object that two-node-ha(8) describes.
-pub fn of(picture: &Picture) -> Value {
+pub fn of(picture: &PairStatus) -> Value {
     let (outlook, words) = picture.outlook();
     let nodes = picture.nodes.each_ref().map(|node| {
         json!({
@@ -45,9 +45,9 @@ pub fn of(picture: &Picture) -> Value {
         .map(|problem| {
             json!({
                 "weight": match problem.weight {
-                    Weight::Blocked => "blocked",
-                    Weight::Warning => "warning",
-                    Weight::Busy => "busy",
+                    Urgency::Blocked => "blocked",
+                    Urgency::Warning => "warning",
+                    Urgency::Busy => "busy",
                 },
                 "node": problem.node,
                 "what": problem.what,

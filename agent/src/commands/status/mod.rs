@@ -23,7 +23,7 @@ use crate::failure::Failure;
 use crate::release::SecondMount;
 use crate::site::{Site, changes};
 use crate::{exit, output};
-use picture::{INIT, Outlook, Picture};
+use picture::{INIT, Outlook, PairStatus};
 use screen::{Look, patience, screen};
 
 /// Show the state of both nodes, and what to type if something is wrong
@@ -101,7 +101,7 @@ fn both(args: &Args, paths: &Paths) -> Result<ExitCode, Failure> {
     })
 }
 
-fn text(as_json: bool, picture: &Picture) -> Result<String, Failure> {
+fn text(as_json: bool, picture: &PairStatus) -> Result<String, Failure> {
     match as_json {
         true => output::json(&json::of(picture)),
         false => Ok(screen(picture, look(), SystemTime::now())),
@@ -109,7 +109,7 @@ fn text(as_json: bool, picture: &Picture) -> Result<String, Failure> {
 }
 
 /// Draws the screen of a terminal anew at each look. A file or a pipe gets each change.
-fn watch(args: &Args, site: &Site, mut picture: Picture) -> Result<Picture, Failure> {
+fn watch(args: &Args, site: &Site, mut picture: PairStatus) -> Result<PairStatus, Failure> {
     const CLEAR: &str = "\x1b[H\x1b[J";
     let changes = changes(&site.paths);
     let live = !args.json && stdout().is_terminal();

@@ -58,7 +58,7 @@ impl Resync {
 
 /// The state of both nodes.
 #[derive(Debug)]
-pub struct Picture {
+pub struct PairStatus {
     /// In the order of the configuration.
     pub nodes: [Node; 2],
     /// The status from Pacemaker, or the reason why there is none.
@@ -73,7 +73,7 @@ pub struct Picture {
 /// A problem that may need an administrator.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Problem {
-    pub weight: Weight,
+    pub weight: Urgency,
     /// The node; `None` for a problem of both, or of the cluster.
     pub node: Option<String>,
     pub what: String,
@@ -83,7 +83,7 @@ pub struct Problem {
 
 /// The worst first.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub enum Weight {
+pub enum Urgency {
     /// Nothing goes on without a person.
     Blocked,
     Warning,
@@ -116,7 +116,7 @@ impl Outlook {
     }
 }
 
-impl Picture {
+impl PairStatus {
     pub fn new(
         config: &Config,
         nodes: [Node; 2],
@@ -347,7 +347,7 @@ impl Picture {
             }
         }
         let warning = |what: String, remedy: Option<String>| Problem {
-            weight: Weight::Warning,
+            weight: Urgency::Warning,
             node: None,
             what,
             remedy,
@@ -386,7 +386,7 @@ impl Picture {
             })
             .map(|words| format!("; it last reported that it was {words}"));
         Problem {
-            weight: Weight::Busy,
+            weight: Urgency::Busy,
             node: Some(node.name.clone()),
             what: format!(
                 "{why}, and is busy: DRBD is connected to it, and it {role}{}",
@@ -425,37 +425,37 @@ impl Node {
                 let remedy = "install the same two-node-ha there; until then `two-node-ha status` there shows the \
                               details; see two-node-ha-runbook(7), \"A newer version is to be installed\"";
                 return vec![one(
-                    Weight::Warning,
+                    Urgency::Warning,
                     silence.to_string(),
                     Some(remedy.into()),
                 )];
             }
             Err(silence @ Silence::NotSetUp) => {
                 let remedy = Some(INIT.to_owned());
-                return vec![one(Weight::Warning, silence.to_string(), remedy)];
+                return vec![one(Urgency::Warning, silence.to_string(), remedy)];
             }
             Err(_) if away && !self.here => return Vec::new(),
             Err(why) => {
                 // The message about the agent here has its remedy already.
                 let remedy = (!self.here).then(|| "there: systemctl status two-node-ha-k8s".into());
-                return vec![one(Weight::Warning, why.to_string(), remedy)];
+                return vec![one(Urgency::Warning, why.to_string(), remedy)];
             }
         };
         let mut all = Vec::new();
         let reasons = status.reasons.join("; ");
         if status.state == State::Blocked {
-            all.push(one(Weight::Blocked, reasons, status.remedy.clone()));
+            all.push(one(Urgency::Blocked, reasons, status.remedy.clone()));
         } else if let Some(doing) = &status.doing {
             all.push(one(
-                Weight::Busy,
+                Urgency::Busy,
                 format!("{reasons}: it is about to {doing}"),
                 None,
             ));
         } else if !status.settled {
-            all.push(one(Weight::Busy, reasons, None));
+            all.push(one(Urgency::Busy, reasons, None));
         }
         let warnings = status.warnings.iter();
-        all.extend(warnings.map(|warning| one(Weight::Warning, warning.clone(), None)));
+        all.extend(warnings.map(|warning| one(Urgency::Warning, warning.clone(), None)));
         all
     }
 }

@@ -10,7 +10,7 @@ use two_node_ha_protocol::control::Status;
 use two_node_ha_protocol::history::Kind;
 
 use super::here::{compared, mounted};
-use super::picture::{Node, Outlook, Picture, Weight};
+use super::picture::{Node, Outlook, PairStatus, Urgency};
 use super::silence::Silence;
 use crate::output::wrapped;
 
@@ -25,7 +25,7 @@ pub struct Look {
 const LABEL: usize = 11;
 
 /// The whole screen.
-pub fn screen(picture: &Picture, look: Look, now: SystemTime) -> String {
+pub fn screen(picture: &PairStatus, look: Look, now: SystemTime) -> String {
     let (outlook, words) = picture.outlook();
     let colour = match outlook {
         Outlook::Well => GREEN,
@@ -35,9 +35,9 @@ pub fn screen(picture: &Picture, look: Look, now: SystemTime) -> String {
     let mut text = format!("{}\n", look.painted(&words, colour));
     for problem in &picture.problems {
         let (label, colour) = match problem.weight {
-            Weight::Blocked => ("BLOCKED", RED),
-            Weight::Warning => ("warning", YELLOW),
-            Weight::Busy => ("busy", BOLD),
+            Urgency::Blocked => ("BLOCKED", RED),
+            Urgency::Warning => ("warning", YELLOW),
+            Urgency::Busy => ("busy", BOLD),
         };
         let node = problem.node.as_ref().map(|node| format!("{node}: "));
         let what = node.unwrap_or_default() + &problem.what;
@@ -65,7 +65,7 @@ pub fn screen(picture: &Picture, look: Look, now: SystemTime) -> String {
 }
 
 /// A line for each thing, a column for each node.
-fn table(picture: &Picture, look: Look) -> String {
+fn table(picture: &PairStatus, look: Look) -> String {
     let names = picture.nodes.each_ref().map(|node| match node.here {
         true => format!("{} (here)", node.name),
         false => node.name.clone(),
@@ -163,7 +163,7 @@ fn volume(node: &Node) -> String {
 }
 
 /// The lines that are the same for both nodes.
-fn cluster(picture: &Picture, now: SystemTime) -> Vec<(&'static str, String)> {
+fn cluster(picture: &PairStatus, now: SystemTime) -> Vec<(&'static str, String)> {
     let told = || {
         picture
             .nodes
@@ -215,7 +215,7 @@ fn cluster(picture: &Picture, now: SystemTime) -> Vec<(&'static str, String)> {
     lines
 }
 
-fn copies(picture: &Picture, status: &Status, now: SystemTime) -> String {
+fn copies(picture: &PairStatus, status: &Status, now: SystemTime) -> String {
     if let Some(resync) = picture.resync {
         let speed = resync.speed.zip(resync.seconds());
         let speed = speed.map_or_else(String::new, |(speed, seconds)| {
@@ -290,7 +290,7 @@ impl Look {
 }
 
 /// How long `--watch` waits before it draws the screen again.
-pub fn patience(picture: &Picture) -> Duration {
+pub fn patience(picture: &PairStatus) -> Duration {
     match picture.outlook().0 {
         Outlook::Well => Duration::from_secs(10),
         Outlook::Unsettled | Outlook::Blocked | Outlook::NoAgent => Duration::from_secs(2),

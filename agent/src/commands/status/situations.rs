@@ -9,7 +9,7 @@ use two_node_ha_planner::{State, world};
 use two_node_ha_protocol::control::Status;
 use two_node_ha_protocol::history::{Drill, Kind, Takeover};
 
-use super::picture::{Node, Picture};
+use super::picture::{Node, PairStatus};
 
 /// In seconds since 1970.
 pub const NOW: u64 = 1_795_636_861;
@@ -90,7 +90,7 @@ pub fn resyncing_agents() -> [Status; 2] {
     [voter, spare]
 }
 
-fn of(agents: [Status; 2]) -> Picture {
+fn of(agents: [Status; 2]) -> PairStatus {
     let nodes = agents.map(|status| Node {
         name: status.node.clone(),
         here: status.node == "hatwo",
@@ -99,21 +99,21 @@ fn of(agents: [Status; 2]) -> Picture {
     });
     let cluster = HEALTHY.replace("alpha", "haone").replace("beta", "hatwo");
     let cluster = parse_crm_mon(&cluster).unwrap();
-    Picture::new(&world::config(), nodes, Ok(cluster), None)
+    PairStatus::new(&world::config(), nodes, Ok(cluster), None)
 }
 
 /// All is well, as hatwo sees it.
-pub fn healthy() -> Picture {
+pub fn healthy() -> PairStatus {
     of(agents())
 }
 
 /// hatwo cannot take over yet.
-pub fn resyncing() -> Picture {
+pub fn resyncing() -> PairStatus {
     of(resyncing_agents())
 }
 
 /// The same, asked on that node.
-pub fn on(name: &str, mut picture: Picture) -> Picture {
+pub fn on(name: &str, mut picture: PairStatus) -> PairStatus {
     for node in &mut picture.nodes {
         node.here = node.name == name;
     }
@@ -121,7 +121,7 @@ pub fn on(name: &str, mut picture: Picture) -> Picture {
 }
 
 /// Nothing is heard of that node's agent any more.
-pub fn silent(picture: &mut Picture, name: &str) {
+pub fn silent(picture: &mut PairStatus, name: &str) {
     for node in picture.nodes.iter_mut().filter(|node| node.name == name) {
         node.status = Err("its agent does not answer".into());
     }

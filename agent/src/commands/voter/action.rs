@@ -256,7 +256,7 @@ mod tests {
     }
 
     #[test]
-    fn a_look_at_a_unit_on_its_way_waits_until_it_has_arrived() {
+    fn a_monitor_waits_until_a_changing_unit_has_settled() {
         let unit = Told::new(&[State::Changing, State::Changing, State::Active]);
         assert_eq!(monitor(&unit, false), Answer::good());
         assert_eq!(
@@ -268,7 +268,7 @@ mod tests {
     }
 
     #[test]
-    fn a_probe_of_a_stopped_unit_gives_no_reason_and_a_look_at_a_lost_role_does() {
+    fn a_stopped_units_probe_gives_no_reason_but_a_lost_role_does() {
         for state in [State::Inactive, State::Failed] {
             let probe = monitor(&Told::new(&[state]), true);
             assert_eq!((probe.code, probe.reason), (Code::NotRunning, None));
@@ -280,7 +280,7 @@ mod tests {
     }
 
     #[test]
-    fn a_look_that_finds_nobody_to_ask_is_no_stopped_role() {
+    fn an_unanswered_monitor_does_not_report_a_stopped_role() {
         let mut unit = Told::new(&[]);
         unit.states = RefCell::new(VecDeque::from([Err("no bus".to_owned())]));
         assert_eq!(monitor(&unit, true).code, Code::Generic);

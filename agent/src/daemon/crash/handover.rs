@@ -108,7 +108,7 @@ fn a_spare_that_raft_made_a_voter_is_not_started_again_before_its_log_was_fetche
 }
 
 #[test]
-fn two_logs_that_have_parted_are_nobodys_to_choose_from() {
+fn neither_of_two_diverged_logs_is_chosen_automatically() {
     let bench = handed_over();
     bench.power_off(0);
     continue_old_log(&bench, 20);
@@ -134,7 +134,7 @@ fn continue_old_log(bench: &Bench, writes: u64) {
 }
 
 #[test]
-fn a_peers_log_that_has_parted_is_not_passed_over_because_it_is_the_shorter_one() {
+fn a_peers_diverged_log_is_not_ignored_for_being_shorter() {
     let bench = handed_over();
     bench.power_off(0);
     continue_old_log(&bench, 20);
@@ -196,7 +196,7 @@ fn a_spare_whose_own_files_are_damaged_takes_over_from_the_volume() {
 }
 
 #[test]
-fn a_log_that_the_volume_has_taken_is_known_for_that_when_nothing_is_left_to_compare_it_with() {
+fn a_log_adopted_by_the_volume_is_recognized_without_a_comparison() {
     let bench = handed_over();
     // hatwo's disk is full, so that it does not rejoin, and keeps its writes.
     refuse::begin(

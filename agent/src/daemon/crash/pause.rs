@@ -264,7 +264,7 @@ fn a_pause_anywhere_in_a_planned_move_harms_nobody() {
 }
 
 #[test]
-fn a_pause_anywhere_in_a_planned_move_of_whoever_is_given_the_volume_back_harms_nobody() {
+fn a_pause_anywhere_in_a_planned_move_of_the_node_given_the_volume_back_harms_nobody() {
     let bench = after(&[BOTH_ON_FIRST, SECOND_ALONE, BOTH_ON_SECOND]);
     pause_everywhere(&bench, BOTH_ON_FIRST, World::Gives);
 }

@@ -66,7 +66,7 @@ fn changed(index: usize, path: PathBuf) {
 }
 
 #[test]
-fn whatever_changes_beneath_a_running_database_is_noticed() {
+fn any_change_beneath_a_running_database_is_noticed() {
     let bench = settled();
     noticed("I1: the directory of a running", &bench, |bench| {
         let volume = on_volume(bench);
@@ -199,8 +199,7 @@ fn a_second_voter_and_a_spare_of_another_epoch_are_noticed() {
 }
 
 #[test]
-fn a_voter_that_is_asked_to_stop_and_one_that_runs_when_the_volume_is_said_to_be_free_are_noticed()
-{
+fn a_voter_stopped_gracefully_or_running_after_its_release_is_noticed() {
     noticed("I4: k8s-dqlite was asked to stop", &settled(), |bench| {
         let unit = bench.nodes[0].config.k8s.unit(DQLITE.name());
         let _ = Outside::new(bench, 0).stop(&[unit], Duration::ZERO, &mut || {});
@@ -269,7 +268,7 @@ fn a_lost_write_and_a_second_recovery_are_noticed() {
 }
 
 #[test]
-fn what_others_can_read_is_noticed() {
+fn a_file_that_others_can_read_is_noticed() {
     let open = |path: PathBuf| fs::set_permissions(path, Permissions::from_mode(0o755)).unwrap();
     noticed("I10: ", &settled(), |bench| {
         let state = bench.nodes[1].paths.state();

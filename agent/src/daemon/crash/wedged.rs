@@ -108,7 +108,7 @@ fn a_service_that_holds_no_database_and_fails_later_does_not_fail_the_voter() {
 }
 
 #[test]
-fn a_k8sd_that_fails_later_is_started_again_beside_a_voter_that_stays_one_and_it_is_said() {
+fn a_failed_k8sd_is_restarted_and_reported_without_failing_the_voter() {
     let bench = after(&[BOTH_ON_FIRST]);
     let (node, k8sd) = (&bench.nodes[0], Database::K8sd.name());
     let status = || node.shared.borrow().as_ref().unwrap().status().unwrap();

@@ -61,7 +61,7 @@ impl Datastore for K8sd {
 }
 
 #[test]
-fn what_is_beside_the_datastore_is_asked_ever_more_seldom_until_it_answers_and_then_no_more() {
+fn other_services_are_polled_with_backoff_until_they_answer() {
     let (mut side_services, k8sd) = (
         SideServices::default(),
         K8sd(Cell::new(0), Cell::new(false)),
@@ -136,7 +136,7 @@ impl Bench {
 }
 
 #[test]
-fn only_what_is_news_is_told_and_what_news_is_the_machine_says() {
+fn only_the_answers_that_the_machine_asked_for_are_reported() {
     let bench = Bench::new();
     bench.running(1, ReportedAnswers::Misses);
     for _ in 0..3 {
@@ -164,7 +164,7 @@ fn only_what_is_news_is_told_and_what_news_is_the_machine_says() {
 }
 
 #[test]
-fn a_datastore_that_answers_while_raft_has_another_voter_is_told_within_an_interval() {
+fn a_datastore_that_answers_while_raft_has_another_voter_is_reported_within_an_interval() {
     let bench = Bench::new();
     bench.running(1, ReportedAnswers::Misses);
     bench.elsewhere.store(true, Ordering::SeqCst);
@@ -181,7 +181,7 @@ fn a_datastore_that_answers_while_raft_has_another_voter_is_told_within_an_inter
 }
 
 #[test]
-fn without_a_voter_that_has_to_answer_nothing_is_read_and_what_was_under_way_is_not_told() {
+fn without_a_voter_nothing_is_read_and_pending_reads_go_unreported() {
     for mode in [Mode::None, Mode::Excused] {
         let bench = Bench::new();
         bench.idle();
@@ -229,7 +229,7 @@ impl Datastore for WithWatches {
 }
 
 #[test]
-fn dead_watches_are_told_of_a_voter_and_of_a_spare_and_live_ones_where_they_were_dead() {
+fn dead_and_revived_watches_are_reported_on_voter_and_spare() {
     for spare in [true, false] {
         let alive = Arc::new(AtomicBool::new(true));
         let mut monitor = DatastoreMonitor::new(SOON);
@@ -263,7 +263,7 @@ fn dead_watches_are_told_of_a_voter_and_of_a_spare_and_live_ones_where_they_were
 }
 
 #[test]
-fn whoever_tells_nothing_of_watches_is_asked_an_hour_later_and_is_not_taken_for_dead() {
+fn unknown_watches_are_not_dead_and_are_checked_an_hour_later() {
     let k8sd = K8sd(Cell::new(0), Cell::new(true));
     let mut watches = WatchChecks::new(Duration::ZERO);
     for _ in 0..UNREPORTED {

@@ -55,7 +55,7 @@ mod tests {
     use std::fs;
 
     #[test]
-    fn what_was_found_holds_until_a_file_is_another_and_no_longer() {
+    fn recorded_damage_holds_until_a_file_is_replaced() {
         let dir = tempfile::tempdir().unwrap();
         let (record, raft) = (dir.path().join("k8sd.damaged"), dir.path().join("raft"));
         fs::create_dir(&raft).unwrap();

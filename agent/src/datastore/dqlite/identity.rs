@@ -261,7 +261,7 @@ mod tests {
     }
 
     #[test]
-    fn what_was_renewed_on_the_volume_is_kept_unless_it_is_half_of_a_takeover_or_the_peers() {
+    fn renewed_identity_files_are_kept_unless_half_taken_over_or_the_peers() {
         let owned = first_epoch("haone");
         let taken_over = first_epoch("hatwo").taken_over_by("haone");
         for (epoch, cut_off, peers, kept) in [
@@ -344,7 +344,7 @@ mod tests {
     }
 
     #[test]
-    fn the_failure_domain_is_the_nodes_that_takes_over_and_where_it_has_none_it_stays() {
+    fn a_takeover_sets_the_new_voters_failure_domain_if_it_has_one() {
         for database in Database::DQLITE {
             let node = Node::taking_over();
             let me = node.actor.context().identity(database).unwrap();

@@ -383,8 +383,7 @@ mod tests {
     }
 
     #[test]
-    fn a_spare_without_a_log_has_the_voters_members_and_may_be_started_whoever_founded_the_cluster()
-    {
+    fn a_spare_without_a_log_gets_the_voters_members_and_may_start() {
         for database in Database::DQLITE {
             for founder in [false, true] {
                 let node = Node::new(NOTHING);

@@ -191,7 +191,7 @@ pub(super) mod tests {
     }
 
     #[test]
-    fn what_is_none_of_these_files_is_not_judged() {
+    fn other_files_are_not_checked() {
         for (name, content) in [
             ("server.crt", "Bag Attributes\n"),
             ("truststore/x.yaml", "x\n"),

@@ -264,7 +264,7 @@ mod tests {
     }
 
     #[test]
-    fn the_newest_recorded_copies_stay_and_what_nobody_recorded_or_finished_goes() {
+    fn the_newest_recorded_copies_stay_and_unrecorded_or_unfinished_ones_go() {
         let mut node = Node::new(WRITABLE);
         let mut config = (*node.actor.config).clone();
         config.agent.keep_backups = 2;

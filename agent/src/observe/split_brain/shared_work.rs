@@ -53,7 +53,7 @@ mod tests {
     use std::time::Duration;
 
     #[test]
-    fn sixteen_that_ask_at_once_have_it_done_twice_at_most_and_a_later_one_has_it_done_anew() {
+    fn sixteen_concurrent_callers_share_two_runs_at_most_and_later_ones_rerun() {
         let (shared, done) = (SharedWork::new(), AtomicUsize::new(0));
         let ask = |of: u32| {
             shared.get(of, || {

@@ -236,7 +236,7 @@ fn without_a_key_ssh_is_not_run_and_the_command_that_makes_one_is_named() {
 }
 
 #[test]
-fn what_ssh_complains_of_last_is_why_there_is_no_answer() {
+fn the_last_error_of_ssh_explains_a_missing_answer() {
     for (script, expected) in [
         (
             r"printf 'a banner\nssh: connect to host hatwo: Connection refused \n\n' >&2; exit 255",
@@ -302,7 +302,7 @@ fn a_question_that_is_given_up_ends_ssh() {
 }
 
 #[test]
-fn what_ssh_has_started_ends_with_it() {
+fn the_children_of_ssh_end_with_it() {
     let (dir, client) = client(r#"sleep 30 & echo $! > "$0/pid"; wait"#);
     let why = client.ask(&WAKE, INTERRUPT_POLL * 5).unwrap_err();
     assert!(matches!(why, Error::Slow { .. }), "{why}");
@@ -414,7 +414,7 @@ fn a_bundle_that_cannot_be_stored_names_the_file_and_ssh_is_ended() {
 }
 
 #[test]
-fn what_follows_a_complete_bundle_is_not_stored_and_not_waited_for() {
+fn data_after_a_complete_bundle_is_not_stored_and_not_waited_for() {
     let said = announcing(&["a"], 4, &sha256("abcd"), "abcd and more");
     let (dir, answer) = fetch(&said, false);
     answer.unwrap();
@@ -426,7 +426,7 @@ fn what_follows_a_complete_bundle_is_not_stored_and_not_waited_for() {
 }
 
 #[test]
-fn what_the_other_machine_prints_reaches_no_terminal_as_it_is() {
+fn the_peers_output_never_reaches_a_terminal_raw() {
     let (_dir, client) = client("printf '\\033]0;root\\007 go away\\rREADY=1\\n' >&2; exit 1");
     let why = client.ask(&WAKE, LONG).unwrap_err().to_string();
     assert!(
@@ -450,7 +450,7 @@ fn what_the_other_machine_prints_reaches_no_terminal_as_it_is() {
 }
 
 #[test]
-fn what_is_announced_beyond_what_there_is_room_for_is_not_begun_with() {
+fn a_transfer_larger_than_the_free_space_is_not_started() {
     let good = sha256("abcd");
     // The sum counts, also if it is too large to be calculated.
     for (names, length) in [

@@ -25,7 +25,7 @@ fn staying(list: &str, host: &str) -> Vec<String> {
 }
 
 #[test]
-fn a_pods_private_copy_stays_and_what_follows_the_host_goes_with_the_hosts_unmount() {
+fn a_pods_private_mount_stays_and_propagated_mounts_follow_the_host() {
     let copy = |parent: &str| {
         format!(
             "300 299 0:55 / / rw - overlay overlay rw\n\
@@ -47,7 +47,7 @@ fn a_pods_private_copy_stays_and_what_follows_the_host_goes_with_the_hosts_unmou
 }
 
 #[test]
-fn a_directory_of_the_volume_that_a_pod_has_elsewhere_stays_although_its_parent_follows_the_host() {
+fn a_pods_bind_mount_stays_although_its_parent_follows_the_host() {
     let list = "300 1 98:0 / / rw master:1 - ext4 /dev/vda rw\n\
                 302 300 147:0 /k8sd /srv/look rw - ext4 /dev/drbd0 rw\n\
                 303 300 147:1 / /srv/other rw - ext4 /dev/drbd1 rw\n";
@@ -60,7 +60,7 @@ fn a_directory_of_the_volume_that_a_pod_has_elsewhere_stays_although_its_parent_
 }
 
 #[test]
-fn what_lies_on_the_volume_is_unmounted_before_it_and_nothing_beside_it() {
+fn only_mounts_on_top_of_the_volume_are_unmounted_before_it() {
     // The volume covers the mount of number 301, to which no path leads any more.
     let list = "300 1 0:55 / / rw - overlay overlay rw\n\
                 301 300 0:59 / /host/mnt/drbd0/covered rw - tmpfs tmpfs rw\n\
@@ -220,7 +220,7 @@ fn a_private_copy_of_the_volumes_mount_is_unmounted_where_it_is_and_its_process_
 }
 
 #[test]
-fn whoever_has_a_private_copy_in_use_is_ended_and_others_in_its_namespace_are_not() {
+fn only_the_processes_that_use_a_private_mount_are_ended() {
     among_own_mounts(|| {
         let mut host = Host::new();
         let pod = host.starts("unshare", &PRIVATE);
@@ -260,7 +260,7 @@ fn a_copy_that_the_kernel_does_not_unmount_ends_with_the_processes_that_see_it()
 }
 
 #[test]
-fn a_second_mount_on_the_host_is_unmounted_with_who_is_on_it_ended_and_pacemakers_stays() {
+fn a_second_host_mount_goes_with_its_users_and_pacemakers_mount_stays() {
     among_own_mounts(|| {
         let mut host = Host::new();
         let look = host.node.at("look");

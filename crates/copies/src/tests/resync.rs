@@ -321,7 +321,7 @@ fn a_copy_that_is_not_ready_at_the_deadline_is_given_up_and_leaves_nothing() {
 }
 
 #[test]
-fn what_is_damaged_is_said_and_can_only_be_dropped() {
+fn a_damaged_copy_is_reported_and_can_only_be_dropped() {
     let node = Node::new(1);
     let copy = made(before(&node, Outdated));
     if copy.record.method == Method::Sparse {

@@ -151,7 +151,7 @@ fn a_file_system_that_fills_up_meanwhile_ends_the_copy_and_gets_its_space_back()
 }
 
 #[test]
-fn a_full_file_system_is_told_before_anything_is_written_and_an_older_copy_makes_room() {
+fn a_full_file_system_is_reported_before_anything_is_written_and_an_older_copy_makes_room() {
     if !have(&["mount"]) {
         return;
     }

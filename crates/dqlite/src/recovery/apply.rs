@@ -23,7 +23,7 @@ const LOCK_FILE: &str = "dqlite-lock";
 
 /// Statistics of a recovery.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
-pub struct Applied {
+pub struct RecoveryStats {
     /// Number of open segments that were closed.
     pub closed: usize,
     /// Number of open segments without entries that were removed.
@@ -69,13 +69,13 @@ pub enum ApplyError {
 
 /// Applies a plan with these members. No other process may use the directory. dqlite's lock reveals a running node, but
 /// not one of an older version, nor one that starts meanwhile.
-pub fn apply(plan: &Plan, configuration: &[Server]) -> Result<Applied, ApplyError> {
+pub fn apply(plan: &Plan, configuration: &[Server]) -> Result<RecoveryStats, ApplyError> {
     let dir = plan.directory.as_path();
     let content = segment(plan.term, &encode_members(configuration)?);
     let _lock = lock(&dir.join(LOCK_FILE))?;
     let neighbour = dir.join(plan.neighbour);
     let neighbour = fs::metadata(&neighbour).map_err(doing("look at", &neighbour))?;
-    let mut applied = Applied::default();
+    let mut applied = RecoveryStats::default();
     for closing in &plan.closings {
         match closing {
             Closing::Close {

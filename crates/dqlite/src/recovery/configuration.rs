@@ -126,7 +126,7 @@ mod tests {
     }
 
     #[test]
-    fn who_is_no_member_or_has_the_address_of_another_does_not_take_over() {
+    fn a_non_member_or_a_node_with_anothers_address_cannot_take_over() {
         let members = [
             server(1, "10.0.0.1:9000", Role::Voter),
             server(2, "10.0.0.2:9000", Role::Spare),
@@ -140,7 +140,7 @@ mod tests {
     }
 
     #[test]
-    fn what_dqlite_would_not_take_is_not_written() {
+    fn a_configuration_that_dqlite_would_refuse_is_not_written() {
         use MembershipError as Error;
         let one = |address: &str| encode_members(&[server(1, address, Role::Voter)]);
         assert_eq!(one(""), Err(Error::Address));

@@ -22,6 +22,6 @@ mod apply;
 mod configuration;
 mod plan;
 
-pub use apply::{Applied, ApplyError, apply};
+pub use apply::{ApplyError, RecoveryStats, apply};
 pub use configuration::{MembershipError, sole_voter};
 pub use plan::{Closing, Plan, PlanError};

@@ -9,7 +9,7 @@
 //!
 //! One kind of damage comes from a volume that was read-only for a while. dqlite then leaves open segments behind, and
 //! takes them for the newest at its next start, although later entries have been closed since. Such a segment contains
-//! no trace of its age. So leaving it out is only offered ([`Trust::Offered`], `raft repair --offered`), and loses
+//! no trace of its age. So leaving it out is only offered ([`RepairTrust::Offered`], `raft repair --offered`), and loses
 //! nothing. While the agent runs, it moves these segments away as soon as a snapshot covers them
 //! ([`crate::StaleSegments`]).
 
@@ -21,5 +21,5 @@ mod simulation;
 mod source;
 
 pub use apply::{ApplyError, apply};
-pub use plan::{Plan, PlanError, Planned, Scope, Trust};
+pub use plan::{Plan, PlanError, Planned, RepairTrust, Scope};
 pub use source::{Source, SourceLog};

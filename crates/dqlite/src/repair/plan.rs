@@ -43,12 +43,12 @@ pub struct Plan {
     /// The part of the directory that is repaired.
     pub scope: Scope,
     /// The accepted evidence.
-    trust: Trust,
+    trust: RepairTrust,
 }
 
 /// The evidence that a repair accepts.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Trust {
+pub enum RepairTrust {
     /// Only what content and checksums prove.
     Shown,
     /// Also offers ([`crate::Offer`]), such as that an open segment belongs where its length fits.
@@ -121,12 +121,12 @@ impl Plan {
 
     /// Plans the repair of a part of the directory, like [`Self::of`].
     pub fn of_part(scope: Scope, dir: &Path, sources: &[&Path]) -> Result<Self, PlanError> {
-        Self::trusting(Trust::Shown, scope, dir, sources)
+        Self::trusting(RepairTrust::Shown, scope, dir, sources)
     }
 
     /// Plans a repair with the given evidence, like [`Self::of`].
     pub fn trusting(
-        trust: Trust,
+        trust: RepairTrust,
         scope: Scope,
         dir: &Path,
         sources: &[&Path],
@@ -158,7 +158,7 @@ impl Plan {
             lost: None,
             sources,
             scope: Scope::Whole,
-            trust: Trust::Shown,
+            trust: RepairTrust::Shown,
         }
     }
 
@@ -310,7 +310,7 @@ impl Plan {
         &self,
         simulation: &Simulation<'a>,
     ) -> Result<Option<Attempt<'a>>, PlanError> {
-        if self.trust != Trust::Offered {
+        if self.trust != RepairTrust::Offered {
             return Ok(None);
         }
         for problem in &self.after.problems {

@@ -267,7 +267,7 @@ const FEW: u64 = 40;
 
 #[test]
 #[ignore = "needs real dqlite: run by tests/against-dqlite"]
-fn a_last_write_of_which_a_few_bytes_did_not_reach_the_disk_is_dropped_by_dqlite_and_is_no_loss() {
+fn dqlite_drops_a_torn_last_write_without_loss() {
     let generation = generation();
     let fixture = Fixture::unpack(&generation, "killed");
     let state = fixture.dir("state");
@@ -367,8 +367,7 @@ fn refusals(state: &State, file: &str) -> (usize, usize) {
 
 #[test]
 #[ignore = "needs real dqlite: run by tests/against-dqlite"]
-fn a_wrong_bit_in_the_newest_snapshot_or_before_the_last_closed_segment_is_refused_and_costs_nothing()
- {
+fn a_flipped_bit_in_snapshot_or_older_segment_is_refused_but_lossless() {
     let generation = generation();
     // The damage lies in the part that the newest snapshot covers, or behind it.
     for (name, covered) in [("snapshots", true), ("healthy", false)] {

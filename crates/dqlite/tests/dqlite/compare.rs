@@ -61,7 +61,7 @@ fn a_copy_is_the_same() {
 }
 
 #[test]
-fn the_one_that_took_over_is_ahead_of_the_one_that_handed_over() {
+fn the_new_voter_is_ahead_of_the_one_that_handed_over() {
     for generation in GENERATIONS {
         let fixture = Fixture::unpack(generation, "handover");
         let (old, new) = (fixture.dir("old"), fixture.dir("new"));
@@ -90,7 +90,7 @@ fn a_spare_without_any_log_is_behind() {
 }
 
 #[test]
-fn logs_with_another_entry_under_the_same_index_and_term_have_parted_there() {
+fn logs_with_another_entry_under_the_same_index_and_term_have_diverged_there() {
     with_copy(
         "killed",
         |copy| copy.rewrite(&copy.open(), 2),

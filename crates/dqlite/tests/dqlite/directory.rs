@@ -6,7 +6,7 @@ use std::path::Path;
 
 use tempfile::TempDir;
 use two_node_ha_dqlite::{
-    BOOTSTRAP_ID, Directory, InspectError, NodeInfo, Role, Trap, identity_trap, inspect,
+    BOOTSTRAP_ID, Directory, InspectError, NodeInfo, Role, StartHazard, identity_trap, inspect,
     write_cluster, write_info,
 };
 
@@ -55,7 +55,7 @@ fn put(dir: &Path, name: &str, content: &[u8]) {
     fs::write(dir.join(name), content).unwrap();
 }
 
-fn trap_of(dir: &TempDir) -> Option<Trap> {
+fn trap_of(dir: &TempDir) -> Option<StartHazard> {
     identity_trap(&inspect(dir.path()).unwrap())
 }
 
@@ -87,14 +87,14 @@ fn a_founder_on_an_empty_directory_is_a_trap() {
     for id in [BOOTSTRAP_ID, 1] {
         let dir = tempfile::tempdir().unwrap();
         write_info(dir.path(), &node(id)).unwrap();
-        assert_eq!(trap_of(&dir), Some(Trap::EmptyBootstrap { id }));
+        assert_eq!(trap_of(&dir), Some(StartHazard::EmptyBootstrap { id }));
         write_cluster(dir.path(), &[node(id)]).unwrap();
-        assert_eq!(trap_of(&dir), Some(Trap::EmptyBootstrap { id }));
+        assert_eq!(trap_of(&dir), Some(StartHazard::EmptyBootstrap { id }));
         put(dir.path(), "metadata1", &metadata(1, 0));
         put(dir.path(), "metadata2", &metadata(2, 7)[..31]);
-        assert_eq!(trap_of(&dir), Some(Trap::EmptyBootstrap { id }));
+        assert_eq!(trap_of(&dir), Some(StartHazard::EmptyBootstrap { id }));
         put(dir.path(), "0000000000000001-0000000000000120", b"x");
-        assert_eq!(trap_of(&dir), Some(Trap::EmptyBootstrap { id }));
+        assert_eq!(trap_of(&dir), Some(StartHazard::EmptyBootstrap { id }));
         put(dir.path(), "metadata2", &metadata(2, 7));
         assert_eq!(trap_of(&dir), None);
     }
@@ -114,12 +114,12 @@ fn a_joiner_on_an_empty_directory_waits_and_is_no_trap() {
 #[test]
 fn half_an_identity_and_none_are_traps() {
     let dir = tempfile::tempdir().unwrap();
-    assert_eq!(trap_of(&dir), Some(Trap::NoIdentity));
+    assert_eq!(trap_of(&dir), Some(StartHazard::NoIdentity));
     write_cluster(dir.path(), &[node(42)]).unwrap();
-    assert_eq!(trap_of(&dir), Some(Trap::NoInfo));
+    assert_eq!(trap_of(&dir), Some(StartHazard::NoInfo));
     let dir = tempfile::tempdir().unwrap();
     write_info(dir.path(), &node(42)).unwrap();
-    assert_eq!(trap_of(&dir), Some(Trap::NoCluster));
+    assert_eq!(trap_of(&dir), Some(StartHazard::NoCluster));
 }
 
 #[test]
@@ -128,11 +128,11 @@ fn a_leftover_join_is_a_trap() {
     put(dir.path(), "join", b"");
     assert_eq!(
         trap_of(&dir),
-        Some(Trap::BootstrapJoins { id: BOOTSTRAP_ID })
+        Some(StartHazard::BootstrapJoins { id: BOOTSTRAP_ID })
     );
     let dir = live(42);
     put(dir.path(), "join", b"");
-    assert_eq!(trap_of(&dir), Some(Trap::JoinsAgain));
+    assert_eq!(trap_of(&dir), Some(StartHazard::JoinsAgain));
 }
 
 #[test]
@@ -141,7 +141,7 @@ fn data_without_metadata_is_a_trap() {
     fs::remove_file(dir.path().join("metadata1")).unwrap();
     assert_eq!(trap_of(&dir), None);
     fs::remove_file(dir.path().join("metadata2")).unwrap();
-    assert_eq!(trap_of(&dir), Some(Trap::NoMetadata));
+    assert_eq!(trap_of(&dir), Some(StartHazard::NoMetadata));
 }
 
 #[test]

@@ -6,7 +6,7 @@ use std::time::SystemTime;
 
 use crate::checks;
 use crate::real::{Fixture, GENERATIONS, State, generation, repairs, start};
-use two_node_ha_dqlite::repair::{Plan, Scope, Trust, apply};
+use two_node_ha_dqlite::repair::{Plan, RepairTrust, Scope, apply};
 use two_node_ha_dqlite::{
     EntryType, Offer, ProblemKind, Relation, Report, Verdict, compare, encode_batch,
 };
@@ -109,7 +109,7 @@ fn nothing_is_lost_of_segments_that_end_with_the_snapshot() {
 }
 
 #[test]
-fn what_cannot_be_counted_may_lie_beyond_the_snapshot() {
+fn uncountable_entries_may_lie_beyond_the_snapshot() {
     each("snapshots", |state| {
         ending_with_the_snapshot(state, |s, file| s.cut(file, 5));
         state.flip("open-1", state.batches("open-1")[3] + 17);
@@ -152,7 +152,7 @@ fn an_open_segment_of_the_missing_length_is_offered_and_taken_only_when_that_is_
         assert!(evidence.contains("open-1") && evidence.contains("no index"));
         assert!(Plan::of(&state.0, &[]).unwrap().lost.is_some());
 
-        let plan = Plan::trusting(Trust::Offered, Scope::Whole, &state.0, &[]).unwrap();
+        let plan = Plan::trusting(RepairTrust::Offered, Scope::Whole, &state.0, &[]).unwrap();
         assert_eq!(plan.lost, None, "{plan:#?}");
         assert!(plan.problems.iter().any(|p| p.detail == *evidence));
         let (_beside, copy) = state.copy();
@@ -162,7 +162,7 @@ fn an_open_segment_of_the_missing_length_is_offered_and_taken_only_when_that_is_
         assert_eq!(comparison.relation, Relation::Same, "{comparison:#?}");
         // A complete copy is preferred to the offer.
         let sources = [whole.0.as_path()];
-        let plan = Plan::trusting(Trust::Offered, Scope::Whole, &state.0, &sources).unwrap();
+        let plan = Plan::trusting(RepairTrust::Offered, Scope::Whole, &state.0, &sources).unwrap();
         assert!(plan.problems.iter().all(|p| p.detail != *evidence));
     });
 }
@@ -189,7 +189,7 @@ fn open_across_the_snapshots_end(state: &State) -> u64 {
 }
 
 #[test]
-fn an_open_segment_that_fills_a_gap_from_before_the_snapshots_end_is_offered_and_nothing_is_lost() {
+fn an_open_segment_filling_a_gap_from_within_the_snapshot_is_offered() {
     each("snapshots", |state| {
         let (_whole_beside, whole) = state.copy();
         let last = whole.report().last_index;
@@ -203,7 +203,7 @@ fn an_open_segment_that_fills_a_gap_from_before_the_snapshots_end_is_offered_and
         let evidence = &offered(&report).unwrap().evidence;
         assert!(evidence.contains(&format!("are missing here, {entries},")));
 
-        let plan = Plan::trusting(Trust::Offered, Scope::Whole, &state.0, &[]).unwrap();
+        let plan = Plan::trusting(RepairTrust::Offered, Scope::Whole, &state.0, &[]).unwrap();
         assert_eq!(plan.lost, None, "{plan:#?}");
         let (_beside, copy) = state.copy();
         apply(&copy.0, &plan).unwrap();
@@ -306,7 +306,7 @@ fn a_segment_that_dqlite_has_left_behind_is_offered_to_be_left_out_and_nothing_i
         // Without permission the repair must not accept the offer.
         assert!(Plan::of(&state.0, &[]).unwrap().lost.is_some());
 
-        let plan = Plan::trusting(Trust::Offered, Scope::Whole, &state.0, &[]).unwrap();
+        let plan = Plan::trusting(RepairTrust::Offered, Scope::Whole, &state.0, &[]).unwrap();
         assert_eq!(plan.lost, None, "{plan:#?}");
         let (_beside, copy) = state.copy();
         apply(&copy.0, &plan).unwrap();
@@ -338,8 +338,7 @@ fn refused_for_a_while(state: &State) {
 }
 
 #[test]
-fn numbers_that_were_used_up_while_writes_were_refused_are_no_loss_unless_others_were_closed_since()
-{
+fn skipped_segment_numbers_are_no_loss_unless_segments_were_closed_since() {
     each("killed", |state| {
         let (_whole_beside, whole) = state.copy();
         refused_for_a_while(state);

@@ -9,7 +9,7 @@ use crate::made::{ME, made, me, members};
 use crate::real::{Fixture, GENERATIONS, State};
 use nix::fcntl::{Flock, FlockArg};
 use proptest::prelude::*;
-use two_node_ha_dqlite::recovery::{Applied, ApplyError, Plan, PlanError, apply, sole_voter};
+use two_node_ha_dqlite::recovery::{ApplyError, Plan, PlanError, RecoveryStats, apply, sole_voter};
 use two_node_ha_dqlite::{
     Entry, EntryType, NodeInfo, ProblemKind, Role, ScanError, Server, Verdict,
     decode_configuration, encode_batch, encode_configuration, entries,
@@ -107,7 +107,7 @@ fn recovers(what: &str, state: &State) {
     );
     let unchanged = state.files();
     let again = apply(&Plan::of(&state.0).unwrap(), &wanted).unwrap();
-    assert_eq!(again, Applied::default(), "{what}: a second time");
+    assert_eq!(again, RecoveryStats::default(), "{what}: a second time");
     assert_eq!(state.files(), unchanged, "{what}: a second time");
 }
 
@@ -167,7 +167,7 @@ fn kind(error: &PlanError) -> ProblemKind {
 }
 
 #[test]
-fn what_dqlite_would_not_load_is_refused_with_what_to_do() {
+fn an_unloadable_directory_is_refused_with_a_remedy() {
     for generation in GENERATIONS {
         for (name, expected) in [
             ("mount-over", ProblemKind::Gap),
@@ -303,7 +303,7 @@ fn entries_behind_a_recovery_of_libdqlites_get_the_logs_term_and_not_term_1() {
         let added = applied.added.unwrap();
         assert_eq!((added.index, added.term), (22, term), "{snapshot:?}");
         let again = apply(&plan(&state), &configuration).unwrap();
-        assert_eq!(again, Applied::default());
+        assert_eq!(again, RecoveryStats::default());
     }
 }
 

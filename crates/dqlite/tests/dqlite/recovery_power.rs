@@ -13,13 +13,13 @@ use crate::made::{Made, me};
 use crate::real::{Fixture, GENERATIONS, State};
 use two_node_ha_disk::effects::{self, Change};
 use two_node_ha_disk::power::{Loss, cut_before, describe, plug_in};
-use two_node_ha_dqlite::recovery::{Applied, Plan, apply, sole_voter};
+use two_node_ha_dqlite::recovery::{Plan, RecoveryStats, apply, sole_voter};
 use two_node_ha_dqlite::{Entry, EntryType, NodeInfo, Role, Server, Verdict, entries};
 
 const LOSSES: [Loss; 2] = [Loss::Nothing, Loss::Unsynced];
 
 /// Plans and applies a recovery; `None` if it was not completed.
-fn recover(state: &State, configuration: &[Server]) -> Option<Applied> {
+fn recover(state: &State, configuration: &[Server]) -> Option<RecoveryStats> {
     let plan = Plan::of(&state.0).unwrap();
     let done = apply(&plan, configuration).ok();
     // Later changes must not take back what was reported as durable.

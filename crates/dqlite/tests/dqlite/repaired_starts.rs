@@ -185,7 +185,7 @@ fn a_segment_that_was_closed_under_a_wrong_name_costs_no_row() {
 /// point.
 #[test]
 #[ignore = "needs real dqlite: run by tests/against-dqlite"]
-fn what_lies_beneath_the_mount_point_brings_every_acknowledged_row_back() {
+fn the_log_beneath_the_mount_point_brings_every_acknowledged_row_back() {
     let fixture = scenario("mount-over");
     let (state, under) = (fixture.dir("state"), fixture.dir("state.under"));
     assert!(start(&state).is_none());

@@ -48,7 +48,7 @@ fn has_entries(steps: &[Step]) -> bool {
 }
 
 #[test]
-fn a_damaged_closed_segment_is_made_up_from_another_directory() {
+fn a_damaged_closed_segment_is_restored_from_another_directory() {
     let steps = lossless_with_source("healthy/state", |s| {
         let file = s.closed();
         s.flip(&file, s.batches(&file)[3] + 99);
@@ -57,12 +57,12 @@ fn a_damaged_closed_segment_is_made_up_from_another_directory() {
 }
 
 #[test]
-fn a_closed_segment_of_which_nothing_is_left_is_made_up_from_another_directory() {
+fn a_closed_segment_of_which_nothing_is_left_is_restored_from_another_directory() {
     lossless_with_source("healthy/state", |s| s.cut(&s.closed(), 0));
 }
 
 #[test]
-fn a_damaged_batch_of_an_open_segment_is_made_up_and_what_follows_it_too() {
+fn a_damaged_batch_of_an_open_segment_is_restored_and_what_follows_it_too() {
     for at in [99, 8, 17] {
         lossless_with_source("killed/state", |s| {
             let open = s.open();
@@ -72,14 +72,14 @@ fn a_damaged_batch_of_an_open_segment_is_made_up_and_what_follows_it_too() {
 }
 
 #[test]
-fn a_missing_first_segment_is_made_up_from_another_directory() {
+fn a_missing_first_segment_is_restored_from_another_directory() {
     lossless_with_source("healthy/state", |s| {
         s.remove("0000000000000001-0000000000000001");
     });
 }
 
 #[test]
-fn entries_missing_behind_the_snapshot_are_made_up_and_those_behind_them_stay() {
+fn entries_missing_behind_the_snapshot_are_restored_and_those_behind_them_stay() {
     let steps = lossless_with_source("recovered/state", |s| {
         let scan = s.scan();
         let covered = scan.snapshots.last().unwrap().name.index;
@@ -179,7 +179,7 @@ fn a_source_that_is_damaged_elsewhere_still_gives_what_it_has() {
 
 /// The first directory has no readable snapshot, and the second one has a damaged log behind it.
 #[test]
-fn two_damaged_directories_mend_each_other_in_either_order() {
+fn two_damaged_directories_repair_each_other_in_either_order() {
     each(
         "snapshots/state",
         |_| {},
@@ -208,7 +208,7 @@ fn two_damaged_directories_mend_each_other_in_either_order() {
 
 /// The source lacks an entry in the middle, but its entries before and behind that one are usable.
 #[test]
-fn what_is_sound_behind_the_damage_of_a_source_counts_as_well() {
+fn sound_entries_after_a_sources_damage_are_used_too() {
     each(
         "snapshots/state",
         |s| {
@@ -317,7 +317,7 @@ fn new_metadata_is_newer_than_the_log_and_has_no_vote() {
 }
 
 #[test]
-fn what_takes_a_file_s_place_has_its_owner_and_is_private() {
+fn a_replacement_file_keeps_the_owner_and_is_private() {
     use std::os::unix::fs::{MetadataExt, PermissionsExt};
     each(
         "healthy/state",

@@ -24,7 +24,7 @@ fn back(state: &State, to: &str) -> (Plan, tempfile::TempDir, State) {
 }
 
 #[test]
-fn what_was_written_since_is_given_up_and_said_in_numbers() {
+fn a_rollback_discards_later_entries_and_counts_them() {
     each(|state| {
         let before = state.report();
         for (nth, index) in [(1, 32), (0, 48)] {
@@ -77,7 +77,7 @@ fn a_damaged_directory_goes_back_too_and_what_is_lost_takes_in_the_damage() {
 }
 
 #[test]
-fn one_that_is_not_there_or_damaged_is_refused_with_those_that_are() {
+fn a_missing_or_damaged_snapshot_is_refused_with_the_available_ones() {
     each(|state| {
         let (newest, older) = (state.snapshot(0), state.snapshot(1));
         let refused = |wanted: &str| match Plan::to_snapshot(&state.0, wanted) {

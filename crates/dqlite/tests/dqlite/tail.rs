@@ -76,7 +76,7 @@ fn the_tail_says_of_the_log_what_the_whole_directory_says() {
 }
 
 #[test]
-fn what_precedes_the_newest_snapshot_is_not_read() {
+fn the_log_before_the_newest_snapshot_is_not_read() {
     for generation in GENERATIONS {
         let state = Fixture::unpack(generation, "snapshots");
         let state = state.dir("state");
@@ -98,7 +98,7 @@ fn what_precedes_the_newest_snapshot_is_not_read() {
 }
 
 #[test]
-fn a_second_look_sees_what_has_been_appended_and_what_was_taken_away() {
+fn a_second_read_sees_appended_and_removed_entries() {
     for generation in GENERATIONS {
         let fixture = Fixture::unpack(generation, "killed");
         let state = fixture.dir("state");
@@ -124,7 +124,7 @@ fn a_second_look_sees_what_has_been_appended_and_what_was_taken_away() {
 }
 
 #[test]
-fn a_write_that_was_under_way_at_the_first_look_is_seen_at_the_second() {
+fn a_write_that_was_under_way_at_the_first_read_is_seen_at_the_second() {
     for generation in GENERATIONS {
         let fixture = Fixture::unpack(generation, "killed");
         let state = fixture.dir("state");

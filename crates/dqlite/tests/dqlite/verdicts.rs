@@ -357,7 +357,7 @@ fn a_directory_that_is_not_there_is_an_error_that_names_it() {
 }
 
 #[test]
-fn what_is_lost_is_said_in_numbers() {
+fn a_loss_is_reported_in_numbers() {
     for generation in GENERATIONS {
         let fixture = Fixture::unpack(generation, "healthy");
         let state = fixture.dir("state");

@@ -24,8 +24,7 @@ const TAKEN_OVER: [(&str, &str, usize, bool); 4] = [
 
 #[test]
 #[ignore = "needs real dqlite: run by tests/against-dqlite"]
-fn a_spare_without_a_log_is_taken_in_stays_without_one_and_gets_every_row_when_it_becomes_the_voter()
- {
+fn a_spare_joins_without_a_log_and_gets_every_row_as_voter() {
     for (archive, name, taker, founder) in TAKEN_OVER {
         let what = format!("{archive}/{name} by {taker}");
         let fixture = Fixture::unpack(&generation(), archive);

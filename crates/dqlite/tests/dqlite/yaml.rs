@@ -17,7 +17,7 @@ fn node(id: u64, address: &str, role: Role) -> NodeInfo {
 }
 
 #[test]
-fn what_go_dqlite_writes_is_read_and_written_back_byte_for_byte() {
+fn go_dqlites_yaml_is_read_and_written_back_byte_for_byte() {
     for (text, expected) in [
         (
             include_str!("../fixtures/info-ipv4.yaml"),
@@ -166,7 +166,7 @@ fn files_are_private_and_absence_is_no_error() {
 }
 
 #[test]
-fn what_dqlite_could_not_read_is_not_written() {
+fn yaml_that_dqlite_could_not_read_is_not_written() {
     let dir = tempfile::tempdir().unwrap();
     let wrong = node(7, "10.0.0.1\nRole: 2", Role::Voter);
     let error = write_info(dir.path(), &wrong).unwrap_err();

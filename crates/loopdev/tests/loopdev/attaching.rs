@@ -194,7 +194,7 @@ fn a_file_attached_by_hand_is_adopted() {
 }
 
 #[test]
-fn a_replaced_file_gets_its_own_device_and_the_old_one_is_told() {
+fn a_replaced_file_gets_its_own_device_and_the_old_one_is_reported() {
     let Some(bench) = Bench::new("backing") else {
         return;
     };
@@ -240,7 +240,7 @@ fn awkward_names_are_attached_like_others() {
 }
 
 #[test]
-fn a_taken_name_is_told_before_anything_is_attached() {
+fn a_taken_name_is_reported_before_anything_is_attached() {
     let Some(bench) = Bench::new("backing") else {
         return;
     };

@@ -3,7 +3,7 @@
 use super::input::Ticket;
 use crate::decision::Decision;
 use crate::observation::Observation;
-use crate::record::{Doubt, Owned, Resolution};
+use crate::record::{Doubt, Resolution, VolumeOwner};
 use crate::report::Report;
 use crate::split_brain::plan as resolve;
 use crate::step::Step;
@@ -32,7 +32,7 @@ pub enum Action {
     /// Reply to the failover unit.
     ReplyToHold(HoldReply),
     /// Record who owns the databases on the volume. Nothing depends on the success.
-    NoteVolume(Owned),
+    NoteVolume(VolumeOwner),
     /// Record that the peer doubts whether the copies of the volume are equal. Nothing depends on the success.
     NoteDoubt(Doubt),
     /// Remove the mark that this agent disconnected DRBD, because DRBD looks for its peer again. Nothing depends on the

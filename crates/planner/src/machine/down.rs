@@ -8,7 +8,7 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use super::input::Moment;
-use crate::observation::Rest;
+use crate::observation::MissingServices;
 
 /// How long the services must differ from the last report before it changes.
 const GRACE: Duration = Duration::from_secs(5);
@@ -31,7 +31,7 @@ pub(super) struct DownServices {
 impl DownServices {
     /// Takes in which services are down, and returns the report about them. A due try is due in this report only. The
     /// next one follows after its time, whatever becomes of this one.
-    pub(super) fn update(&mut self, down: BTreeSet<String>, now: Moment) -> Rest {
+    pub(super) fn update(&mut self, down: BTreeSet<String>, now: Moment) -> MissingServices {
         if down == self.reported {
             self.differs_since = None;
         } else {
@@ -52,7 +52,7 @@ impl DownServices {
             self.retry_delay = (self.retry_delay * 2).clamp(SHORTEST, LONGEST);
             self.due = now + self.retry_delay;
         }
-        Rest {
+        MissingServices {
             down: self.reported.clone(),
             due,
         }

@@ -203,8 +203,7 @@ mod tests {
     }
 
     #[test]
-    fn when_writes_begin_to_stand_still_drbd_has_just_asked_and_what_was_known_of_the_peer_is_old()
-    {
+    fn a_new_suspension_counts_as_a_fence_request_and_outdates_peer_knowledge() {
         let mut knowledge = Knowledge {
             node: Asked::Answer(PeerNode::Online),
             ..Knowledge::default()

@@ -11,11 +11,11 @@ use super::reads::Counting;
 use super::{DRBD_TIMEOUT, Machine, SHORTEST_RETRY, START_TIMEOUT, SUSPENDED_RETRY, Turn, Work};
 use crate::decision::{Decision, State};
 use crate::observation::{
-    Asked, Directories, FencePeer, Known, LinkTarget, Mount, Observation, PeerNode, Request, Rest,
-    Role, Services, SplitBrain, Suspended,
+    Asked, Directories, FencePeer, Known, LinkTarget, MissingServices, Mount, Observation,
+    PeerNode, Request, Role, Services, SplitBrain, Suspended,
 };
 use crate::plan::{plan, start_is_stuck};
-use crate::record::{Owned, Trust};
+use crate::record::{Trust, VolumeOwner};
 use crate::report::{Report, SpareLog};
 use crate::step::{Step, Target};
 
@@ -379,7 +379,7 @@ impl Machine {
         } else {
             self.confirmed = false;
             self.down = DownServices::default();
-            Rest::default()
+            MissingServices::default()
         };
         if !(drbd.up_to_date && drbd.connected) {
             self.knowledge.forget_promotion();
@@ -418,7 +418,7 @@ impl Machine {
             FencePeer::Idle
         };
         if let Known::Present(epoch) = &epoch {
-            let owned = Owned {
+            let owned = VolumeOwner {
                 epoch: epoch.epoch,
                 owner: epoch.owner.clone(),
             };

@@ -10,7 +10,7 @@ use two_node_ha_config::Config;
 
 use super::Machine;
 use crate::decision::{Decision, State};
-use crate::observation::{Observation, Request, Rest, Services};
+use crate::observation::{MissingServices, Observation, Request, Services};
 use crate::plan::plan;
 use crate::step::Step;
 
@@ -79,7 +79,7 @@ impl Machine {
             services: Services::Others,
             token: false,
             confirmed: false,
-            rest: Rest::default(),
+            rest: MissingServices::default(),
             ..o.clone()
         };
         let then = plan(&stopped, config);

@@ -10,7 +10,7 @@ use crate::{Database, Step};
 
 /// The owner of the databases on a volume.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
-pub struct Owned {
+pub struct VolumeOwner {
     /// The epoch on the volume.
     pub epoch: u64,
     /// The node that owns that epoch.
@@ -75,7 +75,7 @@ pub struct Journal {
     /// The epoch and the owner when the volume was last mounted here read-write. They describe this node's copy while
     /// it is not mounted.
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub volume: Option<Owned>,
+    pub volume: Option<VolumeOwner>,
     /// The epoch that this node's own spare directory was made for, for each database.
     pub spare_epoch: BTreeMap<Database, u64>,
     /// The step in progress. After a crash it says where this node was interrupted.
@@ -88,7 +88,7 @@ struct Form {
     node: String,
     highest_epoch: u64,
     #[serde(default)]
-    volume: Option<Owned>,
+    volume: Option<VolumeOwner>,
     spare_epoch: BTreeMap<Database, u64>,
     in_progress: Option<InProgress>,
 }

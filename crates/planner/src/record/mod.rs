@@ -11,7 +11,7 @@ mod trust;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 pub use epoch::{Epoch, Phase};
-pub use journal::{InProgress, Journal, Owned};
+pub use journal::{InProgress, Journal, VolumeOwner};
 pub use resolution::{CopyMade, Resolution};
 pub use stray_entries::StrayEntries;
 pub use trust::{Doubt, Trust, Verified};

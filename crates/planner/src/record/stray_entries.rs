@@ -68,7 +68,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn numbers_that_are_no_times_are_told_all_the_same() {
+    fn numbers_that_are_no_times_are_reported_all_the_same() {
         let stray = StrayEntries {
             node: "hatwo".into(),
             first: u64::MAX,
@@ -83,7 +83,7 @@ mod tests {
     }
 
     #[test]
-    fn it_is_told_which_entries_lay_where_and_for_how_long() {
+    fn the_message_says_which_entries_lay_where_and_for_how_long() {
         let stray = StrayEntries {
             node: "hatwo".into(),
             first: 52,

@@ -180,7 +180,7 @@ mod tests {
     }
 
     #[test]
-    fn what_a_verification_finds_is_the_secondarys_until_a_resync_has_brought_all_of_it() {
+    fn found_differences_put_the_secondary_in_doubt_until_fully_resynced() {
         let mut trust = Trust::default();
         trust.note_verification(Some(12), Some("hatwo"), 5);
         let doubt = trust.doubt.clone().unwrap();
@@ -197,7 +197,7 @@ mod tests {
     }
 
     #[test]
-    fn what_was_skipped_and_then_found_is_settled_by_the_resync_of_it() {
+    fn a_resync_settles_differences_that_were_skipped_and_then_found() {
         let mut trust = skipped();
         trust.note_verification(Some(12), Some("haone"), 9);
         let doubt = trust.doubt.clone().unwrap();

@@ -13,7 +13,7 @@ use crate::Database;
 
 /// Two sides, compared.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
-pub struct Comparison {
+pub struct SideComparison {
     /// The relation of the two copies by DRBD's rules; `None` if an identifier is not known.
     pub relation: Option<Relation>,
     /// The relation of the two logs of each database.
@@ -57,7 +57,7 @@ pub enum Advice {
 
 /// Compares two sides, and advises which one to keep.
 #[must_use]
-pub fn advise(a: &Side, b: &Side) -> Comparison {
+pub fn advise(a: &Side, b: &Side) -> SideComparison {
     let relation = match (&a.generation, &b.generation) {
         (Ok(a), Ok(b)) => Some(compare(a, b)),
         _ => None,
@@ -67,7 +67,7 @@ pub fn advise(a: &Side, b: &Side) -> Comparison {
         .map(|database| (database, logs(a, b, database)))
         .collect();
     let advice = no_split_brain(a, b, relation).unwrap_or_else(|| weigh(a, b, &logs));
-    Comparison {
+    SideComparison {
         relation,
         logs,
         advice,

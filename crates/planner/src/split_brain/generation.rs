@@ -104,7 +104,7 @@ mod tests {
     const COMMON: &str = "1111111111111110";
 
     #[test]
-    fn what_drbdadm_prints_is_read_without_the_flags_and_the_primary_bit() {
+    fn drbdadms_output_is_read_without_the_flags_and_the_primary_bit() {
         let both = of(
             "F3B46A7A1BD7DC25:0000000000000000:16E12A6F5FBF6C36:0000000000000004:1:1:0:1:0:0:0\n",
         );

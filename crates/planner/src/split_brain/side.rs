@@ -8,7 +8,7 @@ use two_node_ha_dqlite::Fingerprints;
 use super::generation::Generation;
 use crate::Database;
 use crate::observation::{Known, Mount, Role};
-use crate::record::{Owned, Resolution};
+use crate::record::{Resolution, VolumeOwner};
 
 /// One side of a split brain.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
@@ -35,7 +35,7 @@ pub struct Side {
     /// The state of Pacemaker on the node.
     pub cluster: Cluster,
     /// The owner of the databases on the node's copy, as read or as last seen.
-    pub volume: Option<Owned>,
+    pub volume: Option<VolumeOwner>,
     /// The highest epoch that the node knows.
     pub highest_epoch: u64,
     /// The log of each database on the node's copy.

@@ -10,7 +10,7 @@ use super::model::*;
 use crate::Database;
 use crate::machine::Observed;
 use crate::observation as seen;
-use crate::record::{Epoch, Journal, Owned, Phase, StrayEntries, Trust};
+use crate::record::{Epoch, Journal, Phase, StrayEntries, Trust, VolumeOwner};
 
 /// A node as its observer sees it, with everything that an [`Observed`] is made of.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
@@ -90,7 +90,7 @@ impl NodeView {
         let owner = |of: N| NAMES[of].to_owned();
         let mut journal = Journal::new(NAMES[n]);
         journal.highest_epoch = self.highest.into();
-        journal.volume = (self.volume_seen.0 > 0).then(|| Owned {
+        journal.volume = (self.volume_seen.0 > 0).then(|| VolumeOwner {
             epoch: self.volume_seen.0.into(),
             owner: owner(self.volume_seen.1),
         });

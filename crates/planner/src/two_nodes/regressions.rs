@@ -75,7 +75,7 @@ fn if_the_epochs_number_alone_decided_a_handover_would_lose_a_write() {
 }
 
 #[test]
-fn if_the_way_down_waited_for_the_journal_a_full_disk_would_keep_the_database_running() {
+fn if_the_release_waited_for_the_journal_a_full_disk_would_keep_the_database_running() {
     let faults = [Did::Full(0), Did::AgentKilled(0)];
     let (broken, story) = found(Mutant::JournalFirst, &faults, 0);
     assert_eq!(broken, Broken::UnmountedBeneath(0));
@@ -177,7 +177,7 @@ fn unfenced() -> String {
 }
 
 #[test]
-fn without_fencing_a_partition_makes_two_voters_and_that_is_told() {
+fn without_fencing_a_partition_makes_two_voters_and_that_is_reported() {
     let config = parse(&unfenced(), "test.toml", Host::Node("haone")).unwrap();
     let agents = Agents::new(config, Mutant::None);
     let mut start = settled(&agents, false);

@@ -5,7 +5,7 @@ use two_node_ha_dqlite::{Fingerprints, Position};
 use two_node_ha_planner::observation::{
     Drbd, End, Known, Mount, Request as Wanted, Role, Services, Suspended, Voters,
 };
-use two_node_ha_planner::record::{CopyMade, Doubt, Owned, Resolution, StrayEntries, Trust};
+use two_node_ha_planner::record::{CopyMade, Doubt, Resolution, StrayEntries, Trust, VolumeOwner};
 use two_node_ha_planner::report::{Report, SpareLog};
 use two_node_ha_planner::split_brain::generation::Generation;
 use two_node_ha_planner::split_brain::plan::Step;
@@ -69,7 +69,7 @@ pub fn side() -> Side {
         cluster: Cluster::Here {
             banned: Some("hatwo".into()),
         },
-        volume: Some(Owned {
+        volume: Some(VolumeOwner {
             epoch: 7,
             owner: "haone".into(),
         }),

@@ -9,8 +9,8 @@ use std::time::Duration;
 use two_node_ha_config::{Config, FenceDevice};
 
 use super::{
-    Constraint, FENCE, FENCE_MONITOR, FENCE_MONITOR_INTERVAL, FENCE_START, Level, Pair, Resource,
-    failure_limits, monitor, operation, pair, time,
+    Constraint, FENCE, FENCE_MONITOR, FENCE_MONITOR_INTERVAL, FENCE_START, FencingLevel, Pair,
+    Resource, failure_limits, monitor, operation, pair, time,
 };
 
 /// The voter's priority in Pacemaker's comparison of two nodes. No other resource of ours has one, so any number would
@@ -27,7 +27,7 @@ fn in_order<'a>(c: &'a Config, node: &str) -> Vec<&'a FenceDevice> {
 
 /// The levels of each node with more than one device. A node with one device needs none and gets none, so that its
 /// cluster stays as it is.
-pub(super) fn levels(c: &Config) -> Vec<Level> {
+pub(super) fn levels(c: &Config) -> Vec<FencingLevel> {
     let mut all = Vec::new();
     for node in &c.nodes {
         let devices = in_order(c, &node.name);
@@ -36,7 +36,7 @@ pub(super) fn levels(c: &Config) -> Vec<Level> {
         }
         // The levels are numbered from 1 without a gap: crmsh has no syntax for any other numbers.
         for (index, level) in (1_u32..).zip(devices.chunk_by(|a, b| a.level == b.level)) {
-            all.push(Level {
+            all.push(FencingLevel {
                 // pcs gives the level the same id.
                 id: format!("fl-{}-{index}", node.name),
                 node: node.name.clone(),

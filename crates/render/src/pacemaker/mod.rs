@@ -86,7 +86,7 @@ pub struct Model {
     /// The order and the placement of the resources.
     pub constraints: Vec<Constraint>,
     /// The fence devices that belong together; none if no node has more than one.
-    pub levels: Vec<Level>,
+    pub levels: Vec<FencingLevel>,
 }
 
 /// A primitive.
@@ -170,7 +170,7 @@ pub enum Constraint {
 
 /// Fence devices that switch a node off together.
 #[derive(Debug, PartialEq, Eq)]
-pub struct Level {
+pub struct FencingLevel {
     /// The level's id.
     pub id: String,
     /// The node.

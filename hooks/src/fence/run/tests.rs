@@ -151,7 +151,7 @@ fn a_fencing_that_failed_is_no_fencing() {
 }
 
 #[test]
-fn a_pacemaker_that_does_not_run_is_told_from_one_that_does_not_answer() {
+fn a_pacemaker_that_does_not_run_is_distinguished_from_one_that_does_not_answer() {
     for (code, runs) in [(NOT_CONNECTED, false), (1, true)] {
         let runner = Scripted::new().answer("cibadmin", code, "");
         match run(&runner, 60, 0, |run| run.read_cluster()) {
@@ -186,7 +186,7 @@ fn the_same_trouble_is_noted_once() {
 }
 
 #[test]
-fn where_somebody_else_was_faster_the_next_look_tells_whose_the_constraint_is() {
+fn after_a_lost_race_the_next_query_shows_the_constraints_owner() {
     let world = cut();
     let cib = world.cib(0);
     let theirs = FencingConstraint::new("r0", "drbd_master_slave", "beta").marked();
@@ -226,7 +226,7 @@ fn a_constraint_that_stood_before_the_call_entitles_data_that_may_be_old() {
 }
 
 #[test]
-fn what_was_placed_without_an_answer_is_known_for_this_calls_own_by_its_mark_and_taken_back() {
+fn an_unconfirmed_constraint_is_recognized_by_its_mark_and_removed() {
     let world = cut();
     let cib = world.cib(0);
     let runner = cluster(&world, NO_DC, move |look, placed| match look {
@@ -242,8 +242,7 @@ fn what_was_placed_without_an_answer_is_known_for_this_calls_own_by_its_mark_and
 }
 
 #[test]
-fn what_was_placed_without_an_answer_goes_once_the_peer_is_back_also_where_the_cluster_is_silent_then()
- {
+fn an_unconfirmed_constraint_goes_when_the_peer_returns_despite_a_silent_cluster() {
     let cib = cut().cib(0);
     let looks = Rc::new(RefCell::new(0));
     let counted = looks.clone();
@@ -292,8 +291,7 @@ fn between_two_tries_to_take_the_constraint_back_there_is_a_pause() {
 }
 
 #[test]
-fn drbd_is_asked_for_its_disks_where_no_minor_is_known_and_a_peer_that_may_write_counts_as_primary()
-{
+fn disks_are_read_without_minors_and_an_unknown_role_may_be_primary() {
     for (role, may_be) in [("Secondary", false), ("Unknown", true), ("Primary", true)] {
         let events = format!(
             "exists resource name:r0 role:Primary suspended:no\n\

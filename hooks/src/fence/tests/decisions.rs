@@ -108,7 +108,7 @@ fn a_pacemaker_that_does_not_run_is_given_the_time_of_a_restart_and_one_that_run
 }
 
 #[test]
-fn where_pacemaker_has_no_clone_or_no_node_of_a_name_nothing_is_placed_and_the_name_is_told() {
+fn an_unknown_clone_or_node_is_named_and_nothing_is_placed() {
     let no_clone = View {
         ours: None,
         ..view()
@@ -200,7 +200,7 @@ fn at_the_end_nothing_is_renewed_or_assumed_where_no_constraint_stands() {
 }
 
 #[test]
-fn it_is_critical_and_alerted_where_the_writes_of_a_primary_stand_still_and_nowhere_else() {
+fn only_a_suspended_primary_is_critical_and_alerted() {
     let no_clone = View {
         ours: None,
         ..view()
@@ -285,7 +285,7 @@ fn a_peer_whose_role_is_not_known_may_be_primary() {
 }
 
 #[test]
-fn a_lost_peer_that_nobody_begins_to_fence_is_fenced_from_here_once_and_where_pacemaker_would() {
+fn an_unfenced_lost_peer_is_fenced_from_here_once_where_pacemaker_would() {
     let lost = || View {
         peer: PeerNode::UncleanOffline,
         ..view()

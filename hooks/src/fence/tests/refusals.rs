@@ -169,7 +169,7 @@ fn a_peer_that_is_up_to_date_again_needs_no_fence_and_keeps_no_constraint() {
 }
 
 #[test]
-fn what_drbd_knows_already_needs_no_cluster() {
+fn an_answer_that_drbd_knows_already_needs_no_cluster() {
     check(&[
         (
             "inconsistent",

@@ -47,7 +47,7 @@ fn a_constraint_that_cannot_be_placed_is_tried_to_the_end_which_says_why() {
 }
 
 #[test]
-fn what_may_still_be_there_is_taken_back_until_there_is_no_time_for_that_any_more() {
+fn removing_a_constraint_is_retried_until_the_deadline() {
     let ends = |removal, over| {
         let mut case = case(View {
             peer: PeerNode::UncleanOffline,
@@ -100,7 +100,7 @@ fn without_a_clone_the_resource_is_named_with_what_to_compare() {
 }
 
 #[test]
-fn what_is_waited_for_is_said_of_each_state_of_the_peer() {
+fn each_peer_state_has_a_reason_for_waiting() {
     for (peer, fencing_enabled, words) in [
         (
             PeerNode::UncleanOffline,

@@ -160,7 +160,7 @@ fn the_constraint_of_drbds_own_script_is_known_and_its_unfence_knows_ours() {
 }
 
 #[test]
-fn an_old_schema_gets_the_old_word() {
+fn an_old_schema_gets_the_old_role_name() {
     let node = Node::new("stonith", "20s");
     // The old schema has the old names everywhere.
     let old = CIB

@@ -55,7 +55,7 @@ fn is_golden(
         parse_crm_mon(&text).unwrap()
     });
     let nodes = [node("haone", one), node("hatwo", two)];
-    let picture = Picture::new(&world::config(), nodes, cluster, resync);
+    let picture = PairStatus::new(&world::config(), nodes, cluster, resync);
     let look = Look {
         width: 100,
         colour: false,
@@ -224,7 +224,7 @@ fn screens_of_a_cluster_that_is_in_maintenance_or_where_something_failed() {
 }
 
 #[test]
-fn what_is_to_be_typed_is_in_one_line() {
+fn a_suggested_command_stays_on_one_line() {
     let text = "see what DRBD says, `drbdadm status r0 --verbose`, and wait";
     assert_eq!(
         wrapped(text, 40, 4),
@@ -236,7 +236,7 @@ fn what_is_to_be_typed_is_in_one_line() {
 }
 
 #[test]
-fn a_resync_is_as_fast_as_what_was_done_between_two_looks() {
+fn resync_speed_comes_from_the_progress_between_two_samples() {
     let look = |left: Option<u64>| {
         let mut state = two_node_ha_drbd::parse_events2(
             "exists resource name:r0 role:Primary suspended:no\n\

@@ -65,7 +65,7 @@ fn verdict(state: &State) -> Verdict {
 }
 
 #[test]
-fn a_snapshot_that_the_datastore_cannot_load_is_mended_by_a_second_recovery_with_all_of_the_log() {
+fn a_second_recovery_repairs_an_unloadable_snapshot_from_the_whole_log() {
     for generation in GENERATIONS {
         let (mut node, state) = started(generation, &newest_snapshot, false);
         assert_eq!(verdict(&state), Verdict::Repairable);
@@ -144,7 +144,7 @@ fn damage_that_the_datastore_does_not_mind_is_left_to_the_next_takeover() {
 }
 
 #[test]
-fn whoever_is_wanted_elsewhere_reads_no_snapshot_to_its_end() {
+fn an_interrupt_ends_the_snapshot_check_early() {
     let (node, _state) = started("1.18", &newest_snapshot, false);
     node.actor.interrupt.set(true);
     assert!(

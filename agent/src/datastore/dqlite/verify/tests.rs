@@ -99,7 +99,7 @@ type Damage<'a> = &'a dyn Fn(&State);
 type Case<'a> = (&'a str, &'a str, Damage<'a>, Made);
 
 #[test]
-fn what_is_lossless_is_mended_and_what_is_not_waits_for_each_kind_of_damage() {
+fn lossless_damage_is_repaired_and_lossy_damage_waits() {
     let cases: [Case<'_>; 16] = [
         ("nothing", "healthy", &|_| {}, Nothing),
         (
@@ -234,7 +234,7 @@ fn what_is_lossless_is_mended_and_what_is_not_waits_for_each_kind_of_damage() {
 }
 
 #[test]
-fn with_repair_never_what_is_lossless_waits_too_and_says_that_nothing_is_lost() {
+fn with_repair_never_lossless_damage_waits_and_is_reported_as_lossless() {
     let (mut node, state) = taking_over("1.18", "clobbered-rename", &|_| {});
     let mut config = (*node.actor.config).clone();
     config.agent.repair = RepairPolicy::Never;
@@ -342,7 +342,7 @@ fn cut(nth: u64, loss: Loss) -> bool {
 }
 
 #[test]
-fn a_power_cut_at_any_point_of_a_takeover_that_mends_leaves_what_the_next_one_goes_on_from() {
+fn a_repairing_takeover_resumes_after_a_power_cut_at_any_point() {
     // Not every change is tried, to save time: the test of raft_repair covers a whole repair, and the crash bench a
     // whole takeover.
     for (loss, every) in [(Loss::Nothing, 4), (Loss::Unsynced, 2)] {

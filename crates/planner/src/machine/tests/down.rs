@@ -72,8 +72,7 @@ fn a_service_is_called_down_after_some_seconds_and_started_then_and_after_ever_l
 }
 
 #[test]
-fn a_service_that_runs_again_is_called_up_after_some_seconds_and_nothing_wakes_the_agent_any_more()
-{
+fn a_recovered_service_counts_as_up_after_seconds_and_wakeups_end() {
     let (mut machine, o) = confirmed();
     let broken = with(&o, &["k8sd"]);
     let now = said(&mut machine, &broken);

@@ -68,7 +68,7 @@ fn a_demotion_that_fails_comes_again_after_a_while_and_keeps_nothing_else_waitin
 }
 
 #[test]
-fn what_is_too_long_ago_takes_no_primary_away_neither_at_once_nor_later() {
+fn an_expired_loss_never_demotes_a_primary() {
     let long = MAX_LOSS_AGE.as_secs() + 1;
     let mut machine = machine();
     let o = voter();
@@ -117,7 +117,7 @@ fn a_volume_that_is_being_left_is_left_first() {
 }
 
 #[test]
-fn evidence_is_completed_once_for_each_split_brain_and_what_wants_nothing_is_only_heard() {
+fn evidence_is_completed_once_and_events_without_follow_up_are_only_closed() {
     let mut machine = machine();
     machine.handle(called(3, FollowUp::Evidence, 0), NOW);
     machine.handle(called(4, FollowUp::Nothing, 0), NOW);

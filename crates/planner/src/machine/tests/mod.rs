@@ -148,7 +148,7 @@ fn stop_for(node: &str, epoch: u64) -> Input {
 }
 
 #[test]
-fn while_the_hands_are_at_work_nothing_is_looked_at_and_what_happens_meanwhile_is_seen_next() {
+fn events_during_a_step_are_observed_only_after_it() {
     let mut machine = machine();
     let mut o = voter();
     let then = observe(&mut machine, &o, NOW);
@@ -165,7 +165,7 @@ fn while_the_hands_are_at_work_nothing_is_looked_at_and_what_happens_meanwhile_i
 }
 
 #[test]
-fn what_happens_while_the_eyes_look_is_looked_at_again() {
+fn an_event_during_an_observation_causes_another_observation() {
     let (mut machine, o) = spare();
     machine.handle(Input::Changed, NOW);
     assert_eq!(actions(&mut machine, NOW), [Action::Observe]);
@@ -195,7 +195,7 @@ fn a_mark_of_an_own_disconnecting_goes_once_drbd_looks_for_its_peer_and_means_no
 }
 
 #[test]
-fn a_step_that_its_guard_refuses_is_tried_each_time_later_although_the_state_changes_to_and_fro() {
+fn a_refused_step_backs_off_even_while_the_state_alternates() {
     let mut machine = machine();
     let (mut now, mut waits) = (NOW, Vec::new());
     let mut o = voter();
@@ -227,7 +227,7 @@ fn a_step_that_its_guard_refuses_is_tried_each_time_later_although_the_state_cha
 }
 
 #[test]
-fn a_step_begins_with_the_reads_of_the_datastore_excused_and_the_next_look_ends_that() {
+fn a_step_excuses_datastore_reads_until_the_next_observation() {
     let mut machine = machine();
     let mut o = voter();
     observe(&mut machine, &o, NOW);
@@ -291,7 +291,7 @@ fn a_peer_that_does_not_stop_is_silent_from_then_on_and_a_full_disk_of_this_node
 }
 
 #[test]
-fn on_the_way_down_a_disk_that_takes_no_change_is_noted_once_and_stops_nothing() {
+fn during_a_release_an_unwritable_disk_is_noted_once_and_stops_nothing() {
     for (request, kind, step, noted) in [
         (
             Request::Release,
@@ -343,7 +343,7 @@ fn a_step_that_changes_nothing_that_can_be_seen_is_not_taken_for_ever() {
 }
 
 #[test]
-fn a_spare_without_its_voter_looks_again_each_time_after_a_longer_while_until_somebody_wakes_it() {
+fn a_spare_without_its_voter_backs_off_until_it_is_woken() {
     let mut machine = machine();
     let o = booted();
     let (mut now, mut waits) = (NOW, Vec::new());
@@ -455,7 +455,7 @@ fn a_voter_whose_volume_is_read_only_is_given_up_at_once() {
 }
 
 #[test]
-fn a_way_down_that_the_disk_does_not_take_is_tried_after_ever_longer_times() {
+fn a_release_that_the_disk_refuses_is_retried_with_backoff() {
     let mut machine = machine();
     let mut o = voter();
     (o.request, o.mount, o.drbd.role) = (Request::None, Mount::None, Role::Secondary);

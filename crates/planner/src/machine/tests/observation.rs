@@ -3,7 +3,7 @@
 use two_node_ha_config::Facts;
 
 use super::*;
-use crate::record::Owned;
+use crate::record::VolumeOwner;
 
 /// The snapshot that is published after the next observation.
 fn shown(machine: &mut Machine, o: &Observation, now: Moment) -> crate::machine::Snapshot {
@@ -23,7 +23,7 @@ fn made_of(machine: &mut Machine, observed: Observed, now: Moment) -> Observatio
 }
 
 #[test]
-fn what_is_wrong_with_the_configuration_is_part_of_every_look() {
+fn every_observation_includes_the_configurations_errors() {
     let mut machine = machine();
     machine.set_configuration_error(Some("line 3".into()));
     let seen = shown(&mut machine, &booted(), NOW).observation;
@@ -34,7 +34,7 @@ fn what_is_wrong_with_the_configuration_is_part_of_every_look() {
 }
 
 #[test]
-fn what_the_peer_tells_of_its_configuration_is_compared_and_an_older_agent_tells_nothing() {
+fn the_peers_configuration_is_compared_and_an_older_agent_reports_none() {
     let mut theirs = facts(&config());
     for value in theirs.values_mut() {
         value.push('x');
@@ -88,7 +88,7 @@ fn a_peer_that_has_stopped_runs_nothing_whatever_it_has_said_before() {
 }
 
 #[test]
-fn what_is_known_about_promotion_holds_only_while_the_copies_are_equal_and_connected() {
+fn knowledge_about_promotion_holds_only_while_the_copies_are_equal_and_connected() {
     for (up_to_date, connected, holds) in [
         (true, true, true),
         (true, false, false),
@@ -144,10 +144,10 @@ fn the_fence_peer_handler_is_of_account_only_while_drbd_waits_for_it() {
 }
 
 #[test]
-fn whose_the_volume_is_is_noted_when_it_is_news() {
+fn the_volumes_owner_is_recorded_when_it_changes() {
     let mut machine = machine();
     let mut o = voter();
-    let owned = |node: &str| Owned {
+    let owned = |node: &str| VolumeOwner {
         epoch: 2,
         owner: node.into(),
     };
@@ -185,7 +185,7 @@ fn the_patience_with_a_silent_peer_is_over_after_the_configured_time_and_not_bef
 }
 
 #[test]
-fn after_a_while_what_was_learnt_is_old_except_to_a_spare_what_its_voter_has_said() {
+fn answers_expire_except_the_voters_report_to_a_spare() {
     let answered = || Asked::Answer(report(State::PrimaryRunning, 2));
     for (request, knows, keeps) in [
         (Request::None, answered(), true),
@@ -222,8 +222,7 @@ fn after_a_while_what_was_learnt_is_old_except_to_a_spare_what_its_voter_has_sai
 }
 
 #[test]
-fn an_epoch_that_is_not_believed_is_kept_in_mind_until_both_copies_are_equal_whatever_else_is_forgotten()
- {
+fn an_unproven_epoch_is_remembered_until_both_copies_are_equal() {
     let voter = || Input::PeerAnswered(Ok(Box::new(report(State::PrimaryRunning, u64::MAX))));
     let mut parted = booted();
     parted.drbd.equal = false;

@@ -25,8 +25,7 @@ fn a_spare_stops_for_the_peer_answers_when_it_has_and_forgets_what_the_peer_said
 }
 
 #[test]
-fn nobody_stops_for_a_peer_while_pacemaker_has_given_the_role_to_this_node_or_for_an_older_volume()
-{
+fn a_stop_order_is_refused_during_a_hold_or_for_an_older_volume() {
     for (held, epoch, words) in [(true, 2, "and not to hatwo"), (false, 1, "an older copy")] {
         let (mut machine, mut o) = spare();
         if held {
@@ -57,7 +56,7 @@ fn the_databases_stop_for_no_node_but_the_peer() {
 }
 
 #[test]
-fn a_stop_for_the_peer_that_fails_is_told_to_the_peer_and_shown() {
+fn a_stop_for_the_peer_that_fails_is_reported_to_the_peer_and_shown() {
     let (mut machine, o) = spare();
     machine.handle(stop_for("hatwo", 2), NOW);
     observe(&mut machine, &o, NOW);
@@ -74,7 +73,7 @@ fn a_stop_for_the_peer_that_fails_is_told_to_the_peer_and_shown() {
 }
 
 #[test]
-fn each_of_two_orders_that_came_while_the_hands_were_at_work_is_answered_at_the_next_look() {
+fn two_orders_during_a_step_are_both_answered_at_the_next_observation() {
     let mut machine = machine();
     let o = voter();
     observe(&mut machine, &o, NOW);

@@ -33,7 +33,7 @@ fn interrupts(work: Work, event: Input) -> bool {
 }
 
 #[test]
-fn what_takes_long_gives_way_to_a_release_and_to_the_end_of_a_hold_and_to_nothing_else() {
+fn a_long_step_yields_only_to_a_release_or_an_ended_hold() {
     for (work, release, hold) in [
         (step(Step::StartServices), true, false),
         (step(Step::Recover(Database::K8sd)), true, false),
@@ -58,7 +58,7 @@ fn what_takes_long_gives_way_to_a_release_and_to_the_end_of_a_hold_and_to_nothin
 }
 
 #[test]
-fn nothing_is_begun_for_a_hold_that_has_ended_while_the_eyes_looked() {
+fn nothing_is_begun_for_a_hold_that_has_ended_during_the_observation() {
     for asks in [Request::Release, Request::None] {
         let mut machine = machine();
         let mut o = voter();
@@ -84,7 +84,7 @@ fn nothing_is_begun_for_a_hold_that_has_ended_while_the_eyes_looked() {
 }
 
 #[test]
-fn looks_and_tasks_never_overlap_whatever_happens_meanwhile() {
+fn observations_and_tasks_never_overlap_whatever_happens_meanwhile() {
     let events = || {
         [
             Input::Changed,
@@ -115,8 +115,7 @@ fn looks_and_tasks_never_overlap_whatever_happens_meanwhile() {
 }
 
 #[test]
-fn a_volume_is_taken_over_ahead_once_it_is_mounted_and_not_again_while_it_is_about_to_be_unmounted()
-{
+fn an_early_takeover_follows_the_mount_and_is_not_repeated_before_unmounting() {
     let mut o = booted();
     given_the_volume(&mut o, Known::Present(first_epoch("hatwo")));
     o.journal.highest_epoch = 1;
@@ -225,8 +224,7 @@ fn moved() -> Observation {
 }
 
 #[test]
-fn a_peer_whose_databases_stand_still_beside_a_primary_is_not_asked_again_when_pacemaker_gives_the_role()
- {
+fn a_peer_stopped_beside_a_primary_is_not_asked_again_at_the_hold() {
     type Change = fn(&mut Report);
     let cases: [(&str, Change, bool); 4] = [
         ("it runs nothing", |_| {}, true),
@@ -250,7 +248,7 @@ fn a_peer_whose_databases_stand_still_beside_a_primary_is_not_asked_again_when_p
 }
 
 #[test]
-fn what_the_peer_told_before_drbd_was_primary_here_or_over_a_link_that_broke_is_asked_again() {
+fn a_peer_report_is_outdated_by_promotion_or_a_broken_link() {
     // The peer answered while this node was its spare, and is asked again after the promotion.
     let mut machine = machine();
     let mut o = moved();

@@ -62,7 +62,7 @@ fn refusing() -> (Machine, Observation) {
 }
 
 #[test]
-fn the_ports_of_a_peer_are_refused_once_pacemaker_knows_that_it_is_down_and_for_no_other_answer() {
+fn the_peers_ports_are_refused_only_once_pacemaker_reports_it_down() {
     for answer in [
         Ok(PeerNode::Online),
         Ok(PeerNode::Lost),
@@ -80,7 +80,7 @@ fn the_ports_of_a_peer_are_refused_once_pacemaker_knows_that_it_is_down_and_for_
 }
 
 #[test]
-fn they_are_refused_before_the_hands_begin_anything_that_would_dial_the_peer() {
+fn ports_are_refused_before_any_step_that_would_dial_the_peer() {
     let mut machine = machine();
     let o = alone();
     observe(&mut machine, &o, NOW);
@@ -108,7 +108,7 @@ fn a_peer_that_was_fenced_for_its_silence_is_refused_at_once() {
 }
 
 #[test]
-fn whatever_the_peer_says_opens_its_ports_again() {
+fn any_message_from_the_peer_opens_its_ports_again() {
     for event in [
         Input::PeerAlive,
         Input::WokenByPeer,
@@ -219,7 +219,7 @@ fn the_ports_of_a_dead_peer_are_refused_before_the_volume_is_mounted_and_not_if_
 }
 
 #[test]
-fn a_peer_that_was_heard_is_not_refused_where_the_role_is_given_up_beside_its_boot() {
+fn a_release_does_not_refuse_a_booting_peer_that_made_contact() {
     let (mut machine, mut o) = refusing();
     let heard = happens(&mut machine, Input::PeerAlive, &o);
     assert_eq!(heard, [PeerPorts::Open]);
@@ -231,8 +231,7 @@ fn a_peer_that_was_heard_is_not_refused_where_the_role_is_given_up_beside_its_bo
 }
 
 #[test]
-fn a_peer_that_boots_is_heard_before_it_joins_and_is_not_refused_again_while_pacemaker_calls_it_down()
- {
+fn a_booting_peers_contact_keeps_its_ports_open_despite_pacemaker() {
     let (mut machine, o) = refusing();
     let heard = happens(&mut machine, Input::PeerAlive, &o);
     assert_eq!(heard, [PeerPorts::Open]);
@@ -248,7 +247,7 @@ fn a_peer_that_boots_is_heard_before_it_joins_and_is_not_refused_again_while_pac
 }
 
 #[test]
-fn what_a_spare_has_heard_of_its_voter_does_not_keep_the_ports_of_the_dead_one_open() {
+fn a_dead_voters_old_report_does_not_keep_its_ports_open() {
     let (mut machine, mut o) = spare();
     assert_eq!(happens(&mut machine, Input::PeerAlive, &o), []);
     let services = o.services;
@@ -279,7 +278,7 @@ fn while_drbd_sees_the_peer_its_ports_are_open_whatever_pacemaker_says() {
 }
 
 #[test]
-fn of_a_peer_that_asks_again_and_again_only_the_first_question_is_looked_after() {
+fn only_the_first_of_a_peers_repeated_requests_causes_an_observation() {
     let (mut machine, o) = refusing();
     machine.handle(Input::PeerAlive, NOW);
     observe(&mut machine, &o, NOW);
@@ -294,7 +293,7 @@ fn of_a_peer_that_asks_again_and_again_only_the_first_question_is_looked_after()
 }
 
 #[test]
-fn a_peer_that_is_heard_after_the_link_was_lost_and_before_the_next_look_is_not_refused() {
+fn peer_contact_between_link_loss_and_next_observation_keeps_the_ports_open() {
     let mut machine = machine();
     let mut o = alone();
     (o.drbd.connected, o.mount) = (true, Mount::None);
@@ -378,7 +377,7 @@ fn an_agent_that_is_started_anew_beside_a_lone_voter_learns_that_its_peer_is_dow
 }
 
 #[test]
-fn a_peer_that_pacemaker_calls_down_although_drbd_sees_it_is_asked_about_once_and_not_for_ever() {
+fn pacemaker_is_asked_only_once_when_drbd_contradicts_it_about_the_peer() {
     let (mut machine, mut o) = taking_over();
     o.drbd.connected = true;
     o.mount = Mount::ReadWrite;

@@ -31,7 +31,7 @@ fn answered(round: u64, answer: Result<(), &str>) -> Input {
 }
 
 #[test]
-fn each_miss_is_looked_at_and_counted_and_the_answer_after_them_ends_the_count() {
+fn each_miss_is_observed_and_counted_until_an_answer_resets_the_count() {
     let (mut machine, o, round) = read();
     for misses in 1..=3 {
         machine.handle(answered(round, Err("nothing within 5.0 s")), NOW);
@@ -54,7 +54,7 @@ fn each_miss_is_looked_at_and_counted_and_the_answer_after_them_ends_the_count()
 }
 
 #[test]
-fn an_answer_that_changes_nothing_or_no_longer_counts_is_not_looked_at() {
+fn an_answer_that_changes_nothing_or_no_longer_counts_causes_no_observation() {
     let (mut machine, mut o, round) = read();
     for of in [round, round + 1] {
         machine.handle(answered(of, Ok(())), NOW);
@@ -84,7 +84,7 @@ fn an_answer_that_changes_nothing_or_no_longer_counts_is_not_looked_at() {
 }
 
 #[test]
-fn a_datastore_that_answers_while_raft_names_another_voter_is_looked_at() {
+fn a_datastore_that_answers_while_raft_names_another_voter_causes_an_observation() {
     let (mut machine, _, round) = read();
     let elsewhere = Input::DatastoreAnswered {
         round,

@@ -26,7 +26,7 @@ fn at(work: Work) -> Machine {
 }
 
 #[test]
-fn the_peer_may_rely_on_a_voter_that_was_confirmed_and_hears_of_it_once() {
+fn the_peer_may_rely_on_a_voter_that_was_confirmed_and_is_notified_once() {
     let mut machine = machine();
     let o = voter();
     let then = observe(&mut machine, &o, NOW);
@@ -90,7 +90,7 @@ fn a_node_was_the_first_voter_where_both_databases_say_the_same() {
 }
 
 #[test]
-fn the_peer_hears_where_the_logs_of_the_spare_end_and_of_which_epoch_they_are() {
+fn the_peer_learns_where_the_logs_of_the_spare_end_and_of_which_epoch_they_are() {
     let mut o = booted();
     let end = End {
         last: Position { term: 3, index: 40 },
@@ -110,7 +110,7 @@ fn the_peer_hears_where_the_logs_of_the_spare_end_and_of_which_epoch_they_are() 
 }
 
 #[test]
-fn pacemaker_is_told_to_try_the_other_node_only_where_that_may_help_and_a_hold_is_to_be_answered() {
+fn a_pending_hold_fails_only_where_the_other_node_may_help() {
     let newer_elsewhere = || {
         let mut o = voter();
         o.journal.highest_epoch = 3;
@@ -129,7 +129,7 @@ fn pacemaker_is_told_to_try_the_other_node_only_where_that_may_help_and_a_hold_i
 }
 
 #[test]
-fn a_node_hears_once_why_it_was_fenced_and_again_when_it_was_for_something_else() {
+fn a_node_learns_once_why_it_was_fenced_and_again_when_it_was_for_something_else() {
     let mut machine = machine();
     let hears = |machine: &mut Machine, why: Option<&str>| {
         let mut report = report(State::PrimaryRunning, 2);
@@ -171,7 +171,7 @@ fn pacemaker_is_asked_once_until_it_has_answered() {
 }
 
 #[test]
-fn what_failed_is_shown_until_it_is_done_and_nothing_else_ends_that() {
+fn a_failed_step_is_shown_until_it_succeeds() {
     let other = || Task::Take(Step::StartServices);
     for (work, task) in [
         (work(Step::ConfirmVoter), Task::Take(Step::ConfirmVoter)),
@@ -204,7 +204,7 @@ fn a_demotion_that_gave_way_has_not_failed() {
 }
 
 #[test]
-fn no_voter_is_blamed_for_what_does_not_lie_with_it() {
+fn failures_of_fencing_or_during_shutdown_do_not_fail_the_voter() {
     let shutting_down = Failure {
         shutting_down: true,
         ..failure(FailureKind::Other)
@@ -248,7 +248,7 @@ fn a_step_that_is_named_again_is_taken_again_where_something_that_can_be_seen_is
 }
 
 #[test]
-fn it_rests_where_it_waits_for_something_to_happen_and_not_while_it_is_at_something() {
+fn the_machine_is_idle_only_while_it_waits_for_an_event() {
     let (mut machine, o) = spare();
     assert!(machine.is_idle());
     machine.handle(Input::Changed, NOW);

@@ -243,7 +243,7 @@ fn a_node_whose_data_is_kept_or_that_is_primary_or_of_which_drbd_says_nothing_gi
 }
 
 #[test]
-fn a_step_of_another_resolution_than_the_noted_one_is_refused_and_what_is_so_already_is_answered() {
+fn another_resolutions_step_is_refused_and_a_finished_step_succeeds() {
     let other = Known::Present(resolution().marked("two"));
     for step in [Asked::Ban, Asked::Copy, Asked::Forget(1), Asked::Discard] {
         let why = refusal(&loser(), other.clone(), step);

@@ -96,7 +96,7 @@ fn a_start_is_given_up_where_the_peer_waits_for_its_end_or_drbd_does_not_say_how
 }
 
 #[test]
-fn when_drbd_holds_writes_back_nobody_waits_for_the_datastore_and_what_writes_goes_on() {
+fn a_suspension_ends_the_wait_for_the_datastore_but_no_writing_step() {
     for (step, ends) in [
         (Step::ConfirmVoter, true),
         (Step::Recover(Database::K8sd), false),
@@ -118,7 +118,7 @@ fn when_drbd_holds_writes_back_nobody_waits_for_the_datastore_and_what_writes_go
 }
 
 #[test]
-fn nothing_is_begun_on_a_volume_that_stands_still_since_it_was_looked_at() {
+fn nothing_is_begun_on_a_volume_suspended_since_the_observation() {
     let mut machine = machine();
     let o = voter();
     assert_eq!(actions(&mut machine, NOW), [Action::Observe]);

@@ -40,7 +40,7 @@ fn settled_voter() -> (Machine, Observation) {
 }
 
 #[test]
-fn a_k8s_dqlite_whose_watches_are_dead_is_started_anew_once_and_again_only_after_they_were_alive() {
+fn dead_watches_restart_k8s_dqlite_once_until_they_were_alive_again() {
     for (machine, o) in [spare(), settled_voter()] {
         let (mut machine, mut o) = (machine, o);
         let round = machine.reads.round;
@@ -105,7 +105,7 @@ fn a_k8s_dqlite_that_would_not_be_started_again_is_not_stopped() {
 }
 
 #[test]
-fn what_was_seen_of_watches_before_a_stop_does_not_count() {
+fn the_state_of_watches_before_a_stop_does_not_count() {
     let (mut machine, mut o) = spare();
     let round = machine.reads.round;
     (o.services, o.token) = (Services::Others, false);

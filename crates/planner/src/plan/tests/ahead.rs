@@ -73,7 +73,7 @@ fn a_spares_datastore_runs_until_the_volume_is_mounted_unless_it_votes_for_itsel
 }
 
 #[test]
-fn with_the_peer_dead_the_databases_are_this_nodes_before_pacemaker_asks_and_nothing_is_started() {
+fn a_dead_peers_databases_are_taken_over_early_but_not_started() {
     let mut o = mounted();
     let peer = report(State::SecondaryWait, 1);
     let decision = decide(&o);
@@ -115,7 +115,7 @@ fn a_node_that_pacemaker_may_have_given_up_says_where_to_read_on() {
 }
 
 #[test]
-fn half_of_it_goes_on_whether_or_not_pacemaker_has_come_to_ask() {
+fn a_half_done_takeover_continues_with_or_without_pacemakers_request() {
     let mut o = mounted();
     let mut epoch = first_epoch("hatwo").taken_over_by("haone");
     epoch.mark_recovered(Database::K8sd);
@@ -128,8 +128,7 @@ fn half_of_it_goes_on_whether_or_not_pacemaker_has_come_to_ask() {
 }
 
 #[test]
-fn where_the_peer_lives_or_is_not_known_to_be_dead_the_volume_is_not_touched_before_pacemaker_asks()
-{
+fn no_early_takeover_happens_unless_the_peer_is_known_dead() {
     for node in [PeerNode::Online, PeerNode::Lost, PeerNode::Unknown] {
         for answers in [true, false] {
             let mut o = mounted();
@@ -153,7 +152,7 @@ fn where_the_peer_lives_or_is_not_known_to_be_dead_the_volume_is_not_touched_bef
 }
 
 #[test]
-fn nothing_is_done_ahead_on_a_volume_that_stands_still_is_read_only_older_or_new() {
+fn no_early_takeover_on_a_suspended_read_only_older_or_new_volume() {
     let changes: [fn(&mut Observation); 8] = [
         |o| o.just_mounted = false,
         |o| o.drbd.suspended = Some(Suspended::Fencing),

@@ -110,7 +110,7 @@ fn a_peer_that_runs_is_stopped_before_the_first_start_and_one_that_does_not_is_n
 }
 
 #[test]
-fn a_voter_of_which_one_link_leads_off_the_volume_has_not_arrived() {
+fn a_voter_of_which_one_link_leads_off_the_volume_has_not_settled() {
     for confirmed in [true, false] {
         for database in Database::DQLITE {
             let mut o = voter();
@@ -133,7 +133,7 @@ fn a_voter_of_which_one_link_leads_off_the_volume_has_not_arrived() {
 }
 
 #[test]
-fn a_voter_of_which_one_database_was_not_taken_over_has_not_arrived() {
+fn a_voter_of_which_one_database_was_not_taken_over_has_not_settled() {
     for confirmed in [true, false] {
         for pending in Database::DQLITE {
             let mut o = voter();
@@ -203,7 +203,7 @@ fn services_of_which_only_some_run_are_started() {
 }
 
 #[test]
-fn pacemaker_hears_that_the_volume_is_free_only_when_it_has_asked() {
+fn pacemaker_learns_that_the_volume_is_free_only_when_it_has_asked() {
     let mut o = voter();
     o.request = Request::None;
     let unasked = decide(&o).steps;
@@ -215,7 +215,7 @@ fn pacemaker_hears_that_the_volume_is_free_only_when_it_has_asked() {
 }
 
 #[test]
-fn what_was_renewed_on_the_volume_is_kept_only_while_it_is_mounted_for_writing() {
+fn an_identity_renewed_on_the_volume_is_kept_only_while_it_is_mounted_for_writing() {
     let mut o = voter();
     o.request = Request::Release;
     let leaves = Database::DQLITE.map(Step::Leave);
@@ -236,7 +236,7 @@ fn what_was_renewed_on_the_volume_is_kept_only_while_it_is_mounted_for_writing()
 }
 
 #[test]
-fn a_volume_that_stands_still_holds_the_way_down_up_only_while_it_is_mounted_here() {
+fn a_suspended_volume_delays_the_release_only_while_mounted_here() {
     let mut o = voter();
     o.request = Request::Release;
     (o.services, o.token, o.confirmed) = (Services::Stopped, false, false);
@@ -352,7 +352,7 @@ fn an_epoch_is_remembered_before_anything_is_done_on_a_volume_that_has_it_and_on
 }
 
 #[test]
-fn a_takeover_needs_no_more_than_the_identity_of_a_spare_but_a_first_days_directory_in_order() {
+fn a_takeover_needs_a_spares_identity_or_a_sound_initial_directory() {
     let trap = Contents::Trap("half a log".into());
     let mut o = holding(first_epoch("hatwo"));
     each(&mut o, |d| d.spare = trap.clone());

@@ -77,7 +77,7 @@ fn a_takeover_that_was_begun_goes_on() {
 }
 
 #[test]
-fn a_node_that_has_died_is_taken_over_from_whatever_it_had_told() {
+fn a_node_that_has_died_is_taken_over_from_whatever_it_had_reported() {
     let mut o = taking_over();
     o.peer_report = Asked::Silent("no route to host".into());
     o.peer_node = Asked::Answer(PeerNode::Down);
@@ -159,7 +159,7 @@ fn many_differences_are_a_number() {
 }
 
 #[test]
-fn what_is_wrong_with_the_configuration_is_said_whatever_is_decided() {
+fn every_decision_reports_the_configurations_errors() {
     for request in [Request::None, Request::Hold, Request::Release] {
         let mut o = taking_over();
         o.request = request;

@@ -108,7 +108,7 @@ fn a_voter_that_runs_is_not_stopped_for_a_doubt_and_both_nodes_are_warned() {
 }
 
 #[test]
-fn what_was_found_is_mended_from_the_node_whose_copy_is_good() {
+fn found_differences_are_repaired_from_the_good_copy() {
     for (copy, on) in [("haone", "on hatwo"), ("hatwo", "on haone")] {
         let mut o = voter();
         o.trust = doubt(Some(copy), Some(12));

@@ -21,7 +21,7 @@ fn remembers(d: &Decision) -> bool {
 }
 
 #[test]
-fn an_epoch_that_a_peer_has_told_is_remembered_one_step_ahead_and_no_further() {
+fn an_epoch_that_a_peer_has_reported_is_remembered_one_step_ahead_and_no_further() {
     for known in [0, 1, 2, 7, u64::MAX - 1] {
         let d = decide(&reported(known, known + 1));
         assert_eq!(d.steps, [Step::RememberEpoch(known + 1)]);
@@ -62,8 +62,7 @@ fn a_number_from_a_peer_keeps_no_node_from_taking_over_what_it_has_a_whole_copy_
 }
 
 #[test]
-fn a_node_that_has_missed_several_takeovers_is_the_spare_once_both_copies_are_equal_and_learns_from_the_volume()
- {
+fn after_missed_takeovers_a_node_becomes_the_spare_once_copies_are_equal() {
     for known in [0, 2] {
         let mut o = reported(known, 7);
         o.drbd.equal = false;
@@ -84,7 +83,7 @@ fn a_node_that_has_missed_several_takeovers_is_the_spare_once_both_copies_are_eq
         o.rest.down = ["k8sd".to_owned()].into();
         o.rest.due = true;
         assert_eq!(decide(&o).steps, [Step::StartRest]);
-        o.rest = Rest::default();
+        o.rest = MissingServices::default();
         // A running spare goes on while the copies are not equal.
         o.drbd.equal = false;
         let d = decide(&o);
@@ -98,8 +97,7 @@ fn a_node_that_has_missed_several_takeovers_is_the_spare_once_both_copies_are_eq
 }
 
 #[test]
-fn while_an_epoch_was_told_that_no_volume_has_proved_an_older_one_is_neither_taken_over_nor_moved_onto()
- {
+fn an_unproven_newer_epoch_blocks_takeovers_and_moves_of_an_older_volume() {
     let second = first_epoch("haone").taken_over_by("hatwo");
     let volumes = [Known::Present(second), Known::Absent];
     for (volume, known) in volumes.into_iter().zip([2, 0]) {

@@ -45,7 +45,7 @@ fn spare(epoch: u64, end: End) -> Report {
 }
 
 #[test]
-fn a_voter_that_raft_names_alone_has_arrived() {
+fn a_voter_that_raft_names_alone_has_settled() {
     assert_eq!(decide(&voter()).state, State::PrimaryRunning);
     let mut o = voter();
     // The spare's log from its bundle is shorter, and names the voter.
@@ -167,7 +167,7 @@ fn survivor(own: LogRelation) -> Observation {
 }
 
 #[test]
-fn a_log_of_this_node_that_goes_on_from_the_volumes_is_no_hindrance_and_is_told() {
+fn a_log_of_this_node_that_goes_on_from_the_volumes_is_no_hindrance_and_is_reported() {
     let decision = decide(&survivor(LogRelation::Ahead {
         first: 52,
         last: 90,
@@ -178,7 +178,7 @@ fn a_log_of_this_node_that_goes_on_from_the_volumes_is_no_hindrance_and_is_told(
 }
 
 #[test]
-fn logs_that_have_parted_or_cannot_be_read_are_blocked_with_their_numbers() {
+fn logs_that_have_diverged_or_cannot_be_read_are_blocked_with_their_numbers() {
     let position = |index| Position { term: 1, index };
     let diverged = LogRelation::Diverged {
         volume: position(51),
@@ -196,8 +196,7 @@ fn logs_that_have_parted_or_cannot_be_read_are_blocked_with_their_numbers() {
 }
 
 #[test]
-fn a_damaged_database_on_the_volume_is_neither_taken_over_nor_started_and_it_is_said_what_to_type()
-{
+fn a_damaged_database_blocks_takeover_and_start_and_names_the_remedy() {
     let mut own = survivor(LogRelation::Within);
     own.epoch = Known::Present(first_epoch("hatwo").taken_over_by(&own.node));
     own.journal.highest_epoch = 2;
@@ -326,7 +325,7 @@ fn a_record_of_an_older_version_that_is_pending_leaves_the_voter_where_it_was_be
 }
 
 #[test]
-fn a_voter_whose_own_directory_goes_on_from_the_volume_has_not_arrived() {
+fn a_voter_whose_own_directory_goes_on_from_the_volume_has_not_settled() {
     let mut o = voter();
     datastore(&mut o).own = LogRelation::Ahead {
         first: 51,
@@ -346,7 +345,7 @@ fn a_spare_whose_log_names_the_other_node_is_started() {
 }
 
 #[test]
-fn a_voter_whose_role_was_handed_over_is_none_to_the_peer_although_its_writes_stand_still() {
+fn a_suspended_voter_that_handed_over_is_not_reported_as_voter() {
     for (elsewhere, state) in [(false, State::PrimaryRunning), (true, State::Recovering)] {
         let mut o = voter();
         datastore(&mut o).volume_log = Log::Ends(end(51, true, elsewhere));

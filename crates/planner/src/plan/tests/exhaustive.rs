@@ -283,7 +283,7 @@ fn no_observation_leads_to_a_decision_that_breaks_an_invariant() {
 }
 
 #[test]
-fn databases_that_stand_differently_lead_to_no_decision_that_breaks_an_invariant() {
+fn databases_in_different_states_lead_to_no_decision_that_breaks_an_invariant() {
     let config = config();
     let mut recovered_one = false;
     mixed_observations(|o| {
@@ -409,8 +409,7 @@ fn suspended(o: &Observation, mut check: impl FnMut(&Observation)) {
 }
 
 #[test]
-fn while_the_volume_stands_still_nothing_of_it_is_touched_and_drbd_asks_again_only_where_it_can_help()
- {
+fn a_suspended_volume_is_untouched_and_fencing_is_retried_only_where_useful() {
     let config = config();
     let mut asked = 0_u64;
     every_observation(|o| {

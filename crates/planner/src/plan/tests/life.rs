@@ -8,7 +8,7 @@ use crate::world::*;
 use crate::{State, Step};
 
 #[test]
-fn on_the_first_day_the_voter_moves_onto_the_volume_after_its_peer_has_stopped() {
+fn at_initial_setup_the_voter_moves_onto_the_volume_after_its_peer_has_stopped() {
     let mut o = new_member(true);
     given_the_volume(&mut o, Known::Absent);
     let mut peer = report(State::SecondaryWait, 0);
@@ -34,7 +34,7 @@ fn on_the_first_day_the_voter_moves_onto_the_volume_after_its_peer_has_stopped()
 }
 
 #[test]
-fn on_the_first_day_the_spare_keeps_its_directories_and_leads_to_them() {
+fn at_initial_setup_the_spare_keeps_its_directories_and_leads_to_them() {
     let mut o = new_member(false);
     each(&mut o, |d| d.original = Contents::Waiting);
     let (taken, end) = live(&mut o, &report(State::PrimaryRunning, 1));
@@ -56,7 +56,7 @@ fn on_the_first_day_the_spare_keeps_its_directories_and_leads_to_them() {
 }
 
 #[test]
-fn a_first_days_copy_whose_epoch_was_not_noted_before_a_crash_is_noted_then() {
+fn an_initial_copys_epoch_is_recorded_after_a_crash() {
     let mut o = new_member(false);
     o.services = Services::Stopped;
     each(&mut o, |d| d.spare = Contents::Waiting);
@@ -105,7 +105,7 @@ fn after_the_peers_power_loss_the_spare_becomes_the_voter_of_the_next_epoch() {
 }
 
 #[test]
-fn a_voter_that_returns_from_the_dead_leaves_the_mount_point_and_rejoins_as_spare() {
+fn a_returning_voter_leaves_the_mount_point_and_rejoins_as_spare() {
     let mut o = booted();
     each(&mut o, |d| d.leads = LinkTarget::ToVolume);
     let (taken, end) = live(&mut o, &report(State::PrimaryRunning, 3));
@@ -124,7 +124,7 @@ fn a_voter_that_returns_from_the_dead_leaves_the_mount_point_and_rejoins_as_spar
 }
 
 #[test]
-fn a_node_whose_own_disk_takes_no_change_is_off_the_volume_once_nothing_runs_there() {
+fn a_node_whose_own_disk_is_unwritable_is_off_the_volume_once_nothing_runs_there() {
     let mut o = booted();
     given_the_volume(&mut o, Known::Present(first_epoch("haone")));
     o.services = Services::Running;
@@ -144,7 +144,7 @@ fn a_node_whose_own_disk_takes_no_change_is_off_the_volume_once_nothing_runs_the
 }
 
 #[test]
-fn a_release_stops_the_voter_and_leaves_the_volume_before_pacemaker_hears_of_it() {
+fn a_release_stops_the_voter_and_leaves_the_volume_before_pacemaker_learns_of_it() {
     let mut o = booted();
     given_the_volume(&mut o, Known::Present(first_epoch("haone")));
     o.journal.highest_epoch = 1;
@@ -186,7 +186,7 @@ fn a_voter_whose_failover_unit_died_leaves_the_volume_at_once() {
 }
 
 #[test]
-fn a_spare_has_not_arrived_while_a_handlers_constraint_keeps_it_from_being_promoted() {
+fn a_spare_has_not_settled_while_a_handlers_constraint_keeps_it_from_being_promoted() {
     let mut o = booted();
     o.promotion = Asked::NotYet;
     let (taken, _) = live(&mut o, &report(State::PrimaryRunning, 2));
@@ -363,7 +363,7 @@ fn after_a_power_cut_at_any_step_of_a_takeover_the_next_start_goes_on_by_itself(
 }
 
 #[test]
-fn a_spare_has_not_arrived_before_its_copy_of_the_volume_is_up_to_date() {
+fn a_spare_has_not_settled_before_its_copy_of_the_volume_is_up_to_date() {
     for (up_to_date, connected) in [(false, true), (true, false)] {
         let mut o = booted();
         o.drbd.up_to_date = up_to_date;
@@ -392,7 +392,7 @@ fn suspended_voter() -> Observation {
 }
 
 #[test]
-fn a_voter_whose_writes_stand_still_says_so_and_goes_on_once_its_peer_is_down() {
+fn a_voter_whose_writes_are_suspended_says_so_and_goes_on_once_its_peer_is_down() {
     let mut o = suspended_voter();
     o.fence_peer = FencePeer::Running;
     let decision = decide(&o);

@@ -38,8 +38,7 @@ fn a_node_that_was_removed_keeps_a_k8sd_to_join_with_also_after_a_reboot() {
 }
 
 #[test]
-fn k8sd_is_left_alone_between_the_two_directories_that_a_removal_deletes_and_not_once_it_has_ended()
-{
+fn k8sd_is_left_alone_only_while_a_removal_is_in_progress() {
     let mut o = spare();
     o.databases.get_mut(&Database::K8sDqlite).unwrap().leads = LinkTarget::Nowhere;
     for services in [Services::Running, Services::Partly] {
@@ -70,7 +69,7 @@ fn a_spare_that_was_taken_out_while_it_was_off_says_so_and_does_not_pass_for_one
 }
 
 #[test]
-fn nothing_is_stopped_or_led_elsewhere_while_a_node_joins_whatever_its_directories_hold_already() {
+fn nothing_is_stopped_or_relinked_while_a_node_joins() {
     for services in [Services::Partly, Services::Running] {
         for first in [Contents::Joining, Contents::NoMember, Contents::Waiting] {
             let mut o = removed();

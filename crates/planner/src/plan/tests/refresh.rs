@@ -32,7 +32,7 @@ fn outdated(names: &[&str]) -> BTreeSet<String> {
 }
 
 #[test]
-fn what_snapd_has_stopped_for_a_refresh_is_left_to_it_on_the_spare_and_on_the_voter() {
+fn services_stopped_for_a_refresh_are_left_to_snapd_on_both_nodes() {
     for mut o in [spare(), voter()] {
         (o.services, o.confirmed) = (Services::Partly, false);
         o.peer_report = match o.request {
@@ -53,7 +53,7 @@ fn what_snapd_has_stopped_for_a_refresh_is_left_to_it_on_the_spare_and_on_the_vo
 #[test]
 fn a_service_that_snapd_has_stopped_beside_a_running_datastore_is_not_called_broken() {
     let mut o = spare();
-    o.rest = Rest {
+    o.rest = MissingServices {
         down: outdated(&["k8sd"]),
         due: true,
     };
@@ -65,7 +65,7 @@ fn a_service_that_snapd_has_stopped_beside_a_running_datastore_is_not_called_bro
 }
 
 #[test]
-fn a_refresh_never_holds_up_the_way_down() {
+fn a_refresh_never_holds_up_the_release() {
     let mut o = voter();
     o.request = Request::Release;
     let before = decide(&o);

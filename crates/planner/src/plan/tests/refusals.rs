@@ -112,7 +112,7 @@ fn the_first_start_needs_the_peer() {
 }
 
 #[test]
-fn on_the_first_day_the_wrong_node_says_where_the_voter_is() {
+fn at_initial_setup_the_wrong_node_says_where_the_voter_is() {
     let mut o = new_member(false);
     // A member that has always been a spare has no raft files.
     each(&mut o, |d| d.original = Contents::Waiting);
@@ -131,7 +131,7 @@ fn on_the_first_day_the_wrong_node_says_where_the_voter_is() {
 }
 
 #[test]
-fn on_the_first_day_two_nodes_that_both_claim_the_voter_are_left_alone() {
+fn at_initial_setup_two_nodes_that_both_claim_the_voter_are_left_alone() {
     let mut o = new_member(true);
     given_the_volume(&mut o, Known::Absent);
     let mut peer = report(State::SecondaryWait, 0);
@@ -178,7 +178,7 @@ fn a_copied_disk_does_not_pass_for_its_original() {
 }
 
 #[test]
-fn files_under_the_mount_point_are_told_and_left() {
+fn files_under_the_mount_point_are_reported_and_left() {
     let mut o = booted();
     o.mount_point = MountPoint::HoldsFiles;
     let decision = decide(&o);

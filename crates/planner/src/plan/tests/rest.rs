@@ -6,8 +6,8 @@ use crate::observation::*;
 use crate::world::*;
 use crate::{Database, State, Step, plan};
 
-fn down(services: &[&str], due: bool) -> Rest {
-    Rest {
+fn down(services: &[&str], due: bool) -> MissingServices {
+    MissingServices {
         down: services.iter().map(|&name| name.to_owned()).collect(),
         due,
     }
@@ -32,7 +32,7 @@ fn spare() -> Observation {
 }
 
 #[test]
-fn a_service_that_does_not_run_is_said_and_started_when_it_is_due_and_the_role_stays_what_it_is() {
+fn a_stopped_service_is_reported_and_restarted_without_changing_the_role() {
     for whole in [voter(), spare()] {
         let before = decide(&whole);
         assert!(before.settled, "{before:#?}");
@@ -54,7 +54,7 @@ fn a_service_that_does_not_run_is_said_and_started_when_it_is_due_and_the_role_s
 }
 
 #[test]
-fn several_are_said_in_one_sentence_with_one_command_for_all_of_them() {
+fn several_stopped_services_share_one_sentence_and_one_command() {
     let mut o = voter();
     o.rest = down(&["kubelet", "containerd"], false);
     let said = decide(&o).warnings.join("; ");
@@ -64,7 +64,7 @@ fn several_are_said_in_one_sentence_with_one_command_for_all_of_them() {
 }
 
 #[test]
-fn k8sd_is_not_started_beside_a_voter_of_another_epoch_nor_where_its_own_has_gone_astray() {
+fn a_spare_starts_no_k8sd_beside_a_waiting_or_silent_peer() {
     let mut o = spare();
     o.rest = down(&["k8sd"], true);
     o.peer_report = Asked::Answer(report(State::SecondaryWait, o.journal.highest_epoch));
@@ -100,7 +100,7 @@ fn whatever_is_down_no_decision_breaks_an_invariant_and_none_waits_for_it() {
 }
 
 #[test]
-fn what_writes_no_database_may_run_while_links_and_databases_change() {
+fn a_service_that_writes_no_database_may_run_while_links_and_databases_change() {
     let mut o = taking_over();
     let decision = decide(&o);
     assert_eq!(
@@ -134,7 +134,7 @@ fn taking_over() -> Observation {
 }
 
 #[test]
-fn what_has_served_from_a_volume_that_is_another_nodes_by_now_is_stopped_before_anything_changes() {
+fn services_are_stopped_first_when_the_volume_has_a_new_owner() {
     let mut o = booted();
     each(&mut o, |d| d.leads = LinkTarget::ToVolume);
     o.services = Services::Others;

@@ -99,7 +99,7 @@ fn an_owner_that_raft_names_alone_starts_beside_a_silent_peer_and_fences_nobody(
 }
 
 #[test]
-fn what_raft_says_of_a_volume_that_is_not_wholly_this_nodes_does_not_stand_in_for_the_peers_word() {
+fn raft_on_a_partly_owned_volume_does_not_replace_the_peers_report() {
     let begun = first_epoch("hatwo").taken_over_by("haone");
     for epoch in [begun, first_epoch("hatwo")] {
         let mut o = beside_a_silent_peer(epoch);

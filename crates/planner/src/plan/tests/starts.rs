@@ -23,8 +23,7 @@ fn is_given_up(decision: &Decision) -> bool {
 }
 
 #[test]
-fn a_start_without_a_usable_copy_of_the_volume_is_given_up_at_once_whatever_pacemaker_or_fence_peer_say()
- {
+fn a_start_without_a_usable_copy_is_always_abandoned_at_once() {
     for suspended in [
         None,
         Some(Suspended::Fencing),
@@ -46,7 +45,7 @@ fn a_start_without_a_usable_copy_of_the_volume_is_given_up_at_once_whatever_pace
 }
 
 #[test]
-fn without_a_copy_of_its_own_a_start_goes_on_with_the_peers_and_a_voter_that_runs_waits_for_it() {
+fn a_diskless_start_uses_the_peers_copy_and_a_running_voter_waits() {
     let mut o = starting();
     o.drbd.up_to_date = false;
     o.drbd.connected = true;

@@ -1,7 +1,7 @@
 //! The steps that a node accepts, decided by its own state. The machine's tests have what follows from that.
 
 use crate::observation::{Known, Mount, Observation, Request, Role};
-use crate::record::{Owned, Resolution};
+use crate::record::{Resolution, VolumeOwner};
 use crate::split_brain::admission::{Admission, LocalState, may_take};
 use crate::split_brain::plan::Step;
 use crate::world::first_epoch;
@@ -120,7 +120,7 @@ fn no_epoch_is_forgotten_while_drbd_is_connected_nor_that_of_the_copy_that_is_ke
     let noted = &Known::Present(asked.clone());
     let mut o = alone();
     o.journal.highest_epoch = 5;
-    o.journal.volume = Some(Owned {
+    o.journal.volume = Some(VolumeOwner {
         epoch: 4,
         owner: "haone".into(),
     });

@@ -4,7 +4,7 @@ use two_node_ha_dqlite::Fingerprints;
 
 use super::cases::side;
 use crate::Database;
-use crate::record::Owned;
+use crate::record::VolumeOwner;
 use crate::split_brain::advice::{Advice, Logs, advise};
 use crate::split_brain::side::{Disk, Link, Log, Side};
 
@@ -67,7 +67,7 @@ fn the_node_with_every_entry_of_the_other_is_kept() {
 }
 
 #[test]
-fn a_node_that_is_ahead_in_either_database_or_in_both_is_kept_while_the_other_is_ahead_in_none() {
+fn a_node_is_kept_if_it_alone_is_ahead_in_any_database() {
     let (mut a, mut b) = pair();
     with_logs(&mut b, &[1, 2], &[1, 2]);
     let longer: &[u32] = &[1, 2, 3];
@@ -86,7 +86,7 @@ fn a_node_that_is_ahead_in_either_database_or_in_both_is_kept_while_the_other_is
 #[test]
 fn a_node_that_never_took_the_databases_over_has_written_nothing_to_them() {
     let (a, mut b) = pair();
-    b.volume = Some(Owned {
+    b.volume = Some(VolumeOwner {
         epoch: 5,
         owner: "haone".into(),
     });
@@ -103,7 +103,7 @@ fn a_copy_that_is_not_whole_is_not_kept() {
 }
 
 #[test]
-fn what_is_no_split_brain_is_called_none() {
+fn other_states_are_not_called_a_split_brain() {
     let (mut a, mut b) = pair();
     a.link = Link::Resyncing;
     assert!(matches!(advise(&a, &b).advice, Advice::None { .. }));

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use crate::observation::{Known, Mount, Role};
-use crate::record::Owned;
+use crate::record::VolumeOwner;
 use crate::split_brain::generation::Generation;
 use crate::split_brain::side::{Disk, Link};
 use crate::split_brain::{Cluster, Side};
@@ -24,7 +24,7 @@ pub fn side(node: &str, number: u64) -> Side {
         mount: Mount::None,
         held: false,
         cluster: Cluster::Here { banned: None },
-        volume: Some(Owned {
+        volume: Some(VolumeOwner {
             epoch: number,
             owner: node.into(),
         }),

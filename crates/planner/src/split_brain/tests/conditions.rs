@@ -119,7 +119,7 @@ fn nothing_is_cleared_away_before_both_nodes_see_that_their_copies_are_equal() {
 }
 
 #[test]
-fn once_both_copies_are_equal_a_node_forgets_its_evidence_and_its_resolution_where_it_has_either() {
+fn equal_copies_clear_a_nodes_evidence_and_resolution() {
     let (winner, loser) = equal();
     assert_eq!(next(&winner, &loser, &ORDER), Next::Done);
     for (resolution, evidence) in [
@@ -141,8 +141,7 @@ fn once_both_copies_are_equal_a_node_forgets_its_evidence_and_its_resolution_whe
 }
 
 #[test]
-fn where_one_node_says_that_it_is_connected_nothing_begins_and_what_is_left_of_before_is_waited_for()
- {
+fn with_one_node_connected_nothing_begins_and_leftovers_are_waited_for() {
     let left: [fn(&mut Side, &mut Side); 4] = [
         |winner, _| winner.resolution = noted(),
         |winner, _| winner.cluster = banned(),
@@ -165,7 +164,7 @@ fn where_one_node_says_that_it_is_connected_nothing_begins_and_what_is_left_of_b
 }
 
 #[test]
-fn another_word_about_the_copy_begins_anew_until_it_is_made_or_the_data_is_given_up() {
+fn changing_the_copy_option_restarts_a_resolution_until_copy_or_discard() {
     let (winner, loser) = pair();
     let current = loser.generation.as_ref().unwrap().current;
     let copy = CopyMade {

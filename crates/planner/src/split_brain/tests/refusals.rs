@@ -23,14 +23,14 @@ fn refused(winner: &Side, loser: &Side) -> String {
 }
 
 #[test]
-fn nodes_that_are_only_disconnected_are_told_so_and_nothing_is_given_up() {
+fn merely_disconnected_nodes_are_reported_and_nothing_is_discarded() {
     let (winner, mut loser) = pair();
     loser.generation.clone_from(&winner.generation);
     assert!(refused(&winner, &loser).contains("this is not a split brain"));
 }
 
 #[test]
-fn without_identifiers_the_handler_s_word_is_needed() {
+fn without_identifiers_the_handlers_report_is_needed() {
     let (winner, mut loser) = pair();
     loser.generation = Err("no such resource".into());
     let (mut silent_winner, mut silent_loser) = (winner.clone(), loser.clone());
@@ -109,7 +109,7 @@ fn the_other_way_round_is_possible_until_data_was_given_up_and_not_after() {
 }
 
 #[test]
-fn a_copy_of_older_data_is_no_copy_and_an_old_word_no_word() {
+fn a_copy_and_a_discard_record_of_older_data_do_not_count() {
     let (mut winner, mut loser) = pair();
     let noted = Resolution {
         copy: Some(CopyMade {
