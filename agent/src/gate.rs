@@ -11,8 +11,11 @@ use std::path::{Path, PathBuf};
 
 use two_node_ha_disk::link::{self, PathKind};
 use two_node_ha_node::Paths;
+use two_node_ha_planner::observation::Contents;
 
+use crate::datastore::etcd::directory::{self, Mark};
 use crate::holder;
+use crate::k8s::arguments::Arguments;
 use crate::mounts;
 use crate::mounts::Mounted;
 
@@ -123,6 +126,31 @@ impl GateState {
             (Some(StateDirTarget::Nowhere), _) => Err("its directory is missing".into()),
         }
     }
+}
+
+/// Checks whether etcd may start on the data directory `state`, with these arguments.
+pub fn judge_etcd(gate: &GateState, state: &Path, arguments: &Arguments) -> Result<(), String> {
+    if gate.leads == Some(StateDirTarget::Volume) {
+        gate.judge()?;
+        let directory = state.canonicalize().unwrap_or_else(|_| state.to_path_buf());
+        // I6, also for a restart by systemd.
+        return match directory::contents(&directory) {
+            Contents::Database => Ok(()),
+            found => Err(format!("the volume has no database of etcd ({found:?})")),
+        };
+    }
+    // Raft itself keeps a node's own member safe, and the peer's member cannot write without it. The same holds for a
+    // member that joins: its arguments found no cluster.
+    let joins = arguments.get("initial-cluster-state") == Some("existing")
+        && matches!(
+            link::inspect(state),
+            Ok(PathKind::Missing | PathKind::Directory)
+        )
+        && matches!(Mark::of(state), Ok(None));
+    if joins || directory::is_own_member(state) {
+        return Ok(());
+    }
+    Err("etcd runs only on the voter, on the volume".into())
 }
 
 #[cfg(test)]

@@ -1,5 +1,6 @@
 //! The snap and the units of its services. The module `datastore` asks whether the databases answer.
 
+pub mod arguments;
 pub mod revision;
 pub mod snapd;
 

@@ -19,3 +19,9 @@ pub fn leads(paths: &Paths, config: &Config, database: Database) -> LinkTarget {
         Err(error) => LinkTarget::Elsewhere(error.to_string()),
     }
 }
+
+/// Whether the forwarder takes the datastore's place on this node, as on a spare with etcd.
+pub fn forwards(paths: &Paths, config: &Config) -> bool {
+    config.k8s.datastore() == Database::Etcd
+        && leads(paths, config, Database::Etcd) == LinkTarget::ToSpare
+}

@@ -15,6 +15,7 @@ mod doctor;
 mod effect;
 mod exit;
 mod failure;
+mod forwarder;
 mod gate;
 mod holder;
 mod init;
@@ -103,6 +104,9 @@ enum Command {
     /// Whether a service that writes a database may start now (its gate's ExecCondition=)
     #[command(hide = true)]
     Gate(commands::gate::Args),
+    /// The forwarder in front of etcd (two-node-ha-forwarder.service)
+    #[command(hide = true, subcommand)]
+    Forwarder(commands::forwarder::Command),
     /// Print completions for a shell
     #[command(hide = true)]
     Completions(commands::completions::Args),
@@ -175,6 +179,7 @@ fn run(command: &Command) -> ExitCode {
         Command::Loop(args) => commands::loopdev::run(args),
         Command::Agent(selection) => commands::agent::run(selection),
         Command::Failover(args) => commands::failover::run(args),
+        Command::Forwarder(command) => commands::forwarder::run(command),
         Command::Gate(args) => commands::gate::run(args),
         Command::Completions(args) => commands::completions::run(args, &mut Cli::command()),
     }

@@ -1,6 +1,7 @@
 //! Turns a configuration into a tree of files. This has no side effects, so that every case can be tested without a
 //! system, and nothing is written before all of it is known to be right.
 
+mod forwarder;
 mod gates;
 mod invalid;
 mod k8s;
@@ -44,6 +45,7 @@ pub fn valid(config: &Config, origin: Origin<'_>) -> Result<Output, InvalidValue
     gates::write(&mut output.gates, &services, origin);
     volume::write(&mut output.units, &config.volume, origin)?;
     k8s::write(&mut output.units, config, origin)?;
+    forwarder::write(&mut output.units, config, origin);
     verify::write(&mut output.units, config, origin)?;
     metrics::write(&mut output.units, config, origin)?;
     Ok(output)

@@ -43,6 +43,7 @@ impl Salvage {
     pub fn of(config: &Config) -> Self {
         let mut salvage = Self::default();
         let k8s = &config.k8s;
+        salvage.distribution = k8s.distribution;
         if is_name(&k8s.snap) {
             salvage.snap.clone_from(&k8s.snap);
         }
@@ -75,7 +76,11 @@ impl Salvage {
             if let Some(snap) = name_at(k8s, "snap") {
                 self.snap = snap.to_owned();
             }
-            let datastore = names_at(k8s, "datastore_services");
+            let mut datastore = names_at(k8s, "datastore_services");
+            if let Some(name) = string_at(k8s, "datastore") {
+                self.distribution = Distribution::with_datastore(Some(name));
+                datastore.push(self.distribution.datastore.service);
+            }
             for name in names_at(k8s, "services").iter().chain(&datastore) {
                 add(&mut self.services, name);
             }

@@ -26,6 +26,14 @@ impl Actor {
             Known::Present(_) => return Ok(Outcome::Done),
             Known::Unreadable(why) => return Err(Error::guard(why)),
         }
+        for database in self.config.k8s.databases() {
+            if engine(database).is_own_member(&self.paths.state_directory(&self.config, database)) {
+                return Err(Error::guard(format!(
+                    "{database} may still have a member on {}",
+                    self.peer.name
+                )));
+            }
+        }
         let private = self.paths.private_on_volume(&self.config);
         files::private_directory(&private)?;
         for database in self.config.k8s.databases() {

@@ -7,6 +7,7 @@
 
 mod demote;
 mod drbd_reconnect;
+mod etcd_members;
 mod fence_node;
 mod fetch;
 mod first_start;
@@ -36,6 +37,7 @@ use two_node_ha_planner::record::{Epoch, Journal};
 use two_node_ha_planner::{Step, Target};
 use two_node_ha_protocol::peer::{Request, Response, VERSION};
 
+use crate::datastore::etcd::directory::Mark;
 use crate::datastore::logs::LogReader;
 use crate::datastore::{Datastore, confirm, dqlite, engine};
 use crate::effect::{StepContext, files};
@@ -119,6 +121,9 @@ impl Actor {
             Step::StopPeer => self.stop_peer(),
             Step::ProtectMountPoint => self.protect_mount_point(),
             Step::StopServices => self.stop_services(progress),
+            Step::StartMember => self.start_member(progress),
+            Step::RemovePeerMember => self.reduce_members(Mark::Only, progress),
+            Step::RemoveOwnMember => self.reduce_members(Mark::Removed, progress),
             Step::MoveOntoVolume => self.move_onto_volume(progress),
             Step::RememberEpoch(epoch) => {
                 self.journal.remember_epoch(*epoch);
@@ -307,6 +312,12 @@ impl Actor {
             progress,
         )?;
         tracing::info!("the voter on {} works", self.node.name);
+        if let Err(why) = self.datastore.advertise() {
+            tracing::warn!(
+                "etcd still lists its member with the peer's address, so that no node can join: {why}; \
+                 `systemctl restart two-node-ha-k8s` tries again"
+            );
+        }
         if let Err(error) = self.note_confirmed() {
             // The voter works whether or not this can be recorded.
             tracing::warn!("the logs' last indexes could not be recorded on the volume: {error}");

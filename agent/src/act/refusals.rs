@@ -249,7 +249,11 @@ fn step_errors_are_classified_as_interruption_peer_failure_or_local_failure() {
     let io = || io::Error::from(io::ErrorKind::StorageFull);
     let not_confirmed = |missing| {
         let within = Duration::from_secs(1);
-        Error::from(confirm::NotConfirmed { within, missing })
+        Error::from(confirm::NotConfirmed {
+            service: "k8s-dqlite",
+            within,
+            missing,
+        })
     };
     let host = || "10.0.0.2".to_owned();
     let unit = || "snap.k8s.kubelet.service".to_owned();

@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use two_node_ha_command::Interrupt;
 use two_node_ha_disk as disk;
+use two_node_ha_node::FORWARDER_UNIT;
 use two_node_ha_planner::Database;
 use two_node_ha_planner::observation::{Contents, Known, LinkTarget};
 
@@ -23,7 +24,7 @@ const START: Duration = Duration::from_secs(60);
 const NO_WAIT: Duration = Duration::ZERO;
 
 impl Actor {
-    /// Removes the token, kills k8s-dqlite and stops the other services that write a database.
+    /// Removes the token, kills the datastore and stops the other services that write a database.
     ///
     /// The remaining services do not disturb a change of the databases. On a spare they keep running: everything that
     /// its API server has served came from the voter, whose volume this node is about to mount, and the API server
@@ -114,7 +115,10 @@ impl Actor {
         let token = self.paths.token();
         disk::atomic::replace_with_mode(&token, b"", 0o644)
             .map_err(Error::io("creating the token", &token))?;
-        let datastore = vec![self.config.k8s.datastore_unit()];
+        let datastore = vec![match links::forwards(&self.paths, &self.config) {
+            true => FORWARDER_UNIT.to_owned(),
+            false => self.config.k8s.datastore_unit(),
+        }];
         let datastore = self.units_where(datastore, |state| state != UnitState::Active)?;
         let rest =
             self.units_where(self.all_but_datastore(), |state| state != UnitState::Active)?;

@@ -93,10 +93,21 @@ pub fn run(args: &Args) -> ExitCode {
         (Err(Refused::Unreadable { why, .. }), _) => why.clone(),
         (Err(Refused::Invalid(d)), _) => count(d),
     };
-    let lacking = match config {
+    let mut lacking = match config {
         Some(config) if args.node.is_none() => lacking(config, &paths),
         Some(_) | None => Vec::new(),
     };
+    // A valid file is not used if it has lost the datastore of the accepted one.
+    if installed && result.is_ok() {
+        let selection = super::Selection {
+            config: None,
+            node: args.node.clone(),
+        };
+        let fallback = super::choose(&selection, &paths)
+            .ok()
+            .and_then(|chosen| chosen.fallback);
+        lacking.extend(fallback.map(|fallback| fallback.broken.brief()));
+    }
 
     if args.json {
         let report = Report {

@@ -7,7 +7,9 @@ use std::process::ExitCode;
 use two_node_ha_node::Paths;
 
 use crate::exit;
+use crate::forwarder::control::{self, Mode};
 use crate::gate;
+use crate::k8s::arguments::Arguments;
 
 /// Arguments of `gate`.
 #[derive(Debug, clap::Args)]
@@ -18,15 +20,31 @@ pub struct Args {
     /// The minor number of the volume's DRBD device
     #[arg(long, value_name = "N")]
     minor: Option<u32>,
+    /// The service is etcd, with the arguments in this file
+    #[arg(long, value_name = "FILE", requires = "database")]
+    etcd: Option<PathBuf>,
 }
 
 /// Exit 0 lets the service start. Exit 1 makes systemd skip it (systemd.service(5), `ExecCondition=`), also if the
 /// answer cannot be found.
 pub fn run(args: &Args) -> ExitCode {
-    let view = gate::observe(&Paths::from_env(), args.database.as_deref(), args.minor);
+    let paths = Paths::from_env();
+    let view = gate::observe(&paths, args.database.as_deref(), args.minor);
     let judged = view
         .map_err(|error| format!("cannot check whether it may start: {error}"))
-        .and_then(|view| view.judge());
+        .and_then(
+            |view| match args.database.as_ref().zip(args.etcd.as_ref()) {
+                None => view.judge(),
+                Some((state, file)) => {
+                    gate::judge_etcd(&view, &paths.at(state), &Arguments::read(&paths.at(file))?)?;
+                    // A forwarder in trouble must not keep etcd from starting.
+                    if let Err(why) = control::send(&paths.forwarder_socket(), Mode::GiveWay) {
+                        errln!("{why}");
+                    }
+                    Ok(())
+                }
+            },
+        );
     match judged {
         Ok(()) => ExitCode::SUCCESS,
         Err(why) => {

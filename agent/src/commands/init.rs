@@ -4,14 +4,14 @@ use std::io::{self, Read as _};
 use std::process::ExitCode;
 
 use two_node_ha_command::System;
-use two_node_ha_config::{Config, PATH};
+use two_node_ha_config::{Config, Database, PATH};
 use two_node_ha_node::Paths;
 
 use super::config_file::hostname;
 use super::{Selection, choose, confirmed, failed};
 use crate::failure::Failure;
 use crate::init::{Answer, Ask, Here, NodeInterface, NodeState, Overwrite, Plan, Task, There};
-use crate::init::{answer, carry_out, plan};
+use crate::init::{answer, carry_out, configuration, plan};
 use crate::site::Site;
 use crate::{exit, output};
 
@@ -60,7 +60,15 @@ fn go(args: &Args) -> Result<bool, Failure> {
         return Err(fallback.warning().into());
     }
     let toml = String::from_utf8(chosen.bytes).map_err(|error| format!("{PATH}: {error}"))?;
-    let site = Site::new(paths, chosen.config)?;
+    let named = chosen.config.k8s.datastore();
+    let (toml, config) = configuration::with_datastore(&paths, toml, chosen.config)?;
+    let found = config.k8s.datastore();
+    if found != named {
+        outln!(
+            "this cluster runs {found}: {PATH} gets `datastore = \"{found}\"` in its table [k8s]."
+        );
+    }
+    let site = Site::new(paths, config)?;
     let Site {
         paths,
         config,
@@ -134,6 +142,11 @@ fn describe(plan: &Plan, seen: &[NodeState; 2], config: &Config) {
             seen[plan.voter].node,
             config.volume.mount_point.display()
         );
+        if config.k8s.datastore() == Database::Etcd {
+            outln!(
+                "etcd keeps one member, which moves with the volume; the other node's member is removed."
+            );
+        }
     }
     for (number, (_, words)) in plan.steps.iter().enumerate() {
         for (line, words) in words.iter().enumerate() {

@@ -11,6 +11,7 @@ pub mod copies;
 pub mod doctor;
 pub mod drill;
 pub mod failover;
+pub mod forwarder;
 pub mod gate;
 pub mod init;
 pub mod loopdev;

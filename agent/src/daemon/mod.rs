@@ -50,9 +50,11 @@ use reporting::Reporting;
 use shared::Shared;
 use trust::CopyTrust;
 use two_node_ha_command::{Interrupt, System};
+use two_node_ha_config::Database;
 use two_node_ha_config::{ChosenConfig, Config};
 use two_node_ha_drbd::CopyEvent;
 use two_node_ha_events::Pending;
+use two_node_ha_node::FORWARDER_UNIT;
 use two_node_ha_node::Paths;
 use two_node_ha_planner::machine::{Input, Machine, Moment, Ticket};
 use two_node_ha_planner::record::Resolution;
@@ -193,6 +195,7 @@ pub fn run(chosen: ChosenConfig, paths: Paths) -> Result<(), String> {
     let wake = sender.clone();
     let mut watched = gated_units(&config);
     watched.push(FAILOVER_UNIT.into());
+    watched.extend((config.k8s.datastore() == Database::Etcd).then(|| FORWARDER_UNIT.into()));
     watched.extend(corosync::UNITS.map(String::from));
     let (changed, changes) = channel();
     let systemd = Systemd::connect(&watched, move |event| {

@@ -43,7 +43,10 @@ impl Observer {
             Ok(mount) => mount,
             Err(error) => Mount::Foreign(format!("unknown: {error}")),
         };
-        let systemd = units::observe(&*actor.systemd, config, FAILOVER_UNIT);
+        // The forwarder also runs while the services are stopped, to keep the API server waiting.
+        let token = paths.token().exists();
+        let forwards = token && links::forwards(paths, config);
+        let systemd = units::observe(&*actor.systemd, config, FAILOVER_UNIT, forwards);
         let drbd = live::drbd_of(drbd.now(&*actor.runner), config);
         let leads = |database| links::leads(paths, config, database) == LinkTarget::ToVolume;
         let leads = config.k8s.databases().any(leads);
@@ -76,7 +79,7 @@ impl Observer {
             services: systemd.services,
             down: systemd.down,
             snap: systemd.snap,
-            token: paths.token().exists(),
+            token,
             resolution: live::resolution(paths),
             split_brain_reported: !drbd.connected && live::split_brain_reported(paths),
             drbd,

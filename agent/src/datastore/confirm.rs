@@ -16,7 +16,7 @@ const INTERVAL: Duration = Duration::from_millis(300);
 /// What a voter lacks.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum Missing {
-    #[error("k8s-dqlite does not answer a read on its socket: {0}")]
+    #[error("the datastore does not answer a read: {0}")]
     Read(String),
     /// The datastore's raft files cannot be read at the moment.
     #[error("the log of {0} does not say who votes: {1}")]
@@ -31,11 +31,12 @@ pub enum Missing {
 
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error(
-    "the voter was not confirmed within {} s: {missing}; see `journalctl -b -u 'snap.*.k8s-dqlite.service'` \
-     and `two-node-ha raft inspect`",
+    "the voter was not confirmed within {} s: {missing}; see `journalctl -b -u 'snap.*.{service}.service'`",
     within.as_secs()
 )]
 pub struct NotConfirmed {
+    /// The datastore's service.
+    pub service: &'static str,
     /// How long the voter was waited for.
     pub within: Duration,
     /// What was missing at the end.
@@ -50,16 +51,22 @@ pub fn confirm(
     interrupt: &Interrupt,
     progress: &mut dyn FnMut(&str),
 ) -> Result<(), NotConfirmed> {
+    let service = distribution.datastore.service;
     let deadline = Instant::now() + within;
     while let Some(missing) = missing(datastore, distribution, time_limit(deadline)) {
         if interrupt.is_set() {
             return Err(NotConfirmed {
+                service,
                 within,
                 missing: Missing::Role,
             });
         }
         if Instant::now() >= deadline {
-            return Err(NotConfirmed { within, missing });
+            return Err(NotConfirmed {
+                service,
+                within,
+                missing,
+            });
         }
         progress(&format!("waiting for the voter: {missing}"));
         std::thread::sleep(INTERVAL);
@@ -83,7 +90,10 @@ fn missing(
     if let Err(why) = datastore.read(time_limit) {
         return Some(Missing::Read(why));
     }
-    distribution.stores().find_map(|store| {
+    let mut with_logs = distribution
+        .stores()
+        .filter(|store| store.database.is_dqlite());
+    with_logs.find_map(|store| {
         let database = store.database;
         match (
             datastore.sole_voter(database),

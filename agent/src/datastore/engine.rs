@@ -20,6 +20,11 @@ pub trait Engine {
     /// The contents of a state directory that is not a link yet, and whether this node is the only voter by them.
     fn original(&self, state: &Path) -> (Contents, Option<bool>);
 
+    /// Whether a state directory that is not a link yet belongs to a member that has to be removed from its cluster first.
+    fn is_own_member(&self, _state: &Path) -> bool {
+        false
+    }
+
     /// The contents of the spare directory. `original` is the state directory, if that is not a link.
     fn spare(&self, spare: &Path, original: Option<&Path>) -> Contents;
 

@@ -1,5 +1,5 @@
-//! Reads one key from k8s-dqlite over its socket, by etcd's API. The gRPC call `etcdserverpb.KV/Range` is one POST over
-//! unencrypted HTTP/2, with a length before each message and the status in the trailers.
+//! Calls of etcd's API, which k8s-dqlite speaks too, and the read of one key. A gRPC call is one POST over
+//! HTTP/2, with a length before each message and the status in the trailers.
 //!
 //! k8s-dqlite refuses whatever the API server does not use (pkg/limited/server.go): sort orders, bounds on revisions,
 //! requests for keys only, and serializable reads. So every read that it answers went through the leader. A read of a
@@ -14,6 +14,7 @@ use h2::RecvStream;
 use h2::client::SendRequest;
 use http::{HeaderMap, Method, Request, Response, StatusCode, Version};
 use prost::Message;
+use tokio::io::{AsyncRead, AsyncWrite};
 
 use super::socket;
 
@@ -51,7 +52,7 @@ pub(super) struct ResponseHeader {
 pub(super) fn read(socket: &Path, within: Duration) -> Result<(), String> {
     socket::ask(
         within,
-        with_connection(socket, |sender| call(sender, within)),
+        with_connection(socket, |sender| read_key(sender, within)),
     )
 }
 
@@ -60,7 +61,14 @@ pub(super) async fn with_connection<T, C: Future<Output = Result<T, String>>>(
     socket: &Path,
     call: impl FnOnce(SendRequest<Bytes>) -> C,
 ) -> Result<T, String> {
-    let stream = socket::connect(socket).await?;
+    over(socket::connect(socket).await?, call).await
+}
+
+/// Speaks HTTP/2 over `stream` during the call.
+pub(super) async fn over<T, C: Future<Output = Result<T, String>>>(
+    stream: impl AsyncRead + AsyncWrite + Unpin,
+    call: impl FnOnce(SendRequest<Bytes>) -> C,
+) -> Result<T, String> {
     let (sender, connection) = h2::client::handshake(stream).await.map_err(describe)?;
     // The connection makes progress only while it is polled. It ends first if the server hangs up without an answer.
     let mut connection = std::pin::pin!(connection);
@@ -81,13 +89,28 @@ pub(super) async fn with_connection<T, C: Future<Output = Result<T, String>>>(
     .await
 }
 
-async fn call(sender: SendRequest<Bytes>, within: Duration) -> Result<(), String> {
+/// Reads [`KEY`] through the leader.
+pub(super) async fn read_key(sender: SendRequest<Bytes>, within: Duration) -> Result<(), String> {
+    let response: RangeResponse =
+        call(sender, READ, &RangeRequest { key: KEY.to_vec() }, within).await?;
+    match response.header {
+        Some(_) => Ok(()),
+        None => Err("its answer is not a response to a read".into()),
+    }
+}
+
+/// Sends one message, and receives one.
+pub(super) async fn call<R: Message + Default>(
+    sender: SendRequest<Bytes>,
+    path: &str,
+    message: &impl Message,
+    within: Duration,
+) -> Result<R, String> {
     let mut sender = sender.ready().await.map_err(describe)?;
     let (answer, mut body) = sender
-        .send_request(request(READ, within)?, false)
+        .send_request(request(path, within)?, false)
         .map_err(describe)?;
-    body.send_data(frame(&RangeRequest { key: KEY.to_vec() }), true)
-        .map_err(describe)?;
+    body.send_data(frame(message), true).map_err(describe)?;
     check_answer(answer.await.map_err(describe)?).await
 }
 
@@ -117,7 +140,7 @@ pub(super) fn frame(message: &impl Message) -> Bytes {
     frame.freeze()
 }
 
-async fn check_answer(answer: Response<RecvStream>) -> Result<(), String> {
+async fn check_answer<R: Message + Default>(answer: Response<RecvStream>) -> Result<R, String> {
     let (head, mut body) = answer.into_parts();
     if head.status != StatusCode::OK {
         return Err(format!("it answered with HTTP {}", head.status));
@@ -140,11 +163,7 @@ async fn check_answer(answer: Response<RecvStream>) -> Result<(), String> {
     read_status(&trailers)?
         .or(early)
         .ok_or("its answer has no outcome (grpc-status)")??;
-    let response = unframe(&mut message.freeze())?;
-    match response.header {
-        Some(_) => Ok(()),
-        None => Err("its answer is not a response to a read".into()),
-    }
+    unframe(&mut message.freeze())
 }
 
 /// The gRPC status in headers or trailers, if there is one. The outer error is a status that cannot be read.
@@ -183,7 +202,7 @@ fn decode_percent(reason: &str) -> String {
     String::from_utf8_lossy(&out).into_owned()
 }
 
-fn unframe(frame: &mut Bytes) -> Result<RangeResponse, String> {
+fn unframe<R: Message + Default>(frame: &mut Bytes) -> Result<R, String> {
     if frame.len() < PREFIX {
         return Err("its answer is cut off".into());
     }
@@ -193,8 +212,7 @@ fn unframe(frame: &mut Bytes) -> Result<RangeResponse, String> {
     if usize::try_from(frame.get_u32()) != Ok(frame.len()) {
         return Err("its answer is cut off".into());
     }
-    RangeResponse::decode(frame)
-        .map_err(|error| format!("its answer is not a response to a read: {error}"))
+    R::decode(frame).map_err(|error| format!("its answer is not a response to a read: {error}"))
 }
 
 pub(super) fn describe(error: h2::Error) -> String {

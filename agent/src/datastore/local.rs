@@ -4,13 +4,15 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
-use two_node_ha_config::Config;
+use two_node_ha_config::{Config, Node};
 use two_node_ha_node::Paths;
 use two_node_ha_node::database::raft_directory;
 use two_node_ha_planner::Database;
 
 use super::dqlite::{voters, watches};
-use super::probe::Datastore;
+use super::etcd::client::EtcdClient;
+use super::etcd::{members, snap};
+use super::probe::{Datastore, PATIENCE};
 use super::{api, grpc, k8sd};
 
 /// The databases of this node.
@@ -26,6 +28,15 @@ impl Local {
             config: Arc::clone(config),
             paths: paths.clone(),
         }
+    }
+
+    /// The client of this node's etcd, if that is the datastore.
+    fn etcd(&self, within: Duration) -> Option<EtcdClient> {
+        let node = self
+            .config
+            .this_node()
+            .filter(|_| self.config.k8s.datastore() == Database::Etcd)?;
+        Some(EtcdClient::new(&self.paths, &self.config, node, within))
     }
 
     /// The socket on which a database's service answers.
@@ -44,7 +55,22 @@ impl Local {
 
 impl Datastore for Local {
     fn read(&self, within: Duration) -> Result<(), String> {
-        grpc::read(&self.socket(Database::K8sDqlite)?, within)
+        match self.etcd(within) {
+            Some(etcd) => etcd.read(),
+            None => grpc::read(&self.socket(Database::K8sDqlite)?, within),
+        }
+    }
+
+    fn reduce_members(&self, voter: &Node, spare: &Node) -> Result<(), String> {
+        let etcd = |node| EtcdClient::new(&self.paths, &self.config, node, PATIENCE);
+        members::reduce_to_voter(&etcd(voter), &etcd(spare), spare.address)
+    }
+
+    fn advertise(&self) -> Result<(), String> {
+        match self.etcd(PATIENCE) {
+            Some(etcd) => members::advertise(&etcd, snap::peer_urls(&self.paths, &self.config)?),
+            None => Ok(()),
+        }
     }
 
     fn k8sd(&self, within: Duration) -> Result<(), String> {
@@ -52,6 +78,14 @@ impl Datastore for Local {
     }
 
     fn sole_voter(&self, database: Database) -> Result<bool, String> {
+        if !self
+            .config
+            .k8s
+            .dqlite_databases()
+            .any(|own| own == database)
+        {
+            return Err(format!("this node has no log of {database} to read"));
+        }
         voters::sole_voter(&raft_directory(
             database,
             &self.paths.state_directory(&self.config, database),
@@ -68,6 +102,10 @@ impl Datastore for Local {
     }
 
     fn watches(&self, within: Duration) -> Result<bool, String> {
+        // etcd feeds its watches as it applies a write. Only k8s-dqlite has a separate loop for them, which can end.
+        if self.config.k8s.datastore() == Database::Etcd {
+            return Ok(true);
+        }
         watches::are_updated(&self.socket(Database::K8sDqlite)?, within)
     }
 }

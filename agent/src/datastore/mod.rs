@@ -5,6 +5,7 @@ mod api;
 pub mod confirm;
 pub mod dqlite;
 mod engine;
+pub mod etcd;
 mod grpc;
 mod k8sd;
 mod local;
@@ -21,6 +22,7 @@ pub use probe::{Datastore, PATIENCE};
 /// The engine that keeps a database.
 pub fn engine(database: Database) -> &'static dyn Engine {
     match database {
+        Database::Etcd => &etcd::Etcd,
         Database::K8sd => &dqlite::Dqlite(Database::K8sd),
         Database::K8sDqlite => &dqlite::Dqlite(Database::K8sDqlite),
     }

@@ -7,7 +7,7 @@
 
 use std::time::Duration;
 
-use two_node_ha_config::Database;
+use two_node_ha_config::{Database, Node};
 
 /// The time limit of one question. An answer takes a tenth of a second. A disk that is busy with a resync makes it
 /// slower, but not by this much.
@@ -28,6 +28,16 @@ pub trait Datastore: std::fmt::Debug {
 
     /// Asks the API server on this node whether it is ready.
     fn api(&self, within: Duration) -> Result<(), String>;
+
+    /// Tries once to remove the member of etcd on `spare`, so that the one on `voter` is the only one.
+    fn reduce_members(&self, _voter: &Node, _spare: &Node) -> Result<(), String> {
+        Err("the datastore is not etcd".into())
+    }
+
+    /// Corrects the address at which the datastore's other members would dial this node, if a takeover leaves it wrong.
+    fn advertise(&self) -> Result<(), String> {
+        Ok(())
+    }
 
     /// Whether the watches of k8s-dqlite receive what is written; `false` if they have received nothing for that long.
     /// Test doubles need not implement this.

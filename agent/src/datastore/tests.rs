@@ -409,7 +409,7 @@ fn a_voter_is_confirmed_by_its_datastore_and_by_raft_and_by_nothing_else() {
         },
         Told {
             sole: |database| match database {
-                Database::K8sDqlite => Ok(true),
+                Database::K8sDqlite | Database::Etcd => Ok(true),
                 Database::K8sd => Err("a segment is being closed".into()),
             },
             ..Told::default()
@@ -465,7 +465,7 @@ fn a_confirmation_reports_what_is_missing_and_retries_until_its_deadline() {
     )
     .unwrap_err();
     assert!(told.reads.get() >= 3);
-    let sentence = "waiting for the voter: k8s-dqlite does not answer a read on its socket: \
+    let sentence = "waiting for the voter: the datastore does not answer a read: \
                     connection refused";
     assert!(said.iter().all(|text| text == sentence), "{said:?}");
     let error = error.to_string();

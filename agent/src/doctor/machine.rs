@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use two_node_ha_command::Call;
 
-use super::{Finding, Node};
+use super::{Finding, Node, etcd};
 
 /// The limit for each program, which prints its version at once.
 const QUICK: Duration = Duration::from_secs(10);
@@ -60,7 +60,7 @@ pub(super) fn examine(node: &Node<'_>) -> Vec<Finding> {
     all.push(agents(node));
     all.push(clock(node));
     all.push(snap(node));
-    all.extend(etcd(node));
+    all.extend(etcd::set_up(node));
     all
 }
 
@@ -167,6 +167,7 @@ fn clock(node: &Node<'_>) -> Finding {
 fn snap(node: &Node<'_>) -> Finding {
     const CHECK: &str = "k8s snap";
     let name = &node.config.k8s.snap;
+    let distribution = node.config.k8s.distribution;
     let call = Call::new("snap", QUICK).args(["list", name]);
     let listed = node.output(&call);
     let row = listed.as_deref().and_then(|text| text.lines().nth(1));
@@ -174,19 +175,23 @@ fn snap(node: &Node<'_>) -> Finding {
         return Finding::bad(
             CHECK,
             "is not installed",
-            "snap install k8s --classic --channel=1.35-classic/stable, and form the cluster with \
-             `datastore-type: k8s-dqlite` in the file for `k8s bootstrap --file`",
+            format!(
+                "snap install {name} --classic --channel={}, and form the cluster",
+                distribution.newest_channel()
+            ),
         );
     };
     let version = row.split_whitespace().nth(1).unwrap_or_default();
     let [major, minor, _] = numbers(version.trim_start_matches('v'));
-    if major != 1 || !(31..=35).contains(&minor) {
+    if major != 1 || !distribution.tracks.contains(&minor) {
+        let (first, last) = (distribution.tracks.start(), distribution.tracks.end());
         return Finding::bad(
             CHECK,
             format!(
-                "is {version}; this project works with 1.31 to 1.35, whose datastore is k8s-dqlite"
+                "is {version}; with {}, two-node-ha works with 1.{first} to 1.{last}",
+                node.config.k8s.datastore()
             ),
-            "stay on a track up to 1.35 (`snap info k8s`); 1.36 has etcd alone, which needs three nodes",
+            format!("stay on a track up to 1.{last} (`snap info {name}`)"),
         );
     }
     if row.contains("held") {
@@ -198,21 +203,6 @@ fn snap(node: &Node<'_>) -> Finding {
             format!("snap refresh --hold {name}"),
         )
     }
-}
-
-/// The default of k8s if its bootstrap file has no value.
-fn etcd(node: &Node<'_>) -> Option<Finding> {
-    let unit = node.config.k8s.unit("etcd");
-    let call = Call::new("systemctl", QUICK).args(["is-active", &unit]);
-    let runs = node.output(&call)?.trim() == "active";
-    runs.then(|| {
-        Finding::bad(
-            "datastore",
-            "is etcd, and this version serves clusters whose datastore is k8s-dqlite",
-            "it cannot be changed afterwards: form the cluster again, with `datastore-type: k8s-dqlite` in the file \
-             for `k8s bootstrap --file`",
-        )
-    })
 }
 
 #[cfg(test)]
@@ -292,22 +282,6 @@ mod tests {
         for finding in examined(&SOUND) {
             assert_eq!(finding.grade, Grade::Good, "{finding:?}");
         }
-    }
-
-    #[test]
-    fn a_cluster_on_etcd_is_called_by_its_name_with_the_line_that_was_missing() {
-        let etcd = Machine {
-            systemd: "active\n",
-            ..SOUND
-        };
-        let (grade, remedy) = of(&examined(&etcd), "datastore");
-        assert_eq!(grade, Grade::Bad);
-        assert!(remedy.contains("`datastore-type: k8s-dqlite`"), "{remedy}");
-        assert!(
-            examined(&SOUND)
-                .iter()
-                .all(|found| found.check != "datastore")
-        );
     }
 
     #[test]

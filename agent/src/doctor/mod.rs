@@ -4,6 +4,7 @@
 //! its result.
 
 mod cluster;
+mod etcd;
 mod machine;
 mod members;
 mod mounts;
@@ -140,6 +141,7 @@ pub fn examine(node: &Node<'_>) -> Vec<Finding> {
     all.extend(secrets::examine(node));
     all.extend(software::examine(node));
     all.extend(cluster::examine(node));
+    all.extend(etcd::running(node));
     all.extend(mounts::examine(node));
     all
 }

@@ -5,6 +5,7 @@
 
 mod again;
 mod backing_device;
+pub mod configuration;
 mod node;
 mod plan;
 mod reach;

@@ -2,7 +2,6 @@
 
 use std::fs;
 use std::io;
-use std::os::unix::fs::MetadataExt as _;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
@@ -13,9 +12,10 @@ use two_node_ha_config::{Backing, Config, Host, decode, parse_with_warnings};
 use two_node_ha_disk::{atomic, effects, remove_file_if_there, rename_new, space};
 use two_node_ha_drbd as drbd;
 use two_node_ha_node::Paths;
-use two_node_ha_planner::observation::LinkTarget;
+use two_node_ha_planner::observation::{LinkTarget, original_voter};
 
-use super::{Answer, Ask, BackingDevice, Cluster, Configuration, Content, NodeState, Task};
+use super::configuration;
+use super::{Answer, Ask, BackingDevice, Cluster, Content, NodeState, Task};
 use crate::doctor::preflight;
 use crate::observe::live;
 use crate::peer::keys;
@@ -124,16 +124,9 @@ impl Node<'_> {
 
     fn look(&self) -> Result<NodeState, String> {
         let (config, paths) = (self.config, self.paths);
-        let present = match fs::read(paths.config()) {
-            Ok(bytes) if bytes == self.toml.as_bytes() => Configuration::Same,
-            Ok(_) => Configuration::Other,
-            Err(error) if error.kind() == io::ErrorKind::NotFound => Configuration::Missing,
-            Err(error) => return Err(format!("reading {}: {error}", paths.config().display())),
-        };
+        let present = configuration::compare(paths, self.toml)?;
         let look = |database| live::directories(paths, config, database, false);
         let found: Vec<_> = config.k8s.databases().map(look).collect();
-        let mut voters = found.iter().map(|found| found.original_voter);
-        let first = voters.next().flatten();
         let xml = cluster::wanted(config, paths);
         let secret = secret::there(config, paths)?;
         let backing = self.backing_path();
@@ -147,7 +140,7 @@ impl Node<'_> {
                 .iter()
                 .map(|file| file.path.display().to_string())
                 .collect(),
-            voter: first.filter(|_| voters.all(|voter| voter == first)),
+            voter: original_voter(&found),
             moved: found
                 .iter()
                 .any(|found| matches!(found.leads, LinkTarget::ToVolume | LinkTarget::ToSpare)),
@@ -189,19 +182,7 @@ impl Node<'_> {
     }
 
     fn files(&self) -> Result<(), String> {
-        let config = self.paths.config();
-        let failed = |error: io::Error| format!("writing {}: {error}", config.display());
-        // It may hold the passwords of fence devices.
-        match fs::metadata(&config) {
-            Err(error) if error.kind() == io::ErrorKind::NotFound => {
-                atomic::replace(&config, self.toml.as_bytes()).map_err(failed)?;
-            }
-            Ok(meta) if meta.mode() & 0o077 != 0 => {
-                effects::set_mode(&config, meta.mode() & 0o700).map_err(failed)?;
-            }
-            Ok(_) => {}
-            Err(error) => return Err(failed(error)),
-        }
+        configuration::install(self.paths, self.toml)?;
         let secret = secret::wanted(self.config, self.paths)?;
         for file in self.wrong_files(secret.as_deref())? {
             file.write(self.paths)?;
@@ -404,6 +385,8 @@ fn allocate(path: &Path, size: u64) -> io::Result<()> {
 
 #[cfg(test)]
 mod tests {
+    use std::os::unix::fs::MetadataExt as _;
+
     use std::os::unix::fs::{FileExt as _, PermissionsExt as _};
 
     use two_node_ha_command::scripted::Scripted;

@@ -242,6 +242,7 @@ pub fn directories(
         (leads == LinkTarget::Directory).then_some(&state),
     );
     Directories {
+        own_member: engine.is_own_member(&state),
         leads,
         original,
         spare,

@@ -207,6 +207,10 @@ fn databases(
 }
 
 fn log(here: NodeContext<'_>, database: Database, left: &IsCancelled<'_>) -> Log {
+    // An unknown log keeps the advice from relying on the other databases alone.
+    if !database.is_dqlite() {
+        return Log::Unknown(format!("two-node-ha does not read the log of {database}"));
+    }
     let state = here.paths.on_volume(here.config, database);
     match dqlite::read_fingerprints(&raft_directory(database, &state), MAX_ENTRIES, left) {
         Ok(prints) => Log::Read(prints),

@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 
 use two_node_ha_config::Config;
+use two_node_ha_node::FORWARDER_UNIT;
 use two_node_ha_planner::observation::{Services, Snap};
 
 use super::live;
@@ -22,11 +23,12 @@ pub struct UnitStates {
 }
 
 /// Observes the services and the failover unit. If systemd does not answer, the worst is assumed: some service may run,
-/// and the role is held.
-pub fn observe(systemd: &dyn Units, config: &Config, failover: &str) -> UnitStates {
+/// and the role is held. With `forwards`, the forwarder counts as the datastore.
+pub fn observe(systemd: &dyn Units, config: &Config, failover: &str, forwards: bool) -> UnitStates {
     let mut units = gated_units(config);
     units.extend(datastore_units(config));
     units.push(failover.to_owned());
+    units.extend(forwards.then(|| FORWARDER_UNIT.to_owned()));
     match systemd.states(&units) {
         Ok(states) => {
             let unit = states.get(failover).copied();
@@ -34,7 +36,10 @@ pub fn observe(systemd: &dyn Units, config: &Config, failover: &str) -> UnitStat
             let unsteady = systemd.unsteady();
             let again = |service: &&String| unsteady.contains(&config.k8s.unit(service));
             down.extend(live::beside_the_datastore(config).filter(again).cloned());
-            let services = live::services(config, &states);
+            let services = match states.get(FORWARDER_UNIT) {
+                Some(UnitState::Active) => Services::Running,
+                _ => live::services(config, &states),
+            };
             let some_down = services != Services::Running || !down.is_empty();
             UnitStates {
                 services,
@@ -65,7 +70,7 @@ mod tests {
     const FAILOVER: &str = "failover.service";
 
     fn seen(systemd: &ScriptedSystemd) -> UnitStates {
-        observe(systemd, &config(), FAILOVER)
+        observe(systemd, &config(), FAILOVER, false)
     }
 
     /// Observes services that are all in one state, except for `others`.

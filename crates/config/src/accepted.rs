@@ -210,7 +210,7 @@ impl fmt::Display for NoUsableConfig {
     }
 }
 
-/// Chooses the configuration. `accepted` is only read if the present file cannot be used.
+/// Chooses the configuration. `accepted` is only read if the present file cannot be used, or names no datastore.
 ///
 /// # Errors
 ///
@@ -222,6 +222,12 @@ pub fn choose(
 ) -> Result<ChosenConfig, NoUsableConfig> {
     let broken = match usable(present, host) {
         Ok((config, bytes)) => {
+            if !config.k8s.datastore_given {
+                let accepted = accepted();
+                if let Some(lost) = lost_datastore(present, &config, &accepted) {
+                    return fall_back(present, lost, &accepted, host);
+                }
+            }
             return Ok(ChosenConfig {
                 danger: danger(&config, host),
                 config,
@@ -232,6 +238,26 @@ pub fn choose(
         Err(broken) => broken,
     };
     fall_back(present, broken, &accepted(), host)
+}
+
+/// Refuses a file that has lost its `k8s.datastore`. `init` adds that key, and a tool that distributes the file may
+/// write its own version again. The default would remove the gate of the datastore that runs.
+fn lost_datastore(
+    present: &ConfigFile,
+    config: &Config,
+    accepted: &ConfigFile,
+) -> Option<ConfigError> {
+    // The generator runs at every reload, and does not parse the same bytes twice.
+    if let (FileContent::Read { bytes, .. }, FileContent::Read { bytes: before, .. }) =
+        (&present.content, &accepted.content)
+    {
+        if bytes == before {
+            return None;
+        }
+    }
+    let datastore = usable(accepted, Host::Any).ok()?.0.k8s.datastore();
+    (datastore != config.k8s.datastore()).then(|| ConfigError::Unusable(format!(
+"{} names no datastore, and this node runs {datastore}: add `datastore = \"{datastore}\"` to its table [k8s]", present.name)))
 }
 
 /// The dangers of a valid configuration on this host that every status has to show, in one line.

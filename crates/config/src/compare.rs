@@ -65,7 +65,11 @@ pub fn differences(mine: &Facts, theirs: &Facts) -> Vec<Difference> {
 /// Whether a difference in this key matters: the nodes' addresses, the devices, and the conditions for a voter.
 fn matters(key: &str) -> bool {
     match key {
-        "node" | "drbd.port" | "fencing.mode" | "fencing.promote_without_fencing" => true,
+        "node"
+        | "k8s.datastore"
+        | "drbd.port"
+        | "fencing.mode"
+        | "fencing.promote_without_fencing" => true,
         // These keys say how the file is created and read on this node alone, or what one of the nodes has configured
         // in Pacemaker.
         "volume.size" | "volume.direct_io" | "volume.mount_options" => false,
@@ -239,6 +243,10 @@ fn fencing(facts: &mut Collected, config: &Config) {
 
 fn k8s(facts: &mut Collected, config: &Config) {
     let k8s = &config.k8s;
+    facts.put("k8s.datastore", k8s.datastore());
+    facts.put("k8s.etcd_dir", k8s.etcd_dir.display());
+    facts.put("k8s.etcd_port", k8s.etcd_port);
+    facts.put("k8s.pki_dir", k8s.pki_dir.display());
     facts.put("k8s.snap", &k8s.snap);
     facts.put("k8s.snap_channel", &k8s.snap_channel);
     facts.list("k8s.services", &k8s.services);

@@ -5,21 +5,30 @@ use serde::{Deserialize, Serialize};
 /// A database whose voter runs on the volume.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub enum Database {
-    /// The Kubernetes datastore.
+    /// The Kubernetes datastore on dqlite.
     #[serde(rename = "k8s-dqlite")]
     K8sDqlite,
     /// k8sd's own database, which lists the members of the cluster.
     #[serde(rename = "k8sd")]
     K8sd,
+    /// The Kubernetes datastore on etcd.
+    #[serde(rename = "etcd")]
+    Etcd,
 }
 
 impl Database {
     /// Every database that a record or a message can name. A node's [`Distribution`](crate::Distribution) says which of
     /// them it has.
-    pub const ALL: [Self; 2] = [Self::K8sd, Self::K8sDqlite];
+    pub const ALL: [Self; 3] = [Self::K8sd, Self::K8sDqlite, Self::Etcd];
 
     /// The databases that dqlite keeps.
     pub const DQLITE: [Self; 2] = [Self::K8sd, Self::K8sDqlite];
+
+    /// Whether dqlite keeps the database.
+    #[must_use]
+    pub fn is_dqlite(self) -> bool {
+        Self::DQLITE.contains(&self)
+    }
 
     /// The database's name in records and messages, and that of its directories on the volume and below the spare
     /// directories. Its service may have another name.
@@ -28,6 +37,7 @@ impl Database {
         match self {
             Self::K8sDqlite => "k8s-dqlite",
             Self::K8sd => "k8sd",
+            Self::Etcd => "etcd",
         }
     }
 
@@ -35,7 +45,7 @@ impl Database {
     #[must_use]
     pub fn raft_below(self) -> Option<&'static str> {
         match self {
-            Self::K8sDqlite => None,
+            Self::K8sDqlite | Self::Etcd => None,
             Self::K8sd => Some("database"),
         }
     }

@@ -78,8 +78,44 @@ impl Distribution {
         manager: Some(K8SD),
     };
 
+    /// Canonical Kubernetes with the etcd that the snap manages. All of these tracks have etcd 3.6. A lone member of 3.7
+    /// marks the database as its own within seconds, and a node with 3.6 could not take it over any more.
+    pub const K8S_ETCD: &Self = &Self {
+        snap: "k8s",
+        tracks: 32..=36,
+        channel_suffix: "-classic/stable",
+        services: &[
+            "k8sd",
+            "containerd",
+            "etcd",
+            "kube-apiserver",
+            "kubelet",
+            "kube-controller-manager",
+            "kube-proxy",
+            "kube-scheduler",
+        ],
+        api_server: "kube-apiserver",
+        datastore: Store {
+            database: Database::Etcd,
+            service: "etcd",
+            directory: "common/var/lib/etcd/data",
+            directory_key: "k8s.etcd_dir",
+            port_key: "k8s.etcd_port",
+            socket: None,
+        },
+        manager: Some(K8SD),
+    };
+
     /// All distributions, for code that has to work without a configuration.
-    pub const ALL: &[&Self] = &[Self::K8S_DQLITE];
+    pub const ALL: &[&Self] = &[Self::K8S_DQLITE, Self::K8S_ETCD];
+
+    /// The distribution for a value of `k8s.datastore`. Without one it is k8s-dqlite, as in files from before that key.
+    #[must_use]
+    pub fn with_datastore(name: Option<&str>) -> &'static Self {
+        let mut all = Self::ALL.iter().copied();
+        all.find(|one| Some(one.datastore.database.name()) == name)
+            .unwrap_or(Self::K8S_DQLITE)
+    }
 
     /// The databases in the order of their recovery. The manager's checks are the stricter ones, so a refusal comes
     /// before anything of the datastore was changed.
@@ -112,14 +148,20 @@ mod tests {
             volume.backing_file = "/opt/drbd0-backstore"
             fencing.mode = "constraint"
         "#;
-        let k8s = parse(text, PATH, Host::Any).unwrap().k8s;
-        let distribution = k8s.distribution;
-        assert_eq!(k8s.snap, distribution.snap);
-        assert_eq!(k8s.services, distribution.services);
-        assert!(distribution.writers().eq(&k8s.datastore_services));
-        for store in distribution.stores() {
-            let usual = Path::new("/var/snap/k8s").join(store.directory);
-            assert_eq!(k8s.directory(store.database), usual);
+        for distribution in super::Distribution::ALL {
+            let text = format!(
+                "{text}k8s.datastore = \"{}\"",
+                distribution.datastore.database
+            );
+            let k8s = parse(&text, PATH, Host::Any).unwrap().k8s;
+            assert_eq!(k8s.distribution, *distribution);
+            assert_eq!(k8s.snap, distribution.snap);
+            assert_eq!(k8s.services, distribution.services);
+            assert!(distribution.writers().eq(&k8s.datastore_services));
+            for store in distribution.stores() {
+                let usual = Path::new("/var/snap/k8s").join(store.directory);
+                assert_eq!(k8s.directory(store.database), usual);
+            }
         }
     }
 }

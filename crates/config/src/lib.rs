@@ -18,6 +18,7 @@
 //! ```
 
 mod accepted;
+mod add_datastore;
 mod compare;
 mod confusable;
 mod database;
@@ -44,6 +45,7 @@ pub mod times;
 mod units;
 
 pub use accepted::{ChosenConfig, ConfigError, Fallback, NoUsableConfig, choose};
+pub use add_datastore::add_datastore;
 pub use compare::{Difference, Facts, differences, facts};
 pub use database::Database;
 pub use diag::{Diagnostic, Diagnostics, Severity};

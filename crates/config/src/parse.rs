@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use toml::de::DeTable;
 
+use crate::database::Database;
 use crate::diag::Diagnostics;
 use crate::distribution::Distribution;
 use crate::places::COPIES;
@@ -101,7 +102,7 @@ pub(crate) fn build<'t>(
     };
     let nodes = nodes(r, root);
     let volume = section(r, "volume");
-    let volume = self::volume(r, &volume);
+    let mut volume = self::volume(r, &volume);
     let drbd = section(r, "drbd");
     let drbd = self::drbd(r, &drbd);
     let corosync = section(r, "corosync");
@@ -111,6 +112,11 @@ pub(crate) fn build<'t>(
     let fencing = self::fencing(r, root);
     let k8s = section(r, "k8s");
     let k8s = self::k8s(r, &k8s);
+    if let Backing::File { size, .. } = &mut volume.backing {
+        if k8s.datastore() == Database::Etcd && !r.given("volume.size", 0) {
+            *size = ETCD_VOLUME;
+        }
+    }
     let peer = section(r, "peer");
     let peer = self::peer(r, &peer);
     let agent = section(r, "agent");
@@ -176,6 +182,9 @@ fn nodes<'t>(r: &mut Reader<'_>, root: &'t DeTable<'t>) -> Option<[Node; 2]> {
     }
     nodes
 }
+
+/// The default size of a volume for etcd, whose database may grow to 2 GiB, beside half a gibibyte of log.
+const ETCD_VOLUME: u64 = 4 << 30;
 
 fn volume(r: &mut Reader<'_>, s: &Section<'_>) -> Volume {
     let device = r.path(s, "device", rules::drbd_device).unwrap_or_default();
@@ -362,11 +371,26 @@ fn k8s(r: &mut Reader<'_>, s: &Section<'_>) -> K8s {
     let dirs: [PathBuf; 4] =
         ["k8s_dqlite_dir", "k8sd_dir", "kubectl_path", "kubeconfig"].map(&mut path);
     let [k8s_dqlite_dir, k8sd_dir, kubectl_path, kubeconfig] = dirs;
-    let mut services = |name| r.texts(s, name, names::service).unwrap_or_default();
+    let distribution = Distribution::with_datastore(r.choice(s, "datastore"));
+    let mut services = |name, key, usual: Vec<&str>| {
+        let read = r.texts(s, name, names::service).unwrap_or_default();
+        match r.given(key, 0) {
+            true => read,
+            false => usual.into_iter().map(str::to_owned).collect(),
+        }
+    };
     K8s {
-        distribution: Distribution::K8S_DQLITE,
-        services: services("services"),
-        datastore_services: services("datastore_services"),
+        distribution,
+        services: services("services", "k8s.services", distribution.services.to_vec()),
+        datastore_services: services(
+            "datastore_services",
+            "k8s.datastore_services",
+            distribution.writers().collect(),
+        ),
+        datastore_given: r.given("k8s.datastore", 0),
+        etcd_dir: r.path(s, "etcd_dir", names::anything).unwrap_or_default(),
+        etcd_port: r.port(s, "etcd_port").unwrap_or_default(),
+        pki_dir: r.path(s, "pki_dir", names::anything).unwrap_or_default(),
         snap: r.text(s, "snap", names::snap).unwrap_or_default(),
         snap_channel: r
             .text(s, "snap_channel", names::snap_channel)

@@ -293,14 +293,16 @@ pub struct Fencing {
 pub struct K8s {
     /// The distribution and its datastore.
     pub distribution: &'static Distribution,
+    /// Whether the file has the key `datastore`.
+    pub datastore_given: bool,
     /// Snap name. Default `k8s`. Units are `snap.<snap>.<service>.service`.
     pub snap: String,
-    /// The channel of the snap, which is only checked for a k8s without k8s-dqlite. Default `1.35-classic/stable`.
+    /// The channel of the snap, which is only checked against the supported tracks. Default `1.35-classic/stable`.
     pub snap_channel: String,
     /// All services of the snap, in the order of their start. Default: k8sd, containerd, k8s-dqlite, kube-apiserver,
     /// kubelet, kube-controller-manager, kube-proxy, kube-scheduler.
     pub services: Vec<String>,
-    /// The services that write a dqlite database. They are gated, and stopped before every change of the role. Default
+    /// The services that write a database. They are gated, and stopped before every change of the role. Default
     /// `k8s-dqlite`, `k8sd`.
     pub datastore_services: Vec<String>,
     /// State directory of k8s-dqlite. Default `/var/snap/k8s/common/var/lib/k8s-dqlite`.
@@ -316,6 +318,12 @@ pub struct K8s {
     pub k8s_dqlite_port: u16,
     /// Port of k8sd. Default 6400.
     pub k8sd_port: u16,
+    /// Data directory of etcd.
+    pub etcd_dir: PathBuf,
+    /// Port of etcd's clients.
+    pub etcd_port: u16,
+    /// The directory of the cluster's certificates.
+    pub pki_dir: PathBuf,
     /// How long a started voter may take until its databases answer. Default 90 s.
     pub ready_timeout: Duration,
 }
@@ -442,8 +450,7 @@ impl K8s {
 
     /// The databases that dqlite keeps. Only these have logs to compare, to fetch and to repair.
     pub fn dqlite_databases(&self) -> impl Iterator<Item = Database> + Clone + use<> {
-        self.databases()
-            .filter(|database| Database::DQLITE.contains(database))
+        self.databases().filter(|database| database.is_dqlite())
     }
 
     /// The database that the API servers write to.
@@ -458,12 +465,19 @@ impl K8s {
         self.unit(self.distribution.datastore.service)
     }
 
+    /// The file with the arguments of one of the snap's services.
+    #[must_use]
+    pub fn arguments_file(&self, service: &str) -> PathBuf {
+        format!("/var/snap/{}/common/args/{service}", self.snap).into()
+    }
+
     /// The state directory of a database.
     #[must_use]
     pub fn directory(&self, database: Database) -> &Path {
         match database {
             Database::K8sDqlite => &self.k8s_dqlite_dir,
             Database::K8sd => &self.k8sd_dir,
+            Database::Etcd => &self.etcd_dir,
         }
     }
 
@@ -473,6 +487,7 @@ impl K8s {
         match database {
             Database::K8sDqlite => self.k8s_dqlite_port,
             Database::K8sd => self.k8sd_port,
+            Database::Etcd => self.etcd_port,
         }
     }
 

@@ -19,6 +19,8 @@ pub fn raft_directory(database: Database, state: &Path) -> PathBuf {
 #[must_use]
 pub fn identity_files(database: Database) -> &'static [&'static str] {
     match database {
+        // The member's identity moves with its data.
+        Database::Etcd => &[],
         Database::K8sDqlite => &["info.yaml"],
         Database::K8sd => &[
             "database/info.yaml",

@@ -4,4 +4,6 @@
 pub mod database;
 mod paths;
 
-pub use paths::{EVENTS, EVIDENCE, JOURNAL, PEER_LOG, Paths, ROOT_VARIABLE, RUN, TOKEN};
+pub use paths::{
+    EVENTS, EVIDENCE, FORWARDER_UNIT, JOURNAL, PEER_LOG, Paths, ROOT_VARIABLE, RUN, TOKEN,
+};

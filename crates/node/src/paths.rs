@@ -25,6 +25,9 @@ pub const RUN: &str = "/run/two-node-ha";
 /// The token, without which no gated service of the snap starts.
 pub const TOKEN: &str = "/run/two-node-ha/k8s.allowed";
 
+/// The unit that has the port of etcd's clients while etcd does not run on this node.
+pub const FORWARDER_UNIT: &str = "two-node-ha-forwarder.service";
+
 /// The beginning of the names of directories with fetched logs; a node's name follows.
 pub const PEER_LOG: &str = "peer-log-";
 
@@ -206,6 +209,12 @@ impl Paths {
     #[must_use]
     pub fn agent_socket(&self) -> PathBuf {
         self.run().join("agent.sock")
+    }
+
+    /// The forwarder's control socket.
+    #[must_use]
+    pub fn forwarder_socket(&self) -> PathBuf {
+        self.at(Path::new("/run/two-node-ha-forwarder/control.sock"))
     }
 
     /// The agent's socket for the peer's forced command.

@@ -298,7 +298,7 @@ pub enum Contents {
     /// An identity and raft's files. For k8sd, a bundle that it unpacks when it starts counts as well.
     Database,
     /// An identity without raft's files, as a member has it that has always been a spare. dqlite waits for its leader
-    /// on such a directory.
+    /// on such a directory. For etcd: the placeholder on which no member can start.
     Waiting,
     /// An identity only. Never start on it: dqlite would found a new, empty cluster.
     IdentityOnly,
@@ -343,9 +343,19 @@ pub struct Directories {
     /// Whether dqlite's list of members in the spare directory lacks this node. dqlite updates that list while it runs.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub struck_off: bool,
+    /// Whether the real directory at the link's path belongs to this node's own member of etcd, as the snap has made it.
+    /// While each node has such a member, no write succeeds without both.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub own_member: bool,
 }
 
 impl Observation {
+    /// Whether this node still has its own member of etcd.
+    #[must_use]
+    pub fn has_own_member(&self) -> bool {
+        self.databases.values().any(|d| d.own_member)
+    }
+
     /// Whether this node is the voter: its databases run on the volume, and were confirmed to work.
     #[must_use]
     pub fn is_running_voter(&self) -> bool {
@@ -364,6 +374,15 @@ impl Observation {
     }
 }
 
+/// Whether this node is the voter of all databases before the initial set-up, or the spare of all; `None` if that is not
+/// certain. Two members of etcd are equal, and follow the other databases.
+pub fn original_voter<'a>(databases: impl IntoIterator<Item = &'a Directories>) -> Option<bool> {
+    let deciding = databases.into_iter().filter(|d| !d.own_member);
+    let mut all = deciding.map(|d| d.original_voter);
+    let first = all.next()??;
+    all.all(|other| other == Some(first)).then_some(first)
+}
+
 /// The state of the snap's services, as far as decisions depend on it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
@@ -372,9 +391,10 @@ pub enum Services {
     Stopped,
     /// Some services run, and none of them writes a database: the API server, the kubelet and so on.
     Others,
-    /// The datastore, k8s-dqlite, does not run, but another service that writes a database is active or activating.
+    /// The datastore does not run, but another service that writes a database is active or activating.
     Partly,
-    /// The datastore runs. [`MissingServices`] says whether the others do: a node does not give up the voter for them.
+    /// The datastore runs; on a spare with etcd, the forwarder runs in its place.
+    /// [`MissingServices`] says whether the others do: a node does not give up the voter for them.
     Running,
 }
 

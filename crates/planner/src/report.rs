@@ -29,6 +29,9 @@ pub struct Report {
     /// During the initial set-up: whether raft makes the node the voter of both databases. `None` once the state
     /// directories are links, or if the two databases disagree or cannot be read.
     pub original_voter: Option<bool>,
+    /// Whether the node still has its own member of etcd.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub own_member: bool,
     /// The ends of the logs that its databases write to while the node is the spare.
     #[serde(default)]
     pub logs: BTreeMap<Database, SpareLog>,

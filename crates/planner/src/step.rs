@@ -34,9 +34,15 @@ pub enum Step {
     StopPeer,
     /// Make the mount point an empty, immutable directory.
     ProtectMountPoint,
-    /// Remove the token, kill k8s-dqlite, and stop the other services that write a database. If this node is leaving
+    /// Remove the token, kill the datastore, and stop the other services that write a database. If this node is leaving
     /// the volume, have the snap's other services stopped as well.
     StopServices,
+    /// Start this node's own member of etcd, without which the peer's member has no quorum.
+    StartMember,
+    /// Initial set-up of the voter: remove the peer's member from etcd, and mark this node's as the only one.
+    RemovePeerMember,
+    /// Remove this node's member from the etcd of the voter, and mark its directory as removed.
+    RemoveOwnMember,
     /// Initial set-up of the voter: copy both databases onto the volume, verify the copies, and record epoch 1.
     MoveOntoVolume,
     /// Note in the journal that this epoch exists.
@@ -100,8 +106,10 @@ impl Step {
             // own.
             Self::AskFencePeer => false,
             // The step only asks systemd, and a full disk may be the reason why the services do not run.
-            Self::StartRest => false,
+            Self::StartRest | Self::StartMember => false,
             Self::ProtectMountPoint
+            | Self::RemovePeerMember
+            | Self::RemoveOwnMember
             | Self::MoveOntoVolume
             | Self::RememberEpoch(_)
             | Self::KeepIdentity(_)
@@ -122,11 +130,14 @@ impl Step {
     pub fn gives_way(&self) -> bool {
         match self {
             Self::StopPeer
+            | Self::RemovePeerMember
+            | Self::RemoveOwnMember
             | Self::MoveOntoVolume
             | Self::KeepOriginal(_)
             | Self::FetchLogs
             | Self::Recover(_)
             | Self::Rejoin(_)
+            | Self::StartMember
             | Self::StartServices
             | Self::ConfirmVoter => true,
             Self::AskPeer
@@ -161,9 +172,19 @@ impl Step {
             Self::AskFencePeer => "have DRBD ask its fence-peer handler again".into(),
             Self::StopPeer => "have the peer stop its databases".into(),
             Self::ProtectMountPoint => "make the mount point immutable while it is empty".into(),
-            Self::StopServices => "stop the k8s services (k8s-dqlite by SIGKILL)".into(),
+            Self::StopServices => "stop the k8s services (the datastore by SIGKILL)".into(),
+            Self::StartMember => "start this node's own member of etcd".into(),
+            Self::RemovePeerMember => "remove the peer's member from etcd".into(),
+            Self::RemoveOwnMember => "remove this node's member from etcd".into(),
             Self::MoveOntoVolume => "move both databases onto the volume".into(),
             Self::RememberEpoch(epoch) => format!("remember epoch {epoch}"),
+            Self::KeepIdentity(Database::Etcd) | Self::KeepOriginal(Database::Etcd) => {
+                "create the placeholder on which etcd cannot start".into()
+            }
+            Self::Leave(Database::Etcd) | Self::Flip(Database::Etcd, Target::Spare) => {
+                "link etcd to its placeholder".into()
+            }
+            Self::Recover(Database::Etcd) => "record that etcd belongs to this node".into(),
             Self::KeepIdentity(database) => format!("keep this node's identity of {database}"),
             Self::Leave(database) => {
                 format!("keep this node's identity of {database} and point it away from the volume")

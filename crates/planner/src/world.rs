@@ -39,6 +39,12 @@ pub fn config() -> Config {
     parse(TOML, "test.toml", Host::Node("haone")).unwrap()
 }
 
+/// [`config`] with etcd as the datastore.
+pub fn etcd_config() -> Config {
+    let text = format!("{TOML}[k8s]\ndatastore = \"etcd\"\n");
+    parse(&text, "test.toml", Host::Node("haone")).unwrap()
+}
+
 /// The first epoch of a cluster with k8s-dqlite.
 pub fn first_epoch(owner: &str) -> Epoch {
     Epoch::first(owner, Database::DQLITE)
@@ -57,6 +63,7 @@ pub fn booted() -> Observation {
         own: LogRelation::Within,
         fetched: None,
         struck_off: false,
+        own_member: false,
     };
     let mut journal = Journal::new("haone");
     journal.highest_epoch = 2;
@@ -160,6 +167,7 @@ pub fn report(state: State, epoch: u64) -> Report {
         datastore_running: matches!(state, State::PrimaryRunning | State::SecondaryRunning),
         wants_voter: state == State::PrimaryRunning,
         original_voter: None,
+        own_member: false,
         logs: BTreeMap::new(),
         fenced: None,
         doubt: None,
@@ -170,7 +178,10 @@ pub fn report(state: State, epoch: u64) -> Report {
 
 /// haone's decision for an observation.
 pub fn decide(o: &Observation) -> Decision {
-    plan(o, &config())
+    match o.databases.contains_key(&Database::Etcd) {
+        true => plan(o, &etcd_config()),
+        false => plan(o, &config()),
+    }
 }
 
 /// Applies the effect of a step to an observation, as if nothing went wrong.
@@ -201,6 +212,13 @@ pub fn take(o: &mut Observation, step: &Step, peer: &Report) {
             o.services = Services::Stopped;
             o.token = false;
             o.confirmed = false;
+        }
+        Step::StartMember => o.services = Services::Running,
+        Step::RemovePeerMember | Step::RemoveOwnMember => {
+            with(&mut o.databases, Database::Etcd, |d| {
+                d.own_member = false;
+                d.original_voter = Some(*step == Step::RemovePeerMember);
+            })
         }
         Step::MoveOntoVolume => {
             o.epoch = Known::Present(Epoch::first(&node, o.databases.keys().copied()));

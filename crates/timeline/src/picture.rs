@@ -21,7 +21,7 @@ const fn colour(who: Component) -> &'static str {
         Component::Drbd => "#0072b2",
         Component::FileSystem => "#56b4e9",
         Component::TwoNodeHa => "#009e73",
-        Component::K8sDqlite => "#e69f00",
+        Component::K8sDqlite | Component::Etcd => "#e69f00",
     }
 }
 

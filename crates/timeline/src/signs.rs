@@ -20,6 +20,8 @@ pub enum Component {
     TwoNodeHa,
     /// The datastore of the Kubernetes API server.
     K8sDqlite,
+    /// The other datastore of the Kubernetes API server.
+    Etcd,
 }
 
 impl Component {
@@ -33,6 +35,7 @@ impl Component {
             Self::FileSystem => "file system",
             Self::TwoNodeHa => "two-node-ha",
             Self::K8sDqlite => "k8s-dqlite",
+            Self::Etcd => "etcd",
         }
     }
 }
@@ -97,9 +100,9 @@ const fn sign(
 /// Messages of Corosync 3, Pacemaker 2.1 and 3, DRBD 8.4 and 9, Linux, systemd, and k8s-dqlite 1.1 to 1.8. If a program
 /// changes its messages, the list has a gap, but there is no error. The first sign that matches counts.
 #[rustfmt::skip]
-static SIGNS: [Sign; 23] = {
+static SIGNS: [Sign; 26] = {
     use Meaning::{Begins, GivesUp, Promoted, Well, Within, Works};
-    use Component::{Corosync, Drbd, FileSystem, K8sDqlite, Pacemaker, TwoNodeHa};
+    use Component::{Corosync, Drbd, Etcd, FileSystem, K8sDqlite, Pacemaker, TwoNodeHa};
     [
         sign("corosync", &["] link: host:", " is down"], Corosync, "a link to the peer is down", Begins),
         sign("corosync", &["A processor failed"], Corosync, "the peer's token is lost", Begins),
@@ -125,6 +128,9 @@ static SIGNS: [Sign; 23] = {
         sign("k8s.k8s-dqlite", &["tarted dqlite", "id"], K8sDqlite, "has read its database", Within),
         sign("k8s.k8s-dqlite", &["tarted k8s-dqlite server"], K8sDqlite, "takes requests", Within),
         sign("k8s.k8s-dqlite", &["tarted kine"], K8sDqlite, "takes requests", Within),
+        sign("systemd", &["Started snap.k8s.etcd.service"], Etcd, "started", Within),
+        sign("k8s.etcd", &["\"starting etcd server\""], Etcd, "has read its database", Within),
+        sign("k8s.etcd", &["\"ready to serve client requests\""], Etcd, "takes requests", Within),
     ]
 };
 

@@ -4,7 +4,7 @@
 //! service, disabled ones too. A drop-in with a condition works whoever starts the service, and survives a refresh of
 //! the snap.
 
-use two_node_ha_config::{Config, Distribution, Store};
+use two_node_ha_config::{Config, Database, Distribution, Store};
 use two_node_ha_node::TOKEN;
 
 use super::Origin;
@@ -26,6 +26,8 @@ pub struct Services<'a> {
     directories: Vec<(&'static str, String, String)>,
     /// The minor of the volume's device, if it is known.
     minor: Option<u32>,
+    /// The file with the arguments of etcd, if that is the datastore and its directory is known.
+    etcd_arguments: Option<String>,
 }
 
 impl<'a> Services<'a> {
@@ -62,6 +64,11 @@ impl<'a> Services<'a> {
             datastore: k8s.datastore_services.iter().map(String::as_str).collect(),
             directories: directories.collect::<Result<_, _>>()?,
             minor: Some(config.volume.minor),
+            etcd_arguments: (k8s.datastore() == Database::Etcd).then(|| {
+                k8s.arguments_file(k8s.distribution.datastore.service)
+                    .display()
+                    .to_string()
+            }),
         })
     }
 
@@ -79,6 +86,7 @@ impl<'a> Services<'a> {
             // A wrong directory would be worse than none: without one, the gate only checks the volume.
             directories: Vec::new(),
             minor: None,
+            etcd_arguments: None,
         }
     }
 }
@@ -98,7 +106,13 @@ fn gate(service: &str, datastore: bool, services: &Services<'_>, origin: Origin<
         origin.source,
         "This service starts only once two-node-ha has settled which node is the voter.",
     );
-    unit.set("ConditionPathExists", TOKEN);
+    let is_killed = service == services.distribution.datastore.service;
+    let etcd_arguments = services.etcd_arguments.as_ref().filter(|_| is_killed);
+    // A node's own member of etcd runs without the token, because the other member cannot write without it. The gate's
+    // command requires the token for every other start.
+    if etcd_arguments.is_none() {
+        unit.set("ConditionPathExists", TOKEN);
+    }
     if datastore {
         unit.comment(
             "Stopped before Pacemaker unmounts the volume: stopping is the reverse of starting.",
@@ -110,7 +124,6 @@ fn gate(service: &str, datastore: bool, services: &Services<'_>, origin: Origin<
         unit.set("After", "two-node-ha-k8s.service");
     }
     unit.section("Service");
-    let is_killed = service == services.distribution.datastore.service;
     if !is_killed {
         unit.comment(
             "The snap's own unit restarts a service only if it fails. A service that another program has sent SIGTERM\n\
@@ -139,11 +152,19 @@ fn gate(service: &str, datastore: bool, services: &Services<'_>, origin: Origin<
         ask.push_str(" --minor ");
         ask.push_str(&minor.to_string());
     }
+    if let Some(file) = etcd_arguments {
+        ask.push_str(" --etcd ");
+        ask.push_str(file);
+    }
     unit.set("ExecCondition", &ask);
+    if etcd_arguments.is_some() {
+        unit.comment("The command above has made the forwarder give its port to etcd. This one gives it back.");
+        unit.set("ExecStopPost", "-+/usr/bin/two-node-ha forwarder listen");
+    }
     if is_killed {
-        unit.comment(
+        unit.comment(if services.distribution.datastore.database.is_dqlite() {
             "With SIGTERM, k8s-dqlite would make the other node the voter, and new writes would go to a disk that is\n\
-             not replicated. With SIGKILL, it leaves the volume as a power cut does.",
+             not replicated. With SIGKILL, it leaves the volume as a power cut does." } else { "With SIGTERM, etcd would wait for its clients' watches. Every acknowledged write is on the disk already." }
         );
         unit.set("ExecStop", "");
         unit.set("KillSignal", "SIGKILL");

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use two_node_ha_config::{Config, times};
 
-use super::{Origin, environment, metrics, verify, volume};
+use super::{Origin, environment, forwarder, metrics, verify, volume};
 use crate::tree::Tree;
 use crate::unit::{DROP_IN, InvalidValue, UNIT_DIR, Unit, span};
 
@@ -33,9 +33,13 @@ pub fn write(tree: &mut Tree, config: &Config, origin: Origin<'_>) -> Result<(),
         agent.set("Wants", &unit);
         agent.set("After", &unit);
     }
-    let timers = [verify::timer(config), metrics::timer(config)];
-    for timer in timers.into_iter().flatten() {
-        agent.set("Wants", timer);
+    let wanted = [
+        verify::timer(config),
+        metrics::timer(config),
+        forwarder::unit(config),
+    ];
+    for unit in wanted.into_iter().flatten() {
+        agent.set("Wants", unit);
     }
     agent.section("Service");
     agent.set("WatchdogSec", &span(config.agent.watchdog));

@@ -5,7 +5,9 @@ use std::process::Command;
 
 /// The highest allowed exposure in tenths, as systemd 252 counts it, with a margin for checks of later versions. The
 /// units say why it cannot be lower.
-const MOST: [(&str, u32); 5] = [
+const MOST: [(&str, u32); 6] = [
+    // No privileges, and only the network.
+    ("two-node-ha-forwarder.service", 20),
     // No namespaces, because a release must not depend on them. It also unmounts the volume in the namespaces of pods.
     ("two-node-ha-k8s-failover.service", 43),
     // No mount namespace, because that would keep the backing file in use.

@@ -129,7 +129,8 @@ fn look(args: &Args, text: fn(&str, &Report) -> String) -> Verdict {
     } else if report.verdict == Verdict::NotDqlite {
         shown::complain(&format!(
             "{name} is not a dqlite directory: it has neither metadata1, nor a segment, nor info.yaml. For \
-             k8s-dqlite that is the state directory itself, for k8sd its folder `database`"
+             k8s-dqlite that is the state directory itself, for k8sd its folder `database`. etcd's files are \
+             read by etcdutl"
         ));
         String::new()
     } else {

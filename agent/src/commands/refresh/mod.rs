@@ -87,7 +87,13 @@ fn both(args: &Args) -> Result<(), Failure> {
     // `snap info` has no channels while the store cannot be reached.
     let info = nodes.output(&spare, &["snap", "info", snap], QUICK);
     let offered = info.ok().and_then(|info| Offered::of(&info, channel));
-    let steps = plan::steps(first, second, channel, offered.as_ref())?;
+    let steps = plan::steps(
+        site.config.k8s.distribution,
+        first,
+        second,
+        channel,
+        offered.as_ref(),
+    )?;
     let has = |node: &str, of: &Installed| format!("{node} has {} ({})", of.version, of.revision);
     let offers = offered.as_ref().map_or_else(
         || "what it has now".to_owned(),

@@ -1,9 +1,8 @@
 //! The steps of a refresh of both nodes.
 
-use super::installed::{Installed, Offered, minor};
+use two_node_ha_config::Distribution;
 
-/// The last minor version whose datastore can be k8s-dqlite.
-const LAST: u32 = 35;
+use super::installed::{Installed, Offered, minor};
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Step {
@@ -47,6 +46,7 @@ pub fn channel<'a>(
 
 /// The steps, in order. There are none if both nodes have the revision that the channel offers.
 pub fn steps(
+    distribution: &Distribution,
     voter: On<'_>,
     spare: On<'_>,
     channel: &str,
@@ -58,7 +58,7 @@ pub fn steps(
         format!("the Kubernetes version of {channel} is not known; name a track, such as 1.35-classic/stable")
     })?;
     for (node, installed) in [voter, spare] {
-        allowed(node, installed, to)?;
+        allowed(distribution, node, installed, to)?;
     }
     let needs = |installed: &Installed| {
         installed.channel != channel
@@ -75,7 +75,12 @@ pub fn steps(
     Ok(steps)
 }
 
-fn allowed(node: &str, installed: &Installed, to: u32) -> Result<(), String> {
+fn allowed(
+    distribution: &Distribution,
+    node: &str,
+    installed: &Installed,
+    to: u32,
+) -> Result<(), String> {
     let from = minor(&installed.version).ok_or_else(|| {
         format!(
             "{node} has {}, whose version is not known",
@@ -83,10 +88,17 @@ fn allowed(node: &str, installed: &Installed, to: u32) -> Result<(), String> {
         )
     })?;
     let nothing = "nothing was done";
-    if to > LAST {
+    let (last, datastore) = (*distribution.tracks.end(), distribution.datastore.database);
+    if to > last {
+        let why = match datastore.is_dqlite() {
+            true => format!("1.{to} has no {datastore}, which this cluster keeps its data in"),
+            false => format!(
+                "1.{to} may have a newer {datastore}, whose data the other node could not take over"
+            ),
+        };
         Err(format!(
-            "1.{to} has no k8s-dqlite, which this cluster keeps its data in, and {nothing}. Stay on a track up to \
-             1.{LAST}: --channel 1.{LAST}-classic/stable"
+            "{why}, and {nothing}. Stay on a track up to 1.{last}: --channel {}",
+            distribution.newest_channel()
         ))
     } else if to > from + 1 {
         Err(format!(
@@ -125,7 +137,13 @@ mod tests {
     fn of(voter: &Installed, spare: &Installed, offered: &Offered) -> Result<Vec<Step>, String> {
         let minor = minor(&offered.version).unwrap();
         let channel = format!("1.{minor}-classic/stable");
-        steps(("haone", voter), ("hatwo", spare), &channel, Some(offered))
+        steps(
+            Distribution::K8S_DQLITE,
+            ("haone", voter),
+            ("hatwo", spare),
+            &channel,
+            Some(offered),
+        )
     }
 
     #[test]
@@ -141,7 +159,13 @@ mod tests {
         assert_eq!(of(&new, &old, &to).unwrap(), [refresh("hatwo")]);
         assert_eq!(of(&new, &new, &to).unwrap(), []);
         // What the channel has is not known: snapd does nothing where there is nothing to do.
-        let unknown = steps(("haone", &new), ("hatwo", &new), &new.channel, None);
+        let unknown = steps(
+            Distribution::K8S_DQLITE,
+            ("haone", &new),
+            ("hatwo", &new),
+            &new.channel,
+            None,
+        );
         assert_eq!(unknown.unwrap(), all);
     }
 
@@ -177,5 +201,19 @@ mod tests {
         assert!(why.contains("--channel"), "{why}");
         assert_eq!(channel(voter, spare, Some("x")), Ok("x"));
         assert_eq!(channel(voter, voter, None), Ok("1.34-classic/stable"));
+    }
+
+    #[test]
+    fn etcd_goes_one_track_further_and_not_to_an_unknown_one() {
+        let to = |minor| {
+            allowed(
+                Distribution::K8S_ETCD,
+                "haone",
+                &installed(minor - 1, "17"),
+                minor,
+            )
+        };
+        assert_eq!(to(36), Ok(()));
+        assert!(to(37).unwrap_err().contains("may have a newer etcd"));
     }
 }

@@ -5,12 +5,13 @@ use std::path::{Path, PathBuf};
 
 use two_node_ha_command::Interrupt;
 use two_node_ha_config::Config;
-use two_node_ha_disk::{beneath, link, rename_new, tree};
+use two_node_ha_disk::{beneath, link, remove_file_if_there, rename_new, tree};
 use two_node_ha_node::Paths;
 use two_node_ha_planner::Database;
 use two_node_ha_planner::observation::LinkTarget;
 
 use super::apart::{dated, kept, with};
+use crate::datastore::etcd::directory::Mark;
 use crate::links;
 
 /// Whether every state directory is a real directory.
@@ -80,8 +81,20 @@ pub fn settle(
     Ok(())
 }
 
+/// Removes the mark of etcd's only member. It may have a second one by now, which the next `init` has to remove.
+pub fn unmark(paths: &Paths, config: &Config) -> Result<(), String> {
+    if config.k8s.datastore() != Database::Etcd {
+        return Ok(());
+    }
+    let state = paths.state_directory(config, Database::Etcd);
+    let mark = state.join(Mark::Only.file());
+    remove_file_if_there(&mark)
+        .and_then(|()| two_node_ha_disk::sync_directory(&state))
+        .map_err(|error| format!("removing {}: {error}", mark.display()))
+}
+
 /// The copy is beside the state directory, on the same file system.
-fn copy_of(place: &Path) -> PathBuf {
+pub(super) fn copy_of(place: &Path) -> PathBuf {
     with(place, ".without-two-node-ha")
 }
 

@@ -2,6 +2,7 @@
 
 mod apart;
 pub(super) mod databases;
+mod etcd;
 pub mod purge;
 
 use std::path::PathBuf;
@@ -12,7 +13,7 @@ use two_node_ha_command::{Call, Interrupt, System, succeed};
 use two_node_ha_config::Config;
 use two_node_ha_disk::{atomic, private_directory};
 use two_node_ha_drbd::query;
-use two_node_ha_node::Paths;
+use two_node_ha_node::{FORWARDER_UNIT, Paths};
 use two_node_ha_planner::State;
 use two_node_ha_planner::record::Epoch;
 
@@ -91,7 +92,14 @@ fn go(args: &Args) -> Result<(), Failure> {
         None if args.voter => Part::Voter,
         None => part(&site.peer.name, &picture_of(&site))?,
     };
+    let joins = part == Part::Spare && etcd::has_to_join(&site);
+    if joins {
+        etcd::require_voter(&site)?;
+    }
     let down = match part {
+        Part::Spare if joins => {
+            "This node gets a member of etcd again: from then on, every write needs both nodes."
+        }
         Part::Voter => {
             "Kubernetes' datastore is down meanwhile, and comes back here, with nobody to take over."
         }
@@ -106,10 +114,14 @@ fn go(args: &Args) -> Result<(), Failure> {
     note(paths, part)?;
     let work = Work { config, paths };
     work.stop()?;
+    if joins {
+        etcd::join(&site)?;
+    }
     match part {
         Part::Voter => work.take_off_the_volume(this)?,
         Part::Spare => databases::settle(paths, config, &|database| paths.spare(database))?,
     }
+    databases::unmark(paths, config)?;
     for file in file::wanted(config, paths)? {
         file.take_back(paths)?;
     }
@@ -191,6 +203,7 @@ impl Work<'_> {
         }
         outln!("stopping the agent and the snap's services");
         systemctl(&["stop", "two-node-ha-k8s.service"], JOB)?;
+        systemctl(&["stop", FORWARDER_UNIT], JOB)?;
         let systemd = systemd()?;
         let mut units = self.there(&systemd)?;
         units.reverse();

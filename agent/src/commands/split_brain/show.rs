@@ -5,7 +5,6 @@ use std::process::ExitCode;
 
 use serde::Serialize;
 use two_node_ha_dqlite::{FingerprintComparison, IndexRange, Relation as Order};
-use two_node_ha_planner::Database;
 use two_node_ha_planner::observation::{Known, Mount};
 use two_node_ha_planner::split_brain::advice::{Advice, Logs, SideComparison, advise};
 use two_node_ha_planner::split_brain::generation::Relation;
@@ -140,11 +139,12 @@ fn describe(sides: &[&Side], comparison: Option<&SideComparison>) -> String {
         Some(owned) => format!("of {}, epoch {}", owned.owner, owned.epoch),
         None => "not known".into(),
     });
-    for database in Database::ALL {
+    for database in Side::databases(sides) {
         row(database.name(), &|side| match side.logs.get(&database) {
             Some(Log::Read(prints)) => {
                 format!("to index {}, term {}", prints.last_index, prints.last_term)
             }
+            _ if !database.is_dqlite() => "not compared".into(),
             Some(Log::Unknown(_)) | None => "cannot be read now".into(),
         });
     }

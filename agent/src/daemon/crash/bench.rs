@@ -21,8 +21,8 @@ use two_node_ha_node::database::raft_directory;
 use two_node_ha_planner::Database;
 
 use super::outside::Outside;
-use super::raft;
 use super::refuse::Refusing;
+use super::{etcd, raft};
 use crate::act::Actor;
 use crate::daemon::shared::Shared;
 use crate::daemon::trust::CopyTrust;
@@ -45,6 +45,7 @@ pub fn members(database: Database) -> [NodeInfo; 2] {
     let port = match database {
         Database::K8sd => 6400,
         Database::K8sDqlite => 9000,
+        Database::Etcd => unreachable!("etcd has no cluster.yaml"),
     };
     [0, 1].map(|of| NodeInfo {
         id: IDS[of],
@@ -142,11 +143,12 @@ impl Drop for BenchGuard {
 
 impl Bench {
     /// Two members of a running cluster before the initial set-up, haone the voter.
-    pub fn before_setup() -> BenchGuard {
+    pub fn before_setup(datastore: Database) -> BenchGuard {
         // The disks are in memory if possible, because thousands of lives are played here.
         let dir = tempfile::tempdir_in("/dev/shm").or_else(|_| tempfile::tempdir());
         let dir = dir.unwrap();
-        let node = |index: usize| Node::new(&dir.path().join(NAMES[index]), NAMES[index]);
+        let node =
+            |index: usize| Node::new(&dir.path().join(NAMES[index]), NAMES[index], datastore);
         let bench = Rc::new(Self {
             nodes: [node(0), node(1)],
             volume_on: Cell::new(None),
@@ -297,6 +299,7 @@ impl Bench {
 
     /// Every service that accepts writes accepts one more.
     pub fn write(&self) {
+        etcd::write(self);
         for (index, node) in self.nodes.iter().enumerate() {
             if !self.alive(index) {
                 continue;
@@ -339,8 +342,9 @@ impl Bench {
 }
 
 impl Node {
-    fn new(root: &Path, name: &'static str) -> Self {
-        let mut config = parse(TOML, "test.toml", Host::Node(name)).unwrap();
+    fn new(root: &Path, name: &'static str, datastore: Database) -> Self {
+        let text = format!("{TOML}k8s.datastore = \"{datastore}\"");
+        let mut config = parse(&text, "test.toml", Host::Node(name)).unwrap();
         // The bench answers at once or never.
         config.k8s.ready_timeout = Duration::ZERO;
         Self {
@@ -396,7 +400,10 @@ impl Node {
         for path in ["/mnt", "/run/two-node-ha", "/var/lib"] {
             fs::create_dir_all(self.paths.at(Path::new(path))).unwrap();
         }
-        for database in Database::DQLITE {
+        if self.config.k8s.datastore() == Database::Etcd {
+            etcd::found(self);
+        }
+        for database in self.config.k8s.dqlite_databases() {
             let state = self.state(database);
             let raft = raft_directory(database, &state);
             fs::create_dir_all(&raft).unwrap();
@@ -424,7 +431,7 @@ impl Node {
             fs::write(k8sd.join("truststore").join(format!("{name}.yaml")), "x\n").unwrap();
         }
         for service in &self.config.k8s.services {
-            let database = Database::DQLITE.into_iter().find(|d| d.name() == service);
+            let database = Database::ALL.into_iter().find(|d| d.name() == service);
             let running = Running {
                 opened: database.and_then(|d| self.inode(d)),
                 voter: database.is_some() && index == 0,

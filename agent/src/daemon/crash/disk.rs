@@ -73,7 +73,7 @@ pub fn restore(bench: &Rc<Bench>, saved: &Saved) {
         *node.held.borrow_mut() = None;
         node.on.set(saved.on[index]);
         let mut running = saved.running[index].clone();
-        for database in Database::DQLITE {
+        for database in Database::ALL {
             if let Some(running) = running.get_mut(database.name()) {
                 running.opened = node.inode(database);
             }

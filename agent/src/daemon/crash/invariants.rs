@@ -12,7 +12,7 @@ use two_node_ha_planner::State;
 use two_node_ha_planner::record::{Epoch, Phase};
 
 use super::bench::{Bench, Node};
-use super::raft;
+use super::{etcd, raft};
 use crate::store::{Record, takeover_copy};
 
 /// Checks the invariants after each change by a node that has power.
@@ -44,7 +44,7 @@ pub fn after(bench: &Bench, index: usize, change: &Change<'_>) {
 
 /// Checks I2, and that the empty mount point stays empty.
 fn check_links(node: &Node, mounted: bool) {
-    for database in Database::DQLITE {
+    for database in node.config.k8s.databases() {
         let state = node.state(database);
         let volume = node.paths.on_volume(&node.config, database);
         let running = node.running.borrow().contains_key(database.name());
@@ -72,11 +72,15 @@ fn check_links(node: &Node, mounted: bool) {
 
 /// I1: a link, or a name in a database's directory, changes only while its service is stopped.
 fn check_not_running(node: &Node, path: &Path) {
-    for database in Database::DQLITE {
+    for database in node.config.k8s.databases() {
         if !node.running.borrow().contains_key(database.name()) {
             continue;
         }
         let state = node.state(database);
+        // etcd does not read the marks beside its `member` directory.
+        if database == Database::Etcd && etcd::is_mark(path) {
+            continue;
+        }
         let opened = fs::canonicalize(&state).unwrap();
         assert!(
             path != real(&state) && !path.starts_with(&opened),
@@ -94,7 +98,7 @@ fn check_copy(node: &Node, path: &Path) {
     let Ok(Some(epoch)) = Epoch::read(&node.paths.epoch(&node.config)) else {
         return;
     };
-    for database in Database::DQLITE {
+    for database in node.config.k8s.dqlite_databases() {
         let volume = node.paths.on_volume(&node.config, database);
         if epoch.phase(database) == Phase::Pending && path.starts_with(volume) {
             let copy = takeover_copy::directory(&node.paths, &node.config, epoch.epoch)
@@ -151,7 +155,7 @@ pub fn at_rest(bench: &Bench, holder: usize) {
         .unwrap()
         .unwrap();
     assert!(epoch.is_complete() && epoch.owner == node.name);
-    for database in Database::DQLITE {
+    for database in node.config.k8s.dqlite_databases() {
         let raft_of = |state: &Path| raft::load(&raft_directory(database, state)).unwrap();
         let log = raft_of(&node.paths.on_volume(&node.config, database));
         // I9
@@ -179,6 +183,7 @@ pub fn at_rest(bench: &Bench, holder: usize) {
             assert!(bench.handovers.get() > 0 || log.entries[next].starts_with("change "));
         }
     }
+    etcd::at_rest(bench, holder);
     let copies = takeover_copy::all(&node.paths, &node.config).unwrap().len();
     // A cut between the end of a takeover and the removal of old copies leaves one more copy until the next takeover.
     assert!(copies <= 3, "{copies} copies");
@@ -193,7 +198,7 @@ pub fn at_rest(bench: &Bench, holder: usize) {
             State::SecondaryRunning
         };
         assert_eq!(status.state, wanted, "{}: {status:#?}", node.name);
-        for database in Database::DQLITE {
+        for database in node.config.k8s.dqlite_databases() {
             let running = node.running.borrow().get(database.name()).cloned().unwrap();
             assert_eq!(
                 running.voter,

@@ -9,6 +9,8 @@
 mod bench;
 mod configuration;
 mod disk;
+mod etcd;
+mod etcd_lives;
 mod fence_peer;
 mod flushes;
 mod full;
@@ -320,7 +322,7 @@ impl Bench {
         for line in BufReader::new(stream).lines().map_while(Result::ok) {
             match serde_json::from_str(&line).unwrap() {
                 Response::Released => {
-                    for database in Database::DQLITE {
+                    for database in Database::ALL {
                         let runs = node.running.borrow().contains_key(database.name());
                         assert!(
                             !runs,
@@ -421,9 +423,14 @@ fn plug_in(bench: &Rc<Bench>, loss: Loss, flags: BTreeSet<PathBuf>) {
 
 /// Plays the acts without a cut.
 fn after(acts: &[Goal]) -> BenchGuard {
+    with_datastore(Database::K8sDqlite, acts)
+}
+
+/// Like [`after`], for a cluster with this datastore.
+fn with_datastore(datastore: Database, acts: &[Goal]) -> BenchGuard {
     // The watch of the previous bench would take this for a change by its own nodes.
     power::unplug();
-    let bench = Bench::before_setup();
+    let bench = Bench::before_setup(datastore);
     plug_in(&bench, Loss::Nothing, BTreeSet::new());
     for act in acts {
         bench.reach(*act).unwrap();

@@ -53,6 +53,9 @@ impl Outside {
     }
 
     fn service<'a>(&self, unit: &'a str) -> &'a str {
+        if unit == two_node_ha_node::FORWARDER_UNIT {
+            return unit;
+        }
         let name = unit.strip_prefix("snap.k8s.").unwrap();
         name.strip_suffix(".service").unwrap()
     }
@@ -183,7 +186,17 @@ impl Datastore for Outside {
     fn read(&self, _: Duration) -> Result<(), String> {
         self.call("read the datastore")
             .map_err(|error| error.to_string())?;
-        snap::answers(self.node(), Database::K8sDqlite)
+        snap::answers(self.node(), self.node().config.k8s.datastore())
+    }
+
+    fn reduce_members(
+        &self,
+        voter: &two_node_ha_config::Node,
+        _: &two_node_ha_config::Node,
+    ) -> Result<(), String> {
+        self.call("remove a member of etcd")
+            .map_err(|error| error.to_string())?;
+        super::etcd::reduce(&self.bench, usize::from(voter.name == NAMES[1]))
     }
 
     fn k8sd(&self, _: Duration) -> Result<(), String> {

@@ -75,7 +75,7 @@ impl Bench {
     pub fn release_by_unit(&self, index: usize) {
         let node = &self.nodes[index];
         let _ = fs::remove_file(node.paths.token());
-        for database in Database::DQLITE {
+        for database in Database::ALL {
             node.running.borrow_mut().remove(database.name());
         }
         let _ = fs::remove_file(snap::control_socket(node));

@@ -32,7 +32,7 @@ fn report_of(bench: &Rc<Bench>, foul: impl FnOnce(&Rc<Bench>)) -> String {
     text.unwrap_or_else(|| (*panic.downcast_ref::<&str>().unwrap()).into())
 }
 
-fn noticed(rule: &str, bench: &Rc<Bench>, foul: impl FnOnce(&Rc<Bench>)) {
+pub fn noticed(rule: &str, bench: &Rc<Bench>, foul: impl FnOnce(&Rc<Bench>)) {
     let said = report_of(bench, foul);
     assert!(
         said.contains(rule),

@@ -14,7 +14,7 @@ use two_node_ha_planner::observation::Request;
 use two_node_ha_planner::record::Epoch;
 
 use super::bench::{Bench, Node, Running};
-use super::raft;
+use super::{etcd, raft};
 use crate::gate;
 use crate::store::{Record, journal_or_new};
 
@@ -28,6 +28,9 @@ pub fn control_socket(node: &Node) -> PathBuf {
 /// systemd starts a gated service.
 pub fn start(bench: &Bench, index: usize, service: &str) -> Said {
     let node = &bench.nodes[index];
+    if service == Database::Etcd.name() {
+        return Ok(etcd::start(bench, index));
+    }
     if !node.paths.token().exists() || node.running.borrow().contains_key(service) {
         return Ok(Ok(()));
     }
@@ -58,15 +61,16 @@ pub fn start(bench: &Bench, index: usize, service: &str) -> Said {
         };
     }
     node.running.borrow_mut().insert(service.into(), running);
+    if service == Database::K8sd.name() && node.config.k8s.datastore() == Database::Etcd {
+        // k8sd starts etcd at each of its own starts, and fails with it.
+        return Ok(etcd::start(bench, index));
+    }
     Ok(Ok(()))
 }
 
 /// The gate's own check, at the very start of the service.
 fn gate_opens(node: &Node, database: Database) -> bool {
-    let state = match database {
-        Database::K8sDqlite => &node.config.k8s.k8s_dqlite_dir,
-        Database::K8sd => &node.config.k8s.k8sd_dir,
-    };
+    let state = node.config.k8s.directory(database);
     let minor = Some(node.config.volume.minor);
     let mut view = gate::observe(&node.paths, Some(state), minor).unwrap();
     view.held = is_held(node);
@@ -101,7 +105,7 @@ fn check_place(bench: &Bench, index: usize, database: Database) {
 }
 
 /// Whether the failover unit's process has the lock, which it keeps until it is asked to stop.
-fn is_held(node: &Node) -> bool {
+pub fn is_held(node: &Node) -> bool {
     let shared = node.shared.borrow();
     shared
         .as_ref()

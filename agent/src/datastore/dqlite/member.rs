@@ -9,9 +9,10 @@ use two_node_ha_planner::Database;
 /// Whether a real state directory holds an identity, or a part of one. `k8s remove-node` leaves none.
 pub(super) fn is_member(state: &Path, database: Database) -> bool {
     let raft = raft_directory(database, state);
-    let own = match database {
-        Database::K8sDqlite => raft.join("cluster.yaml"),
-        Database::K8sd => state.join("daemon.yaml"),
+    let own = if database == Database::K8sd {
+        state.join("daemon.yaml")
+    } else {
+        raft.join("cluster.yaml")
     };
     let entries = std::fs::read_dir(&raft).into_iter().flatten().flatten();
     let mut names = entries.map(|entry| entry.file_name());

@@ -51,7 +51,7 @@ impl StepContext<'_> {
             // k8sd unpacks its tarball when it starts, and with it the members' addresses and the trust store
             // (k8s-snap, cluster_recover.go).
             (true, Database::K8sd) => copy_private(&tarball, &new.join("recovery_db.tar.gz"))?,
-            (true, Database::K8sDqlite) => unpack(&tarball, &raft)?,
+            (true, _) => unpack(&tarball, &raft)?,
             (false, _) => {
                 self.create_spare_without_log(database, bundle, &raft, &me)?;
                 self.replace_trust_store(database, bundle, &new)?;

@@ -36,7 +36,7 @@ impl Depth {
     pub(super) fn of(database: Database, first: bool) -> Self {
         match database {
             Database::K8sDqlite if first => Self::Tail,
-            Database::K8sDqlite | Database::K8sd => Self::Whole,
+            _ => Self::Whole,
         }
     }
 }

@@ -24,14 +24,24 @@ pub(crate) fn warnings(r: &mut Reader<'_>, c: &Config) {
     let (tracks, datastore) = (&c.k8s.distribution.tracks, c.k8s.datastore());
     if minor.is_some_and(|minor| !tracks.contains(&minor)) && r.usable(&["k8s.snap_channel"]) {
         let (least, most) = (tracks.start(), tracks.end());
-        let fault = Fault::from(format!(
-            "the snap of `{channel}` has no {datastore}, the datastore that is kept alive here"
-        ))
-        .public("the snap of that channel has no k8s-dqlite")
-        .help(format!(
-            "the tracks 1.{least} to 1.{most} have it: snap_channel = \"{}\"",
-            c.k8s.distribution.newest_channel()
-        ));
+        let fault = match datastore.is_dqlite() {
+            true => Fault::from(format!(
+                "the snap of `{channel}` has no {datastore}, the datastore of this configuration"
+            )),
+            false => Fault::from(format!(
+                "two-node-ha does not know the {datastore} of `{channel}`"
+            )),
+        };
+        let other = match c.k8s.datastore_given {
+            true => "",
+            false => "; if the cluster runs etcd: datastore = \"etcd\"",
+        };
+        let fault = fault
+            .public("that channel is not supported with this datastore")
+            .help(format!(
+                "the tracks 1.{least} to 1.{most} are supported: snap_channel = \"{}\"{other}",
+                c.k8s.distribution.newest_channel()
+            ));
         r.warning_at("k8s.snap_channel", 0, fault);
     }
 }

@@ -12,7 +12,7 @@ use super::{DRBD_TIMEOUT, Machine, SHORTEST_RETRY, START_TIMEOUT, SUSPENDED_RETR
 use crate::decision::{Decision, State};
 use crate::observation::{
     Asked, Directories, FencePeer, Known, LinkTarget, MissingServices, Mount, Observation,
-    PeerNode, Request, Role, Services, SplitBrain, Suspended,
+    PeerNode, Request, Role, Services, SplitBrain, Suspended, original_voter,
 };
 use crate::plan::{plan, start_is_stuck};
 use crate::record::{Trust, VolumeOwner};
@@ -502,7 +502,8 @@ impl Machine {
             voter,
             datastore_running: o.services.may_write() || o.token,
             wants_voter: o.request == Request::Hold,
-            original_voter: original_voter(o),
+            original_voter: original_voter(o.databases.values()),
+            own_member: o.has_own_member(),
             logs: logs(o),
             fenced: self.fenced.clone(),
             doubt: o.trust.doubt.clone(),
@@ -517,13 +518,6 @@ impl Machine {
             peer_configuration_known: self.knowledge.configuration.digest.is_some(),
         })));
     }
-}
-
-/// The original role of this node in both databases: voter of both, spare of both, or `None` if that is not certain.
-fn original_voter(o: &Observation) -> Option<bool> {
-    let mut all = o.databases.values().map(|d| d.original_voter);
-    let first = all.next()??;
-    all.all(|other| other == Some(first)).then_some(first)
 }
 
 /// The logs in this node's own directories, without those whose epoch an operator has given up.

@@ -81,6 +81,9 @@ fn steps(o: &Observation, config: &Config) -> Vec<Step> {
         | Step::AskFencePeer
         | Step::StopPeer
         | Step::ProtectMountPoint
+        | Step::StartMember
+        | Step::RemovePeerMember
+        | Step::RemoveOwnMember
         | Step::MoveOntoVolume
         | Step::KeepIdentity(_)
         | Step::Leave(_)

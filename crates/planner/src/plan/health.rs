@@ -4,6 +4,8 @@
 //! that by itself, so the agent reports it. Pacemaker then treats the voter like any failed unit: it stops the voter by
 //! SIGKILL, and starts it again, here or on the other node.
 
+use two_node_ha_config::Config;
+
 use super::{Decision, suspended_io};
 use crate::observation::Observation;
 
@@ -12,20 +14,21 @@ use crate::observation::Observation;
 const MISSES: u32 = 3;
 
 /// Blocks if the voter here does not answer. The caller does not ask this while the volume's I/O is suspended.
-pub(super) fn plan(o: &Observation) -> Option<Decision> {
+pub(super) fn plan(o: &Observation, config: &Config) -> Option<Decision> {
     if !has_failed(o) {
         return None;
     }
+    let service = config.k8s.distribution.datastore.service;
     Some(
         Decision::blocked(
             format!(
-                "k8s-dqlite runs, and the last {} reads of it had no answer: {}",
+                "{service} runs, and the last {} reads of it had no answer: {}",
                 o.health.misses,
                 last_miss(o)
             ),
-            "Pacemaker is notified, stops the voter here and starts it again, here or on the other node (`crm_mon \
-             -1rf`). To see what k8s-dqlite waits for, run `systemctl status 'snap.*.k8s-dqlite.service'`, \
-             `journalctl -k` and `drbdadm status`; see two-node-ha-runbook(7), \"The datastore does not answer\"",
+            format!("Pacemaker is notified, stops the voter here and starts it again, here or on the other node (`crm_mon \
+             -1rf`). To see what {service} waits for, run `systemctl status 'snap.*.{service}.service'`, \
+             `journalctl -k` and `drbdadm status`; see two-node-ha-runbook(7), \"The datastore does not answer\""),
         )
         .only_here(),
     )

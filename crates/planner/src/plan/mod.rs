@@ -9,6 +9,7 @@ mod claim;
 pub mod configuration;
 mod doubt;
 mod drain;
+mod etcd_members;
 mod evidence;
 mod health;
 mod member;

@@ -135,11 +135,12 @@ fn online_and_silent(o: &Observation, config: &Config, epoch: &Epoch, why: &str)
     ))
 }
 
-/// Whether raft names this node as the only voter of every database on the volume.
+/// Whether raft names this node as the only voter of dqlite's databases on the volume. etcd never runs off the volume.
 fn voter_by_raft(o: &Observation) -> bool {
     o.databases
-        .values()
-        .all(|d| d.volume_log.end().is_some_and(|end| end.voters.only_here()))
+        .iter()
+        .filter(|(database, _)| database.is_dqlite())
+        .all(|(_, d)| d.volume_log.end().is_some_and(|end| end.voters.only_here()))
 }
 
 /// Judges a peer that may still write, for all that is known. Only the operator's policy can allow the start.

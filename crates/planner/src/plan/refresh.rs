@@ -38,7 +38,7 @@ fn leave_to_snapd(decision: &mut Decision) {
 
 fn needs_the_snap(step: &Step) -> bool {
     match step {
-        Step::StartServices | Step::StartRest => true,
+        Step::StartServices | Step::StartRest | Step::StartMember => true,
         Step::AskPeer
         | Step::AskPacemaker
         | Step::AskPromotion
@@ -47,6 +47,8 @@ fn needs_the_snap(step: &Step) -> bool {
         | Step::StopPeer
         | Step::ProtectMountPoint
         | Step::StopServices
+        | Step::RemovePeerMember
+        | Step::RemoveOwnMember
         | Step::MoveOntoVolume
         | Step::RememberEpoch(_)
         | Step::KeepIdentity(_)

@@ -4,8 +4,8 @@
 use two_node_ha_config::Config;
 
 use super::{
-    Decision, State, Step, Target, ahead, configuration, evidence, member, stale_constraint,
-    stop_if_needed, suspended_io,
+    Decision, State, Step, Target, ahead, configuration, etcd_members, evidence, member,
+    stale_constraint, stop_if_needed, suspended_io,
 };
 use crate::Database;
 use crate::observation::{
@@ -67,10 +67,12 @@ pub(super) fn plan(o: &Observation, config: &Config) -> Decision {
             format!("{} does not answer: {why}", o.peer),
         ),
         Asked::Answer(report) if report.voter => follow_voter(o, config, report),
-        Asked::Answer(report) => Decision::wait(
-            waiting_state(o),
-            format!("{} runs no voter yet (it is {})", o.peer, report.state),
-        ),
+        Asked::Answer(report) => etcd_members::provide_quorum(o, report).unwrap_or_else(|| {
+            Decision::wait(
+                waiting_state(o),
+                format!("{} runs no voter yet (it is {})", o.peer, report.state),
+            )
+        }),
     }
 }
 
@@ -183,6 +185,9 @@ fn become_spare(o: &Observation, config: &Config, epoch: u64) -> Decision {
                 "put it back from a backup of this node, or join the node to the Kubernetes cluster again; see \
                  two-node-ha-runbook(7), \"A state directory is not usable\"",
             );
+        }
+        if let Some(decision) = etcd_members::remove_own(o) {
+            return decision;
         }
         let mut steps: Vec<Step> = stop_if_needed(o).into_iter().collect();
         for database in originals {

@@ -6,8 +6,8 @@ use super::claim::Claim;
 use super::evidence::{self, Evidence};
 use super::peer_is_no_voter::{Verdict, verdict};
 use super::{
-    Decision, State, Step, Target, configuration, doubt, health, stale_constraint, stop_if_needed,
-    suspended_io,
+    Decision, State, Step, Target, configuration, doubt, etcd_members, health, stale_constraint,
+    stop_if_needed, suspended_io,
 };
 use crate::Database;
 use crate::observation::{
@@ -183,6 +183,9 @@ fn first_start(o: &Observation) -> Decision {
             if let Some(blocked) = configuration::check(o) {
                 return blocked;
             }
+            if let Some(decision) = etcd_members::remove_peers(o) {
+                return decision;
+            }
             let mut steps = Vec::new();
             if report.datastore_running && !o.peer_stopped {
                 steps.push(Step::StopPeer);
@@ -203,6 +206,7 @@ fn check_movable(o: &Observation, database: Database, d: &Directories) -> Option
     let blocked = |reason: String, remedy: String| Some(Decision::blocked(reason, remedy));
     match (&d.leads, &d.original, d.original_voter) {
         (LinkTarget::Directory, Contents::Database, Some(true)) => None,
+(LinkTarget::Directory, Contents::Database, None) if d.own_member => None,
         (LinkTarget::Directory, Contents::Database | Contents::Waiting, Some(false)) => blocked(
             format!(
                 "the voter of {database} is {}, and DRBD is primary here",
@@ -262,7 +266,7 @@ pub(super) fn with_epoch(o: &Observation, config: &Config, epoch: &Epoch) -> Dec
     }
     let number = epoch.epoch;
     match Claim::of(o, epoch) {
-        Claim::Running => health::plan(o).unwrap_or_else(|| {
+        Claim::Running => health::plan(o, config).unwrap_or_else(|| {
             let reason = format!("the voter of epoch {number} runs here");
             stale_constraint::settle(o, State::PrimaryRunning, reason)
         }),
@@ -375,6 +379,9 @@ fn may_start(
     config: &Config,
     epoch: &Epoch,
 ) -> Result<(String, Option<String>), Box<Decision>> {
+    if let Some(blocked) = etcd_members::check_takeover(o) {
+        return Err(Box::new(blocked));
+    }
     let peer = match verdict(o, config, epoch) {
         Verdict::Safe(why) => why,
         Verdict::Not(decision) => return Err(decision),

@@ -62,8 +62,7 @@ pub fn advise(a: &Side, b: &Side) -> SideComparison {
         (Ok(a), Ok(b)) => Some(compare(a, b)),
         _ => None,
     };
-    let logs: Vec<_> = Database::ALL
-        .into_iter()
+    let logs: Vec<_> = Side::databases(&[a, b])
         .map(|database| (database, logs(a, b, database)))
         .collect();
     let advice = no_split_brain(a, b, relation).unwrap_or_else(|| weigh(a, b, &logs));

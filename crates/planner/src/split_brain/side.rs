@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
+use two_node_ha_config::Distribution;
 use two_node_ha_dqlite::Fingerprints;
 
 use super::generation::Generation;
@@ -123,5 +124,16 @@ impl Side {
     #[must_use]
     pub fn bans(&self, node: &str) -> bool {
         matches!(&self.cluster, Cluster::Here { banned: Some(banned) } if banned == node)
+    }
+}
+
+impl Side {
+    /// The databases of the cluster that these sides belong to, also those of which a side reports nothing.
+    pub fn databases(sides: &[&Self]) -> impl Iterator<Item = Database> + use<> {
+        let mut named = sides.iter().flat_map(|side| side.logs.keys());
+        let datastore = named.find(|database| **database != Database::K8sd);
+        let stores =
+            Distribution::with_datastore(datastore.map(|database| database.name())).stores();
+        stores.map(|store| store.database)
     }
 }

@@ -293,7 +293,11 @@ impl Agents {
                 epoch: epoch.into(),
             }),
             ModelInput::Observed(view) => {
-                machine.observed(view.observed(self.mutant), &self.config, now)
+                let mut observed = view.observed(self.mutant);
+                if self.config.k8s.datastore() == crate::Database::Etcd {
+                    super::observer::with_etcd(&mut observed);
+                }
+                machine.observed(observed, &self.config, now)
             }
             ModelInput::Done(outcome) => machine.done(Ok(outcome), now),
             ModelInput::Failed(kind) => machine.done(

@@ -49,6 +49,9 @@ impl Effect {
             | Step::AskPromotion
             | Step::ReportReleased
             | Step::ProtectMountPoint
+            | Step::StartMember
+            | Step::RemovePeerMember
+            | Step::RemoveOwnMember
             | Step::MoveOntoVolume
             | Step::KeepIdentity(_)
             | Step::KeepOriginal(_)

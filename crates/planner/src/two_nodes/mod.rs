@@ -26,6 +26,7 @@ use agents::{Agents, Driver, ModelInput, Mutant};
 use explore::{Explored, Search, fair};
 use model::*;
 use step::Did;
+use two_node_ha_config::Config;
 
 use crate::machine::PeerPorts;
 
@@ -199,8 +200,12 @@ fn memory() -> usize {
 }
 
 /// Explores two faults, or as many as the environment sets, in every order or with each takeover followed to its end.
-fn holds_with_fencing(what: &str, orderly: bool) -> Agents {
-    let agents = Agents::new(crate::world::config(), Mutant::None);
+fn holds_with_fencing(what: &str, orderly: bool, config: Config) -> Agents {
+    // etcd hands no role over, and the agent does not repair its files.
+    let is_dqlite = config.k8s.datastore().is_dqlite();
+    let mut faults = FAULTS.to_vec();
+    faults.retain(|fault| is_dqlite || !matches!(fault, Did::Sigterm(_) | Did::SnapshotDamaged(_)));
+    let agents = Agents::new(config, Mutant::None);
     let mut start = settled(&agents, true);
     start.faults = u8::try_from(number("TWO_NODE_HA_MODEL_FAULTS").unwrap_or(2)).unwrap();
     if orderly {
@@ -210,7 +215,7 @@ fn holds_with_fencing(what: &str, orderly: bool) -> Agents {
     let explored = Search {
         agents: &agents,
         start,
-        faults: FAULTS,
+        faults: &faults,
         most: number("TWO_NODE_HA_MODEL_WORLDS").unwrap_or(1_500_000),
         depth: number("TWO_NODE_HA_MODEL_DEPTH").unwrap_or(usize::MAX),
         sample: 16,
@@ -238,12 +243,16 @@ fn drawn(agents: &Agents) -> String {
 
 #[test]
 fn with_fencing_no_order_of_faults_loses_a_write_or_makes_two_voters() {
-    drop(holds_with_fencing("with fencing", false));
+    drop(holds_with_fencing(
+        "with fencing",
+        false,
+        crate::world::config(),
+    ));
 }
 
 #[test]
 fn with_fencing_every_takeover_goes_well_to_its_end_wherever_it_is_disturbed() {
-    let agents = holds_with_fencing("with fencing, to the end", true);
+    let agents = holds_with_fencing("with fencing, to the end", true, crate::world::config());
     // More faults lead to more changes of state.
     if std::env::vars().any(|(name, _)| name.starts_with("TWO_NODE_HA_MODEL_")) {
         return;
@@ -262,4 +271,13 @@ fn with_fencing_every_takeover_goes_well_to_its_end_wherever_it_is_disturbed() {
             "ARCHITECTURE.md; UPDATE_GOLDEN=1 writes it anew"
         );
     }
+}
+
+#[test]
+fn with_fencing_every_move_of_etcd_keeps_all_writes_wherever_it_is_disturbed() {
+    drop(holds_with_fencing(
+        "etcd, to the end",
+        true,
+        crate::world::etcd_config(),
+    ));
 }

@@ -184,7 +184,7 @@ pub enum Question {
 pub fn index(database: Database) -> usize {
     match database {
         Database::K8sd => 0,
-        Database::K8sDqlite => 1,
+        Database::K8sDqlite | Database::Etcd => 1,
     }
 }
 

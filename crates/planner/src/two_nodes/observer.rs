@@ -176,6 +176,7 @@ impl NodeView {
             own: seen::LogRelation::Within,
             fetched: None,
             struck_off: false,
+            own_member: false,
         };
         // k8sd hands no role over, so its log adds nothing.
         if i == DQLITE && mutant != Mutant::EpochAlone {
@@ -190,6 +191,25 @@ impl NodeView {
         }
         directories
     }
+}
+
+/// Puts etcd in the place of k8s-dqlite. The planner sees no log of it, and has to keep every write by the epoch alone.
+pub fn with_etcd(observed: &mut Observed) {
+    fn rename<T>(map: &mut BTreeMap<Database, T>) {
+        if let Some(value) = map.remove(&Database::K8sDqlite) {
+            map.insert(Database::Etcd, value);
+        }
+    }
+    rename(&mut observed.databases);
+    rename(&mut observed.journal.spare_epoch);
+    if let seen::Known::Present(epoch) = &mut observed.epoch {
+        rename(&mut epoch.databases);
+        rename(&mut epoch.carries);
+        epoch.confirmed.clear();
+    }
+    let etcd = observed.databases.get_mut(&Database::Etcd).unwrap();
+    etcd.spare = seen::Contents::Waiting;
+    (etcd.spare_log, etcd.volume_log) = (seen::Log::None, seen::Log::None);
 }
 
 fn position(log: &Log) -> Position {

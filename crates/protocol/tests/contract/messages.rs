@@ -100,6 +100,7 @@ pub fn report() -> Report {
         datastore_running: true,
         wants_voter: false,
         original_voter: Some(true),
+        own_member: false,
         logs: [(Database::K8sd, SpareLog { epoch: 7, end })].into(),
         fenced: Some("its agent was silent".into()),
         doubt: Some(Doubt {

@@ -11,11 +11,22 @@ const LOSS: Kind = Choice(&["none", "demote", "reboot"]);
 /// The tables from `k8s` to `metrics`.
 pub(super) const KEYS: &[Key] = &[
     // [k8s]
+    key(
+        "k8s.datastore",
+        Choice(&["k8s-dqlite", "etcd"]),
+        "The datastore with which the Kubernetes cluster was formed. `two-node-ha init` adds the key \
+         if it finds etcd.",
+    )
+    .more(
+        "With etcd, that service takes the place of k8s-dqlite in the defaults of k8s.services and \
+         k8s.datastore_services. A cluster cannot change its datastore.",
+    )
+    .default("\"k8s-dqlite\""),
     key("k8s.snap", Text, "The name of the snap.").default("\"k8s\""),
     key(
         "k8s.snap_channel",
         Text,
-        "The channel of the snap. `two-node-ha check` warns if its k8s has no k8s-dqlite; nothing \
+        "The channel of the snap. `two-node-ha check` warns if its track is not supported; nothing \
          else uses the key.",
     )
     .more(
@@ -33,7 +44,7 @@ pub(super) const KEYS: &[Key] = &[
     key(
         "k8s.datastore_services",
         Texts,
-        "The services that write a dqlite database.",
+        "The services that write a database.",
     )
     .default("[\"k8s-dqlite\", \"k8sd\"]"),
     key(
@@ -42,6 +53,15 @@ pub(super) const KEYS: &[Key] = &[
         "State directory of k8s-dqlite.",
     )
     .default("\"/var/snap/k8s/common/var/lib/k8s-dqlite\""),
+    key("k8s.etcd_dir", Path, "Data directory of etcd.")
+        .default("\"/var/snap/k8s/common/var/lib/etcd/data\""),
+    key(
+        "k8s.pki_dir",
+        Path,
+        "The directory with etcd/ca.crt and apiserver-etcd-client.crt and .key, with which the agent \
+         connects to etcd.",
+    )
+    .default("\"/etc/kubernetes/pki\""),
     key("k8s.k8sd_dir", Path, "State directory of k8sd.")
         .default("\"/var/snap/k8s/common/var/lib/k8sd/state\""),
     key(
@@ -61,6 +81,7 @@ pub(super) const KEYS: &[Key] = &[
     )
     .default("\"/etc/kubernetes/admin.conf\""),
     key("k8s.k8s_dqlite_port", PORT, "TCP port of k8s-dqlite's database.").default("9000"),
+    key("k8s.etcd_port", PORT, "TCP port of etcd's clients.").default("2379"),
     key("k8s.k8sd_port", PORT, "TCP port of k8sd.").default("6400"),
     key(
         "k8s.ready_timeout",
@@ -68,8 +89,8 @@ pub(super) const KEYS: &[Key] = &[
         "How long a started voter may take until its databases answer.",
     )
     .more(
-        "They answer when the datastore has answered a read on its socket and raft names this node \
-         as the only voter of both databases.",
+        "They answer when the datastore has answered a read and raft names this node \
+         as the only voter of dqlite's databases.",
     )
     .default("\"1min 30s\""),
     // [peer]
@@ -124,7 +145,7 @@ pub(super) const KEYS: &[Key] = &[
     )
     .more(
         "When that unit has failed, Pacemaker stops the voter and starts it again, here or on the \
-         other node. A read may take 5 seconds, so a k8s-dqlite that hangs is found within three \
+         other node. A read may take 5 seconds, so a datastore that hangs is found within three \
          intervals and 5 seconds. Reads do not count while DRBD suspends all writes.\n\n\
          Once a minute, the agents check on both nodes whether k8s-dqlite still reports changes to \
          its watches, and restart it if not. After a good answer the agent also frees space on the \

@@ -97,6 +97,9 @@ impl Then {
 
     fn take(&mut self, o: &Observation, step: &Step) -> Result<(), &'static str> {
         match step {
+            Step::StartMember | Step::RemovePeerMember | Step::RemoveOwnMember => {
+                panic!("{step:?} without etcd")
+            }
             Step::StopServices => self.running = false,
             Step::StartServices => {
                 if o.request == Request::Hold {

@@ -103,6 +103,9 @@ pub(super) fn invariants(
             )?;
         }
         match step {
+            Step::StartMember | Step::RemovePeerMember | Step::RemoveOwnMember => {
+                panic!("{step:?} without etcd")
+            }
             Step::StopServices => stopped = true,
             Step::MoveOntoVolume => {
                 ensure(stopped, "I1: a copy of a running database")?;

@@ -18,7 +18,7 @@ fn removed() -> Observation {
     let mut o = spare();
     for (database, d) in &mut o.databases {
         (d.leads, d.original) = match database {
-            Database::K8sDqlite => (LinkTarget::Nowhere, Contents::Missing),
+            Database::K8sDqlite | Database::Etcd => (LinkTarget::Nowhere, Contents::Missing),
             Database::K8sd => (LinkTarget::Directory, Contents::NoMember),
         };
     }

@@ -7,6 +7,7 @@ mod conditions;
 mod configuration;
 mod doubt;
 mod epochs;
+mod etcd;
 mod evidence;
 mod exhaustive;
 mod health;

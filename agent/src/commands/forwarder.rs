@@ -1,0 +1,51 @@
+//! `two-node-ha forwarder`: what `two-node-ha-forwarder.service` and the gate of etcd run.
+
+use std::net::{IpAddr, Ipv4Addr};
+use std::process::ExitCode;
+
+use two_node_ha_config::LogLevel;
+use two_node_ha_node::Paths;
+
+use super::finished;
+use crate::forwarder::control::{self, Mode};
+use crate::forwarder::{self, Settings};
+use crate::logging;
+
+/// The API server has one connection for each kind of resource: about a hundred, and one for each custom one.
+const MOST_CONNECTIONS: usize = 2048;
+
+#[derive(Debug, clap::Subcommand)]
+pub enum Command {
+    /// Forward connections from 127.0.0.1 to the etcd of the voter
+    Run {
+        /// The port of etcd's clients
+        #[arg(long)]
+        port: u16,
+        /// This node's address
+        #[arg(long, value_name = "ADDRESS")]
+        local: IpAddr,
+        /// The other node's address
+        #[arg(long, value_name = "ADDRESS")]
+        peer: IpAddr,
+    },
+    /// Make the running forwarder listen again, because etcd has ended on this node
+    Listen,
+}
+
+pub fn run(command: &Command) -> ExitCode {
+    let socket = Paths::from_env().forwarder_socket();
+    let result = match *command {
+        Command::Run { port, local, peer } => {
+            logging::start("two-node-ha-forwarder", LogLevel::Info);
+            forwarder::run(&Settings {
+                listen: (Ipv4Addr::LOCALHOST, port).into(),
+                local: (local, port).into(),
+                peer: (peer, port).into(),
+                socket,
+                most_connections: MOST_CONNECTIONS,
+            })
+        }
+        Command::Listen => control::send(&socket, Mode::Listen),
+    };
+    finished(result.map_err(crate::failure::Failure::from))
+}

@@ -1,0 +1,95 @@
+//! The way back to the snap's two members of etcd: a spare that is taken out gets a member of its own again.
+
+use std::io;
+use std::time::Duration;
+
+use two_node_ha_config::Database;
+use two_node_ha_disk::{atomic, link, private_directory, rename_new};
+use two_node_ha_planner::observation::LinkTarget;
+
+use super::apart::dated;
+use super::{COMMAND, databases, systemctl};
+use crate::datastore::PATIENCE;
+use crate::datastore::etcd::client::{EtcdClient, Membership};
+use crate::datastore::etcd::directory::Mark;
+use crate::datastore::etcd::{members, snap};
+use crate::k8s::arguments::Arguments;
+use crate::site::Site;
+use crate::{links, wait};
+
+/// How long the new member may take to receive and load the largest database.
+const CATCH_UP: Duration = Duration::from_secs(600);
+
+/// Whether this node has to join the voter's etcd, or has begun to.
+pub(super) fn has_to_join(site: &Site) -> bool {
+    let Site { paths, config, .. } = site;
+    let state = paths.state_directory(config, Database::Etcd);
+    // The placeholder stays until the removal has ended.
+    let was_member = paths.spare(Database::Etcd).exists() || links::forwards(paths, config);
+    config.k8s.datastore() == Database::Etcd
+        && match Mark::of(&state) {
+            Ok(Some(Mark::Only)) => false,
+            Ok(Some(Mark::Removed)) => true,
+            Ok(None) | Err(_) => was_member,
+        }
+}
+
+/// Refuses before anything is stopped, if the voter's etcd could not accept a member.
+pub(super) fn require_voter(site: &Site) -> Result<(), String> {
+    voter(site).status().map(drop).map_err(|why| format!(
+        "nothing was done: this node gets its data from the etcd on {}, which does not answer: {why}. See \
+         `two-node-ha status`", site.peer.name))
+}
+
+/// Joins as `k8s join-cluster` does: as a learner, which no write waits for, until it has all data.
+pub(super) fn join(site: &Site) -> Result<(), String> {
+    let Site { paths, config, .. } = site;
+    let voter = voter(site);
+    let state = paths.state_directory(config, Database::Etcd);
+    let failed = |error: io::Error| format!("replacing {}: {error}", state.display());
+    outln!(
+        "adding a member on this node to the etcd on {}",
+        site.peer.name
+    );
+    if matches!(Mark::of(&state), Ok(Some(Mark::Removed))) {
+        rename_new(&state, &dated(&link::kept_name(&state))).map_err(failed)?;
+    }
+    let empty = databases::copy_of(&state);
+    if links::leads(paths, config, Database::Etcd) != LinkTarget::Directory {
+        let name = snap::argument(paths, config, "name")?;
+        let urls = snap::peer_urls(paths, config)?;
+        let initial = retry(COMMAND, || members::add_learner(&voter, &name, &urls))?;
+        // I6: the arguments change first. The founder's would found a cluster in the empty directory.
+        let file = snap::arguments_file(paths, config);
+        let mut arguments = Arguments::read(&file)?;
+        arguments.set("initial-cluster", &initial);
+        arguments.set("initial-cluster-state", "existing");
+        atomic::replace(&file, arguments.0.as_bytes())
+            .map_err(|error| format!("writing {}: {error}", file.display()))?;
+        private_directory(&empty).map_err(failed)?;
+    }
+    link::restore_directory(&state, &empty).map_err(failed)?;
+    systemctl(&["start", &config.k8s.datastore_unit()], COMMAND)?;
+    let index = retry(COMMAND, || voter.status())?.applied_index;
+    let learner = EtcdClient::new(paths, config, &site.me, PATIENCE);
+    retry(CATCH_UP, || members::promote(&voter, &learner, index))
+}
+
+fn voter(site: &Site) -> EtcdClient {
+    EtcdClient::new(&site.paths, &site.config, &site.peer, PATIENCE)
+}
+
+fn retry<T>(within: Duration, attempt: impl Fn() -> Result<T, String>) -> Result<T, String> {
+    let mut printed = wait::Printed::default();
+    let look = || {
+        let result = attempt().inspect_err(|why| {
+            if printed.is_new(why) {
+                outln!("waiting: {}", why.escape_debug());
+            }
+        });
+        Ok::<_, String>(result.ok())
+    };
+    wait::until(wait::deadline(within), Duration::from_secs(1), look)?.ok_or_else(|| format!(
+        "etcd was not ready within {} s; see `journalctl -u 'snap.*.etcd.service'` on both nodes, and run `two-node-ha \
+         remove` again", within.as_secs()))
+}
