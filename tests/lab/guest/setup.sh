@@ -22,6 +22,8 @@ systemctl mask \
     systemd-sysusers.service systemd-hwdb-update.service systemd-firstboot.service \
     systemd-udev-load-credentials.service kmod-static-nodes.service \
     systemd-hostnamed.socket systemd-creds.socket proc-sys-fs-binfmt_misc.automount
+# One scenario uses LVM, and starts what it needs.
+systemctl disable lvm2-monitor.service lvm2-lvmpolld.socket dm-event.socket blk-availability.service
 # Generators run at every daemon-reload, and Pacemaker reloads at every start and stop of a systemd
 # resource: those with nothing to find here go.
 mkdir -p /etc/systemd/system-generators

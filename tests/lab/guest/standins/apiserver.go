@@ -3,6 +3,7 @@ package main
 import (
 	"context"
 	"flag"
+	"fmt"
 	"io"
 	"log"
 	"net"
@@ -23,31 +24,47 @@ const (
 	watchesEnd = time.Minute
 )
 
-// runAPIServer is kube-apiserver: it passes requests on to the local k8s-dqlite, over its socket.
-//
-// Like the original it starts without a datastore and says that it is not ready, takes a while from its start to its first
-// answer, looks for a datastore that is gone with growing pauses, and does not end within the 5 s that systemd gives it.
-// Unlike it, it speaks plain HTTP, and only the few paths of the lab.
+// datastoreFlags say how the API server reaches its datastore.
+type datastoreFlags struct{ servers, ca, cert, key string }
+
+// runAPIServer is kube-apiserver on k8s-dqlite: it passes requests on over the local socket. It starts without a datastore
+// and says that it is not ready, and looks for one that is gone with growing pauses.
 func runAPIServer(args []string) int {
+	return serveAPI(args, func(flags datastoreFlags) (http.Handler, error) {
+		socket, ok := strings.CutPrefix(flags.servers, "unix://")
+		if !ok {
+			return nil, fmt.Errorf("--etcd-servers=%s: only unix:// is stood in for", flags.servers)
+		}
+		return apiHandler(socket), nil
+	})
+}
+
+// serveAPI is kube-apiserver. Like the original it takes a while from its start to its first answer, and does not end
+// within the 5 s that systemd gives it. Unlike it, it speaks plain HTTP, and only the few paths of the lab.
+func serveAPI(args []string, connect func(datastoreFlags) (http.Handler, error)) int {
 	began := time.Now()
 	setupLog("kube-apiserver")
 	set := flag.NewFlagSet("kube-apiserver", flag.ContinueOnError)
 	bind := set.String("bind-address", "", "address to listen on; all when empty")
 	port := set.String("secure-port", apiServerPort, "port to listen on")
-	servers := set.String("etcd-servers", "unix://"+k8sDqliteStateDir+"/k8s-dqlite.sock", "where k8s-dqlite listens")
+	var datastore datastoreFlags
+	set.StringVar(&datastore.servers, "etcd-servers", "unix://"+k8sDqliteStateDir+"/k8s-dqlite.sock", "where the datastore listens")
+	set.StringVar(&datastore.ca, "etcd-cafile", "", "etcd's CA")
+	set.StringVar(&datastore.cert, "etcd-certfile", "", "the client certificate for etcd")
+	set.StringVar(&datastore.key, "etcd-keyfile", "", "its key")
 	set.String("advertise-address", "", "ignored")
 	if err := set.Parse(args); err != nil {
 		log.Print(err)
 		return 1
 	}
-	socket, ok := strings.CutPrefix(*servers, "unix://")
-	if !ok {
-		log.Printf("--etcd-servers=%s: only unix:// is stood in for", *servers)
+	handler, err := connect(datastore)
+	if err != nil {
+		log.Print(err)
 		return 1
 	}
 	server := &http.Server{
 		Addr:              net.JoinHostPort(*bind, *port),
-		Handler:           apiHandler(socket),
+		Handler:           handler,
 		ReadHeaderTimeout: 10 * time.Second,
 	}
 	stop, release := signal.NotifyContext(context.Background(), syscall.SIGTERM, syscall.SIGINT)
@@ -55,7 +72,7 @@ func runAPIServer(args []string) int {
 	time.Sleep(time.Until(began.Add(apiServerStart)))
 	failed := make(chan error, 1)
 	go func() { failed <- server.ListenAndServe() }()
-	log.Printf("serving on %s, datastore %s", server.Addr, *servers)
+	log.Printf("serving on %s, datastore %s", server.Addr, datastore.servers)
 	select {
 	case err := <-failed:
 		log.Printf("serve %s: %v", server.Addr, err)

@@ -1,41 +1,55 @@
 #!/bin/sh
 # Lays the stand-ins into the root file system of a guest, as installing the k8s snap would.
 #
-#   install.sh OUT_DIR ROOT
+#   install.sh OUT_DIR ROOT [ETCD_DIR [KUBERNETES_DIR]]
 #
-# OUT_DIR holds the programs that build.sh made. As after the snap's installation only k8sd is enabled; k8sd enables the
+# OUT_DIR holds the programs that ../build-go.sh made. With ETCD_DIR, which holds etcd, the snap has that in place of
+# k8s-dqlite. With KUBERNETES_DIR it has the real kube-apiserver and kubectl from there.
+# As after the snap's installation only k8sd is enabled; k8sd enables the
 # others once the node is in a cluster (lab-cluster bootstrap, lab-cluster join).
 set -eu
 
-if [ $# -ne 2 ]; then
-    echo "usage: $0 OUT_DIR ROOT" >&2
+if [ $# -lt 2 ] || [ $# -gt 4 ]; then
+    echo "usage: $0 OUT_DIR ROOT [ETCD_DIR [KUBERNETES_DIR]]" >&2
     exit 2
 fi
 program=$1/standins
 k8sd=$1/k8sd
 root=$2
+etcd=${3:-}
+kubernetes=${4:-}
+bin=$root/snap/k8s/x1/bin
 for file in "$program" "$k8sd"; do
     if [ ! -x "$file" ]; then
-        echo "$0: $file is not there: run build.sh first" >&2
+        echo "$0: $file is not there: run build-go.sh first" >&2
         exit 1
     fi
 done
 
 # Hard links, not symbolic ones: each process then shows its own name in /proc/PID/exe, as the snap's programs do.
-mkdir -p "$root/snap/k8s/x1/bin" "$root/snap/k8s/x1/usr/lib" "$root/snap/bin" "$root/usr/bin" "$root/usr/sbin"
+mkdir -p "$bin" "$root/snap/k8s/x1/usr/lib" "$root/snap/bin" "$root/usr/bin" "$root/usr/sbin"
 ln -sfn x1 "$root/snap/k8s/current"
 install -m 0755 "$1/lib"/* "$root/snap/k8s/x1/usr/lib/"
-install -m 0755 "$program" "$root/snap/k8s/x1/bin/k8s"
+install -m 0755 "$program" "$bin/k8s"
 link() {
-    ln -f "$root/snap/k8s/x1/bin/k8s" "$1" 2>/dev/null || install -m 0755 "$program" "$1"
+    ln -f "$bin/k8s" "$1" 2>/dev/null || install -m 0755 "$program" "$1"
 }
-install -m 0755 "$k8sd" "$root/snap/k8s/x1/bin/k8sd"
-for name in k8s-dqlite containerd kube-apiserver kubelet kube-controller-manager kube-proxy kube-scheduler kubectl; do
-    link "$root/snap/k8s/x1/bin/$name"
+install -m 0755 "$k8sd" "$bin/k8sd"
+for name in containerd kube-apiserver kubelet kube-controller-manager kube-proxy kube-scheduler kubectl; do
+    link "$bin/$name"
 done
 link "$root/usr/bin/snap"
 link "$root/snap/bin/k8s"
 link "$root/usr/sbin/lab-cluster"
+if [ -n "$etcd" ]; then
+    datastore=etcd
+    install -m 0755 "$etcd/etcd" "$bin/"
+    install -m 0755 "$1/lab-etcd" "$root/usr/sbin/"
+    ln -f "$root/usr/sbin/lab-etcd" "$bin/kube-apiserver"
+else
+    datastore=k8s-dqlite
+    link "$bin/k8s-dqlite"
+fi
 
 # As after `snap refresh --hold k8s`: nothing is refreshed in a scenario that is about something else.
 mkdir -p "$root/var/lib/snapd"
@@ -43,7 +57,7 @@ echo forever >"$root/var/lib/snapd/lab-held"
 
 mkdir -p "$root/var/snap/k8s/x1" "$root/var/snap/k8s/common/args"
 ln -sfn x1 "$root/var/snap/k8s/current"
-for directory in k8s-dqlite k8sd/state; do
+for directory in "$datastore" k8sd/state; do
     install -d -m 0700 "$root/var/snap/k8s/common/var/lib/$directory"
 done
 printf '%s\n' --port=6400 --state-dir=/var/snap/k8s/common/var/lib/k8sd/state \
@@ -80,12 +94,20 @@ unit() {
 }
 mkdir -p "$root/etc/systemd/system/multi-user.target.wants"
 unit containerd              'kubelet'        ''              notify always     30
-unit k8s-dqlite              'kube-apiserver' ''              simple on-failure 30
+unit "$datastore"            'kube-apiserver' ''              simple on-failure 30
 unit k8sd                    ''               ''              simple on-failure 30
 unit kubelet                 ''               'containerd kube-apiserver' simple on-failure 30
-unit kube-apiserver          'kubelet kube-controller-manager kube-proxy kube-scheduler' 'k8s-dqlite' simple on-failure 5
+unit kube-apiserver          'kubelet kube-controller-manager kube-proxy kube-scheduler' "$datastore" simple on-failure 5
 unit kube-controller-manager ''               'kube-apiserver' simple on-failure 30
 unit kube-proxy              ''               'kube-apiserver' simple on-failure 30
 unit kube-scheduler          ''               'kube-apiserver' simple on-failure 30
 ln -sfn /etc/systemd/system/snap.k8s.k8sd.service \
     "$root/etc/systemd/system/multi-user.target.wants/snap.k8s.k8sd.service"
+
+if [ -n "$kubernetes" ]; then
+    install -m 0755 "$kubernetes/kube-apiserver" "$kubernetes/kubectl" "$bin/"
+    ln -f "$root/usr/sbin/lab-etcd" "$root/usr/sbin/lab-kv"
+    printf '%s\n' '[Unit]' "Description=The lab's keys as ConfigMaps" '[Service]' ExecStart=/usr/sbin/lab-kv Restart=always \
+        >"$root/etc/systemd/system/lab-kv.service"
+    ln -sfn ../lab-kv.service "$root/etc/systemd/system/multi-user.target.wants/"
+fi

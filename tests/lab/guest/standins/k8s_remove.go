@@ -96,6 +96,10 @@ func ownAddress() (string, error) {
 
 // k8sKubectl is `k8s kubectl get nodes`, and what else the lab's kubectl knows.
 func k8sKubectl(args []string) int {
+	if hasRealAPIServer() {
+		fmt.Fprintln(os.Stderr, "Error:", becomeProgram("kubectl", append([]string{"--kubeconfig=" + adminConfig}, args...)))
+		return 1
+	}
 	if strings.Join(args, " ") == "get nodes" {
 		args = []string{"get", "--raw=/nodes"}
 	}

@@ -74,8 +74,8 @@ func serveK8sd(stateDir string, logLevel int) error {
 		ExtensionsSchema: schemaExtensions,
 		ExtensionServers: k8sdServers(),
 		Hooks: &state.Hooks{
-			PostBootstrap: onFormed,
-			PostJoin:      onFormed,
+			PostBootstrap: onFormed(foundEtcd),
+			PostJoin:      onFormed(joinEtcd),
 			PreRemove:     onPreRemove,
 			OnStart:       onStart,
 		},
@@ -91,11 +91,18 @@ var schemaExtensions = []dbschema.Update{
 }
 
 // onFormed has a new member serve. Its zone is as old as the node: nothing is started again for it.
-func onFormed(ctx context.Context, s state.State, _ map[string]string) error {
-	if _, err := setFailureDomain(k8sdDatabaseDir, failureDomain(s.Name())); err != nil {
-		return err
+func onFormed(setUpEtcd func(context.Context, state.State) error) func(context.Context, state.State, map[string]string) error {
+	return func(ctx context.Context, s state.State, _ map[string]string) error {
+		if _, err := setFailureDomain(k8sdDatabaseDir, failureDomain(s.Name())); err != nil {
+			return err
+		}
+		if onEtcd {
+			if err := setUpEtcd(ctx, s); err != nil {
+				return err
+			}
+		}
+		return runNode(ctx, s)
 	}
-	return runNode(ctx, s)
 }
 
 // onStart does what k8sd has done at every start since 2026: it enables and starts the datastore and the control plane,
@@ -110,7 +117,7 @@ func onStart(ctx context.Context, s state.State) error {
 
 // runNode has the node serve.
 func runNode(ctx context.Context, s state.State) error {
-	for _, services := range [][]string{{"k8s-dqlite"}, controlPlaneServices} {
+	for _, services := range [][]string{{datastoreName()}, controlPlaneServices} {
 		if err := startNamed(ctx, services); err != nil {
 			if ctx.Err() != nil {
 				return nil // told to stop meanwhile

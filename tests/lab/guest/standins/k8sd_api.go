@@ -106,7 +106,7 @@ func getCluster(ctx context.Context, s state.State) (any, error) {
 	}
 	// A node once marked stays so: the lab has no controller that would notice a dead one.
 	status.Ready = strings.Contains(ready, "\tReady\n")
-	status.Datastore.Type = "k8s-dqlite"
+	status.Datastore.Type = datastoreName()
 	return status, nil
 }
 
@@ -125,11 +125,11 @@ func getNode(ctx context.Context, s state.State) (any, error) {
 }
 
 // known is how many members this node could recover with by itself: the least that its trust store and the cluster.yaml
-// of both databases hold. dqlite brings cluster.yaml up to date only every 30 s, so that a joining node has to wait.
+// of each dqlite hold. dqlite brings cluster.yaml up to date only every 30 s, so that a joining node has to wait.
 func known(s state.State) (int, error) {
 	least := s.Remotes().Count()
-	for _, dir := range []string{s.FileSystem().DatabaseDir, k8sDqliteStateDir} {
-		members, err := readNodes(filepath.Join(dir, "cluster.yaml"))
+	for _, database := range dqliteDatabases() {
+		members, err := readNodes(filepath.Join(database.dir, "cluster.yaml"))
 		if err != nil {
 			return 0, err
 		}

@@ -63,8 +63,11 @@ func postRemove(s state.State, r *http.Request) response.Response {
 	return response.SyncResponse(true, struct{}{})
 }
 
-// removeFromDatastore has the leader of k8s-dqlite forget the node, which it knows by its address alone.
+// removeFromDatastore has the datastore forget the node. etcd knows it by its name, k8s-dqlite by its address alone.
 func removeFromDatastore(ctx context.Context, s state.State, asked removeRequest) error {
+	if onEtcd {
+		return removeFromEtcd(ctx, s, asked.Name)
+	}
 	var address string
 	err := s.Database().Transaction(ctx, func(ctx context.Context, tx *sql.Tx) error {
 		member, err := cluster.GetCoreClusterMember(ctx, tx, asked.Name)
@@ -116,7 +119,7 @@ func onPreRemove(ctx context.Context, _ state.State, _ bool) error {
 	if err := runCommand(ctx, "snap", stop...); err != nil {
 		log.Printf("failed to stop k8s services: %v", err)
 	}
-	for _, dir := range []string{k8sDqliteStateDir, snapArgs} {
+	for _, dir := range []string{k8sDqliteStateDir, etcdDir, snapArgs} {
 		if err := os.RemoveAll(dir); err != nil {
 			log.Printf("failed to clean up %s: %v", dir, err)
 		}

@@ -43,9 +43,15 @@ func runKubectl(args []string) int {
 	return 0
 }
 
-// writeAdminConfig leaves a kubeconfig where the snap leaves its own.
+// writeAdminConfig leaves a kubeconfig where the snap leaves its own. Only a real kubectl reads it.
 func writeAdminConfig() error {
-	const text = "apiVersion: v1\nkind: Config\n# Nothing here needs more of it than that it is there.\n"
+	const text = `apiVersion: v1
+kind: Config
+current-context: k8s
+contexts: [{name: k8s, context: {cluster: k8s, user: admin}}]
+clusters: [{name: k8s, cluster: {server: "` + realAPI + `", certificate-authority: pki/ca.crt}}]
+users: [{name: admin, user: {client-certificate: pki/admin.crt, client-key: pki/admin.key}}]
+`
 	if err := os.MkdirAll("/etc/kubernetes", 0o755); err != nil {
 		return err
 	}

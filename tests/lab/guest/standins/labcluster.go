@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"encoding/base64"
 	"encoding/json"
@@ -11,6 +12,7 @@ import (
 	"net/http"
 	"net/netip"
 	"os"
+	"os/exec"
 	"path/filepath"
 	"time"
 )
@@ -115,8 +117,10 @@ func labJoinToken(args []string) error {
 	if err := controlClient().call(ctx, http.MethodPost, "/core/control/tokens", wanted, &token.K8sd); err != nil {
 		return fmt.Errorf("ask k8sd for a token: %w", err)
 	}
-	if token.K8sDqlite, err = readClusterKey(k8sDqliteStateDir); err != nil {
-		return err
+	if !onEtcd {
+		if token.K8sDqlite, err = readClusterKey(k8sDqliteStateDir); err != nil {
+			return err
+		}
 	}
 	data, err := json.Marshal(token)
 	if err != nil {
@@ -213,10 +217,17 @@ func waitAlive(ctx context.Context) error {
 
 // writeNode lays out what a node's services need beside k8sd's own state.
 func writeNode(address string, token joinToken) error {
-	for _, dir := range []string{snapArgs, k8sDqliteStateDir} {
-		if err := os.MkdirAll(dir, 0o700); err != nil {
-			return err
-		}
+	if err := os.MkdirAll(snapArgs, 0o700); err != nil {
+		return err
+	}
+	if err := errors.Join(writeArgs(address), writeAdminConfig()); err != nil {
+		return err
+	}
+	if onEtcd {
+		return nil // k8sd's hooks do the rest
+	}
+	if err := os.MkdirAll(k8sDqliteStateDir, 0o700); err != nil {
+		return err
 	}
 	if err := writeCertificate(k8sDqliteStateDir, "cluster", token.K8sDqlite.Crt, token.K8sDqlite.Key); err != nil {
 		return err
@@ -228,16 +239,11 @@ func writeNode(address string, token joinToken) error {
 	if err := writeYaml(filepath.Join(k8sDqliteStateDir, "init.yaml"), datastore, 0o600); err != nil {
 		return err
 	}
-	if _, err := setFailureDomain(k8sDqliteStateDir, failureDomain(token.Name)); err != nil {
-		return err
-	}
-	if err := writeArgs(address); err != nil {
-		return err
-	}
-	return writeAdminConfig()
+	_, err := setFailureDomain(k8sDqliteStateDir, failureDomain(token.Name))
+	return err
 }
 
-// writeArgs writes the arguments file of each service.
+// writeArgs writes the arguments file of each service, but for those that k8sd's hooks write.
 func writeArgs(address string) error {
 	socket := "unix://" + k8sDqliteStateDir + "/k8s-dqlite.sock"
 	lines := map[string]string{
@@ -246,6 +252,9 @@ func writeArgs(address string) error {
 		"k8sd":           "--port=" + k8sdPort + "\n--state-dir=" + k8sdStateDir + "\n",
 	}
 	for _, service := range allServices {
+		if onEtcd && (service == "etcd" || service == "kube-apiserver") {
+			continue
+		}
 		if err := os.WriteFile(filepath.Join(snapArgs, service), []byte(lines[service]), 0o600); err != nil {
 			return fmt.Errorf("write the arguments of %s: %w", service, err)
 		}
@@ -294,14 +303,28 @@ func serving(ctx context.Context, members int) error {
 	return nil
 }
 
+// datastoreMembers asks where this node's API server does.
+func datastoreMembers(ctx context.Context) (string, error) {
+	if !onEtcd {
+		return fetchAPI(ctx, "/cluster")
+	}
+	ctx, cancel := context.WithTimeout(ctx, connectLimit/2)
+	defer cancel()
+	said, err := exec.CommandContext(ctx, labEtcd, "status", localEtcd).CombinedOutput()
+	if err != nil {
+		return "", fmt.Errorf("ask %s: %w %s", localEtcd, cmp.Or(ctx.Err(), err), said)
+	}
+	return string(said), nil
+}
+
 func labStatus() error {
 	ctx, cancel := context.WithTimeout(context.Background(), connectLimit)
 	defer cancel()
 	status := map[string]interface{}{}
-	if text, err := fetchAPI(ctx, "/cluster"); err != nil {
-		status["k8s-dqlite-error"] = err.Error()
+	if text, err := datastoreMembers(ctx); err != nil {
+		status[datastoreName()+"-error"] = err.Error()
 	} else {
-		status["k8s-dqlite"] = json.RawMessage(text)
+		status[datastoreName()] = json.RawMessage(text)
 	}
 	var view clusterView
 	if err := controlClient().fetch(ctx, "/lab/cluster", &view); err != nil {

@@ -1,9 +1,9 @@
-//go:build !k8sd
+//go:build !k8sd && !etcd
 
 package main
 
-// programs is everything but k8sd, which is a binary of its own: what it is made of would burden each start of the
-// others.
+// programs is everything but k8sd and the clients of etcd, which are binaries of their own: what they are made of would
+// burden each start of the others.
 func programs() map[string]program {
 	return map[string]program{
 		"k8s-dqlite":              runK8sDqlite,

@@ -16,7 +16,7 @@ const snapName = "k8s"
 
 // allServices is every service of the snap that the lab has, in the order in which they may be started.
 var allServices = []string{
-	"containerd", "k8s-dqlite", "k8sd", "kube-apiserver",
+	"containerd", datastoreName(), "k8sd", "kube-apiserver",
 	"kube-controller-manager", "kube-proxy", "kube-scheduler", "kubelet",
 }
 

@@ -1,4 +1,4 @@
-//go:build !k8sd
+//go:build !k8sd && !etcd
 
 package main
 

@@ -88,18 +88,6 @@ func (s *store) swap(ctx context.Context, name string, value string, newest int6
 
 var errNoKey = errors.New("no such key")
 
-func (s *store) get(ctx context.Context, name string) ([]byte, error) {
-	var value []byte
-	err := s.db.QueryRowContext(ctx, `SELECT value FROM kine WHERE name = ? ORDER BY id DESC LIMIT 1`, name).Scan(&value)
-	if errors.Is(err, sql.ErrNoRows) {
-		return nil, errNoKey
-	}
-	if err != nil {
-		return nil, fmt.Errorf("select %q: %w", name, err)
-	}
-	return value, nil
-}
-
 // find reads one key from the leader, with the datastore's revision.
 func (s *store) find(ctx context.Context, name string) (found, error) {
 	const query = `SELECT coalesce((SELECT max(id) FROM kine), 0), coalesce(max(id), 0),

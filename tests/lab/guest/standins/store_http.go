@@ -26,10 +26,28 @@ const (
 // of one key and for how far the watches are; for the rest the contract kept is that an answer of success means committed, and that everything else
 // leaves the outcome open.
 func (s *store) handler() http.Handler {
-	mux := http.NewServeMux()
+	mux := front{s}.routes()
 	mux.HandleFunc("POST "+rangePath, serveRange(s.find))
 	mux.HandleFunc("POST "+watchPath, s.watches.serve)
 	mux.HandleFunc("DELETE /watches", s.watches.stop)
+	mux.HandleFunc("GET /cluster", s.cluster)
+	return mux
+}
+
+// keys is what the lab's paths need of a datastore. The methods of store say what each does.
+type keys interface {
+	put(ctx context.Context, name string, value []byte) (int64, error)
+	swap(ctx context.Context, name, value string, newest int64) (int64, error)
+	find(ctx context.Context, name string) (found, error)
+	list(ctx context.Context, prefix string) ([]row, error)
+	ping(ctx context.Context) error
+}
+
+// front serves the lab's paths, the same on every datastore.
+type front struct{ keys }
+
+func (s front) routes() *http.ServeMux {
+	mux := http.NewServeMux()
 	mux.HandleFunc("GET /readyz", s.readyz)
 	mux.HandleFunc("GET /kv", s.listKeys)
 	mux.HandleFunc("GET /kv/{$}", s.listKeys)
@@ -37,11 +55,10 @@ func (s *store) handler() http.Handler {
 	mux.HandleFunc("PUT /kv/{key...}", s.putKey(kvPrefix))
 	mux.HandleFunc("PUT /nodes/{key...}", s.putKey(nodePrefix))
 	mux.HandleFunc("GET /nodes", s.listNodes)
-	mux.HandleFunc("GET /cluster", s.cluster)
 	return mux
 }
 
-func (s *store) readyz(w http.ResponseWriter, r *http.Request) {
+func (s front) readyz(w http.ResponseWriter, r *http.Request) {
 	ctx, cancel := context.WithTimeout(r.Context(), requestLimit)
 	defer cancel()
 	if err := s.ping(ctx); err != nil {
@@ -51,7 +68,7 @@ func (s *store) readyz(w http.ResponseWriter, r *http.Request) {
 	fmt.Fprint(w, "ok")
 }
 
-func (s *store) putKey(prefix string) http.HandlerFunc {
+func (s front) putKey(prefix string) http.HandlerFunc {
 	return func(w http.ResponseWriter, r *http.Request) {
 		value, err := io.ReadAll(http.MaxBytesReader(w, r.Body, maxValue))
 		if err != nil {
@@ -87,37 +104,29 @@ func (s *store) putKey(prefix string) http.HandlerFunc {
 }
 
 // getKey writes a key's value; with ?revision that of its newest row, a tab, and the value, if any.
-func (s *store) getKey(prefix string) http.HandlerFunc {
+func (s front) getKey(prefix string) http.HandlerFunc {
 	return func(w http.ResponseWriter, r *http.Request) {
 		ctx, cancel := context.WithTimeout(r.Context(), requestLimit)
 		defer cancel()
-		if r.URL.Query().Has("revision") {
-			answer, err := s.find(ctx, prefix+r.PathValue("key"))
-			if err != nil {
-				refuse(w, err)
-				return
-			}
-			fmt.Fprintf(w, "%d\t%s", answer.id, answer.value)
-			return
-		}
-		value, err := s.get(ctx, prefix+r.PathValue("key"))
-		if errors.Is(err, errNoKey) {
-			http.Error(w, err.Error(), http.StatusNotFound)
-			return
-		}
-		if err != nil {
+		answer, err := s.find(ctx, prefix+r.PathValue("key"))
+		switch {
+		case err != nil:
 			refuse(w, err)
-			return
+		case r.URL.Query().Has("revision"):
+			fmt.Fprintf(w, "%d\t%s", answer.id, answer.value)
+		case answer.id == 0:
+			http.Error(w, errNoKey.Error(), http.StatusNotFound)
+		default:
+			w.Write(answer.value)
 		}
-		w.Write(value)
 	}
 }
 
-func (s *store) listKeys(w http.ResponseWriter, r *http.Request)  { s.listRows(w, r, kvPrefix) }
-func (s *store) listNodes(w http.ResponseWriter, r *http.Request) { s.listRows(w, r, nodePrefix) }
+func (s front) listKeys(w http.ResponseWriter, r *http.Request)  { s.listRows(w, r, kvPrefix) }
+func (s front) listNodes(w http.ResponseWriter, r *http.Request) { s.listRows(w, r, nodePrefix) }
 
 // listRows writes one line per key: key, tab, value.
-func (s *store) listRows(w http.ResponseWriter, r *http.Request, prefix string) {
+func (s front) listRows(w http.ResponseWriter, r *http.Request, prefix string) {
 	ctx, cancel := context.WithTimeout(r.Context(), listLimit)
 	defer cancel()
 	rows, err := s.list(ctx, prefix)

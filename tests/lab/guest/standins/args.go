@@ -1,0 +1,81 @@
+package main
+
+import (
+	"fmt"
+	"maps"
+	"net"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+)
+
+// writeServiceArgs writes a service's arguments as k8sd does: one a line, with the value in quotes.
+func writeServiceArgs(service string, args map[string]string) error {
+	var text strings.Builder
+	for _, name := range slices.Sorted(maps.Keys(args)) {
+		fmt.Fprintf(&text, "--%s=%q\n", name, args[name])
+	}
+	return os.WriteFile(filepath.Join(snapArgs, service), []byte(text.String()), 0o600)
+}
+
+func httpsURL(host, port string) string { return "https://" + net.JoinHostPort(host, port) }
+
+// etcdArgs are those of a member that joins the others (NAME=PEER_URL each), or of the founder if there are none.
+func etcdArgs(name, address string, others []string) map[string]string {
+	peer, client := httpsURL(address, etcdPeerPort), httpsURL(address, etcdClientPort)
+	state := "existing"
+	if len(others) == 0 {
+		state = "new"
+	}
+	members := append([]string{name + "=" + peer}, others...)
+	slices.Sort(members)
+	return map[string]string{
+		"advertise-client-urls":       client,
+		"auto-tls":                    "false",
+		"cert-file":                   etcdPKIDir + "/server.crt",
+		"client-cert-auth":            "true",
+		"data-dir":                    etcdDir + "/data",
+		"initial-advertise-peer-urls": peer,
+		"initial-cluster":             strings.Join(members, ","),
+		"initial-cluster-state":       state,
+		"key-file":                    etcdPKIDir + "/server.key",
+		"listen-client-urls":          client + "," + localEtcd,
+		"listen-peer-urls":            peer,
+		"name":                        name,
+		"peer-auto-tls":               "false",
+		"peer-cert-file":              etcdPKIDir + "/peer.crt",
+		"peer-client-cert-auth":       "true",
+		"peer-key-file":               etcdPKIDir + "/peer.key",
+		"peer-trusted-ca-file":        etcdPKIDir + "/ca.crt",
+		"trusted-ca-file":             etcdPKIDir + "/ca.crt",
+	}
+}
+
+// apiServerArgs are those of an API server on etcd.
+func apiServerArgs(address string) map[string]string {
+	args := map[string]string{
+		"advertise-address": address,
+		"etcd-cafile":       etcdPKIDir + "/ca.crt",
+		"etcd-certfile":     pkiDir + "/apiserver-etcd-client.crt",
+		"etcd-keyfile":      pkiDir + "/apiserver-etcd-client.key",
+		"etcd-servers":      localEtcd,
+		"secure-port":       apiServerPort,
+	}
+	if hasRealAPIServer() {
+		maps.Copy(args, map[string]string{
+			"authorization-mode":               "Node,RBAC",
+			"client-ca-file":                   pkiDir + "/ca.crt",
+			"secure-port":                      realAPIPort,
+			"service-account-issuer":           "https://kubernetes.default.svc",
+			"service-account-key-file":         pkiDir + "/serviceaccount.key",
+			"service-account-signing-key-file": pkiDir + "/serviceaccount.key",
+			"service-cluster-ip-range":         "10.152.183.0/24",
+			"tls-cert-file":                    pkiDir + "/apiserver.crt",
+			"tls-private-key-file":             pkiDir + "/apiserver.key",
+			// The lab looks for lost writes in a list of ConfigMaps, and a cache could still hold what etcd has lost.
+			"watch-cache-sizes": "configmaps#0",
+		})
+	}
+	return args
+}

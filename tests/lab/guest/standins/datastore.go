@@ -1,0 +1,41 @@
+package main
+
+import "os"
+
+// Where the snap keeps what belongs to etcd.
+const (
+	etcdDir        = snapCommon + "/var/lib/etcd"
+	pkiDir         = "/etc/kubernetes/pki"
+	etcdPKIDir     = pkiDir + "/etcd"
+	etcdClientPort = "2379"
+	etcdPeerPort   = "2380"
+	localEtcd      = "https://127.0.0.1:" + etcdClientPort
+)
+
+const (
+	// labEtcd speaks to etcd for k8sd and lab-cluster, which would start slower with etcd's client in them.
+	labEtcd = "/usr/sbin/lab-etcd"
+	// labKV has the stand-in's port in front of a real API server.
+	labKV = "/usr/sbin/lab-kv"
+	// realAPIPort is where a real API server listens.
+	realAPIPort = "16443"
+	realAPI     = "https://127.0.0.1:" + realAPIPort
+)
+
+// onEtcd tells which datastore the installed snap has. It has only one, like tracks 1.31 and 1.36.
+var onEtcd = installed(labEtcd)
+
+// datastoreName is also the name of the datastore's service.
+func datastoreName() string {
+	if onEtcd {
+		return "etcd"
+	}
+	return "k8s-dqlite"
+}
+
+func hasRealAPIServer() bool { return installed(labKV) }
+
+func installed(program string) bool {
+	_, err := os.Stat(program)
+	return err == nil
+}

@@ -1,0 +1,111 @@
+//go:build k8sd
+
+package main
+
+import (
+	"context"
+	"database/sql"
+	"encoding/json"
+	"fmt"
+	"net"
+	"os"
+	"strings"
+
+	"github.com/canonical/microcluster/v2/cluster"
+	"github.com/canonical/microcluster/v2/state"
+)
+
+// foundEtcd sets up the first member. Its arguments say `new` for ever.
+func foundEtcd(ctx context.Context, s state.State) error {
+	pki, err := newSharedPKI()
+	if err != nil {
+		return err
+	}
+	text, err := json.Marshal(pki)
+	if err != nil {
+		return err
+	}
+	err = s.Database().Transaction(ctx, func(ctx context.Context, tx *sql.Tx) error {
+		_, err := tx.ExecContext(ctx, `INSERT INTO cluster_configs (key, value) VALUES ('pki', ?)`, string(text))
+		return err
+	})
+	if err != nil {
+		return fmt.Errorf("keep the certificates: %w", err)
+	}
+	if err := prepareEtcd(s, pki); err != nil {
+		return err
+	}
+	return writeServiceArgs("etcd", etcdArgs(s.Name(), s.Address().Hostname(), nil))
+}
+
+// joinEtcd makes this node a voting member.
+func joinEtcd(ctx context.Context, s state.State) error {
+	var pki sharedPKI
+	err := s.Database().Transaction(ctx, func(ctx context.Context, tx *sql.Tx) error {
+		var text string
+		if err := tx.QueryRowContext(ctx, `SELECT value FROM cluster_configs WHERE key = 'pki'`).Scan(&text); err != nil {
+			return err
+		}
+		return json.Unmarshal([]byte(text), &pki)
+	})
+	if err != nil {
+		return fmt.Errorf("read the certificates: %w", err)
+	}
+	if err := prepareEtcd(s, pki); err != nil {
+		return err
+	}
+	endpoints, err := etcdEndpoints(ctx, s, s.Name())
+	if err != nil {
+		return err
+	}
+	return runCommand(ctx, labEtcd, "join", endpoints, s.Name(), s.Address().Hostname())
+}
+
+// prepareEtcd writes this node's files. Like the original it then wants etcd's ports free on every address.
+func prepareEtcd(s state.State, pki sharedPKI) error {
+	if err := os.MkdirAll(etcdDir, 0o700); err != nil {
+		return err
+	}
+	if err := pki.write(pkiDir, s.Name(), s.Address().Hostname()); err != nil {
+		return err
+	}
+	for service, port := range map[string]string{"etcd": etcdClientPort, "etcd-peer": etcdPeerPort} {
+		listener, err := net.Listen("tcp", ":"+port)
+		if err != nil {
+			return fmt.Errorf("pre-init checks failed: port %s (needed by: %s) is already in use: %w", port, service, err)
+		}
+		listener.Close()
+	}
+	return writeServiceArgs("kube-apiserver", apiServerArgs(s.Address().Hostname()))
+}
+
+func removeFromEtcd(ctx context.Context, s state.State, name string) error {
+	endpoints, err := etcdEndpoints(ctx, s, name)
+	if err != nil {
+		return err
+	}
+	return runCommand(ctx, labEtcd, "remove", endpoints, name)
+}
+
+// etcdEndpoints are where k8sd expects etcd: at the addresses of its own members, but for the one that comes or goes.
+func etcdEndpoints(ctx context.Context, s state.State, except string) (string, error) {
+	var members []cluster.CoreClusterMember
+	err := s.Database().Transaction(ctx, func(ctx context.Context, tx *sql.Tx) (err error) {
+		members, err = cluster.GetCoreClusterMembers(ctx, tx)
+		return err
+	})
+	if err != nil {
+		return "", fmt.Errorf("read the table of members: %w", err)
+	}
+	var urls []string
+	for _, member := range members {
+		host, _, err := net.SplitHostPort(member.Address)
+		if err != nil {
+			return "", err
+		}
+		if member.Name != except {
+			urls = append(urls, httpsURL(host, etcdClientPort))
+		}
+	}
+	return strings.Join(urls, ","), nil
+}
