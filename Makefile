@@ -18,15 +18,18 @@ PROGRAMS := two-node-ha two-node-ha-generator two-node-ha-hook
 CARGO_HOME_DIR := $(or $(CARGO_HOME),$(HOME)/.cargo)
 RELEASE_FLAGS  := --remap-path-prefix=$(CARGO_HOME_DIR)=/cargo --remap-path-prefix=$(CURDIR)=/two-node-ha
 
+# For the targets that run the lab: DATASTORE=etcd or k8s-dqlite, API_SERVER=real or stand-in.
+LAB_SNAP := $(if $(DATASTORE),--datastore $(DATASTORE)) $(if $(API_SERVER),--api-server $(API_SERVER))
+
 .PHONY: build
 build: ## the three programs, optimised
 	RUSTFLAGS="$${RUSTFLAGS:-} $(RELEASE_FLAGS)" $(CARGO) build --release --locked $(PROGRAMS:%=-p %)
 
 .PHONY: demo
-demo: ## a failover of two real nodes from one TOML file, with a timeline
+demo: ## a failover of two real nodes from one TOML file, with a timeline (DATASTORE=etcd|k8s-dqlite)
 	tests/install-deps demo
 	$(MAKE) --no-print-directory deb
-	$(CARGO) run --quiet --locked -p two-node-ha-lab -- demo
+	$(CARGO) run --quiet --locked -p two-node-ha-lab -- demo $(LAB_SNAP)
 
 .PHONY: test
 test: ## everything that CI runs (STEPS="format clippy" for some of it)
@@ -57,13 +60,13 @@ bench: ## the generator, raft verify, a handler's start and fence-peer, each aga
 scenarios: ## every scenario of the lab in its full length: hours; before a release
 	tests/install-deps demo
 	$(MAKE) --no-print-directory deb
-	$(CARGO) run --quiet --locked -p two-node-ha-lab -- smoke --whole
+	$(CARGO) run --quiet --locked -p two-node-ha-lab -- smoke $(LAB_SNAP) --whole
 
 .PHONY: campaign
 campaign: ## random faults under writes (ROUNDS=150 SEED=1 FAULTS=a,b SUITE=bookworm ONLY=round); goes on where it was
 	tests/install-deps demo
 	$(MAKE) --no-print-directory deb
-	$(CARGO) run --quiet --locked -p two-node-ha-lab -- campaign $(if $(ROUNDS),--rounds $(ROUNDS)) \
+	$(CARGO) run --quiet --locked -p two-node-ha-lab -- campaign $(LAB_SNAP) $(if $(ROUNDS),--rounds $(ROUNDS)) \
 		$(if $(SEED),--seed $(SEED)) $(if $(FAULTS),--fault $(FAULTS)) $(if $(SUITE),--suite $(SUITE)) \
 		$(if $(ONLY),--only $(ONLY)) $(if $(MINUTES),--minutes $(MINUTES)) $(if $(SIZE),--size $(SIZE))
 
@@ -81,13 +84,13 @@ upgrades: ## a running cluster of each released version, upgraded to this one un
 soak: ## hours of service with a power cut each: nothing that the agent and its hooks need may grow (HOURS=8)
 	tests/install-deps demo
 	$(MAKE) --no-print-directory deb
-	$(CARGO) run --quiet --locked -p two-node-ha-lab -- soak $(if $(HOURS),--hours $(HOURS))
+	$(CARGO) run --quiet --locked -p two-node-ha-lab -- soak $(LAB_SNAP) $(if $(HOURS),--hours $(HOURS))
 
 .PHONY: bench-lab
 bench-lab: ## fence handlers against DRBD's own, a resync, takeovers (ORDER='takeover --size 1')
 	tests/install-deps demo
 	$(MAKE) --no-print-directory deb
-	$(CARGO) run --quiet --locked -p two-node-ha-lab -- bench $(ORDER)
+	$(CARGO) run --quiet --locked -p two-node-ha-lab -- bench $(LAB_SNAP) $(ORDER)
 
 .PHONY: lint format scripts clippy licences
 lint: format scripts man clippy licences ## format, scripts, man, clippy, licences

@@ -4,12 +4,13 @@ use crate::client::Lab;
 use crate::cluster::{NODES, Node};
 use crate::places::Places;
 use crate::scenario::Length;
+use crate::snap::{ApiServer, Datastore, Snap};
 use crate::supervisor::protocol::Event;
 use crate::{
     agent, artefacts, bench, campaign, control, demo, ending, form, host, image, interrupt, lanes,
     launch, logs, progress, released, scenario, shell, soak, supervisor, trouble, up,
 };
-use anyhow::{Context, Result};
+use anyhow::{Context, Result, ensure};
 use clap::{Args, Parser, Subcommand};
 use std::io::{Read as _, Write as _};
 use std::path::{Path, PathBuf};
@@ -17,7 +18,7 @@ use std::time::{Duration, Instant};
 
 /// Two real nodes of a two-node-ha cluster in User Mode Linux.
 ///
-/// Real systemd, udev, DRBD, Corosync, Pacemaker, OpenSSH and dqlite, with the project's package
+/// Real systemd, udev, DRBD, Corosync, Pacemaker, OpenSSH, etcd and dqlite, with the project's package
 /// installed. Needs root (it asks sudo) and x86-64, but neither KVM nor any network but the one to
 /// Debian's packages and Go's modules at the first run. Images are cached in $TWO_NODE_HA_LAB_CACHE,
 /// by default .lab/cache in the repository. `smoke` and `campaign` work on two labs
@@ -71,6 +72,7 @@ enum Command {
         follow: bool,
     },
     /// Bring up a lab, cut the power of the primary under a stream of writes, show what survived
+    #[command(mut_arg("datastore", |arg| arg.default_value(Datastore::OF_DEMO.name())))]
     Demo(UpArgs),
     /// Run the scenarios that CI runs, or those that are named
     Smoke(ScenarioArgs),
@@ -200,9 +202,15 @@ struct UpArgs {
     /// Debian of the nodes
     #[arg(long, value_enum, default_value_t, value_name = "NAME")]
     suite: image::Suite,
-    /// Memory of each node in MiB
-    #[arg(long, default_value_t = 768, value_name = "MIB")]
-    memory: u32,
+    /// The datastore of Kubernetes
+    #[arg(long, value_enum, default_value_t, value_name = "NAME")]
+    datastore: Datastore,
+    /// kube-apiserver and kubectl [default: real in the demo on etcd, else stand-in]
+    #[arg(long, value_enum, value_name = "KIND")]
+    api_server: Option<ApiServer>,
+    /// Memory of each node in MiB [default: 768, with a real API server 1536]
+    #[arg(long, value_name = "MIB")]
+    memory: Option<u32>,
 }
 
 #[derive(Args)]
@@ -274,10 +282,10 @@ pub fn main() -> Result<i32> {
         Command::Logs { node, follow } => {
             command_logs(&connect()?, node.as_deref(), follow).map(|()| 0)
         }
-        Command::Demo(args) => command_demo(&places, &args),
+        Command::Demo(args) => command_demo(&places, args),
         Command::Smoke(args) => command_scenarios(&places, &args),
         Command::Campaign { up: args, wish } if wish.is_a_question() => {
-            campaign::answer(&places, &wish, args.suite)
+            campaign::answer(&places, &wish, args.suite, args.datastore)
         }
         Command::Campaign { up: args, wish } => {
             let mut plan = plan(&places, &args)?;
@@ -371,8 +379,11 @@ fn serving(lab: &Lab) -> Result<()> {
         .inspect_err(|_| artefacts::collect(lab, "first-start"))
 }
 
-fn command_demo(places: &Places, args: &UpArgs) -> Result<i32> {
-    let lab = up::bring(places, &plan(places, args)?)?;
+fn command_demo(places: &Places, mut args: UpArgs) -> Result<i32> {
+    if args.datastore == Datastore::Etcd {
+        args.api_server.get_or_insert(ApiServer::Real);
+    }
+    let lab = up::bring(places, &plan(places, &args)?)?;
     serving(&lab)?;
     let outcome = demo::fail_over(&lab).inspect_err(|_| artefacts::collect(&lab, "demo"))?;
     let code = demo::report(&lab, &outcome)?;
@@ -387,8 +398,17 @@ fn command_scenarios(places: &Places, args: &ScenarioArgs) -> Result<i32> {
         true => Length::Whole,
         false => Length::Smoke,
     };
-    let scenarios = scenario::choose(&args.only, length)?;
-    if args.list {
+    let datastore = args.up.datastore;
+    let (scenarios, skipped): (Vec<_>, Vec<_>) = scenario::choose(&args.only, length)?
+        .into_iter()
+        .partition(|scenario| scenario.concerns(datastore));
+    for scenario in skipped {
+        eprintln!(
+            "{} is skipped: it does not concern {datastore}",
+            scenario.name
+        );
+    }
+    if args.list || scenarios.is_empty() {
         for scenario in scenarios {
             println!("{:<16} {}", scenario.name, scenario.proves);
         }
@@ -429,11 +449,36 @@ fn plan(places: &Places, args: &UpArgs) -> Result<up::Plan> {
     } else {
         Some(package(places, args)?)
     };
+    let snap = snap(places, args)?;
     Ok(up::Plan {
+        snap,
         suite: args.suite,
-        memory: args.memory,
+        memory: args.memory.unwrap_or(match snap.api_server {
+            ApiServer::StandIn => 768,
+            ApiServer::Real => 1536,
+        }),
         package,
-        room: form::Room::default(),
+        room: form::Room::usual(snap.datastore),
+    })
+}
+
+/// The snap that was asked for, with the stand-in if the real API server cannot be installed.
+fn snap(places: &Places, args: &UpArgs) -> Result<Snap> {
+    let datastore = args.datastore;
+    let mut api_server = args.api_server.unwrap_or_default();
+    if api_server == ApiServer::Real {
+        ensure!(
+            datastore == Datastore::Etcd,
+            "--api-server real needs --datastore etcd"
+        );
+        if let Err(why) = image::kubernetes(places) {
+            eprintln!("the nodes get the stand-in for kube-apiserver: {why:#}");
+            api_server = ApiServer::StandIn;
+        }
+    }
+    Ok(Snap {
+        datastore,
+        api_server,
     })
 }
 

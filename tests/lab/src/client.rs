@@ -2,6 +2,7 @@
 
 use crate::cluster::Node;
 use crate::places::Places;
+use crate::snap::{Datastore, Snap};
 use crate::supervisor::protocol::{Event, Input, Reply, Request, Spec, Status, receive, send};
 use crate::{ending, interrupt};
 use anyhow::{Context, Result, anyhow, bail};
@@ -15,6 +16,7 @@ use std::time::{Duration, Instant, SystemTime};
 /// A running instance.
 pub struct Lab {
     places: Places,
+    snap: Snap,
     /// Set while this process owns the instance. Closing the pipe ends the instance.
     lifeline: Option<ChildStdin>,
 }
@@ -52,6 +54,7 @@ impl Lab {
         interrupt::answer_for(places);
         let lab = Self {
             places: places.clone(),
+            snap: spec.snap,
             lifeline,
         };
         let mut said = String::new();
@@ -70,12 +73,17 @@ impl Lab {
 
     /// Connects to the running instance.
     pub fn connect(places: &Places) -> Result<Self> {
-        let lab = Self {
-            places: places.clone(),
-            lifeline: None,
-        };
         match UnixStream::connect(&places.socket) {
-            Ok(_) => Ok(lab),
+            Ok(_) => Ok(Self {
+                places: places.clone(),
+                // A lab whose directory is gone can still be ended.
+                snap: fs::read(places.instance.join("spec.json"))
+                    .ok()
+                    .and_then(|text| serde_json::from_slice::<Spec>(&text).ok())
+                    .map(|spec| spec.snap)
+                    .unwrap_or_default(),
+                lifeline: None,
+            }),
             Err(_) => bail!(
                 "no lab called {:?} is up; start it with `two-node-ha-lab up`",
                 places.name
@@ -93,6 +101,16 @@ impl Lab {
     #[must_use]
     pub const fn places(&self) -> &Places {
         &self.places
+    }
+
+    #[must_use]
+    pub const fn snap(&self) -> Snap {
+        self.snap
+    }
+
+    #[must_use]
+    pub const fn datastore(&self) -> Datastore {
+        self.snap.datastore
     }
 
     /// Lets the instance live on after this process.

@@ -5,6 +5,7 @@ use crate::client::Lab;
 use crate::cluster::Node;
 use crate::demo::http;
 use crate::scenario::{COMMAND, SETTLE};
+use crate::snap::Datastore;
 use crate::wait::{self, Seen};
 use crate::{net, progress};
 use anyhow::{Context, Result, bail, ensure};
@@ -44,6 +45,10 @@ impl Filler {
             self.written += count * size;
             Ok(())
         })?;
+        if lab.datastore() == Datastore::Etcd {
+            // Every value is in its database file, since nothing is compacted.
+            return Ok(());
+        }
         // lz4 cannot compress random letters, but compresses the rest of a page.
         let enough = wanted / 10 * 8;
         wait::until("a snapshot of it", LIMIT, || {

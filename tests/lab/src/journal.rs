@@ -2,6 +2,7 @@
 
 use crate::client::Lab;
 use crate::cluster::Node;
+use crate::snap::Datastore;
 use anyhow::{Context, Result};
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 use two_node_ha_timeline::FIELDS;
@@ -29,7 +30,9 @@ impl Said for Record {
     }
 
     fn datastore_started(&self) -> bool {
-        self.unit_is("Started", "snap.k8s.k8s-dqlite.service")
+        [Datastore::Etcd, Datastore::K8sDqlite]
+            .iter()
+            .any(|datastore| self.unit_is("Started", datastore.unit()))
     }
 
     fn unit_is(&self, what: &str, unit: &str) -> bool {
@@ -40,10 +43,12 @@ impl Said for Record {
 
     fn datastore_loaded(&self) -> bool {
         self.message.contains("started dqlite engine")
+            || self.message.contains("starting etcd server")
     }
 
     fn datastore_listens(&self) -> bool {
         self.message.contains("started k8s-dqlite server on")
+            || self.message.contains("serving client traffic securely")
     }
 }
 

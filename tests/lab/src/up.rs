@@ -4,6 +4,7 @@ use crate::client::Lab;
 use crate::cluster::{NODES, Node};
 use crate::image::{self, Parts};
 use crate::places::Places;
+use crate::snap::{ApiServer, Datastore, Snap};
 use crate::supervisor::protocol::Spec;
 use crate::supervisor::try_lock;
 use crate::wait::{self, Seen};
@@ -22,6 +23,8 @@ pub const BOOT_LIMIT: Duration = Duration::from_secs(240);
 pub struct Plan {
     /// Debian of both nodes.
     pub suite: image::Suite,
+    /// Their k8s snap.
+    pub snap: Snap,
     /// Memory of each node, in MiB.
     pub memory: u32,
     /// The project's package; none for bare nodes.
@@ -38,11 +41,11 @@ impl Plan {
         }
         // On the volume: two snapshots, the log behind them, the same again in the copy from before a takeover, and
         // room to spare.
-        let volume = form::Room::default().volume + 10 * mb;
+        let usual = form::Room::usual(self.snap.datastore);
         self.room = form::Room {
-            volume,
+            volume: usual.volume + 10 * mb,
             // Beside the volume itself: the spare directories of the databases, and the replaced ones.
-            beyond: 10 * mb + 12 * mb,
+            beyond: usual.beyond + 10 * mb + 12 * mb,
         };
         // dqlite keeps the database and the log behind the last snapshot in memory, and a snapshot while
         // it is written.
@@ -58,7 +61,7 @@ pub fn images(places: &Places, plan: &Plan) -> Result<(image::Kernel, PathBuf)> 
     // Side by side: the one is waiting for a mirror, the other compiles.
     let (kernel, base, standins) = std::thread::scope(|scope| {
         let standins = scope.spawn(|| {
-            let there = places.guest().join("standins/build.sh").is_file();
+            let there = places.guest().join("standins/compile.sh").is_file();
             there.then(|| image::standins(places)).transpose()
         });
         let made =
@@ -69,7 +72,11 @@ pub fn images(places: &Places, plan: &Plan) -> Result<(image::Kernel, PathBuf)> 
         let (kernel, base) = made?;
         anyhow::Ok((kernel, base, standins?))
     })?;
+    let etcd = (plan.snap.datastore == Datastore::Etcd).then(|| image::etcd(places));
+    let kubernetes = (plan.snap.api_server == ApiServer::Real).then(|| image::kubernetes(places));
     let parts = Parts {
+        etcd: etcd.transpose()?,
+        kubernetes: kubernetes.transpose()?,
         modules: places.modules.clone(),
         base,
         standins,
@@ -142,6 +149,7 @@ pub fn lay_out(
         preload: kernel.preload(),
         libraries: kernel.libraries(),
         memory: plan.memory,
+        snap: plan.snap,
         instance: places.name.clone(),
         dir: places.instance.clone(),
         socket: places.socket.clone(),

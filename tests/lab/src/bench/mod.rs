@@ -147,7 +147,8 @@ mod tests {
             suite: crate::image::Suite::default(),
             memory: 768,
             package: None,
-            room: Room::default(),
+            snap: crate::snap::Snap::default(),
+            room: Room::usual(crate::snap::Datastore::K8sDqlite),
         }
     }
 

@@ -241,7 +241,7 @@ fn reloading(records: &[Record], (from, to): (f64, f64)) -> f64 {
         .fold(0.0, |sum, ms| sum + ms / 1000.0)
 }
 
-/// When k8s-dqlite's unit was started, had loaded the database, and listened.
+/// When the datastore's unit was started, had loaded the database, and listened.
 struct Loading {
     started: f64,
     loaded: f64,
@@ -256,11 +256,11 @@ impl Loading {
 
 fn loading(records: &[Record], mounted: f64) -> Result<Loading> {
     let started = first(records, mounted, Record::datastore_started)
-        .context("k8s-dqlite was not started after the mount")?;
+        .context("the datastore was not started after the mount")?;
     let loaded = first(records, started, Record::datastore_loaded)
-        .context("k8s-dqlite has not said that its engine runs")?;
+        .context("the datastore has not said that its engine runs")?;
     let listens = first(records, loaded, Record::datastore_listens)
-        .context("k8s-dqlite has not said that it listens")?;
+        .context("the datastore has not said that it listens")?;
     Ok(Loading {
         started,
         loaded,

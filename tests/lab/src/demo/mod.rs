@@ -2,12 +2,14 @@
 //! every acknowledged one.
 
 pub mod http;
+mod kubectl;
 pub mod writer;
 
 use crate::agent;
 use crate::client::Lab;
 use crate::cluster::Node;
 use crate::journal::epoch;
+use crate::snap::Datastore;
 use anyhow::{Context as _, Result, bail, ensure};
 use serde_json::Value;
 use std::time::{Duration, Instant, SystemTime};
@@ -53,6 +55,7 @@ pub fn fail_over(lab: &Lab) -> Result<Outcome> {
     let prefix = format!("w{:x}", epoch(now) as u64);
     let writer = Writer::start(supervisor, &prefix);
     writer.wait_count(BEFORE, Duration::from_secs(180))?;
+    let before = kubectl::write(lab, voter, &format!("{prefix}-before"))?;
     let in_flight = in_flight(&writer)?;
     let cut = SystemTime::now();
     let dead = lab.cut(voter)?;
@@ -65,6 +68,8 @@ pub fn fail_over(lab: &Lab) -> Result<Outcome> {
     writer.wait_count(more, Duration::from_secs(120))?;
     let mut acks = writer.stop();
     acks.extend(watcher.stop());
+    acks.extend(before);
+    acks.extend(kubectl::write(lab, survivor, &format!("{prefix}-after"))?);
     let lost = writer::missing(supervisor, survivor, &acks)?;
     Ok(Outcome {
         survivor,
@@ -90,17 +95,26 @@ fn in_flight(writer: &Writer) -> Result<usize> {
 
 /// What `two-node-ha timeline` has to know of a takeover after a power cut. It knows it by other people's
 /// words, which they may change.
-const TOLD: [&str; 9] = [
+const TOLD: [&str; 6] = [
     "a membership without the peer",
     "the peer is fenced",
     "promoted",
     "the services that write the databases are stopped",
     "the volume is mounted",
-    "recover k8s-dqlite with this node as only voter",
-    "has read its database",
-    "takes requests",
     "the voter works",
 ];
+
+/// The same for each datastore.
+const fn told_of(datastore: Datastore) -> &'static [&'static str] {
+    match datastore {
+        Datastore::Etcd => &[],
+        Datastore::K8sDqlite => &[
+            "recover k8s-dqlite with this node as only voter",
+            "has read its database",
+            "takes requests",
+        ],
+    }
+}
 
 /// The takeover, as the survivor's `two-node-ha timeline` has it. Its last moment may come after the first
 /// write.
@@ -115,7 +129,11 @@ fn timeline(lab: &Lab, outcome: &Outcome) -> Result<Value> {
             let moments = last["moments"].as_array();
             !moments.is_some_and(|all| all.iter().any(|moment| moment["what"] == **what))
         };
-        let missing: Vec<&&str> = TOLD.iter().filter(untold).collect();
+        let missing: Vec<&&str> = TOLD
+            .iter()
+            .chain(told_of(lab.datastore()))
+            .filter(untold)
+            .collect();
         if last["works"] == true && missing.is_empty() {
             return Ok(last);
         }

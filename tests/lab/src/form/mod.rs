@@ -10,6 +10,7 @@ use crate::client::Lab;
 use crate::cluster::{NODES, Node};
 use crate::image::{self, Kernel};
 use crate::places::Places;
+use crate::snap::Datastore;
 use crate::{both, host, progress, up};
 use anyhow::{Context, Result, ensure};
 use serde::{Deserialize, Serialize};
@@ -20,6 +21,8 @@ use std::time::Duration;
 const STEP: Duration = Duration::from_secs(120);
 /// The whole of `two-node-ha init`, beside other labs.
 const INIT: Duration = Duration::from_secs(600);
+/// A bootstrap or a join, with the start of a real API server.
+const JOIN: Duration = Duration::from_secs(420);
 
 /// DRBD's volume, as the cluster's TOML file has it.
 const VOLUME: u32 = 192;
@@ -33,11 +36,20 @@ pub struct Room {
     pub beyond: u32,
 }
 
-impl Default for Room {
-    fn default() -> Self {
-        Self {
-            volume: VOLUME,
-            beyond: 0,
+impl Room {
+    /// Enough for a small datastore.
+    #[must_use]
+    pub const fn usual(datastore: Datastore) -> Self {
+        match datastore {
+            // etcd's log has up to seven pieces of 64 MB. The disk also holds copies of the volume.
+            Datastore::Etcd => Self {
+                volume: 640,
+                beyond: 2048,
+            },
+            Datastore::K8sDqlite => Self {
+                volume: VOLUME,
+                beyond: 0,
+            },
         }
     }
 }
@@ -97,7 +109,7 @@ fn with_volume(toml: &str, mib: u32) -> Result<String> {
 }
 
 /// Makes a disk that nothing has mounted yet larger by so many MiB, its file system with it.
-fn grow(disk: &Path, by: u32) -> Result<()> {
+pub fn grow(disk: &Path, by: u32) -> Result<()> {
     if by == 0 {
         return Ok(());
     }
@@ -164,15 +176,16 @@ pub fn kubernetes(lab: &Lab) -> Result<()> {
         lab.run(
             one,
             &["lab-cluster", "bootstrap", one.name(), &one.address()],
-            STEP,
+            JOIN,
         )?;
         let token = lab.run(one, &["lab-cluster", "join-token", two.name()], STEP)?;
         lab.run(
             two,
             &["lab-cluster", "join", token.trim(), &two.address()],
-            STEP,
+            JOIN,
         )?;
         lab.run(one, &["lab-cluster", "wait", "--members", "2"], STEP)?;
+        crate::etcd::wait_for_members(lab, &NODES)?;
         // The spare first, so that the voter has nobody to hand over to.
         lab.run(two, &["snap", "stop", "k8s"], STEP)?;
         lab.run(one, &["snap", "stop", "k8s"], STEP).map(drop)

@@ -6,11 +6,14 @@
 //! | preload | `host/preload`, preloaded into the kernel: what it cannot live with on some hosts, or at all | 1 s |
 //! | builder | trixie, or bookworm, with a Go compiler and libdqlite | a minute and a half |
 //! | stand-ins | their sources and the modules of `go.sum`, in a builder of trixie with a newer Go | a minute and a half |
+//! | etcd | the modules of `guest/etcd/go.sum`, in the same builder | a minute |
+//! | kubernetes | conda-forge's kube-apiserver and kubectl | half a minute |
 //! | real dqlite | `crates/dqlite`'s test program, in the builder of trixie or bookworm | half a minute |
 //! | base | trixie, or bookworm, with `guest/packages` | a minute or two |
 //! | system | base, stand-ins, guest files, the project's package, as an ext4 image | seconds |
 
 mod cache;
+mod kubernetes;
 mod system;
 
 use crate::host;
@@ -21,6 +24,7 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 
 pub use cache::{Recipe, entry as cache_entry};
+pub use kubernetes::kubernetes;
 pub use system::{Parts, system};
 
 /// Debian of the nodes.
@@ -174,32 +178,43 @@ pub fn base(places: &Places, suite: Suite) -> Result<PathBuf> {
 /// # Errors
 /// When the builder cannot be made or the compilation fails.
 pub fn standins(places: &Places) -> Result<PathBuf> {
-    let sources = standin_sources(places);
-    let packages = package_list(&sources.join("packages.build"))?;
-    let mut recipe = Recipe::new("standins", 3);
-    recipe.add_tree(&sources)?;
-    packages.iter().for_each(|p| recipe.add(p.as_bytes()));
-    cache::entry(
-        &places.cache,
+    go_programs(
+        places,
         "standins",
         "compiling the stand-ins of the k8s snap",
-        recipe,
-        |dir| {
-            let mut command = Command::new("sh");
-            command
-                .arg(sources.join("build.sh"))
-                .arg(builder(
-                    places,
-                    STANDINS_SUITE,
-                    &packages,
-                    Some(WITH_BACKPORTS),
-                )?)
-                .arg(dir)
-                .env("STANDINS_GOCACHE", go_cache(places, "go-build")?)
-                .env("STANDINS_GOMODCACHE", go_cache(places, "go-modules")?);
-            host::run_long(&command).map(drop)
-        },
     )
+}
+
+/// A directory with etcd, compiled from its published module.
+pub fn etcd(places: &Places) -> Result<PathBuf> {
+    go_programs(places, "etcd", "compiling etcd")
+}
+
+/// What `guest/NAME/compile.sh` makes.
+fn go_programs(places: &Places, name: &str, what: &str) -> Result<PathBuf> {
+    let sources = places.guest().join(name);
+    let script = places.guest().join("build-go.sh");
+    let packages = package_list(&places.guest().join("standins/packages.build"))?;
+    let mut recipe = Recipe::new(name, 3);
+    recipe.add_tree(&script)?;
+    recipe.add_tree(&sources)?;
+    packages.iter().for_each(|p| recipe.add(p.as_bytes()));
+    cache::entry(&places.cache, name, what, recipe, |dir| {
+        let mut command = Command::new("sh");
+        command
+            .arg(&script)
+            .arg(builder(
+                places,
+                STANDINS_SUITE,
+                &packages,
+                Some(WITH_BACKPORTS),
+            )?)
+            .arg(dir)
+            .arg(&sources)
+            .env("STANDINS_GOCACHE", go_cache(places, "go-build")?)
+            .env("STANDINS_GOMODCACHE", go_cache(places, "go-modules")?);
+        host::run_long(&command).map(drop)
+    })
 }
 
 /// The test program of `crates/dqlite`, compiled with the dqlite of a Debian suite: a directory
@@ -230,10 +245,6 @@ pub fn real_dqlite(places: &Places, suite: &str) -> Result<PathBuf> {
             host::run_long(&command).map(drop)
         },
     )
-}
-
-fn standin_sources(places: &Places) -> PathBuf {
-    places.guest().join("standins")
 }
 
 /// The tree to compile in.

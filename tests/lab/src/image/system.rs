@@ -18,6 +18,10 @@ pub struct Parts {
     pub base: PathBuf,
     /// Compiled stand-ins, where they are wanted.
     pub standins: Option<PathBuf>,
+    /// Compiled etcd, in place of k8s-dqlite.
+    pub etcd: Option<PathBuf>,
+    /// The real kube-apiserver and kubectl, in place of their stand-ins.
+    pub kubernetes: Option<PathBuf>,
     /// The project's package, where it is wanted.
     pub package: Option<PathBuf>,
 }
@@ -35,6 +39,9 @@ pub fn system(places: &Places, parts: &Parts) -> Result<PathBuf> {
     let mut recipe = Recipe::new("system", 1);
     // Entries of the cache are named by their digests: their paths stand for their contents.
     for layer in [&parts.kernel.program(), &parts.base] {
+        recipe.add(layer.as_os_str().as_encoded_bytes());
+    }
+    for layer in parts.etcd.iter().chain(&parts.kubernetes) {
         recipe.add(layer.as_os_str().as_encoded_bytes());
     }
     recipe.add_tree(&root)?;
@@ -79,7 +86,7 @@ if [ -n "$others" ]; then
 fi
 cp -a "$root/." "$dir/tree/"
 chown -R 0:0 "$dir/tree/etc/systemd/system"
-if [ -n "$standins" ]; then sh "$install" "$standins" "$dir/tree"; fi
+if [ -n "$standins" ]; then sh "$install" "$standins" "$dir/tree" "$etcd" "$kubernetes"; fi
 mount -t proc proc "$dir/tree/proc"
 cp "$setup" "$dir/tree/setup.sh"
 if [ -n "$package" ]; then cp "$package" "$dir/tree/package.deb"; fi
@@ -102,6 +109,8 @@ rm -rf "$dir/upper" "$dir/work" "$dir/tree"
         .env("root", root)
         .env("setup", setup)
         .env("standins", parts.standins.as_ref().unwrap_or(&empty))
+        .env("etcd", parts.etcd.as_ref().unwrap_or(&empty))
+        .env("kubernetes", parts.kubernetes.as_ref().unwrap_or(&empty))
         .env("install", places.guest().join("standins/install.sh"))
         .env("package", parts.package.as_ref().unwrap_or(&empty))
         .env("disk", DISK.to_string());

@@ -141,6 +141,6 @@ fn upgrade(lab: &Lab, package: &[u8]) -> Result<()> {
 
 /// The process of the datastore.
 fn database(lab: &Lab, node: Node) -> Result<String> {
-    let show = ["systemctl", "show", "-P", "MainPID", "snap.k8s.k8s-dqlite"];
+    let show = ["systemctl", "show", "-P", "MainPID", lab.datastore().unit()];
     lab.run(node, &show, STEP)
 }

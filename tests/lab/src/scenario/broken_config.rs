@@ -59,11 +59,7 @@ fn run(stage: &mut Stage) -> Result<()> {
         "no line and caret from the command:\n{shown}"
     );
     lab.sh(node, "snap start k8s 2>&1 || true", COMMAND)?;
-    let running = lab.sh(
-        node,
-        "pgrep -a k8s-dqlite || true; pgrep -a k8sd || true",
-        COMMAND,
-    )?;
+    let running = super::service::running_databases(lab, node)?;
     ensure!(
         running.trim().is_empty(),
         "a datastore runs under a broken configuration:\n{running}"

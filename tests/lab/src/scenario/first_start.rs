@@ -13,15 +13,13 @@ pub const SCENARIO: Scenario = Scenario {
     run,
 };
 
-const STATES: [&str; 2] = [
-    "/var/snap/k8s/common/var/lib/k8s-dqlite",
-    "/var/snap/k8s/common/var/lib/k8sd/state",
-];
+const K8SD: &str = "/var/snap/k8s/common/var/lib/k8sd/state";
 
 fn run(stage: &mut Stage) -> Result<()> {
     let lab = &stage.lab;
+    let states = [lab.datastore().state_directory(), K8SD];
     for node in NODES {
-        let kinds = lab.sh(node, &format!("stat -c %F {}", STATES.join(" ")), COMMAND)?;
+        let kinds = lab.sh(node, &format!("stat -c %F {}", states.join(" ")), COMMAND)?;
         ensure!(
             kinds == "directory\ndirectory\n",
             "{node} has started before: {kinds}"
@@ -41,7 +39,7 @@ fn run(stage: &mut Stage) -> Result<()> {
         (voter, "/mnt/drbd0/"),
         (voter.peer(), "/var/lib/two-node-ha/spare/"),
     ] {
-        for state in STATES {
+        for state in states {
             let target = lab.sh(node, &format!("readlink {state}"), COMMAND)?;
             ensure!(
                 target.starts_with(expected),

@@ -94,7 +94,7 @@ fn cut_at_once(stage: &mut Stage) -> Result<()> {
 
 /// Sends a plain kill and waits for the process to end. The spare then has the role.
 fn handed_over(lab: &Lab, voter: Node) -> Result<()> {
-    let pid = service::pid(lab, voter, service::DATASTORE)?;
+    let pid = service::pid(lab, voter, lab.datastore().unit())?;
     lab.sh(
         voter,
         &format!("kill {pid}; n=0; while [ -e /proc/{pid} ]; do n=$((n + 1)); [ $n -lt 600 ]; sleep 0.05; done"),

@@ -22,6 +22,7 @@ mod fencing;
 mod fencing_fails;
 mod first_start;
 mod forgiven;
+mod forwarder_killed;
 mod full_disk;
 mod full_spare;
 mod handler_hangs;
@@ -76,8 +77,9 @@ use crate::cluster::{NODES, Node};
 use crate::demo::writer::{Ack, missing};
 use crate::lanes::Task;
 use crate::places::Places;
+use crate::snap::Datastore;
 use crate::supervisor::protocol::Status;
-use crate::{form, members, up};
+use crate::{etcd, form, members, up};
 use anyhow::{Context as _, Result, bail, ensure};
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -98,6 +100,14 @@ pub struct Scenario {
 }
 
 impl Scenario {
+    /// Whether it can be run on this datastore.
+    #[must_use]
+    pub fn concerns(&self, datastore: Datastore) -> bool {
+        ONLY_ON
+            .iter()
+            .all(|(name, only)| *name != self.name || *only == datastore)
+    }
+
     /// For a lane.
     #[must_use]
     pub fn task(&self) -> Task {
@@ -131,7 +141,7 @@ impl Length {
 
 /// All of them, in the order in which they are taken: what the product is for comes first, and long
 /// ones before short ones, so that all lanes end at about the same time.
-pub static SCENARIOS: [Scenario; 55] = [
+pub static SCENARIOS: [Scenario; 56] = [
     first_start::SCENARIO,
     power_cut::SCENARIO,
     silent_agent::SCENARIO,
@@ -161,6 +171,7 @@ pub static SCENARIOS: [Scenario; 55] = [
     copies_differ::SCENARIO,
     slow_and_full::SCENARIO,
     services_gated::SCENARIO,
+    forwarder_killed::SCENARIO,
     applied::SCENARIO,
     maintained::SCENARIO,
     upgraded::SCENARIO,
@@ -203,6 +214,15 @@ const TOO_LONG_FOR_CI: [&str; 10] = [
     silent_agent::SCENARIO.name,
     full_disk::SCENARIO.name,
     full_spare::SCENARIO.name,
+];
+
+/// Scenarios about something that only one datastore has. They are skipped on the other.
+const ONLY_ON: [(&str, Datastore); 5] = [
+    (handover::SCENARIO.name, Datastore::K8sDqlite),
+    (damaged_log::SCENARIO.name, Datastore::K8sDqlite),
+    (left_behind::SCENARIO.name, Datastore::K8sDqlite),
+    (dead_watches::SCENARIO.name, Datastore::K8sDqlite),
+    (forwarder_killed::SCENARIO.name, Datastore::Etcd),
 ];
 
 /// After which nothing can be compared, or was before by the scenario itself. After every other one DRBD
@@ -357,7 +377,10 @@ pub fn play(scenario: &Scenario, stage: &mut Stage) -> Result<()> {
     if COMPARES_NOTHING.contains(&scenario.name) {
         return Ok(());
     }
-    copies_are_the_same(&stage.lab).context("after the scenario itself")
+    let lab = &stage.lab;
+    copies_are_the_same(lab)
+        .and_then(|()| etcd::wait_for_members(lab, &[agent::voter(lab, SETTLE)?]))
+        .context("after the scenario itself")
 }
 
 /// The one with this name.

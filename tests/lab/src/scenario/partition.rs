@@ -46,11 +46,7 @@ fn run(stage: &mut Stage) -> Result<()> {
         state.state,
         state.reasons.join("; ")
     );
-    let running = lab.sh(
-        loser,
-        "pgrep -a k8s-dqlite || true; pgrep -a k8sd || true",
-        COMMAND,
-    )?;
+    let running = super::service::running_databases(lab, loser)?;
     ensure!(
         running.trim().is_empty(),
         "a datastore runs on the isolated {loser}:\n{running}"

@@ -3,21 +3,27 @@
 use super::{COMMAND, SETTLE};
 use crate::client::Lab;
 use crate::cluster::Node;
+use crate::snap::Datastore;
 use crate::wait::{Seen, until};
 use anyhow::{Result, ensure};
 
 /// The mark of the agent's rules in `ip rule show`.
 const MARK: &str = "proto 147";
 
-/// The ports of k8sd and of k8s-dqlite.
-const PORTS: [u16; 2] = [6400, 9000];
+/// The ports of the dqlite databases.
+const fn ports(datastore: Datastore) -> &'static [u16] {
+    match datastore {
+        Datastore::Etcd => &[6400],
+        Datastore::K8sDqlite => &[6400, 9000],
+    }
+}
 
 /// Waits until the node refuses its own connections to the other's databases, and checks that a connection fails
 /// without waiting.
 pub fn refused(lab: &Lab, node: Node) -> Result<()> {
-    rules(lab, node, PORTS.len())?;
+    rules(lab, node, ports(lab.datastore()).len())?;
     let address = node.peer().address();
-    for port in PORTS {
+    for port in ports(lab.datastore()) {
         let dial =
             format!("timeout 2 bash -c ': </dev/tcp/{address}/{port}' 2>&1 || echo \"exit $?\"");
         let said = lab.sh(node, &dial, COMMAND)?;

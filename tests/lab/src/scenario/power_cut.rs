@@ -1,7 +1,7 @@
 //! The primary dies under a stream of writes.
 
 use super::{Scenario, Stage};
-use crate::demo;
+use crate::{demo, etcd};
 use anyhow::{Result, ensure};
 
 pub const SCENARIO: Scenario = Scenario {
@@ -29,6 +29,7 @@ fn run(stage: &mut Stage) -> Result<()> {
         fenced.as_deref() == Some(outcome.survivor.peer().name()),
         "the survivor went on without fencing its peer: {fenced:?}"
     );
+    etcd::wait_for_members(&stage.lab, &[outcome.survivor])?;
     stage.acks.extend(outcome.acks);
     // Leave a healthy cluster behind. The next scenario checks how the node returns.
     super::return_as_spare::switch_on(&stage.lab, outcome.survivor.peer())?;

@@ -4,7 +4,7 @@ use super::{COMMAND, SETTLE, Scenario, Stage, switch_on};
 use crate::client::Lab;
 use crate::cluster::{NODES, Node};
 use crate::demo::writer::Writer;
-use crate::{agent, ending, progress};
+use crate::{agent, ending, etcd, progress};
 use anyhow::{Result, ensure};
 use std::time::SystemTime;
 
@@ -30,6 +30,7 @@ fn run(stage: &mut Stage) -> Result<()> {
     remove(lab, spare)?;
     writer.wait_after(SystemTime::now(), SETTLE)?;
     remove(lab, voter)?;
+    etcd::wait_for_members(lab, &NODES)?;
     writer.wait_after(SystemTime::now(), SETTLE)?;
 
     // The snap alone brings Kubernetes up again.

@@ -61,7 +61,9 @@ fn run(stage: &mut Stage) -> Result<()> {
 fn new_machine(stage: &Stage, node: Node) -> Result<()> {
     let places = stage.lab.places();
     let (_, system) = up::images(places, &stage.plan)?;
-    up::copy_disk(&system, &places.node(node.name()).join("disk.img"))?;
+    let disk = places.node(node.name()).join("disk.img");
+    up::copy_disk(&system, &disk)?;
+    form::grow(&disk, stage.plan.room.beyond)?;
     up::boot(&stage.lab, &[node])
 }
 

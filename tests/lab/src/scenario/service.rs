@@ -5,8 +5,6 @@ use crate::client::Lab;
 use crate::cluster::Node;
 use anyhow::{Context, Result, ensure};
 
-pub const DATASTORE: &str = "snap.k8s.k8s-dqlite.service";
-
 pub const AGENT: &str = "two-node-ha-k8s.service";
 
 /// The unit's main PID. Fails when the unit does not run.
@@ -43,4 +41,13 @@ pub fn voters(lab: &Lab, node: Node, dir: &str) -> Result<Vec<String>> {
         .filter(|member| member["role"] == "voter")
         .filter_map(|member| member["address"].as_str().map(str::to_owned))
         .collect())
+}
+
+/// The processes of both databases on the node, one a line.
+pub fn running_databases(lab: &Lab, node: Node) -> Result<String> {
+    lab.sh(
+        node,
+        &format!("pgrep -ax '{}|k8sd' || true", lab.datastore()),
+        COMMAND,
+    )
 }

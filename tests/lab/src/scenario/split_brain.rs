@@ -182,11 +182,14 @@ fn in_the_copy(lab: &Lab, node: Node, acks: &[Ack]) -> Result<()> {
     // into its log as they are.
     let found = lab.sh(
         node,
-        "mkdir -p /run/copy; for image in /opt/.two-node-ha-copies/*.img; do \
+        &format!(
+            "mkdir -p /run/copy; for image in /opt/.two-node-ha-copies/*.img; do \
            two-node-ha copies mount \"$(basename \"$image\" .img)\" /run/copy >&2 || exit; \
-           { grep -ahoE 'apart-[0-9]{6}' -r /run/copy/k8s-dqlite || true; }; \
+           {{ grep -ahoE 'apart-[0-9]{{6}}' -r /run/copy/{} || true; }}; \
            umount /run/copy || exit; \
          done",
+            lab.datastore()
+        ),
         Duration::from_secs(120),
     )?;
     let found: HashSet<&str> = found.lines().collect();

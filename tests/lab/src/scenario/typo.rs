@@ -3,7 +3,7 @@
 use super::{COMMAND, SETTLE, Scenario, Stage, broken_config, return_as_spare, service};
 use crate::agent::{self, Status};
 use crate::client::Lab;
-use crate::cluster::{NODES, Node};
+use crate::cluster::Node;
 use crate::demo::writer::Writer;
 use crate::up;
 use anyhow::{Context, Result, ensure};
@@ -53,10 +53,10 @@ fn run(stage: &mut Stage) -> Result<()> {
 /// Breaks the file on the running voter.
 fn broken(lab: &Lab, voter: Node, whole: &str, writer: &Writer) -> Result<()> {
     let processes = |lab: &Lab| -> Result<Vec<String>> {
-        NODES
-            .into_iter()
-            .map(|node| service::pid(lab, node, service::DATASTORE))
-            .collect()
+        Ok(vec![
+            service::pid(lab, voter, lab.datastore().unit())?,
+            service::pid(lab, voter.peer(), lab.datastore().unit_on_spare())?,
+        ])
     };
     let running = processes(lab)?;
     lab.write(

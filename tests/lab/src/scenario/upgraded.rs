@@ -115,9 +115,12 @@ struct Processes {
 }
 
 fn processes(lab: &Lab, node: Node) -> Result<Processes> {
-    let units = "for unit in two-node-ha-k8s two-node-ha-k8s-failover snap.k8s.k8s-dqlite snap.k8s.k8sd \
-                 snap.k8s.kube-apiserver; do systemctl show -P MainPID $unit; done";
-    let said = lab.sh(node, units, COMMAND)?;
+    let units = format!(
+        "for unit in two-node-ha-k8s two-node-ha-k8s-failover {} snap.k8s.k8sd \
+                 snap.k8s.kube-apiserver; do systemctl show -P MainPID $unit; done",
+        lab.datastore().unit()
+    );
+    let said = lab.sh(node, &units, COMMAND)?;
     let mut all = said.lines().map(str::to_owned);
     let agent = all.next().context("systemd names no process")?;
     Ok(Processes {

@@ -1,4 +1,4 @@
-//! The voter's k8s-dqlite is there, holds its sockets, and does nothing any more.
+//! The voter's datastore is there, holds its sockets, and does nothing any more.
 
 use super::{SETTLE, Scenario, Stage, service};
 use crate::agent;
@@ -9,7 +9,7 @@ use std::time::{Duration, SystemTime};
 
 pub const SCENARIO: Scenario = Scenario {
     name: "wedged",
-    proves: "a voter's k8s-dqlite that is stopped and not dead is found by its reads; the voter serves again, and nothing is lost",
+    proves: "a voter's datastore that is stopped and not dead is found by its reads; the voter serves again, and nothing is lost",
     run,
 };
 
@@ -22,7 +22,7 @@ fn run(stage: &mut Stage) -> Result<()> {
     let before = lab.status()?;
     let writer = Writer::start(before.supervisor, "wedged");
     writer.wait_count(20, Duration::from_secs(120))?;
-    service::signal(lab, voter, service::DATASTORE, "STOP")?;
+    service::signal(lab, voter, lab.datastore().unit(), "STOP")?;
     let stopped = SystemTime::now();
     let first = writer.wait_after(stopped, BOUND);
     stage.acks.extend(writer.stop());
@@ -31,7 +31,7 @@ fn run(stage: &mut Stage) -> Result<()> {
         Ok(first) => first,
         Err(error) => {
             // Keep the lab usable for the next scenario.
-            let _ = service::signal(lab, voter, service::DATASTORE, "CONT");
+            let _ = service::signal(lab, voter, lab.datastore().unit(), "CONT");
             return Err(error);
         }
     };

@@ -4,13 +4,18 @@
 use super::{COMMAND, SETTLE};
 use crate::client::Lab;
 use crate::cluster::Node;
+use crate::snap::Datastore;
 use crate::wait::{self, Seen};
 use anyhow::{Context as _, Result, ensure};
 use sha2::{Digest as _, Sha256};
 
-/// Prints the failure domains that k8sd reads in both databases' directories.
-const DOMAINS: &str = "cd /var/snap/k8s/common/var/lib
-    for dir in k8s-dqlite k8sd/state/database; do cat $dir/failure-domain; echo; done";
+/// The directories in which k8sd reads a failure domain. etcd has none.
+const fn directories(datastore: Datastore) -> &'static [&'static str] {
+    match datastore {
+        Datastore::Etcd => &["k8sd/state/database"],
+        Datastore::K8sDqlite => &["k8s-dqlite", "k8sd/state/database"],
+    }
+}
 
 /// Prints the log of the running k8sd.
 const SAID: &str = "journalctl -o cat _PID=$(systemctl show -P MainPID snap.k8s.k8sd)";
@@ -39,11 +44,14 @@ pub fn kept(lab: &Lab, node: Node) -> Result<()> {
         "k8sd on {node} has started databases again for their zone: {updated}"
     );
     let own = domain(node)?.to_string();
-    let found = lab.sh(node, DOMAINS, COMMAND)?;
-    ensure!(
-        found.lines().eq([&own, &own]),
-        "the failure domain of {node} is {own}, and its databases have {found}"
-    );
+    for dir in directories(lab.datastore()) {
+        let path = format!("/var/snap/k8s/common/var/lib/{dir}/failure-domain");
+        let found = lab.run(node, &["cat", &path], COMMAND)?;
+        ensure!(
+            found == own,
+            "the failure domain of {node} is {own}, and {dir} has {found}"
+        );
+    }
     Ok(())
 }
 

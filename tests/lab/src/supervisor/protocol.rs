@@ -17,6 +17,8 @@ pub struct Spec {
     pub libraries: PathBuf,
     /// Memory of each node, in MiB.
     pub memory: u32,
+    /// The nodes' snap, for whoever connects later.
+    pub snap: crate::snap::Snap,
     /// Name of the instance.
     pub instance: String,
     /// The instance's directory.

@@ -3,6 +3,8 @@
 use super::super::scene::Scene;
 use super::Fault;
 use crate::cluster::Node;
+use crate::etcd::FORWARDER;
+use crate::snap::Datastore;
 use anyhow::Result;
 
 /// The targets of signals: a name, and the command that finds the process.
@@ -11,10 +13,7 @@ const VICTIMS: [(&str, &str); 13] = [
         "the agent",
         "systemctl show -P MainPID two-node-ha-k8s.service",
     ),
-    (
-        "the datastore",
-        "systemctl show -P MainPID snap.k8s.k8s-dqlite.service",
-    ),
+    ("the datastore", "systemctl show -P MainPID $datastore"),
     ("k8sd", "systemctl show -P MainPID snap.k8s.k8sd.service"),
     (
         "kube-apiserver",
@@ -39,7 +38,7 @@ pub const PAUSED: Fault = Fault {
         let (node, what, find) = victim(scene);
         scene.say(format!("{what} on {node} stands still"));
         // The PID excludes any process that is started meanwhile.
-        let pid = scene.ask(node, find);
+        let pid = scene.ask(node, &find);
         signal(scene, node, "STOP", &pid)?;
         scene.pause(0.5, 60.0);
         signal(scene, node, "CONT", &pid)?;
@@ -70,16 +69,22 @@ pub const DBUS: Fault = Fault {
     },
 };
 
-fn victim(scene: &mut Scene) -> (Node, &'static str, &'static str) {
+fn victim(scene: &mut Scene) -> (Node, &'static str, String) {
     let node = scene.any();
-    let (what, find) = VICTIMS[scene.dice.usize(..VICTIMS.len())];
-    (node, what, find)
+    let datastore = scene.lab.datastore();
+    let forwarder = format!("systemctl show -P MainPID {FORWARDER}");
+    let mut victims = VICTIMS.to_vec();
+    if datastore == Datastore::Etcd {
+        victims.push(("the forwarder", &forwarder));
+    }
+    let (what, find) = victims[scene.dice.usize(..victims.len())];
+    (node, what, find.replace("$datastore", datastore.unit()))
 }
 
 fn struck(scene: &mut Scene, name: &str) -> Result<()> {
     let (node, what, find) = victim(scene);
     scene.say(format!("SIG{name} to {what} on {node}"));
-    let pid = scene.ask(node, find);
+    let pid = scene.ask(node, &find);
     signal(scene, node, name, &pid)
 }
 
