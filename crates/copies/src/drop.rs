@@ -17,7 +17,11 @@ impl Copies {
         match self.get(name) {
             Ok(copy) => self.remove(&copy, lvm::DEADLINE),
             Err(Error::Damaged { .. }) => {
-                // The record is damaged, so only the file names are known.
+                // An inactive snapshot has no device, but still takes space. For one that is really gone, this fails.
+                let record = read_record(&self.record_path(name)).ok();
+                if let Some(snapshot) = record.and_then(|record| record.snapshot) {
+                    let _ = self.remove_snapshot(name, &snapshot, lvm::DEADLINE);
+                }
                 for path in [self.record_path(name), self.image_path(name)] {
                     disk::remove_file_if_there(&path).map_err(io_error("remove", &path))?;
                 }

@@ -176,7 +176,7 @@ impl Copies {
         }
         let failed = |error| MethodError::Failed(Refused::Failed(error));
         let runner = &*self.runner;
-        let question = lvm::volume_query(&self.backing, limits.of_program(Share::Quarter));
+        let question = lvm::volume_query(source.rdev, limits.of_program(Share::Quarter));
         let answer = lvm::run(runner, &question);
         let volume = lvm::parse(&answer.map_err(failed)?).ok_or(MethodError::Unsupported)?;
         let needed = lvm::needed(&volume);

@@ -131,6 +131,20 @@ fn a_snapshot_without_a_record_is_removed_by_the_next_call() {
 }
 
 #[test]
+fn an_inactive_snapshot_is_dropped_with_its_record() {
+    let Some((node, _device)) = node(1 << 40, false) else {
+        return;
+    };
+    let copy = make(&node);
+    // A link to nothing: the device is missing, and the scripted lvremove has something to remove.
+    fs::remove_file(&copy.path).unwrap();
+    std::os::unix::fs::symlink("inactive", &copy.path).unwrap();
+    node.copies.drop_copy(&copy.name).unwrap();
+    assert!(!copy.path.is_symlink());
+    assert_eq!(node.copies.list().unwrap().damaged, []);
+}
+
+#[test]
 fn where_a_snapshot_fails_or_has_no_room_the_data_is_copied() {
     for (free, fails) in [(1 << 40, true), (0, false)] {
         let Some((node, _device)) = node(free, fails) else {
