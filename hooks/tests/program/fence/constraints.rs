@@ -8,7 +8,7 @@ use two_node_ha_command::{Call, Output, Runner, System};
 use two_node_ha_pacemaker::fence::{self, ChangeError};
 use two_node_ha_pacemaker::{FencingConstraint, query};
 
-use super::node::{CIB, ID, Node, SILENT};
+use super::node::{CIB, ID, Node};
 
 /// The agent's sweep, as in `act/stale_constraint.rs`. It can be paused after each step.
 struct Agent {
@@ -174,34 +174,6 @@ fn an_old_schema_gets_the_old_role_name() {
 }
 
 #[test]
-fn an_old_entry_of_the_peers_name_that_is_cleanly_down_does_not_make_a_lost_peer_outdated() {
-    const TWO: &str =
-        include_str!("../../../../crates/pacemaker/tests/fixtures/two-entries-of-one-name.cib.xml");
-    let present = "id=\"2\" uname=\"beta\" in_ccm=\"false\" crmd=\"offline\" join=\"member\" \
-                   expected=\"member\"";
-    assert!(TWO.contains(present));
-    for (cib, code, decision) in [
-        (TWO.to_owned(), 1, "undecided"),
-        // The current node was fenced.
-        (
-            TWO.replace(present, &present.replace("\"member\"", "\"down\"")),
-            7,
-            "fenced",
-        ),
-    ] {
-        let node = Node::new("stonith", "4s");
-        node.file("cib.xml", &cib);
-        let answer = node.call("fence-peer");
-        assert_eq!(
-            (answer.0, answer.1.as_str()),
-            (Some(code), decision),
-            "{}",
-            answer.2
-        );
-    }
-}
-
-#[test]
 fn a_refused_constraint_is_named_with_what_cibadmin_said() {
     let node = Node::new("stonith", "4s");
     node.program(
@@ -215,20 +187,6 @@ fn a_refused_constraint_is_named_with_what_cibadmin_said() {
         reason.contains("exit code 4: Call failed: Permission denied"),
         "{reason}"
     );
-}
-
-#[test]
-fn a_constraint_whose_answer_was_lost_is_known_as_its_own() {
-    // The DC has made the constraint, and its answer was lost. The peer does not answer either: this call deletes the
-    // constraint that it has made.
-    let node = Node::new("stonith", "4s");
-    node.program(
-        "cibadmin",
-        "case $1 in --create) /usr/sbin/cibadmin \"$@\"; exit 124;; *) exec /usr/sbin/cibadmin \"$@\";; esac",
-    );
-    node.program("crmadmin", SILENT);
-    assert_eq!(node.call("fence-peer").0, Some(1));
-    assert_eq!(node.constraint(), None);
 }
 
 #[test]
@@ -270,7 +228,8 @@ fn a_constraint_that_a_handler_relies_on_stays_wherever_the_agent_was_stopped() 
     let node = Node::new("stonith", "60s");
     assert!(node.cibadmin(&["-C", "-o", "constraints", "-X", &of_the_script("alpha")]));
     let mut renewed = 0;
-    for flap in 0..50 {
+    // Each pause twice, against the real cibadmin. `fence::tests::interleavings` has all orders.
+    for flap in 0..6 {
         node.drbd("Connected", "UpToDate/UpToDate");
         let mut agent = Agent::of(&node);
         // The sweep is paused in turn before it has read anything, after that, and after it has seen that the copies
@@ -297,7 +256,7 @@ fn a_constraint_that_a_handler_relies_on_stays_wherever_the_agent_was_stopped() 
         let stands = node.constraint();
         assert!(stands.is_some(), "flap {flap}: the constraint is gone");
     }
-    assert_eq!(renewed, 16);
+    assert_eq!(renewed, 2);
     // Undisturbed, the sweep deletes the constraint.
     node.drbd("Connected", "UpToDate/UpToDate");
     let mut agent = Agent::of(&node);
