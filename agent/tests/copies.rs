@@ -75,7 +75,7 @@ fn a_copy_is_made_listed_put_back_and_dropped() {
 
     fs::write(node.backing(), vec![b'b'; 1 << 20]).unwrap();
     let told = node.refused(&["restore", &name]);
-    assert!(told.contains("With --yes"), "{told}");
+    assert!(told.contains("Add --yes"), "{told}");
     assert_eq!(fs::read(node.backing()).unwrap()[0], b'b');
 
     let next = node.good(&["restore", &name, "--yes"]);

@@ -140,7 +140,7 @@ mod tests {
         std::fs::create_dir(paths.accepted()).unwrap();
         let said = ConfigSource::of(&chosen).accept(&paths).unwrap();
         assert!(
-            said.contains("cannot be saved") && said.ends_with(". another name"),
+            said.contains("cannot be kept") && said.ends_with(". another name"),
             "{said}"
         );
     }

@@ -246,7 +246,7 @@ fn a_step_of_a_resolution_is_a_job_between_two_others_and_answered_when_it_is_do
     let doing = bench.shared.status().unwrap().doing;
     assert_eq!(
         doing.as_deref(),
-        Some("note on haone that the data of hatwo is given up")
+        Some("record on haone that the data of hatwo is discarded")
     );
     answer.try_recv().unwrap_err();
     bench.finishes(JobResult::Executed(Ok(Outcome::Done)));

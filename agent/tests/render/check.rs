@@ -153,7 +153,8 @@ fn a_node_that_was_set_up_without_a_secret_for_drbd_is_told_so_and_no_other_mach
         let command = command.env("TWO_NODE_HA_ROOT", dir.path());
         let out = command.env_remove("TWO_NODE_HA_NODE").output().unwrap();
         assert_eq!(out.status.code(), Some(0), "{}", text(&out.stderr));
-        let warned = text(&out.stderr).contains("DRBD has no secret: whoever reaches port 7788");
+        let warned =
+            text(&out.stderr).contains("DRBD has no secret: any host that reaches port 7788");
         assert_eq!(
             warned,
             text(&out.stderr).contains("two-node-ha init, on one")

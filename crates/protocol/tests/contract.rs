@@ -165,7 +165,7 @@ fn a_command_of_a_newer_version_is_told_so_and_one_of_today_need_not_say_its_own
     let line = format!(r#"{{"request":"swap-roles","version":{newer},"nodes":[]}}"#);
     let why = control::Request::read(&line).unwrap_err();
     assert!(
-        why.contains(&format!("speaks version {newer}"))
+        why.contains(&format!("uses protocol version {newer}"))
             && why.contains("systemctl restart two-node-ha-k8s"),
         "{why}"
     );

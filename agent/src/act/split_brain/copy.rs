@@ -129,7 +129,7 @@ mod tests {
         let interrupt = Interrupt::default();
         interrupt.set(true);
         let why = here.copy(&interrupt, &mut |_| {}).unwrap_err();
-        assert!(why.contains("given up"), "{why}");
+        assert!(why.contains("cancelled"), "{why}");
         assert!(kept(&here).list().unwrap().copies.is_empty());
     }
 }

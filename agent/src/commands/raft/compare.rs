@@ -83,7 +83,7 @@ fn text(a: &str, b: &str, comparison: &Comparison) -> String {
         },
     );
     if let Some(divergence) = &comparison.divergence {
-        line("parted", parted(divergence));
+        line("diverged", parted(divergence));
     }
     for (label, range) in [
         ("only in A", comparison.only_a),

@@ -115,7 +115,7 @@ fn two_logs_that_have_parted_are_nobodys_to_choose_from() {
     bench.mount(1);
     bench.hold(1, false);
     let why = why_blocked(&bench, 1);
-    assert!(why.contains("parted") && why.contains("index"), "{why}");
+    assert!(why.contains("diverged") && why.contains("index"), "{why}");
 }
 
 /// Continues the volume's log without the entries of the other node, as an agent would that only compared the epochs'
@@ -143,7 +143,7 @@ fn a_peers_log_that_has_parted_is_not_passed_over_because_it_is_the_shorter_one(
     bench.mount(0);
     bench.hold(0, false);
     let why = why_blocked(&bench, 0);
-    assert!(why.contains("parted") && why.contains("hatwo"), "{why}");
+    assert!(why.contains("diverged") && why.contains("hatwo"), "{why}");
 }
 
 /// Changes the last byte of each closed segment of a node's own log.

@@ -466,7 +466,7 @@ fn what_is_announced_beyond_what_there_is_room_for_is_not_begun_with() {
             if source.kind() == std::io::ErrorKind::StorageFull),
             "{why}"
         );
-        assert!(why.to_string().contains("bytes, and"), "{why}");
+        assert!(why.to_string().contains("bytes, but at most"), "{why}");
     }
 }
 

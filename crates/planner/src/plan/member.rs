@@ -31,8 +31,8 @@ pub(super) fn plan(o: &Observation, config: &Config) -> Option<Decision> {
     if halfway && o.services.may_write() {
         return Some(Decision::wait(
             State::Syncing,
-            "`k8s remove-node` is at work here, and k8sd is left alone until it has ended. Where nobody has typed that, \
-             `snap stop k8s` has the state directory of the datastore put back",
+            "`k8s remove-node` is running here, and k8sd is left alone until it has ended. If nobody has typed that, \
+             `snap stop k8s` restores the state directory of the datastore",
         ));
     }
     let is_empty =

@@ -141,7 +141,10 @@ fn nobody_settles_as_a_voter_without_a_replica_and_keeps_quiet_about_it() {
             (o.drbd.equal, o.drbd.connected) = (equal, connected);
             (o.drbd.up_to_date, o.drbd.alone) = (up_to_date, alone);
             let decision = plan(&o, &config);
-            let told = decision.warnings.iter().any(|w| w.contains("disk alone"));
+            let told = decision
+                .warnings
+                .iter()
+                .any(|w| w.contains("writes reach only"));
             if decision.settled && decision.state == State::PrimaryRunning {
                 assert_eq!(told, !equal, "{o:#?}\n{decision:#?}");
                 settled += 1;
@@ -161,7 +164,7 @@ fn a_voter_without_a_replica_says_on_whose_disk_the_writes_are_and_what_to_type(
             false,
             "hatwo's copy of the volume is not current yet",
         ),
-        (true, false, false, "on hatwo's disk alone"),
+        (true, false, false, "only hatwo's disk"),
         (false, true, false, "does not reach hatwo"),
         (false, true, true, "`drbdadm connect`"),
     ] {

@@ -54,7 +54,7 @@ fn each_step_says_what_it_does_on_which_node_and_only_what_may_take_long_gives_w
     for (step, words, gives_way) in [
         (
             Step::Begin,
-            "note on haone that the data of hatwo is given up",
+            "record on haone that the data of hatwo is discarded",
             false,
         ),
         (Step::Ban, "keep Pacemaker from promoting hatwo", true),

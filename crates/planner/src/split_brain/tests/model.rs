@@ -171,7 +171,7 @@ fn successors(world: &World, order: &Order) -> Vec<World> {
         }
         Next::Done => {}
         // The split brain is over, and the connection was cut once more.
-        Next::Refuse { reason, .. } if reason.contains("no split brain") => {}
+        Next::Refuse { reason, .. } if reason.contains("not a split brain") => {}
         Next::Refuse { reason, .. } => panic!("{reason}: {:?} {:?}", world.winner, world.loser),
     }
     // The connection breaks, or DRBD finds the split brain again and cuts it.
@@ -232,7 +232,7 @@ fn explore(order: &Order) -> (usize, HashMap<World, Vec<World>>) {
 fn over(world: &World, order: &Order) -> bool {
     match next(&world.winner, &world.loser, order) {
         Next::Done => true,
-        Next::Refuse { reason, .. } => reason.contains("no split brain"),
+        Next::Refuse { reason, .. } => reason.contains("not a split brain"),
         Next::Take(..) | Next::Wait(_) => false,
     }
 }
