@@ -165,7 +165,7 @@ fn a_newer_command_is_refused_and_a_current_one_may_omit_its_version() {
     let line = format!(r#"{{"request":"swap-roles","version":{newer},"nodes":[]}}"#);
     let why = control::Request::read(&line).unwrap_err();
     assert!(
-        why.contains(&format!("speaks version {newer}"))
+        why.contains(&format!("uses protocol version {newer}"))
             && why.contains("systemctl restart two-node-ha-k8s"),
         "{why}"
     );

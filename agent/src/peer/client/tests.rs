@@ -466,7 +466,7 @@ fn a_transfer_larger_than_the_free_space_is_not_started() {
             if source.kind() == std::io::ErrorKind::StorageFull),
             "{why}"
         );
-        assert!(why.to_string().contains("bytes, and"), "{why}");
+        assert!(why.to_string().contains("bytes, but at most"), "{why}");
     }
 }
 
