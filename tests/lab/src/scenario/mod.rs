@@ -37,6 +37,7 @@ mod left_behind;
 pub mod link;
 mod link_flaps;
 mod lone_voter;
+mod lvm_copies;
 mod maintained;
 mod move_back;
 mod moved_cut;
@@ -141,7 +142,7 @@ impl Length {
 
 /// All of them, in the order in which they are taken: what the product is for comes first, and long
 /// ones before short ones, so that all lanes end at about the same time.
-pub static SCENARIOS: [Scenario; 56] = [
+pub static SCENARIOS: [Scenario; 57] = [
     first_start::SCENARIO,
     power_cut::SCENARIO,
     silent_agent::SCENARIO,
@@ -177,6 +178,7 @@ pub static SCENARIOS: [Scenario; 56] = [
     upgraded::SCENARIO,
     removed::SCENARIO,
     last_one::SCENARIO,
+    lvm_copies::SCENARIO,
     replaced::SCENARIO,
     joined_anew::SCENARIO,
     boot_delay::SCENARIO,
@@ -203,10 +205,11 @@ pub static SCENARIOS: [Scenario; 56] = [
 
 /// What takes longer than CI has time for, beside what it has seen already: run by `smoke --whole`, and by
 /// `smoke` where they are named.
-const TOO_LONG_FOR_CI: [&str; 10] = [
+const TOO_LONG_FOR_CI: [&str; 11] = [
     left_behind::SCENARIO.name,
     removed::SCENARIO.name,
     last_one::SCENARIO.name,
+    lvm_copies::SCENARIO.name,
     replaced::SCENARIO.name,
     drilled::SCENARIO.name,
     corosync_ended::SCENARIO.name,
@@ -227,10 +230,11 @@ const ONLY_ON: [(&str, Datastore); 5] = [
 
 /// After which nothing can be compared, or was before by the scenario itself. After every other one DRBD
 /// compares both copies of the volume: whatever was cut, nothing may differ.
-const COMPARES_NOTHING: [&str; 4] = [
+const COMPARES_NOTHING: [&str; 5] = [
     nothing_left::SCENARIO.name,
     removed::SCENARIO.name,
     last_one::SCENARIO.name,
+    lvm_copies::SCENARIO.name,
     copies_differ::SCENARIO.name,
 ];
 
