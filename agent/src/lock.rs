@@ -40,7 +40,7 @@ impl fmt::Display for LockOwner {
         match (self.pid, &self.unit) {
             (Some(pid), Some(unit)) => write!(f, "process {pid} of {unit}"),
             (Some(pid), None) => write!(f, "process {pid}"),
-            (None, _) => f.write_str("a process that has not said its number"),
+            (None, _) => f.write_str("a process that has not recorded its PID"),
         }
     }
 }
@@ -61,7 +61,7 @@ pub fn take(paths: &Paths, path: &Path) -> io::Result<Result<Lock, LockOwner>> {
     if !other.pid.is_some_and(ended) {
         return Ok(Err(other));
     }
-    tracing::warn!("{other} was killed and has not gone yet; its lock is passed over");
+    tracing::warn!("{other} was killed and has not exited yet; its lock is ignored");
     fs::remove_file(path)?;
     let file = open(path)?;
     // The file is new, and no other process uses it.
@@ -134,7 +134,7 @@ fn write_owner(mut file: File) -> Lock {
         .and_then(|()| file.rewind())
         .and_then(|()| writeln!(file, "{}", std::process::id()));
     if let Err(error) = said {
-        tracing::debug!(%error, "the lock's file does not say whose it is");
+        tracing::debug!(%error, "the lock file does not name its owner");
     }
     Lock { _file: file }
 }
@@ -194,7 +194,7 @@ mod tests {
     }
 
     #[test]
-    fn one_holds_it_everybody_sees_that_and_it_ends_with_the_holder() {
+    fn the_lock_is_exclusive_visible_and_ends_with_its_holder() {
         let node = Node::new();
         let path = node.paths.agent_lock();
         assert!(!is_held(&path).unwrap());
@@ -207,7 +207,7 @@ mod tests {
     }
 
     #[test]
-    fn whoever_is_refused_hears_the_number_and_the_unit_of_the_one_that_has_it() {
+    fn a_refusal_names_the_pid_and_unit_of_the_locks_owner() {
         let node = Node::new();
         let _held = node.take().unwrap();
         let me = std::process::id();

@@ -12,15 +12,19 @@ mod daemon;
 mod datastore;
 mod disk_health;
 mod doctor;
+mod effect;
 mod exit;
 mod failure;
+mod forwarder;
 mod gate;
 mod holder;
 mod init;
 mod k8s;
+mod links;
 mod lock;
 mod logging;
 mod login;
+mod mounts;
 mod observe;
 mod peer;
 mod peer_ports;
@@ -62,11 +66,11 @@ enum Command {
     Plan(commands::plan::Args),
     /// Move the voter to a node, as planned and without losing a write
     Move(commands::r#move::Args),
-    /// Take a node out of service for a while, or keep Pacemaker's hands off both
+    /// Take a node out of service for a while, or stop Pacemaker from managing both
     #[command(subcommand)]
     Maintenance(commands::maintenance::Command),
     Refresh(commands::refresh::Args),
-    /// Cut a node off for real, by its fence device, and see what comes of it
+    /// Really fence a node, with its fence device, and report the result
     #[command(subcommand)]
     Drill(commands::drill::Command),
     Alone(commands::alone::Args),
@@ -80,10 +84,10 @@ enum Command {
     /// The channel between the two agents
     #[command(subcommand)]
     Peer(commands::peer::Command),
-    /// What a dqlite state directory holds, what it is worth, and its repair
+    /// Inspect, verify and repair a dqlite state directory
     #[command(subcommand)]
     Raft(commands::raft::Command),
-    /// A split brain: what it is, and how it ends
+    /// Show and resolve a split brain
     #[command(subcommand)]
     SplitBrain(commands::split_brain::Command),
     /// Copies of this node's data from before it was overwritten
@@ -100,6 +104,9 @@ enum Command {
     /// Whether a service that writes a database may start now (its gate's ExecCondition=)
     #[command(hide = true)]
     Gate(commands::gate::Args),
+    /// The forwarder in front of etcd (two-node-ha-forwarder.service)
+    #[command(hide = true, subcommand)]
+    Forwarder(commands::forwarder::Command),
     /// Print completions for a shell
     #[command(hide = true)]
     Completions(commands::completions::Args),
@@ -172,6 +179,7 @@ fn run(command: &Command) -> ExitCode {
         Command::Loop(args) => commands::loopdev::run(args),
         Command::Agent(selection) => commands::agent::run(selection),
         Command::Failover(args) => commands::failover::run(args),
+        Command::Forwarder(command) => commands::forwarder::run(command),
         Command::Gate(args) => commands::gate::run(args),
         Command::Completions(args) => commands::completions::run(args, &mut Cli::command()),
     }

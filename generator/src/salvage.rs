@@ -2,13 +2,15 @@
 //! the wrong units.
 
 use toml::de::{DeTable, DeValue};
-use two_node_ha_config::{Config, readable};
+use two_node_ha_config::{Config, Distribution, readable};
 
 use crate::unit::is_name;
 
 /// Names for the gates and masks of an invalid configuration.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Salvage {
+    /// The distribution whose services are the default ones.
+    pub distribution: &'static Distribution,
     /// `k8s.snap`, or its default.
     pub snap: String,
     /// The default services, and those that `k8s.services` and `k8s.datastore_services` add.
@@ -21,20 +23,16 @@ pub struct Salvage {
 
 impl Default for Salvage {
     fn default() -> Self {
-        let names = |list: &[&str]| list.iter().map(|&name| name.to_owned()).collect();
+        let distribution = Distribution::K8S_DQLITE;
         Self {
-            snap: "k8s".to_owned(),
-            services: names(&[
-                "k8sd",
-                "containerd",
-                "k8s-dqlite",
-                "kube-apiserver",
-                "kubelet",
-                "kube-controller-manager",
-                "kube-proxy",
-                "kube-scheduler",
-            ]),
-            datastore_services: names(&["k8s-dqlite", "k8sd"]),
+            distribution,
+            snap: distribution.snap.to_owned(),
+            services: distribution
+                .services
+                .iter()
+                .map(|&name| name.to_owned())
+                .collect(),
+            datastore_services: distribution.writers().map(str::to_owned).collect(),
             resource: "r0".to_owned(),
         }
     }
@@ -45,6 +43,7 @@ impl Salvage {
     pub fn of(config: &Config) -> Self {
         let mut salvage = Self::default();
         let k8s = &config.k8s;
+        salvage.distribution = k8s.distribution;
         if is_name(&k8s.snap) {
             salvage.snap.clone_from(&k8s.snap);
         }
@@ -77,7 +76,11 @@ impl Salvage {
             if let Some(snap) = name_at(k8s, "snap") {
                 self.snap = snap.to_owned();
             }
-            let datastore = names_at(k8s, "datastore_services");
+            let mut datastore = names_at(k8s, "datastore_services");
+            if let Some(name) = string_at(k8s, "datastore") {
+                self.distribution = Distribution::with_datastore(Some(name));
+                datastore.push(self.distribution.datastore.service);
+            }
             for name in names_at(k8s, "services").iter().chain(&datastore) {
                 add(&mut self.services, name);
             }

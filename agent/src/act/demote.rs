@@ -36,7 +36,7 @@ fn demote(
     interrupt: &Interrupt,
 ) -> Result<String, String> {
     if live::drbd(runner, config).role != Role::Primary {
-        return Ok("this node is not primary any more; nothing to take away".into());
+        return Ok("this node is not primary any more; nothing to demote".into());
     }
     let call = Call::new("crm_resource", PACEMAKER)
         .args([
@@ -53,8 +53,7 @@ fn demote(
         .interrupted_by(interrupt);
     succeed(runner, &call)?;
     Ok(format!(
-        "Pacemaker takes the primary away from {node}, for an hour; `crm_resource --clear \
-         --resource {} --node {node}` ends that earlier",
+        "Pacemaker demotes {node} for an hour; `crm_resource --clear --resource {} --node {node}` ends that earlier",
         config.pacemaker.drbd_clone
     ))
 }
@@ -102,7 +101,7 @@ mod tests {
     }
 
     #[test]
-    fn a_node_that_is_no_longer_primary_is_left_alone_and_a_refusal_is_told() {
+    fn a_node_that_is_no_longer_primary_is_left_alone_and_a_refusal_is_reported() {
         let runner = drbd("Secondary");
         demoted(&runner).unwrap();
         assert_eq!(runner.calls().len(), 1);
@@ -111,9 +110,9 @@ mod tests {
         assert!(why.contains("exit code 102"), "{why}");
     }
     #[test]
-    fn what_became_of_it_is_told_of_this_very_node() {
+    fn a_demotion_reports_its_outcome_for_this_node() {
         for (role, said) in [
-            ("Primary", "takes the primary away from haone"),
+            ("Primary", "demotes haone"),
             ("Secondary", "not primary any more"),
         ] {
             let mut node = Node::new(NOTHING);

@@ -7,7 +7,6 @@ use std::process::ExitCode;
 use two_node_ha_config::Config;
 use two_node_ha_disk::{link, tree};
 use two_node_ha_node::Paths;
-use two_node_ha_planner::databases;
 
 use super::remove::databases::first_days;
 use super::status::picture::Outlook;
@@ -16,10 +15,10 @@ use super::{Selection, confirmed, finished, site};
 use crate::failure::Failure;
 use crate::raft_repair;
 
-/// Delete databases of this node that were replaced: of the first day, in quarantine, and from before repairs
+/// Delete this node's replaced databases: from the initial set-up, in quarantine, and from before repairs
 ///
-/// The agent keeps the newest few of them, for they may hold what was written last before something went wrong.
-/// This deletes all, once both nodes are well. Nothing on the volume is touched. Copies from before a resync are
+/// The agent keeps the newest few of them, because they may hold the last writes before something went wrong. This
+/// deletes all, once both nodes are healthy. Nothing on the volume is touched. Copies from before a resync are
 /// deleted by `copies drop`.
 #[derive(Debug, Clone, clap::Args)]
 pub struct Args {
@@ -44,7 +43,7 @@ fn go(args: &Args) -> Result<(), Failure> {
     let (outlook, words) = picture_of(&site).outlook();
     if outlook != Outlook::Well {
         return Err(format!(
-            "nothing was deleted: it may be needed yet. {words} See `two-node-ha status`"
+            "nothing was deleted: it may still be needed. {words} See `two-node-ha status`"
         )
         .into());
     }
@@ -69,7 +68,9 @@ fn of(path: &Path, error: &std::io::Error) -> String {
 
 /// All replaced databases on this node's own disk.
 fn replaced(paths: &Paths, config: &Config) -> Result<Vec<PathBuf>, String> {
-    let mut all: Vec<PathBuf> = databases(config)
+    let mut all: Vec<PathBuf> = config
+        .k8s
+        .databases()
         .map(|database| link::kept_name(&paths.state_directory(config, database)))
         .collect();
     all.extend(first_days(paths, config)?);
@@ -106,7 +107,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_is_deleted_is_what_was_replaced_and_never_a_database_in_use() {
+    fn only_replaced_databases_are_deleted_never_one_in_use() {
         let root = tempfile::tempdir().unwrap();
         let paths = Paths::rooted(root.path().to_path_buf());
         let config = world::config();

@@ -8,7 +8,7 @@ use two_node_ha_config::{Config, FencingMode};
 use two_node_ha_copies::time;
 use two_node_ha_protocol::history::{Drill, Kind};
 
-use super::status::picture::{Outlook, Picture};
+use super::status::picture::{Outlook, PairStatus};
 use super::status::picture_of;
 use super::until_both::until_both;
 use super::{Selection, finished, site, typed};
@@ -23,11 +23,11 @@ use crate::store::history::keep_drill;
 pub enum Command {
     /// The spare's node: does its fence device work, and does it come back?
     ///
-    /// Writes go on. It is run on the voter's node.
+    /// Writes continue. Run it on the voter's node.
     Fencing(Args),
-    /// The voter's node: how long is the API away, and does everything come back?
+    /// The voter's node: how long is the API down, and does everything come back?
     ///
-    /// It is run on the spare's node, which takes over.
+    /// Run it on the spare's node, which takes over.
     Failover(Args),
 }
 
@@ -61,14 +61,14 @@ fn go(args: &Args, kind: Kind) -> Result<(), Failure> {
     let spared = devices_answer(&site.config, &site.runner, &node)?;
     if !spared.is_empty() {
         outln!(
-            "{} answers, and is not tried out: it is for when the others fail.",
+            "{} answers, but is not tested: it is the fallback if the others fail.",
             spared.join(" and ")
         );
     }
     outln!(
         "{node} is cut off by its fence device, as if its power had failed: whatever runs there ends at once.{}",
         match kind {
-            Kind::Fencing => " Writes go on here.",
+            Kind::Fencing => " Writes continue here.",
             Kind::Failover => " Until this node has taken over, the API does not answer.",
         }
     );
@@ -89,9 +89,9 @@ fn go(args: &Args, kind: Kind) -> Result<(), Failure> {
 }
 
 /// The node that is cut off, if nothing is lost by it.
-fn may_begin(config: &Config, picture: &Picture, kind: Kind) -> Result<String, String> {
+fn may_begin(config: &Config, picture: &PairStatus, kind: Kind) -> Result<String, String> {
     let (outlook, words) = picture.outlook();
-    let off = "fencing is off, and there is nothing to try out: see fencing in two-node-ha.toml(5)";
+    let off = "fencing is off, so there is nothing to test: see fencing in two-node-ha.toml(5)";
     if config.fencing.mode != FencingMode::Stonith {
         return Err(off.into());
     }
@@ -100,13 +100,13 @@ fn may_begin(config: &Config, picture: &Picture, kind: Kind) -> Result<String, S
         Ok(_) => {}
         Err(why) => {
             return Err(format!(
-                "nothing was done: Pacemaker does not answer here, and it is what fences: {why}; {START}"
+                "nothing was done: Pacemaker does not answer here, and fencing needs it: {why}; {START}"
             ));
         }
     }
     let (Outlook::Well, Some(voter)) = (outlook, picture.voter()) else {
         return Err(format!(
-            "nothing was done: {words} A drill begins while all is well; see `two-node-ha status`"
+            "nothing was done: {words} A drill needs a healthy cluster; see `two-node-ha status`"
         ));
     };
     let spare = picture.other(&voter.name);
@@ -152,14 +152,14 @@ fn hold(site: &Site, kind: Kind, node: &str, within: Duration) -> Result<String,
     ]);
     succeed(&site.runner, &call).map_err(|error| {
         format!(
-            "{node} was not fenced: {error}. `stonith_admin --verbose --history {node}` tells more"
+            "{node} was not fenced: {error}. `stonith_admin --verbose --history {node}` shows more"
         )
     })?;
     let fenced = began.elapsed();
     outln!("{node} is fenced after {:.1} s", fenced.as_secs_f64());
     let mut text = String::new();
     if kind == Kind::Failover {
-        until_both(site, within, Picture::is_voter_here)?;
+        until_both(site, within, PairStatus::is_voter_here)?;
         text = format!(
             "took over after {:.1} s (`two-node-ha timeline`); ",
             began.elapsed().as_secs_f64()
@@ -167,7 +167,7 @@ fn hold(site: &Site, kind: Kind, node: &str, within: Duration) -> Result<String,
     }
     // The picture may be of the time before the fencing for a moment.
     until_both(site, within, |picture| !picture.is_well())?;
-    until_both(site, within, Picture::is_well)?;
+    until_both(site, within, PairStatus::is_well)?;
     Ok(format!(
         "passed: {node} was fenced after {:.1} s; {text}it was the spare again after {} s",
         fenced.as_secs_f64(),
@@ -186,7 +186,7 @@ mod tests {
     #[test]
     fn a_drill_cuts_off_the_other_node_and_only_while_all_is_well() {
         let config = world::config();
-        let begin = |picture: &Picture, kind| may_begin(&config, picture, kind);
+        let begin = |picture: &PairStatus, kind| may_begin(&config, picture, kind);
         let (voter, spare) = (on("haone", healthy()), on("hatwo", healthy()));
         assert_eq!(begin(&voter, Kind::Fencing), Ok("hatwo".into()));
         assert_eq!(begin(&spare, Kind::Failover), Ok("haone".into()));

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use two_node_ha_command::{Call, Runner, succeed};
 
-use super::status::picture::{Outlook, Picture};
+use super::status::picture::{Outlook, PairStatus};
 use super::status::picture_of;
 use super::until_both::until_both;
 use super::{Selection, finished, r#move, site};
@@ -15,9 +15,9 @@ use crate::site::Site;
 /// Whether it begins or ends.
 #[derive(Debug, Clone, clap::Subcommand)]
 pub enum Command {
-    /// Begin: of a node, so that it can be switched off, or of the whole cluster
+    /// Begin maintenance of a node, so that it can be switched off, or of the whole cluster
     ///
-    /// Of a node: its role is moved to the other one, and it is put on standby. Without one: Pacemaker starts,
+    /// With a node: its role is moved to the other one, and it is put on standby. Without one: Pacemaker starts,
     /// stops and moves nothing until that is over, whatever fails.
     On(Args),
     /// End it, and wait until the other node can take over again
@@ -30,7 +30,7 @@ pub struct Args {
     /// The node; without it, the whole cluster
     #[arg(value_name = "NODE")]
     target: Option<String>,
-    /// Give up waiting after this long; what was begun goes on
+    /// Stop waiting after this long; the operation continues
     #[arg(long, value_name = "SECONDS", default_value_t = 600)]
     timeout: u64,
     #[command(flatten)]
@@ -57,27 +57,25 @@ fn go(args: &Args, on: bool) -> Result<(), Failure> {
             site.other(node)?;
             standby(&site.runner, node, false)?;
             outln!("{node} is back in service; waiting until either node can take over");
-            until_both(&site, within, Picture::is_well)
+            until_both(&site, within, PairStatus::is_well)
         }
         (None, true) => {
             maintenance(&site.runner, true)?;
-            let said = |picture: &Picture| {
+            let said = |picture: &PairStatus| {
                 let cluster = picture.cluster.as_ref();
                 cluster.is_ok_and(|cluster| cluster.maintenance_mode)
             };
             until_both(&site, within, said)?;
             outln!(
                 "Pacemaker leaves everything as it is, whatever fails: if a node dies now, nobody takes over.\n\
-                 What runs goes on. To end it: two-node-ha maintenance off"
+                 Running services keep running. To end it: two-node-ha maintenance off"
             );
             Ok(())
         }
         (None, false) => {
             maintenance(&site.runner, false)?;
-            outln!(
-                "Pacemaker looks after the cluster again; waiting until either node can take over"
-            );
-            until_both(&site, within, Picture::is_well)
+            outln!("Pacemaker manages the cluster again; waiting until either node can take over");
+            until_both(&site, within, PairStatus::is_well)
         }
     }
 }
@@ -99,7 +97,7 @@ fn begin_of_node(site: &Site, node: &str, within: Duration) -> Result<(), Failur
 }
 
 /// The node that the role has to be moved to first, if `node` is the voter.
-fn successor(picture: &Picture, node: &str) -> Result<Option<String>, String> {
+fn successor(picture: &PairStatus, node: &str) -> Result<Option<String>, String> {
     let Some(voter) = picture.voter() else {
         return Err(format!(
             "nothing was changed: {} Look at `two-node-ha status` first",
@@ -118,7 +116,7 @@ fn successor(picture: &Picture, node: &str) -> Result<Option<String>, String> {
 }
 
 /// Whether the node is on standby, and Pacemaker runs nothing there.
-fn is_empty(picture: &Picture, node: &str) -> bool {
+fn is_empty(picture: &PairStatus, node: &str) -> bool {
     picture.cluster.as_ref().is_ok_and(|cluster| {
         cluster.node(node).is_some_and(|node| node.standby)
             && !cluster

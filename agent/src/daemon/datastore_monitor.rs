@@ -86,7 +86,7 @@ impl DatastoreMonitor {
                     if let Some(voter) = voter {
                         // A datastore whose role was handed over still answers, from the other node's disk.
                         let elsewhere = answer.is_ok()
-                            && Database::ALL
+                            && Database::DQLITE
                                 .into_iter()
                                 .any(|database| datastore.sole_voter(database) == Ok(false));
                         if elsewhere || inner.wants_answer(round, &answer) {
@@ -242,7 +242,7 @@ impl WatchChecks {
         match are_alive(datastore) {
             Ok(alive) => {
                 self.unreported = 0;
-                let why = format!("they were told nothing for {} s", QUERY.as_secs());
+                let why = format!("they received nothing for {} s", QUERY.as_secs());
                 Some(alive.then_some(()).ok_or(why))
             }
             Err(why) => {
@@ -252,8 +252,8 @@ impl WatchChecks {
                 }
                 if self.unreported == UNREPORTED {
                     tracing::info!(
-                        "whether the watches of k8s-dqlite are alive cannot be told ({why}): this node goes \
-                         by reads alone"
+                        "cannot determine whether the watches of k8s-dqlite are alive ({why}): this node relies on \
+                         reads only"
                     );
                 }
                 None

@@ -50,9 +50,11 @@ use reporting::Reporting;
 use shared::Shared;
 use trust::CopyTrust;
 use two_node_ha_command::{Interrupt, System};
-use two_node_ha_config::{Chosen, Config};
+use two_node_ha_config::Database;
+use two_node_ha_config::{ChosenConfig, Config};
 use two_node_ha_drbd::CopyEvent;
 use two_node_ha_events::Pending;
+use two_node_ha_node::FORWARDER_UNIT;
 use two_node_ha_node::Paths;
 use two_node_ha_planner::machine::{Input, Machine, Moment, Ticket};
 use two_node_ha_planner::record::Resolution;
@@ -115,7 +117,7 @@ impl From<Input> for Message {
     }
 }
 
-const NO_NODE: &str = "this host is none of the two nodes";
+const NO_NODE: &str = "this host is neither of the two nodes";
 
 /// The interfaces through which the loop reaches the outside world, replaced in tests.
 struct Interfaces {
@@ -164,7 +166,7 @@ struct Daemon {
 }
 
 /// Runs until SIGTERM. An error says why the agent could not start or had to end, and what to do.
-pub fn run(chosen: Chosen, paths: Paths) -> Result<(), String> {
+pub fn run(chosen: ChosenConfig, paths: Paths) -> Result<(), String> {
     let config_source = ConfigSource::of(&chosen);
     let config = Arc::new(chosen.config);
     let (Some(node), Some(peer)) = (config.this_node().cloned(), config.peer_node().cloned())
@@ -184,7 +186,7 @@ pub fn run(chosen: Chosen, paths: Paths) -> Result<(), String> {
         let step = begun.describe();
         tracing::warn!(
             step,
-            "the last agent ended while it was to {step}, or right after that; looking what is left"
+            "the previous agent ended during or right after the step to {step}; checking the current state"
         );
     }
     let trust = CopyTrust::read(&paths).map_err(|e| e.to_string())?;
@@ -193,6 +195,7 @@ pub fn run(chosen: Chosen, paths: Paths) -> Result<(), String> {
     let wake = sender.clone();
     let mut watched = gated_units(&config);
     watched.push(FAILOVER_UNIT.into());
+    watched.extend((config.k8s.datastore() == Database::Etcd).then(|| FORWARDER_UNIT.into()));
     watched.extend(corosync::UNITS.map(String::from));
     let (changed, changes) = channel();
     let systemd = Systemd::connect(&watched, move |event| {
@@ -451,7 +454,7 @@ fn clear_unfinished_records(paths: &Paths) {
         clear_unfinished(&record);
     }
     if let Err(error) = two_node_ha_events::clear_unfinished(&paths.events()) {
-        tracing::debug!("what dead hooks have left cannot be removed: {error}");
+        tracing::debug!("leftovers of dead hooks cannot be removed: {error}");
     }
 }
 

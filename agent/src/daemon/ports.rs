@@ -142,14 +142,14 @@ fn log_failure(ports: PeerPorts, why: &str, logged: &mut [bool; 2]) {
     match ports {
         PeerPorts::Open if !std::mem::replace(open, true) => tracing::error!(
             ports = "open",
-            "the rules by which this node refuses connections to the peer's databases cannot be looked \
-             for and taken away: {why}. It is tried again; by hand: `two-node-ha peer open-ports`, and \
-             `ip rule show` tells what is there"
+            "the rules by which this node refuses connections to the peer's databases cannot be listed and removed: \
+             {why}. It is tried again; by hand: `two-node-ha peer open-ports`, and `ip rule show` shows what is \
+             there"
         ),
         PeerPorts::Refused if !std::mem::replace(refused, true) => tracing::warn!(
             ports = "refused",
-            "connections to the databases of the dead peer cannot be refused on this node: {why}. What \
-             dials it waits until its time is out; the takeover goes on"
+            "connections to the databases of the dead peer cannot be refused on this node: {why}. Clients wait \
+             until they time out; the takeover continues"
         ),
         PeerPorts::Open | PeerPorts::Refused => tracing::debug!(?ports, "again: {why}"),
     }
@@ -168,7 +168,7 @@ fn set(
             if changed.removed > 0 {
                 tracing::info!(
                     ports = "open",
-                    "connections to the databases of {} go out again",
+                    "connections to the databases of {} are allowed again",
                     peer.name
                 );
             }
@@ -181,7 +181,7 @@ fn set(
             let addresses: Vec<_> = addresses.iter().map(ToString::to_string).collect();
             tracing::info!(
                 ports = "refused",
-                "{} is off: connections to its databases ({}) are refused here at once, until it is heard",
+                "{} is off: connections to its databases ({}) are refused here at once, until it responds",
                 peer.name,
                 addresses.join(", ")
             );
@@ -234,7 +234,7 @@ mod tests {
     }
 
     #[test]
-    fn what_was_wanted_last_counts_also_where_the_agent_ends_right_then() {
+    fn the_last_request_is_applied_even_when_the_agent_ends() {
         let (sender, wanted) = channel();
         for ports in [Refused, Open, Refused] {
             sender.send(ports).unwrap();
@@ -249,7 +249,7 @@ mod tests {
     }
 
     #[test]
-    fn while_ports_are_refused_that_is_made_sure_of_again_and_again_and_open_ones_are_left_alone() {
+    fn refused_ports_are_reapplied_periodically_and_open_ones_left_alone() {
         let intervals = Intervals {
             retry: [LATER; 2],
             check: Duration::from_millis(1),

@@ -12,7 +12,7 @@ use two_node_ha_drbd::CopyEvent;
 use two_node_ha_planner::Step;
 use two_node_ha_planner::machine::{Failure, FailureKind, Observed, Outcome, Task, Ticket};
 use two_node_ha_planner::observation::{Mount, Request};
-use two_node_ha_planner::record::{Doubt, Owned, Resolution};
+use two_node_ha_planner::record::{Doubt, Resolution, VolumeOwner};
 use two_node_ha_planner::split_brain::plan as resolve;
 use two_node_ha_protocol::control::Response;
 
@@ -24,8 +24,8 @@ use crate::act::split_brain::Executor;
 use crate::act::split_brain::copy::Copies;
 use crate::act::{Actor, Error, FAILOVER_UNIT, Progress};
 use crate::disk_health;
+use crate::mounts;
 use crate::observe::evidence::SplitBrainEnds;
-use crate::observe::live;
 use crate::observe::split_brain::NodeContext;
 use crate::store::Record;
 use crate::systemd::UnitState;
@@ -38,7 +38,7 @@ pub(super) enum Job {
     /// Execute this task.
     Execute(Task),
     /// Note in the journal which epoch and owner the mounted volume has.
-    NoteVolume(Owned),
+    NoteVolume(VolumeOwner),
     /// Remove the mark of this agent's own DRBD disconnect.
     ForgetOwnDisconnect,
     /// Record what DRBD's events said about the two copies, and when.
@@ -154,7 +154,7 @@ impl Worker {
     pub(super) fn flush_journal(&mut self) {
         if std::mem::take(&mut self.unwritten) {
             if let Err(error) = self.actor.write_journal() {
-                tracing::warn!("that the last step has ended is not written down: {error}");
+                tracing::warn!("cannot record the end of the last step: {error}");
             }
         }
     }
@@ -270,7 +270,7 @@ impl Worker {
                 Ok(outcome)
             }
             Err(error) if error.is_interruption() => {
-                tracing::info!(step = ?step, "gave up to {words}: {error}");
+                tracing::info!(step = ?step, "cancelled the step to {words}: {error}");
                 Err(self.step_failure(&words, &error))
             }
             Err(error) => {
@@ -322,12 +322,12 @@ impl Worker {
         match taken {
             Ok(()) => Ok(Outcome::Done),
             Err(why) => {
-                tracing::error!(step = ?step, "split brain: not taken: {why}");
+                tracing::error!(step = ?step, "split brain: step refused: {why}");
                 let failure = self.other_failure(&words, why.clone());
                 // The command that asked prints itself which step failed, so it gets only the reason.
                 let why = match failure.kind {
                     FailureKind::Interruption => format!(
-                        "{} was asked for something that goes before it ({why})",
+                        "{} received a request of higher priority ({why})",
                         self.actor.node.name
                     ),
                     FailureKind::Guard
@@ -360,7 +360,7 @@ impl Worker {
         tracing::warn!(
             from = journal.highest_epoch,
             to = epoch,
-            "epochs above {epoch} are forgotten: their data is given up"
+            "epochs above {epoch} are forgotten: their data is discarded"
         );
         journal.forget_above(epoch);
         journal
@@ -386,7 +386,7 @@ impl Worker {
     fn step_failure(&self, what: &str, error: &Error) -> Failure {
         let (paths, config) = (&self.actor.paths, &self.actor.config);
         let mounted = matches!(
-            live::mount(paths, config),
+            mounts::of_volume(paths, config),
             Ok(Mount::ReadWrite | Mount::ReadOnly)
         );
         let why = format!("could not {what}: {error}");

@@ -5,9 +5,10 @@
 use std::time::{Duration, Instant};
 
 use two_node_ha_command::Interrupt;
-use two_node_ha_planner::Database;
+use two_node_ha_config::{Database, Distribution};
 
-use super::{Datastore, PATIENCE};
+use super::probe::{Datastore, PATIENCE};
+use crate::effect::{Cause, FailureKind};
 
 /// The interval between two rounds of questions while the voter starts.
 const INTERVAL: Duration = Duration::from_millis(300);
@@ -15,13 +16,13 @@ const INTERVAL: Duration = Duration::from_millis(300);
 /// What a voter lacks.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum Missing {
-    #[error("k8s-dqlite does not answer a read on its socket: {0}")]
+    #[error("the datastore does not answer a read: {0}")]
     Read(String),
     /// The datastore's raft files cannot be read at the moment.
     #[error("the log of {0} does not say who votes: {1}")]
     Unsaid(Database, String),
     /// Raft has another voter, or an additional one.
-    #[error("by the log of {0} this node is not its only voter")]
+    #[error("according to the log of {0}, this node is not its only voter")]
     Elsewhere(Database),
     /// Pacemaker is taking the role away.
     #[error("something else has to be done first")]
@@ -30,11 +31,12 @@ pub enum Missing {
 
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error(
-    "the voter was not confirmed within {} s: {missing}; see `journalctl -b -u 'snap.*.k8s-dqlite.service'` \
-     and `two-node-ha raft inspect`",
+    "the voter was not confirmed within {} s: {missing}; see `journalctl -b -u 'snap.*.{service}.service'`",
     within.as_secs()
 )]
 pub struct NotConfirmed {
+    /// The datastore's service.
+    pub service: &'static str,
     /// How long the voter was waited for.
     pub within: Duration,
     /// What was missing at the end.
@@ -44,20 +46,27 @@ pub struct NotConfirmed {
 /// Waits until the voter on this node works, and reports to `progress` what is missing.
 pub fn confirm(
     datastore: &dyn Datastore,
+    distribution: &Distribution,
     within: Duration,
     interrupt: &Interrupt,
     progress: &mut dyn FnMut(&str),
 ) -> Result<(), NotConfirmed> {
+    let service = distribution.datastore.service;
     let deadline = Instant::now() + within;
-    while let Some(missing) = missing(datastore, time_limit(deadline)) {
+    while let Some(missing) = missing(datastore, distribution, time_limit(deadline)) {
         if interrupt.is_set() {
             return Err(NotConfirmed {
+                service,
                 within,
                 missing: Missing::Role,
             });
         }
         if Instant::now() >= deadline {
-            return Err(NotConfirmed { within, missing });
+            return Err(NotConfirmed {
+                service,
+                within,
+                missing,
+            });
         }
         progress(&format!("waiting for the voter: {missing}"));
         std::thread::sleep(INTERVAL);
@@ -73,20 +82,40 @@ fn time_limit(deadline: Instant) -> Duration {
 
 /// What is missing first, in the order in which a voter starts. The logs are read last: they are large, and say nothing
 /// while the datastore does not answer.
-fn missing(datastore: &dyn Datastore, time_limit: Duration) -> Option<Missing> {
+fn missing(
+    datastore: &dyn Datastore,
+    distribution: &Distribution,
+    time_limit: Duration,
+) -> Option<Missing> {
     if let Err(why) = datastore.read(time_limit) {
         return Some(Missing::Read(why));
     }
-    Database::ALL.into_iter().find_map(|database| {
-        match (datastore.sole_voter(database), database) {
+    let mut with_logs = distribution
+        .stores()
+        .filter(|store| store.database.is_dqlite());
+    with_logs.find_map(|store| {
+        let database = store.database;
+        match (
+            datastore.sole_voter(database),
+            *store == distribution.datastore,
+        ) {
             (Ok(true), _) => None,
             (Ok(false), _) => Some(Missing::Elsewhere(database)),
-            (Err(why), Database::K8sDqlite) => Some(Missing::Unsaid(database, why)),
+            (Err(why), true) => Some(Missing::Unsaid(database, why)),
             // k8sd may just be closing a segment while it starts. The voter does not depend on it.
-            (Err(why), Database::K8sd) => {
+            (Err(why), false) => {
                 tracing::debug!(why, "the log of k8sd does not say who votes");
                 None
             }
         }
     })
+}
+
+impl Cause for NotConfirmed {
+    fn kind(&self) -> FailureKind {
+        match self.missing {
+            Missing::Role => FailureKind::Interruption,
+            Missing::Read(_) | Missing::Unsaid(..) | Missing::Elsewhere(_) => FailureKind::Other,
+        }
+    }
 }

@@ -4,6 +4,7 @@
 //! its result.
 
 mod cluster;
+mod etcd;
 mod machine;
 mod members;
 mod mounts;
@@ -127,7 +128,7 @@ pub fn examine(node: &Node<'_>) -> Vec<Finding> {
         let mut all = vec![Finding::bad(
             "first start",
             "this node is not set up yet",
-            "two-node-ha init, on one of the nodes, once the rest of this is well",
+            "two-node-ha init, on one of the nodes, once the other checks pass",
         )];
         all.extend(machine::examine(node));
         all.extend(setup::examine(node));
@@ -140,6 +141,7 @@ pub fn examine(node: &Node<'_>) -> Vec<Finding> {
     all.extend(secrets::examine(node));
     all.extend(software::examine(node));
     all.extend(cluster::examine(node));
+    all.extend(etcd::running(node));
     all.extend(mounts::examine(node));
     all
 }

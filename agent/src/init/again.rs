@@ -45,8 +45,8 @@ pub(super) fn plan(nodes: [&NodeState; 2], config: &Config) -> Result<Option<Pla
 fn one_is_new(old: &NodeState, new: &NodeState) -> String {
     let (old, new) = (&old.node, &new.node);
     format!(
-        "nothing was done: {old} is set up, and {new} is not. Where {new} is a new machine in the place of one that is \
-         gone, {old} is taken out first, and both are set up anew: on {old}, `two-node-ha remove`; see \
+        "nothing was done: {old} is set up, and {new} is not. If {new} is a new machine that replaces one that is \
+         gone, {old} is taken out first, and both are set up again: on {old}, `two-node-ha remove`; see \
          two-node-ha-runbook(7), \"A machine is replaced\""
     )
 }
@@ -91,7 +91,7 @@ mod tests {
     }
 
     #[test]
-    fn a_new_machine_beside_one_that_is_set_up_is_told_from_two_that_pacemaker_is_about_to_move() {
+    fn a_replaced_machine_is_distinguished_from_a_pair_about_to_move() {
         let old = NodeState {
             cluster: Cluster::Apart,
             ..set_up("alpha", None)

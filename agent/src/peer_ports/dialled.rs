@@ -7,7 +7,7 @@ use two_node_ha_config::{Config, Node};
 use two_node_ha_dqlite::{NodeInfo, read_cluster, read_info};
 use two_node_ha_node::Paths;
 use two_node_ha_node::database::raft_directory;
-use two_node_ha_planner::{Database, databases};
+use two_node_ha_planner::Database;
 
 /// The peer's address of each database. The databases dial what `cluster.yaml` says, so it is the address of the member
 /// that is not this node. If that is not certain, it is the peer's address and the port from the configuration.
@@ -17,15 +17,10 @@ use two_node_ha_planner::{Database, databases};
 /// would mean this one.
 pub fn dialled(config: &Config, paths: &Paths, node: &Node, peer: &Node) -> BTreeSet<SocketAddr> {
     let by = |database: Database| {
-        of_peer(&members(paths, database), &own(paths, database, node), peer).unwrap_or_else(|| {
-            let port = match database {
-                Database::K8sd => config.k8s.k8sd_port,
-                Database::K8sDqlite => config.k8s.k8s_dqlite_port,
-            };
-            SocketAddr::new(peer.address, port)
-        })
+        of_peer(&members(paths, database), &own(paths, database, node), peer)
+            .unwrap_or_else(|| SocketAddr::new(peer.address, config.k8s.port(database)))
     };
-    databases(config).map(by).collect()
+    config.k8s.dqlite_databases().map(by).collect()
 }
 
 /// The members of a database whose addresses are numeric.
@@ -87,7 +82,7 @@ mod tests {
         fn new() -> Self {
             let root = tempfile::tempdir().unwrap();
             let paths = Paths::rooted(root.path().into());
-            for database in Database::ALL {
+            for database in Database::DQLITE {
                 fs::create_dir_all(raft_directory(database, &paths.spare(database))).unwrap();
                 fs::create_dir_all(paths.identity(database)).unwrap();
             }
@@ -117,7 +112,7 @@ mod tests {
     }
 
     #[test]
-    fn it_is_what_cluster_yaml_says_of_the_member_that_is_not_this_node() {
+    fn the_peers_address_comes_from_cluster_yaml() {
         let here = Here::new();
         here.members(Database::K8sd, &["10.0.0.1:6400", "10.0.0.2:6499"]);
         here.members(Database::K8sDqlite, &["10.7.0.2:9001", "10.0.0.1:9001"]);
@@ -141,7 +136,7 @@ mod tests {
     }
 
     #[test]
-    fn where_it_cannot_be_told_it_is_by_the_configuration_and_never_this_nodes_own_address() {
+    fn the_fallback_is_the_configured_address_and_never_this_nodes_own() {
         let by_configuration = ["10.0.0.2:6400", "10.0.0.2:9000"];
         let here = Here::new();
         assert_eq!(here.dialled(), by_configuration);

@@ -16,7 +16,7 @@ use two_node_ha_node::Paths;
 
 use super::unmount::{Device, Failed, Mount, deepest_first, goes_with, unmount_all, within};
 use crate::login::quoted;
-use crate::observe::mounts::DRBD_MAJOR;
+use crate::mounts::DRBD_MAJOR;
 
 /// The entry of the runbook.
 pub const SEE: &str = "see two-node-ha-runbook(7), \"The volume is mounted a second time\"";
@@ -90,7 +90,7 @@ impl SecondMount {
     /// The consequence for them when the role leaves this node.
     pub fn outlook(&self) -> String {
         format!(
-            "{self}: before the role leaves this node it is unmounted there, and whoever uses it is ended"
+            "{self}: before the role leaves this node it is unmounted there, and processes that use it are killed"
         )
     }
 
@@ -140,7 +140,7 @@ mod tests {
     }
 
     #[test]
-    fn what_lies_on_a_second_mount_goes_first_and_the_volumes_own_mount_stays() {
+    fn a_mount_on_a_second_mount_goes_first_and_the_volumes_own_mount_stays() {
         let more = "50 21 147:0 / /mnt rw - ext4 /dev/drbd0 rw\n\
                     51 50 0:44 / /mnt/tmp rw - tmpfs tmpfs rw\n";
         let points = ["/mnt/tmp", "/mnt"].map(str::to_owned).to_vec();

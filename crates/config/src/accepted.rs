@@ -10,7 +10,7 @@ use std::fmt;
 use std::time::SystemTime;
 
 use crate::diag::Diagnostics;
-use crate::difference::{self, Readers};
+use crate::difference::{self, Audience};
 use crate::encoding::decode;
 use crate::file::{ConfigFile, FileContent};
 use crate::identity;
@@ -90,7 +90,7 @@ impl fmt::Display for ConfigError {
 
 /// The configuration that is used.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Chosen {
+pub struct ChosenConfig {
     /// The configuration.
     pub config: Config,
     /// The bytes from which it was read.
@@ -135,7 +135,7 @@ impl Fallback {
             }
         };
         format!(
-            "THE CONFIGURATION CANNOT BE USED: {}. This node goes on with {}. {remedy}; see \
+            "THE CONFIGURATION CANNOT BE USED: {}. This node continues with {}. {remedy}; see \
              two-node-ha-runbook(7), \"The configuration cannot be used\"",
             self.broken.brief(),
             self.accepted_in_words()
@@ -210,7 +210,7 @@ impl fmt::Display for NoUsableConfig {
     }
 }
 
-/// Chooses the configuration. `accepted` is only read if the present file cannot be used.
+/// Chooses the configuration. `accepted` is only read if the present file cannot be used, or names no datastore.
 ///
 /// # Errors
 ///
@@ -219,10 +219,16 @@ pub fn choose(
     present: &ConfigFile,
     accepted: impl FnOnce() -> ConfigFile,
     host: Host<'_>,
-) -> Result<Chosen, NoUsableConfig> {
+) -> Result<ChosenConfig, NoUsableConfig> {
     let broken = match usable(present, host) {
         Ok((config, bytes)) => {
-            return Ok(Chosen {
+            if !config.k8s.datastore_given {
+                let accepted = accepted();
+                if let Some(lost) = lost_datastore(present, &config, &accepted) {
+                    return fall_back(present, lost, &accepted, host);
+                }
+            }
+            return Ok(ChosenConfig {
                 danger: danger(&config, host),
                 config,
                 bytes: bytes.to_vec(),
@@ -232,6 +238,26 @@ pub fn choose(
         Err(broken) => broken,
     };
     fall_back(present, broken, &accepted(), host)
+}
+
+/// Refuses a file that has lost its `k8s.datastore`. `init` adds that key, and a tool that distributes the file may
+/// write its own version again. The default would remove the gate of the datastore that runs.
+fn lost_datastore(
+    present: &ConfigFile,
+    config: &Config,
+    accepted: &ConfigFile,
+) -> Option<ConfigError> {
+    // The generator runs at every reload, and does not parse the same bytes twice.
+    if let (FileContent::Read { bytes, .. }, FileContent::Read { bytes: before, .. }) =
+        (&present.content, &accepted.content)
+    {
+        if bytes == before {
+            return None;
+        }
+    }
+    let datastore = usable(accepted, Host::Any).ok()?.0.k8s.datastore();
+    (datastore != config.k8s.datastore()).then(|| ConfigError::Unusable(format!(
+"{} names no datastore, and this node runs {datastore}: add `datastore = \"{datastore}\"` to its table [k8s]", present.name)))
 }
 
 /// The dangers of a valid configuration on this host that every status has to show, in one line.
@@ -247,9 +273,9 @@ fn fall_back(
     broken: ConfigError,
     accepted: &ConfigFile,
     host: Host<'_>,
-) -> Result<Chosen, NoUsableConfig> {
+) -> Result<ChosenConfig, NoUsableConfig> {
     match usable(accepted, host) {
-        Ok((config, bytes)) => Ok(Chosen {
+        Ok((config, bytes)) => Ok(ChosenConfig {
             danger: danger(&config, host),
             config,
             bytes: bytes.to_vec(),
@@ -257,8 +283,8 @@ fn fall_back(
                 broken,
                 accepted: accepted.name.clone(),
                 since: accepted.modified(),
-                difference: difference(present, bytes, Readers::Terminal),
-                changed: difference(present, bytes, Readers::Everybody),
+                difference: difference(present, bytes, Audience::Terminal),
+                changed: difference(present, bytes, Audience::Everybody),
             }),
         }),
         Err(ConfigError::Missing { .. }) => Err(NoUsableConfig {
@@ -272,7 +298,7 @@ fn fall_back(
     }
 }
 
-fn difference(present: &ConfigFile, accepted: &[u8], readers: Readers) -> Vec<String> {
+fn difference(present: &ConfigFile, accepted: &[u8], readers: Audience) -> Vec<String> {
     match &present.content {
         FileContent::Read { bytes: now, .. } => difference::lines(accepted, now, readers),
         FileContent::Missing | FileContent::Unreadable(_) => Vec::new(),

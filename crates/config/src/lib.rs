@@ -18,10 +18,13 @@
 //! ```
 
 mod accepted;
+mod add_datastore;
 mod compare;
 mod confusable;
+mod database;
 mod diag;
 mod difference;
+mod distribution;
 mod encoding;
 mod file;
 mod foreign_syntax;
@@ -41,9 +44,12 @@ mod syntax;
 pub mod times;
 mod units;
 
-pub use accepted::{Chosen, ConfigError, Fallback, NoUsableConfig, choose};
+pub use accepted::{ChosenConfig, ConfigError, Fallback, NoUsableConfig, choose};
+pub use add_datastore::add_datastore;
 pub use compare::{Difference, Facts, differences, facts};
+pub use database::Database;
 pub use diag::{Diagnostic, Diagnostics, Severity};
+pub use distribution::{Distribution, Store};
 pub use encoding::decode;
 pub use file::{ConfigFile, FileContent, read};
 pub use identity::Identity;

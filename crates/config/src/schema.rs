@@ -8,6 +8,9 @@ use std::net::IpAddr;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
+use crate::database::Database;
+use crate::distribution::Distribution;
+
 /// The host for which the file is read.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Host<'a> {
@@ -288,14 +291,18 @@ pub struct Fencing {
 /// `[k8s]`: the snap and its services.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct K8s {
+    /// The distribution and its datastore.
+    pub distribution: &'static Distribution,
+    /// Whether the file has the key `datastore`.
+    pub datastore_given: bool,
     /// Snap name. Default `k8s`. Units are `snap.<snap>.<service>.service`.
     pub snap: String,
-    /// The channel of the snap, which is only checked for a k8s without k8s-dqlite. Default `1.35-classic/stable`.
+    /// The channel of the snap, which is only checked against the supported tracks. Default `1.35-classic/stable`.
     pub snap_channel: String,
     /// All services of the snap, in the order of their start. Default: k8sd, containerd, k8s-dqlite, kube-apiserver,
     /// kubelet, kube-controller-manager, kube-proxy, kube-scheduler.
     pub services: Vec<String>,
-    /// The services that write a dqlite database. They are gated, and stopped before every change of the role. Default
+    /// The services that write a database. They are gated, and stopped before every change of the role. Default
     /// `k8s-dqlite`, `k8sd`.
     pub datastore_services: Vec<String>,
     /// State directory of k8s-dqlite. Default `/var/snap/k8s/common/var/lib/k8s-dqlite`.
@@ -311,6 +318,12 @@ pub struct K8s {
     pub k8s_dqlite_port: u16,
     /// Port of k8sd. Default 6400.
     pub k8sd_port: u16,
+    /// Data directory of etcd.
+    pub etcd_dir: PathBuf,
+    /// Port of etcd's clients.
+    pub etcd_port: u16,
+    /// The directory of the cluster's certificates.
+    pub pki_dir: PathBuf,
     /// How long a started voter may take until its databases answer. Default 90 s.
     pub ready_timeout: Duration,
 }
@@ -430,6 +443,54 @@ pub struct Metrics {
 
 /// Names the units of the snap's services.
 impl K8s {
+    /// The databases that move with the role, in the order of their recovery.
+    pub fn databases(&self) -> impl Iterator<Item = Database> + Clone + use<> {
+        self.distribution.stores().map(|store| store.database)
+    }
+
+    /// The databases that dqlite keeps. Only these have logs to compare, to fetch and to repair.
+    pub fn dqlite_databases(&self) -> impl Iterator<Item = Database> + Clone + use<> {
+        self.databases().filter(|database| database.is_dqlite())
+    }
+
+    /// The database that the API servers write to.
+    #[must_use]
+    pub fn datastore(&self) -> Database {
+        self.distribution.datastore.database
+    }
+
+    /// The systemd unit of the datastore.
+    #[must_use]
+    pub fn datastore_unit(&self) -> String {
+        self.unit(self.distribution.datastore.service)
+    }
+
+    /// The file with the arguments of one of the snap's services.
+    #[must_use]
+    pub fn arguments_file(&self, service: &str) -> PathBuf {
+        format!("/var/snap/{}/common/args/{service}", self.snap).into()
+    }
+
+    /// The state directory of a database.
+    #[must_use]
+    pub fn directory(&self, database: Database) -> &Path {
+        match database {
+            Database::K8sDqlite => &self.k8s_dqlite_dir,
+            Database::K8sd => &self.k8sd_dir,
+            Database::Etcd => &self.etcd_dir,
+        }
+    }
+
+    /// The port of a database that the other node connects to.
+    #[must_use]
+    pub fn port(&self, database: Database) -> u16 {
+        match database {
+            Database::K8sDqlite => self.k8s_dqlite_port,
+            Database::K8sd => self.k8sd_port,
+            Database::Etcd => self.etcd_port,
+        }
+    }
+
     /// The systemd unit of one of the snap's services.
     #[must_use]
     pub fn unit(&self, service: &str) -> String {

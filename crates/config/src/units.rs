@@ -77,7 +77,7 @@ pub(crate) fn size(text: &str) -> Result<u64, String> {
     }
     let (number, unit, behind) = split(text)?;
     if !behind.trim().is_empty() {
-        return Err(format!("`{}` stands behind the unit", behind.trim()));
+        return Err(format!("`{}` follows the unit", behind.trim()));
     }
     let lower = unit.to_ascii_lowercase();
     let Some((_, factor)) = SIZE.iter().find(|(name, _)| *name == lower) else {
@@ -259,13 +259,13 @@ mod tests {
     fn bad_sizes_say_why() {
         assert!(size("2000").unwrap_err().contains("no unit"));
         assert!(size("2G").unwrap_err().contains("GiB"));
-        assert!(size("2GiB 3").unwrap_err().contains("behind the unit"));
+        assert!(size("2GiB 3").unwrap_err().contains("follows the unit"));
         assert!(size("9999999TiB").unwrap_err().contains("larger"));
     }
 
     proptest::proptest! {
         #[test]
-        fn what_is_written_reads_back(n in 0..=LONGEST, bytes in 0..=i64::MAX as u64) {
+        fn a_formatted_value_reads_back(n in 0..=LONGEST, bytes in 0..=i64::MAX as u64) {
             let d = Duration::from_millis(n);
             proptest::prop_assert_eq!(duration(&format_duration(d)), Ok(d));
             proptest::prop_assert_eq!(size(&format_size(bytes)), Ok(bytes));

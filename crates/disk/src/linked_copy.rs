@@ -45,10 +45,7 @@ pub struct CopyStats {
 pub fn create(from: &Path, to: &Path, how: &dyn Fn(&str) -> Treatment) -> Result<CopyStats, Error> {
     // A link on the volume in place of a database could have any directory of this node copied there.
     if beneath::is_link(from) {
-        let error = io::Error::new(
-            io::ErrorKind::InvalidInput,
-            "it is a link, and no directory",
-        );
+        let error = io::Error::new(io::ErrorKind::InvalidInput, "it is a link, not a directory");
         return Err(io_error(from)(error));
     }
     let staging = tree::staging_name(to);
@@ -186,7 +183,7 @@ mod tests {
     }
 
     #[test]
-    fn what_never_changes_is_linked_and_the_rest_copied_without_its_holes() {
+    fn immutable_files_are_linked_and_the_rest_copied_without_its_holes() {
         let (_dir, from, to) = scratch();
         let kept = create(&from, &to, &how).unwrap();
         assert_eq!((kept.linked, kept.copied), (1, 2));

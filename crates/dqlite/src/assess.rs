@@ -12,7 +12,7 @@ use crate::report::{
 };
 use crate::scan::{Scan, Snapshot};
 use crate::segment::Segment;
-use crate::trap::{Trap, identity_trap};
+use crate::trap::{StartHazard, identity_trap};
 
 /// Reports what a state directory contains and whether dqlite would start on it.
 #[must_use]
@@ -117,8 +117,8 @@ fn check_metadata(
             wrong(
                 "metadata2",
                 format!(
-                    "it is of version {} as metadata1 is, and dqlite refuses to start: move away \
-                     the one with the lower term",
+                    "it has version {}, the same as metadata1, and dqlite refuses to start: move away the one with \
+                     the lower term",
                     second.version
                 ),
                 older,
@@ -165,7 +165,7 @@ fn check_snapshots(
         if !snapshot.is_candidate() {
             notes.push(Note {
                 file: Some(file),
-                detail: "half a snapshot, left by a crash: dqlite passes over it".to_owned(),
+                detail: "half a snapshot, left by a crash: dqlite ignores it".to_owned(),
             });
             continue;
         }
@@ -378,22 +378,22 @@ fn check_identity(
         let has_data = directory.as_ref().is_some_and(crate::Directory::has_data);
         match &trap {
             // LXD and direct users of libdqlite keep the identity elsewhere.
-            Trap::NoIdentity => notes.push(Note {
+            StartHazard::NoIdentity => notes.push(Note {
                 file: None,
                 detail:
-                    "there is neither info.yaml nor cluster.yaml: a program that uses go-dqlite's \
-                         `app` would take itself for the founder here"
+                    "there is neither info.yaml nor cluster.yaml: a program that uses go-dqlite's `app` would \
+                         consider itself the founder here"
                         .to_owned(),
             }),
             // The data exists, and only the term is missing.
-            Trap::EmptyBootstrap { .. } | Trap::NoMetadata => {
+            StartHazard::EmptyBootstrap { .. } | StartHazard::NoMetadata => {
                 let remedy = has_data.then(|| raise_term(log));
                 let remedy = remedy.into_iter().collect();
                 wrong(None, trap.to_string(), has_data, remedy);
             }
-            Trap::NoCluster => wrong(None, trap.to_string(), true, rebuild_cluster(configuration)),
-            Trap::NoInfo => wrong(None, trap.to_string(), true, rebuild_info(configuration)),
-            Trap::BootstrapJoins { .. } | Trap::JoinsAgain => {
+            StartHazard::NoCluster => wrong(None, trap.to_string(), true, rebuild_cluster(configuration)),
+            StartHazard::NoInfo => wrong(None, trap.to_string(), true, rebuild_info(configuration)),
+            StartHazard::BootstrapJoins { .. } | StartHazard::JoinsAgain => {
                 // A node that raft does not know has crashed while it was joining.
                 let joined = scan.info.as_ref().and_then(|info| info.as_ref().ok());
                 let joined = joined.is_some_and(|info| is_member(configuration, info.id));
@@ -411,12 +411,15 @@ fn check_identity(
     match configuration.iter().find(|server| server.id == info.id) {
         None => notes.push(Note {
             file: Some(crate::INFO_FILE.to_owned()),
-            detail: format!("by raft, {} is no member of this cluster", info.id),
+            detail: format!(
+                "according to raft, {} is not a member of this cluster",
+                info.id
+            ),
         }),
         Some(server) if server.address != info.address => notes.push(Note {
             file: Some(crate::INFO_FILE.to_owned()),
             detail: format!(
-                "by raft, the address of this node is {}, not {}",
+                "according to raft, the address of this node is {}, not {}",
                 server.address, info.address
             ),
         }),

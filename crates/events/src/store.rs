@@ -156,7 +156,7 @@ pub(crate) fn create(dir: &Path) -> Result<(), Error> {
 
 /// The waiting events.
 #[derive(Debug, Default)]
-pub struct Taken {
+pub struct PendingEvents {
     /// The events, the oldest first. Each stays on the disk until it is acknowledged.
     pub events: Vec<Pending>,
     /// Files that could not be read, their current paths, and the reasons.
@@ -195,8 +195,8 @@ impl Pending {
 /// # Errors
 ///
 /// If the directory cannot be listed.
-pub fn take_all(dir: &Path) -> Result<Taken, Error> {
-    let mut taken = Taken::default();
+pub fn take_all(dir: &Path) -> Result<PendingEvents, Error> {
+    let mut taken = PendingEvents::default();
     let entries = match fs::read_dir(dir) {
         Ok(entries) => entries,
         Err(e) if e.kind() == io::ErrorKind::NotFound => return Ok(taken),
@@ -240,7 +240,7 @@ fn read(path: &Path) -> Result<Event, Unreadable> {
     // Only regular files are events: a FIFO, for instance, would block the agent.
     match fs::symlink_metadata(path) {
         Ok(meta) if meta.is_file() => {}
-        Ok(_) => return Err(Unreadable::Because("it is no regular file".to_owned())),
+        Ok(_) => return Err(Unreadable::Because("it is not a regular file".to_owned())),
         Err(e) if e.kind() == io::ErrorKind::NotFound => return Err(Unreadable::Gone),
         Err(e) => return Err(Unreadable::Because(e.to_string())),
     }

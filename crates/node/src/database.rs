@@ -2,7 +2,7 @@
 
 use std::path::{Path, PathBuf};
 
-use two_node_ha_planner::Database;
+use two_node_ha_config::Database;
 
 /// The directory of raft's files, for a database with this state directory.
 #[must_use]
@@ -19,6 +19,8 @@ pub fn raft_directory(database: Database, state: &Path) -> PathBuf {
 #[must_use]
 pub fn identity_files(database: Database) -> &'static [&'static str] {
     match database {
+        // The member's identity moves with its data.
+        Database::Etcd => &[],
         Database::K8sDqlite => &["info.yaml"],
         Database::K8sd => &[
             "database/info.yaml",

@@ -5,8 +5,7 @@
 
 use std::path::{Path, PathBuf};
 
-use two_node_ha_config::Config;
-use two_node_ha_planner::Database;
+use two_node_ha_config::{Config, Database};
 
 /// The environment variable with another root, for tests.
 pub const ROOT_VARIABLE: &str = "TWO_NODE_HA_ROOT";
@@ -25,6 +24,9 @@ pub const RUN: &str = "/run/two-node-ha";
 
 /// The token, without which no gated service of the snap starts.
 pub const TOKEN: &str = "/run/two-node-ha/k8s.allowed";
+
+/// The unit that has the port of etcd's clients while etcd does not run on this node.
+pub const FORWARDER_UNIT: &str = "two-node-ha-forwarder.service";
 
 /// The beginning of the names of directories with fetched logs; a node's name follows.
 pub const PEER_LOG: &str = "peer-log-";
@@ -209,6 +211,12 @@ impl Paths {
         self.run().join("agent.sock")
     }
 
+    /// The forwarder's control socket.
+    #[must_use]
+    pub fn forwarder_socket(&self) -> PathBuf {
+        self.at(Path::new("/run/two-node-ha-forwarder/control.sock"))
+    }
+
     /// The agent's socket for the peer's forced command.
     #[must_use]
     pub fn peer_socket(&self) -> PathBuf {
@@ -260,10 +268,7 @@ impl Paths {
     /// afterwards.
     #[must_use]
     pub fn state_directory(&self, config: &Config, database: Database) -> PathBuf {
-        self.at(match database {
-            Database::K8sDqlite => &config.k8s.k8s_dqlite_dir,
-            Database::K8sd => &config.k8s.k8sd_dir,
-        })
+        self.at(config.k8s.directory(database))
     }
 }
 
@@ -272,7 +277,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_is_kept_and_what_ends_with_the_boot_are_each_below_one_directory() {
+    fn persistent_and_runtime_files_each_have_one_directory() {
         let paths = Paths::rooted("/root".into());
         for path in [
             paths.journal(),

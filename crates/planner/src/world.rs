@@ -39,6 +39,17 @@ pub fn config() -> Config {
     parse(TOML, "test.toml", Host::Node("haone")).unwrap()
 }
 
+/// [`config`] with etcd as the datastore.
+pub fn etcd_config() -> Config {
+    let text = format!("{TOML}[k8s]\ndatastore = \"etcd\"\n");
+    parse(&text, "test.toml", Host::Node("haone")).unwrap()
+}
+
+/// The first epoch of a cluster with k8s-dqlite.
+pub fn first_epoch(owner: &str) -> Epoch {
+    Epoch::first(owner, Database::DQLITE)
+}
+
 /// haone after a boot, with its set-up complete: nothing is mounted, and Pacemaker requests nothing.
 pub fn booted() -> Observation {
     let directories = Directories {
@@ -52,10 +63,11 @@ pub fn booted() -> Observation {
         own: LogRelation::Within,
         fetched: None,
         struck_off: false,
+        own_member: false,
     };
     let mut journal = Journal::new("haone");
     journal.highest_epoch = 2;
-    journal.spare_epoch = Database::ALL.into_iter().map(|d| (d, 2)).collect();
+    journal.spare_epoch = Database::DQLITE.into_iter().map(|d| (d, 2)).collect();
     Observation {
         node: "haone".into(),
         peer: "hatwo".into(),
@@ -83,12 +95,12 @@ pub fn booted() -> Observation {
         starting: false,
         journal,
         trust: Trust::default(),
-        databases: Database::ALL
+        databases: Database::DQLITE
             .into_iter()
             .map(|d| (d, directories.clone()))
             .collect(),
         services: Services::Stopped,
-        rest: Rest::default(),
+        rest: MissingServices::default(),
         snap: Snap::default(),
         token: false,
         confirmed: false,
@@ -155,6 +167,7 @@ pub fn report(state: State, epoch: u64) -> Report {
         datastore_running: matches!(state, State::PrimaryRunning | State::SecondaryRunning),
         wants_voter: state == State::PrimaryRunning,
         original_voter: None,
+        own_member: false,
         logs: BTreeMap::new(),
         fenced: None,
         doubt: None,
@@ -165,7 +178,10 @@ pub fn report(state: State, epoch: u64) -> Report {
 
 /// haone's decision for an observation.
 pub fn decide(o: &Observation) -> Decision {
-    plan(o, &config())
+    match o.databases.contains_key(&Database::Etcd) {
+        true => plan(o, &etcd_config()),
+        false => plan(o, &config()),
+    }
 }
 
 /// Applies the effect of a step to an observation, as if nothing went wrong.
@@ -197,8 +213,15 @@ pub fn take(o: &mut Observation, step: &Step, peer: &Report) {
             o.token = false;
             o.confirmed = false;
         }
+        Step::StartMember => o.services = Services::Running,
+        Step::RemovePeerMember | Step::RemoveOwnMember => {
+            with(&mut o.databases, Database::Etcd, |d| {
+                d.own_member = false;
+                d.original_voter = Some(*step == Step::RemovePeerMember);
+            })
+        }
         Step::MoveOntoVolume => {
-            o.epoch = Known::Present(Epoch::first(&node));
+            o.epoch = Known::Present(Epoch::first(&node, o.databases.keys().copied()));
             o.journal.remember_epoch(1);
             each(o, |d| d.volume = Contents::Database);
         }
@@ -270,7 +293,7 @@ pub fn take(o: &mut Observation, step: &Step, peer: &Report) {
             }
         }
         Step::Rejoin(epoch) => {
-            for database in Database::ALL {
+            for database in o.databases.keys().copied() {
                 o.journal.spare_epoch.insert(database, *epoch);
             }
             each(o, |d| d.spare = Contents::Database);
@@ -278,11 +301,11 @@ pub fn take(o: &mut Observation, step: &Step, peer: &Report) {
         Step::StartServices => {
             o.services = Services::Running;
             o.token = true;
-            let writes = |name: &String| Database::ALL.iter().any(|d| d.name() == name);
+            let writes = |name: &String| Database::DQLITE.iter().any(|d| d.name() == name);
             o.snap.outdated.retain(|name| !writes(name));
         }
         Step::StartRest => {
-            o.rest = Rest::default();
+            o.rest = MissingServices::default();
             o.snap.outdated.clear();
         }
         Step::ConfirmVoter => o.confirmed = true,

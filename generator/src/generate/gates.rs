@@ -4,9 +4,7 @@
 //! service, disabled ones too. A drop-in with a condition works whoever starts the service, and survives a refresh of
 //! the snap.
 
-use std::path::Path;
-
-use two_node_ha_config::Config;
+use two_node_ha_config::{Config, Database, Distribution, Store};
 use two_node_ha_node::TOKEN;
 
 use super::Origin;
@@ -14,15 +12,13 @@ use crate::salvage::Salvage;
 use crate::tree::Tree;
 use crate::unit::{DROP_IN, InvalidValue, Unit, argument, is_name, value};
 
-/// The service that hands its role over to another node when it is asked to stop.
-const HANDS_OVER: &str = "k8s-dqlite";
-
 /// The section that `two-node-ha failover --release` reads: it names the services to kill, whatever has become of the
 /// configuration. systemd ignores sections that begin with `X-`.
 const RELEASE_SECTION: &str = "X-TwoNodeHA";
 
 /// The gated services, with names and paths that were checked.
 pub struct Services<'a> {
+    distribution: &'a Distribution,
     snap: &'a str,
     all: Vec<&'a str>,
     datastore: Vec<&'a str>,
@@ -30,6 +26,8 @@ pub struct Services<'a> {
     directories: Vec<(&'static str, String, String)>,
     /// The minor of the volume's device, if it is known.
     minor: Option<u32>,
+    /// The file with the arguments of etcd, if that is the datastore and its directory is known.
+    etcd_arguments: Option<String>,
 }
 
 impl<'a> Services<'a> {
@@ -45,31 +43,39 @@ impl<'a> Services<'a> {
         for name in all.iter().chain([&k8s.snap.as_str()]) {
             if !is_name(name) {
                 return Err(InvalidValue(
-                    "`k8s.snap`, `k8s.services` or `k8s.datastore_services` holds what cannot be the \
-                     name of a snap or of one of its services"
+                    "`k8s.snap`, `k8s.services` or `k8s.datastore_services` holds a value that cannot be the name \
+                     of a snap or of one of its services"
                         .to_owned(),
                 ));
             }
         }
-        let directory = |service, key: &str, path: &Path| {
-            let path = path.to_string_lossy();
-            Ok((service, argument(key, &path)?, value(key, &path)?))
+        let directory = |store: &Store| {
+            let (key, path) = (
+                store.directory_key,
+                k8s.directory(store.database).to_string_lossy(),
+            );
+            Ok((store.service, argument(key, &path)?, value(key, &path)?))
         };
+        let directories = k8s.distribution.stores().rev().map(directory);
         Ok(Self {
+            distribution: k8s.distribution,
             snap: &k8s.snap,
             all,
             datastore: k8s.datastore_services.iter().map(String::as_str).collect(),
-            directories: vec![
-                directory(HANDS_OVER, "k8s.k8s_dqlite_dir", &k8s.k8s_dqlite_dir)?,
-                directory("k8sd", "k8s.k8sd_dir", &k8s.k8sd_dir)?,
-            ],
+            directories: directories.collect::<Result<_, _>>()?,
             minor: Some(config.volume.minor),
+            etcd_arguments: (k8s.datastore() == Database::Etcd).then(|| {
+                k8s.arguments_file(k8s.distribution.datastore.service)
+                    .display()
+                    .to_string()
+            }),
         })
     }
 
     /// The services of an invalid file: the default ones, and those that can be read in it.
     pub fn salvaged(salvage: &'a Salvage) -> Self {
         Self {
+            distribution: salvage.distribution,
             snap: &salvage.snap,
             all: salvage.services.iter().map(String::as_str).collect(),
             datastore: salvage
@@ -80,6 +86,7 @@ impl<'a> Services<'a> {
             // A wrong directory would be worse than none: without one, the gate only checks the volume.
             directories: Vec::new(),
             minor: None,
+            etcd_arguments: None,
         }
     }
 }
@@ -99,7 +106,13 @@ fn gate(service: &str, datastore: bool, services: &Services<'_>, origin: Origin<
         origin.source,
         "This service starts only once two-node-ha has settled which node is the voter.",
     );
-    unit.set("ConditionPathExists", TOKEN);
+    let is_killed = service == services.distribution.datastore.service;
+    let etcd_arguments = services.etcd_arguments.as_ref().filter(|_| is_killed);
+    // A node's own member of etcd runs without the token, because the other member cannot write without it. The gate's
+    // command requires the token for every other start.
+    if etcd_arguments.is_none() {
+        unit.set("ConditionPathExists", TOKEN);
+    }
     if datastore {
         unit.comment(
             "Stopped before Pacemaker unmounts the volume: stopping is the reverse of starting.",
@@ -111,7 +124,7 @@ fn gate(service: &str, datastore: bool, services: &Services<'_>, origin: Origin<
         unit.set("After", "two-node-ha-k8s.service");
     }
     unit.section("Service");
-    if service != HANDS_OVER {
+    if !is_killed {
         unit.comment(
             "The snap's own unit restarts a service only if it fails. A service that another program has sent SIGTERM\n\
              has not failed, and would stay off. `systemctl stop` still stops it.",
@@ -139,11 +152,19 @@ fn gate(service: &str, datastore: bool, services: &Services<'_>, origin: Origin<
         ask.push_str(" --minor ");
         ask.push_str(&minor.to_string());
     }
+    if let Some(file) = etcd_arguments {
+        ask.push_str(" --etcd ");
+        ask.push_str(file);
+    }
     unit.set("ExecCondition", &ask);
-    if service == HANDS_OVER {
-        unit.comment(
+    if etcd_arguments.is_some() {
+        unit.comment("The command above has made the forwarder give its port to etcd. This one gives it back.");
+        unit.set("ExecStopPost", "-+/usr/bin/two-node-ha forwarder listen");
+    }
+    if is_killed {
+        unit.comment(if services.distribution.datastore.database.is_dqlite() {
             "With SIGTERM, k8s-dqlite would make the other node the voter, and new writes would go to a disk that is\n\
-             not replicated. With SIGKILL, it leaves the volume as a power cut does.",
+             not replicated. With SIGKILL, it leaves the volume as a power cut does." } else { "With SIGTERM, etcd would wait for its clients' watches. Every acknowledged write is on the disk already." }
         );
         unit.set("ExecStop", "");
         unit.set("KillSignal", "SIGKILL");

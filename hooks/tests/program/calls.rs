@@ -306,7 +306,7 @@ fn an_event_that_cannot_be_kept_is_in_the_journal_and_the_answer_stands() {
     );
     let records = machine.records();
     assert_eq!(records.len(), 2);
-    assert!(records[1]["MESSAGE"].contains("the agent will not hear of fence-peer of r0"));
+    assert!(records[1]["MESSAGE"].contains("the agent will not be notified of fence-peer of r0"));
 }
 
 #[test]
@@ -432,7 +432,7 @@ fn an_option_behind_a_handlers_name_is_answered_and_calls_no_handler() {
 }
 
 #[test]
-fn what_drbd_passes_is_a_resource_whatever_its_name() {
+fn drbds_argument_is_a_resource_whatever_its_name() {
     let machine = Machine::configured(CONFIG);
     let kernel = [("DRBD_PEER_AF", "ipv4"), ("DRBD_PEER_ADDRESS", "10.0.0.2")];
     let output = machine.call(&["fence-peer", "--help"], &kernel);

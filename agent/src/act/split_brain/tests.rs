@@ -212,7 +212,7 @@ fn nothing_is_copied_or_given_up_while_it_could_change() {
 }
 
 #[test]
-fn a_copy_that_fails_leaves_no_word_of_one() {
+fn a_failed_copy_is_not_recorded() {
     let mut node = Node::new();
     node.copies = Copies(Err("no space".into()));
     node.note(&asked());
@@ -231,7 +231,7 @@ fn a_node_that_is_half_overwritten_goes_on_and_never_the_other_way_round() {
     node.take(&runner, &Step::Discard).unwrap();
     assert_eq!(changes(&runner), ["drbdadm connect --discard-my-data r0"]);
     let error = node.take(&half(), &Step::Begin).unwrap_err();
-    assert!(error.contains("no longer whole"), "{error}");
+    assert!(error.contains("no longer intact"), "{error}");
 }
 
 #[test]
@@ -287,8 +287,7 @@ fn seen(mark: &str, step: &Step) -> Resolution {
 }
 
 #[test]
-fn a_step_that_was_decided_on_another_resolution_than_the_one_that_is_noted_by_now_changes_nothing()
-{
+fn a_step_of_a_superseded_resolution_changes_nothing() {
     let node = Node::new();
     let copy = Some(CopyMade {
         name: "r0-1".into(),
@@ -323,7 +322,7 @@ fn a_step_that_was_decided_on_another_resolution_than_the_one_that_is_noted_by_n
                 };
                 let runner = drbd("Secondary", link, "UpToDate", "7");
                 let why = node.take_as(&runner, &step, &seen(old, &step)).unwrap_err();
-                assert!(why.contains("noted since"), "{step:?}: {why}");
+                assert!(why.contains("since recorded"), "{step:?}: {why}");
                 assert_eq!(changes(&runner), Vec::<String>::new(), "{step:?}");
                 assert_eq!(node.noted().as_ref(), Some(&newer), "{step:?}");
             }
@@ -349,7 +348,7 @@ fn the_end_that_two_commands_ask_for_ends_one_resolution_and_not_the_one_after_i
 }
 
 #[test]
-fn a_beginning_that_is_asked_for_twice_does_not_take_what_was_done_since_back() {
+fn a_repeated_begin_does_not_undo_later_steps() {
     let node = Node::new();
     let begin = asked().marked("one").over("");
     node.take_as(&quiet(), &Step::Begin, &begin).unwrap();

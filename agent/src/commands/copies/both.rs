@@ -14,7 +14,7 @@ use two_node_ha_versioned::Versioned;
 use super::mount::HARMLESS;
 use super::progress::Bar;
 use super::{copies, restore};
-use crate::commands::status::picture::Picture;
+use crate::commands::status::picture::PairStatus;
 use crate::commands::until_both::until_both;
 use crate::failure::Failure;
 use crate::login::Login;
@@ -60,11 +60,13 @@ impl Step {
         match self {
             Self::Stop => "stop Pacemaker and DRBD on both nodes".into(),
             Self::Restore => format!("put the copy back on {here}"),
-            Self::KeepOther => format!("keep what {there} has, in a copy there"),
+            Self::KeepOther => format!("save a copy of {there}'s data on that node"),
             Self::Forget => format!("make {there} forget that its data is newer"),
             Self::Connect => format!("connect both, with {here} as the source"),
-            Self::Synchronise => format!("wait until {there} is the same"),
-            Self::Epoch => "note on the volume that these databases are meant".into(),
+            Self::Synchronise => format!("wait until {there} is in sync"),
+            Self::Epoch => {
+                "record on the volume that these databases were restored on purpose".into()
+            }
             Self::Start => "start Pacemaker on both nodes, and wait for the voter".into(),
         }
     }
@@ -132,13 +134,14 @@ pub fn run(
         };
         taken.map_err(|why| match step {
             Step::Start => {
-                format!("{name} is in place on both nodes, which are not well yet: {why}").into()
+                format!("{name} is in place on both nodes, which are not healthy yet: {why}").into()
             }
-            _ => format!("{why}. The same command goes on from here").into(),
+            _ => format!("{why}. The same command resumes from here").into(),
         })
     })?;
     Ok(format!(
-        "{name} is the data of both nodes. What {} had is in the newest of `two-node-ha copies list` there\n",
+        "{name} is the data of both nodes. The previous data of {} is in the newest of `two-node-ha copies list` \
+         there\n",
         there.name
     ))
 }
@@ -300,7 +303,7 @@ impl Work<'_> {
         let start = ["systemctl", "start", "pacemaker"];
         self.here(&start, JOB)?;
         self.there(&start, JOB)?;
-        until_both(self.site, STARTS, Picture::is_well)?;
+        until_both(self.site, STARTS, PairStatus::is_well)?;
         // The API servers may hold newer objects in their memory than the datastore has now.
         let server = [
             "systemctl",
@@ -356,6 +359,7 @@ fn begin_epoch(record: &Path, highest: u64) -> Result<(), String> {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use two_node_ha_planner::world::first_epoch;
 
     #[test]
     fn a_restore_that_was_cut_off_goes_on_with_that_step_and_not_beside_a_running_cluster() {
@@ -443,7 +447,7 @@ mod tests {
                 .unwrap_err()
                 .starts_with("there is no ")
         );
-        Epoch::first("hatwo").write(&record).unwrap();
+        first_epoch("hatwo").write(&record).unwrap();
         begin_epoch(&record, 7).unwrap();
         let epoch = Epoch::read(&record).unwrap().unwrap();
         assert_eq!((epoch.epoch, epoch.owner.as_str()), (8, "hatwo"));

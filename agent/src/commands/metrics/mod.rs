@@ -16,7 +16,7 @@ use two_node_ha_node::Paths;
 use two_node_ha_pacemaker as pacemaker;
 
 use super::{Selection, choose, failed};
-use crate::observe::live;
+use crate::mounts;
 use crate::site::Agent;
 use text::Seen;
 
@@ -26,7 +26,7 @@ use text::Seen;
 /// seconds is left out, and `two_node_ha_up` says so.
 #[derive(Debug, Clone, clap::Args)]
 pub struct Args {
-    /// Put them into this file at once, for the node exporter to read, instead of printing them
+    /// Write the metrics to this file atomically, for the node exporter to read, instead of printing them
     #[arg(long, value_name = "FILE")]
     output: Option<PathBuf>,
     #[command(flatten)]
@@ -92,7 +92,7 @@ fn look<'a>(config: &'a Config, paths: &Paths) -> Seen<'a> {
         version: env!("CARGO_PKG_VERSION"),
         config,
         at: time::now(),
-        mount: live::mount(paths, config).ok(),
+        mount: mounts::of_volume(paths, config).ok(),
         agent: answer(&agent, until),
         pacemaker: answer(&pacemaker, until),
         drbd: answer(&drbd, until)

@@ -9,15 +9,16 @@ use two_node_ha_config::Config;
 use two_node_ha_disk as disk;
 use two_node_ha_node::Paths;
 use two_node_ha_node::database::{is_raft_file, raft_directory};
+use two_node_ha_planner::Database;
 use two_node_ha_planner::State;
 use two_node_ha_planner::observation::LogRelation;
 use two_node_ha_planner::observation::Mount;
-use two_node_ha_planner::{Database, databases};
 
 use crate::commands::{Selection, failed, site};
+use crate::datastore::logs;
 use crate::exit;
 use crate::failure::Failure;
-use crate::observe::{live, logs};
+use crate::mounts;
 use crate::site::{Agent, Site};
 
 /// Arguments of `raft give-up`.
@@ -46,7 +47,7 @@ fn go(args: &Args) -> Result<bool, Failure> {
     let site = site(&args.selection)?;
     let own = site.other(&args.whose)?.name == site.peer.name;
     let Site { paths, config, .. } = site;
-    match live::mount(&paths, &config) {
+    match mounts::of_volume(&paths, &config) {
         Ok(Mount::ReadWrite) => {}
         Ok(_) => {
             return Err(format!(
@@ -60,17 +61,17 @@ fn go(args: &Args) -> Result<bool, Failure> {
     }
     if paths.token().exists() {
         return Err(
-            "the databases of this node run, or may start: nothing is given up beside them".into(),
+            "the databases of this node are running or may start: nothing can be given up meanwhile".into(),
         );
     }
     if let Some(doing) = at_work(&paths) {
         return Err(format!(
-            "the agent of this node is at work on the databases ({doing}): wait until `two-node-ha \
-             status` says `blocked`, which is when there is something to give up"
+            "the agent of this node is working on the databases ({doing}): wait until `two-node-ha status` says \
+             `blocked`; only then is there something to give up"
         )
         .into());
     }
-    for database in databases(&config) {
+    for database in config.k8s.dqlite_databases() {
         let place = place(&paths, &config, database, own, &args.whose);
         outln!(
             "{database}: {}",
@@ -79,11 +80,11 @@ fn go(args: &Args) -> Result<bool, Failure> {
     }
     if !args.yes {
         outln!(
-            "Nothing was changed. With --yes this is given up; what is here of it is kept aside."
+            "Nothing was changed. With --yes this is given up; any local copy of it is set aside."
         );
         return Ok(false);
     }
-    for database in databases(&config) {
+    for database in config.k8s.dqlite_databases() {
         let place = place(&paths, &config, database, own, &args.whose);
         let done = if own {
             put_aside(&paths, database, &place)
@@ -93,7 +94,7 @@ fn go(args: &Args) -> Result<bool, Failure> {
         done.map_err(|error| format!("giving up {}: {error}", place.display()))?;
     }
     outln!(
-        "What {} has beyond the volume is given up. `crm_resource --cleanup` lets Pacemaker try again",
+        "The entries that {} has and the volume lacks are given up. `crm_resource --cleanup` lets Pacemaker try again",
         args.whose
     );
     Ok(true)
@@ -130,14 +131,14 @@ fn said(paths: &Paths, config: &Config, database: Database, place: &Path, node: 
     let volume = raft_directory(database, &paths.on_volume(config, database));
     if !place.is_dir() {
         return format!(
-            "whatever was written on {node} after the end of the volume's log; nobody here knows how much"
+            "everything written on {node} after the end of the volume's log; the amount is unknown"
         );
     }
     match logs::compare(&volume, place) {
         LogRelation::Within => "nothing: the volume has all of it".into(),
         LogRelation::Ahead { first, last } => format!(
-            "the entries {first} to {last} in {}, which go on from the volume's and would be TAKEN if \
-             they were not given up",
+            "the entries {first} to {last} in {}, which continue the volume's log and would be TAKEN if they were \
+             not given up",
             place.display()
         ),
         LogRelation::Diverged { volume, other, at } => format!(

@@ -1,9 +1,8 @@
 //! The steps of a refresh of both nodes.
 
-use super::installed::{Installed, Offered, minor};
+use two_node_ha_config::Distribution;
 
-/// The last minor version whose datastore can be k8s-dqlite.
-const LAST: u32 = 35;
+use super::installed::{Installed, Offered, minor};
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Step {
@@ -20,7 +19,7 @@ impl Step {
                 "refresh the snap on {node}, which is the spare then, and wait until it can take over again"
             ),
             Self::Move(node) => {
-                format!("move the voter's role to {node}: the API is away for some seconds")
+                format!("move the voter's role to {node}: the API is unavailable for a few seconds")
             }
         }
     }
@@ -39,7 +38,7 @@ pub fn channel<'a>(
         Some(named) => Ok(named),
         None if voter.1.channel == spare.1.channel => Ok(&voter.1.channel),
         None => Err(format!(
-            "{} follows {}, and {} follows {}: name the one that is meant, by --channel",
+            "{} follows {}, and {} follows {}: choose one with --channel",
             voter.0, voter.1.channel, spare.0, spare.1.channel
         )),
     }
@@ -47,6 +46,7 @@ pub fn channel<'a>(
 
 /// The steps, in order. There are none if both nodes have the revision that the channel offers.
 pub fn steps(
+    distribution: &Distribution,
     voter: On<'_>,
     spare: On<'_>,
     channel: &str,
@@ -55,10 +55,10 @@ pub fn steps(
     let version = offered.and_then(|offered| minor(&offered.version));
     let to = version.or_else(|| minor(channel));
     let to = to.ok_or_else(|| {
-        format!("which version of Kubernetes {channel} has is not known; name a track, such as 1.35-classic/stable")
+        format!("the Kubernetes version of {channel} is not known; name a track, such as 1.35-classic/stable")
     })?;
     for (node, installed) in [voter, spare] {
-        allowed(node, installed, to)?;
+        allowed(distribution, node, installed, to)?;
     }
     let needs = |installed: &Installed| {
         installed.channel != channel
@@ -75,7 +75,12 @@ pub fn steps(
     Ok(steps)
 }
 
-fn allowed(node: &str, installed: &Installed, to: u32) -> Result<(), String> {
+fn allowed(
+    distribution: &Distribution,
+    node: &str,
+    installed: &Installed,
+    to: u32,
+) -> Result<(), String> {
     let from = minor(&installed.version).ok_or_else(|| {
         format!(
             "{node} has {}, whose version is not known",
@@ -83,10 +88,17 @@ fn allowed(node: &str, installed: &Installed, to: u32) -> Result<(), String> {
         )
     })?;
     let nothing = "nothing was done";
-    if to > LAST {
+    let (last, datastore) = (*distribution.tracks.end(), distribution.datastore.database);
+    if to > last {
+        let why = match datastore.is_dqlite() {
+            true => format!("1.{to} has no {datastore}, which this cluster keeps its data in"),
+            false => format!(
+                "1.{to} may have a newer {datastore}, whose data the other node could not take over"
+            ),
+        };
         Err(format!(
-            "1.{to} has no k8s-dqlite, which this cluster keeps its data in, and {nothing}. Stay on a track up to \
-             1.{LAST}: --channel 1.{LAST}-classic/stable"
+            "{why}, and {nothing}. Stay on a track up to 1.{last}: --channel {}",
+            distribution.newest_channel()
         ))
     } else if to > from + 1 {
         Err(format!(
@@ -96,7 +108,7 @@ fn allowed(node: &str, installed: &Installed, to: u32) -> Result<(), String> {
         ))
     } else if to < from {
         Err(format!(
-            "{node} has 1.{from}, and Kubernetes does not go back to 1.{to}; {nothing}"
+            "{node} has 1.{from}, and Kubernetes cannot be downgraded to 1.{to}; {nothing}"
         ))
     } else {
         Ok(())
@@ -125,11 +137,17 @@ mod tests {
     fn of(voter: &Installed, spare: &Installed, offered: &Offered) -> Result<Vec<Step>, String> {
         let minor = minor(&offered.version).unwrap();
         let channel = format!("1.{minor}-classic/stable");
-        steps(("haone", voter), ("hatwo", spare), &channel, Some(offered))
+        steps(
+            Distribution::K8S_DQLITE,
+            ("haone", voter),
+            ("hatwo", spare),
+            &channel,
+            Some(offered),
+        )
     }
 
     #[test]
-    fn the_spare_is_refreshed_first_and_what_was_done_before_a_cut_is_not_done_again() {
+    fn the_spare_is_refreshed_first_and_finished_steps_are_not_repeated() {
         let refresh = |node: &str| Step::Refresh(node.into());
         let (old, new) = (installed(35, "17"), installed(35, "18"));
         let to = offered(35, "18");
@@ -141,7 +159,13 @@ mod tests {
         assert_eq!(of(&new, &old, &to).unwrap(), [refresh("hatwo")]);
         assert_eq!(of(&new, &new, &to).unwrap(), []);
         // What the channel has is not known: snapd does nothing where there is nothing to do.
-        let unknown = steps(("haone", &new), ("hatwo", &new), &new.channel, None);
+        let unknown = steps(
+            Distribution::K8S_DQLITE,
+            ("haone", &new),
+            ("hatwo", &new),
+            &new.channel,
+            None,
+        );
         assert_eq!(unknown.unwrap(), all);
     }
 
@@ -151,7 +175,7 @@ mod tests {
         for (from, to, words) in [
             (35, 36, "has no k8s-dqlite"),
             (33, 35, "--channel 1.34-classic/stable"),
-            (34, 33, "does not go back"),
+            (34, 33, "cannot be downgraded"),
         ] {
             let why = of(&on(from), &on(from), &offered(to, "18")).unwrap_err();
             assert!(
@@ -177,5 +201,19 @@ mod tests {
         assert!(why.contains("--channel"), "{why}");
         assert_eq!(channel(voter, spare, Some("x")), Ok("x"));
         assert_eq!(channel(voter, voter, None), Ok("1.34-classic/stable"));
+    }
+
+    #[test]
+    fn etcd_goes_one_track_further_and_not_to_an_unknown_one() {
+        let to = |minor| {
+            allowed(
+                Distribution::K8S_ETCD,
+                "haone",
+                &installed(minor - 1, "17"),
+                minor,
+            )
+        };
+        assert_eq!(to(36), Ok(()));
+        assert!(to(37).unwrap_err().contains("may have a newer etcd"));
     }
 }

@@ -2,6 +2,7 @@
 
 mod apart;
 pub(super) mod databases;
+mod etcd;
 pub mod purge;
 
 use std::path::PathBuf;
@@ -12,12 +13,12 @@ use two_node_ha_command::{Call, Interrupt, System, succeed};
 use two_node_ha_config::Config;
 use two_node_ha_disk::{atomic, private_directory};
 use two_node_ha_drbd::query;
-use two_node_ha_node::Paths;
+use two_node_ha_node::{FORWARDER_UNIT, Paths};
 use two_node_ha_planner::State;
 use two_node_ha_planner::record::Epoch;
 
 use super::copies::HARMLESS;
-use super::status::picture::Picture;
+use super::status::picture::PairStatus;
 use super::status::picture_of;
 use super::{Selection, confirmed, finished, site};
 use crate::failure::Failure;
@@ -29,11 +30,11 @@ use crate::systemd::{JOB, Systemd, UnitState, Units as _};
 
 /// Take this node out of two-node-ha: it runs the snap as before `init`, with the databases in their own places
 ///
-/// First on the spare, then on the voter. Kubernetes' datastore is down while the voter's node is taken out.
-/// Nothing is deleted: what is not needed any more is named at the end. Cut off anywhere, run it again.
+/// First on the spare, then on the voter. Kubernetes' datastore is down while the voter's node is taken out. Nothing
+/// is deleted: files that are no longer needed are listed at the end. If it is interrupted, run it again.
 #[derive(Debug, Clone, clap::Args)]
 pub struct Args {
-    /// This node had the voter's role last, and the cluster cannot be started any more to tell so
+    /// This node had the voter's role last, and the cluster cannot be started any more to confirm that
     #[arg(long)]
     voter: bool,
     /// Do not ask
@@ -82,8 +83,8 @@ fn go(args: &Args) -> Result<(), Failure> {
         None if databases::are_plain(paths, config) => Part::Spare,
         None if !paths.accepted().exists() && !databases::have_moved(paths, config) => {
             return Err(format!(
-                "nothing was done: two-node-ha has never run on this node, and there is nothing to take out. Its \
-                 configuration is forgotten by: rm {}",
+                "nothing was done: two-node-ha has never run on this node, and there is nothing to remove. To \
+                 delete its configuration: rm {}",
                 paths.config().display()
             )
             .into());
@@ -91,7 +92,14 @@ fn go(args: &Args) -> Result<(), Failure> {
         None if args.voter => Part::Voter,
         None => part(&site.peer.name, &picture_of(&site))?,
     };
+    let joins = part == Part::Spare && etcd::has_to_join(&site);
+    if joins {
+        etcd::require_voter(&site)?;
+    }
     let down = match part {
+        Part::Spare if joins => {
+            "This node gets a member of etcd again: from then on, every write needs both nodes."
+        }
         Part::Voter => {
             "Kubernetes' datastore is down meanwhile, and comes back here, with nobody to take over."
         }
@@ -106,10 +114,14 @@ fn go(args: &Args) -> Result<(), Failure> {
     note(paths, part)?;
     let work = Work { config, paths };
     work.stop()?;
+    if joins {
+        etcd::join(&site)?;
+    }
     match part {
         Part::Voter => work.take_off_the_volume(this)?,
         Part::Spare => databases::settle(paths, config, &|database| paths.spare(database))?,
     }
+    databases::unmark(paths, config)?;
     for file in file::wanted(config, paths)? {
         file.take_back(paths)?;
     }
@@ -145,7 +157,7 @@ fn note(paths: &Paths, part: Part) -> Result<(), String> {
 }
 
 /// The databases that this node has to keep. It fails if that is not certain.
-fn part(peer: &str, picture: &Picture) -> Result<Part, String> {
+fn part(peer: &str, picture: &PairStatus) -> Result<Part, String> {
     let status = picture.me().status.as_ref().map_err(|why| {
         format!("the agent does not say which databases are this node's: {why}. Nothing was done")
     })?;
@@ -163,8 +175,8 @@ fn part(peer: &str, picture: &Picture) -> Result<Part, String> {
         )),
         State::PrimaryRunning => Ok(Part::Voter),
         _ => Err(format!(
-            "nothing was done: this node is neither the voter nor the spare now. {} See `two-node-ha status`; \
-             where this node was the voter last and the cluster does not start any more, --voter says so",
+            "nothing was done: this node is neither the voter nor the spare now. {} See `two-node-ha status`; if \
+             this node was the last voter and the cluster no longer starts, pass --voter",
             picture.outlook().1
         )),
     }
@@ -191,6 +203,7 @@ impl Work<'_> {
         }
         outln!("stopping the agent and the snap's services");
         systemctl(&["stop", "two-node-ha-k8s.service"], JOB)?;
+        systemctl(&["stop", FORWARDER_UNIT], JOB)?;
         let systemd = systemd()?;
         let mut units = self.there(&systemd)?;
         units.reverse();
@@ -226,8 +239,8 @@ impl Work<'_> {
         let epoch = epoch.ok_or_else(|| format!("there is no {}", record.display()))?;
         if epoch.owner != this || !epoch.is_complete() {
             return Err(format!(
-                "the databases on this node's volume are not those of {this} as the voter (epoch {}, of {}): take the \
-                 other node out first, as the voter that it is. To undo what was stopped: systemctl enable --now \
+                "the databases on this node's volume are not those of {this} as the voter (epoch {}, of {}): take \
+                 the other node out first, as it is the voter. To undo what was stopped: systemctl enable --now \
                  corosync pacemaker; systemctl start two-node-ha-k8s; rm {}",
                 epoch.epoch,
                 epoch.owner,
@@ -289,9 +302,9 @@ impl Volume {
             Call::new("mount", COMMAND).args(["-t", fstype, "-o", &options, &volume.device]);
         succeed(&system, &mount.args([&volume.dir])).map_err(|why| {
             format!(
-                "{why}. Where it was not unmounted in good order, have the cluster do that: systemctl enable --now \
-                 corosync pacemaker; systemctl start two-node-ha-k8s; and once `two-node-ha status` shows the \
-                 voter, begin anew"
+                "{why}. If it was not unmounted cleanly, have the cluster do that: systemctl enable --now corosync \
+                 pacemaker; systemctl start two-node-ha-k8s; and once `two-node-ha status` shows the voter, run \
+                 this command again"
             )
         })?;
         Ok(volume)
@@ -320,8 +333,9 @@ fn left(config: &Config, kept: &[PathBuf]) -> String {
     let snap = &config.k8s.snap;
     format!(
         "This node runs the snap by itself again: see `k8s status`.\n\n\
-         Kept, and to be deleted once all is well:\n{kept}  {backing}, the volume\n\n\
-         Corosync's key is still in /etc/corosync/authkey, for whatever other cluster has it\n\
+         Kept, and to be deleted once all is well:\n\
+         {kept}  {backing}, the volume\n\n\
+         Corosync's key is still in /etc/corosync/authkey, in case another cluster uses it\n\
          Refreshes of the snap are still held: snap refresh --unhold {snap}\n\
          The package is not needed any more:   apt-get remove two-node-ha"
     )
@@ -333,7 +347,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_spare_goes_first_and_who_is_neither_is_refused() {
+    fn the_spare_goes_first_and_a_node_without_a_role_is_refused() {
         let well = on("haone", healthy());
         let why = part("hatwo", &well).unwrap_err();
         assert!(why.contains("First, on hatwo: two-node-ha remove"), "{why}");
@@ -356,7 +370,7 @@ mod tests {
     }
 
     #[test]
-    fn what_was_begun_goes_on_as_what_it_was_begun() {
+    fn a_begun_removal_remembers_the_nodes_role() {
         let root = tempfile::tempdir().unwrap();
         let paths = Paths::rooted(root.path().to_path_buf());
         assert_eq!(begun(&paths), Ok(None));

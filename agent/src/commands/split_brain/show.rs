@@ -5,9 +5,8 @@ use std::process::ExitCode;
 
 use serde::Serialize;
 use two_node_ha_dqlite::{FingerprintComparison, IndexRange, Relation as Order};
-use two_node_ha_planner::Database;
 use two_node_ha_planner::observation::{Known, Mount};
-use two_node_ha_planner::split_brain::advice::{Advice, Comparison, Logs, advise};
+use two_node_ha_planner::split_brain::advice::{Advice, Logs, SideComparison, advise};
 use two_node_ha_planner::split_brain::generation::Relation;
 use two_node_ha_planner::split_brain::{Cluster, Log, Side};
 
@@ -38,7 +37,7 @@ struct Shown<'a> {
     silent: Option<&'a str>,
     /// The peer's side is from the evidence, and not from now.
     earlier: bool,
-    comparison: Option<&'a Comparison>,
+    comparison: Option<&'a SideComparison>,
 }
 
 /// Prints both sides. Exit 0 when there is no split brain, 3 when there is one, 4 when the other
@@ -78,14 +77,14 @@ pub fn run(args: &Args) -> Result<ExitCode, Failure> {
         if let Some(why) = &silent {
             outln!("\n{} cannot be asked now: {why}", site.peer.name);
             if there.is_some() {
-                outln!("what is said of it is from the evidence of this node");
+                outln!("its details come from the evidence on this node");
             }
         }
     }
     Ok(code.into())
 }
 
-fn code(comparison: Option<&Comparison>, silent: bool) -> u8 {
+fn code(comparison: Option<&SideComparison>, silent: bool) -> u8 {
     match comparison.map(|c| &c.advice) {
         _ if silent => exit::UNFINISHED,
         None => exit::UNFINISHED,
@@ -103,7 +102,7 @@ fn earlier(site: &Site) -> Option<Side> {
     })
 }
 
-fn describe(sides: &[&Side], comparison: Option<&Comparison>) -> String {
+fn describe(sides: &[&Side], comparison: Option<&SideComparison>) -> String {
     let mut text = String::new();
     let mut row = |label: &str, of: &dyn Fn(&Side) -> String| {
         let _ = write!(text, "{label:<12}");
@@ -140,11 +139,12 @@ fn describe(sides: &[&Side], comparison: Option<&Comparison>) -> String {
         Some(owned) => format!("of {}, epoch {}", owned.owner, owned.epoch),
         None => "not known".into(),
     });
-    for database in Database::ALL {
+    for database in Side::databases(sides) {
         row(database.name(), &|side| match side.logs.get(&database) {
             Some(Log::Read(prints)) => {
                 format!("to index {}, term {}", prints.last_index, prints.last_term)
             }
+            _ if !database.is_dqlite() => "not compared".into(),
             Some(Log::Unknown(_)) | None => "cannot be read now".into(),
         });
     }
@@ -170,15 +170,15 @@ fn describe(sides: &[&Side], comparison: Option<&Comparison>) -> String {
     text
 }
 
-fn conclude(text: &mut String, sides: &[&Side], comparison: &Comparison) {
+fn conclude(text: &mut String, sides: &[&Side], comparison: &SideComparison) {
     let [a, b] = sides else { return };
     let _ = writeln!(text);
     let relation = match comparison.relation {
-        None => "cannot be told from the identifiers".to_owned(),
+        None => "cannot be determined from the identifiers".to_owned(),
         Some(Relation::Same) => "the same".into(),
         Some(Relation::FirstAhead) => format!("{} is ahead", a.node),
         Some(Relation::SecondAhead) => format!("{} is ahead", b.node),
-        Some(Relation::SplitBrain) => "each has what the other does not know".into(),
+        Some(Relation::SplitBrain) => "each has writes that the other lacks".into(),
         Some(Relation::Unrelated) => "never were copies of each other".into(),
     };
     let _ = writeln!(text, "{:<12}{relation}", "copies");
@@ -218,7 +218,7 @@ fn parted(parting: &FingerprintComparison, a: &str, b: &str) -> String {
     match (parting.relation, parting.differs) {
         (Order::Same, _) => "the same on both".into(),
         (Order::Unconnected, _) => "too far apart to be compared".into(),
-        (Order::Diverged, Some(index)) => format!("parted at index {index}: {apart}"),
+        (Order::Diverged, Some(index)) => format!("diverged at index {index}: {apart}"),
         (Order::AAhead | Order::BAhead | Order::Diverged, _) => apart,
     }
 }

@@ -23,28 +23,28 @@ use crate::failure::Failure;
 use crate::release::SecondMount;
 use crate::site::{Site, changes};
 use crate::{exit, output};
-use picture::{INIT, Outlook, Picture};
+use picture::{INIT, Outlook, PairStatus};
 use screen::{Look, patience, screen};
 
-/// How both nodes stand, and what to type where something is wrong
+/// Show the state of both nodes, and what to type if something is wrong
 ///
-/// It asks both agents, Pacemaker and DRBD, and shows what has answered within three seconds. A node that has not,
-/// while the cluster and DRBD have it there, is busy, and judged by what was heard of it last.
+/// It asks both agents, Pacemaker and DRBD, and shows the answers that arrive within three seconds. A node that does
+/// not answer, but is in the cluster and connected to DRBD, counts as busy and is judged by its last report.
 ///
-/// Exits with 0 when one node is the voter and the other can take over, 3 when a person has to do something,
-/// 4 when it is on its way there or the next failure is one too many, 1 when the agent here does not answer.
+/// Exits with 0 when one node is the voter and the other can take over, 3 when a person has to do something, 4 when
+/// the cluster is still settling or would not survive another failure, 1 when the agent here does not answer.
 #[derive(Debug, Clone, clap::Args)]
 pub struct Args {
-    /// Only what the agent of this node says, which asks nobody
+    /// Show only the local agent's status, without other queries
     #[arg(long)]
     here: bool,
     /// Print JSON, one object a line
     #[arg(long)]
     json: bool,
-    /// Go on, and show each change
+    /// Keep running, and show each change
     #[arg(long)]
     watch: bool,
-    /// How long an answer may take; more where the way to the other node is slow
+    /// How long an answer may take; raise it if the link to the other node is slow
     #[arg(long, value_name = "SECONDS", default_value_t = 3,
         value_parser = clap::value_parser!(u64).range(1..=600))]
     within: u64,
@@ -101,7 +101,7 @@ fn both(args: &Args, paths: &Paths) -> Result<ExitCode, Failure> {
     })
 }
 
-fn text(as_json: bool, picture: &Picture) -> Result<String, Failure> {
+fn text(as_json: bool, picture: &PairStatus) -> Result<String, Failure> {
     match as_json {
         true => output::json(&json::of(picture)),
         false => Ok(screen(picture, look(), SystemTime::now())),
@@ -109,7 +109,7 @@ fn text(as_json: bool, picture: &Picture) -> Result<String, Failure> {
 }
 
 /// Draws the screen of a terminal anew at each look. A file or a pipe gets each change.
-fn watch(args: &Args, site: &Site, mut picture: Picture) -> Result<Picture, Failure> {
+fn watch(args: &Args, site: &Site, mut picture: PairStatus) -> Result<PairStatus, Failure> {
     const CLEAR: &str = "\x1b[H\x1b[J";
     let changes = changes(&site.paths);
     let live = !args.json && stdout().is_terminal();

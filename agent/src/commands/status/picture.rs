@@ -58,7 +58,7 @@ impl Resync {
 
 /// The state of both nodes.
 #[derive(Debug)]
-pub struct Picture {
+pub struct PairStatus {
     /// In the order of the configuration.
     pub nodes: [Node; 2],
     /// The status from Pacemaker, or the reason why there is none.
@@ -73,7 +73,7 @@ pub struct Picture {
 /// A problem that may need an administrator.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Problem {
-    pub weight: Weight,
+    pub weight: Urgency,
     /// The node; `None` for a problem of both, or of the cluster.
     pub node: Option<String>,
     pub what: String,
@@ -83,7 +83,7 @@ pub struct Problem {
 
 /// The worst first.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub enum Weight {
+pub enum Urgency {
     /// Nothing goes on without a person.
     Blocked,
     Warning,
@@ -116,7 +116,7 @@ impl Outlook {
     }
 }
 
-impl Picture {
+impl PairStatus {
     pub fn new(
         config: &Config,
         nodes: [Node; 2],
@@ -209,7 +209,7 @@ impl Picture {
         let name = &voter.name;
         let stands = |status: &Status| status.drbd.suspended.is_some();
         if voter.status.as_ref().is_ok_and(stands) {
-            let words = format!("{name} is the voter, and ALL WRITES STAND STILL.");
+            let words = format!("{name} is the voter, and ALL WRITES ARE SUSPENDED.");
             return (Outlook::Blocked, words);
         }
         let other = self.other(name);
@@ -244,7 +244,7 @@ impl Picture {
                 "two-node-ha has not been set up here yet.".to_owned()
             }
             _ if self.started_alone() => {
-                "NO NODE IS THE VOTER: the cluster waits for both nodes since its start.".to_owned()
+                "NO NODE IS THE VOTER: the cluster waits for both nodes after a start.".to_owned()
             }
             (Some(given), Some(silent)) if silent.name == given => {
                 format!("{given} has the voter's role, and its agent does not answer.")
@@ -298,7 +298,7 @@ impl Picture {
                 Silence::NoAnswer(_) => "its agent does not answer",
                 Silence::NotSetUp => "it has not been set up yet",
                 Silence::NotYet(_) => "its agent has not answered yet",
-                Silence::Older(_) => "its agent, of an older version, does not say how it stands",
+                Silence::Older(_) => "its agent is an older version and does not report its state",
             });
         };
         match self.here() {
@@ -347,7 +347,7 @@ impl Picture {
             }
         }
         let warning = |what: String, remedy: Option<String>| Problem {
-            weight: Weight::Warning,
+            weight: Urgency::Warning,
             node: None,
             what,
             remedy,
@@ -384,9 +384,9 @@ impl Picture {
                     .iter()
                     .any(|state| words.starts_with(state.name()))
             })
-            .map(|words| format!("; the agent here heard last that it was {words}"));
+            .map(|words| format!("; it last reported that it was {words}"));
         Problem {
-            weight: Weight::Busy,
+            weight: Urgency::Busy,
             node: Some(node.name.clone()),
             what: format!(
                 "{why}, and is busy: DRBD is connected to it, and it {role}{}",
@@ -422,40 +422,40 @@ impl Node {
         let status = match &self.status {
             Ok(status) => status,
             Err(silence @ Silence::Older(_)) => {
-                let remedy = "install the same two-node-ha there; until then `two-node-ha status` there says the \
-                              rest; see two-node-ha-runbook(7), \"A newer version is to be installed\"";
+                let remedy = "install the same two-node-ha there; until then `two-node-ha status` there shows the \
+                              details; see two-node-ha-runbook(7), \"A newer version is to be installed\"";
                 return vec![one(
-                    Weight::Warning,
+                    Urgency::Warning,
                     silence.to_string(),
                     Some(remedy.into()),
                 )];
             }
             Err(silence @ Silence::NotSetUp) => {
                 let remedy = Some(INIT.to_owned());
-                return vec![one(Weight::Warning, silence.to_string(), remedy)];
+                return vec![one(Urgency::Warning, silence.to_string(), remedy)];
             }
             Err(_) if away && !self.here => return Vec::new(),
             Err(why) => {
                 // The message about the agent here has its remedy already.
                 let remedy = (!self.here).then(|| "there: systemctl status two-node-ha-k8s".into());
-                return vec![one(Weight::Warning, why.to_string(), remedy)];
+                return vec![one(Urgency::Warning, why.to_string(), remedy)];
             }
         };
         let mut all = Vec::new();
         let reasons = status.reasons.join("; ");
         if status.state == State::Blocked {
-            all.push(one(Weight::Blocked, reasons, status.remedy.clone()));
+            all.push(one(Urgency::Blocked, reasons, status.remedy.clone()));
         } else if let Some(doing) = &status.doing {
             all.push(one(
-                Weight::Busy,
-                format!("{reasons}: it is to {doing}"),
+                Urgency::Busy,
+                format!("{reasons}: it is about to {doing}"),
                 None,
             ));
         } else if !status.settled {
-            all.push(one(Weight::Busy, reasons, None));
+            all.push(one(Urgency::Busy, reasons, None));
         }
         let warnings = status.warnings.iter();
-        all.extend(warnings.map(|warning| one(Weight::Warning, warning.clone(), None)));
+        all.extend(warnings.map(|warning| one(Urgency::Warning, warning.clone(), None)));
         all
     }
 }

@@ -9,6 +9,8 @@
 mod bench;
 mod configuration;
 mod disk;
+mod etcd;
+mod etcd_lives;
 mod fence_peer;
 mod flushes;
 mod full;
@@ -421,9 +423,14 @@ fn plug_in(bench: &Rc<Bench>, loss: Loss, flags: BTreeSet<PathBuf>) {
 
 /// Plays the acts without a cut.
 fn after(acts: &[Goal]) -> BenchGuard {
+    with_datastore(Database::K8sDqlite, acts)
+}
+
+/// Like [`after`], for a cluster with this datastore.
+fn with_datastore(datastore: Database, acts: &[Goal]) -> BenchGuard {
     // The watch of the previous bench would take this for a change by its own nodes.
     power::unplug();
-    let bench = Bench::before_setup();
+    let bench = Bench::before_setup(datastore);
     plug_in(&bench, Loss::Nothing, BTreeSet::new());
     for act in acts {
         bench.reach(*act).unwrap();
@@ -466,7 +473,7 @@ fn a_volume_that_was_taken_over_and_is_given_back_before_pacemaker_asks_is_taken
     let status = bench.statuses()[1].clone().unwrap();
     assert_eq!(status.owner.as_deref(), Some("hatwo"), "{status:#?}");
     assert_eq!((status.state, status.epoch), (State::PrimaryPrep, 2));
-    for database in Database::ALL {
+    for database in Database::DQLITE {
         let running = bench.nodes[1].running.borrow();
         assert!(!running.contains_key(database.name()), "{database}");
     }

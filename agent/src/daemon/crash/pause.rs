@@ -20,7 +20,7 @@ use super::{
     BOTH_ON_FIRST, BOTH_ON_SECOND, Cut, Goal, PrintOnPanic, SECOND_ALONE, after, disk, invariants,
     log, plug_in, snap, step_size,
 };
-use crate::act;
+use crate::effect;
 
 thread_local! {
     /// The node whose agent is paused now.
@@ -66,7 +66,7 @@ impl Bench {
         if let Some((id, _)) = node.held.borrow_mut().take() {
             node.shared.borrow().as_ref().unwrap().drop_hold(id);
         }
-        let killed = act::pinned() && !self.pins_fail.get();
+        let killed = effect::pinned() && !self.pins_fail.get();
         self.unmount(index);
         killed
     }
@@ -264,7 +264,7 @@ fn a_pause_anywhere_in_a_planned_move_harms_nobody() {
 }
 
 #[test]
-fn a_pause_anywhere_in_a_planned_move_of_whoever_is_given_the_volume_back_harms_nobody() {
+fn a_pause_anywhere_in_a_planned_move_of_the_node_given_the_volume_back_harms_nobody() {
     let bench = after(&[BOTH_ON_FIRST, SECOND_ALONE, BOTH_ON_SECOND]);
     pause_everywhere(&bench, BOTH_ON_FIRST, World::Gives);
 }

@@ -3,9 +3,6 @@
 use crate::reader::{Fault, Reader};
 use crate::schema::{Backing, Config};
 
-/// The tracks of the k8s snap that have k8s-dqlite, by the second number of 1.N.
-const WITH_K8S_DQLITE: std::ops::RangeInclusive<u32> = 31..=35;
-
 /// Warns of values that are allowed but unsafe.
 pub(crate) fn warnings(r: &mut Reader<'_>, c: &Config) {
     if let Backing::Device(path) = &c.volume.backing {
@@ -16,25 +13,35 @@ pub(crate) fn warnings(r: &mut Reader<'_>, c: &Config) {
             ))
             .public("the kernel may give that name to another disk at the next boot")
             .help(format!(
-                "write the name that lasts: `udevadm info --query=symlink {path}` lists them, those in disk/by-id \
-                 and disk/by-partlabel among them"
+                "write a persistent name: `udevadm info --query=symlink {path}` lists them, those in disk/by-id and \
+                 disk/by-partlabel among them"
             ));
             r.warning_at("volume.backing_device", 0, fault);
         }
     }
     let channel = &c.k8s.snap_channel;
     let minor = minor(channel);
-    if minor.is_some_and(|minor| !WITH_K8S_DQLITE.contains(&minor))
-        && r.usable(&["k8s.snap_channel"])
-    {
-        let (least, most) = (WITH_K8S_DQLITE.start(), WITH_K8S_DQLITE.end());
-        let fault = Fault::from(format!(
-            "the snap of `{channel}` has no k8s-dqlite, the datastore that is kept alive here"
-        ))
-        .public("the snap of that channel has no k8s-dqlite")
-        .help(format!(
-            "the tracks 1.{least} to 1.{most} have it: snap_channel = \"1.{most}-classic/stable\""
-        ));
+    let (tracks, datastore) = (&c.k8s.distribution.tracks, c.k8s.datastore());
+    if minor.is_some_and(|minor| !tracks.contains(&minor)) && r.usable(&["k8s.snap_channel"]) {
+        let (least, most) = (tracks.start(), tracks.end());
+        let fault = match datastore.is_dqlite() {
+            true => Fault::from(format!(
+                "the snap of `{channel}` has no {datastore}, the datastore of this configuration"
+            )),
+            false => Fault::from(format!(
+                "two-node-ha does not know the {datastore} of `{channel}`"
+            )),
+        };
+        let other = match c.k8s.datastore_given {
+            true => "",
+            false => "; if the cluster runs etcd: datastore = \"etcd\"",
+        };
+        let fault = fault
+            .public("that channel is not supported with this datastore")
+            .help(format!(
+                "the tracks 1.{least} to 1.{most} are supported: snap_channel = \"{}\"{other}",
+                c.k8s.distribution.newest_channel()
+            ));
         r.warning_at("k8s.snap_channel", 0, fault);
     }
 }

@@ -17,9 +17,12 @@ fn text(path: &Path) -> &str {
 
 pub(crate) fn check(r: &mut Reader<'_>, c: &Config) {
     let mount = ("volume.mount_point", text(&c.volume.mount_point));
-    let dqlite = ("k8s.k8s_dqlite_dir", text(&c.k8s.k8s_dqlite_dir));
-    let k8sd = ("k8s.k8sd_dir", text(&c.k8s.k8sd_dir));
-    let mut all = vec![dqlite, k8sd, mount];
+    let stores = c.k8s.distribution.stores().rev();
+    let states: Vec<_> = stores
+        .map(|store| (store.directory_key, text(c.k8s.directory(store.database))))
+        .collect();
+    let mut all = states.clone();
+    all.push(mount);
     if let Backing::File { path, symlink, .. } = &c.volume.backing {
         all.push(("volume.backing_file", text(path)));
         if symlink == &c.volume.device {
@@ -34,16 +37,15 @@ pub(crate) fn check(r: &mut Reader<'_>, c: &Config) {
         for (other, dir) in &all[..i] {
             if (within(value, dir) || within(dir, value)) && r.usable(&[path, other]) {
                 let at = if r.given(path, 0) { path } else { other };
-                let fault = Fault::from(format!(
-                    "`{path}` ({value}) and `{other}` ({dir}) lie in each other"
-                ));
+                let fault =
+                    Fault::from(format!("`{path}` ({value}) and `{other}` ({dir}) overlap"));
                 r.error_at(at, 0, fault);
             }
         }
         for ours in OURS {
             if (within(value, ours) || within(ours, value)) && r.usable(&[path]) {
                 let fault = Fault::from(format!(
-                    "`{path}` ({value}) and the agent's own {ours} lie in each other"
+                    "`{path}` ({value}) and the agent's own {ours} overlap"
                 ));
                 r.error_at(path, 0, fault);
             }
@@ -65,7 +67,7 @@ pub(crate) fn check(r: &mut Reader<'_>, c: &Config) {
     if let Some(value) = &c.metrics.textfile {
         lies_on_volume(r, mount.1, "metrics.textfile", value);
     }
-    copies(r, c, &[dqlite, k8sd]);
+    copies(r, c, &states);
 }
 
 /// Checks that the directory of the copies has no other use.
@@ -78,23 +80,21 @@ fn copies(r: &mut Reader<'_>, c: &Config, databases: &[(&'static str, &str)]) {
     lies_on_volume(r, text(&c.volume.mount_point), KEY, &c.hooks.copy_dir);
     for (path, other) in databases {
         if (within(dir, other) || within(other, dir)) && r.usable(&[path]) {
-            let fault = Fault::from(format!(
-                "`{KEY}` ({dir}) and `{path}` ({other}) lie in each other"
-            ));
+            let fault = Fault::from(format!("`{KEY}` ({dir}) and `{path}` ({other}) overlap"));
             r.error_at(KEY, 0, fault);
         }
     }
     if let Backing::File { path, .. } = &c.volume.backing {
         if within(text(path), dir) && r.usable(&["volume.backing_file"]) {
-            let fault = Fault::from(format!("the backing file lies in `{KEY}` ({dir})"))
-                .help("name a directory of its own, which root alone may enter");
+            let fault = Fault::from(format!("the backing file is in `{KEY}` ({dir})"))
+                .help("name a directory of its own, which only root may enter");
             r.error_at(KEY, 0, fault);
         }
     }
     for ours in OURS {
         if (within(dir, ours) || within(ours, dir)) && !within(dir, COPIES) {
             let fault = Fault::from(format!(
-                "`{KEY}` ({dir}) and the agent's own {ours} lie in each other"
+                "`{KEY}` ({dir}) and the agent's own {ours} overlap"
             ))
             .help(format!("{COPIES} is made for them"));
             r.error_at(KEY, 0, fault);
@@ -114,9 +114,9 @@ fn lies_on_volume(r: &mut Reader<'_>, mount: &str, path: &'static str, value: &P
             _ => "…",
         };
         let fault = Fault::from(format!(
-            "`{path}` ({shown}) would lie on the volume, which is not always mounted"
+            "`{path}` ({shown}) would be on the volume, which is not always mounted"
         ))
-        .public("it would lie on the volume, which is not always mounted");
+        .public("it would be on the volume, which is not always mounted");
         r.error_at(at, 0, fault);
     }
 }

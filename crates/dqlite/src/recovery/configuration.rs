@@ -15,9 +15,9 @@ const LONGEST: usize = 4096 - 8 - 8 - 24;
 pub enum MembershipError {
     /// This node is not a member.
     #[error(
-        "by raft, node {id} ({address}) is no member of this cluster: its info.yaml is of another \
-         database, or it has never joined this one. Put the info.yaml of a member in place, or have the \
-         node join again"
+        "according to raft, node {id} ({address}) is not a member of this cluster: its info.yaml belongs to another \
+         database, or it has never joined this one. Put the info.yaml of a member in place, or have the node join \
+         again"
     )]
     NoMember {
         /// This node's id.
@@ -126,7 +126,7 @@ mod tests {
     }
 
     #[test]
-    fn who_is_no_member_or_has_the_address_of_another_does_not_take_over() {
+    fn a_non_member_or_a_node_with_anothers_address_cannot_take_over() {
         let members = [
             server(1, "10.0.0.1:9000", Role::Voter),
             server(2, "10.0.0.2:9000", Role::Spare),
@@ -140,7 +140,7 @@ mod tests {
     }
 
     #[test]
-    fn what_dqlite_would_not_take_is_not_written() {
+    fn a_configuration_that_dqlite_would_refuse_is_not_written() {
         use MembershipError as Error;
         let one = |address: &str| encode_members(&[server(1, address, Role::Voter)]);
         assert_eq!(one(""), Err(Error::Address));

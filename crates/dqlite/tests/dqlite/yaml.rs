@@ -17,7 +17,7 @@ fn node(id: u64, address: &str, role: Role) -> NodeInfo {
 }
 
 #[test]
-fn what_go_dqlite_writes_is_read_and_written_back_byte_for_byte() {
+fn go_dqlites_yaml_is_read_and_written_back_byte_for_byte() {
     for (text, expected) in [
         (
             include_str!("../fixtures/info-ipv4.yaml"),
@@ -79,17 +79,17 @@ fn a_mistake_is_named_with_its_line() {
         (
             "ID: -1\nAddress: 10.0.0.1:9000\nRole: 0\n",
             1,
-            "no whole number",
+            "not a whole number",
         ),
         (
             "ID: 18446744073709551616\nAddress: 10.0.0.1:9000\nRole: 0\n",
             1,
-            "no whole number",
+            "not a whole number",
         ),
         (
             "ID: 1.0\nAddress: 10.0.0.1:9000\nRole: 0\n",
             1,
-            "no whole number",
+            "not a whole number",
         ),
         (
             "ID: '1'\nAddress: 10.0.0.1:9000\nRole: 0\n",
@@ -127,7 +127,7 @@ fn a_mistake_is_named_with_its_line() {
             3,
             "control character",
         ),
-        ("ID: 1\n  Address: 10.0.0.1:9000\n", 1, "no whole number"),
+        ("ID: 1\n  Address: 10.0.0.1:9000\n", 1, "not a whole number"),
     ] {
         let error = parse_info(text).unwrap_err();
         assert!(error.problem.contains(problem), "{text:?}: {error}");
@@ -166,7 +166,7 @@ fn files_are_private_and_absence_is_no_error() {
 }
 
 #[test]
-fn what_dqlite_could_not_read_is_not_written() {
+fn yaml_that_dqlite_could_not_read_is_not_written() {
     let dir = tempfile::tempdir().unwrap();
     let wrong = node(7, "10.0.0.1\nRole: 2", Role::Voter);
     let error = write_info(dir.path(), &wrong).unwrap_err();
@@ -181,7 +181,7 @@ fn a_file_that_makes_no_sense_is_named() {
     let error = read_info(dir.path()).unwrap_err().to_string();
     assert!(error.contains("info.yaml"), "{error}");
     assert!(
-        error.ends_with(": line 1: ID is `x`, no whole number from 0 to 2^64-1"),
+        error.ends_with(": line 1: ID is `x`, not a whole number from 0 to 2^64-1"),
         "{error}"
     );
     std::fs::write(dir.path().join("info.yaml"), vec![b'a'; 100_000]).unwrap();

@@ -11,11 +11,11 @@ use super::reads::Counting;
 use super::{DRBD_TIMEOUT, Machine, SHORTEST_RETRY, START_TIMEOUT, SUSPENDED_RETRY, Turn, Work};
 use crate::decision::{Decision, State};
 use crate::observation::{
-    Asked, Directories, FencePeer, Known, LinkTarget, Mount, Observation, PeerNode, Request, Rest,
-    Role, Services, SplitBrain, Suspended,
+    Asked, Directories, FencePeer, Known, LinkTarget, MissingServices, Mount, Observation,
+    PeerNode, Request, Role, Services, SplitBrain, Suspended, original_voter,
 };
 use crate::plan::{plan, start_is_stuck};
-use crate::record::{Owned, Trust};
+use crate::record::{Trust, VolumeOwner};
 use crate::report::{Report, SpareLog};
 use crate::step::{Step, Target};
 
@@ -379,7 +379,7 @@ impl Machine {
         } else {
             self.confirmed = false;
             self.down = DownServices::default();
-            Rest::default()
+            MissingServices::default()
         };
         if !(drbd.up_to_date && drbd.connected) {
             self.knowledge.forget_promotion();
@@ -418,7 +418,7 @@ impl Machine {
             FencePeer::Idle
         };
         if let Known::Present(epoch) = &epoch {
-            let owned = Owned {
+            let owned = VolumeOwner {
                 epoch: epoch.epoch,
                 owner: epoch.owner.clone(),
             };
@@ -502,7 +502,8 @@ impl Machine {
             voter,
             datastore_running: o.services.may_write() || o.token,
             wants_voter: o.request == Request::Hold,
-            original_voter: original_voter(o),
+            original_voter: original_voter(o.databases.values()),
+            own_member: o.has_own_member(),
             logs: logs(o),
             fenced: self.fenced.clone(),
             doubt: o.trust.doubt.clone(),
@@ -517,13 +518,6 @@ impl Machine {
             peer_configuration_known: self.knowledge.configuration.digest.is_some(),
         })));
     }
-}
-
-/// The original role of this node in both databases: voter of both, spare of both, or `None` if that is not certain.
-fn original_voter(o: &Observation) -> Option<bool> {
-    let mut all = o.databases.values().map(|d| d.original_voter);
-    let first = all.next()??;
-    all.all(|other| other == Some(first)).then_some(first)
 }
 
 /// The logs in this node's own directories, without those whose epoch an operator has given up.

@@ -4,12 +4,14 @@
 //! writes this node's new identity early, and continues to work with the services for minutes. The join fails if the
 //! services are stopped or the directories are replaced by links during that time.
 
+use two_node_ha_config::Config;
+
 use super::{Decision, State, Step};
 use crate::Database;
 use crate::observation::{Contents, Directories, LinkTarget, Observation};
 
 /// The decision while this node is not a member of the cluster; `None` once it is.
-pub(super) fn plan(o: &Observation) -> Option<Decision> {
+pub(super) fn plan(o: &Observation, config: &Config) -> Option<Decision> {
     let holds = |wanted: &Contents| {
         let mut all = o.databases.values();
         all.any(|d| d.leads == LinkTarget::Directory && d.original == *wanted)
@@ -17,11 +19,11 @@ pub(super) fn plan(o: &Observation) -> Option<Decision> {
     if holds(&Contents::Joining) {
         return Some(Decision::wait(
             State::Syncing,
-            "`k8s join-cluster` is at work here: its services and directories are left alone until it has ended",
+            "`k8s join-cluster` is running here: its services and directories are left alone until it has ended",
         ));
     }
     let k8sd = o.databases.get(&Database::K8sd)?;
-    let datastore = o.databases.get(&Database::K8sDqlite)?;
+    let datastore = o.databases.get(&config.k8s.datastore())?;
     // `k8s remove-node` deletes the datastore's link first, and has the services but k8sd stopped without waiting for
     // them. If the agent stopped k8sd now, or put the link back, this node would pass for a spare without being a
     // member.
@@ -30,7 +32,7 @@ pub(super) fn plan(o: &Observation) -> Option<Decision> {
         return Some(Decision::wait(
             State::Syncing,
             "`k8s remove-node` is at work here, and k8sd is left alone until it has ended. Where nobody has typed that, \
-             `snap stop k8s` has the state directory of k8s-dqlite put back",
+             `snap stop k8s` has the state directory of the datastore put back",
         ));
     }
     let is_empty =
@@ -44,11 +46,11 @@ pub(super) fn plan(o: &Observation) -> Option<Decision> {
         return Some(Decision::act(
             State::SecondaryWait,
             vec![Step::StartServices],
-            "this node is in no Kubernetes cluster; k8sd may start, as it is what joins one",
+            "this node is in no Kubernetes cluster; k8sd may start, as it is needed to join one",
         ));
     }
     Some(Decision::blocked(
-        "this node is in no Kubernetes cluster, and can take nothing over",
+        "this node is in no Kubernetes cluster, and cannot take over",
         format!(
             "on {}: `k8s get-join-token {}`; here: `k8s join-cluster TOKEN`. Then it becomes the spare by itself; \
              see two-node-ha-runbook(7), \"This node is in no Kubernetes cluster\"",
@@ -62,8 +64,8 @@ pub(super) fn plan(o: &Observation) -> Option<Decision> {
 pub(super) fn struck_off(o: &Observation) -> Option<Decision> {
     o.databases.values().any(|d| d.struck_off).then(|| {
         Decision::blocked(
-            "`k8s remove-node` has taken this node out of the Kubernetes cluster while it was off: it is no member, and \
-             can take nothing over",
+            "`k8s remove-node` has taken this node out of the Kubernetes cluster while it was off: it is not a \
+             member, and cannot take over",
             "have it join again; see two-node-ha-runbook(7), \"This node was removed while it was off\"",
         )
     })

@@ -5,7 +5,6 @@
 use two_node_ha_config::Config;
 
 use super::{Decision, State, Step, rest};
-use crate::Distribution;
 use crate::observation::{Observation, Request, Services};
 
 /// Leaves the services to snapd during a refresh, and restarts those that still run from the old revision after it.
@@ -39,7 +38,7 @@ fn leave_to_snapd(decision: &mut Decision) {
 
 fn needs_the_snap(step: &Step) -> bool {
     match step {
-        Step::StartServices | Step::StartRest => true,
+        Step::StartServices | Step::StartRest | Step::StartMember => true,
         Step::AskPeer
         | Step::AskPacemaker
         | Step::AskPromotion
@@ -48,6 +47,8 @@ fn needs_the_snap(step: &Step) -> bool {
         | Step::StopPeer
         | Step::ProtectMountPoint
         | Step::StopServices
+        | Step::RemovePeerMember
+        | Step::RemoveOwnMember
         | Step::MoveOntoVolume
         | Step::RememberEpoch(_)
         | Step::KeepIdentity(_)
@@ -72,8 +73,8 @@ fn restart_outdated(o: &Observation, config: &Config, decision: &mut Decision) {
     if decision.state == State::PrimaryRunning {
         decision.warnings.push(format!(
             "still running from a revision of the snap that is not the installed one: {names}. A restart here \
-             interrupts the datastore, and is yours to choose: `two-node-ha move {}` brings the role to the \
-             other node and restarts them; see two-node-ha-runbook(7), \"A service runs from an old revision\"",
+             interrupts the datastore, so you choose when: `two-node-ha move {}` moves the role to the other node \
+             and restarts them; see two-node-ha-runbook(7), \"A service runs from an old revision\"",
             o.peer
         ));
         return;
@@ -83,7 +84,8 @@ fn restart_outdated(o: &Observation, config: &Config, decision: &mut Decision) {
         return;
     }
     let writes = |name: &String| {
-        name == Distribution::of(config).datastore() || config.k8s.datastore_services.contains(name)
+        name == config.k8s.distribution.datastore.service
+            || config.k8s.datastore_services.contains(name)
     };
     // The databases restart before the other services, which are their clients.
     decision.steps = if o.snap.outdated.iter().any(writes) {

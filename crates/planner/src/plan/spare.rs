@@ -4,8 +4,8 @@
 use two_node_ha_config::Config;
 
 use super::{
-    Decision, State, Step, Target, ahead, configuration, evidence, member, stale_constraint,
-    stop_if_needed, suspended_io,
+    Decision, State, Step, Target, ahead, configuration, etcd_members, evidence, member,
+    stale_constraint, stop_if_needed, suspended_io,
 };
 use crate::Database;
 use crate::observation::{
@@ -66,11 +66,13 @@ pub(super) fn plan(o: &Observation, config: &Config) -> Decision {
             waiting_state(o),
             format!("{} does not answer: {why}", o.peer),
         ),
-        Asked::Answer(report) if report.voter => follow_voter(o, report),
-        Asked::Answer(report) => Decision::wait(
-            waiting_state(o),
-            format!("{} runs no voter yet (it is {})", o.peer, report.state),
-        ),
+        Asked::Answer(report) if report.voter => follow_voter(o, config, report),
+        Asked::Answer(report) => etcd_members::provide_quorum(o, report).unwrap_or_else(|| {
+            Decision::wait(
+                waiting_state(o),
+                format!("{} runs no voter yet (it is {})", o.peer, report.state),
+            )
+        }),
     }
 }
 
@@ -85,7 +87,7 @@ fn waiting_state(o: &Observation) -> State {
 }
 
 /// Plans for a node whose peer runs a confirmed voter.
-fn follow_voter(o: &Observation, report: &Report) -> Decision {
+fn follow_voter(o: &Observation, config: &Config, report: &Report) -> Decision {
     if report.epoch < o.journal.highest_epoch {
         return Decision::blocked(
             format!(
@@ -99,7 +101,7 @@ fn follow_voter(o: &Observation, report: &Report) -> Decision {
         );
     }
     if !o.journal.is_plausible(report.epoch) {
-        return follow_implausible_epoch(o, report);
+        return follow_implausible_epoch(o, config, report);
     }
     if report.epoch > o.journal.highest_epoch {
         return Decision::act(
@@ -108,7 +110,7 @@ fn follow_voter(o: &Observation, report: &Report) -> Decision {
             "an older volume must be recognisable from now on",
         );
     }
-    become_spare(o, report.epoch)
+    become_spare(o, config, report.epoch)
 }
 
 /// Whether the epoch of the peer's voter is implausible to this node, but DRBD has both copies equal. The volume here
@@ -121,17 +123,17 @@ pub(super) fn is_confirmed_by_volume(o: &Observation, report: &Report) -> bool {
 /// backup, or the report is wrong. The epoch is not remembered, since a wrong number could keep this node from taking
 /// over for ever. Until both copies are equal nothing here is changed for that epoch. Once they are, a takeover reads
 /// the real epoch from the volume.
-fn follow_implausible_epoch(o: &Observation, report: &Report) -> Decision {
+fn follow_implausible_epoch(o: &Observation, config: &Config, report: &Report) -> Decision {
     let said = format!(
         "{} says that it runs a voter of epoch {}, and this node knows {}",
         o.peer, report.epoch, o.journal.highest_epoch
     );
     if !is_confirmed_by_volume(o, report) {
         let warning = format!(
-            "{said}: that is too far ahead to be believed without the volume. Until both copies of it are \
-             equal ({}) nothing here is changed for it, and an older volume is not taken over. Where this \
-             node's disk is new, or was restored, that is all; else look at both nodes' `two-node-ha \
-             status`; see two-node-ha-runbook(7), \"The epoch is not believed\"",
+            "{said}: that is too far ahead to be trusted without the volume. Until both copies of it are equal ({}) \
+             nothing here is changed for it, and an older volume is not taken over. If this node's disk is new, or \
+             was restored, this is expected; otherwise look at both nodes' `two-node-ha status`; see \
+             two-node-ha-runbook(7), \"The epoch is not trusted\"",
             o.drbd.summary
         );
         return Decision::wait(
@@ -140,21 +142,21 @@ fn follow_implausible_epoch(o: &Observation, report: &Report) -> Decision {
         )
         .warning(warning);
     }
-    let decision = become_spare(o, report.epoch);
+    let decision = become_spare(o, config, report.epoch);
     // A node that knows no epoch is new, and needs no warning.
     if o.journal.highest_epoch == 0 {
         return decision;
     }
     decision.warning(format!(
-        "{said}. It is not remembered: the record on the volume says which it is once that is mounted here. \
-         Unless this node was restored from a backup, look at both nodes' `two-node-ha status`; see \
-         two-node-ha-runbook(7), \"The epoch is not believed\""
+        "{said}. It is not remembered: the record on the volume says which it is once that is mounted here. Unless \
+         this node was restored from a backup, look at both nodes' `two-node-ha status`; see \
+         two-node-ha-runbook(7), \"The epoch is not trusted\""
     ))
 }
 
 /// Makes this node the spare of this epoch.
-fn become_spare(o: &Observation, epoch: u64) -> Decision {
-    if let Some(decision) = member::plan(o) {
+fn become_spare(o: &Observation, config: &Config, epoch: u64) -> Decision {
+    if let Some(decision) = member::plan(o, config) {
         return decision;
     }
     let originals: Vec<_> = o
@@ -179,10 +181,13 @@ fn become_spare(o: &Observation, epoch: u64) -> Decision {
                 })
         {
             return Decision::blocked(
-                format!("this node's directory of {database} is not in order: {why}"),
-                "put it back from a backup of this node, or join the node to the Kubernetes cluster \
-                 anew; see two-node-ha-runbook(7), \"A state directory is not in order\"",
+                format!("this node's directory of {database} is not usable: {why}"),
+                "put it back from a backup of this node, or join the node to the Kubernetes cluster again; see \
+                 two-node-ha-runbook(7), \"A state directory is not usable\"",
             );
+        }
+        if let Some(decision) = etcd_members::remove_own(o) {
+            return decision;
         }
         let mut steps: Vec<Step> = stop_if_needed(o).into_iter().collect();
         for database in originals {
@@ -279,10 +284,9 @@ fn become_spare(o: &Observation, epoch: u64) -> Decision {
         Asked::Answer(Promotion::Forbidden(id)) => Decision::wait(
             State::Syncing,
             format!(
-                "the spare of epoch {epoch} runs here, but Pacemaker does not promote this node \
-                 while the constraint {id} stands; DRBD's handler on {} takes it away once the \
-                 resync is over. Where it stays, see two-node-ha-runbook(7), \
-                 \"A constraint keeps a node from being promoted\"",
+                "the spare of epoch {epoch} runs here, but Pacemaker does not promote this node while the \
+                 constraint {id} exists; DRBD's handler on {} removes it once the resync is over. If it stays, see \
+                 two-node-ha-runbook(7), \"A constraint keeps a node from being promoted\"",
                 o.peer
             ),
         ),
@@ -305,14 +309,14 @@ fn become_spare(o: &Observation, epoch: u64) -> Decision {
 fn wait_until_fetched(o: &Observation, database: Database, end: &End) -> Decision {
     let index = end.last.index;
     let reason = format!(
-        "raft has made this node the voter of {database}, off the volume: its log has come to index \
-         {index}, on this disk only"
+        "raft has made this node the voter of {database}, outside the volume: its log has reached index {index}, on \
+         this disk only"
     );
     let warning = format!(
-        "the voter role of {database} was handed over to this node's own disk, which is not replicated \
-         (somebody or something has asked k8s-dqlite on {0} to stop). The agent on {0} takes what was \
-         written here, up to index {index}, onto the volume and becomes the voter again. Until then a \
-         loss of this node loses writes; see two-node-ha-runbook(7), \"The role was handed over\"",
+        "the voter role of {database} was handed over to this node's own disk, which is not replicated (k8s-dqlite \
+         on {0} was asked to stop). The agent on {0} copies the entries written here, up to index {index}, onto the \
+         volume and becomes the voter again. Until then a loss of this node loses writes; see \
+         two-node-ha-runbook(7), \"The role was handed over\"",
         o.peer
     );
     Decision::wait(State::Syncing, reason).warning(warning)

@@ -6,14 +6,14 @@ use super::claim::Claim;
 use super::evidence::{self, Evidence};
 use super::peer_is_no_voter::{Verdict, verdict};
 use super::{
-    Decision, State, Step, Target, configuration, doubt, health, stale_constraint, stop_if_needed,
-    suspended_io,
+    Decision, State, Step, Target, configuration, doubt, etcd_members, health, stale_constraint,
+    stop_if_needed, suspended_io,
 };
+use crate::Database;
 use crate::observation::{
     Asked, Contents, Directories, Known, LinkTarget, Mount, Observation, Role, Services,
 };
 use crate::record::{Epoch, Phase};
-use crate::{Database, databases};
 
 pub(super) fn plan(o: &Observation, config: &Config) -> Decision {
     if let Some(failure) = &o.failure {
@@ -63,7 +63,10 @@ pub(super) fn plan(o: &Observation, config: &Config) -> Decision {
     if o.drbd.role != Role::Primary {
         return Decision::wait(
             State::PrimaryPrep,
-            format!("DRBD does not call this node primary: {}", o.drbd.summary),
+            format!(
+                "DRBD does not report this node as primary: {}",
+                o.drbd.summary
+            ),
         );
     }
     if let Some(decision) = suspended_io::plan(o) {
@@ -98,13 +101,13 @@ fn check_unproven_epoch(o: &Observation, epoch: u64) -> Option<Decision> {
     let said = o.unproven_epoch.filter(|said| *said > epoch)?;
     let blocked = Decision::blocked(
         format!(
-            "{} has said that it ran a voter of epoch {said}, and the volume here has epoch {epoch}. DRBD \
-             has not had both copies equal since: this may be an older copy of the data",
+            "{} reported that it ran a voter of epoch {said}, and the volume here has epoch {epoch}. DRBD has not \
+             had both copies equal since: this may be an older copy of the data",
             o.peer
         ),
         format!(
-            "start {0}, and look at DRBD on both nodes (`drbdadm status`). If the copy here is known to be \
-             the current one, `systemctl restart two-node-ha-k8s` forgets what {0} has said; see \
+            "start {0}, and look at DRBD on both nodes (`drbdadm status`). If the copy here is known to be the \
+             current one, `systemctl restart two-node-ha-k8s` forgets what {0} reported; see \
              two-node-ha-runbook(7), \"The volume is an older copy\"",
             o.peer
         ),
@@ -165,7 +168,7 @@ fn first_start(o: &Observation) -> Decision {
         Asked::Answer(report) if report.original_voter != Some(false) => Decision::blocked(
             match report.original_voter {
                 Some(_) => format!(
-                    "both nodes call their own node the voter, by raft's configuration ({} too)",
+                    "both nodes claim to be the voter, according to raft's configuration ({} too)",
                     o.peer
                 ),
                 None => format!(
@@ -179,6 +182,9 @@ fn first_start(o: &Observation) -> Decision {
         Asked::Answer(report) => {
             if let Some(blocked) = configuration::check(o) {
                 return blocked;
+            }
+            if let Some(decision) = etcd_members::remove_peers(o) {
+                return decision;
             }
             let mut steps = Vec::new();
             if report.datastore_running && !o.peer_stopped {
@@ -200,14 +206,15 @@ fn check_movable(o: &Observation, database: Database, d: &Directories) -> Option
     let blocked = |reason: String, remedy: String| Some(Decision::blocked(reason, remedy));
     match (&d.leads, &d.original, d.original_voter) {
         (LinkTarget::Directory, Contents::Database, Some(true)) => None,
+(LinkTarget::Directory, Contents::Database, None) if d.own_member => None,
         (LinkTarget::Directory, Contents::Database | Contents::Waiting, Some(false)) => blocked(
             format!(
                 "the voter of {database} is {}, and DRBD is primary here",
                 o.peer
             ),
             format!(
-                "Pacemaker is told so and moves the volume after some tries; `two-node-ha move {}` \
-                 does it at once",
+                "Pacemaker is notified and moves the volume after a few attempts; `two-node-ha move {}` does it at \
+                 once",
                 o.peer
             ),
         )
@@ -220,7 +227,7 @@ fn check_movable(o: &Observation, database: Database, d: &Directories) -> Option
         ),
         (LinkTarget::Directory, Contents::Trap(why), _) => blocked(
             format!("the state directory of {database} must not be started: {why}"),
-            "put it in order first; see two-node-ha-runbook(7), \"A state directory is not in order\""
+            "repair it first; see two-node-ha-runbook(7), \"A state directory is not usable\""
                 .into(),
         ),
         (
@@ -254,9 +261,12 @@ fn check_movable(o: &Observation, database: Database, d: &Directories) -> Option
 
 /// Plans for a volume with the databases of a known epoch.
 pub(super) fn with_epoch(o: &Observation, config: &Config, epoch: &Epoch) -> Decision {
+    if let Some(blocked) = check_databases(o, epoch) {
+        return blocked;
+    }
     let number = epoch.epoch;
     match Claim::of(o, epoch) {
-        Claim::Running => health::plan(o).unwrap_or_else(|| {
+        Claim::Running => health::plan(o, config).unwrap_or_else(|| {
             let reason = format!("the voter of epoch {number} runs here");
             stale_constraint::settle(o, State::PrimaryRunning, reason)
         }),
@@ -292,6 +302,24 @@ pub(super) fn with_epoch(o: &Observation, config: &Config, epoch: &Epoch) -> Dec
     }
 }
 
+/// Blocks if the volume's record names other databases than the configuration.
+fn check_databases(o: &Observation, epoch: &Epoch) -> Option<Decision> {
+    if o.databases.keys().eq(epoch.databases.keys()) {
+        return None;
+    }
+    let recorded: Vec<_> = epoch.databases.keys().map(|d| d.name()).collect();
+    let configured: Vec<_> = o.databases.keys().map(|d| d.name()).collect();
+    Some(Decision::blocked(
+        format!(
+            "the volume's record names the databases [{}], and the configuration [{}]",
+            recorded.join(", "),
+            configured.join(", ")
+        ),
+        "compare [k8s] in /etc/two-node-ha.toml with epoch.json on the volume; see two-node-ha-runbook(7), \
+         \"The record on the volume cannot be read\"",
+    ))
+}
+
 /// Remembers an epoch that is new to this node, and blocks if the peer may have a newer one.
 fn check_epoch(o: &Observation, epoch: u64) -> Option<Decision> {
     if epoch > o.journal.highest_epoch {
@@ -322,7 +350,7 @@ fn restart(o: &Observation, config: &Config, epoch: &Epoch) -> Decision {
     let mut steps: Vec<Step> = stop_if_needed(o).into_iter().collect();
     steps.push(Step::RenewEpoch(epoch.epoch.saturating_add(1)));
     steps.extend(flips(o, epoch));
-    steps.extend(databases(config).map(Step::Recover));
+    steps.extend(config.k8s.databases().map(Step::Recover));
     steps.extend([Step::StartServices, Step::ConfirmVoter]);
     Decision::act(State::Recovering, steps, newer_log).because(peer)
 }
@@ -351,6 +379,9 @@ fn may_start(
     config: &Config,
     epoch: &Epoch,
 ) -> Result<(String, Option<String>), Box<Decision>> {
+    if let Some(blocked) = etcd_members::check_takeover(o) {
+        return Err(Box::new(blocked));
+    }
     let peer = match verdict(o, config, epoch) {
         Verdict::Safe(why) => why,
         Verdict::Not(decision) => return Err(decision),
@@ -439,9 +470,8 @@ fn recoveries(o: &Observation, config: &Config, epoch: &Epoch) -> Result<Vec<Ste
             | Contents::Former => {
                 return blocked(
                     format!("the volume's record names {database}, but there is no database in it"),
-                    "nothing is recovered from nothing: look at the volume, and at the backups \
-                     beside the state directories; see two-node-ha-runbook(7), \
-                     \"A database is damaged\"",
+                    "there is nothing to recover: look at the volume, and at the backups beside the state \
+                     directories; see two-node-ha-runbook(7), \"A database is damaged\"",
                 );
             }
             Contents::Trap(why) => {
@@ -460,17 +490,17 @@ fn recoveries(o: &Observation, config: &Config, epoch: &Epoch) -> Result<Vec<Ste
             Contents::Database | Contents::IdentityOnly | Contents::Waiting => {}
             Contents::Missing | Contents::NoMember | Contents::Joining | Contents::Former => {
                 return blocked(
-                    format!("this node's identity of {database} is not known: it is no member"),
-                    "join this node to the Kubernetes cluster while the peer is up; see \
-                     two-node-ha-runbook(7), \"A state directory is not in order\"",
+                    format!("this node's identity of {database} is not known: it is not a member"),
+                    "join this node to the Kubernetes cluster while the peer is up; see two-node-ha-runbook(7), \"A \
+                     state directory is not usable\"",
                 );
             }
             // A spare's own files may be unusable, since only its identity is needed.
             Contents::Trap(why) if d.leads == LinkTarget::Directory => {
                 return blocked(
-                    format!("this node's own directory of {database} is not in order: {why}"),
-                    "put it back from a backup of this node, or join the node to the Kubernetes \
-                     cluster anew; see two-node-ha-runbook(7), \"A state directory is not in order\"",
+                    format!("this node's own directory of {database} is not usable: {why}"),
+                    "put it back from a backup of this node, or join the node to the Kubernetes cluster again; see \
+                     two-node-ha-runbook(7), \"A state directory is not usable\"",
                 );
             }
             Contents::Trap(_) => {}
@@ -482,7 +512,9 @@ fn recoveries(o: &Observation, config: &Config, epoch: &Epoch) -> Result<Vec<Ste
         steps.push(Step::BeginEpoch);
     }
     steps.extend(
-        databases(config)
+        config
+            .k8s
+            .databases()
             .filter(|d| !begun || epoch.phase(*d) == Phase::Pending)
             .map(Step::Recover),
     );

@@ -13,7 +13,7 @@ use crate::Database;
 
 /// Two sides, compared.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
-pub struct Comparison {
+pub struct SideComparison {
     /// The relation of the two copies by DRBD's rules; `None` if an identifier is not known.
     pub relation: Option<Relation>,
     /// The relation of the two logs of each database.
@@ -57,17 +57,16 @@ pub enum Advice {
 
 /// Compares two sides, and advises which one to keep.
 #[must_use]
-pub fn advise(a: &Side, b: &Side) -> Comparison {
+pub fn advise(a: &Side, b: &Side) -> SideComparison {
     let relation = match (&a.generation, &b.generation) {
         (Ok(a), Ok(b)) => Some(compare(a, b)),
         _ => None,
     };
-    let logs: Vec<_> = Database::ALL
-        .into_iter()
+    let logs: Vec<_> = Side::databases(&[a, b])
         .map(|database| (database, logs(a, b, database)))
         .collect();
     let advice = no_split_brain(a, b, relation).unwrap_or_else(|| weigh(a, b, &logs));
-    Comparison {
+    SideComparison {
         relation,
         logs,
         advice,
@@ -76,7 +75,7 @@ pub fn advise(a: &Side, b: &Side) -> Comparison {
 
 fn logs(a: &Side, b: &Side, database: Database) -> Logs {
     let of = |side: &Side| {
-        let unknown = || Log::Unknown("nothing is known of it".into());
+        let unknown = || Log::Unknown("nothing is known about it".into());
         side.logs.get(&database).cloned().unwrap_or_else(unknown)
     };
     match (of(a), of(b)) {
@@ -136,8 +135,8 @@ fn weigh(a: &Side, b: &Side, logs: &[(Database, Logs)]) -> Advice {
         },
         (true, true) => Advice::CannotTell {
             reasons: vec![format!(
-                "both nodes have written to their copy, and nothing that can be seen says whose \
-                 writes are worth more: compare what {} and {} have done since they lost each other",
+                "both nodes have written to their copy, and nothing shows whose writes are worth more: compare what \
+                 {} and {} have done since they lost each other",
                 a.node, b.node
             )],
         },
@@ -179,7 +178,7 @@ fn reasons_to_keep(side: &Side, other: &Side) -> Vec<String> {
     let whole = |side: &Side| matches!(side.disk, Disk::UpToDate | Disk::Consistent);
     if whole(side) && !whole(other) {
         reasons.push(format!(
-            "the copy of {} is not whole ({})",
+            "the copy of {} is not intact ({})",
             other.node, other.summary
         ));
     }

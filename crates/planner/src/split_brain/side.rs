@@ -3,12 +3,13 @@
 use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
+use two_node_ha_config::Distribution;
 use two_node_ha_dqlite::Fingerprints;
 
 use super::generation::Generation;
 use crate::Database;
 use crate::observation::{Known, Mount, Role};
-use crate::record::{Owned, Resolution};
+use crate::record::{Resolution, VolumeOwner};
 
 /// One side of a split brain.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
@@ -35,7 +36,7 @@ pub struct Side {
     /// The state of Pacemaker on the node.
     pub cluster: Cluster,
     /// The owner of the databases on the node's copy, as read or as last seen.
-    pub volume: Option<Owned>,
+    pub volume: Option<VolumeOwner>,
     /// The highest epoch that the node knows.
     pub highest_epoch: u64,
     /// The log of each database on the node's copy.
@@ -123,5 +124,16 @@ impl Side {
     #[must_use]
     pub fn bans(&self, node: &str) -> bool {
         matches!(&self.cluster, Cluster::Here { banned: Some(banned) } if banned == node)
+    }
+}
+
+impl Side {
+    /// The databases of the cluster that these sides belong to, also those of which a side reports nothing.
+    pub fn databases(sides: &[&Self]) -> impl Iterator<Item = Database> + use<> {
+        let mut named = sides.iter().flat_map(|side| side.logs.keys());
+        let datastore = named.find(|database| **database != Database::K8sd);
+        let stores =
+            Distribution::with_datastore(datastore.map(|database| database.name())).stores();
+        stores.map(|store| store.database)
     }
 }

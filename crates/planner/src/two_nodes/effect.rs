@@ -49,6 +49,9 @@ impl Effect {
             | Step::AskPromotion
             | Step::ReportReleased
             | Step::ProtectMountPoint
+            | Step::StartMember
+            | Step::RemovePeerMember
+            | Step::RemoveOwnMember
             | Step::MoveOntoVolume
             | Step::KeepIdentity(_)
             | Step::KeepOriginal(_)
@@ -82,7 +85,7 @@ impl Effect {
 
     /// Whether the task needs the journal, as [`Step::needs_the_journal`] says.
     pub fn needs_the_journal(self) -> bool {
-        let database = |d: usize| Database::ALL[d];
+        let database = |d: usize| Database::DQLITE[d];
         let step = match self {
             Self::RemoveConstraint => Step::RemoveConstraint(String::new()),
             Self::AskFencePeer => Step::AskFencePeer,

@@ -180,11 +180,11 @@ pub enum Question {
     Silence,
 }
 
-/// The index of a database in [`Database::ALL`].
+/// The index of a database in [`Database::DQLITE`].
 pub fn index(database: Database) -> usize {
     match database {
         Database::K8sd => 0,
-        Database::K8sDqlite => 1,
+        Database::K8sDqlite | Database::Etcd => 1,
     }
 }
 

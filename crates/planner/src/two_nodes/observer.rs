@@ -10,7 +10,7 @@ use super::model::*;
 use crate::Database;
 use crate::machine::Observed;
 use crate::observation as seen;
-use crate::record::{Epoch, Journal, Owned, Phase, StrayEntries, Trust};
+use crate::record::{Epoch, Journal, Phase, StrayEntries, Trust, VolumeOwner};
 
 /// A node as its observer sees it, with everything that an [`Observed`] is made of.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
@@ -90,11 +90,11 @@ impl NodeView {
         let owner = |of: N| NAMES[of].to_owned();
         let mut journal = Journal::new(NAMES[n]);
         journal.highest_epoch = self.highest.into();
-        journal.volume = (self.volume_seen.0 > 0).then(|| Owned {
+        journal.volume = (self.volume_seen.0 > 0).then(|| VolumeOwner {
             epoch: self.volume_seen.0.into(),
             owner: owner(self.volume_seen.1),
         });
-        for database in Database::ALL {
+        for database in Database::DQLITE {
             let of = self.spare_epoch[index(database)];
             if of > 0 {
                 journal.spare_epoch.insert(database, of.into());
@@ -104,7 +104,7 @@ impl NodeView {
             true => seen::Role::Primary,
             false => seen::Role::Secondary,
         };
-        let databases = Database::ALL.map(|d| (d, self.directories(d, mutant)));
+        let databases = Database::DQLITE.map(|d| (d, self.directories(d, mutant)));
         Observed {
             drbd: seen::Drbd {
                 role: role(self.primary),
@@ -176,6 +176,7 @@ impl NodeView {
             own: seen::LogRelation::Within,
             fetched: None,
             struck_off: false,
+            own_member: false,
         };
         // k8sd hands no role over, so its log adds nothing.
         if i == DQLITE && mutant != Mutant::EpochAlone {
@@ -190,6 +191,25 @@ impl NodeView {
         }
         directories
     }
+}
+
+/// Puts etcd in the place of k8s-dqlite. The planner sees no log of it, and has to keep every write by the epoch alone.
+pub fn with_etcd(observed: &mut Observed) {
+    fn rename<T>(map: &mut BTreeMap<Database, T>) {
+        if let Some(value) = map.remove(&Database::K8sDqlite) {
+            map.insert(Database::Etcd, value);
+        }
+    }
+    rename(&mut observed.databases);
+    rename(&mut observed.journal.spare_epoch);
+    if let seen::Known::Present(epoch) = &mut observed.epoch {
+        rename(&mut epoch.databases);
+        rename(&mut epoch.carries);
+        epoch.confirmed.clear();
+    }
+    let etcd = observed.databases.get_mut(&Database::Etcd).unwrap();
+    etcd.spare = seen::Contents::Waiting;
+    (etcd.spare_log, etcd.volume_log) = (seen::Log::None, seen::Log::None);
 }
 
 fn position(log: &Log) -> Position {
@@ -249,14 +269,15 @@ fn stray_entries(taken: Taken) -> StrayEntries {
 /// The record of a volume, as it is on the disk.
 pub fn record(volume: &Volume) -> Epoch {
     let carries = volume.carries;
-    let mut record = Epoch::first(NAMES[carries[DQLITE]]).taken_over_by(NAMES[volume.owner]);
+    let mut record =
+        Epoch::first(NAMES[carries[DQLITE]], Database::DQLITE).taken_over_by(NAMES[volume.owner]);
     record.epoch = volume.epoch.into();
     if carries[0] != carries[1] {
         record
             .carries
             .insert(Database::K8sd, NAMES[carries[0]].into());
     }
-    for database in Database::ALL {
+    for database in Database::DQLITE {
         let phase = match volume.done[index(database)] {
             true => Phase::Done,
             false => Phase::Pending,

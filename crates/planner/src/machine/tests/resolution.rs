@@ -116,7 +116,7 @@ fn a_serving_primary_that_is_connected_is_neither_made_part_of_a_resolution_nor_
     let o = voter();
     assert!(o.drbd.connected);
     let why = refusal(&o, Known::Absent, Asked::Ban);
-    assert!(why.contains("noted since"), "{why}");
+    assert!(why.contains("since recorded"), "{why}");
     let begin = Resolution::new("hatwo", "haone", false).marked("one");
     let mut machine = machine();
     machine.handle(
@@ -186,7 +186,7 @@ fn nothing_is_discarded_without_a_copy_on_the_wrong_node_or_while_the_copies_dif
     refusal(&o, noted(), Asked::Connect);
     for step in [Asked::Unban, Asked::Finish] {
         let why = refusal(&o, noted(), step);
-        assert!(why.contains("not the same yet"), "{why}");
+        assert!(why.contains("not in sync yet"), "{why}");
     }
     let mut mounted = voter();
     mounted.journal.highest_epoch = 3;
@@ -243,7 +243,7 @@ fn a_node_whose_data_is_kept_or_that_is_primary_or_of_which_drbd_says_nothing_gi
 }
 
 #[test]
-fn a_step_of_another_resolution_than_the_noted_one_is_refused_and_what_is_so_already_is_answered() {
+fn another_resolutions_step_is_refused_and_a_finished_step_succeeds() {
     let other = Known::Present(resolution().marked("two"));
     for step in [Asked::Ban, Asked::Copy, Asked::Forget(1), Asked::Discard] {
         let why = refusal(&loser(), other.clone(), step);

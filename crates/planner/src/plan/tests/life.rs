@@ -4,12 +4,11 @@
 use crate::Database::{K8sDqlite, K8sd};
 use crate::Target::{Spare, Volume};
 use crate::observation::*;
-use crate::record::Epoch;
 use crate::world::*;
 use crate::{State, Step};
 
 #[test]
-fn on_the_first_day_the_voter_moves_onto_the_volume_after_its_peer_has_stopped() {
+fn at_initial_setup_the_voter_moves_onto_the_volume_after_its_peer_has_stopped() {
     let mut o = new_member(true);
     given_the_volume(&mut o, Known::Absent);
     let mut peer = report(State::SecondaryWait, 0);
@@ -35,7 +34,7 @@ fn on_the_first_day_the_voter_moves_onto_the_volume_after_its_peer_has_stopped()
 }
 
 #[test]
-fn on_the_first_day_the_spare_keeps_its_directories_and_leads_to_them() {
+fn at_initial_setup_the_spare_keeps_its_directories_and_leads_to_them() {
     let mut o = new_member(false);
     each(&mut o, |d| d.original = Contents::Waiting);
     let (taken, end) = live(&mut o, &report(State::PrimaryRunning, 1));
@@ -57,7 +56,7 @@ fn on_the_first_day_the_spare_keeps_its_directories_and_leads_to_them() {
 }
 
 #[test]
-fn a_first_days_copy_whose_epoch_was_not_noted_before_a_crash_is_noted_then() {
+fn an_initial_copys_epoch_is_recorded_after_a_crash() {
     let mut o = new_member(false);
     o.services = Services::Stopped;
     each(&mut o, |d| d.spare = Contents::Waiting);
@@ -74,7 +73,7 @@ fn after_the_peers_power_loss_the_spare_becomes_the_voter_of_the_next_epoch() {
     o.token = true;
     given_the_volume(
         &mut o,
-        Known::Present(Epoch::first("hatwo").taken_over_by("hatwo")),
+        Known::Present(first_epoch("hatwo").taken_over_by("hatwo")),
     );
     o.epoch = match o.epoch {
         Known::Present(mut epoch) => {
@@ -106,7 +105,7 @@ fn after_the_peers_power_loss_the_spare_becomes_the_voter_of_the_next_epoch() {
 }
 
 #[test]
-fn a_voter_that_returns_from_the_dead_leaves_the_mount_point_and_rejoins_as_spare() {
+fn a_returning_voter_leaves_the_mount_point_and_rejoins_as_spare() {
     let mut o = booted();
     each(&mut o, |d| d.leads = LinkTarget::ToVolume);
     let (taken, end) = live(&mut o, &report(State::PrimaryRunning, 3));
@@ -125,9 +124,9 @@ fn a_voter_that_returns_from_the_dead_leaves_the_mount_point_and_rejoins_as_spar
 }
 
 #[test]
-fn a_node_whose_own_disk_takes_no_change_is_off_the_volume_once_nothing_runs_there() {
+fn a_node_whose_own_disk_is_unwritable_is_off_the_volume_once_nothing_runs_there() {
     let mut o = booted();
-    given_the_volume(&mut o, Known::Present(Epoch::first("haone")));
+    given_the_volume(&mut o, Known::Present(first_epoch("haone")));
     o.services = Services::Running;
     o.token = true;
     each(&mut o, |d| d.leads = LinkTarget::ToVolume);
@@ -145,9 +144,9 @@ fn a_node_whose_own_disk_takes_no_change_is_off_the_volume_once_nothing_runs_the
 }
 
 #[test]
-fn a_release_stops_the_voter_and_leaves_the_volume_before_pacemaker_hears_of_it() {
+fn a_release_stops_the_voter_and_leaves_the_volume_before_pacemaker_learns_of_it() {
     let mut o = booted();
-    given_the_volume(&mut o, Known::Present(Epoch::first("haone")));
+    given_the_volume(&mut o, Known::Present(first_epoch("haone")));
     o.journal.highest_epoch = 1;
     o.services = Services::Running;
     o.token = true;
@@ -176,7 +175,7 @@ fn a_release_stops_the_voter_and_leaves_the_volume_before_pacemaker_hears_of_it(
 #[test]
 fn a_voter_whose_failover_unit_died_leaves_the_volume_at_once() {
     let mut o = booted();
-    given_the_volume(&mut o, Known::Present(Epoch::first("haone")));
+    given_the_volume(&mut o, Known::Present(first_epoch("haone")));
     o.services = Services::Running;
     o.token = true;
     each(&mut o, |d| d.leads = LinkTarget::ToVolume);
@@ -187,7 +186,7 @@ fn a_voter_whose_failover_unit_died_leaves_the_volume_at_once() {
 }
 
 #[test]
-fn a_spare_has_not_arrived_while_a_handlers_constraint_keeps_it_from_being_promoted() {
+fn a_spare_has_not_settled_while_a_handlers_constraint_keeps_it_from_being_promoted() {
     let mut o = booted();
     o.promotion = Asked::NotYet;
     let (taken, _) = live(&mut o, &report(State::PrimaryRunning, 2));
@@ -208,7 +207,7 @@ fn a_spare_has_not_arrived_while_a_handlers_constraint_keeps_it_from_being_promo
 #[test]
 fn a_voter_takes_its_handlers_constraint_away_once_both_copies_are_the_same() {
     let mut o = booted();
-    given_the_volume(&mut o, Known::Present(Epoch::first("haone")));
+    given_the_volume(&mut o, Known::Present(first_epoch("haone")));
     o.journal.highest_epoch = 1;
     (o.services, o.token, o.confirmed) = (Services::Running, true, true);
     each(&mut o, |d| d.leads = LinkTarget::ToVolume);
@@ -241,7 +240,7 @@ fn a_node_that_is_no_voter_takes_its_constraint_away_so_that_the_other_one_can_b
     let constraint = "drbd-fence-by-handler-r0-x";
     // Pacemaker has failed to make this node the voter.
     let mut failed = booted();
-    given_the_volume(&mut failed, Known::Present(Epoch::first("haone")));
+    given_the_volume(&mut failed, Known::Present(first_epoch("haone")));
     failed.failure = Some("its disk is full".into());
     // Pacemaker is between two attempts.
     let mut mounted = failed.clone();
@@ -277,7 +276,7 @@ fn a_node_that_is_no_voter_takes_its_constraint_away_so_that_the_other_one_can_b
 #[test]
 fn a_machine_that_shuts_down_starts_nothing_again_and_leaves_the_volume_only_when_asked() {
     let mut voter = booted();
-    given_the_volume(&mut voter, Known::Present(Epoch::first("haone")));
+    given_the_volume(&mut voter, Known::Present(first_epoch("haone")));
     voter.journal.highest_epoch = 1;
     voter.token = true;
     voter.services = Services::Partly;
@@ -301,7 +300,7 @@ fn a_machine_that_shuts_down_starts_nothing_again_and_leaves_the_volume_only_whe
 #[test]
 fn an_agent_that_was_restarted_leaves_the_running_voter_alone_until_the_holder_has_come_back() {
     let mut o = booted();
-    given_the_volume(&mut o, Known::Present(Epoch::first("haone")));
+    given_the_volume(&mut o, Known::Present(first_epoch("haone")));
     o.journal.highest_epoch = 1;
     o.services = Services::Running;
     o.token = true;
@@ -315,7 +314,7 @@ fn an_agent_that_was_restarted_leaves_the_running_voter_alone_until_the_holder_h
 fn the_volumes_owner_starts_again_without_a_recovery() {
     let mut o = booted();
     o.journal.highest_epoch = 1;
-    given_the_volume(&mut o, Known::Present(Epoch::first("haone")));
+    given_the_volume(&mut o, Known::Present(first_epoch("haone")));
     o.peer_node = Asked::Answer(PeerNode::Down);
     let (taken, end) = live(&mut o, &report(State::Probing, 0));
     assert!(
@@ -334,7 +333,7 @@ fn after_a_power_cut_at_any_step_of_a_takeover_the_next_start_goes_on_by_itself(
     let mut start = booted();
     start.services = Services::Running;
     start.token = true;
-    given_the_volume(&mut start, Known::Present(Epoch::first("hatwo")));
+    given_the_volume(&mut start, Known::Present(first_epoch("hatwo")));
     start.journal.highest_epoch = 1;
     for cut_after in 0..12 {
         let mut o = start.clone();
@@ -364,7 +363,7 @@ fn after_a_power_cut_at_any_step_of_a_takeover_the_next_start_goes_on_by_itself(
 }
 
 #[test]
-fn a_spare_has_not_arrived_before_its_copy_of_the_volume_is_up_to_date() {
+fn a_spare_has_not_settled_before_its_copy_of_the_volume_is_up_to_date() {
     for (up_to_date, connected) in [(false, true), (true, false)] {
         let mut o = booted();
         o.drbd.up_to_date = up_to_date;
@@ -383,7 +382,7 @@ fn a_spare_has_not_arrived_before_its_copy_of_the_volume_is_up_to_date() {
 /// haone, the voter of epoch 1, whose peer is gone. fence-peer has not confirmed that it may go on.
 fn suspended_voter() -> Observation {
     let mut o = booted();
-    given_the_volume(&mut o, Known::Present(Epoch::first("haone")));
+    given_the_volume(&mut o, Known::Present(first_epoch("haone")));
     o.journal.highest_epoch = 1;
     (o.services, o.token, o.confirmed) = (Services::Running, true, true);
     each(&mut o, |d| d.leads = LinkTarget::ToVolume);
@@ -393,7 +392,7 @@ fn suspended_voter() -> Observation {
 }
 
 #[test]
-fn a_voter_whose_writes_stand_still_says_so_and_goes_on_once_its_peer_is_down() {
+fn a_voter_whose_writes_are_suspended_says_so_and_goes_on_once_its_peer_is_down() {
     let mut o = suspended_voter();
     o.fence_peer = FencePeer::Running;
     let decision = decide(&o);

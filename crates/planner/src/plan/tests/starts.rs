@@ -4,14 +4,13 @@
 use two_node_ha_config::FencingMode;
 
 use crate::observation::*;
-use crate::record::Epoch;
 use crate::world::*;
 use crate::{Decision, State, Step, plan};
 
 /// haone is starting the voter of its own epoch, and DRBD has lost hatwo.
 fn starting() -> Observation {
     let mut o = booted();
-    given_the_volume(&mut o, Known::Present(Epoch::first("haone")));
+    given_the_volume(&mut o, Known::Present(first_epoch("haone")));
     o.journal.highest_epoch = 1;
     o.starting = true;
     (o.drbd.connected, o.drbd.equal) = (false, false);
@@ -24,8 +23,7 @@ fn is_given_up(decision: &Decision) -> bool {
 }
 
 #[test]
-fn a_start_without_a_usable_copy_of_the_volume_is_given_up_at_once_whatever_pacemaker_or_fence_peer_say()
- {
+fn a_start_without_a_usable_copy_is_always_abandoned_at_once() {
     for suspended in [
         None,
         Some(Suspended::Fencing),
@@ -47,7 +45,7 @@ fn a_start_without_a_usable_copy_of_the_volume_is_given_up_at_once_whatever_pace
 }
 
 #[test]
-fn without_a_copy_of_its_own_a_start_goes_on_with_the_peers_and_a_voter_that_runs_waits_for_it() {
+fn a_diskless_start_uses_the_peers_copy_and_a_running_voter_waits() {
     let mut o = starting();
     o.drbd.up_to_date = false;
     o.drbd.connected = true;
@@ -90,7 +88,7 @@ fn a_start_that_needs_a_fencing_of_pacemakers_is_given_up_so_that_it_begins() {
     let mut o = starting();
     // DRBD's own link is up, and no I/O is suspended.
     (o.drbd.connected, o.drbd.equal) = (true, true);
-    o.epoch = Known::Present(Epoch::first("hatwo"));
+    o.epoch = Known::Present(first_epoch("hatwo"));
     o.peer_report = Asked::Silent("no route to host".into());
     o.peer_node = Asked::Answer(PeerNode::Lost);
     assert!(is_given_up(&decide(&o)));

@@ -1,9 +1,10 @@
 //! The steps that a node accepts, decided by its own state. The machine's tests have what follows from that.
 
 use crate::observation::{Known, Mount, Observation, Request, Role};
-use crate::record::{Epoch, Owned, Resolution};
+use crate::record::{Resolution, VolumeOwner};
 use crate::split_brain::admission::{Admission, LocalState, may_take};
 use crate::split_brain::plan::Step;
+use crate::world::first_epoch;
 use crate::world::{booted, given_the_volume};
 
 /// haone, which DRBD has disconnected from hatwo.
@@ -24,7 +25,7 @@ fn here<'a>(seen: &'a Observation, noted: &'a Known<Resolution>) -> LocalState<'
 /// haone is the voter, and hatwo is away.
 fn serving() -> Observation {
     let mut o = booted();
-    given_the_volume(&mut o, Known::Present(Epoch::first("haone")));
+    given_the_volume(&mut o, Known::Present(first_epoch("haone")));
     (o.drbd.connected, o.drbd.equal) = (false, false);
     o
 }
@@ -119,7 +120,7 @@ fn no_epoch_is_forgotten_while_drbd_is_connected_nor_that_of_the_copy_that_is_ke
     let noted = &Known::Present(asked.clone());
     let mut o = alone();
     o.journal.highest_epoch = 5;
-    o.journal.volume = Some(Owned {
+    o.journal.volume = Some(VolumeOwner {
         epoch: 4,
         owner: "haone".into(),
     });
@@ -159,7 +160,7 @@ fn epochs_above_that_of_the_volume_mounted_here_are_forgotten_and_its_own_never_
     let mut o = alone();
     given_the_volume(
         &mut o,
-        Known::Present(Epoch::first("hatwo").taken_over_by("haone")),
+        Known::Present(first_epoch("hatwo").taken_over_by("haone")),
     );
     o.journal.highest_epoch = 3;
     let asked = Resolution::new("haone", "hatwo", false).marked("one");

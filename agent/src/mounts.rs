@@ -1,0 +1,184 @@
+//! Reads what is mounted at the mount point. A mount is recognised by its device number, not by names.
+
+use std::io;
+use std::path::Path;
+
+use two_node_ha_config::Config;
+use two_node_ha_node::Paths;
+use two_node_ha_planner::observation::Mount;
+
+/// DRBD's block major number (Linux `Documentation/admin-guide/devices.txt`).
+pub const DRBD_MAJOR: u32 = 147;
+
+/// Reads the mount at `mount_point` from `mountinfo` (proc(5)). The last line counts, because that mount is on top.
+pub fn read(mountinfo: &str, mount_point: &str, minor: u32) -> Mount {
+    let mut from_top = mountinfo.lines().rev().filter_map(Line::parse);
+    match from_top.find(|line| line.point == mount_point) {
+        None => Mount::None,
+        Some(line) if line.device != format!("{DRBD_MAJOR}:{minor}") => {
+            Mount::Foreign(format!("{} (device {})", line.source, line.device))
+        }
+        Some(line) if line.read_only => Mount::ReadOnly,
+        Some(_) => Mount::ReadWrite,
+    }
+}
+
+/// The fields of a line of `mountinfo` that matter here.
+struct Line<'a> {
+    device: &'a str,
+    point: String,
+    source: &'a str,
+    /// Whether the mount is read-only, or the file system itself.
+    read_only: bool,
+}
+
+impl<'a> Line<'a> {
+    fn parse(line: &'a str) -> Option<Self> {
+        let fields: Vec<&str> = line.split(' ').collect();
+        let [_, _, device, _, point, options, rest @ ..] = fields.as_slice() else {
+            return None;
+        };
+        // The optional fields end with `-`. The type, the source, and the options of the file system itself follow.
+        let mut of_file_system = rest.iter().skip_while(|field| **field != "-").skip(2);
+        let source = of_file_system.next().unwrap_or(&"?");
+        let all_options = [options, of_file_system.next().unwrap_or(&"")];
+        Some(Self {
+            device,
+            point: unescape(point),
+            source,
+            read_only: all_options
+                .iter()
+                .any(|options| options.split(',').any(|option| option == "ro")),
+        })
+    }
+}
+
+/// A mount.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Mounted {
+    /// Major and minor number of its device.
+    pub device: (u32, u32),
+    /// Its mount point.
+    pub point: String,
+    pub read_only: bool,
+}
+
+impl Mounted {
+    /// Whether its device is DRBD's.
+    pub fn is_drbd(&self) -> bool {
+        self.device.0 == DRBD_MAJOR
+    }
+}
+
+/// All mounts, the later ones on top. For callers without a configuration that says which one is the volume.
+pub fn all(mountinfo: &str) -> Vec<Mounted> {
+    let mounted = |line: Line<'_>| {
+        let (major, minor) = line.device.split_once(':')?;
+        Some(Mounted {
+            device: (major.parse().ok()?, minor.parse().ok()?),
+            point: line.point,
+            read_only: line.read_only,
+        })
+    };
+    let lines = mountinfo.lines().filter_map(Line::parse);
+    lines.filter_map(mounted).collect()
+}
+
+/// Replaces `\ooo`, which stands for a space, tab, newline or backslash (proc(5)).
+fn unescape(field: &str) -> String {
+    let mut out = Vec::with_capacity(field.len());
+    let bytes = field.as_bytes();
+    let mut i = 0;
+    while i < bytes.len() {
+        let octal = bytes.get(i + 1..i + 4).filter(|digits| {
+            bytes[i] == b'\\' && digits.iter().all(|digit| (b'0'..=b'7').contains(digit))
+        });
+        if let Some(digits) = octal {
+            let value = digits
+                .iter()
+                .fold(0_u32, |value, digit| value * 8 + u32::from(digit - b'0'));
+            out.push(u8::try_from(value).unwrap_or(b'?'));
+            i += 4;
+        } else {
+            out.push(bytes[i]);
+            i += 1;
+        }
+    }
+    String::from_utf8_lossy(&out).into_owned()
+}
+
+/// The mount at the mount point.
+pub fn of_volume(paths: &Paths, config: &Config) -> io::Result<Mount> {
+    let text = std::fs::read_to_string(paths.at(Path::new("/proc/self/mountinfo")))?;
+    let point = config.volume.mount_point.to_string_lossy();
+    Ok(read(&text, &point, config.volume.minor))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const ROOT: &str = "21 1 98:0 / / rw,relatime shared:1 - ext4 /dev/ubda rw\n";
+
+    #[test]
+    fn nothing_mounted_is_none() {
+        assert_eq!(read(ROOT, "/mnt/drbd0", 0), Mount::None);
+    }
+
+    #[test]
+    fn the_volume_is_known_by_its_device_number() {
+        let line = "40 21 147:0 / /mnt/drbd0 rw,relatime shared:9 - ext4 /dev/drbd0 rw\n";
+        assert_eq!(
+            read(&format!("{ROOT}{line}"), "/mnt/drbd0", 0),
+            Mount::ReadWrite
+        );
+        assert!(matches!(read(line, "/mnt/drbd0", 1), Mount::Foreign(_)));
+    }
+
+    #[test]
+    fn read_only_is_seen_in_the_mount_and_in_the_file_system() {
+        for line in [
+            "40 21 147:0 / /mnt/drbd0 ro,relatime - ext4 /dev/drbd0 rw",
+            "40 21 147:0 / /mnt/drbd0 rw,relatime - ext4 /dev/drbd0 ro,errors=remount-ro",
+        ] {
+            assert_eq!(read(line, "/mnt/drbd0", 0), Mount::ReadOnly);
+        }
+    }
+
+    #[test]
+    fn a_file_system_on_top_of_the_volume_is_foreign() {
+        let two = "40 21 147:0 / /mnt/drbd0 rw - ext4 /dev/drbd0 rw\n\
+                   41 40 0:40 / /mnt/drbd0 rw - tmpfs tmpfs rw\n";
+        assert!(matches!(read(two, "/mnt/drbd0", 0), Mount::Foreign(_)));
+    }
+
+    #[test]
+    fn a_mount_point_with_a_space_is_found() {
+        let line = "40 21 147:3 / /mnt/my\\040volume rw - ext4 /dev/drbd3 rw";
+        assert_eq!(read(line, "/mnt/my volume", 3), Mount::ReadWrite);
+    }
+
+    #[test]
+    fn every_mount_is_listed_in_its_order() {
+        let text = "21 1 98:0 / / rw,relatime shared:1 - ext4 /dev/ubda rw\n\
+                    40 21 147:0 / /mnt/drbd0 rw - ext4 /dev/drbd0 rw\n\
+                    41 21 147:1 / /mnt/a\\040b rw shared:1 - ext4 /dev/drbd1 ro\n\
+                    nonsense\n";
+        let mounted = |device, point: &str, read_only| Mounted {
+            device,
+            point: point.into(),
+            read_only,
+        };
+        let found = all(text);
+        assert_eq!(
+            found,
+            [
+                mounted((98, 0), "/", false),
+                mounted((147, 0), "/mnt/drbd0", false),
+                mounted((147, 1), "/mnt/a b", true)
+            ]
+        );
+        assert!(!found[0].is_drbd() && found[1].is_drbd());
+        assert_eq!(all(""), []);
+    }
+}
