@@ -175,6 +175,7 @@ fn every_field_of_the_schema_has_a_key_and_the_reverse() {
         .into_iter()
         .map(|f| {
             f.replace("nodes.", "node.")
+                .replace("k8s.datastore_given", "k8s.datastore")
                 .replace("fencing.devices.", "fencing.device.")
                 .replace("volume.backing.path", "volume.backing_file")
                 .replace("volume.backing.symlink", "volume.loop_symlink")
@@ -182,6 +183,8 @@ fn every_field_of_the_schema_has_a_key_and_the_reverse() {
                 .replace("volume.backing.direct_io", "volume.direct_io")
         })
         .filter(|f| f.contains('.'))
+        // The distribution follows from `k8s.datastore`.
+        .filter(|f| !f.starts_with("k8s.distribution"))
         // The first follows from `device`, the second contains the four keys above, the third contains the tables.
         .filter(|f| !["volume.minor", "volume.backing", "fencing.devices"].contains(&f.as_str()))
         .collect();

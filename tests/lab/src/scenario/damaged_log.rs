@@ -66,7 +66,7 @@ fn without_loss(stage: &mut Stage, name: &str, damage: &str) -> Result<()> {
     ensure!(kept.lines().count() == 1, "one original is kept: {kept}");
     let said = lab.sh(
         survivor,
-        "journalctl --boot --quiet --output=cat --unit=two-node-ha-k8s | grep 'has been mended'",
+        "journalctl --boot --quiet --output=cat --unit=two-node-ha-k8s | grep 'has been repaired'",
         COMMAND,
     )?;
     ensure!(

@@ -76,7 +76,7 @@ fn handed_over(lab: &Lab, voter: Node, writer: &Writer, failed: SystemTime) -> R
     );
     let agent = lab.sh(voter, &agent, COMMAND)?;
     ensure!(
-        agent.contains(&format!("Pacemaker takes the primary away from {voter}")),
+        agent.contains(&format!("Pacemaker demotes {voter}")),
         "the agent has asked nobody to take the primary away:\n{agent}"
     );
     let first = writer.wait_after(SystemTime::now(), SETTLE)?;

@@ -26,7 +26,7 @@ fn run(stage: &mut Stage) -> Result<()> {
         let cut = lab.cut(spare)?;
         fencing::gave_up(lab, voter, cut)?;
         let suspended = agent::wait_for(lab, voter, "a suspended voter", SETTLE, |status| {
-            status.warnings.iter().any(|w| w.contains("stands still"))
+            status.warnings.iter().any(|w| w.contains("are suspended"))
         })?;
         ensure!(
             !suspended.settled && suspended.state == State::PrimaryRunning,
@@ -58,7 +58,7 @@ fn run(stage: &mut Stage) -> Result<()> {
         let seconds = cut.elapsed().unwrap_or_default().as_secs() + 2;
         let log = format!(
             "journalctl --since=-{seconds}s -u two-node-ha-k8s -o cat --no-pager \
-             | grep -c 'stands still: DRBD' || true"
+             | grep -c 'are suspended: DRBD' || true"
         );
         let lines = lab.sh(voter, &log, COMMAND)?;
         ensure!(

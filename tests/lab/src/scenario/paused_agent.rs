@@ -62,7 +62,7 @@ fn run(stage: &mut Stage) -> Result<()> {
         voter,
         &format!(
             "journalctl -q -o cat --no-pager --after-cursor='{end}' -u {} \
-             | grep -oE 'could not take the (fencing )?constraint.*|took the constraint away' | sort | uniq -c",
+             | grep -oE 'could not remove the stale constraint.*|removed the constraint:' | sort | uniq -c",
             service::AGENT
         ),
         COMMAND,
