@@ -20,8 +20,12 @@ pub fn leads(paths: &Paths, config: &Config, database: Database) -> LinkTarget {
     }
 }
 
-/// Whether the forwarder takes the datastore's place on this node, as on a spare with etcd.
+/// Whether the forwarder takes the datastore's place on this node: on a spare with etcd, also once `k8s remove-node`
+/// has deleted its link.
 pub fn forwards(paths: &Paths, config: &Config) -> bool {
     config.k8s.datastore() == Database::Etcd
-        && leads(paths, config, Database::Etcd) == LinkTarget::ToSpare
+        && matches!(
+            leads(paths, config, Database::Etcd),
+            LinkTarget::ToSpare | LinkTarget::Nowhere
+        )
 }

@@ -158,6 +158,11 @@ impl Actor {
         let token = self.paths.token();
         disk::atomic::replace_with_mode(&token, b"", 0o644)
             .map_err(Error::io("creating the token", &token))?;
+        if links::forwards(&self.paths, &self.config) {
+            // The join requires etcd's port to be free.
+            self.systemd
+                .stop(&[FORWARDER_UNIT.to_owned()], STOP, &mut || {})?;
+        }
         let manager = self.config.k8s.distribution.manager.iter();
         let k8sd: Vec<_> = manager
             .map(|store| self.config.k8s.unit(store.service))

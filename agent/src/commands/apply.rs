@@ -8,7 +8,7 @@ use two_node_ha_command::{Call, succeed};
 use two_node_ha_config::{Config, PATH};
 use two_node_ha_node::Paths;
 use two_node_ha_pacemaker::{Blocker, Change, Drift};
-use two_node_ha_planner::observation::LinkTarget;
+use two_node_ha_planner::observation::{LinkTarget, original_voter};
 
 use super::{Selection, choose, confirmed, failed};
 use crate::commands::r#move as planned;
@@ -272,11 +272,12 @@ impl Work {
 fn first(xml: &str, site: &Site) -> Result<(), Failure> {
     let (here, peer) = (&site.me.name, &site.peer.name);
     let (seen, _) = site.agent().plan()?;
-    let voter = seen
+    let unmoved: Vec<_> = seen
         .databases
         .values()
-        .all(|d| d.leads != LinkTarget::Directory || d.original_voter == Some(true));
-    if !voter {
+        .filter(|d| d.leads == LinkTarget::Directory)
+        .collect();
+    if !unmoved.is_empty() && original_voter(unmoved) != Some(true) {
         return Err(format!(
             "the voter of the databases is {peer}, and Pacemaker starts the voter on the node that runs this \
              command: run `two-node-ha apply` there"

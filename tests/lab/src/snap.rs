@@ -15,7 +15,7 @@ pub enum Datastore {
 
 impl Datastore {
     /// The demo's default.
-    pub const OF_DEMO: Self = Self::K8sDqlite;
+    pub const OF_DEMO: Self = Self::Etcd;
 
     /// The name of its service in the snap, of its process, and of its directory on the volume.
     #[must_use]

@@ -31,7 +31,7 @@ pub fn run(site: &Site, name: &str, dir: Option<&Path>) -> Result<String, Failur
     succeed(&site.runner, &call)?;
     Ok(format!(
         "{name} is mounted read-only on {}\nThe journal of its file system was not replayed: what \
-         was written just before may look torn.\nWhen done: umount {}\n",
+         was written in the last minutes may be missing here, or look torn. A restore has it.\nWhen done: umount {}\n",
         dir.display(),
         dir.display()
     ))

@@ -25,7 +25,7 @@ pub(super) fn has_to_join(site: &Site) -> bool {
     let Site { paths, config, .. } = site;
     let state = paths.state_directory(config, Database::Etcd);
     // The placeholder stays until the removal has ended.
-    let was_member = paths.spare(Database::Etcd).exists() || links::forwards(paths, config);
+    let was_member = paths.spare(Database::Etcd).exists() || state.is_symlink();
     config.k8s.datastore() == Database::Etcd
         && match Mark::of(&state) {
             Ok(Some(Mark::Only)) => false,

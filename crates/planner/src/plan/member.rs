@@ -8,7 +8,7 @@ use two_node_ha_config::Config;
 
 use super::{Decision, State, Step};
 use crate::Database;
-use crate::observation::{Contents, Directories, LinkTarget, Observation};
+use crate::observation::{Contents, Directories, LinkTarget, Observation, Services};
 
 /// The decision while this node is not a member of the cluster; `None` once it is.
 pub(super) fn plan(o: &Observation, config: &Config) -> Option<Decision> {
@@ -42,7 +42,9 @@ pub(super) fn plan(o: &Observation, config: &Config) -> Option<Decision> {
     if !is_empty(k8sd) || !(is_empty(datastore) || datastore.leads == LinkTarget::Nowhere) {
         return None;
     }
-    if !o.services.may_write() || !o.token {
+    // `k8s join-cluster` fails while anything listens on etcd's port. The step stops the forwarder.
+    let forwards = !config.k8s.datastore().is_dqlite() && o.services == Services::Running;
+    if !o.services.may_write() || !o.token || forwards {
         return Some(Decision::act(
             State::SecondaryWait,
             vec![Step::StartServices],

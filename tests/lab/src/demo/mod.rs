@@ -107,7 +107,11 @@ const TOLD: [&str; 6] = [
 /// The same for each datastore.
 const fn told_of(datastore: Datastore) -> &'static [&'static str] {
     match datastore {
-        Datastore::Etcd => &[],
+        Datastore::Etcd => &[
+            "record that etcd belongs to this node",
+            "has read its database",
+            "takes requests",
+        ],
         Datastore::K8sDqlite => &[
             "recover k8s-dqlite with this node as only voter",
             "has read its database",

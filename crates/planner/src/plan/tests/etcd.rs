@@ -1,7 +1,9 @@
 //! From two members of etcd to one.
 
 use crate::Database::{Etcd, K8sDqlite, K8sd};
-use crate::observation::{Asked, Known, Observation, Services, original_voter};
+use crate::observation::{
+    Asked, Contents, Known, LinkTarget, Observation, Services, original_voter,
+};
 use crate::record::Epoch;
 use crate::world::{decide, given_the_volume, live, new_member, report};
 use crate::{State, Step};
@@ -94,4 +96,17 @@ fn a_node_that_may_still_be_a_member_leaves_the_takeover_to_the_peer() {
         live(&mut o, &report(State::SecondaryWait, 1)).1.state,
         State::PrimaryRunning
     );
+}
+
+#[test]
+fn a_removed_node_invites_the_join_only_once_its_forwarder_is_stopped() {
+    let mut o = member(false);
+    (o.token, o.journal.highest_epoch) = (true, 1);
+    o.peer_report = Asked::Answer(report(State::PrimaryRunning, 1));
+    o.databases.get_mut(&K8sd).unwrap().original = Contents::NoMember;
+    let etcd = o.databases.get_mut(&Etcd).unwrap();
+    (etcd.leads, etcd.original, etcd.own_member) = (LinkTarget::Nowhere, Contents::Missing, false);
+    assert_eq!(decide(&o).steps, [Step::StartServices]);
+    o.services = Services::Partly;
+    assert_eq!(decide(&o).state, State::Blocked);
 }
