@@ -36,6 +36,10 @@ impl Actor {
             Mark::Only => (&self.node, &self.peer, Some(self.context().pin_volume()?)),
             Mark::Removed => {
                 self.context().require_nothing_mounted()?;
+                // The removal needs this member's vote. If it was removed before a crash, it ends at once.
+                if let Err(error) = self.start_member(progress) {
+                    tracing::info!("this node's member of etcd was not started: {error}");
+                }
                 (&self.peer, &self.node, None)
             }
         };

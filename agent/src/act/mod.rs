@@ -122,7 +122,7 @@ impl Actor {
             Step::ProtectMountPoint => self.protect_mount_point(),
             Step::StopServices => self.stop_services(progress),
             Step::StartMember => self.start_member(progress),
-            Step::RemovePeerMember => self.reduce_members(Mark::Only, progress),
+            Step::MarkOnlyMember => self.reduce_members(Mark::Only, progress),
             Step::RemoveOwnMember => self.reduce_members(Mark::Removed, progress),
             Step::MoveOntoVolume => self.move_onto_volume(progress),
             Step::RememberEpoch(epoch) => {

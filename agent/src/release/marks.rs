@@ -33,7 +33,13 @@ impl Units {
                 .strip_prefix("snap.")
                 .and_then(|rest| rest.strip_suffix(".service"))
                 .and_then(|rest| rest.split_once('.'))
-                .is_some_and(|(_, service)| known_stores().any(|store| store.service == service)),
+                .is_some_and(|(snap, service)| {
+                    // Other snaps have a service called etcd, too.
+                    let is_ours = |store: &Store| {
+                        store.database.is_dqlite() || snap.starts_with(Distribution::K8S_ETCD.snap)
+                    };
+                    known_stores().any(|store| store.service == service && is_ours(store))
+                }),
         }
     }
 }
@@ -228,5 +234,11 @@ mod tests {
         let mut found = state_directories(&paths(&dir));
         found.sort();
         assert_eq!(found, [lib.join("k8s-dqlite"), lib.join("k8sd/state")]);
+    }
+
+    #[test]
+    fn without_gates_only_the_etcd_of_the_k8s_snap_counts() {
+        assert!(Units::Default.has("snap.k8s.etcd.service"));
+        assert!(!Units::Default.has("snap.etcd.etcd.service"));
     }
 }

@@ -37,10 +37,10 @@ pub enum Step {
     /// Remove the token, kill the datastore, and stop the other services that write a database. If this node is leaving
     /// the volume, have the snap's other services stopped as well.
     StopServices,
-    /// Start this node's own member of etcd, without which the peer's member has no quorum.
+    /// Start this node's own member of etcd.
     StartMember,
-    /// Initial set-up of the voter: remove the peer's member from etcd, and mark this node's as the only one.
-    RemovePeerMember,
+    /// Initial set-up of the voter: make sure that this node's member of etcd is the only one, and mark it so.
+    MarkOnlyMember,
     /// Remove this node's member from the etcd of the voter, and mark its directory as removed.
     RemoveOwnMember,
     /// Initial set-up of the voter: copy both databases onto the volume, verify the copies, and record epoch 1.
@@ -108,7 +108,7 @@ impl Step {
             // The step only asks systemd, and a full disk may be the reason why the services do not run.
             Self::StartRest | Self::StartMember => false,
             Self::ProtectMountPoint
-            | Self::RemovePeerMember
+            | Self::MarkOnlyMember
             | Self::RemoveOwnMember
             | Self::MoveOntoVolume
             | Self::RememberEpoch(_)
@@ -130,7 +130,7 @@ impl Step {
     pub fn gives_way(&self) -> bool {
         match self {
             Self::StopPeer
-            | Self::RemovePeerMember
+            | Self::MarkOnlyMember
             | Self::RemoveOwnMember
             | Self::MoveOntoVolume
             | Self::KeepOriginal(_)
@@ -174,7 +174,7 @@ impl Step {
             Self::ProtectMountPoint => "make the mount point immutable while it is empty".into(),
             Self::StopServices => "stop the k8s services (the datastore by SIGKILL)".into(),
             Self::StartMember => "start this node's own member of etcd".into(),
-            Self::RemovePeerMember => "remove the peer's member from etcd".into(),
+            Self::MarkOnlyMember => "record that this node's member of etcd is the only one".into(),
             Self::RemoveOwnMember => "remove this node's member from etcd".into(),
             Self::MoveOntoVolume => "move both databases onto the volume".into(),
             Self::RememberEpoch(epoch) => format!("remember epoch {epoch}"),

@@ -214,10 +214,10 @@ pub fn take(o: &mut Observation, step: &Step, peer: &Report) {
             o.confirmed = false;
         }
         Step::StartMember => o.services = Services::Running,
-        Step::RemovePeerMember | Step::RemoveOwnMember => {
+        Step::MarkOnlyMember | Step::RemoveOwnMember => {
             with(&mut o.databases, Database::Etcd, |d| {
                 d.own_member = false;
-                d.original_voter = Some(*step == Step::RemovePeerMember);
+                d.original_voter = Some(*step == Step::MarkOnlyMember);
             })
         }
         Step::MoveOntoVolume => {

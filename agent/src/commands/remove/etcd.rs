@@ -25,12 +25,13 @@ pub(super) fn has_to_join(site: &Site) -> bool {
     let Site { paths, config, .. } = site;
     let state = paths.state_directory(config, Database::Etcd);
     // The placeholder stays until the removal has ended.
-    let was_member = paths.spare(Database::Etcd).exists() || state.is_symlink();
+    let was_spare = paths.spare(Database::Etcd).exists()
+        || links::leads(paths, config, Database::Etcd) != LinkTarget::Directory;
     config.k8s.datastore() == Database::Etcd
         && match Mark::of(&state) {
             Ok(Some(Mark::Only)) => false,
             Ok(Some(Mark::Removed)) => true,
-            Ok(None) | Err(_) => was_member,
+            Ok(None) | Err(_) => was_spare,
         }
 }
 

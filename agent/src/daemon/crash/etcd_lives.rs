@@ -109,13 +109,13 @@ fn the_steps_about_members_are_refused_on_the_wrong_node_and_at_the_wrong_time()
     let bench = after(&[]);
     bench.start_agent(0);
     bench.turn_all(false).unwrap();
-    assert!(refusal(&bench, &Step::RemovePeerMember).contains("not mounted"));
+    assert!(refusal(&bench, &Step::MarkOnlyMember).contains("not mounted"));
     bench.mount(0);
     assert!(refusal(&bench, &Step::RemoveOwnMember).contains("is mounted"));
     bench.release_by_unit(0);
     assert!(refusal(&bench, &Step::MoveOntoVolume).contains("may still have a member on hatwo"));
     bench.reach(BOTH_ON_FIRST).unwrap();
-    for step in [Step::StartMember, Step::RemovePeerMember] {
+    for step in [Step::StartMember, Step::MarkOnlyMember] {
         assert!(refusal(&bench, &step).contains("no member of etcd of its own"));
     }
     bench.release_by_unit(0);

@@ -82,7 +82,7 @@ fn steps(o: &Observation, config: &Config) -> Vec<Step> {
         | Step::StopPeer
         | Step::ProtectMountPoint
         | Step::StartMember
-        | Step::RemovePeerMember
+        | Step::MarkOnlyMember
         | Step::RemoveOwnMember
         | Step::MoveOntoVolume
         | Step::KeepIdentity(_)

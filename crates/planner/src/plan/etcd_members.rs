@@ -1,51 +1,66 @@
 //! From the snap's two members of etcd to one on the volume: in the initial set-up, and after a node has joined again.
 //!
 //! Two members acknowledge a write only when both have it, so either has all writes. But neither works alone. The
-//! spare's member is therefore removed by raft itself, while both run, and before any service is stopped.
+//! spare therefore has raft remove its member while both run. The voter moves nothing before the spare has recorded that,
+//! so that the spare can take over from the first epoch on.
 
-use super::{Decision, State, Step};
-use crate::observation::{Observation, Services};
+use super::{Decision, State, Step, configuration};
+use crate::observation::{Observation, Services, original_voter};
 use crate::report::Report;
 
-/// On the first voter: makes this node's member the only one.
-pub(super) fn remove_peers(o: &Observation) -> Option<Decision> {
-    let start = (o.services != Services::Running).then_some(Step::StartMember);
-    o.has_own_member().then(|| {
-        Decision::act(
-            State::Recovering,
-            start.into_iter().chain([Step::RemovePeerMember]).collect(),
+/// On the first voter: runs this node's member until it is the only one.
+pub(super) fn become_only(o: &Observation, report: &Report) -> Option<Decision> {
+    if !o.has_own_member() {
+        return None;
+    }
+    let reason = "first start: etcd moves onto the volume as one member";
+    Some(if o.services != Services::Running {
+        Decision::act(State::PrimaryPrep, vec![Step::StartMember], reason)
+    } else if report.own_member {
+        Decision::wait(
+            State::PrimaryPrep,
             format!(
-                "first start: etcd moves onto the volume as one member, without the one on {}",
+                "{reason}; waiting for {} to remove its own. If that lasts, see two-node-ha-runbook(7), \
+             \"etcd has two members\"",
+                o.peer
+            ),
+        )
+    } else {
+        Decision::act(State::Recovering, vec![Step::MarkOnlyMember], reason)
+    })
+}
+
+/// On the other node: does with this node's member what a peer needs that is becoming the voter.
+pub(super) fn assist_peer(o: &Observation, report: &Report) -> Option<Decision> {
+    if !report.wants_voter || !o.has_own_member() {
+        return None;
+    }
+    if report.own_member {
+        let roles = (report.original_voter, original_voter(o.databases.values()));
+        let agreed = roles == (Some(true), Some(false)) && configuration::check(o).is_none();
+        return remove_own(o).filter(|_| agreed);
+    }
+    // This node has joined after the initial set-up, and the peer's member is on the volume.
+    (o.services != Services::Running).then(|| {
+        Decision::act(
+            State::SecondaryWait,
+            vec![Step::StartMember],
+            format!(
+                "etcd on {} has no quorum without this node's member",
                 o.peer
             ),
         )
     })
 }
 
-/// On a node that becomes the spare of a running voter: removes this node's member.
+/// On the node that becomes the spare: removes this node's member.
 pub(super) fn remove_own(o: &Observation) -> Option<Decision> {
     o.has_own_member().then(|| {
         Decision::act(
             State::Syncing,
             vec![Step::RemoveOwnMember],
             format!(
-                "etcd runs on {} alone; a member here would be needed for every write",
-                o.peer
-            ),
-        )
-    })
-}
-
-/// On the other node: starts this node's member, if the peer is becoming the voter and needs it for a quorum.
-pub(super) fn provide_quorum(o: &Observation, report: &Report) -> Option<Decision> {
-    // A node that knows an epoch has joined after the initial set-up, and the peer's member is on the volume.
-    let needed = report.wants_voter && (report.own_member || o.journal.highest_epoch > 0);
-    (needed && o.has_own_member() && o.services != Services::Running).then(|| {
-        Decision::act(
-            State::SecondaryWait,
-            vec![Step::StartMember],
-            format!(
-                "etcd on {} has no quorum without this node's member",
+                "etcd is to run on {} alone; a member here would be needed for every write",
                 o.peer
             ),
         )

@@ -47,7 +47,7 @@ fn needs_the_snap(step: &Step) -> bool {
         | Step::StopPeer
         | Step::ProtectMountPoint
         | Step::StopServices
-        | Step::RemovePeerMember
+        | Step::MarkOnlyMember
         | Step::RemoveOwnMember
         | Step::MoveOntoVolume
         | Step::RememberEpoch(_)

@@ -67,7 +67,7 @@ pub(super) fn plan(o: &Observation, config: &Config) -> Decision {
             format!("{} does not answer: {why}", o.peer),
         ),
         Asked::Answer(report) if report.voter => follow_voter(o, config, report),
-        Asked::Answer(report) => etcd_members::provide_quorum(o, report).unwrap_or_else(|| {
+        Asked::Answer(report) => etcd_members::assist_peer(o, report).unwrap_or_else(|| {
             Decision::wait(
                 waiting_state(o),
                 format!("{} runs no voter yet (it is {})", o.peer, report.state),

@@ -183,7 +183,7 @@ fn first_start(o: &Observation) -> Decision {
             if let Some(blocked) = configuration::check(o) {
                 return blocked;
             }
-            if let Some(decision) = etcd_members::remove_peers(o) {
+            if let Some(decision) = etcd_members::become_only(o, report) {
                 return decision;
             }
             let mut steps = Vec::new();

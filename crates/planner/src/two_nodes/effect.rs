@@ -50,7 +50,7 @@ impl Effect {
             | Step::ReportReleased
             | Step::ProtectMountPoint
             | Step::StartMember
-            | Step::RemovePeerMember
+            | Step::MarkOnlyMember
             | Step::RemoveOwnMember
             | Step::MoveOntoVolume
             | Step::KeepIdentity(_)

@@ -97,7 +97,7 @@ impl Then {
 
     fn take(&mut self, o: &Observation, step: &Step) -> Result<(), &'static str> {
         match step {
-            Step::StartMember | Step::RemovePeerMember | Step::RemoveOwnMember => {
+            Step::StartMember | Step::MarkOnlyMember | Step::RemoveOwnMember => {
                 panic!("{step:?} without etcd")
             }
             Step::StopServices => self.running = false,

@@ -19,10 +19,10 @@ fn member(voter: bool) -> Observation {
 }
 
 #[test]
-fn the_peers_member_is_removed_before_any_service_stops_and_only_by_k8sds_voter() {
+fn the_member_of_k8sds_voter_is_the_only_one_before_any_service_stops() {
     let all = [
         Step::StartMember,
-        Step::RemovePeerMember,
+        Step::MarkOnlyMember,
         Step::StopPeer,
         Step::StopServices,
         Step::MoveOntoVolume,
@@ -62,26 +62,6 @@ fn a_new_spare_removes_its_member_before_it_stops_it() {
 }
 
 #[test]
-fn a_stopped_member_starts_only_for_a_peer_that_needs_its_vote() {
-    for (wants_voter, own_member, epoch, starts) in [
-        (true, true, 0, true),
-        (true, false, 3, true),
-        (true, false, 0, false),
-        (false, true, 3, false),
-    ] {
-        let mut peer = report(State::Recovering, epoch);
-        (peer.wants_voter, peer.own_member) = (wants_voter, own_member);
-        let mut o = member(false);
-        (o.services, o.journal.highest_epoch) = (Services::Stopped, epoch);
-        assert_eq!(
-            live(&mut o, &peer).0.contains(&Step::StartMember),
-            starts,
-            "{peer:?}"
-        );
-    }
-}
-
-#[test]
 fn a_node_that_may_still_be_a_member_leaves_the_takeover_to_the_peer() {
     let mut o = member(false);
     o.journal.highest_epoch = 1;
@@ -109,4 +89,39 @@ fn a_removed_node_invites_the_join_only_once_its_forwarder_is_stopped() {
     assert_eq!(decide(&o).steps, [Step::StartServices]);
     o.services = Services::Partly;
     assert_eq!(decide(&o).state, State::Blocked);
+}
+
+#[test]
+fn the_first_voter_waits_until_the_peer_has_recorded_the_removal() {
+    let mut peer = report(State::SecondaryRunning, 0);
+    (peer.original_voter, peer.own_member) = (Some(false), true);
+    let mut o = member(true);
+    given_the_volume(&mut o, Known::Absent);
+    let (steps, last) = live(&mut o, &peer);
+    assert_eq!(
+        (steps, last.state),
+        (vec![Step::AskPeer], State::PrimaryPrep)
+    );
+}
+
+#[test]
+fn a_member_leaves_only_for_the_agreed_first_voter_and_starts_for_a_later_one() {
+    for (wants_voter, own_member, (there, here), wanted) in [
+        (
+            true,
+            true,
+            (Some(true), false),
+            &[Step::RemoveOwnMember][..],
+        ),
+        (false, true, (Some(true), false), &[]),
+        (true, true, (Some(false), false), &[]),
+        (true, true, (Some(true), true), &[]),
+        (true, false, (None, false), &[Step::StartMember]),
+    ] {
+        let mut peer = report(State::PrimaryPrep, 0);
+        (peer.wants_voter, peer.own_member, peer.original_voter) = (wants_voter, own_member, there);
+        let mut o = member(here);
+        o.services = Services::Stopped;
+        assert_eq!(live(&mut o, &peer).0[1..], *wanted, "{peer:?}");
+    }
 }

@@ -103,7 +103,7 @@ pub(super) fn invariants(
             )?;
         }
         match step {
-            Step::StartMember | Step::RemovePeerMember | Step::RemoveOwnMember => {
+            Step::StartMember | Step::MarkOnlyMember | Step::RemoveOwnMember => {
                 panic!("{step:?} without etcd")
             }
             Step::StopServices => stopped = true,
