@@ -62,8 +62,10 @@ fn missing(name: &str) -> ConfigFile {
 }
 
 #[test]
-fn a_valid_file_is_taken_and_the_accepted_one_not_even_read() {
-    let chosen = choose(&etc(GOOD), || panic!("it was read"), HERE).unwrap();
+fn a_valid_file_is_taken_and_with_a_datastore_the_accepted_one_is_not_even_read() {
+    let named = format!("{GOOD}[k8s]\ndatastore = \"k8s-dqlite\"\n");
+    choose(&etc(&named), || panic!("it was read"), HERE).unwrap();
+    let chosen = choose(&etc(GOOD), || accepted(GOOD), HERE).unwrap();
     assert_eq!(chosen.config.this_node().unwrap().name, "haone");
     assert_eq!(chosen.bytes, GOOD.as_bytes());
     assert_eq!(chosen.fallback, None);
@@ -208,7 +210,7 @@ fn known(hostname: &'static str) -> Host<'static> {
 
 #[test]
 fn a_host_whose_name_is_neither_node_s_goes_on_as_the_one_that_has_run_on_it() {
-    let chosen = choose(&etc(GOOD), || panic!("it was read"), known("vm-17")).unwrap();
+    let chosen = choose(&etc(GOOD), || accepted(GOOD), known("vm-17")).unwrap();
     assert_eq!(chosen.config.this_node().unwrap().name, "haone");
     let said = chosen.danger.unwrap();
     assert!(
@@ -220,14 +222,14 @@ fn a_host_whose_name_is_neither_node_s_goes_on_as_the_one_that_has_run_on_it() {
     let chosen = choose(&etc(&broken), || accepted(GOOD), known("vm-17")).unwrap();
     assert!(chosen.fallback.is_some() && chosen.danger.is_some());
 
-    let chosen = choose(&etc(GOOD), || panic!("it was read"), known("haone")).unwrap();
+    let chosen = choose(&etc(GOOD), || accepted(GOOD), known("haone")).unwrap();
     assert_eq!(chosen.danger, None);
 }
 
 #[test]
 fn one_management_controller_for_both_nodes_is_accepted_and_every_status_says_what_to_type() {
     let one = GOOD.replace("10.1.0.2", "10.1.0.1");
-    let chosen = choose(&etc(&one), || panic!("it was read"), HERE).unwrap();
+    let chosen = choose(&etc(&one), || accepted(GOOD), HERE).unwrap();
     let said = chosen.danger.unwrap();
     for part in [
         "THE WRONG NODE",
@@ -240,7 +242,7 @@ fn one_management_controller_for_both_nodes_is_accepted_and_every_status_says_wh
 
     // Pacemaker uses no fence device with this mode.
     let unfenced = one.replace("[volume]", "[fencing]\nmode = \"constraint\"\n[volume]");
-    let chosen = choose(&etc(&unfenced), || panic!("it was read"), HERE).unwrap();
+    let chosen = choose(&etc(&unfenced), || accepted(GOOD), HERE).unwrap();
     assert_eq!(chosen.danger, None);
 }
 
@@ -256,7 +258,7 @@ fn a_host_with_the_name_of_the_other_node_is_neither() {
 #[test]
 fn where_the_nodes_have_other_names_now_the_host_name_tells() {
     let text = GOOD.replace("haone", "one");
-    let chosen = choose(&etc(&text), || panic!("it was read"), known("one")).unwrap();
+    let chosen = choose(&etc(&text), || accepted(GOOD), known("one")).unwrap();
     assert_eq!(chosen.config.this_node().unwrap().name, "one");
 }
 

@@ -155,7 +155,10 @@ fn uncommenting_every_default_changes_nothing() {
         })
         .collect();
     assert!(uncommented > 50, "{uncommented}");
-    assert_eq!(config(&full), config(&text));
+    let mut plain = config(&text);
+    // `init` looks for the datastore only if the file names none.
+    plain.k8s.datastore_given = true;
+    assert_eq!(config(&full), plain);
 }
 
 #[test]

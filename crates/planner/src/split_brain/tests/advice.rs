@@ -128,3 +128,18 @@ fn where_no_generation_is_known_the_handler_of_either_node_says_whether_it_is_a_
         assert_eq!(matches!(advice, Advice::None { .. }), none, "{advice:?}");
     }
 }
+
+#[test]
+fn with_etcd_no_node_is_recommended_by_the_log_of_k8sd_alone() {
+    let (mut a, mut b) = pair();
+    for (side, k8sd) in [(&mut a, &[1, 2, 3][..]), (&mut b, &[1, 2])] {
+        side.logs = [
+            (Database::K8sd, log(k8sd)),
+            (Database::Etcd, Log::Unknown("not read".into())),
+        ]
+        .into();
+    }
+    let comparison = advise(&a, &b);
+    assert_eq!(comparison.logs[1].0, Database::Etcd);
+    assert!(matches!(comparison.advice, Advice::CannotTell { .. }));
+}
