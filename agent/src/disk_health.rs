@@ -14,7 +14,7 @@ use two_node_ha_node::Paths;
 pub struct DiskTrouble {
     /// The directory on it to which this project writes.
     pub directory: PathBuf,
-    /// Whether it is the volume.
+    /// Whether the file system is the volume.
     pub volume: bool,
     pub fault: Fault,
 }

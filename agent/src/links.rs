@@ -21,11 +21,12 @@ pub fn leads(paths: &Paths, config: &Config, database: Database) -> LinkTarget {
 }
 
 /// Whether the forwarder takes the datastore's place on this node: on a spare with etcd, also once `k8s remove-node`
-/// has deleted its link.
+/// has deleted both links.
 pub fn forwards(paths: &Paths, config: &Config) -> bool {
     config.k8s.datastore() == Database::Etcd
-        && matches!(
-            leads(paths, config, Database::Etcd),
-            LinkTarget::ToSpare | LinkTarget::Nowhere
-        )
+        && match leads(paths, config, Database::Etcd) {
+            LinkTarget::ToSpare => true,
+            LinkTarget::Nowhere => leads(paths, config, Database::K8sd) == LinkTarget::Directory,
+            _ => false,
+        }
 }

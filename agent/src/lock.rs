@@ -29,9 +29,9 @@ pub struct Lock {
 /// The process that has the lock.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct LockOwner {
-    /// Its number, if the file has it.
+    /// The holder's process ID, if the file has it.
     pub pid: Option<i32>,
-    /// Its unit or session: the last part of its control group.
+    /// The holder's unit or session: the last part of its control group.
     pub unit: Option<String>,
 }
 

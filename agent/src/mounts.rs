@@ -58,7 +58,7 @@ impl<'a> Line<'a> {
 pub struct Mounted {
     /// Major and minor number of its device.
     pub device: (u32, u32),
-    /// Its mount point.
+    /// The mount point.
     pub point: String,
     pub read_only: bool,
 }

@@ -103,7 +103,7 @@ pub fn json(value: &impl Serialize) -> Result<String, Failure> {
     Ok(escaped(&text) + "\n")
 }
 
-/// The same over several lines, for people as well.
+/// Like [`json`], over several lines, for people as well.
 pub fn json_lines(value: &impl Serialize) -> Result<String, Failure> {
     let text = serde_json::to_string_pretty(value).map_err(not_json)?;
     Ok(escaped(&text) + "\n")

@@ -19,7 +19,7 @@ pub struct ScriptedSystemd {
     pub waited: Rc<RefCell<Vec<Duration>>>,
     /// The units that it starts again and again.
     pub unsteady: Vec<String>,
-    /// Whether it does not answer when it is asked for the units' states.
+    /// Whether systemd does not answer when it is asked for the units' states.
     pub silent: bool,
     /// The unit whose start does not end.
     pub slow: Option<&'static str>,

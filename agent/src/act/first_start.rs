@@ -84,7 +84,9 @@ impl Actor {
             // This node has joined the cluster again. Its former spare directory is useless now, and so is the
             // directory kept from the initial set-up, whose name is needed for the current one.
             self.journal.spare_epoch.remove(&database);
-            self.context().quarantine(&to, database)?;
+            if to.is_dir() {
+                self.context().quarantine(&to, database)?;
+            }
         }
         let kept = disk::link::kept_name(&from);
         if let (true, Some(beside), Some(name)) = (kept.exists(), kept.parent(), kept.file_name()) {

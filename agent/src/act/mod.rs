@@ -230,6 +230,10 @@ impl Actor {
             "leading {database} {}",
             if to == Target::Volume { "onto the volume" } else { "to the spare directory" }
         );
+        // `k8s remove-node` deletes etcd's link together with the directory around it.
+        if let Some(parent) = link.parent().filter(|parent| !parent.exists()) {
+            files::private_directory(parent)?;
+        }
         disk::link::flip(&link, &directory).map_err(Error::io("leading elsewhere", &link))?;
         Ok(Outcome::Done)
     }

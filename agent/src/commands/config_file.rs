@@ -29,13 +29,13 @@ const NODE_VARIABLE: &str = "TWO_NODE_HA_NODE";
 /// Why a file gave no configuration.
 #[derive(Debug)]
 pub enum Refused {
-    /// It could not be read.
+    /// The file could not be read.
     Unreadable {
         why: String,
         /// Only root may read it.
         denied: bool,
     },
-    /// It is wrong.
+    /// The file has errors.
     Invalid(Diagnostics),
 }
 
@@ -116,7 +116,7 @@ pub fn load(selection: &Selection, paths: &Paths) -> Result<Config, Failure> {
 pub struct Unusable {
     /// The diagnostics with the lines of the file, each line ended by a newline.
     whole: String,
-    /// The same without the lines of the file.
+    /// The error without the lines of the file.
     public: String,
     /// Only root may read it.
     denied: bool,

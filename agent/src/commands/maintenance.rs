@@ -12,7 +12,7 @@ use super::{Selection, finished, r#move, site};
 use crate::failure::Failure;
 use crate::site::Site;
 
-/// Whether it begins or ends.
+/// Whether maintenance begins or ends.
 #[derive(Debug, Clone, clap::Subcommand)]
 pub enum Command {
     /// Begin maintenance of a node, so that it can be switched off, or of the whole cluster

@@ -92,7 +92,7 @@ impl Found {
 /// Why a comparison was not made, or has ended early.
 struct Stopped {
     why: Failure,
-    /// Whether it may be possible later. A refusal of DRBD's own program is final.
+    /// Whether the comparison may be possible later. A refusal of DRBD's own program is final.
     passes: bool,
 }
 

@@ -267,7 +267,7 @@ fn are_alive(datastore: &dyn Datastore) -> Result<bool, String> {
     if datastore.watches(Duration::ZERO)? || datastore.watches(QUERY)? {
         return Ok(true);
     }
-    // There may have been no leader during that time, and one may have come since.
+    // Watches get nothing while there is no leader. A read shows that there is one now; then they get another chance.
     datastore.read(PATIENCE)?;
     datastore.watches(TURNS)
 }

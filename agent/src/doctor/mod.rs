@@ -72,11 +72,9 @@ impl Finding {
 
 /// The node that is checked, with the interfaces to it.
 pub struct Node<'a> {
-    /// Its configuration.
     pub config: &'a Config,
-    /// Where things are.
     pub paths: &'a Paths,
-    /// Its programs.
+    /// Runs programs on the node.
     pub runner: &'a dyn Runner,
     /// The settings that are valid, and unsafe.
     pub unsafe_choices: &'a [String],

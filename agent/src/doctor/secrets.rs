@@ -26,7 +26,7 @@ pub(super) fn examine(node: &Node<'_>) -> Vec<Finding> {
 /// A file that only root may change.
 struct File<'a> {
     path: &'a Path,
-    /// Its key in the configuration.
+    /// The secret's key in the configuration.
     what: &'a str,
     /// Whether only root may read it.
     secret: bool,

@@ -97,19 +97,19 @@ pub enum Task {
 pub enum Answer {
     /// The task is done.
     Done,
-    /// To [`Task::Look`].
+    /// Answers [`Task::Look`].
     #[serde(rename = "standing")]
     State(Box<NodeState>),
-    /// To [`Task::Secret`].
+    /// Answers [`Task::Secret`].
     Secret(String),
-    /// To [`Task::Key`].
+    /// Answers [`Task::Key`].
     Key(Vec<u8>),
-    /// To [`Task::Export`].
+    /// Answers [`Task::Export`].
     Bundle(Box<KeyExchange>),
-    /// To [`Task::Backing`].
+    /// Answers [`Task::Backing`].
     #[serde(rename = "ground")]
     Backing(BackingDevice),
-    /// To [`Task::Replication`].
+    /// Answers [`Task::Replication`].
     Replication {
         /// Whether DRBD is connected to the peer.
         connected: bool,
@@ -125,11 +125,11 @@ pub enum Answer {
 /// The state of a node, from which the plan is made.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub struct NodeState {
-    /// Its name in the configuration.
+    /// The node's name in the configuration.
     pub node: String,
     /// The problems of the machine, each with its remedy.
     pub lacks: Vec<String>,
-    /// Its own configuration file.
+    /// The node's own configuration file.
     pub configuration: Configuration,
     /// The files that are to be written.
     pub files: Vec<String>,
@@ -156,7 +156,7 @@ pub struct NodeState {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Configuration {
-    /// The same.
+    /// The file equals the one that `init` has read.
     Same,
     /// None.
     Missing,
@@ -168,10 +168,10 @@ pub enum Configuration {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Cluster {
-    /// It does not run, or not with both nodes.
+    /// Pacemaker does not run, or not with both nodes.
     Apart,
     /// Both nodes are in it, and it has nothing of this project's.
     Joined,
-    /// It has the resources.
+    /// Pacemaker has the resources.
     Loaded,
 }

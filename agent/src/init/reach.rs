@@ -48,7 +48,6 @@ fn shown(mut command: Command) -> Result<(), String> {
 pub struct Here {
     /// `uname -n`
     pub hostname: String,
-    /// Where things are.
     pub paths: Paths,
     /// The configuration file.
     pub toml: String,

@@ -98,7 +98,7 @@ impl VolumeReader {
         read: impl FnOnce() -> VolumeView + Send + 'static,
     ) -> (VolumeView, bool) {
         if let Some(receiver) = &self.pending {
-            // Its view may mix the states before and after.
+            // The result of that read may mix the states before and after.
             if receiver.try_recv() != Err(TryRecvError::Empty) {
                 self.pending = None;
             }

@@ -24,7 +24,7 @@ pub struct OfferedFile {
     /// The directory that it is in. No link below it is followed: a node that had the volume before may have put one
     /// there that leads to any file of this node.
     pub root: PathBuf,
-    /// Its path below `root`.
+    /// The file's path below `root`.
     pub relative_path: PathBuf,
 }
 

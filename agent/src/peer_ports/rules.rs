@@ -39,7 +39,7 @@ impl Family {
 pub(super) enum Number {
     /// As it is.
     Plain(u64),
-    /// Its digits, or its name on this machine.
+    /// The number in digits, or its name on this machine.
     Text(String),
 }
 
@@ -70,14 +70,14 @@ pub(super) struct Listed {
 }
 
 impl Listed {
-    /// Whether it has this project's mark.
+    /// Whether the rule has this project's mark.
     pub(super) fn is_ours(&self) -> bool {
         self.protocol
             .as_ref()
             .is_some_and(|protocol| protocol.is(PROTOCOL.into()))
     }
 
-    /// Whether it is the rule that refuses this node's own connections to that address.
+    /// Whether the rule refuses this node's own connections to that address.
     pub(super) fn refuses(&self, address: &SocketAddr) -> bool {
         let text = |field: &Option<String>, wanted: &str| field.as_deref() == Some(wanted);
         let dst = self.dst.as_ref().and_then(|dst| dst.parse::<IpAddr>().ok());

@@ -47,7 +47,7 @@ pub struct Holder {
     pub kind: HolderKind,
     /// In words: the file that it has open, or the program that it is.
     pub what: String,
-    /// Whether it waits for a device in the kernel, so that no signal wakes it.
+    /// Whether the process waits for a device in the kernel, so that no signal wakes it.
     pub uninterruptible: bool,
 }
 

@@ -218,7 +218,7 @@ impl Obstacles {
             private.unmount(volumes, patience.scan)
         };
         let why = match done {
-            // Its processes have ended by themselves.
+            // The namespace's processes have ended by themselves.
             Ok(0) => return private.to_string(),
             Ok(_) => {
                 log.warn_with(describe(

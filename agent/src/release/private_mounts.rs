@@ -87,7 +87,7 @@ impl Namespaces {
 #[derive(Debug, Clone)]
 pub struct PrivateMount {
     proc: PathBuf,
-    /// Its name in the kernel, such as `mnt:[4026531841]`.
+    /// The namespace's name in the kernel, such as `mnt:[4026531841]`.
     pub namespace: PathBuf,
     /// One of its processes, by which it is named and entered.
     first: Process,
@@ -127,7 +127,7 @@ impl PrivateMount {
     fn enter_and_unmount(&self, volumes: &BTreeSet<Device>) -> io::Result<usize> {
         let dir = self.proc.join(self.first.pid.to_string());
         let namespace = match File::open(dir.join("ns/mnt")) {
-            // Its processes have ended, and the mounts with them.
+            // The namespace's processes have ended, and the mounts with them.
             Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(0),
             other => other?,
         };

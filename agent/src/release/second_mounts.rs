@@ -24,9 +24,9 @@ pub const SEE: &str = "see two-node-ha-runbook(7), \"The volume is mounted a sec
 /// The places where the volume is mounted beside its own mount point.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct SecondMount {
-    /// Their mount points, for messages.
+    /// The mount points, for messages.
     places: Vec<String>,
-    /// Their mount points and those of mounts on them, in the order of their unmounts.
+    /// The mount points and those of mounts on them, in the order of their unmounts.
     points: Vec<String>,
 }
 

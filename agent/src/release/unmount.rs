@@ -19,7 +19,7 @@ pub struct Mount<'a> {
     /// The directory of the file system that it shows.
     pub root: &'a str,
     point: &'a str,
-    /// Its peer group: an unmount in one member of the group reaches all of them.
+    /// The mount's peer group: an unmount in one member of the group reaches all of them.
     shared: Option<&'a str>,
     /// The peer group that it follows.
     master: Option<&'a str>,
@@ -54,7 +54,7 @@ impl<'a> Mount<'a> {
         Some((parent, Path::new(parent.root).join(below)))
     }
 
-    /// Whether it is `other`, or is mounted on it, directly or on a mount there. `all` has both. Their mount points do
+    /// Whether this is `other`, or is mounted on it, directly or on a mount there. `all` has both. Their mount points do
     /// not tell: `other` may cover older mounts, and no path leads to those any more.
     pub fn is_on(&self, other: &Mount<'_>, all: &[Mount<'_>]) -> bool {
         let mut mount: &Mount<'_> = self;

@@ -19,7 +19,7 @@ pub(super) const COMMAND: Duration = Duration::from_secs(60);
 pub enum ClusterState {
     /// The cluster can be neither asked nor changed, and why.
     Away(String),
-    /// The same for some seconds, while nodes are joining.
+    /// Nodes are joining, which takes some seconds.
     Forming(String),
     /// The cluster has nothing of this project's.
     New,

@@ -13,7 +13,7 @@ const CONTROLLER: Duration = Duration::from_secs(30);
 pub enum Answer {
     /// The node is on, or its outlet.
     On,
-    /// It is off.
+    /// The node is off.
     Off,
     /// An agent of cluster-glue, which only Pacemaker can run.
     NotAskable,

@@ -16,11 +16,9 @@ use super::rendered::{self, secret};
 /// A file that this project writes.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Wanted {
-    /// Its path on the node.
+    /// The file's path on the node.
     pub path: PathBuf,
-    /// Its permissions.
     pub mode: u32,
-    /// Its content.
     pub text: String,
     /// The command that makes a change take effect.
     pub effect: String,

@@ -14,7 +14,7 @@ string_enum! {
         AfterResyncTarget = "after-resync-target",
         /// Each side has changes that the other side lacks, and DRBD could not resolve it.
         SplitBrain = "split-brain",
-        /// The same, but DRBD may still resolve it by its policies.
+        /// A split brain was detected, and DRBD may still resolve it by its policies.
         InitialSplitBrain = "initial-split-brain",
         /// A primary lost its peer. I/O is suspended until the answer.
         FencePeer = "fence-peer",
@@ -24,7 +24,7 @@ string_enum! {
         LocalIoError = "local-io-error",
         /// This primary must become secondary: the handshake decided for the peer's data.
         PriLost = "pri-lost",
-        /// The same, after a split brain.
+        /// Like `PriLost`, after a split brain.
         PriLostAfterSb = "pri-lost-after-sb",
         /// This primary has no good data in reach.
         PriOnInconDegr = "pri-on-incon-degr",

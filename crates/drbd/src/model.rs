@@ -57,7 +57,7 @@ pub struct Volume {
     pub client: Option<bool>,
     /// Whether a process has the device open. DRBD 9 only.
     pub open: Option<bool>,
-    /// Whether it has DRBD's quorum. DRBD 9 only.
+    /// Whether the volume has DRBD's quorum. DRBD 9 only.
     pub quorum: Option<bool>,
 }
 
@@ -107,7 +107,7 @@ pub struct Path {
     pub local: String,
     /// The peer's end.
     pub peer: String,
-    /// Whether it carries the connection.
+    /// Whether this path carries the connection.
     pub established: bool,
 }
 

@@ -13,7 +13,7 @@ pub struct Drift {
     pub now: Option<String>,
     /// The wanted value; `None` if it is more than a value, or is deleted.
     pub wanted: Option<String>,
-    /// Whether it is deleted: an earlier configuration had it.
+    /// Whether the entry is deleted: an earlier configuration had it.
     pub surplus: bool,
     /// Whether Pacemaker restarts a resource for the change, and with it all that depends on the resource.
     pub restarts: bool,

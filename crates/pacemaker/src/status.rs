@@ -48,7 +48,7 @@ pub struct Node {
     /// Whether the node should be in the cluster. An offline node that should be was lost, whatever [`Node::unclean`]
     /// says.
     pub expected_up: bool,
-    /// Whether it is the DC.
+    /// Whether the node is the DC.
     pub is_dc: bool,
 }
 
@@ -90,7 +90,7 @@ pub struct ResourceInstance {
     pub agent: String,
     /// The instance's role.
     pub role: ResourceRole,
-    /// Whether it is active anywhere.
+    /// Whether the resource is active anywhere.
     pub active: bool,
     /// Whether its last operation failed.
     pub failed: bool,
@@ -216,7 +216,7 @@ impl Status {
 }
 
 impl ResourceInstance {
-    /// Whether it is an instance of the primitive of that id (`r` as well as `r:0`).
+    /// Whether this resource is an instance of the primitive of that id (`r` as well as `r:0`).
     #[must_use]
     pub fn is(&self, id: &str) -> bool {
         match self.id.strip_prefix(id) {

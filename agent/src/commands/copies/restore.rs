@@ -18,9 +18,9 @@ use crate::site::Site;
 
 /// The state of the resource on this node.
 pub struct Drbd {
-    /// Whether it is primary.
+    /// Whether the resource is primary.
     pub primary: bool,
-    /// Whether it has its disk.
+    /// Whether the resource has its disk.
     pub attached: bool,
 }
 

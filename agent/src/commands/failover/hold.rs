@@ -14,9 +14,9 @@ use two_node_ha_protocol::control::Response;
 /// up interrupts the datastore: this time is longer than the start time-out of the agent's unit. On a busy node a
 /// restart has taken 16 s.
 pub const AGENT_GRACE: Duration = Duration::from_secs(120);
-/// The same during a start: only the agent makes this node the voter, and nobody serves before.
+/// The agent's grace during a start: only the agent makes this node the voter, and nobody serves before.
 pub const AGENT_GRACE_AT_START: Duration = Duration::from_secs(15);
-/// The same during a stop, which is cleaner with an agent and possible without.
+/// The agent's grace during a stop, which is cleaner with an agent and possible without.
 pub const AGENT_GRACE_AT_STOP: Duration = times::AGENT_GONE_AT_STOP;
 /// How often the process tries to connect to a missing agent.
 pub const RECONNECT: Duration = Duration::from_millis(250);

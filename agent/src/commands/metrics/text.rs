@@ -246,7 +246,7 @@ impl Text {
         }
     }
 
-    /// The same of something that is so, or is not.
+    /// Writes a gauge that is 1 or 0.
     fn flag(&mut self, name: &str, help: &str, is: Option<bool>) {
         self.value(name, help, is.map(u8::from));
     }
@@ -265,7 +265,7 @@ impl Text {
         }
     }
 
-    /// The same of states that are so, or are not.
+    /// Writes a gauge with one series for each state, 1 or 0.
     fn states<const N: usize>(
         &mut self,
         name: &str,

@@ -42,7 +42,7 @@ pub fn run(args: &Args) -> ExitCode {
     }
 }
 
-/// Whether it was done.
+/// Returns whether the log was given up.
 fn go(args: &Args) -> Result<bool, Failure> {
     let site = site(&args.selection)?;
     let own = site.other(&args.whose)?.name == site.peer.name;

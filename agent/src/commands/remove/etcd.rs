@@ -35,6 +35,22 @@ pub(super) fn has_to_join(site: &Site) -> bool {
         }
 }
 
+/// Refuses a node whose first start was interrupted. Its only member may have a copy on the volume, with which the peer
+/// has gone on. `voter` is the operator's statement that it has not.
+pub(super) fn require_no_copy(site: &Site, voter: bool) -> Result<(), String> {
+    let state = site.paths.state_directory(&site.config, Database::Etcd);
+    let is_copied = site.config.k8s.datastore() == Database::Etcd
+        && matches!(Mark::of(&state), Ok(Some(Mark::Only)));
+    if !is_copied || voter && require_voter(site).is_err() {
+        return Ok(());
+    }
+    Err(format!(
+        "nothing was done: the first start was interrupted here, and {0} may have taken etcd over. Start both nodes, and \
+         wait until `two-node-ha status` shows a voter and a spare. If {0} has never been the voter, add --voter",
+        site.peer.name
+    ))
+}
+
 /// Refuses before anything is stopped, if the voter's etcd could not accept a member.
 pub(super) fn require_voter(site: &Site) -> Result<(), String> {
     voter(site).status().map(drop).map_err(|why| format!(
@@ -93,4 +109,31 @@ fn retry<T>(within: Duration, attempt: impl Fn() -> Result<T, String>) -> Result
     wait::until(wait::deadline(within), Duration::from_secs(1), look)?.ok_or_else(|| format!(
         "etcd was not ready within {} s; see `journalctl -u 'snap.*.etcd.service'` on both nodes, and run `two-node-ha \
          remove` again", within.as_secs()))
+}
+
+#[cfg(test)]
+mod tests {
+    use two_node_ha_node::Paths;
+    use two_node_ha_planner::world::etcd_config;
+
+    use super::*;
+
+    #[test]
+    fn after_an_interrupted_first_start_the_mark_decides_about_a_removal() {
+        for (mark, refused, joins) in [
+            (None, false, false),
+            (Some(Mark::Only), true, false),
+            (Some(Mark::Removed), false, true),
+        ] {
+            let dir = tempfile::tempdir().unwrap();
+            let site = Site::new(Paths::rooted(dir.path().into()), etcd_config()).unwrap();
+            let state = site.paths.state_directory(&site.config, Database::Etcd);
+            std::fs::create_dir_all(&state).unwrap();
+            if let Some(mark) = mark {
+                std::fs::write(state.join(mark.file()), "").unwrap();
+            }
+            assert_eq!(require_no_copy(&site, false).is_err(), refused, "{mark:?}");
+            assert_eq!(has_to_join(&site), joins, "{mark:?}");
+        }
+    }
 }

@@ -80,7 +80,10 @@ fn go(args: &Args) -> Result<(), Failure> {
             part(&site.peer.name, &picture_of(&site))?
         }
         Some(part) => part,
-        None if databases::are_plain(paths, config) => Part::Spare,
+        None if databases::are_plain(paths, config) => {
+            etcd::require_no_copy(&site, args.voter)?;
+            Part::Spare
+        }
         None if !paths.accepted().exists() && !databases::have_moved(paths, config) => {
             return Err(format!(
                 "nothing was done: two-node-ha has never run on this node, and there is nothing to remove. To \

@@ -87,7 +87,7 @@ pub enum Urgency {
     /// Nothing goes on without a person.
     Blocked,
     Warning,
-    /// It passes by itself.
+    /// The condition passes by itself.
     Busy,
 }
 
@@ -291,7 +291,7 @@ impl PairStatus {
         }
     }
 
-    /// The same for a node without a status: by its report, or by what the agent here knows of it.
+    /// Why a node without a status is not ready: by its report, or by what the agent here knows of it.
     fn unready_by_others(&self, node: &Node, silence: &Silence) -> Option<&'static str> {
         let Some(state) = silence.state().or_else(|| self.busy_as(node)) else {
             return Some(match silence {

@@ -112,7 +112,7 @@ pub fn resyncing() -> PairStatus {
     of(resyncing_agents())
 }
 
-/// The same, asked on that node.
+/// A situation as `status` shows it on that node.
 pub fn on(name: &str, mut picture: PairStatus) -> PairStatus {
     for node in &mut picture.nodes {
         node.here = node.name == name;

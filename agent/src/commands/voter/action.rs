@@ -7,7 +7,7 @@ use crate::act::FAILOVER_UNIT;
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 #[repr(u8)]
 pub enum Code {
-    /// It is as asked.
+    /// The action has succeeded.
     Success = 0,
     /// The action has failed here, and may succeed later or on the peer.
     Generic = 1,
@@ -29,7 +29,7 @@ pub struct Answer {
 }
 
 impl Answer {
-    /// It is as asked.
+    /// The answer of a successful action.
     pub fn good() -> Self {
         Self {
             code: Code::Success,
@@ -37,7 +37,7 @@ impl Answer {
         }
     }
 
-    /// It is not.
+    /// Any other answer, with its reason.
     pub fn bad(code: Code, reason: String) -> Self {
         Self {
             code,

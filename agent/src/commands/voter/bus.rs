@@ -65,7 +65,7 @@ impl Bus {
         Ok(State::read(&load, &active))
     }
 
-    /// Its `STATUS=`.
+    /// The failover unit's `STATUS=`.
     pub fn status(&self) -> Result<String, Error> {
         self.property("org.freedesktop.systemd1.Service", "StatusText")
     }

@@ -24,7 +24,7 @@ pub fn state() -> Result<State, String> {
     Ok(State::read(&value("LoadState")?, &value("ActiveState")?))
 }
 
-/// Its `STATUS=`.
+/// The failover unit's `STATUS=`.
 pub fn status() -> Result<String, String> {
     let shown = ask(&["show", "--property=StatusText", "--value"])?;
     Ok(shown.trim_end().to_owned())

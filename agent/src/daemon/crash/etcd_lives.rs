@@ -122,3 +122,31 @@ fn the_steps_about_members_are_refused_on_the_wrong_node_and_at_the_wrong_time()
     fs::remove_file(etcd::log(&bench.nodes[0])).unwrap();
     assert!(refusal(&bench, &Step::Recover(Etcd)).contains("no database of etcd"));
 }
+
+#[test]
+fn a_spare_with_a_new_member_beside_its_first_one_becomes_the_spare_again() {
+    let bench = after(&[BOTH_ON_FIRST]);
+    let node = &bench.nodes[1];
+    fs::remove_file(node.state(Etcd)).unwrap();
+    etcd::found(node);
+    fs::write(etcd::log(node), "removed\n").unwrap();
+    bench.reach(BOTH_ON_FIRST).unwrap();
+    invariants::at_rest(&bench, 0);
+}
+
+#[test]
+fn an_interrupted_removal_of_the_spare_is_undone_once_k8sd_is_stopped() {
+    let bench = after(&[BOTH_ON_FIRST]);
+    let node = &bench.nodes[1];
+    node.running.borrow_mut().remove("k8sd");
+    fs::remove_dir_all(node.state(Etcd).parent().unwrap()).unwrap();
+    // The bench reports a missing link at every change, so it does not watch the repair.
+    power::plug_in(
+        &bench.dir.join("attic"),
+        power::Loss::Nothing,
+        std::rc::Rc::new(|_, _| {}),
+        power::flags(),
+    );
+    bench.reach(BOTH_ON_FIRST).unwrap();
+    invariants::at_rest(&bench, 0);
+}

@@ -182,7 +182,7 @@ impl StepContext<'_> {
     }
 }
 
-/// Whether it is a regular file. A link to one is not.
+/// Whether an entry is a regular file, without following a link.
 pub fn is_file(entry: &std::fs::DirEntry) -> bool {
     entry.file_type().is_ok_and(|kind| kind.is_file())
 }

@@ -46,7 +46,7 @@ pub struct ProgressRequest {}
 /// etcd's WatchResponse with the only field that is checked (rpc.proto).
 #[derive(Clone, PartialEq, Message)]
 pub struct WatchResponse {
-    /// Its revision is the progress.
+    /// The revision in the header is the progress of the watches.
     #[prost(message, optional, tag = "1")]
     pub header: Option<ResponseHeader>,
 }

@@ -9,6 +9,7 @@ pub mod snap;
 use std::path::Path;
 
 use two_node_ha_config::{Config, Database};
+use two_node_ha_disk::link;
 use two_node_ha_node::Paths;
 use two_node_ha_planner::observation::{Contents, Known};
 use two_node_ha_planner::record::Epoch;
@@ -46,7 +47,11 @@ impl Engine for Etcd {
         directory::is_own_member(state)
     }
 
-    fn spare(&self, spare: &Path, _: Option<&Path>) -> Contents {
+    fn spare(&self, spare: &Path, original: Option<&Path>) -> Contents {
+        // This node has joined again, and the directory of its former member has to make room.
+        if original.is_some_and(|state| link::kept_name(state).exists()) {
+            return Contents::Former;
+        }
         match spare.symlink_metadata() {
             Ok(meta) if meta.is_file() => Contents::Waiting,
             // Unlike a missing identity of dqlite, this keeps no node from taking over.
