@@ -11,6 +11,7 @@ use two_node_ha_planner::observation::{Contents, Known, LinkTarget};
 use super::{Actor, Error, Outcome, Progress};
 use crate::datastore::engine;
 use crate::effect::Pin;
+use crate::forwarder::control::{self, Mode};
 use crate::k8s::{datastore_units, gated_units};
 use crate::links;
 use crate::observe::live;
@@ -116,7 +117,13 @@ impl Actor {
         disk::atomic::replace_with_mode(&token, b"", 0o644)
             .map_err(Error::io("creating the token", &token))?;
         let datastore = vec![match links::forwards(&self.paths, &self.config) {
-            true => FORWARDER_UNIT.to_owned(),
+            true => {
+                // The unit of etcd does the same when etcd has ended, but a kill of that unit may end that command, too.
+                if let Err(why) = control::send(&self.paths.forwarder_socket(), Mode::Listen) {
+                    tracing::warn!("{why}");
+                }
+                FORWARDER_UNIT.to_owned()
+            }
             false => self.config.k8s.datastore_unit(),
         }];
         let datastore = self.units_where(datastore, |state| state != UnitState::Active)?;

@@ -55,8 +55,8 @@ pub fn send(socket: &Path, mode: Mode) -> Result<(), String> {
             let pid = getsockopt(&stream, PeerCredentials)
                 .map_err(|error| failed(error.into()))?
                 .pid();
-            // The ID is 0 for a process in another namespace.
-            if pid <= 0 {
+            // The ID is 0 for a process in another namespace, and this process's own in tests.
+            if pid <= 0 || pid == Pid::this().as_raw() {
                 return Err(failed(error));
             }
             kill(Pid::from_raw(pid), Signal::SIGKILL).map_err(|error| failed(error.into()))?;

@@ -5,7 +5,7 @@
 //! TLS passes through untouched.
 //!
 //! The forwarder is a process of its own, and knows nothing of roles. The unit of etcd sets its mode, right before etcd
-//! starts and after it has ended.
+//! starts and after it has ended, and so does the agent when it starts a spare.
 
 mod connection;
 pub mod control;

@@ -1,6 +1,8 @@
 //! The acts and the rules of the bench, with etcd as the datastore.
 
 use std::fs;
+use std::io::{Read, Write};
+use std::os::unix::net::UnixListener;
 
 use two_node_ha_disk::{link, power};
 use two_node_ha_planner::Database::Etcd;
@@ -13,6 +15,7 @@ use super::{
     BOTH_ON_FIRST, BOTH_ON_SECOND, Goal, SECOND_ALONE, Then, cut_everywhere, etcd, invariants,
     with_datastore,
 };
+use crate::forwarder::control::Mode;
 
 fn after(acts: &[Goal]) -> BenchGuard {
     with_datastore(Etcd, acts)
@@ -149,4 +152,21 @@ fn an_interrupted_removal_of_the_spare_is_undone_once_k8sd_is_stopped() {
     );
     bench.reach(BOTH_ON_FIRST).unwrap();
     invariants::at_rest(&bench, 0);
+}
+
+#[test]
+fn a_former_voter_makes_its_forwarder_listen_again() {
+    let bench = after(&[BOTH_ON_FIRST]);
+    let socket = bench.nodes[0].paths.forwarder_socket();
+    fs::create_dir_all(socket.parent().unwrap()).unwrap();
+    let forwarder = UnixListener::bind(socket).unwrap();
+    let (received, requests) = std::sync::mpsc::channel();
+    std::thread::spawn(move || {
+        let (mut stream, mut byte) = (forwarder.accept().unwrap().0, [0]);
+        stream.read_exact(&mut byte).unwrap();
+        received.send(byte[0]).unwrap();
+        stream.write_all(&byte).unwrap();
+    });
+    bench.reach(BOTH_ON_SECOND).unwrap();
+    assert_eq!(requests.try_recv(), Ok(Mode::Listen as u8));
 }
