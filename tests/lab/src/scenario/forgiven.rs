@@ -45,7 +45,7 @@ fn run(stage: &mut Stage) -> Result<()> {
     )?;
     // Pacemaker also expires the failures by itself eventually.
     let said = format!(
-        "journalctl --boot --quiet --unit={} | grep 'forgets 3 failures of {RESOURCE}'",
+        "journalctl --boot --quiet --unit={} | grep 'clears 3 failures of {RESOURCE}'",
         service::AGENT
     );
     lab.sh(spare, &said, COMMAND)?;

@@ -50,7 +50,7 @@ fn run(stage: &mut Stage) -> Result<()> {
         "process {pod} was to live on without the volume; now there are (process, copies): {now:?}"
     );
     let said = format!(
-        "journalctl --after-cursor='{end}' -q -o cat --no-pager -t two-node-ha-failover -g 'process {pod} .*mounted for itself'"
+        "journalctl --after-cursor='{end}' -q -o cat --no-pager -t two-node-ha-failover -g 'process {pod} .*mounted privately'"
     );
     lab.sh(from, &said, COMMAND)?;
     lab.sh(
