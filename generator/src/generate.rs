@@ -17,7 +17,7 @@ use crate::salvage::Salvage;
 use crate::tree::Tree;
 use crate::unit::{InvalidValue, Unit, argument};
 
-/// The origin of the files, which they name.
+/// The configuration source that the generated files refer to.
 #[derive(Debug, Clone, Copy)]
 pub struct Origin<'a> {
     /// The configuration file, by its path on the running system (never below a test's root).
@@ -29,16 +29,16 @@ pub struct Origin<'a> {
 /// Everything that is to be written.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Output {
-    /// The drop-ins that keep the datastore from starting by itself. They are separate, because they are written first
-    /// and stay if writing the rest fails: a datastore that does not start is an outage, one that starts on the wrong
-    /// data is a loss.
+    /// The drop-ins that keep the datastore from starting by itself. The gates are kept separate, because they are
+    /// written first and stay if writing the rest fails: a datastore that does not start is an outage, one that starts
+    /// on the wrong data loses data.
     pub gates: Tree,
     /// Everything else.
     pub units: Tree,
 }
 
-/// The tree of a valid configuration. Fails if a value cannot be written into a unit file, or if a path is too long for
-/// a unit's name.
+/// Generates the files for a valid configuration. Fails if a value cannot be written into a unit file, or if a path is
+/// too long for a unit's name.
 pub fn valid(config: &Config, origin: Origin<'_>) -> Result<Output, InvalidValue> {
     let mut output = Output::default();
     let services = gates::Services::of(config)?;
@@ -60,8 +60,8 @@ fn environment(unit: &mut Unit, origin: Origin<'_>) -> Result<(), InvalidValue> 
     Ok(())
 }
 
-/// The tree of the configuration that was accepted last, while the file cannot be used: all of its units, since nothing
-/// that runs may change, and the error unit.
+/// Generates the units while the configuration file is unusable: the error unit, and all units of the last accepted
+/// configuration, so that running services are unaffected.
 pub fn accepted(
     config: &Config,
     fallback: &Fallback,
@@ -72,8 +72,8 @@ pub fn accepted(
     Ok(output)
 }
 
-/// The units from before an upgrade, after which the configuration cannot be used: all of them, since nothing that runs
-/// may change, and the error unit. Cannot fail.
+/// Generates the units if an upgrade has made the configuration unusable: the error unit, and all units from before the
+/// upgrade, so that running services are unaffected. Cannot fail.
 pub fn previous(mut before: Output, problem: &Problem, origin: Origin<'_>) -> Output {
     invalid::write_beside_previous(&mut before.units, problem, origin);
     before
@@ -87,8 +87,8 @@ pub fn default_gates(origin: Origin<'_>) -> Tree {
     gates
 }
 
-/// The tree of an invalid configuration. It shows the error, and keeps the datastore, the agent and a DRBD without
-/// Pacemaker from starting. Cannot fail.
+/// Generates the files for an invalid configuration. The units show the error, and keep the datastore, the agent and a
+/// DRBD without Pacemaker from starting. Cannot fail.
 pub fn invalid(problem: &Problem, salvage: &Salvage, origin: Origin<'_>) -> Output {
     let mut output = Output::default();
     gates::write(

@@ -1,9 +1,9 @@
 //! The systemd generator: it turns the configuration file into the units of this boot.
 //!
-//! systemd runs it at boot and at every daemon-reload, before it loads units, and waits for it. So it starts no other
-//! process and uses no D-Bus: every request to systemd waits meanwhile, a failover's too. A running voter loses the
-//! units that the generator leaves out. So while the file cannot be used, the units are those of the configuration that
-//! was accepted last.
+//! systemd runs the generator at boot and at every daemon-reload, before it loads units, and waits for it. So it starts
+//! no other process and uses no D-Bus: every request to systemd waits meanwhile, a failover's too. A running voter
+//! loses the units that the generator leaves out. So while the file cannot be used, the units are those of the
+//! configuration that was accepted last.
 
 mod env;
 mod escape;
@@ -52,7 +52,8 @@ fn main() -> ExitCode {
     }
 }
 
-/// The tree for the configuration that was found, or that of an invalid configuration if a value fits no unit.
+/// The tree for the configuration that was found, or that of an invalid configuration if a value cannot be written into
+/// a unit.
 fn output(env: &Env, source: Source, log: &KernLog) -> Output {
     match source {
         Source::None => Output::default(),
@@ -89,7 +90,7 @@ fn output(env: &Env, source: Source, log: &KernLog) -> Output {
     }
 }
 
-/// The tree of an invalid configuration. Its errors go to the kernel's log.
+/// Generates the files for an invalid configuration. The errors go to the kernel's log.
 fn invalid(env: &Env, problem: &Problem, salvage: &Salvage, log: &KernLog) -> Output {
     log.error(&problem.lines(PATH));
     generate::invalid(problem, salvage, origin(env))

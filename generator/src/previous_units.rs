@@ -2,7 +2,7 @@
 //!
 //! An upgrade may bring a generator that does not understand the configuration, to a node where no agent has accepted
 //! one yet. systemd has emptied the generator's directory by then, so the package's preinst has saved the old units.
-//! They stay in use until the next boot.
+//! The saved units stay in use until the next boot.
 
 use std::fs;
 use std::io;
@@ -12,10 +12,10 @@ use crate::generate::Output;
 use crate::tree::Tree;
 use crate::unit::HEADER;
 
-/// The directory to which packaging/debian/preinst saves them. It does not survive a boot.
+/// The directory where packaging/debian/preinst saves the old units. A reboot clears the directory.
 pub const SAVED: &str = "/run/two-node-ha/units-before";
 
-/// The limit of a unit file's size; ours are far smaller.
+/// Maximum size of a saved unit file; generated units are far smaller.
 const SIZE_LIMIT: u64 = 1 << 16;
 
 /// The saved units; `None` if there are none, or if some of them cannot be read.
@@ -31,7 +31,7 @@ pub fn load(dir: &Path) -> Option<Output> {
         };
         to.insert(path.to_owned(), entry.clone());
     }
-    // Without a gate, the units are not those of a configuration.
+    // Every configuration generates gates, so saved units without a gate are unusable.
     (output.gates.len() > 0).then_some(output)
 }
 

@@ -1,5 +1,5 @@
-//! The names that can still be read in an invalid configuration, and without which the gates and masks would apply to
-//! the wrong units.
+//! Extracts the names that are still readable in an invalid configuration, so that the gates and masks apply to the
+//! right units.
 
 use toml::de::{DeTable, DeValue};
 use two_node_ha_config::{Config, Distribution, readable};
@@ -39,7 +39,7 @@ impl Default for Salvage {
 }
 
 impl Salvage {
-    /// The names of a configuration that is valid but fits no unit.
+    /// Takes the names from a valid configuration whose values cannot be written into units.
     pub fn of(config: &Config) -> Self {
         let mut salvage = Self::default();
         let k8s = &config.k8s;
@@ -59,11 +59,11 @@ impl Salvage {
         salvage
     }
 
-    /// Reads all names that are readable. A value that is no name counts as unreadable.
+    /// Reads all names that are readable. A value that is not a valid name counts as unreadable.
     pub fn read(text: &str) -> Self {
         let mut salvage = Self::default();
         salvage.take(text);
-        // The parser skips whatever follows a line that is no `key = value`. Without the invalid lines it finds the
+        // The parser skips whatever follows a line that is not `key = value`. Without the invalid lines it finds the
         // rest. Both ways are used, since each may find names that the other does not.
         salvage.take(&readable(text));
         salvage

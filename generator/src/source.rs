@@ -21,7 +21,7 @@ pub enum Source {
     Accepted {
         /// The accepted configuration.
         config: Box<Config>,
-        /// Why it is used.
+        /// The reason for the fallback.
         fallback: Box<Fallback>,
     },
     /// The file cannot be used, and there is no other configuration.

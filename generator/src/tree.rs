@@ -14,8 +14,8 @@ pub enum Entry {
     },
 }
 
-/// Paths relative to the generator's normal directory, and their entries. They are sorted, so that the same input is
-/// written in the same order.
+/// Paths relative to the generator's normal directory, and their entries. The paths are sorted, so that the same input
+/// is written in the same order.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Tree(BTreeMap<String, Entry>);
 

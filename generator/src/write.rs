@@ -39,8 +39,8 @@ fn at<'a>(doing: &'static str, path: &'a Path) -> impl FnOnce(io::Error) -> Writ
     }
 }
 
-/// Writes `tree` below `dir`, which is created if it is missing. If anything fails, no file of `tree` is left. It also
-/// fails, before anything is written, if a path in `tree` would leave `dir`.
+/// Writes `tree` below `dir`, which is created if it is missing. If anything fails, no file of `tree` is left. The
+/// function also fails, before anything is written, if a path in `tree` would leave `dir`.
 pub fn write(dir: &Path, tree: &Tree) -> Result<(), WriteError> {
     let mut placed = Vec::with_capacity(tree.len());
     let result = place(dir, tree, &mut placed);
@@ -97,14 +97,14 @@ fn make_dir(dir: &Path) -> Result<(), WriteError> {
 }
 
 fn remove_stage(stage: &Path) {
-    // A link in its place is not followed. An error shows when the directory is created again.
+    // A symbolic link at this path is not followed. A failure surfaces when the directory is created again.
     if fs::remove_dir(stage).is_err_and(|e| e.kind() != io::ErrorKind::NotFound) {
         let _ = fs::remove_dir_all(stage);
     }
 }
 
-/// Writes all files into the staging directory, where a full file system shows before anything is live. Their names are
-/// the positions in `tree`.
+/// Writes all files into the staging directory, where a full file system is detected before anything is live. Each
+/// staged file is named after its index in `tree`.
 fn stage_all(stage: &Path, tree: &Tree) -> Result<(), WriteError> {
     DirBuilder::new()
         .mode(0o755)
@@ -138,7 +138,7 @@ fn place_all(
             let parent = dir.join(parent);
             match DirBuilder::new().mode(0o755).create(&parent) {
                 Err(e) if e.kind() == io::ErrorKind::AlreadyExists => {
-                    // A link in its place would lead the file out of our directory.
+                    // A symbolic link in place of the parent would redirect the file out of the output directory.
                     let meta = fs::symlink_metadata(&parent).map_err(at("look at", &parent))?;
                     if !meta.is_dir() {
                         return Err(at("write below", &parent)(io::Error::from(

@@ -71,7 +71,8 @@ pub fn all(
     }
 }
 
-/// How users other than root can change the program, and what to type. A missing program only shows when it is run.
+/// Describes how non-root users could modify the program, with the remedy. A missing program is only detected when it
+/// is run.
 fn changeable_by_others(program: &Path) -> Option<String> {
     let doubt = access::find_write_exposure(program).ok()??;
     Some(format!("{doubt}; run: {}", doubt.remedy()))

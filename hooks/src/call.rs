@@ -48,7 +48,7 @@ impl Call {
         }
     }
 
-    /// Sets the configured action after a loss. It is executed even if this call times out or panics.
+    /// Sets the configured action after a loss. The action runs even if this call times out or panics.
     pub fn set_loss_action(&self, action: LossAction) {
         let reboots = action == LossAction::Reboot;
         self.reboots.store(reboots, Ordering::SeqCst);

@@ -44,7 +44,7 @@ pub fn finish(call: &Arc<Call>, answer: &Answer, settings: &Settings) -> ! {
         write_event_within_grace(call, event);
         call.end();
     }
-    // The evidence is written before the event file, at which the agent begins to complete it.
+    // The evidence is written before the event file, because the event makes the agent extend the evidence.
     let evidence = answer.evidence.then(|| evidence::keep(&call.root, &event));
     let evidence = match evidence {
         Some(Err(error)) => {
@@ -101,7 +101,8 @@ fn answer_fallback(call: &Arc<Call>, answer: &Answer) -> ! {
     call.end();
 }
 
-/// Writes the event file in a thread of its own: the cause of the delay, or the loss, may block the write.
+/// Writes the event file in a thread of its own: the fault behind the time-out or the reported loss may also block this
+/// write.
 fn write_event_within_grace(call: &Arc<Call>, event: Event) {
     let (done, kept) = mpsc::channel();
     let writing = Arc::clone(call);

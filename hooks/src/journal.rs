@@ -15,10 +15,10 @@ const SOCKET: &str = "/run/systemd/journal/socket";
 const KERNEL_LOG: &str = "/dev/kmsg";
 const IDENTIFIER: &str = "two-node-ha-hook";
 
-/// The limit of a field. A datagram to the journal may have some 200 KiB; a longer field helps nobody.
+/// Maximum size of a field. A datagram to the journal may have some 200 KiB; a longer field helps nobody.
 const FIELD_LIMIT: usize = 8 * 1024;
 
-/// The limit of a line in the kernel's log, which the kernel cuts near 1 KiB.
+/// Maximum size of a line in the kernel's log, which the kernel cuts near 1 KiB.
 const KERNEL_LIMIT: usize = 900;
 
 /// A journal record.

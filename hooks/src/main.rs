@@ -1,12 +1,12 @@
 //! `two-node-ha-hook`: all of DRBD's handlers in one program, which is called by the handler's name.
 //!
-//! The kernel calls a handler and waits for its answer, so each call takes one way: typed environment ([`request`]) →
-//! deadline ([`watchdog`]) → work ([`handlers`]) → exit code from an enum (`two_node_ha_fence::answer`) → event file
-//! for the agent and a record in the journal ([`finish`]). A split brain adds the [`evidence`] and the [`alert`]s, and
-//! a loss ends in a [`reboot`] if the operator has configured that.
+//! The kernel calls a handler and waits for its answer, so each call follows the same path: typed environment
+//! ([`request`]) → deadline ([`watchdog`]) → work ([`handlers`]) → exit code from an enum (`two_node_ha_fence::answer`)
+//! → event file for the agent and a record in the journal ([`finish`]). A split brain adds the [`evidence`] and the
+//! [`alert`]s, and a loss ends in a [`reboot`] if the operator has configured that.
 //!
-//! This program cannot change DRBD's state: none of its crates has code for that. It starts quickly: it has no async
-//! runtime, and starts another process only if a handler needs one.
+//! This program cannot change DRBD's state: none of its crates has code for that. The program starts quickly: it has no
+//! async runtime, and starts another process only if a handler needs one.
 
 mod alert;
 mod call;
@@ -93,8 +93,8 @@ fn main() -> ExitCode {
     finish::finish(&call, &answer, &settings)
 }
 
-/// The first option, anywhere among the arguments, of a person who calls a handler by hand. An argument from DRBD is a
-/// resource, whatever its name.
+/// Finds the first option among the arguments of a manual call. An argument from DRBD is always a resource name, even
+/// if it looks like an option.
 fn typed_option(args: &[OsString], env: &BTreeMap<String, String>) -> Option<String> {
     let mut typed = args.iter().skip(1).map(|arg| arg.to_string_lossy());
     typed

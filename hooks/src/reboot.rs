@@ -9,7 +9,7 @@ use crate::root::Root;
 /// sysrq(8) of the kernel's documentation: "immediately reboot the system".
 const TRIGGER: &str = "/proc/sysrq-trigger";
 
-/// Resets the node. Returns only below the root of a test, or if the kernel refuses, with the reason.
+/// Resets the node. Returns only under a test root, or with an error if the kernel refuses.
 pub fn now(root: &Root) -> Result<(), String> {
     // Root may write to this file whatever kernel.sysrq says.
     let triggered = OpenOptions::new()

@@ -22,8 +22,8 @@ impl Root {
         )
     }
 
-    /// `TWO_NODE_HA_HOOK_DEADLINE_MS`: a deadline for tests, which overrides the configuration. Only valid below
-    /// another root.
+    /// `TWO_NODE_HA_HOOK_DEADLINE_MS`: a deadline for tests, which overrides the configuration. Ignored unless a test
+    /// root is set.
     pub fn deadline(&self) -> Option<Duration> {
         if self.is_real() {
             return None;
@@ -32,13 +32,13 @@ impl Root {
         value.parse().ok().map(Duration::from_millis)
     }
 
-    /// `TWO_NODE_HA_HOOK_PANIC`: a failpoint for tests. Only valid below another root.
+    /// `TWO_NODE_HA_HOOK_PANIC`: a failpoint for tests. Ignored unless a test root is set.
     pub fn panics(&self) -> bool {
         !self.is_real() && std::env::var_os("TWO_NODE_HA_HOOK_PANIC").is_some()
     }
 
-    /// `TWO_NODE_HA_HOOK_HANG`: a failpoint for tests, which keeps the handler from answering. Only valid below another
-    /// root.
+    /// `TWO_NODE_HA_HOOK_HANG`: a failpoint for tests, which keeps the handler from answering. Ignored unless a test
+    /// root is set.
     pub fn hangs(&self) -> bool {
         !self.is_real() && std::env::var_os("TWO_NODE_HA_HOOK_HANG").is_some()
     }
@@ -52,13 +52,14 @@ impl Root {
         &self.0
     }
 
-    /// `TWO_NODE_HA_HOOK_PROGRAMS`: a directory whose programs replace the machine's, for tests. Only valid below
-    /// another root.
+    /// `TWO_NODE_HA_HOOK_PROGRAMS`: a directory whose programs replace the machine's, for tests. Ignored unless a test
+    /// root is set.
     pub fn programs(&self) -> Option<PathBuf> {
         self.test_path("TWO_NODE_HA_HOOK_PROGRAMS")
     }
 
-    /// `TWO_NODE_HA_HOOK_CIB`: a file that Pacemaker's tools use as the CIB, for tests. Only valid below another root.
+    /// `TWO_NODE_HA_HOOK_CIB`: a file that Pacemaker's tools use as the CIB, for tests. Ignored unless a test root is
+    /// set.
     pub fn cib(&self) -> Option<PathBuf> {
         self.test_path("TWO_NODE_HA_HOOK_CIB")
     }

@@ -1,10 +1,9 @@
-//! The choice of the configuration: the file in `/etc`, or, while that cannot be used, the one that an agent has
-//! accepted last.
+//! Chooses the configuration: the file in `/etc` or, while that file is unusable, the last accepted configuration.
 //!
 //! *Accepted* means that the configuration is valid for this host, and that a running agent uses it. The agent then
-//! keeps the file's bytes at [`ACCEPTED`](crate::ACCEPTED). A typo must not undo what runs: if a voter's configuration
-//! vanished, Pacemaker would stop the voter in the middle of its writes. So everything that acts on a node chooses its
-//! configuration here, and reports the choice clearly.
+//! keeps the file's bytes at [`ACCEPTED`](crate::ACCEPTED). A typo must not stop running services: if a voter's
+//! configuration vanished, Pacemaker would stop the voter in the middle of its writes. So everything that acts on a
+//! node chooses its configuration here, and reports the choice clearly.
 
 use std::fmt;
 use std::time::SystemTime;
@@ -27,7 +26,7 @@ pub enum ConfigError {
         /// The file's name.
         file: String,
     },
-    /// The file cannot be used, for a reason without a line in it; as a sentence. Mostly it cannot be read.
+    /// The file is unusable for a reason that has no line number, usually a read error. Contains the message.
     Unusable(String),
     /// The file has errors, or is not for this host.
     Invalid(Diagnostics),
@@ -47,8 +46,7 @@ impl ConfigError {
         }
     }
 
-    /// The first error in one line. It has nothing of the file's text, as it becomes a status and a line of the
-    /// journal.
+    /// The first error in one line. The line appears in the status and the journal, so it never quotes the file.
     #[must_use]
     pub fn brief(&self) -> String {
         match self {
@@ -93,12 +91,12 @@ impl fmt::Display for ConfigError {
 pub struct ChosenConfig {
     /// The configuration.
     pub config: Config,
-    /// The bytes from which it was read.
+    /// The bytes from which the configuration was parsed.
     pub bytes: Vec<u8>,
-    /// Why it is the accepted configuration, if it is.
+    /// The reason for falling back to the accepted configuration; `None` if the file in `/etc` is used.
     pub fallback: Option<Fallback>,
-    /// A line for every status, with what to type: this host has another name than its node, or the fence devices power
-    /// off the wrong node.
+    /// A warning and its remedy, shown in every status: the host name differs from the configured one, or the fence
+    /// devices power off the wrong node.
     pub danger: Option<String>,
 }
 
@@ -109,17 +107,17 @@ pub struct Fallback {
     pub broken: ConfigError,
     /// The name of the accepted file.
     pub accepted: String,
-    /// When it was accepted, if the file system has that time.
+    /// When the configuration was accepted, if the file system reports a modification time.
     pub since: Option<SystemTime>,
     /// The lines in which the file in `/etc` differs from the accepted one, without secrets; empty if there is nothing
     /// to compare.
     pub difference: Vec<String>,
-    /// The same for a unit or the journal: line numbers, and only the keys that this schema has.
+    /// The differences in a form that is safe for unit files and the journal: only line numbers and known keys.
     pub changed: Vec<String>,
 }
 
 impl Fallback {
-    /// A line for every status: what is wrong, which configuration is used, and what to type.
+    /// The warning shown in every status: the error, the configuration in use, and the remedy.
     #[must_use]
     pub fn warning(&self) -> String {
         let remedy = match self.broken {
@@ -142,7 +140,7 @@ impl Fallback {
         )
     }
 
-    /// "the configuration that was accepted on …".
+    /// Returns the phrase "the configuration that was accepted on …".
     #[must_use]
     pub fn accepted_in_words(&self) -> String {
         match self.since {
@@ -188,7 +186,7 @@ pub struct NoUsableConfig {
 }
 
 impl NoUsableConfig {
-    /// The whole error for a unit or the journal, each line ended by a newline, without anything of a file's text.
+    /// The whole error for a unit or the journal, each line ended by a newline, without quoting either file.
     #[must_use]
     pub fn public(&self) -> String {
         self.with_note(self.broken.public())
@@ -214,7 +212,7 @@ impl fmt::Display for NoUsableConfig {
 ///
 /// # Errors
 ///
-/// If neither can be used. A damaged accepted file, or one of another host, counts as none.
+/// Neither file is usable. An accepted file that is damaged or belongs to another host is treated as missing.
 pub fn choose(
     present: &ConfigFile,
     accepted: impl FnOnce() -> ConfigFile,
@@ -240,8 +238,8 @@ pub fn choose(
     fall_back(present, broken, &accepted(), host)
 }
 
-/// Refuses a file that has lost its `k8s.datastore`. `init` adds that key, and a tool that distributes the file may
-/// write its own version again. The default would remove the gate of the datastore that runs.
+/// Refuses a file that has lost its `k8s.datastore`. `init` adds that key, and a configuration management tool may
+/// overwrite the file. Falling back to the default would remove the gate of the running datastore.
 fn lost_datastore(
     present: &ConfigFile,
     config: &Config,
@@ -260,7 +258,7 @@ fn lost_datastore(
 "{} names no datastore, and this node runs {datastore}: add `datastore = \"{datastore}\"` to its table [k8s]", present.name)))
 }
 
-/// The dangers of a valid configuration on this host that every status has to show, in one line.
+/// A one-line warning, shown in every status, if the configuration is valid but dangerous on this host.
 fn danger(config: &Config, host: Host<'_>) -> Option<String> {
     let all = [identity::renamed(config, host), devices::wrong_node(config)];
     let all: Vec<String> = all.into_iter().flatten().collect();

@@ -5,8 +5,8 @@ use crate::parse::parse;
 use crate::places::PATH;
 use crate::schema::Host;
 
-/// The text with the key. `None` if no added line gives a valid configuration, as with a list of services that lacks
-/// the datastore's.
+/// Returns the text with the key added. `None` if the result would be invalid, for example because the list of services
+/// lacks the datastore's service.
 #[must_use]
 pub fn add_datastore(text: &str, datastore: Database) -> Option<String> {
     let end = if text.contains("\r\n") { "\r\n" } else { "\n" };
@@ -28,7 +28,7 @@ pub fn add_datastore(text: &str, datastore: Database) -> Option<String> {
             let (before, after) = lines.split_at(next);
             vec![format!("{}{key}{}", before.concat(), after.concat())]
         }
-        // The second form is for a file that has dotted keys of that table.
+        // The second candidate is for a file that defines the table with dotted keys (`k8s.KEY = …`).
         None => vec![
             format!("{whole}{end}[k8s]{end}{key}"),
             format!("k8s.{key}{whole}"),

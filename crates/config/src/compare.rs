@@ -1,8 +1,9 @@
 //! The comparison of the two nodes' configurations.
 //!
 //! The file has to be the same on both nodes, and only the agents can compare: each sends its [`facts`] to the other at
-//! every contact. The facts travel, and `two-node-ha plan --json` shows them, so they have no secret. For a fence
-//! device's parameters and ssh's options they have only the names, since even a digest would reveal a short password.
+//! every contact. The facts cross the network and appear in `two-node-ha plan --json`, so they contain no secrets. For
+//! a fence device's parameters and ssh's options they have only the names, since even a digest would reveal a short
+//! password.
 
 use std::collections::BTreeMap;
 use std::fmt::{Debug, Display};
@@ -27,8 +28,8 @@ pub struct Difference {
     pub mine: String,
     /// The peer's value.
     pub theirs: String,
-    /// Whether the difference can lead to two voters or to a wrong device. While there is such a difference, no voter
-    /// is made, and no spare is started for the first time.
+    /// Whether the difference can lead to two voters or to a wrong device. While there is such a difference, no node
+    /// becomes the voter, and no spare is started for the first time.
     pub matters: bool,
 }
 
@@ -46,8 +47,8 @@ pub fn facts(config: &Config) -> Facts {
     facts.0
 }
 
-/// The differences, in the order of the keys. A key that only one of them has belongs to another version of this
-/// program, and is no difference: the names of nodes and devices are values themselves.
+/// The differences, in the order of the keys. A key that only one side has comes from another version of this program
+/// and is ignored. Renamed nodes and devices are still detected, because their names are also compared as values.
 #[must_use]
 pub fn differences(mine: &Facts, theirs: &Facts) -> Vec<Difference> {
     mine.iter()
@@ -62,7 +63,8 @@ pub fn differences(mine: &Facts, theirs: &Facts) -> Vec<Difference> {
         .collect()
 }
 
-/// Whether a difference in this key matters: the nodes' addresses, the devices, and the conditions for a voter.
+/// Whether a difference in this key is critical. Critical keys are the nodes' addresses, the devices, and the
+/// conditions for starting a voter.
 fn matters(key: &str) -> bool {
     match key {
         "node"
@@ -70,8 +72,8 @@ fn matters(key: &str) -> bool {
         | "drbd.port"
         | "fencing.mode"
         | "fencing.promote_without_fencing" => true,
-        // These keys say how the file is created and read on this node alone, or what one of the nodes has configured
-        // in Pacemaker.
+        // These keys only affect how one node creates and accesses its backing file, or what one node has configured in
+        // Pacemaker.
         "volume.size" | "volume.direct_io" | "volume.mount_options" => false,
         key => key.starts_with("node.") || key.starts_with("volume."),
     }
@@ -167,7 +169,8 @@ fn volume(facts: &mut Collected, config: &Config) {
     );
     facts.put("volume.mount_point", volume.mount_point.display());
     facts.put("volume.fstype", &volume.fstype);
-    // A node of dae1d40 has another default for the same file, which is no difference between the two.
+    // The default of release dae1d40 lacks `errors=remount-ro`. Ignore that option, so that the same file compares
+    // equal across versions.
     let options = volume.mount_options.iter();
     let options: Vec<_> = options.filter(|o| *o != REMOUNT_RO_ON_ERROR).collect();
     facts.list("volume.mount_options", &options);

@@ -1,7 +1,7 @@
 //! Characters that look like others, or are invisible. Word processors, web pages and chats put them in place of the
 //! characters that TOML needs.
 
-/// Such a character.
+/// A look-alike or invisible character.
 pub(crate) struct Confusable {
     pub(crate) character: char,
     /// The character's name.
@@ -10,11 +10,11 @@ pub(crate) struct Confusable {
     pub(crate) help: &'static str,
 }
 
-/// The first such character of a line, with its position. Inside plain quotes it is an ordinary character, unless it is
-/// in the place of the closing quote. In a comment it is always ordinary.
+/// Finds the first confusable character of a line, and its position. Ignores characters in comments, and characters in
+/// quoted strings unless they replace the closing quote.
 pub(crate) fn first(line: &str) -> Option<(usize, Confusable)> {
     let mut within = None;
-    // The first one inside the last string that was opened.
+    // The first confusable character in the most recently opened string.
     let mut inside = None;
     for (at, c) in line.char_indices() {
         let odd = || {

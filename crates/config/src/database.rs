@@ -1,4 +1,4 @@
-//! The databases that can move with the role.
+//! The databases that can fail over between the nodes.
 
 use serde::{Deserialize, Serialize};
 
@@ -31,7 +31,7 @@ impl Database {
     }
 
     /// The database's name in records and messages, and that of its directories on the volume and below the spare
-    /// directories. Its service may have another name.
+    /// directories. The database's service may have another name.
     #[must_use]
     pub fn name(self) -> &'static str {
         match self {

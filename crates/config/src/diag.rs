@@ -6,7 +6,7 @@ use std::ops::Range;
 use crate::keys::{TABLES, key as key_of_ours};
 use crate::source::{Source, VisibleLine};
 
-/// The limit of diagnostics. Nobody reads more.
+/// Maximum number of diagnostics; a longer list would not be read.
 const MAX_DIAGNOSTICS: usize = 200;
 
 /// The severity of a [`Diagnostic`].
@@ -52,7 +52,7 @@ pub struct Diagnostic {
     /// The characters of `source` that are underlined; none if the line could not be parsed.
     #[serde(skip)]
     mark: Option<Range<usize>>,
-    /// The message as a constant text, which has nothing of the file.
+    /// A fixed version of the message that never quotes the file.
     #[serde(skip)]
     public: &'static str,
     /// The bytes concerned.
@@ -110,8 +110,8 @@ impl Diagnostic {
         (self.source, self.mark) = (shown.text, shown.mark);
     }
 
-    /// The diagnostic for everybody, in a unit, the journal or a status: the key, if this schema has it, and what is
-    /// wrong. Nothing of the file's text.
+    /// Formats the diagnostic for world-readable places (unit files, the journal, the status): the key, if it is known,
+    /// and the problem. Never quotes the file.
     #[must_use]
     pub fn public(&self) -> String {
         let ours = |key: &&str| key_of_ours(key).is_some() || TABLES.iter().any(|t| t.name == *key);
@@ -122,7 +122,7 @@ impl Diagnostic {
     }
 }
 
-/// Replaces control characters: names from the file could steer a terminal.
+/// Replaces control characters: names from the file could contain terminal escape sequences.
 fn without_controls(text: String) -> String {
     if text.contains(char::is_control) {
         text.replace(char::is_control, "\u{fffd}")
@@ -143,7 +143,7 @@ impl Diagnostics {
     pub(crate) fn new(file: &str, source: &Source<'_>, mut diagnostics: Vec<Diagnostic>) -> Self {
         diagnostics.sort_by_key(|d| (d.span.start, d.severity));
         if diagnostics.len() > MAX_DIAGNOSTICS {
-            // Errors keep the file from being used, so warnings must not displace them.
+            // Sort errors first, so that warnings never push an error past the limit.
             diagnostics.sort_by_key(|d| d.severity);
             diagnostics.truncate(MAX_DIAGNOSTICS);
             diagnostics.sort_by_key(|d| d.span.start);
@@ -170,7 +170,7 @@ impl Diagnostics {
         &self.diagnostics
     }
 
-    /// Whether there are none.
+    /// Whether the list of diagnostics is empty.
     #[must_use]
     pub fn is_empty(&self) -> bool {
         self.diagnostics.is_empty()
@@ -185,8 +185,8 @@ impl Diagnostics {
             .count()
     }
 
-    /// The diagnostics for everybody, in a unit, the journal or a status, one line for each:
-    /// `error: FILE:LINE:COLUMN: …`. Nothing of the file's text ([`Diagnostic::public`]).
+    /// Formats the diagnostics for world-readable places (unit files, the journal, the status), one per line:
+    /// `error: FILE:LINE:COLUMN: …`. Never quotes the file ([`Diagnostic::public`]).
     #[must_use]
     pub fn public(&self) -> String {
         self.diagnostics
@@ -198,7 +198,7 @@ impl Diagnostics {
             .collect()
     }
 
-    /// These diagnostics with others of the same file, in the order of the file.
+    /// Merges two lists of diagnostics for the same file, sorted by position.
     #[must_use]
     pub fn and(mut self, others: Self) -> Self {
         self.diagnostics.extend(others.diagnostics);

@@ -7,19 +7,19 @@
 use crate::keys::{KEYS, Key};
 use crate::source::{is_header, is_header_of_ours, key_of};
 
-/// The readers of the lines.
+/// The audience of the diff, which determines how much is redacted.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Audience {
     /// The user who has typed a command.
     Terminal,
-    /// Everybody, for as long as a unit or the journal is kept.
+    /// Any user who can read unit files or the journal, now or later.
     Everybody,
 }
 
-/// The limit of lines. More of them only show that it is another file.
+/// Maximum number of lines shown. A longer diff only means that the whole file was replaced.
 const MAX_LINES: usize = 40;
 
-/// The limit of lines that are aligned one by one: the work grows with the product of both lengths.
+/// Maximum number of lines that are aligned one by one: the work grows with the product of both lengths.
 const MAX_ALIGNED_LINES: usize = 400;
 
 /// Each deleted line as `- 12 | line`, each new one as `+ 12 | line`.
@@ -156,7 +156,7 @@ fn is_ours(key: &str) -> bool {
     name == key && KEYS.iter().any(|k| k.name() == name) || crate::keys::key(key).is_some()
 }
 
-/// Whether the key, in whatever table, is one of this schema whose value everybody may see.
+/// Whether any table of the schema has a key of this name whose value is safe to display.
 fn is_value_public(key: &str) -> bool {
     let name = key.rsplit('.').next().unwrap_or(key);
     let mut ours = KEYS.iter().filter(|k| k.name() == name).peekable();

@@ -1,4 +1,4 @@
-//! What a distribution of Kubernetes brings, as one plain value: its snap, its services and its databases.
+//! Describes a Kubernetes distribution: its snap, services and databases.
 
 use std::ops::RangeInclusive;
 
@@ -12,7 +12,7 @@ pub struct Distribution {
     pub snap: &'static str,
     /// The supported tracks, by the second number of 1.N.
     pub tracks: RangeInclusive<u32>,
-    /// What follows `1.N` in the name of a stable channel.
+    /// The suffix after `1.N` in the name of a stable channel.
     channel_suffix: &'static str,
     /// The gated services, in the order of their start.
     pub services: &'static [&'static str],
@@ -78,8 +78,8 @@ impl Distribution {
         manager: Some(K8SD),
     };
 
-    /// Canonical Kubernetes with the etcd that the snap manages. All of these tracks have etcd 3.6. A lone member of 3.7
-    /// marks the database as its own within seconds, and a node with 3.6 could not take it over any more.
+    /// Canonical Kubernetes with the etcd that the snap manages. All of these tracks have etcd 3.6. A single etcd 3.7
+    /// member upgrades the database's version within seconds, and a node with 3.6 could not take it over any more.
     pub const K8S_ETCD: &Self = &Self {
         snap: "k8s",
         tracks: 32..=36,
@@ -109,7 +109,7 @@ impl Distribution {
     /// All distributions, for code that has to work without a configuration.
     pub const ALL: &[&Self] = &[Self::K8S_DQLITE, Self::K8S_ETCD];
 
-    /// The distribution for a value of `k8s.datastore`. Without one it is k8s-dqlite, as in files from before that key.
+    /// The distribution for a value of `k8s.datastore`. The default is k8s-dqlite, for files that predate the key.
     #[must_use]
     pub fn with_datastore(name: Option<&str>) -> &'static Self {
         let mut all = Self::ALL.iter().copied();

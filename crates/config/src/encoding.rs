@@ -3,12 +3,12 @@
 use crate::diag::{Diagnostic, Diagnostics, Severity};
 use crate::source::Source;
 
-/// Why the bytes are no text.
+/// Why the bytes are not valid text.
 struct Fault {
     /// The first byte that is wrong.
     at: usize,
     message: String,
-    /// The same message without anything of the file.
+    /// A fixed version of the message that never quotes the file.
     public: &'static str,
     /// The encoding of the file, as iconv(1) names it, if it is known.
     encoding: Option<&'static str>,
@@ -18,7 +18,8 @@ struct Fault {
 ///
 /// # Errors
 ///
-/// The actual encoding, the place where it shows, and how to save the file.
+/// The file is not UTF-8. The diagnostic gives the actual encoding, the first invalid position, and how to convert the
+/// file.
 pub fn decode<'a>(bytes: &'a [u8], name: &str) -> Result<&'a str, Diagnostics> {
     let fault = match (
         utf_16(bytes).or_else(|| zero(bytes)),
@@ -39,7 +40,7 @@ pub fn decode<'a>(bytes: &'a [u8], name: &str) -> Result<&'a str, Diagnostics> {
             }
         }
     };
-    // The bytes before the fault are text, so the diagnostic can point behind them.
+    // The bytes before the fault are text, so the diagnostic can point after them.
     let text = std::str::from_utf8(&bytes[..fault.at]).unwrap_or_default();
     let at = text.len()..text.len();
     let help = match fault.encoding {
@@ -76,7 +77,7 @@ fn utf_16(bytes: &[u8]) -> Option<Fault> {
 
 fn zero(bytes: &[u8]) -> Option<Fault> {
     let at = bytes.iter().position(|byte| *byte == 0)?;
-    // If the bytes before the zero are no text either, that is reported instead.
+    // Invalid UTF-8 before the NUL byte is reported in preference to the NUL.
     std::str::from_utf8(&bytes[..at]).ok()?;
     Some(Fault {
         at,
@@ -86,7 +87,8 @@ fn zero(bytes: &[u8]) -> Option<Fault> {
     })
 }
 
-/// The command that saves the file as UTF-8. The new file is private from its first byte on: it may have a password.
+/// The command that saves the file as UTF-8. The new file is created with private permissions, because it may contain a
+/// password.
 fn save(file: &str, encoding: &str) -> String {
     let plain = |c: char| c.is_ascii_alphanumeric() || "/._-".contains(c);
     if file.is_empty() || file.starts_with('-') || !file.chars().all(plain) {

@@ -9,13 +9,13 @@ use std::time::SystemTime;
 
 use rustix::fs::{Mode, OFlags};
 
-/// The limit of the file's size in bytes.
+/// Maximum file size in bytes.
 const SIZE_LIMIT: u64 = 1 << 20;
 
 /// A configuration file and its content.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ConfigFile {
-    /// The file's name, for people.
+    /// The file name shown in messages.
     pub name: String,
     /// The content.
     pub content: FileContent,
@@ -24,27 +24,28 @@ pub struct ConfigFile {
 /// The content of a configuration file.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum FileContent {
-    /// There is no file, and no link.
+    /// Neither a file nor a symbolic link exists at the path.
     Missing,
-    /// The file cannot be read: why.
+    /// The file cannot be read. Contains the reason.
     Unreadable(String),
     /// The file was read.
     Read {
-        /// Its contents.
+        /// The file's contents.
         bytes: Vec<u8>,
         /// When the file was last written, if the file system has that time.
         modified: Option<SystemTime>,
     },
 }
 
-/// Reads the file at `path`; `name` is its name for people. A boot, a failover or DRBD's kernel module waits for the
+/// Reads the file at `path`; `name` is its name in messages. A boot, a failover or DRBD's kernel module waits for the
 /// result, so a FIFO, a device or a file without an end is not read.
 #[must_use]
 pub fn read(path: &Path, name: &str) -> ConfigFile {
     let content = match content(path) {
         Ok((bytes, modified)) => FileContent::Read { bytes, modified },
         Err(error) if error.kind() == io::ErrorKind::NotFound => {
-            // A link to a directory that is not mounted yet does not mean that there is no configuration.
+            // A dangling link may point into a file system that is not mounted yet, so it does not count as a missing
+            // file.
             if path.symlink_metadata().is_err() {
                 FileContent::Missing
             } else {

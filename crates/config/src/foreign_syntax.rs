@@ -2,9 +2,9 @@
 
 use crate::source::key_of;
 
-/// A piece of such syntax.
+/// A construct from another configuration format.
 pub(crate) struct ForeignSyntax {
-    /// The mistake's name, without anything of the line.
+    /// A description of the mistake that never quotes the line.
     pub(crate) what: &'static str,
     /// The correct syntax.
     pub(crate) help: String,
@@ -56,7 +56,7 @@ pub(crate) fn of(line: &str) -> Option<ForeignSyntax> {
 fn before_colon(line: &str) -> Option<&str> {
     let (key, _) = line.split_once(':')?;
     let key = key.trim().trim_matches('"');
-    // A name alone may be part of a secret. It is only named if a value follows, or if this schema has the key.
+    // A bare word may be part of a secret. Mention the word only if a value follows it, or if it is a known key.
     (key_of(line.trim_start_matches('"')) == Some(key)).then_some(key)
 }
 

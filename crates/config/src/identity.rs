@@ -1,5 +1,5 @@
-//! Which of the two nodes this host is, once an agent has run on it. A host that an administrator, or cloud-init,
-//! renames stays the same node. Agent, commands, hooks and generator all use this.
+//! Determines which of the two nodes this host is, once an agent has run on it. A host that an administrator, or
+//! cloud-init, renames stays the same node. Agent, commands, hooks and generator all use this module.
 
 use crate::file::{ConfigFile, FileContent};
 use crate::schema::{Config, Host, Node};
@@ -8,7 +8,7 @@ use crate::schema::{Config, Host, Node};
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Identity {
     hostname: String,
-    /// The name of the node as which an agent has run here.
+    /// The node name that an agent last used on this host.
     node: Option<String>,
 }
 

@@ -9,9 +9,9 @@ use crate::reader::Reader;
 use crate::schema::Host;
 use crate::source::{Source, VisibleLine};
 
-/// The text of a configuration, line by line, without possible secrets. It has the keys, and the values of this
-/// schema's keys that have no secret ([`Key::is_public`](crate::Key::is_public)). Other values and comments become `…`,
-/// and so does everything but the keys if the text is not TOML.
+/// The text of a configuration, line by line, without possible secrets. The result contains the keys, and the values of
+/// this schema's keys that have no secret ([`Key::is_public`](crate::Key::is_public)). Other values and comments become
+/// `…`, and so does everything but the keys if the text is not TOML.
 #[must_use]
 pub fn without_secrets(text: &str) -> String {
     let (table, errors) = DeTable::parse_recoverable(text);

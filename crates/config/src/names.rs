@@ -61,7 +61,7 @@ fn host(text: &str, what: &str, most: usize) -> Result<(), Fault> {
     Ok(())
 }
 
-/// A name that Kubernetes takes for a node: an RFC 1123 name in small letters.
+/// Validates a Kubernetes node name: a lower-case RFC 1123 name.
 pub(crate) fn node(text: &str) -> Result<(), Fault> {
     host(text, "node name", 63)?;
     if text.bytes().any(|b| b.is_ascii_uppercase()) {
@@ -95,7 +95,8 @@ pub(crate) fn cluster(text: &str) -> Result<(), Fault> {
     .map_err(|why| format!("`{text}` is not a valid cluster name: {why}").into())
 }
 
-/// The name of a DRBD resource. It becomes a file name, an argument of drbdadm and part of a unit's name.
+/// Validates the name of a DRBD resource. The name becomes a file name, an argument of drbdadm and part of a unit's
+/// name.
 pub(crate) fn drbd_resource(text: &str) -> Result<(), Fault> {
     let fault =
         |why: &str| Fault::from(format!("`{text}` is not a valid DRBD resource name: {why}"));
@@ -128,7 +129,7 @@ pub(crate) fn cib_id(text: &str) -> Result<(), Fault> {
     if text.len() > 128 {
         return Err(fault("it is longer than 128 characters"));
     }
-    // All elements of the CIB share their ids; these are the constraints'.
+    // CIB ids share one namespace. These ids are reserved for the constraints and the cluster properties.
     const TAKEN: [&str; 5] = [
         "fs_drbd_colo",
         "fs_failover_colo",
@@ -215,7 +216,7 @@ pub(crate) fn service(text: &str) -> Result<(), Fault> {
         .map_err(|why| format!("`{text}` is not a valid service of a snap: {why}").into())
 }
 
-/// A node attribute of Pacemaker. It becomes the value of an XML attribute, and an argument.
+/// Validates the name of a Pacemaker node attribute, which is used in XML and on command lines.
 pub(crate) fn attribute(text: &str) -> Result<(), Fault> {
     let fault = |why: &str| {
         Fault::from(format!(
@@ -266,7 +267,7 @@ pub(crate) fn mount_option(text: &str) -> Result<(), Fault> {
     .map_err(|why| format!("`{text}` is not a valid mount option: {why}").into())
 }
 
-/// An absolute path in its shortest form, which comparisons of paths need.
+/// Requires an absolute, normalised path, so that paths can be compared as strings.
 pub(crate) fn path(text: &str) -> Result<(), Fault> {
     let fault = |why: &str| Fault::from(format!("`{text}` {why}"));
     if !text.starts_with('/') {
@@ -339,7 +340,8 @@ pub(crate) fn dev_symlink(text: &str) -> Result<(), Fault> {
     .map_err(|why| format!("`{text}` is not a valid name that udev can give: {why}").into())
 }
 
-/// A block device that may be below DRBD. drbd.conf(5) has quoted strings, but no escape for a quote or a newline.
+/// Validates the path of DRBD's backing device. drbd.conf(5) has quoted strings, but no escape for a quote or a
+/// newline.
 pub(crate) fn backing_device(text: &str) -> Result<(), Fault> {
     if !text.starts_with("/dev/") {
         return Err(Fault::from(format!("`{text}` is not below /dev"))
@@ -360,7 +362,7 @@ pub(crate) fn conf_string(text: &str) -> Result<(), Fault> {
     }
 }
 
-/// A mount point that hides no directory of the system.
+/// Requires a mount point that does not hide a system directory.
 pub(crate) fn mount_point(text: &str) -> Result<(), Fault> {
     const ITSELF: [&str; 12] = [
         "/home",
@@ -399,7 +401,7 @@ pub(crate) fn mount_point(text: &str) -> Result<(), Fault> {
     Ok(())
 }
 
-/// A file that survives a boot, and is on a disk.
+/// Requires a path on persistent storage.
 pub(crate) fn backing_file(text: &str) -> Result<(), Fault> {
     if within(text, "/dev") {
         return Err(Fault::from(format!("`{text}` is a device, not a file"))
@@ -423,8 +425,8 @@ pub(crate) fn textfile(text: &str) -> Result<(), Fault> {
     )
 }
 
-/// Whether systemd has a unit for a path. A unit's name has at most 255 characters, and each character of the path that
-/// is neither a letter, a digit nor one of `:_.` takes four of them.
+/// Checks that the escaped path fits into a systemd unit name. A unit's name has at most 255 characters, and each
+/// character of the path that is neither a letter, a digit nor one of `:_.` takes four of them.
 fn fits_a_unit(path: &str, before: &str, after: &str) -> Result<(), Fault> {
     const MOST: usize = 255;
     let escaped: usize = path

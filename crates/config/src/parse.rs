@@ -143,7 +143,7 @@ pub(crate) fn build<'t>(
         hooks,
         metrics,
     };
-    // The rules need all values, and a line that is not TOML may have one of them.
+    // The cross-key rules need all values, and a line with a syntax error may hide one.
     if r.is_all_toml() {
         config.this = rules::host::find(r, &config, host);
         rules::floors::raise(r, &mut config);
@@ -224,11 +224,11 @@ fn volume(r: &mut Reader<'_>, s: &Section<'_>) -> Volume {
     }
 }
 
-/// The mount option that makes an ext4 read-only when it finds an error in itself.
+/// The mount option that makes ext4 read-only when it detects corruption.
 pub(crate) const REMOUNT_RO_ON_ERROR: &str = "errors=remount-ro";
 
-/// Without the option an ext4 continues after an error in itself, and DRBD replicates the consequences. (XFS shuts
-/// down, and has no such option.)
+/// The default mount options. Without `errors=remount-ro`, ext4 keeps writing after it detects corruption, and DRBD
+/// replicates the consequences. (XFS shuts down, and has no such option.)
 fn mount_options(fstype: &str) -> Vec<String> {
     let mut options = vec!["nosuid", "nodev", "noexec"];
     if fstype == "ext4" {
@@ -292,7 +292,7 @@ fn corosync(r: &mut Reader<'_>, s: &Section<'_>) -> Corosync {
         transport,
         port: r.port(s, "port").unwrap_or_default(),
         token,
-        // The same rule as cman's for two nodes.
+        // The default follows cman's rule for two-node clusters.
         consensus: consensus.unwrap_or_else(|| {
             (token / 5).clamp(Duration::from_millis(200), Duration::from_secs(2))
         }),

@@ -3,17 +3,18 @@
 /// The configuration file.
 pub const PATH: &str = "/etc/two-node-ha.toml";
 
-/// The directory for everything that a node keeps across boots. Its mode is 0700: it has certificates and passwords.
+/// The directory for everything that a node keeps across boots. The mode is 0700, because the directory contains
+/// certificates and passwords.
 pub const STATE: &str = "/var/lib/two-node-ha";
 
-/// The configuration that was accepted last. Its mode is 0600, since it may have a fence device's password.
+/// The configuration that was accepted last. The mode is 0600, because the file may contain a fence device's password.
 pub const ACCEPTED: &str = "/var/lib/two-node-ha/accepted.toml";
 
-/// The name of the node as which the accepting agent ran. It is a separate file, since the accepted configuration is
-/// the operator's file, the same on both nodes.
+/// The file that records the node name of the agent that accepted the configuration. The name is stored separately,
+/// because the configuration is the operator's file and is identical on both nodes.
 pub const ACCEPTED_NODE: &str = "/var/lib/two-node-ha/accepted-node";
 
-/// The copies of a backing device, which has no file system of the node around it.
+/// The default directory for copies if the backing storage is a block device rather than a file.
 pub(crate) const COPIES: &str = "/var/lib/two-node-ha/copies";
 
 /// The home of the account whose only right is to connect the peer with the agent.

@@ -12,7 +12,7 @@ use crate::source::Source;
 const PLACEHOLDER: &str = "change me";
 
 /// The passwords of fence devices in the file at `path`, if other users than root may read it; `name` is the file's
-/// name for people. A file that cannot be read, or is not valid, has none: [`parse`](crate::parse) reports that.
+/// name in messages. A file that cannot be read, or is not valid, has none: [`parse`](crate::parse) reports that.
 #[must_use]
 pub fn readable_passwords(path: &Path, name: &str) -> Option<Diagnostics> {
     if !file::others_may_read(path) {

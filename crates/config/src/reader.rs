@@ -21,7 +21,7 @@ use crate::source::Source;
 pub(crate) struct Fault {
     pub(crate) message: String,
     pub(crate) help: Option<String>,
-    /// The same as a constant text, which has nothing of the file, for units and the journal.
+    /// A fixed version of the message that never quotes the file, for unit files and the journal.
     pub(crate) public: &'static str,
 }
 
@@ -82,7 +82,7 @@ pub(crate) struct Section<'t> {
 struct Place {
     path: &'static str,
     index: usize,
-    /// The position of its value; `None` if it is missing.
+    /// The position of the key's value; `None` if it is missing.
     span: Option<Range<usize>>,
     usable: bool,
 }
@@ -92,9 +92,10 @@ pub(crate) struct Reader<'s> {
     pub(crate) found: Vec<Diagnostic>,
     places: Vec<Place>,
     headers: Vec<(&'static str, usize, Range<usize>)>,
-    /// The lines that are not TOML. Nothing more is reported about them, nor about keys that they may have.
+    /// The lines with syntax errors. Further errors about these lines, or about keys that they may contain, are
+    /// suppressed.
     broken: BTreeSet<usize>,
-    /// The tables and keys that an unknown name was probably meant to be. They are not reported as missing.
+    /// The tables and keys that an unknown name was probably meant to be. These names are not reported as missing.
     misspelt: BTreeSet<&'static str>,
 }
 
@@ -115,15 +116,15 @@ impl<'s> Reader<'s> {
         self.broken.is_empty()
     }
 
-    /// Whether the absence of this key is an error. It is none if a line of its table cannot be read, or was probably
-    /// meant to have the key.
+    /// Whether the absence of this key is an error. The absence is not reported if a line of its table cannot be read,
+    /// or was probably meant to have the key.
     pub(crate) fn absence_is_error(&self, key: &str) -> bool {
         let table = key.rsplit_once('.').map_or(key, |(table, _)| table);
         self.is_all_toml() && !self.misspelt.contains(key) && !self.misspelt.contains(table)
     }
 
-    /// Whether enough errors have been found. Each byte of a file of 1 MiB may be wrong, and a boot waits for the
-    /// result.
+    /// Whether the error limit is reached. A 1 MiB file may have an error in every byte, and the boot waits for the
+    /// parser.
     pub(crate) fn is_full(&self) -> bool {
         self.found.len() >= 1000
     }
@@ -160,7 +161,7 @@ impl<'s> Reader<'s> {
         self.report(Severity::Warning, span, Some(path.to_owned()), fault.into());
     }
 
-    /// Whether none of these values has been reported. Rules about several values only apply then.
+    /// Whether all of these values are free of errors, which is the precondition for cross-key rules.
     pub(crate) fn usable(&self, paths: &[&'static str]) -> bool {
         self.places
             .iter()

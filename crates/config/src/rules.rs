@@ -1,5 +1,5 @@
-//! Rules between values. Each rule applies only if the values that it compares are valid themselves, and points at the
-//! one that is more likely the mistake.
+//! Validation across keys. Each rule applies only if the values that it compares are valid themselves, and points at
+//! the one that is more likely the mistake.
 
 pub(crate) mod devices;
 pub(crate) mod floors;
@@ -32,7 +32,7 @@ pub(crate) fn check(r: &mut Reader<'_>, c: &Config) {
     warnings(r, c);
 }
 
-/// Reports that there are not two nodes: at the first one too many, or at the end of the file.
+/// Reports a node count other than two, at the first surplus node or at the end of the file.
 pub(crate) fn node_count(r: &mut Reader<'_>, count: usize) {
     let fault = match count {
         0 => Fault::from("there is no [[node]]; a cluster has exactly two"),
@@ -250,7 +250,7 @@ fn services(r: &mut Reader<'_>, c: &Config) {
     if !r.usable(&["k8s.services", "k8s.datastore_services"]) {
         return;
     }
-    // Without these services the databases would be switched beneath a running process.
+    // These services must be listed, or the database directories would be switched while a process uses them.
     for must in c.k8s.distribution.writers() {
         for (path, all) in [
             ("k8s.services", &c.k8s.services),

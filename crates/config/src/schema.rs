@@ -20,12 +20,12 @@ pub enum Host<'a> {
     Hostname(&'a str),
     /// The node of this name; an unknown one is an error.
     Node(&'a str),
-    /// The node with this host name; if neither node has it, the node as which an agent has run here. It is an error if
-    /// this host has the other node's name: nothing is guessed.
+    /// The node with this host name; if neither node has it, the node that an agent last used on this host. A host that
+    /// has taken the other node's name is an error.
     Known {
         /// `uname -n`
         hostname: &'a str,
-        /// The name of the node as which an agent has run here.
+        /// The node name that an agent last used on this host.
         node: &'a str,
     },
 }
@@ -62,7 +62,7 @@ pub struct Config {
     pub metrics: Metrics,
 }
 
-/// `[cluster]`: what belongs to both nodes alike.
+/// `[cluster]`: settings shared by both nodes.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Cluster {
     /// Corosync's `cluster_name`. Default `ha`.
@@ -208,8 +208,8 @@ pub struct Corosync {
     pub crypto_hash: String,
     /// Token time-out. Default 3 s.
     pub token: Duration,
-    /// How long the remaining node waits for the other's consent to its new membership. Default a fifth of the token,
-    /// from 200 ms to 2 s.
+    /// Corosync's `consensus` time-out for agreeing on a new membership. Default a fifth of the token, from 200 ms to 2
+    /// s.
     pub consensus: Duration,
 }
 
@@ -266,7 +266,7 @@ pub struct FenceDevice {
     pub node: String,
     /// Parameters handed to the agent as they are.
     pub params: BTreeMap<String, String>,
-    /// Devices of one level only switch the node off together, such as one for each of two power supplies. The next
+    /// The fencing level. All devices of a level must succeed, such as the outlets of two power supplies. The next
     /// level is tried if one of them fails. 1 to 9, default 1.
     pub level: u32,
     /// `pcmk_delay_base`: a head start for one node if both would fence each other at once. Default 0.
@@ -283,8 +283,7 @@ pub struct Fencing {
     /// With `constraint` or `none`: whether a node may become the voter while the peer may still be running. Default
     /// false: the agent blocks and says so.
     pub promote_without_fencing: bool,
-    /// `priority-fencing-delay`: how long a node without the voter waits before it has the voter's node fenced. Default
-    /// 0.
+    /// `priority-fencing-delay`: how long the fencing of the voter's node is delayed. Default 0.
     pub voter_head_start: Duration,
 }
 
@@ -302,8 +301,8 @@ pub struct K8s {
     /// All services of the snap, in the order of their start. Default: k8sd, containerd, k8s-dqlite, kube-apiserver,
     /// kubelet, kube-controller-manager, kube-proxy, kube-scheduler.
     pub services: Vec<String>,
-    /// The services that write a database. They are gated, and stopped before every change of the role. Default
-    /// `k8s-dqlite`, `k8sd`.
+    /// The services that write a database. These services are gated, and stopped before every change of the role.
+    /// Default `k8s-dqlite`, `k8sd`.
     pub datastore_services: Vec<String>,
     /// State directory of k8s-dqlite. Default `/var/snap/k8s/common/var/lib/k8s-dqlite`.
     pub k8s_dqlite_dir: PathBuf,
@@ -349,11 +348,11 @@ pub struct Peer {
 pub enum LogLevel {
     /// Only failures.
     Error,
-    /// Also what may fail soon.
+    /// Failures, plus warnings about imminent failures.
     Warn,
-    /// Also each decision and step. The default.
+    /// Warnings, plus every decision and step. The default.
     Info,
-    /// Also the observations (the script's `DEBUG`).
+    /// Everything, including observations (the script's `DEBUG`).
     Debug,
 }
 
@@ -369,11 +368,11 @@ pub struct Agent {
     /// How many quarantined and replaced databases are kept for each database, and how many copies from before a
     /// takeover on the volume. Default 3.
     pub keep_backups: u32,
-    /// What a takeover does about damage on the volume that can be repaired without loss. Default automatic.
+    /// The policy for losslessly repairable damage that a takeover finds on the volume. Default automatic.
     pub repair: RepairPolicy,
 }
 
-/// What a takeover does about a damaged database on the volume that can be repaired without loss.
+/// The policy for a losslessly repairable database that a takeover finds on the volume.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum RepairPolicy {
     /// Repair a copy, verify it, put it in place, keep the original, report it, and continue.
@@ -382,7 +381,7 @@ pub enum RepairPolicy {
     Never,
 }
 
-/// What a handler does if it cannot copy the data that is about to be overwritten.
+/// A handler's policy if it cannot back up the data that a resync is about to overwrite.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum NoCopyPolicy {
     /// Refuse the resync. The volume has no current replica until a person acts.
@@ -391,7 +390,7 @@ pub enum NoCopyPolicy {
     Proceed,
 }
 
-/// The action after the report of a loss.
+/// The action taken when DRBD reports a loss, such as that of a disk or of quorum.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum LossAction {
     /// No action: DRBD's own policy and Pacemaker's monitor react. The default.

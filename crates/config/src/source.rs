@@ -8,15 +8,17 @@ use toml::de::DeValue;
 
 use crate::keys::{KEYS, TABLES};
 
-/// Replaces what is not shown.
+/// The placeholder for redacted text.
 const HIDDEN: char = '…';
 
-/// The limit of a line in bytes. A longer one is not shown: nobody reads it, and each of its keys may have an error.
+/// Maximum length of a displayed line, in bytes. A longer line is unreadable, and could be repeated for each of its
+/// keys.
 const MAX_SHOWN_BYTES: usize = 512;
 
 pub(crate) struct Source<'a> {
     pub(crate) text: &'a str,
-    /// Byte offset of each line's first byte. It is determined for the first diagnostic, and so never for a valid file.
+    /// Byte offset of each line's first byte. Computed lazily for the first diagnostic, so a valid file never pays for
+    /// it.
     starts: OnceCell<Vec<usize>>,
     /// Bytes that may be shown: keys, and the values of this schema's keys that have no secret.
     open: Vec<Range<usize>>,
@@ -119,7 +121,7 @@ impl<'a> Source<'a> {
         start..start + line.strip_suffix('\r').unwrap_or(line).len()
     }
 
-    /// The position behind the last line with any text, where a missing table would be added.
+    /// The position after the last line with any text, where a missing table would be added.
     pub(crate) fn end(&self) -> Range<usize> {
         let end = self.text.trim_end().len();
         end..end
@@ -199,7 +201,7 @@ impl<'a> Source<'a> {
                 gap = Some(end);
                 count - 1
             };
-            // A hidden value ends at its own end. Text that could not be parsed ends at the next that could be.
+            // Redaction stops at the end of a hidden value. For unparsable text, it stops at the next parsed token.
             if gap.is_some_and(|end| end <= at + c.len_utf8()) {
                 gap = None;
             }
@@ -246,8 +248,8 @@ pub(crate) fn is_name(text: &str) -> bool {
             .all(|b| b.is_ascii_alphanumeric() || b"._-".contains(&b))
 }
 
-/// The key of a line, if the line is certainly not just a secret: the key is one of this schema, or a value follows it.
-/// (`QUJD==` is Base64, and no key.)
+/// The key of a line, if the text cannot be a secret: the key is known, or a value follows it. (`QUJD==` is Base64
+/// rather than a key.)
 pub(crate) fn key_of(line: &str) -> Option<&str> {
     let line = line.trim_start();
     let end = line.find(|c: char| !(c.is_ascii_alphanumeric() || "._-".contains(c)));

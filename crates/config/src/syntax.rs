@@ -14,14 +14,14 @@ use crate::source::{self, Source};
 
 const NOT_TOML: &str = "this line is not TOML";
 
-/// The limit of reported lines. With more of them the file is another format.
+/// Maximum number of reported lines. A file with more syntax errors is in another format.
 const MAX_REPORTED: usize = 50;
 
-/// The limit of invalid lines. With more of them the file is no configuration, and checking the rest would only delay a
+/// Maximum number of invalid lines. A file with more is not a configuration, and checking the rest would only delay a
 /// boot.
 const MAX_INVALID: usize = 1000;
 
-/// How often invalid lines are removed before the rest is given up.
+/// Maximum number of passes that remove invalid lines and parse the rest again.
 const MAX_ROUNDS: usize = 8;
 
 /// Reports the syntax errors of `source`. Returns the lines (from 0) with errors, and the text with those lines

@@ -1,4 +1,4 @@
-//! The durations of a release's parts that no key configures.
+//! Fixed durations of the phases of stopping and starting the voter.
 //!
 //! Pacemaker's time-outs of the failover unit have to be longer than what they wait for. Otherwise Pacemaker would
 //! fence a node for a normal stop, or give up a normal start. The rest of the durations are keys of the file.
@@ -8,7 +8,7 @@ use std::time::Duration;
 /// After this time without a message, an agent counts as hung.
 pub const AGENT_SILENT: Duration = Duration::from_secs(20);
 
-/// After this time, a release by an agent that still reports progress is given up, too.
+/// Maximum time for the agent to release the volume, even if it still reports progress.
 pub const AGENT_RELEASE: Duration = Duration::from_secs(45);
 
 /// How long a stop waits for an agent that does not run: it may be restarting.
@@ -18,9 +18,9 @@ pub const AGENT_GONE_AT_STOP: Duration = Duration::from_secs(5);
 /// grace of 5 s, and two checks in a row must find no process.
 pub const WAY_DOWN: Duration = Duration::from_secs(15);
 
-/// The time that Pacemaker's start time-out has for the recovery of one database. A recovery takes a second, and is not
-/// ended after this time; but all of k8sd's database is read, and a damaged one is repaired.
+/// The share of Pacemaker's start time-out budgeted for recovering one database; a recovery is not aborted after it. A
+/// recovery usually takes a second, but reads k8sd's whole database and may have to repair damage.
 pub const RECOVERY: Duration = Duration::from_secs(120);
 
-/// How long the agent may take to stop. It finishes its step, and a recovery is the longest.
+/// How long the agent may take to stop. The agent first finishes its current step; the longest step is a recovery.
 pub const AGENT_STOP: Duration = Duration::from_secs(150);

@@ -30,7 +30,7 @@ const LONGEST: u64 = 366 * 86_400_000;
 /// Reads `30s`, `1min 30s`, `500ms`, `10min`, `0`.
 ///
 /// # Errors
-/// What is wrong, to follow "invalid duration: ".
+/// A message to be appended to "invalid duration: ".
 pub(crate) fn duration(text: &str) -> Result<Duration, String> {
     let mut rest = text.trim();
     if rest == "0" {
@@ -69,7 +69,7 @@ pub(crate) fn duration(text: &str) -> Result<Duration, String> {
 ///
 /// # Errors
 ///
-/// What is wrong, to follow "invalid size: ".
+/// A message to be appended to "invalid size: ".
 pub(crate) fn size(text: &str) -> Result<u64, String> {
     let text = text.trim();
     if text.is_empty() {
@@ -96,7 +96,7 @@ pub(crate) fn size(text: &str) -> Result<u64, String> {
         .ok_or_else(|| "it is larger than any file can be".to_owned())
 }
 
-/// Splits the text into a whole number, the unit behind it, and the rest.
+/// Splits the text into a whole number, the unit after it, and the rest.
 fn split(text: &str) -> Result<(u64, &str, &str), String> {
     let digits = text
         .find(|c: char| !c.is_ascii_digit())

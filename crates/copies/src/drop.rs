@@ -17,7 +17,8 @@ impl Copies {
         match self.get(name) {
             Ok(copy) => self.remove(&copy, lvm::DEADLINE),
             Err(Error::Damaged { .. }) => {
-                // An inactive snapshot has no device, but still takes space. For one that is really gone, this fails.
+                // An inactive snapshot has no device, but still takes space. Removing a snapshot that no longer exists
+                // fails.
                 let record = read_record(&self.record_path(name)).ok();
                 if let Some(snapshot) = record.and_then(|record| record.snapshot) {
                     let _ = self.remove_snapshot(name, &snapshot, lvm::DEADLINE);
@@ -67,7 +68,7 @@ impl Copies {
         Ok(copies)
     }
 
-    /// Removes a copy. Its record goes first, so that every listed copy is complete.
+    /// Removes a copy. The record is removed first, so that every listed copy is complete.
     pub(crate) fn remove(&self, copy: &Copy, deadline: Duration) -> Result<(), Error> {
         let record = self.record_path(&copy.name);
         let sync = || disk::sync_directory(&self.dir).map_err(io_error("sync", &self.dir));
@@ -95,7 +96,7 @@ impl Copies {
     /// Removes the remains of interrupted operations. The caller holds the lock, so no other process is using them.
     pub(crate) fn clear(&self, deadline: Duration) -> Result<(), Error> {
         for path in self.list()?.leftovers {
-            // Temporary files of `atomic` need no evaluation: a `.json.part` file has the same information.
+            // Temporary files of `atomic` need not be parsed: a `.json.part` file has the same information.
             let name = path.file_name().and_then(|name| name.to_str());
             if let Some(name) = name.and_then(|name| name.strip_suffix(".json.part")) {
                 let snapshot = read_record(&path).ok().and_then(|record| record.snapshot);

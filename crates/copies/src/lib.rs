@@ -1,8 +1,8 @@
 //! Protected copies of the data below DRBD: creating, listing, verifying, restoring and removing them.
 //!
 //! A copy is made just before this node's data is overwritten: by a resync, by the resolution of a split brain, or by a
-//! restore. It contains the *backing* data including DRBD's own metadata at the end, so that the exact state can be
-//! restored.
+//! restore. The copy contains the *backing* data including DRBD's own metadata at the end, so that the exact state can
+//! be restored.
 //!
 //! | method | requires | cost |
 //! |---|---|---|

@@ -13,8 +13,8 @@ use crate::error::{Error, io_error};
 /// Interval between two attempts to take the lock, as `flock` has no time-out.
 const PAUSE: Duration = Duration::from_millis(20);
 
-/// The lock is held until this value is dropped or the process ends. It cannot become stale, and child processes do not
-/// inherit it.
+/// The lock is held until this value is dropped or the process ends. The lock cannot become stale, and child processes
+/// do not inherit it.
 #[derive(Debug)]
 pub struct Lock {
     _held: Flock<File>,

@@ -34,8 +34,8 @@ pub fn is_volume(root: &Path, rdev: u64) -> bool {
     fs::read(uuid).is_ok_and(|uuid| uuid.starts_with(b"LVM-"))
 }
 
-/// The call that lists the logical volume with this device number, and all thin pools. It goes by the number because LVM
-/// refuses most of a volume's paths, such as those in `/dev/disk`.
+/// The call that lists the logical volume with this device number, and all thin pools. The query uses the device number
+/// because LVM refuses most of a volume's paths, such as those in `/dev/disk`.
 pub fn volume_query(rdev: u64, deadline: Duration) -> Call {
     let (major, minor) = (nix::sys::stat::major(rdev), nix::sys::stat::minor(rdev));
     let wanted = format!("(lv_kernel_major={major}&&lv_kernel_minor={minor})||segtype=thin-pool");

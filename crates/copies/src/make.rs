@@ -17,7 +17,7 @@ use crate::space::Space;
 use crate::store::{Copy, part};
 use crate::{Copies, lvm, sparse, sys, time};
 
-/// What DRBD reports about the data that is copied.
+/// DRBD's state of the data being copied.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct DrbdState {
     /// DRBD's name of the disk state.
@@ -116,7 +116,7 @@ impl Copies {
         };
         match (self.sparse(name, source, record, limits, progress), before) {
             (Ok(()), _) => Ok(()),
-            // The error of the better method is reported, because the administrator can do something about that one.
+            // Report the preferred method's error, because the administrator can fix its cause.
             (Err(Refused::Space { .. } | Refused::Slow { .. }), Some(before)) => Err(before),
             (Err(refused), _) => Err(refused),
         }

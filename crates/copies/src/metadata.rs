@@ -40,7 +40,7 @@ pub struct Generation {
     pub device: String,
     /// Whether the data is consistent.
     pub consistent: bool,
-    /// Whether the data was up to date when DRBD last knew.
+    /// Whether DRBD last recorded the data as up to date.
     pub up_to_date: bool,
     /// Whether the metadata was created by `create-md`, and the device never synchronised or promoted since.
     pub just_created: bool,

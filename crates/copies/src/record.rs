@@ -71,7 +71,7 @@ pub struct Record {
     pub resource: String,
     /// When the copy was begun, in seconds since 1970.
     pub time: u64,
-    /// The same time as text, in UTC.
+    /// The start time as text, in UTC.
     pub made: String,
     /// Why the copy was made.
     pub why: CopyReason,
@@ -84,7 +84,8 @@ pub struct Record {
     /// DRBD's name of the disk state just before the copy, if it could be read.
     #[serde(default)]
     pub disk_state: Option<String>,
-    /// Whether DRBD took the data for consistent: false after an unfinished resync or `invalidate`, `None` if unknown.
+    /// Whether DRBD considered the data consistent: false after an unfinished resync or `invalidate`, `None` if
+    /// unknown.
     #[serde(default)]
     pub consistent: Option<bool>,
     /// DRBD's generation identifiers, as they were on the disk.

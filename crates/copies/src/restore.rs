@@ -205,7 +205,7 @@ impl Copies {
     }
 }
 
-/// The parts of a range before and behind the metadata block, which is written last.
+/// The parts of a range before and after the metadata block, which is written last.
 fn without_metadata(range: Range<u64>, metadata: Option<Range<u64>>) -> [Range<u64>; 2] {
     let Some(block) = metadata else {
         return [range, 0..0];

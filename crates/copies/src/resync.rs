@@ -52,7 +52,7 @@ impl LocalDisk {
         Self { state: disk }
     }
 
-    /// Whether DRBD takes the data for consistent; `None` if unknown.
+    /// Whether DRBD considers the data consistent; `None` if unknown.
     fn consistent(&self) -> Option<bool> {
         match self.state.as_ref()? {
             DiskState::Outdated | DiskState::Consistent | DiskState::UpToDate => Some(true),
@@ -73,9 +73,9 @@ impl LocalDisk {
 pub enum Protection {
     /// A new copy was made.
     Made(Box<Copy>),
-    /// An existing copy was kept instead of a new one; the reason.
+    /// An existing copy was kept instead of a new one. Contains the reason.
     Kept(Box<Copy>, &'static str),
-    /// The data is not worth a copy; the reason.
+    /// The data is not worth a copy. Contains the reason.
     Needless(&'static str),
     /// There should be a copy, but none could be made.
     None(Refused),
@@ -195,8 +195,8 @@ impl Copies {
         Ok(Cleanup::Done(dropped, problems))
     }
 
-    /// Whether a copy still equals the current data. The identifiers on the disk must be unchanged, because the data of
-    /// an outdated secondary does not change without them.
+    /// Whether a copy still equals the current data. The identifiers on the disk must be unchanged, because any change
+    /// to an outdated secondary's data also changes them.
     fn is_unchanged(&self, copy: &Copy) -> bool {
         let Some(then) = &copy.record.generation else {
             return false;

@@ -103,8 +103,8 @@ impl Source {
         self.metadata(Generation::parse)
     }
 
-    /// Whether there is nothing but DRBD's internal metadata, and all before it is a hole. `None` if that is unknown,
-    /// as for a device, which has no holes.
+    /// Whether the file consists only of a hole followed by DRBD's internal metadata. `None` if that is unknown, as for
+    /// a device, which has no holes.
     pub fn is_blank(&self) -> Option<bool> {
         // Metadata larger than an eighth of the whole means a damaged block. Then everything counts as data.
         let size = self.metadata(Generation::size)?;

@@ -36,7 +36,7 @@ pub struct Copy {
     pub stored: Option<u64>,
 }
 
-/// A resync that has begun and has not been seen to end.
+/// A resync that has started and whose end has not been observed.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Unfinished {
     /// [`VERSION`], as in a [`Record`]. The file's existence means an unfinished resync, whatever its format.

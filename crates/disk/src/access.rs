@@ -1,5 +1,5 @@
-//! Checks that only root controls a file that root obeys or that holds a secret: its owner, its mode, and every
-//! directory on the path, including those behind symbolic links.
+//! Checks that only root controls a file that root trusts or that holds a secret. The check covers the file's owner,
+//! its mode, and every directory on the path, including those behind symbolic links.
 
 use std::ffi::OsString;
 use std::fmt;
@@ -29,7 +29,7 @@ pub enum ExposureKind {
 pub struct Exposure {
     /// The exposed file or directory.
     pub path: PathBuf,
-    /// What other users can do with it.
+    /// The kind of access that other users have.
     pub kind: ExposureKind,
     /// The permission bits.
     pub mode: u32,

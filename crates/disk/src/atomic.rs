@@ -56,7 +56,7 @@ pub fn replace_below(
 /// Creates a file with `content` (mode 0600) under the first free one of `names`, durably. Returns that name.
 ///
 /// # Errors
-/// After an error there is no new file, unless only its name could not be made durable.
+/// After an error there is no new file, unless only the final directory sync failed.
 pub fn create(mut names: impl FnMut() -> PathBuf, content: &[u8]) -> io::Result<PathBuf> {
     let mut path = names();
     let mut file = written(&path, content, Access::Mode(0o600))?;
@@ -74,7 +74,7 @@ pub fn create(mut names: impl FnMut() -> PathBuf, content: &[u8]) -> io::Result<
 /// is taken.
 ///
 /// # Errors
-/// After an error there is no new file, unless only its name could not be made durable.
+/// After an error there is no new file, unless only the final directory sync failed.
 pub fn create_like(path: &Path, content: &[u8], neighbour: &Metadata) -> io::Result<bool> {
     let file = written(path, content, Access::Like(neighbour))?;
     if effects::persist_new(file, path)?.is_some() {

@@ -34,7 +34,7 @@ pub enum Error {
     Differs {
         /// The original file.
         original: PathBuf,
-        /// Its copy.
+        /// The copied file.
         copy: PathBuf,
     },
 }

@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 
 use crate::effects;
 
-/// What a state directory's path is.
+/// The type of file at a state directory's path.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum PathKind {
     /// The path does not exist.

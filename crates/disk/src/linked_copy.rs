@@ -34,16 +34,16 @@ pub struct CopyStats {
     pub bytes: u64,
 }
 
-/// Copies the directory `from` to `to`, which must not exist. The copy is private from the first byte and durable. It
-/// gets its final name only once it is complete and has been compared with the original. `how` decides by a file's name
-/// how that file is copied.
+/// Copies the directory `from` to `to`, which must not exist. The copy is private from the first byte and durable. The
+/// copy gets its final name only once it is complete and has been compared with the original. `how` decides by a file's
+/// name how that file is copied.
 ///
 /// Sockets, FIFOs and devices hold no data and are skipped, because a stray FIFO must not stop a failover.
 ///
 /// # Errors
-/// After an error there is no copy at `to`, unless only its name could not be made durable.
+/// After an error there is no copy at `to`, unless only the final directory sync failed.
 pub fn create(from: &Path, to: &Path, how: &dyn Fn(&str) -> Treatment) -> Result<CopyStats, Error> {
-    // A link on the volume in place of a database could have any directory of this node copied there.
+    // Refuse a symbolic link in place of a database: following it could copy any local directory onto the volume.
     if beneath::is_link(from) {
         let error = io::Error::new(io::ErrorKind::InvalidInput, "it is a link, not a directory");
         return Err(io_error(from)(error));

@@ -68,7 +68,7 @@ enum NameChange {
     Removed(PathBuf, Previous),
 }
 
-/// What a path was before a change.
+/// The state of a path before a change.
 #[derive(Debug)]
 enum Previous {
     Nothing,
@@ -254,8 +254,8 @@ impl Supply {
     /// Whether a cut before this change leaves a state of the disk that no other cut leaves.
     fn is_cut_point(&self, change: &Change<'_>) -> bool {
         match change {
-            // A cut before a sync leaves the same as a cut before the next change, or, if unsynced changes are lost, as
-            // an earlier cut.
+            // A cut before a sync is equivalent to a cut before the next change or, if unsynced changes are lost, to an
+            // earlier cut.
             Change::Sync(_) | Change::SyncDirectory(_) | Change::SyncAll(_) => return false,
             // Only its own process uses a temporary file, so one cut before the rename to its final name is enough.
             Change::Write(file) => {

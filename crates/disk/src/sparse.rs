@@ -134,7 +134,7 @@ fn disable_readahead(file: &File) {
     let _ = posix_fadvise(file, 0, 0, PosixFadviseAdvice::POSIX_FADV_RANDOM);
 }
 
-/// Position of the next data or hole (lseek(2)); `None` behind the last data.
+/// Position of the next data or hole (lseek(2)); `None` after the last data.
 fn seek(file: &File, from: u64, whence: Whence) -> io::Result<Option<u64>> {
     let from = i64::try_from(from).map_err(io::Error::other)?;
     match lseek(file, from, whence) {

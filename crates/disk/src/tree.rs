@@ -26,7 +26,7 @@ pub struct Copied {
 /// `interrupt` ends the copy and removes it.
 ///
 /// # Errors
-/// After an error there is no copy at `to`, unless only its name could not be made durable.
+/// After an error there is no copy at `to`, unless only the final directory sync failed.
 pub fn copy(
     from: &Path,
     to: &Path,
@@ -99,7 +99,7 @@ const PIECE: u64 = 64 << 20;
 
 impl Copying<'_> {
     fn directory(&mut self, from: &Path, to: &Path) -> Result<(), Error> {
-        // The directory stays at 0700 until it is complete, because it may hold keys. Its own mode is set last.
+        // The directory stays at 0700 until it is complete, because it may hold keys. The final mode is set last.
         effects::make_directory(to, 0o700).map_err(io_error(to))?;
         for entry in entries(from)? {
             let source = entry.path();

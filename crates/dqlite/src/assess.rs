@@ -64,7 +64,7 @@ fn decide_verdict(scan: &Scan, problems: &[Problem], log: &Log<'_>) -> Verdict {
             Verdict::Repairable
         };
     }
-    // If no problem has a known range, at least the next entry is lost.
+    // If no problem specifies a range of lost entries, assume that at least the next entry is lost.
     let next = log.last_index.saturating_add(1);
     let unknown = IndexRange {
         first: next,
@@ -81,8 +81,8 @@ fn check_metadata(
     notes: &mut Vec<Note>,
 ) -> Option<Metadata> {
     let mut wrong = |file: &str, detail: String, away: &str| {
-        // The metadata contains nothing of the log. The log has the term, and the vote matters only if there are
-        // several voters.
+        // Damaged metadata loses no log entries. The log has the term, and the vote matters only if there are several
+        // voters.
         let problem = Problem::new(ProblemKind::Metadata, Some(file), detail, true);
         problems.push(problem.settled_by(vec![Step::leave_out(away)]));
     };
@@ -238,7 +238,7 @@ fn check_term(metadata: Option<Metadata>, log: &Log<'_>, problems: &mut Vec<Prob
     }
 }
 
-/// Checks for a term without any log. A founder with a term has always had a log, unless it was made a spare
+/// Checks for a term without any log. A bootstrap node with a term has always had a log, unless it was made a spare
 /// ([`crate::prepare_spare`]), which its `info.yaml` shows. dqlite starts in both cases, and waits for a leader.
 fn check_missing_log(
     scan: &Scan,
@@ -272,7 +272,7 @@ fn check_missing_log(
     }
 }
 
-/// Finds the members by raft (`restoreMostRecentConfigurationEntry` in `start.c`).
+/// Finds the current raft configuration (`restoreMostRecentConfigurationEntry` in `start.c`).
 fn find_configuration(log: &Log<'_>, problems: &mut Vec<Problem>) -> (Vec<Server>, Option<u64>) {
     let meta = log.base.and_then(Snapshot::sound);
     let of_snapshot = meta.map(|meta| meta.configuration_index);
@@ -341,7 +341,7 @@ fn node_of(server: &Server) -> NodeInfo {
     }
 }
 
-/// Steps that leave out both halves of a snapshot, as far as they exist.
+/// Steps that omit a snapshot's data file and meta file, if they exist.
 pub(crate) fn leave_out_snapshot(snapshot: &Snapshot) -> Vec<Step> {
     let mut steps = Vec::new();
     if snapshot.data.is_some() {

@@ -15,8 +15,7 @@ pub const MOST_ENTRIES: u64 = 8 * 1024 * 1024 / 32;
 pub(crate) const PREAMBLE: u64 = 16;
 /// Size of an entry's row in the header, in bytes.
 pub(crate) const ENTRY: u64 = 16;
-/// Unit of reading, in bytes. It is small enough for the data to be in the processor's cache when the checksum is
-/// computed.
+/// The read buffer size in bytes, small enough for the data to stay in the CPU cache until the checksum is computed.
 pub(crate) const PIECE: usize = 128 * 1024;
 /// Unit of reading if only headers are read, in bytes.
 const HEADERS: usize = 16 * 1024;

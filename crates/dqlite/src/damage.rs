@@ -2,7 +2,7 @@
 //!
 //! dqlite writes to one open segment at a time, in whole blocks, one write after the other. A write that a crash
 //! interrupts is therefore the last one in the log, and was never acknowledged; dqlite silently drops it, which is
-//! correct. But dqlite also silently drops everything behind a damaged batch in the middle of the log, and that loses
+//! correct. But dqlite also silently drops everything after a damaged batch in the middle of the log, and that loses
 //! data.
 
 use std::io::{self, Read, Seek};
@@ -15,7 +15,7 @@ use crate::entry::EntryType;
 /// The smallest unit that a disk writes atomically. Sectors that a write did not reach still contain the zeros that
 /// were allocated ahead.
 const SECTOR: u64 = 512;
-/// Maximum number of bytes that are checksummed in search of batches behind a bad one.
+/// Maximum number of bytes that are checksummed in search of batches after a bad one.
 const SEARCH_LIMIT: u64 = 256 * 1024 * 1024;
 /// Maximum size of a batch in which a flipped bit is searched for.
 const LONGEST_SEARCH: u64 = 16 * 1024 * 1024;
@@ -33,7 +33,7 @@ pub struct Damage {
     pub kind: DamageKind,
     /// Number of entries in the batch, if its header is credible.
     pub entries: Option<u64>,
-    /// Number of entries in valid batches behind it.
+    /// Number of entries in valid batches after it.
     pub behind: u64,
 }
 
@@ -51,7 +51,7 @@ pub enum DamageKind {
 }
 
 impl Damage {
-    /// The damage of a segment that ends after its format.
+    /// The damage of a segment that contains only the format word.
     pub(crate) fn without_batches(at: u64) -> Self {
         Self {
             at,
@@ -68,7 +68,7 @@ pub(crate) fn only_zeros<R: Read + Seek>(window: &mut Window<R>, from: u64) -> i
     Ok(end_of_data(window, from)? == from)
 }
 
-/// Position behind the last byte that is not zero; `from` if there are only zeros.
+/// Position after the last byte that is not zero; `from` if there are only zeros.
 fn end_of_data<R: Read + Seek>(window: &mut Window<R>, from: u64) -> io::Result<u64> {
     window.seek(from)?;
     let mut end = from;
@@ -86,7 +86,7 @@ fn end_of_data<R: Read + Seek>(window: &mut Window<R>, from: u64) -> io::Result<
     }
 }
 
-/// Examines the batch at `at`, which has this fault, and everything behind it.
+/// Examines the batch at `at`, which has this fault, and everything after it.
 pub(crate) fn examine<R: Read + Seek>(
     window: &mut Window<R>,
     at: u64,
@@ -146,7 +146,7 @@ pub(crate) fn examine<R: Read + Seek>(
     Ok(Damage {
         at,
         fault,
-        // A torn write has nothing behind it.
+        // A torn write has nothing after it.
         kind: if kind == DamageKind::Torn && behind > 0 {
             DamageKind::Unknown
         } else {

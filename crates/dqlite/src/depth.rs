@@ -12,13 +12,13 @@ use crate::snapshot::Data;
 pub(crate) enum Depth {
     /// Every byte that dqlite would read.
     Whole,
-    /// Everything except the data halves of older snapshots, which are assumed to be sound.
+    /// Everything except the data files of older snapshots, which are assumed to be sound.
     Loaded,
-    /// Everything except the snapshots' data halves, which are assumed to be sound. This can still be much data,
-    /// because dqlite keeps thousands of entries that the snapshot covers.
+    /// Everything except the snapshots' data files, which are assumed to be sound. This can still be much data, because
+    /// dqlite keeps thousands of entries that the snapshot covers.
     Log,
-    /// The entries behind the newest snapshot, whose data half is assumed to be sound, and always the last closed
-    /// segment: if that one is damaged, dqlite moves it away together with everything behind it
+    /// The entries after the newest snapshot, whose data file is assumed to be sound, and always the last closed
+    /// segment: if that one is damaged, dqlite moves it away together with everything after it
     /// (`uvRecoverFromCorruptSegment`). Earlier closed segments are read without their data, except for configurations.
     Tail,
 }
@@ -39,7 +39,7 @@ impl Cache {
         self.0.insert((file, version), read);
     }
 
-    /// Marks a snapshot's data half as sound, so that it is not read.
+    /// Marks a snapshot's data file as sound, so that it is not read.
     fn skip_data(&mut self, listing: &FileVersions, snapshot: SnapshotName) {
         let data = snapshot.to_string();
         if let Some(Some(version)) = listing.get(&data) {
@@ -52,7 +52,7 @@ impl Cache {
         }
     }
 
-    /// Marks the data halves of all snapshots except the newest as sound.
+    /// Marks the data files of all snapshots except the newest as sound.
     pub fn skip_older_snapshots(&mut self, listing: &FileVersions) {
         let all = complete_snapshots(listing);
         let newest = all.iter().max().copied();
@@ -61,7 +61,7 @@ impl Cache {
         }
     }
 
-    /// Removes from the listing what is not read at this depth, and marks the newest snapshot's data half as sound.
+    /// Removes from the listing what is not read at this depth, and marks the newest snapshot's data file as sound.
     pub fn restrict_listing(&mut self, listing: &mut FileVersions, depth: Depth) {
         let newest = complete_snapshots(listing).into_iter().max();
         let Some(newest) = newest else { return };
@@ -92,7 +92,7 @@ impl Cache {
     }
 }
 
-/// The snapshots that have both halves and data.
+/// The snapshots that have both files and data.
 pub(crate) fn complete_snapshots(listing: &FileVersions) -> Vec<SnapshotName> {
     let has_data = |name: &SnapshotName| {
         let data = listing.get(&name.to_string()).copied().flatten();

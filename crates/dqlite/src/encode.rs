@@ -1,4 +1,4 @@
-//! Encodes entries, configurations and a snapshot's meta half as dqlite does.
+//! Encodes entries, configurations and a snapshot's meta file as dqlite does.
 //!
 //! Layout: see [`crate::segment`], [`crate::configuration`] and [`crate::snapshot`].
 
@@ -18,7 +18,7 @@ pub fn encode_batch(entries: &[(u64, EntryType, &[u8])]) -> Vec<u8> {
     for (term, kind, content) in entries {
         header.extend(term.to_le_bytes());
         header.extend([kind.byte(), 0, 0, 0]);
-        // The length has 32 bits on the disk, and had them where it was read.
+        // The length fits: it was read from a 32-bit field, and is written to one.
         let len = u32::try_from(content.len()).unwrap_or(u32::MAX);
         header.extend(len.to_le_bytes());
         data.extend_from_slice(content);
@@ -50,7 +50,7 @@ pub fn encode_configuration(servers: &[Server]) -> Vec<u8> {
     bytes
 }
 
-/// Encodes a snapshot's meta half.
+/// Encodes a snapshot's meta file.
 #[must_use]
 pub fn encode_meta(meta: &Meta) -> Vec<u8> {
     let configuration = encode_configuration(&meta.servers);

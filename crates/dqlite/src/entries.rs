@@ -111,7 +111,7 @@ pub(crate) fn covered_range(parts: &[PlacedSegment]) -> Option<IndexRange> {
     })
 }
 
-/// All entries of a log that are still in segments, for a log that fits into memory. Its node may be running.
+/// All entries of a log that are still in segments, for a log that fits into memory. The dqlite node may be running.
 ///
 /// # Errors
 /// The directory cannot be read, or changes too fast.
@@ -147,7 +147,7 @@ struct Reader {
 }
 
 impl Entries {
-    /// Begins with the entry with index `from`, or the first one behind it.
+    /// Begins with the entry with index `from`, or the first one after it.
     pub fn new(dir: &Path, parts: Vec<PlacedSegment>, from: u64) -> Self {
         Self {
             dir: dir.to_owned(),

@@ -45,8 +45,8 @@ pub struct FingerprintComparison {
     pub only_b: Option<IndexRange>,
 }
 
-/// Computes the checksums of a log's last `most` entries. Its node may be running. Fails as soon as `is_cancelled`
-/// returns true.
+/// Computes the checksums of a log's last `most` entries. The dqlite node may be running. Fails as soon as
+/// `is_cancelled` returns true.
 ///
 /// # Errors
 /// The directory cannot be read or changes too fast, or the operation was cancelled.

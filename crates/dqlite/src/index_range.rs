@@ -9,7 +9,7 @@ use serde::{Deserialize, Serialize};
 pub struct IndexRange {
     /// Index of the first entry.
     pub first: u64,
-    /// Index of the last entry. If entries are lost, this is the last one that has left a trace; more may have followed
+    /// Index of the last entry. If entries are lost, this is the last one known to have existed; more may have followed
     /// it.
     pub last: u64,
 }

@@ -1,4 +1,5 @@
-//! Closed segments that are at their place, but contain more or fewer sound entries than their names say.
+//! Closed segments that are correctly positioned in the log, but contain more or fewer sound entries than their names
+//! say.
 //!
 //! dqlite compares the number of entries in a closed segment with its name, and loads none of them if the numbers
 //! differ. But entries with valid checksums in one file are consecutive, whatever has happened to its name.
@@ -28,12 +29,12 @@ pub(crate) fn correct_names(scan: &Scan) -> (Cow<'_, Scan>, Vec<Problem>) {
                         && last_claimed(other) >= Some(segment.first)
                         && !is_another_spelling(other, segment)
                 });
-                // The entries in open segments would get other indexes by the corrected name than by the present one.
+                // Correcting the name would shift the indexes of the entries in open segments.
                 let followed = others().any(|other| other.first > last);
                 let unused = scan.open.iter().all(|open| open.content.is_unused());
                 (!claimed && (followed || unused)).then_some(last)
             }
-            // The next segment must begin directly behind this one's content, and within the range of this one's name.
+            // The next segment must begin directly after this one's content, and within the range of this one's name.
             Some(last) if last < segment.last => others()
                 .any(|next| {
                     Some(next.first) == last.checked_add(1)

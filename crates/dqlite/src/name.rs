@@ -46,9 +46,9 @@ pub(crate) enum FileKind {
     Closed { first: u64, last: u64 },
     /// `open-N`: an open segment.
     Open { counter: u64 },
-    /// `snapshot-TERM-INDEX-TIMESTAMP`: the data half of a snapshot.
+    /// `snapshot-TERM-INDEX-TIMESTAMP`: the data file of a snapshot.
     Snapshot(SnapshotName),
-    /// `snapshot-TERM-INDEX-TIMESTAMP.meta`: the meta half of a snapshot.
+    /// `snapshot-TERM-INDEX-TIMESTAMP.meta`: the meta file of a snapshot.
     Meta(SnapshotName),
     /// Any file that dqlite does not load.
     Other,

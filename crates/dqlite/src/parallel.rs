@@ -15,7 +15,7 @@ const MOST_READERS: usize = 4;
 /// Minimum size in bytes for which additional readers pay off.
 const WORTHWHILE: u64 = 4 << 20;
 
-/// A closed segment or a snapshot's data half that has to be read.
+/// A closed segment or a snapshot's data file that has to be read.
 #[derive(Debug)]
 pub(crate) struct Job {
     pub file: String,
@@ -31,7 +31,7 @@ pub(crate) struct Job {
 pub(crate) enum LargeFile {
     /// The content of a segment.
     Segment(Box<Segment>),
-    /// The content of a snapshot's data half.
+    /// The content of a snapshot's data file.
     Data(Result<Data, DataFault>),
 }
 

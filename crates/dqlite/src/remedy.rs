@@ -55,16 +55,16 @@ pub enum Step {
         /// The entries to copy.
         range: IndexRange,
     },
-    /// Adds both halves of a snapshot from another directory.
+    /// Adds both files of a snapshot from another directory.
     Snapshot {
         /// Index of the directory among the sources.
         source: usize,
-        /// Name of the snapshot's data half.
+        /// Name of the snapshot's data file.
         file: String,
     },
 }
 
-/// Missing entries that could be restored from another directory. Then the entries behind them can be kept.
+/// Missing entries that could be restored from another directory. Then the entries after them can be kept.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Missing {
     /// Steps that are necessary before the entries can be added.

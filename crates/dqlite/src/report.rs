@@ -19,7 +19,7 @@ pub enum Verdict {
     Repairable,
     /// At least these entries are lost, unless another directory has them.
     Lossy(IndexRange),
-    /// The directory contains nothing of dqlite's.
+    /// The directory contains no dqlite files.
     NotDqlite,
 }
 
@@ -42,11 +42,11 @@ pub enum ProblemKind {
     CutOff,
     /// All segments end before the snapshot: "last entry on disk … is behind last snapshot's".
     Behind,
-    /// The segments are not of one log: terms decrease, or an open segment between others is missing.
+    /// The segments do not belong to the same log: terms decrease, or an open segment between others is missing.
     Order,
     /// The raft configuration is invalid.
     Configuration,
-    /// There is no problem, but the administrator rolls back to an older snapshot.
+    /// The administrator requested a rollback to an older snapshot; the directory need not be damaged.
     GivenUp,
     /// Because of `info.yaml`, `cluster.yaml` or `join`, dqlite would do harm or not start.
     Identity,
@@ -125,7 +125,7 @@ impl Problem {
         }
     }
 
-    /// Sets the offer.
+    /// Attaches an unproven remedy that the administrator may choose.
     pub(crate) fn offering(self, offer: Option<Offer>) -> Self {
         Self { offer, ..self }
     }
@@ -152,15 +152,15 @@ pub struct Position {
 /// A snapshot in the directory.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct SnapshotReport {
-    /// Name of the data half.
+    /// Name of the data file.
     pub file: String,
     /// Term of the last entry that the snapshot covers.
     pub term: u64,
     /// Index of the last entry that the snapshot covers.
     pub index: u64,
-    /// Whether both halves exist and are valid.
+    /// Whether both files exist and are valid.
     pub sound: bool,
-    /// Size of the data half on the disk, in bytes.
+    /// Size of the data file on the disk, in bytes.
     pub size: u64,
     /// Size of the decompressed data in bytes; 0 if decompressing failed.
     pub content: u64,
@@ -219,7 +219,7 @@ pub struct Report {
     pub segments: Vec<SegmentReport>,
     /// The directory's problems.
     pub problems: Vec<Problem>,
-    /// Facts that are worth knowing.
+    /// Informational findings that need no repair.
     pub notes: Vec<Note>,
     /// `info.yaml`
     pub info: Option<NodeInfo>,

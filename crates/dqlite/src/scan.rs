@@ -28,7 +28,7 @@ use crate::segment::{Segment, SegmentEnd, read_segment};
 use crate::snapshot::{Data, DataFault, Meta, MetaFault, read_meta};
 use crate::yaml::{ReadError, read_cluster, read_info};
 
-/// Pause before the second attempt. It grows with each further attempt.
+/// Pause before the second attempt. The pause grows with each further attempt.
 const PAUSE: Duration = Duration::from_millis(10);
 
 /// A closed segment.
@@ -55,28 +55,28 @@ pub struct OpenSegment {
     pub content: Segment,
 }
 
-/// A snapshot, possibly with only one half.
+/// A snapshot, possibly with only one of its two files.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Snapshot {
     /// The snapshot's name.
     pub name: SnapshotName,
-    /// The meta half; `None` if it is missing.
+    /// The meta file; `None` if it is missing.
     pub meta: Option<Result<Meta, MetaFault>>,
-    /// The data half; `None` if it is missing.
+    /// The data file; `None` if it is missing.
     pub data: Option<Result<Data, DataFault>>,
-    /// Size of the data half on the disk, in bytes.
+    /// Size of the data file on the disk, in bytes.
     pub size: u64,
 }
 
 impl Snapshot {
-    /// Whether dqlite would try to load the snapshot: both halves exist, and the data half is not empty. dqlite checks
+    /// Whether dqlite would try to load the snapshot: both files exist, and the data file is not empty. dqlite checks
     /// their content only afterwards.
     #[must_use]
     pub fn is_candidate(&self) -> bool {
         self.meta.is_some() && !matches!(self.data, None | Some(Err(DataFault::Empty)))
     }
 
-    /// The meta half, if both halves are valid.
+    /// The meta file, if both files are valid.
     #[must_use]
     pub fn sound(&self) -> Option<&Meta> {
         match (&self.meta, &self.data) {
@@ -110,7 +110,7 @@ pub struct Scan {
 }
 
 impl Scan {
-    /// Whether the directory contains anything of dqlite's.
+    /// Whether the directory contains any dqlite files.
     #[must_use]
     pub fn is_dqlite(&self) -> bool {
         self.metadata.iter().any(Option::is_some)
@@ -133,7 +133,8 @@ impl Scan {
         }
     }
 
-    /// The same inventory as from [`crate::inspect`], for [`crate::identity_trap`]; `None` if a YAML file is invalid.
+    /// Converts the scan to the inventory of [`crate::inspect`], for [`crate::identity_trap`]; `None` if a YAML file is
+    /// invalid.
     #[must_use]
     pub fn directory(&self) -> Option<Directory> {
         let holds_a_term =
@@ -160,7 +161,7 @@ pub fn scan(dir: &Path) -> Result<Scan, ScanError> {
     scan_with(dir, &mut Cache::default(), Depth::Whole)
 }
 
-/// Reads what dqlite would load. The data half of an older snapshot is assumed to be sound; as dqlite keeps two
+/// Reads what dqlite would load. The data file of an older snapshot is assumed to be sound; as dqlite keeps two
 /// snapshots, this halves the work. Fails as soon as `is_cancelled` returns true.
 pub fn scan_loaded(dir: &Path, is_cancelled: &IsCancelled<'_>) -> Result<Scan, ScanError> {
     let readers = Readers {
@@ -188,10 +189,9 @@ pub(crate) fn scan_log(dir: &Path, is_cancelled: &IsCancelled<'_>) -> Result<Sca
     scan_by(dir, &mut Cache::default(), Depth::Log, &readers)
 }
 
-/// Reads only what dqlite would silently lose if it were damaged: the last closed segment and everything behind it.
-/// With damage elsewhere dqlite does not start, and nothing is lost. The parts that grow with the database are assumed
-/// to be sound: the newest snapshot's data half, the segments that it covers, and the data of entries in earlier
-/// segments.
+/// Reads only what dqlite would silently lose if it were damaged: the last closed segment and everything after it. With
+/// damage elsewhere dqlite does not start, and nothing is lost. The parts that grow with the database are assumed to be
+/// sound: the newest snapshot's data file, the segments that it covers, and the data of entries in earlier segments.
 pub fn scan_tail(dir: &Path) -> Result<Scan, ScanError> {
     scan_with(dir, &mut Cache::default(), Depth::Tail)
 }

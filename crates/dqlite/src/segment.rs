@@ -49,7 +49,7 @@ impl Terms {
     }
 }
 
-/// What follows the last valid batch of a segment.
+/// The content after the last valid batch of a segment.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum SegmentEnd {
     /// Nothing: the file ends with the batch.
@@ -88,7 +88,7 @@ pub struct Segment {
     pub change: Option<Change>,
     /// Whether the first entry is a configuration, as it must be in a log without a snapshot.
     pub starts_with_change: bool,
-    /// What follows these batches.
+    /// The content after the valid batches.
     pub end: SegmentEnd,
 }
 
@@ -99,7 +99,7 @@ impl Segment {
         self.end == SegmentEnd::Whole && self.entries > 0
     }
 
-    /// Number of entries of which the segment has a trace.
+    /// Number of entries detectable in the segment, including damaged entries.
     pub(crate) fn traced(&self) -> u64 {
         let unread = match &self.end {
             SegmentEnd::Whole | SegmentEnd::Zeros | SegmentEnd::Empty | SegmentEnd::Short => 0,
@@ -211,7 +211,7 @@ fn read<R: Read + Seek>(mut window: Window<R>) -> io::Result<Segment> {
             }
         }
     }
-    // After the format alone, dqlite would try to read a batch.
+    // dqlite expects at least one batch after the format word.
     segment.end = if segment.batches > 0 {
         SegmentEnd::Whole
     } else {

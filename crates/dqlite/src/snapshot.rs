@@ -1,7 +1,7 @@
 //! Snapshots: the databases and the configuration at one index of the log.
 //!
 //! Layout and rules: `uv_snapshot.c`, `compress.c` and `fsm.c` of dqlite. The data is read once, in pieces, through the
-//! decompressor. It needs memory for a few blocks of the LZ4 frame, which have 4 MiB at most.
+//! decompressor. Reading needs memory for a few blocks of the LZ4 frame, which have 4 MiB at most.
 
 use std::fs::File;
 use std::io::{self, BufRead, BufReader, Read};
@@ -17,14 +17,14 @@ use crate::metadata::FORMAT;
 
 /// dqlite's size limit for the configuration in a meta file, in bytes.
 const LONGEST_CONFIGURATION: u64 = 1024 * 1024;
-/// Size of the meta half's header: format, checksum, index and size of the configuration.
+/// Size of the meta file's header: format, checksum, index and size of the configuration.
 const META_HEADER: usize = 32;
 /// The first bytes of an LZ4 frame.
 const MAGIC: [u8; 4] = [0x04, 0x22, 0x4d, 0x18];
 /// Size limit for a database's name, in bytes.
 const LONGEST_NAME: u64 = 64 * 1024;
 
-/// The content of a meta half.
+/// The content of a meta file.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Meta {
     /// Index of the entry with the configuration.
@@ -33,7 +33,7 @@ pub struct Meta {
     pub servers: Vec<Server>,
 }
 
-/// Why a meta half is invalid. With any of these faults dqlite refuses to start.
+/// Why a meta file is invalid. With any of these faults dqlite refuses to start.
 #[derive(Debug, Clone, PartialEq, Eq, Error)]
 pub enum MetaFault {
     /// The file has another format.
@@ -53,7 +53,7 @@ pub enum MetaFault {
     Configuration(#[from] ConfigurationFault),
 }
 
-/// Reads a meta half. The outer error is an I/O error.
+/// Reads a meta file. The outer error is an I/O error.
 pub fn read_meta<R: Read>(source: R) -> io::Result<Result<Meta, MetaFault>> {
     let mut content = Vec::new();
     source
@@ -62,10 +62,10 @@ pub fn read_meta<R: Read>(source: R) -> io::Result<Result<Meta, MetaFault>> {
     Ok(decode_meta(&content))
 }
 
-/// Decodes a meta half. Like dqlite, it ignores bytes after the configuration.
+/// Decodes a meta file. Like dqlite, it ignores bytes after the configuration.
 ///
 /// # Errors
-/// dqlite would refuse the meta half.
+/// dqlite would refuse the meta file.
 pub fn decode_meta(content: &[u8]) -> Result<Meta, MetaFault> {
     let mut bytes = Bytes(content);
     let mut word = || bytes.u64().ok_or(MetaFault::Short);
@@ -104,7 +104,7 @@ pub struct Database {
     pub wal: u64,
 }
 
-/// The content of a data half.
+/// The content of a data file.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Data {
     /// Whether the data is compressed; without LZ4, libdqlite writes it uncompressed.
@@ -115,7 +115,7 @@ pub struct Data {
     pub databases: Vec<Database>,
 }
 
-/// Why a data half is invalid.
+/// Why a data file is invalid.
 #[derive(Debug, Clone, PartialEq, Eq, Error)]
 pub enum DataFault {
     /// The file is empty. dqlite then ignores the whole snapshot.
@@ -144,7 +144,7 @@ pub enum DataFault {
     Pages(String),
 }
 
-/// Reads a data half. The outer error is an I/O error.
+/// Reads a data file. The outer error is an I/O error.
 pub fn read_data<R: BufRead>(mut source: R) -> io::Result<Result<Data, DataFault>> {
     let start = source.fill_buf()?;
     if start.is_empty() {
@@ -191,7 +191,7 @@ pub fn read_data<R: BufRead>(mut source: R) -> io::Result<Result<Data, DataFault
     }
 }
 
-/// The decompressed content of a valid data half.
+/// The decompressed content of a valid data file.
 pub(crate) fn content(source: File) -> io::Result<Box<dyn Read>> {
     let mut source = BufReader::new(source);
     let start = source.fill_buf()?;

@@ -29,13 +29,13 @@ pub struct StaleSegment {
 pub struct StaleSegments {
     /// The open segments at the last call, by number.
     open: BTreeMap<u64, Version>,
-    /// The stale ones among them.
+    /// The open segments known to be stale.
     left: BTreeMap<u64, Version>,
 }
 
 impl StaleSegments {
     /// Finds the stale segments that are no longer needed. Nothing is returned until the newest snapshot and the closed
-    /// segments behind it contain everything that was written later. The returned segments must be gone before dqlite
+    /// segments after it contain everything that was written later. The returned segments must be gone before dqlite
     /// starts again.
     ///
     /// The search compares two calls: a segment is stale if it has not changed while one with a higher number was
@@ -45,7 +45,7 @@ impl StaleSegments {
         let open = open_segments(&listing);
         let before = std::mem::take(&mut self.open);
         let is_same = |number: &u64, version: &Version| open.get(number) == Some(version);
-        // Closed segments have disappeared from the list of open ones.
+        // A segment that is no longer listed as open has been closed.
         let closed = before.keys().rfind(|number| !open.contains_key(number));
         self.left.retain(|number, version| is_same(number, version));
         self.left.extend(

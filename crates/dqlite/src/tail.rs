@@ -1,8 +1,8 @@
 //! The end of a log: its last entry, and the voters of its last configuration.
 //!
-//! Only the part behind the newest snapshot and that snapshot's meta half are read, so the size of the database does
-//! not matter. The data of entries is read only in the last closed segment and in the open ones. Files that do not
-//! change are cached by name, inode, size and modification time.
+//! Only the part after the newest snapshot and that snapshot's meta file are read, so the size of the database does not
+//! matter. The data of entries is read only in the last closed segment and in the open ones. Files that do not change
+//! are cached by name, inode, size and modification time.
 
 use std::path::Path;
 
@@ -42,11 +42,11 @@ pub enum LogTail {
     Nothing,
     /// The log is valid.
     Tail(Tail),
-    /// dqlite would lose some of the log or not start; the reason as text.
+    /// dqlite would lose some of the log or not start. Contains the reason as text.
     Damaged(String),
 }
 
-/// Reads the end of the log in a state directory. Its node may be running.
+/// Reads the end of the log in a state directory. The dqlite node may be running.
 ///
 /// # Errors
 /// The directory cannot be read, or changes too fast.

@@ -1,8 +1,8 @@
 //! `info.yaml` (one member) and `cluster.yaml` (a list of members).
 //!
-//! The files are parsed from saphyr-parser's events. Its ready-made tree stores integers as `i64`, but ids use all 64
-//! bits, and events also know their line. The writer is written by hand, because its output must be byte for byte that
-//! of go-dqlite (yaml.v2).
+//! The files are parsed from saphyr-parser's events. The library's ready-made tree stores integers as `i64`, but ids
+//! use all 64 bits, and events also know their line. The writer is written by hand, because its output must be byte for
+//! byte that of go-dqlite (yaml.v2).
 //!
 //! The parser is strict where a mistake would be dangerous: a missing, repeated or misspelt value is an error, never a
 //! zero. Like go-dqlite, it ignores unknown keys, because a later snap may write some, and they must not stop a

@@ -10,7 +10,7 @@ pub enum Applied {
     Changed,
     /// The state is the same as before.
     Unchanged,
-    /// An event was lost, or did not fit: the state must be read again ([`State::stale`] is set).
+    /// An event was lost, or contradicted the state: the state must be read again ([`State::stale`] is set).
     MustReread,
 }
 
@@ -18,7 +18,8 @@ pub enum Applied {
 ///
 /// # Errors
 ///
-/// If a line is no event, or if the final `exists -` is missing: half a state would be read as "the rest is down".
+/// A line is not an event, or the final `exists -` is missing: resources missing from truncated output would appear
+/// to be down.
 pub fn parse_events2(text: &str) -> Result<State, ParseError> {
     let mut state = State::default();
     let mut count = 0;
@@ -50,9 +51,9 @@ impl State {
         let applied = match event {
             Event::Exists(target, new) | Event::Create(target, new) => self.upsert(target, new),
             Event::Change(target, new) => {
-                // drbdsetup prints all fields of an object that is new to it, also in a change. 8.4 does so for the
-                // peer device of a connection that has just been destroyed. An incomplete change of an object that is
-                // unknown here means that an event was lost.
+                // drbdsetup prints all fields of an object that it sees for the first time, even in a `change` event.
+                // 8.4 does so for the peer device of a connection that has just been destroyed. An incomplete change of
+                // an object that is unknown here means that an event was lost.
                 if self.knows(target) || is_whole(target, new) {
                     self.upsert(target, new)
                 } else {
@@ -107,7 +108,7 @@ impl State {
             .find(|peer| is_peer(peer, key))
     }
 
-    /// Creates the object if it is new, and takes over the fields that were printed.
+    /// Creates the object if it is new, and stores the fields that were printed.
     fn upsert(&mut self, target: &Target, new: &Snapshot) -> Applied {
         let (Target::Resource(key)
         | Target::Device(key)
@@ -278,7 +279,7 @@ fn entry<T>(
     (&mut list[index], found.is_none())
 }
 
-/// Takes over a value that was printed; returns whether it is another one.
+/// Stores a value if the event has one; returns whether the field changed.
 fn set<T: Clone + PartialEq>(field: &mut T, new: Option<&T>) -> bool {
     match new {
         Some(new) if *new != *field => {
@@ -289,7 +290,7 @@ fn set<T: Clone + PartialEq>(field: &mut T, new: Option<&T>) -> bool {
     }
 }
 
-/// The same for a field that is `None` until it is printed.
+/// Like `set`, for a field that is `None` until an event reports it.
 fn fill<T: Clone + PartialEq>(field: &mut Option<T>, new: Option<&T>) -> bool {
     match new {
         Some(new) if field.as_ref() != Some(new) => {

@@ -1,4 +1,4 @@
-//! Tracks by a live `drbdsetup events2` whether the two copies are the same.
+//! Follows a live `drbdsetup events2` stream to track whether the two copies are identical.
 //!
 //! DRBD calls two copies equal once both are UpToDate. Only the events before that show that they may differ: DRBD
 //! 9.2.18 forgets a resync whose end the target has seen and the source has not. The link comes back, both copies are
@@ -19,8 +19,8 @@ pub enum CopySide {
 /// A change that matters to whether the two copies are the same.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub enum CopyEvent {
-    /// A resync was interrupted, and DRBD calls the copies the same without another resync. This copy may lack the
-    /// writes since.
+    /// A resync was interrupted, and DRBD reports the copies as equal without another resync. This copy may lack the
+    /// writes made since then.
     Skipped(CopySide),
     /// The interrupted resync continues after all, over the same connection.
     GoesOn,
@@ -41,7 +41,7 @@ enum Phase {
     Behind(CopySide),
     /// An online verification runs.
     Verifying,
-    /// DRBD calls both copies the same.
+    /// DRBD reports both copies as equal.
     Same,
     /// The nodes are connected in another state: a disk is missing, or outdated.
     Other,
@@ -62,7 +62,7 @@ struct TrackedVolume {
     phase: Phase,
     /// The copy of a resync whose end has not been seen.
     unfinished: Option<CopySide>,
-    /// Whether that resync was skipped over the current connection.
+    /// Whether DRBD skipped the unfinished resync on the current connection.
     skipped: bool,
 }
 
@@ -78,7 +78,7 @@ impl CopyTracker {
         }
     }
 
-    /// Takes the next event. After lost events, nothing is reported that they may have contained.
+    /// Processes the next event. After events were lost, reports no change that depends on them.
     pub fn observe(&mut self, event: &Event) -> Vec<CopyEvent> {
         let applied = self.state.apply(event);
         if applied == Applied::MustReread {
@@ -88,7 +88,7 @@ impl CopyTracker {
         if *event == Event::InitialStateDone {
             self.is_complete = true;
         }
-        // Half an initial state could look like any change.
+        // An incomplete initial state could be mistaken for a state change.
         if !self.is_complete {
             return Vec::new();
         }
@@ -114,7 +114,7 @@ impl CopyTracker {
         news
     }
 
-    /// A resync does not count as interrupted if its end may have been lost.
+    /// Forgets unfinished resyncs, because the event that ended them may have been lost.
     fn forget(&mut self) {
         for (_, tracked) in &mut self.phases {
             tracked.unfinished = None;

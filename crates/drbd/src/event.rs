@@ -170,7 +170,7 @@ impl Event {
     ///
     /// # Errors
     ///
-    /// If the line is no event at all. An unknown action, object or field is no error: see [`Event::Unrecognised`].
+    /// The line is not an event. Unknown actions, objects and fields are accepted: see [`Event::Unrecognised`].
     pub fn parse(line: &str) -> Result<Self, ParseError> {
         parse(line.trim()).map_err(|problem| ParseError {
             command: "events2",
@@ -285,7 +285,7 @@ impl<'a> Fields<'a> {
         for word in words {
             match (word.split_once(':'), fields.last_mut()) {
                 (Some((key, value)), _) => fields.push((key, value.to_owned())),
-                // The rest of a value with a blank in it, which is a path.
+                // A word without a key continues the previous value, a path that contains a space.
                 (None, Some((_, value))) => {
                     value.push(' ');
                     value.push_str(word);
@@ -371,14 +371,14 @@ impl<'a> Fields<'a> {
     }
 }
 
-/// A percentage that can be true. DRBD 9 subtracts without a sign: if more is out of sync than at the beginning of the
-/// resync, it prints some 10^19.
+/// Filters out impossible percentages. DRBD 9 uses unsigned subtraction: if more is out of sync than at the beginning
+/// of the resync, it prints some 10^19.
 pub(crate) fn percent(value: f32) -> Option<f32> {
     (0.0..=100.0).contains(&value).then_some(value)
 }
 
-/// Whether this is an amount in KiB. A module that does not report the amount has all bits set, in sectors, which
-/// drbdsetup halves.
+/// Whether the value is a real amount in KiB. For an unknown amount the module reports a sector count with all bits
+/// set, which drbdsetup halves.
 pub(crate) fn is_reported(kib: &u64) -> bool {
     *kib < u64::MAX / 2
 }
@@ -391,7 +391,7 @@ fn suspension(value: &str) -> Suspension {
         fencing: has("fencing"),
         quorum: has("quorum"),
     };
-    // This is a reason of a later version, and I/O is suspended all the same.
+    // An unknown reason, from a later DRBD version, still means that I/O is suspended.
     if !by.any() && value != "no" {
         by.user = true;
     }

@@ -26,7 +26,7 @@ string_enum! {
         PriLost = "pri-lost",
         /// Like `PriLost`, after a split brain.
         PriLostAfterSb = "pri-lost-after-sb",
-        /// This primary has no good data in reach.
+        /// This primary has no access to up-to-date data.
         PriOnInconDegr = "pri-on-incon-degr",
         /// An online verification found differences.
         OutOfSync = "out-of-sync",
@@ -62,18 +62,18 @@ string_enum! {
         /// The call is recorded; nothing else follows.
         #[default]
         Recorded = "recorded",
-        /// The deadline was reached: the handler's fallback was answered.
+        /// The handler reached its deadline and returned its fallback exit code.
         Deadline = "deadline",
-        /// The program failed: the handler's fallback was answered.
+        /// The handler had an internal error and returned its fallback exit code.
         Bug = "bug",
 
-        // After a loss.
+        // Decisions after DRBD reports a loss.
         /// The agent has to ask Pacemaker to move the primary away from this node.
         Demote = "demote",
         /// This node is being reset.
         Reboot = "reboot",
 
-        // Before a resync.
+        // Decisions before a resync.
         /// The resync may begin.
         Proceed = "proceed",
         /// The resync may begin; a copy of the data that it overwrites was made.
@@ -87,7 +87,7 @@ string_enum! {
         /// The resync may not begin.
         Refuse = "refuse",
 
-        // Decisions of fence-peer that claim something about the peer.
+        // Decisions by which fence-peer tells DRBD that the peer cannot write.
         /// The peer was powered off.
         Fenced = "fenced",
         /// A constraint keeps the peer from being promoted.
@@ -99,10 +99,10 @@ string_enum! {
         /// DRBD knows the peer's disk as Inconsistent.
         Inconsistent = "inconsistent",
 
-        // Decisions of fence-peer that claim nothing.
+        // Decisions by which fence-peer gives DRBD no guarantee about the peer.
         /// The link is back.
         NotNeeded = "not-needed",
-        /// The fencing policy allows no claim.
+        /// The fencing policy allows no guarantee about the peer.
         Policy = "policy",
         /// Neither DRBD nor the configuration names the resource or the peer.
         Unnamed = "unnamed",

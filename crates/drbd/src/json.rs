@@ -9,7 +9,7 @@ use crate::{
     Suspension, Volume,
 };
 
-/// The text is no output of `drbdsetup status --json`.
+/// The text is not valid output of `drbdsetup status --json`.
 #[derive(Debug, Error)]
 #[error("cannot read the output of drbdsetup status --json")]
 pub struct JsonError(#[from] serde_json::Error);
@@ -18,7 +18,7 @@ pub struct JsonError(#[from] serde_json::Error);
 ///
 /// # Errors
 ///
-/// If the text is anything else. Unknown keys are ignored, and only those keys are required that carry the state.
+/// The text is not valid status JSON. Unknown keys are ignored, and only those keys are required that carry the state.
 pub fn parse_status_json(text: &[u8]) -> Result<State, JsonError> {
     let resources: Vec<JsonResource> = serde_json::from_slice(text)?;
     Ok(State {

@@ -1,9 +1,9 @@
 //! DRBD's state as typed values: one model for the 8.4 of mainline kernels and for LINBIT's DRBD 9.
 //!
 //! [`parse_events2`], [`Event`], [`parse_status`], [`parse_status_json`] and [`parse_proc_drbd`] turn text into values.
-//! [`query`] is the only interface to the running system. It only reads, by calls that are safe everywhere, inside a
-//! handler too. No code in this crate changes DRBD's state, and [`ReadOnly`] is a runner that refuses all calls of
-//! DRBD's programs that could.
+//! [`query`] is the only interface to the running system. That module only reads, using calls that are safe everywhere,
+//! inside a handler too. No code in this crate changes DRBD's state, and [`ReadOnly`] is a runner that refuses all
+//! calls of DRBD's programs that could.
 //!
 //! No input makes the parsers panic. A state name that this crate does not know is kept as `Unrecognised`, and never
 //! mistaken for a known one.

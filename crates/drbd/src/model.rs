@@ -13,7 +13,7 @@ pub struct State {
     pub version: Option<Version>,
     /// The resources that are up, in the order in which DRBD named them.
     pub resources: Vec<Resource>,
-    /// Set when an event was lost or did not fit: the state must be read again.
+    /// Set when an event was lost or contradicted the state: the state must be read again.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub stale: bool,
 }
@@ -235,7 +235,7 @@ impl Resource {
         self.peer_volumes().any(|v| v.replication.is_verify())
     }
 
-    /// The same as [`Self::resync_done`], for online verifications.
+    /// Like [`Self::resync_done`], for online verifications.
     #[must_use]
     pub fn verify_done(&self) -> Option<f32> {
         self.least_done(ReplicationState::is_verify)

@@ -27,11 +27,11 @@ pub struct ProcMinor {
     pub replication: ReplicationState,
     /// `ro:` before the slash.
     pub role: Role,
-    /// `ro:` after it.
+    /// `ro:` after the slash.
     pub peer_role: Role,
     /// `ds:` before the slash.
     pub disk: DiskState,
-    /// `ds:` after it.
+    /// `ds:` after the slash.
     pub peer_disk: DiskState,
     /// The column of flags, such as `r-----`: I/O suspension, resync suspensions.
     pub flags: String,

@@ -1,8 +1,8 @@
 //! The interface to the running DRBD.
 //!
-//! It calls `drbdsetup events2 --now` and reads `/proc/drbd`. Both are safe everywhere: they take neither DRBD's global
-//! netlink lock nor a device lock, so they respond inside a handler too, while the kernel holds the resource. `role`,
-//! `cstate`, `dstate` and everything that changes state take these locks, and are not used here.
+//! This module calls `drbdsetup events2 --now` and reads `/proc/drbd`. Both are safe everywhere: they take neither
+//! DRBD's global netlink lock nor a device lock, so they respond inside a handler too, while the kernel holds the
+//! resource. `role`, `cstate`, `dstate` and everything that changes state take these locks, and are not used here.
 
 use std::path::Path;
 use std::time::Duration;
@@ -33,7 +33,7 @@ pub enum Error {
     Refused {
         /// The command line.
         call: String,
-        /// How it ended.
+        /// The exit status of drbdsetup.
         exit: two_node_ha_command::Exit,
         /// The error message.
         complaint: String,
@@ -43,7 +43,7 @@ pub enum Error {
     Parse(#[from] ParseError),
 }
 
-/// DRBD's current state. A module that is not loaded and a resource that is not up are no errors: the state does not
+/// DRBD's current state. A module that is not loaded and a resource that is not up are not errors: the state does not
 /// contain them.
 ///
 /// # Errors
@@ -53,7 +53,7 @@ pub fn now(runner: &dyn Runner) -> Result<State, Error> {
     now_within(runner, DEADLINE)
 }
 
-/// The same as [`now`], with another time limit.
+/// Like [`now`], with a custom time limit.
 pub fn now_within(runner: &dyn Runner, deadline: Duration) -> Result<State, Error> {
     // drbdsetup would load a missing module in order to query it. Reading the state must not load the module, and
     // modprobe has no deadline.
@@ -109,7 +109,7 @@ pub struct CachedQuery {
 }
 
 impl CachedQuery {
-    /// The same as [`now`].
+    /// Returns DRBD's current state like [`now`], from the cache if possible.
     pub fn now(&mut self, runner: &dyn Runner) -> Result<State, Error> {
         let before = stable_proc(runner);
         if let (Some(before), Some((then, state))) = (&before, &self.last) {

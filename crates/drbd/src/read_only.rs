@@ -40,7 +40,7 @@ impl Runner for ReadOnly {
     }
 }
 
-/// Whether the program is none of DRBD's, or the call only reads and takes no lock.
+/// Whether the program is not a DRBD tool, or the call only reads and takes no lock.
 fn is_safe(call: &Call) -> bool {
     let name = Path::new(&call.program).file_name();
     let name = name.map(OsStr::to_string_lossy).unwrap_or_default();

@@ -11,7 +11,7 @@ use std::path::Path;
 
 use crate::Handler;
 
-/// The limit of a variable's value in bytes, far above any of DRBD's.
+/// Maximum size of a variable's value in bytes, far above any of DRBD's.
 const VALUE_LIMIT: usize = 4096;
 
 /// A typed request.

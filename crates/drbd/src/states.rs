@@ -12,7 +12,7 @@ string_enum! {
         Primary = "Primary",
         /// This node only receives the peer's writes.
         Secondary = "Secondary",
-        /// Not known, as of a peer that is not connected.
+        /// The role is unknown, for example because the peer is disconnected.
         #[default]
         Unknown = "Unknown",
     }
@@ -69,8 +69,8 @@ string_enum! {
         TearDown = "TearDown",
         /// Waiting for the peer (8.4: `WFConnection`).
         Connecting = "Connecting" | "WFConnection",
-        /// 8.4: connected, exchanging the first packets of the handshake. Its `events2` prints this as connected with
-        /// replication off.
+        /// 8.4: connected, exchanging the first packets of the handshake. In 8.4, `events2` prints this as connected
+        /// with replication off.
         WfReportParams = "WFReportParams",
         /// Connected.
         Connected = "Connected",
@@ -116,7 +116,7 @@ string_enum! {
 }
 
 impl ReplicationState {
-    /// Whether a resync runs, begins or is paused; a verification is none.
+    /// Whether a resync runs, begins or is paused; an online verification does not count.
     #[must_use]
     pub fn is_resync(&self) -> bool {
         self.is_resync_source() || self.is_resync_target()
@@ -156,7 +156,7 @@ impl ReplicationState {
 pub struct Suspension {
     /// `drbdadm suspend-io`.
     pub user: bool,
-    /// No usable data in reach (`on-no-data-accessible suspend-io`).
+    /// No usable data is accessible (`on-no-data-accessible suspend-io`).
     pub no_data: bool,
     /// The peer is being fenced, or fencing it failed.
     pub fencing: bool,

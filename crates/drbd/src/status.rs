@@ -1,7 +1,7 @@
 //! `drbdsetup status --verbose [--statistics]` of either generation, the form in which people and the lab keep a node's
 //! state. 8.4 has no `--json`.
 //!
-//! Its fields are those of `events2`; the indentation shows which object they belong to:
+//! The fields are those of `events2`; the indentation shows which object they belong to:
 //!
 //! ```text
 //! r0 role:Primary suspended:no                     a resource
@@ -24,8 +24,8 @@ use crate::{Applied, State};
 ///
 /// # Errors
 ///
-/// If the text is anything else. Without `--verbose`, drbdsetup omits what it considers normal, which cannot be told
-/// from what is unknown. Also if the empty line at the end of a resource is missing.
+/// The text is not verbose status output. Without `--verbose`, drbdsetup omits what it considers normal, which cannot
+/// be told from what is unknown. A missing empty line at the end of a resource is also an error.
 pub fn parse_status(text: &str) -> Result<State, ParseError> {
     let mut reader = Reader::default();
     let mut last = (1, "");
@@ -57,7 +57,7 @@ struct Reader<'a> {
     resource: Key,
     /// The current connection of that resource.
     connection: Option<Key>,
-    /// The current object, and its fields so far. Its lines may be wrapped.
+    /// The current object, and its fields so far. An object may span several lines.
     object: Option<(Kind, Vec<&'a str>)>,
 }
 

@@ -33,7 +33,7 @@ pub struct Event {
     /// The volume numbers concerned.
     #[serde(default)]
     pub volumes: Vec<u32>,
-    /// The decision of the handler. One that this version does not know needs no action, and is reported.
+    /// The decision of the handler. The agent reports an unknown decision and takes no action.
     #[serde(default)]
     pub decision: Decision,
     /// The exit code that the kernel got.

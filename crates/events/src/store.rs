@@ -12,17 +12,17 @@ use two_node_ha_versioned::Versioned;
 
 use crate::event::Event;
 
-/// The limit of an event in bytes. The environment of a handler has a few hundred.
+/// Maximum size of an event in bytes. The environment of a handler has a few hundred.
 pub const SIZE_LIMIT: usize = 64 * 1024;
 
 /// The directory for unreadable events, beside the others.
 pub const UNREADABLE: &str = "unreadable";
 
-/// The limit of waiting events of one handler; the oldest are removed first. While no agent runs here, each attempt of
-/// a peer to connect leaves some, and the agent needs only what the newest say.
+/// Maximum number of waiting events of one handler; the oldest are removed first. While no agent runs here, each
+/// attempt of a peer to connect leaves some, and the agent needs only what the newest say.
 const EACH_LIMIT: usize = 256;
 
-/// The limit of unreadable files; the oldest are removed first.
+/// Maximum number of unreadable files; the oldest are removed first.
 const UNREADABLE_LIMIT: usize = 64;
 
 /// A file that is older than this and still unfinished was left by a killed writer: every handler's deadline is far
@@ -41,7 +41,7 @@ pub enum Error {
         doing: &'static str,
         /// The file or directory.
         path: PathBuf,
-        /// The system's error. It is in the message, and so it is no source of this error.
+        /// The I/O error. The message already includes it, so it is not exposed as `source`.
         error: io::Error,
     },
     /// The event is larger than [`SIZE_LIMIT`], even without its environment.
@@ -62,16 +62,16 @@ fn io_error(doing: &'static str, path: &Path) -> impl FnOnce(io::Error) -> Error
     }
 }
 
-/// Writes an event for the agent. It is on the disk when this returns. The directory is created if it is missing.
+/// Writes an event for the agent. The event is durable when this returns. The directory is created if it is missing.
 ///
 /// # Errors
 ///
-/// If the system fails, or if the event is larger than [`SIZE_LIMIT`] even without its environment (an environment that
-/// is too large is left out).
+/// If a system call fails, or if the event is larger than [`SIZE_LIMIT`] even without its environment (an environment
+/// that is too large is left out).
 pub fn write(dir: &Path, event: &Event) -> Result<PathBuf, Error> {
     create(dir)?;
     let content = serialise(event)?;
-    // A failure is ignored: one event too many is better than none.
+    // Ignore a failure: exceeding the limit is better than losing this event.
     let _ = make_room(dir, &handler(event));
     // An existing file is not replaced. A clock that was set back could repeat a time, and the process id of an old
     // hook is free again.
@@ -178,7 +178,7 @@ impl Pending {
         &self.path
     }
 
-    /// Removes the event after its action is done. It is no error if the file is gone already.
+    /// Removes the event after its action is done. Succeeds if the file is already gone.
     pub fn ack(self) -> Result<(), Error> {
         match fs::remove_file(&self.path) {
             Err(e) if e.kind() != io::ErrorKind::NotFound => {

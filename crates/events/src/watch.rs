@@ -8,8 +8,8 @@ use inotify::{Inotify, WatchMask};
 
 use crate::store::{Error, SUFFIX};
 
-/// Watches the directory of the event files. Its file descriptor ([`AsFd`]) becomes readable when an event has arrived;
-/// the owner polls it with its others.
+/// Watches the directory of the event files. The watcher's file descriptor ([`AsFd`]) becomes readable when an event
+/// has arrived; the owner polls it with its other descriptors.
 #[derive(Debug)]
 pub struct Watcher {
     inotify: Inotify,
@@ -22,7 +22,7 @@ impl Watcher {
     ///
     /// # Errors
     ///
-    /// If the system fails.
+    /// If a system call fails.
     pub fn new(dir: &Path) -> Result<Self, Error> {
         crate::store::create(dir)?;
         let watch = || -> io::Result<Inotify> {
@@ -59,7 +59,7 @@ impl Watcher {
     ///
     /// # Errors
     ///
-    /// If the system fails, or if the directory was removed or moved. Then there are no further notifications, and a
+    /// If a system call fails, or if the directory was removed or moved. Then there are no further notifications, and a
     /// new watcher is needed.
     pub fn drain(&mut self) -> Result<bool, Error> {
         let mut buffer = [0; 4096];
@@ -79,7 +79,7 @@ impl Watcher {
                         if event.mask.intersects(gone) {
                             return Err(failed(io::ErrorKind::NotFound.into()));
                         }
-                        // Every event begins as a temporary file, which does not count.
+                        // Ignore the temporary file to which each event is first written.
                         woken |= event
                             .name
                             .is_some_and(|name| name.to_string_lossy().ends_with(SUFFIX));

@@ -32,7 +32,7 @@ pub const VERSION: u32 = 1;
 /// The number of files that are kept.
 pub const KEEP: usize = 32;
 
-/// The limit of a file that is read, in bytes. Most of it is both sides' logs, with a number for each entry.
+/// Maximum size of a file that is read, in bytes. Most of it is both sides' logs, with a number for each entry.
 pub const SIZE_LIMIT: u64 = 4 * 1024 * 1024;
 
 const SUFFIX: &str = ".json";
@@ -88,8 +88,8 @@ impl Versioned for Evidence {
     const VERSION: u32 = VERSION;
 }
 
-/// A value in a format of the agent's. A value in an unknown format is evidence all the same, and stays as it is when
-/// the file is changed.
+/// A value in one of the agent's formats. A value in an unknown format is still evidence, and is preserved when the
+/// file is updated.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 #[serde(untagged)]
 pub enum AgentValue<T> {
@@ -119,7 +119,7 @@ impl<T> AgentValue<T> {
 }
 
 impl AgentValue<Journal> {
-    /// The journal from the disk, and what is wrong with it.
+    /// Parses the agent's `journal.json`; returns the value and any parse error.
     #[must_use]
     pub fn journal(text: &[u8]) -> (Option<Self>, Option<Unreadable>) {
         match Journal::from_json(text) {
@@ -165,15 +165,15 @@ pub enum Error {
         doing: &'static str,
         /// The file or directory.
         path: PathBuf,
-        /// The system's error. It is in the message, and so it is no source of this error.
+        /// The I/O error. The message already includes it, so it is not exposed as `source`.
         error: io::Error,
     },
-    /// The file is no evidence, or is from a newer version.
+    /// The file is not an evidence file, or is from a newer version.
     #[error("{} cannot be read as evidence: {why}", path.display())]
     Unreadable {
         /// The file.
         path: PathBuf,
-        /// Why.
+        /// The reason why the file is unreadable.
         why: String,
     },
 }
@@ -191,7 +191,7 @@ fn io_error(doing: &'static str, path: &Path) -> impl FnOnce(io::Error) -> Error
 ///
 /// # Errors
 ///
-/// If the system fails.
+/// If a system call fails.
 pub fn write(dir: &Path, evidence: &Evidence) -> Result<PathBuf, Error> {
     disk::private_directory(dir).map_err(io_error("create the directory", dir))?;
     let plain = |c: &char| c.is_ascii_alphanumeric() || *c == '-';
@@ -212,7 +212,7 @@ pub fn write(dir: &Path, evidence: &Evidence) -> Result<PathBuf, Error> {
 ///
 /// # Errors
 ///
-/// If the system fails; the old file is then still whole.
+/// If a system call fails; the old file is then still whole.
 pub fn replace(path: &Path, evidence: &Evidence) -> Result<(), Error> {
     let mut content =
         serde_json::to_vec(evidence).map_err(|e| io_error("write", path)(e.into()))?;
@@ -221,7 +221,8 @@ pub fn replace(path: &Path, evidence: &Evidence) -> Result<(), Error> {
 }
 
 /// Changes the current content of a file. The agent adds both nodes' reports, which takes it a minute, and the
-/// resolution, which may end within that minute. Both are threads of one process, and a lock keeps them apart here.
+/// resolution, which may end within that minute. Both updates run in threads of one process, and a lock serialises
+/// them.
 ///
 /// # Errors
 ///
@@ -262,7 +263,7 @@ pub fn list(dir: &Path) -> Result<Vec<PathBuf>, Error> {
 ///
 /// # Errors
 ///
-/// If the system fails, or if the file is no evidence that this version knows.
+/// If a system call fails, or if the file is not in an evidence format that this version supports.
 pub fn read(path: &Path) -> Result<Evidence, Error> {
     let mut content = Vec::new();
     File::open(path)

@@ -35,7 +35,7 @@ pub enum ResyncCode {
 /// The exit code of any handler.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Code {
-    /// fence-peer's.
+    /// The exit code of fence-peer.
     Fence(FenceCode),
     /// The code of before-resync-target and before-resync-source.
     Resync(ResyncCode),
@@ -123,7 +123,7 @@ impl Answer {
         }
     }
 
-    /// The same answer with another priority.
+    /// Sets the answer's log priority.
     pub fn with_level(self, level: Level) -> Self {
         Self { level, ..self }
     }

@@ -52,7 +52,7 @@ pub const FENCING_START_LIMIT: Duration = Duration::from_secs(5);
 /// The next thing to do.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Next {
-    /// Observe again soon; with the reason.
+    /// Wait briefly, then observe again. Contains the reason.
     Wait(String),
     /// Place the constraint.
     Place,
@@ -88,7 +88,7 @@ pub fn decide(s: &Situation<'_>) -> Next {
     };
     let next = decide_by_disks(s, disks).unwrap_or_else(|| decide_by_cluster(s, disks));
     match &next {
-        // Nothing is claimed, so nothing relies on the constraint that this call has placed.
+        // The answer guarantees nothing about the peer, so the constraint that this call placed is not needed.
         Next::Answer(answer)
             if answer.code == Code::Fence(FenceCode::Broken)
                 && s.done.removal == Removal::NotTried
@@ -107,7 +107,7 @@ fn deletes_own_constraint(s: &Situation<'_>) -> bool {
     s.subject.mode == FencingMode::Stonith && !s.done.tried.is_empty()
 }
 
-/// Decides if DRBD's own state is sufficient.
+/// Decides from DRBD's disk states alone, if possible.
 fn decide_by_disks(s: &Situation<'_>, disks: &Disks) -> Option<Next> {
     let subject = s.subject;
     if disks.peer_up_to_date() {
@@ -216,8 +216,8 @@ fn decide_by_cluster(s: &Situation<'_>, disks: &Disks) -> Next {
     }
 }
 
-/// Only the replication link is gone, unless the cluster has not noticed more yet. Data that is only Consistent is
-/// sufficient: if the peer had better data, Pacemaker would have promoted the peer.
+/// Decides for an online peer: only the replication link is down, or the cluster has not yet detected a larger failure.
+/// Data that is only Consistent is sufficient: if the peer had better data, Pacemaker would have promoted the peer.
 fn online(s: &Situation<'_>, view: &View, mine: bool) -> Next {
     if !mine {
         return place(s);
@@ -280,7 +280,8 @@ fn down(s: &Situation<'_>, view: &View, disks: &Disks, mine: bool, has_newest_da
     }
 }
 
-/// The peer was down and has not joined since. `fenced` says how it was fenced; without it, the peer had left cleanly.
+/// The peer was down and has not joined since. `fenced` says how it was fenced; if it is `None`, the peer had left
+/// cleanly.
 fn returning(
     s: &Situation<'_>,
     view: &View,
@@ -378,7 +379,7 @@ fn place(s: &Situation<'_>) -> Next {
     }
 }
 
-/// Renews the constraint; at the last attempt only if no change has failed before.
+/// Renews the constraint. The last attempt renews it only if no earlier CIB change has failed.
 fn renew(s: &Situation<'_>) -> Next {
     match &s.done.last_error {
         Some(trouble) if s.last => {
@@ -462,7 +463,7 @@ fn has_needless_constraint(s: &Situation<'_>) -> bool {
     matches!(view.constraint, ConstraintState::Mine(_)) && (current || s.done.placed)
 }
 
-/// The priority of an answer that claims nothing.
+/// The log priority of an inconclusive answer.
 fn level(s: &Situation<'_>, disks: &Disks) -> Level {
     if s.subject.mode == FencingMode::Stonith && disks.primary {
         Level::Critical

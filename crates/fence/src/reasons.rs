@@ -1,5 +1,5 @@
-//! The reasons of fence-peer's answers. An administrator reads them in the journal at three in the morning, so each
-//! says what is known, what was answered, and what to type if something is wrong.
+//! The reasons of fence-peer's answers. Each message is written for an administrator during an outage, and states the
+//! known facts, the answer, and the remedy.
 
 use two_node_ha_config::FencingMode;
 use two_node_ha_pacemaker::{FencingConstraint, PeerNode};
@@ -8,7 +8,7 @@ use crate::disks::Disks;
 use crate::situation::{Removal, Situation};
 use crate::view::{Subject, View};
 
-/// The effect of an answer without a claim on writes, and the way out.
+/// Explains what an inconclusive answer means for writes, and how to recover.
 fn consequence(subject: &Subject) -> String {
     let Subject {
         resource,

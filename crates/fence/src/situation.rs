@@ -22,14 +22,14 @@ pub struct Situation<'a> {
     pub elapsed: Duration,
     /// Whether this is the last attempt: the remaining time is for deleting the constraint.
     pub last: bool,
-    /// Whether the remaining time is too short even for that.
+    /// Whether the remaining time is too short even for deleting the constraint.
     pub over: bool,
 }
 
 /// The result of reading the CIB.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Cluster {
-    /// The CIB, reduced.
+    /// The relevant facts from the CIB.
     Seen(View),
     /// The CIB could not be read.
     Silent {
@@ -60,8 +60,8 @@ pub struct Done {
     pub fenced: Option<FencerRecord>,
     /// Why the last change of the CIB failed.
     pub last_error: Option<String>,
-    /// Since when the peer has been observed as lost and not fenced, without a break, in time since the call began. A
-    /// running fencing starts this period again.
+    /// When the peer was first continuously seen as lost and unfenced, relative to the start of the call. A running
+    /// fencing starts this period again.
     pub lost_since: Option<Duration>,
     /// This call has asked the fencer to fence the peer.
     pub fencing_requested: bool,
@@ -84,6 +84,6 @@ pub enum Removal {
 pub enum FencerRecord {
     /// The fencer has powered the peer off: how and when.
     Confirmed(String),
-    /// The record shows no such fencing: why.
+    /// The record shows no such fencing. Contains the reason.
     Unconfirmed(String),
 }

@@ -22,7 +22,7 @@ pub struct Subject {
 pub struct View {
     /// The state of the peer.
     pub peer: PeerNode,
-    /// Why the peer runs nothing of DRBD, if it was down and has not joined since.
+    /// Why DRBD cannot be running on the peer, if it was down and has not joined since.
     pub returns: Option<Returning>,
     /// Whether the cluster has ever had a DC.
     pub dc: bool,
@@ -48,9 +48,9 @@ pub struct View {
 pub enum KnownNodes {
     /// Both names belong to nodes.
     Both,
-    /// This node's name does not.
+    /// Pacemaker has no node with this node's name.
     NotMe,
-    /// The peer's name does not.
+    /// Pacemaker has no node with the peer's name.
     NotPeer,
 }
 
@@ -89,7 +89,7 @@ impl View {
         let ours = cib
             .clone_of(resource)
             .map(|clone| FencingConstraint::new(resource, clone, me));
-        // A constraint that forbids this node counts before all others, since one is enough to forbid it.
+        // A constraint that bans this node takes precedence, because a single ban prevents promotion.
         let forbidding = cib.fencing(resource).find(|c| c.forbids(me));
         let binding = cib.fencing(resource).find(|c| c.forbids(peer));
         let constraint = match (forbidding, binding, cib.fencing(resource).next()) {

@@ -16,14 +16,14 @@ use crate::error::io as failed;
 use crate::status::{Device, device, status};
 use crate::{Error, Host, Link, link, map, private, sys};
 
-/// What to attach, and how.
+/// The file to attach, and the loop device's options.
 #[derive(Debug, Clone)]
 pub struct Request {
     /// The backing file.
     pub file: PathBuf,
     /// Stable name for the device below `/dev` (`lodrbd`, `ha/lodrbd`); `None` for no such name.
     pub link: Option<String>,
-    /// Bypass the page cache if the file system supports that. Otherwise data that DRBD takes for written stays in the
+    /// Bypass the page cache if the file system supports that. Otherwise data that DRBD considers written stays in the
     /// page cache until the next flush, and occupies memory twice.
     pub direct_io: bool,
 }
@@ -329,7 +329,7 @@ fn configure_in_steps(
     Ok(())
 }
 
-/// Opens a device that the kernel has just created. Its device node may appear a little later if `/dev` is not a
+/// Opens a device that the kernel has just created. The device node may appear a little later if `/dev` is not a
 /// devtmpfs.
 fn open_device(path: &Path) -> Result<File, Error> {
     let open = || OpenOptions::new().read(true).write(true).open(path);

@@ -26,14 +26,14 @@ const RESERVE: u64 = 64 << 20;
 /// long.
 const FLUSH: u64 = if cfg!(test) { 1 << 20 } else { 256 << 20 };
 
-/// What happened to the file's holes.
+/// The result of allocating the file's holes.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Allocation {
     /// The file had no holes.
     Whole,
     /// All holes were allocated; their size in bytes.
     Filled(u64),
-    /// The holes remain; the reason, as a sentence.
+    /// The holes remain. Contains the reason, as a sentence.
     Sparse(String),
 }
 
@@ -72,7 +72,7 @@ pub fn allocate(path: &Path, file: &File) -> io::Result<Allocation> {
 /// Writes zeros into space that is allocated but was never written (unwritten extents); returns the number of bytes. No
 /// other process may write to the file meanwhile.
 ///
-/// DRBD 8.4 takes a write to an unwritten extent for durable too early. Such an extent reads as zeros until the file
+/// DRBD 8.4 treats a write to an unwritten extent as durable too early. Such an extent reads as zeros until the file
 /// system has marked it as written, which happens some time after the write has completed; a power cut in between loses
 /// the write. DRBD 8.4 confirms the write to the peer before it flushes the disk (`receive_Barrier` in
 /// `drbd_receiver.c`), so the peer does not send it again. From then on the two copies differ, while DRBD reports them
@@ -120,7 +120,7 @@ fn unwritten(file: &File) -> io::Result<Vec<Range<u64>>> {
     Ok(found)
 }
 
-/// Position of the next hole or data; `None` behind the last one, or if the file system does not report them.
+/// Position of the next hole or data; `None` after the last one, or if the file system does not report them.
 fn next(file: &File, at: u64, what: Whence) -> io::Result<Option<u64>> {
     let at = i64::try_from(at).map_err(|_| io::ErrorKind::InvalidInput)?;
     match lseek(file, at, what) {

@@ -72,7 +72,7 @@ pub enum Error {
         /// How long this process has waited, in seconds.
         seconds: u64,
     },
-    /// The stable name is taken by something else than a link.
+    /// The stable name is taken by something other than a link.
     #[error(
         "{link:?} exists and is not a link to the loop device of the volume; remove it, or choose another \
          volume.loop_symlink"

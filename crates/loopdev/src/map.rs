@@ -60,7 +60,7 @@ pub(crate) fn read(host: &Host, backing_file: &Path) -> Option<String> {
     Some(text.strip_prefix(KEY)?.trim_end().to_owned())
 }
 
-/// Removes the stable name. Its directories stay: they are few, and `/run` is empty after a reboot.
+/// Removes the stable name. The parent directories stay: they are few, and `/run` is empty after a reboot.
 pub(crate) fn remove(host: &Host, backing_file: &Path) -> Result<(), Error> {
     let path = path(host, backing_file);
     match fs::remove_file(&path) {

@@ -1,5 +1,5 @@
-//! Permissions of the backing file. It holds the whole datastore with every secret of the cluster, so only root may
-//! read or replace it.
+//! Permissions of the backing file. The file holds the whole datastore with every secret of the cluster, so only root
+//! may read or replace it.
 
 use std::fs::{File, Permissions};
 use std::os::unix::fs::{MetadataExt as _, PermissionsExt as _, fchown};

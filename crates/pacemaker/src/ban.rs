@@ -3,8 +3,8 @@
 use crate::parse::Error;
 use crate::xml::constraints;
 
-/// The constraint as XML. It has no rule: it is what `crm_resource --ban --promoted` creates, under an id that
-/// `crm_resource --clear` does not match.
+/// The constraint as XML. The constraint has no rule and equals what `crm_resource --ban --promoted` creates, under an
+/// id that `crm_resource --clear` does not match.
 #[must_use]
 pub fn ban(id: &str, promotable: &str, node: &str) -> String {
     format!(
@@ -31,7 +31,7 @@ pub fn ban_against(id: &str, node: &str) -> String {
 ///
 /// # Errors
 ///
-/// If the text is not XML, or neither of the two.
+/// The text is not XML, or is neither a `<constraints>` section nor a CIB.
 pub fn parse_ban(xml: &str, id: &str) -> Result<Option<String>, Error> {
     constraints(xml, |section| {
         section

@@ -15,12 +15,12 @@ use crate::patch::Patch;
 pub struct Change {
     /// The differences, one by one; none if everything is as wanted.
     pub drifts: Vec<Drift>,
-    /// Deleted resources that hold the volume or the voter. They have to be stopped first: Pacemaker would start their
-    /// replacements beside them.
+    /// Deleted resources that hold the volume or the voter. These resources have to be stopped first: Pacemaker would
+    /// start their replacements beside them.
     pub stops: Vec<String>,
     /// The reasons why the change cannot be made.
     pub held: Vec<Blocker>,
-    /// The whole change, for `cibadmin --patch --xml-pipe`. It may contain the passwords of fence devices.
+    /// The whole change, for `cibadmin --patch --xml-pipe`. The patch may contain the passwords of fence devices.
     pub patch: String,
 }
 
@@ -33,8 +33,8 @@ pub struct Blocker {
     pub resource: String,
 }
 
-/// The change by which `cib`, a whole CIB or its `<configuration>`, gets all of `wanted`, a `<configuration>`, and
-/// loses what this project had added for an earlier one.
+/// Computes the change that adds all of `wanted` (a `<configuration>`) to `cib` (a whole CIB or its `<configuration>`),
+/// and removes the elements that this project added for an earlier configuration.
 ///
 /// # Errors
 ///
@@ -112,7 +112,7 @@ fn names(constraint: Element<'_, '_>, resource: &str) -> bool {
 }
 
 struct Work<'a, 'i> {
-    /// The elements that the CIB has and keeps.
+    /// The existing CIB elements that are kept.
     there: HashMap<(&'a str, &'a str), Element<'a, 'i>>,
     /// The text of the wanted configuration.
     text: &'a str,

@@ -92,7 +92,7 @@ impl Cib {
             (Some(entry), Some(state)) => entry == state,
             (None, _) | (_, None) => state.name == entry.name,
         };
-        // The node was never seen since this cluster started, and may run all the same.
+        // The node was never seen since this cluster started, and may still be running.
         let unseen = entries().any(|entry| !self.states.iter().any(|state| of(entry, state)));
         self.states
             .iter()
@@ -125,7 +125,7 @@ impl Cib {
 ///
 /// # Errors
 ///
-/// If the text is not XML, or no CIB.
+/// The text is not XML, or is not a CIB.
 pub fn parse_cib(xml: &str) -> Result<Cib, Error> {
     let document = document(xml)?;
     let root = document.root_element();
@@ -172,7 +172,7 @@ pub fn parse_cib(xml: &str) -> Result<Cib, Error> {
 ///
 /// # Errors
 ///
-/// If the text is not XML, or no CIB.
+/// The text is not XML, or is not a CIB.
 pub fn parse_constraints(xml: &str) -> Result<Vec<FencingConstraint>, Error> {
     let document = document(xml)?;
     let configuration = child(document.root_element(), "configuration")?;

@@ -1,8 +1,8 @@
 //! The constraints that DRBD's fence-peer handlers place in the CIB.
 //!
 //! A handler on a primary that has lost its peer places a `rsc_location` whose rule forbids the promoted role on every
-//! node but its own (drbd-utils, `crm-fence-peer.sh`). It deletes the constraint once both disks are up to date again,
-//! some time after the end of the resync.
+//! node but its own (drbd-utils, `crm-fence-peer.sh`). The unfence handler deletes the constraint once both disks are
+//! up to date again, some time after the end of the resync.
 //!
 //! Ids and structure are those of drbd-utils' scripts, so that the script's unfence finds our constraints, and ours
 //! finds the script's.
@@ -31,8 +31,8 @@ pub struct FencingConstraint {
     pub clone: String,
     /// The nodes that may still be promoted.
     pub allowed: Vec<String>,
-    /// The mark, which distinguishes each placement and renewal of the constraint: the id of the first exception.
-    /// `None` if the constraint has no exception.
+    /// The mark, a token that identifies each placement or renewal of the constraint. The mark is the id of the first
+    /// exception (a rule expression that exempts a node); `None` if there is no exception.
     pub mark: Option<String>,
 }
 
@@ -48,13 +48,13 @@ impl FencingConstraint {
         }
     }
 
-    /// The same constraint with a mark that was never used before.
+    /// Returns a copy of the constraint with a new, unique mark.
     #[must_use]
     pub fn marked(&self) -> Self {
         self.marked_with(&random_word())
     }
 
-    /// The same constraint with this word in its mark.
+    /// Returns a copy of the constraint with `word` in its mark.
     #[must_use]
     pub fn marked_with(&self, word: &str) -> Self {
         Self {
@@ -116,7 +116,7 @@ impl FencingConstraint {
         self.path_with_marks_of(std::slice::from_ref(self))
     }
 
-    /// The XPath of this constraint, which matches only while the constraint has the mark of one of these.
+    /// The XPath of this constraint, which matches only while the constraint has the mark of a constraint in `any`.
     pub(crate) fn path_with_marks_of(&self, any: &[Self]) -> String {
         let exceptions = ".//expression[@attribute='#uname' and @operation='ne']/@id";
         let marks: Vec<_> = any
@@ -151,7 +151,7 @@ impl FencingConstraint {
 ///
 /// # Errors
 ///
-/// If the text is not XML, or neither of the two.
+/// The text is not XML, or is neither a `<constraints>` section nor a CIB.
 pub fn parse_fencing_constraints(
     xml: &str,
     resource: &str,
@@ -161,7 +161,7 @@ pub fn parse_fencing_constraints(
     Ok(found)
 }
 
-/// The same for all resources.
+/// Reads the handlers' constraints for all DRBD resources.
 pub(crate) fn section(xml: &str) -> Result<Vec<FencingConstraint>, Error> {
     constraints(xml, all)
 }
@@ -200,7 +200,7 @@ fn bans_promotion(rule: Element<'_, '_>) -> bool {
         && rule.attribute("score") == Some("-INFINITY")
 }
 
-/// This attribute of all exceptions that the rules make for a node.
+/// Collects `attribute` from every rule expression that exempts a node.
 fn exceptions(location: Element<'_, '_>, attribute: &str) -> Vec<String> {
     location
         .descendants()
@@ -213,8 +213,8 @@ fn exceptions(location: Element<'_, '_>, attribute: &str) -> Vec<String> {
         .collect()
 }
 
-/// A word that was never used before. The standard library's hasher has random keys from the kernel and never waits for
-/// them, which would delay a handler at boot.
+/// A unique random string. The standard library's hasher has random keys from the kernel and never waits for them,
+/// which would delay a handler at boot.
 fn random_word() -> String {
     let unique = (SystemTime::now(), std::process::id());
     format!("{:016x}", RandomState::new().hash_one(unique))

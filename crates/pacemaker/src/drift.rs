@@ -5,7 +5,7 @@ use roxmltree::Node as Element;
 /// An element or value that is missing, differs, or has to be deleted.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Drift {
-    /// The resource or constraint that it belongs to; `None` for a property of the cluster.
+    /// The resource or constraint that the difference belongs to; `None` for a property of the cluster.
     pub owner: Option<String>,
     /// The name of the difference: `options`, `timeout of start`, the element itself.
     pub what: String,

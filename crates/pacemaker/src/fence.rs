@@ -118,8 +118,8 @@ const STORED: &str = "/var/lib/pacemaker/cib/cib.xml";
 /// The handlers' constraints for a resource, from the file on this node's disk; `None` if it cannot be read.
 ///
 /// Reading the file needs no process, but the file may lag by a moment: Pacemaker writes it after a change has been
-/// made. It is for callers that do no harm if they miss a constraint that was just placed, or name one that was just
-/// deleted. No claim may rely on it.
+/// made. This function is for callers that do no harm if they miss a constraint that was just placed, or name one that
+/// was just deleted. The answer of fence-peer must not rely on the result.
 pub fn stored_constraints(runner: &dyn Runner, resource: &str) -> Option<Vec<FencingConstraint>> {
     let text = runner.read(Path::new(STORED)).ok()?;
     let mut all = parse_constraints(&String::from_utf8_lossy(&text)).ok()?;
@@ -142,14 +142,14 @@ pub fn place(
 
 /// Gives the constraint that was read another mark, so that no process that has read the old mark can delete it.
 ///
-/// Pacemaker finds the constraint by its old mark and replaces it, in one change of the CIB at the DC. It does not
-/// create a constraint that is missing: if the constraint was deleted, or renewed by another handler, the result is
+/// Pacemaker finds the constraint by its old mark and replaces it, in one change of the CIB at the DC. Pacemaker does
+/// not create a constraint that is missing: if the constraint was deleted, or renewed by another handler, the result is
 /// [`ChangeError::Changed`], and the caller has to read the CIB again. After `Ok` the constraint exists, has existed
 /// since it was read, and has a mark that no other process has read before.
 ///
 /// # Errors
 ///
-/// After [`ChangeError::NoDc`] the constraint may have been renewed all the same; its mark shows it.
+/// After [`ChangeError::NoDc`] the constraint may have been renewed anyway; its mark shows it.
 pub fn renew(
     runner: &dyn Runner,
     read: &FencingConstraint,
@@ -164,7 +164,7 @@ pub fn renew(
 
 /// Deletes the constraint that was read, as long as it has the mark that was read. The result is also `Ok` if the
 /// constraint does not exist, or has another mark, with which it stays: [`remove_and_verify`] distinguishes these. The
-/// head of this page says what the caller has to check between reading and deleting.
+/// module documentation says what the caller has to check between reading and deleting.
 ///
 /// `cibadmin --delete --xml-text` would compare the attributes of the element and not its children, so it cannot match
 /// a mark. With an XPath, Pacemaker searches and deletes in one change of the CIB.
@@ -201,8 +201,9 @@ pub fn remove_and_verify(
     remove_any_and_verify(runner, std::slice::from_ref(read), limit)
 }
 
-/// The same for a constraint that has the mark of one of these. It is for a caller that has tried to place the
-/// constraint several times without an answer: this node's copy of the CIB may not show yet which of them was made.
+/// Like [`remove_and_verify`], for a constraint with any of the given marks. This function is for a caller that has
+/// tried to place the constraint several times without an answer: this node's copy of the CIB may not show yet which of
+/// them was made.
 ///
 /// # Errors
 ///
@@ -227,7 +228,7 @@ pub fn remove_any_and_verify(
             Some(stands) if any.iter().all(|one| one.mark != stands.mark) => {
                 return Err(ChangeError::Renewed);
             }
-            // No mark is used twice, so this node's copy of the CIB lags by a moment.
+            // Marks are unique, so finding the deleted mark means that the local CIB is lagging.
             Some(_) if deleted.elapsed() < VERIFY_TIME => std::thread::sleep(PAUSE),
             Some(_) => {
                 let why = "this node's copy of the CIB still has it".to_owned();
@@ -263,7 +264,7 @@ fn local_constraints(
 
 /// Changes the CIB with cibadmin.
 fn changed(runner: &dyn Runner, change: &[&str], limit: Duration) -> Result<(), ChangeError> {
-    // cibadmin accepts only whole seconds. It gives up before it is killed.
+    // cibadmin accepts only whole seconds. The time-out is set to expire before the process would be killed.
     let timeout = limit.as_secs().saturating_sub(1).max(1).to_string();
     let call = Call::new("cibadmin", limit)
         .args(change)
@@ -305,7 +306,7 @@ fn changed(runner: &dyn Runner, change: &[&str], limit: Duration) -> Result<(), 
 ///
 /// # Errors
 ///
-/// Why it did not answer, as text.
+/// A message that explains why the controller did not answer.
 pub fn controller_answers(runner: &dyn Runner, node: &str, limit: Duration) -> Result<(), String> {
     let timeout = format!("{}ms", limit.as_millis().max(1));
     // crmadmin gets a little longer than its own time-out, so that it can report it.
@@ -351,7 +352,7 @@ pub fn controller_answers(runner: &dyn Runner, node: &str, limit: Duration) -> R
 ///
 /// # Errors
 ///
-/// Why this is not known, as text.
+/// A message that explains why the query failed.
 pub fn last_fencing(
     runner: &dyn Runner,
     node: &str,
@@ -361,15 +362,15 @@ pub fn last_fencing(
     Ok(newest.filter(|event| event.status != FenceStatus::Pending))
 }
 
-/// Whether a node that is about to join still counts as down: it was fenced, or had left cleanly, and Pacemaker starts
-/// nothing of DRBD on it before the join has ended.
+/// Whether a node that is about to join still counts as down: it was fenced, or had left cleanly, and Pacemaker does
+/// not start DRBD on it before the join has ended.
 ///
 /// This is for callers that would otherwise wait for the end of the join. Pacemaker ends no join while one of its
 /// actions is running, and that action may be the caller.
 ///
 /// # Errors
 ///
-/// Why this is not known, as text.
+/// A message that explains why the query failed.
 pub fn counts_as_down(runner: &dyn Runner, node: &str, limit: Duration) -> Result<bool, String> {
     let returns = || {
         let cib = local_cib(runner, limit).map_err(|error| describe_error(&error))?;
@@ -391,7 +392,7 @@ pub fn counts_as_down(runner: &dyn Runner, node: &str, limit: Duration) -> Resul
 ///
 /// # Errors
 ///
-/// Why this is not known, as text.
+/// A message that explains why the query failed.
 pub fn is_being_fenced(runner: &dyn Runner, node: &str, limit: Duration) -> Result<bool, String> {
     let newest = newest_fencing(runner, node, limit)?;
     Ok(newest.is_some_and(|event| event.status == FenceStatus::Pending))
@@ -404,7 +405,7 @@ pub fn is_being_fenced(runner: &dyn Runner, node: &str, limit: Duration) -> Resu
 ///
 /// Why the fencing failed, or has not ended, as text.
 pub fn reboot(runner: &dyn Runner, node: &str, limit: Duration) -> Result<(), String> {
-    // stonith_admin accepts only whole seconds. It gives up before it is killed.
+    // stonith_admin accepts only whole seconds. The time-out is set to expire before the process would be killed.
     let timeout = limit.as_secs().saturating_sub(1).max(1).to_string();
     let call = Call::new("stonith_admin", limit).args(["--reboot", node, "--timeout", &timeout]);
     succeed(runner, &call).map(drop)

@@ -35,8 +35,8 @@ fn path(dir: &Path, resource: &str) -> PathBuf {
     dir.join(format!("fence.{name}.lock"))
 }
 
-/// Takes the lock of a resource's fence handlers, a file in `dir` (`/run/two-node-ha`). It is held while the file is
-/// open.
+/// Takes the lock of a resource's fence handlers, a file in `dir` (`/run/two-node-ha`). The lock is held while the file
+/// is open.
 ///
 /// # Errors
 ///

@@ -5,7 +5,7 @@ use roxmltree::Node as Element;
 use crate::parse::Error;
 use crate::xml::constraints;
 
-/// The beginning of their ids.
+/// The id prefix of the constraints that `crm_resource` creates.
 const PREFIX: &str = "cli-";
 
 /// A constraint that an administrator has created with `crm_resource`.
@@ -13,9 +13,9 @@ const PREFIX: &str = "cli-";
 pub struct ManualConstraint {
     /// The constraint's id: `cli-prefer-RESOURCE`, or `cli-ban-RESOURCE-on-NODE`.
     pub id: String,
-    /// The node that it names.
+    /// The node that the constraint names.
     pub node: String,
-    /// When it expires (`--lifetime`), as Pacemaker writes it; `None` if it does not.
+    /// When the constraint expires (`--lifetime`), as Pacemaker writes it; `None` if it does not.
     pub until: Option<String>,
 }
 
@@ -31,7 +31,7 @@ impl ManualConstraint {
 ///
 /// # Errors
 ///
-/// If the text is not XML, or neither of the two.
+/// The text is not XML, or is neither a `<constraints>` section nor a CIB.
 pub fn parse_manual_constraints(xml: &str) -> Result<Vec<ManualConstraint>, Error> {
     constraints(xml, |section| {
         let locations = section
@@ -41,7 +41,7 @@ pub fn parse_manual_constraints(xml: &str) -> Result<Vec<ManualConstraint>, Erro
     })
 }
 
-/// Whether this is such a constraint, and expires.
+/// Whether the element is a `crm_resource` constraint with a lifetime.
 pub(crate) fn expires(constraint: Element<'_, '_>) -> bool {
     manual_constraint(constraint).is_some_and(|manual| manual.until.is_some())
 }

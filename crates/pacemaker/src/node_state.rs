@@ -47,7 +47,7 @@ pub enum Record {
     Erased,
 }
 
-/// Why nothing of DRBD runs on a node that was down and has not joined since.
+/// Why DRBD cannot be running on a node that was down and has not joined since.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub enum Returning {
     /// The node had left cleanly, after DRBD was stopped.
@@ -99,13 +99,13 @@ impl NodeState {
         })
     }
 
-    /// Why nothing of DRBD runs on a node that was down and is back, or was lost again before it had joined. `None` for
-    /// every other node.
+    /// Why DRBD cannot be running on a node that was down and is back, or was lost again before it had joined. `None`
+    /// for every other node.
     ///
-    /// The order of the CIB's changes shows this, and no clock. Once a node has left or was fenced, the DC writes
-    /// `join="down"`, and deletes a fenced node's record of what ran there. Both stay so until the node's next join has
-    /// ended, and Pacemaker starts nothing on the node before that. So a node that has joined since its last fencing,
-    /// whenever that was, is none of these. Nor is a node whose Pacemaker was restarted with its resources left
+    /// The result follows from the order of CIB updates, without timestamps. Once a node has left or was fenced, the DC
+    /// writes `join="down"`, and deletes a fenced node's record of what ran there. Both stay so until the node's next
+    /// join has ended, and Pacemaker starts nothing on the node before that. So a node that has joined since its last
+    /// fencing, whenever that was, yields `None`. So does a node whose Pacemaker was restarted with its resources left
     /// running, as for an upgrade: its record shows the resources.
     ///
     /// Source: Pacemaker, `daemons/controld`, `send_stonith_update`, `do_dc_join_ack`, `do_state_transition`.

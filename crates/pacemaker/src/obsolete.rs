@@ -1,8 +1,8 @@
 //! The elements that this project has added to a cluster's configuration and no longer wants.
 //!
-//! They are recognised by the ids that `two-node-ha render` gives in this version and in all earlier ones, in each of
-//! its three formats. Other owners' elements have other ids and stay, with one exception: a parameter that somebody has
-//! added by hand to a fence device of ours cannot be told from one of an earlier configuration.
+//! These elements are recognised by the ids that `two-node-ha render` gives in this version and in all earlier ones, in
+//! each of its three formats. Other owners' elements have other ids and stay, with one exception: a parameter that
+//! somebody has added by hand to a fence device of ours cannot be told from one of an earlier configuration.
 
 use std::collections::HashSet;
 
@@ -72,7 +72,7 @@ impl<'a, 'i> Obsolete<'a, 'i> {
 
     /// Whether the resource has the same purpose as a wanted one: the same DRBD resource, the same device, the voter.
     /// Two such resources at once harm each other, whoever has made them; a rename by an earlier version has left such
-    /// ones.
+    /// duplicates.
     fn replaces_wanted(&self, resource: Element<'_, '_>) -> bool {
         let of = |resource: Element<'_, '_>| {
             let agent =
@@ -118,7 +118,7 @@ impl<'a, 'i> Obsolete<'a, 'i> {
         wanted.then_some(around)
     }
 
-    /// Whether some version of this project has rendered that value, and this version does not always.
+    /// Whether this project may have rendered the `nvpair`, and the current version may omit it.
     fn was_rendered(&self, pair: Element<'a, 'i>) -> bool {
         let [id, name] = ["id", "name"].map(|name| pair.attribute(name).unwrap_or_default());
         if id == PROPERTY {
@@ -129,7 +129,7 @@ impl<'a, 'i> Obsolete<'a, 'i> {
         };
         let set = set.tag_name().name();
         let owner = resource.attribute("id").unwrap_or_default();
-        // The current resource agent is needed, since the voter was a unit of systemd in earlier versions.
+        // Look up the resource agent in the wanted configuration: in earlier versions the voter was a systemd resource.
         let mut today = self.model.descendants();
         let today = today.find(|e| e.has_tag_name("primitive") && e.attribute("id") == Some(owner));
         let Some(today) = today else { return false };
@@ -232,7 +232,7 @@ pub(crate) fn is_resource(element: Element<'_, '_>) -> bool {
     matches!(element.tag_name().name(), "primitive" | "clone" | "master")
 }
 
-/// Without the elements that are inside another one of the list.
+/// Removes the elements that are nested in another element of the list.
 pub(crate) fn outermost<'a, 'i>(mut all: Vec<Element<'a, 'i>>) -> Vec<Element<'a, 'i>> {
     let chosen: HashSet<_> = all.iter().map(Element::id).collect();
     let mut seen = HashSet::new();
@@ -265,7 +265,7 @@ fn parameter(resource: Element<'_, '_>, name: &str) -> Option<String> {
     pair.attribute("value").map(str::to_owned)
 }
 
-/// Whether this operation of ours is rendered with another interval or in another form now. An operation with
+/// Whether this project rendered the operation, possibly with another interval or in another form. An operation with
 /// parameters of its own, such as a deeper check, is somebody else's.
 fn is_our_operation(resource: Element<'_, '_>, op: Element<'_, '_>) -> bool {
     const RENDERED: [&str; 6] = ["id", "name", "interval", "timeout", "role", "on-fail"];

@@ -7,7 +7,7 @@ use crate::status::{
     Failure, FenceEvent, FenceStatus, Node, ResourceInstance, ResourceRole, Status,
 };
 
-/// The limit of XML nodes, far above any status of two nodes.
+/// Maximum number of XML nodes, far above any status of two nodes.
 const NODES_LIMIT: u32 = 1_000_000;
 
 /// Exit code of Pacemaker's tools when the cluster does not run on this node (`ENOTCONN`).
@@ -48,11 +48,11 @@ pub(crate) fn document(xml: &str) -> Result<Document<'_>, Error> {
 ///
 /// # Errors
 ///
-/// If the text is anything else, or if it says that crm_mon failed or is not connected.
+/// If the text is not a valid status, or if it says that crm_mon failed or is not connected.
 pub fn parse_crm_mon(xml: &str) -> Result<Status, Error> {
     let document = document(xml)?;
     let root = document.root_element();
-    // Before the API of 2.0.3 it was `crm_mon`, which no supported system has.
+    // Before the API of 2.0.3 the root element was `crm_mon`, which no supported system has.
     if !root.has_tag_name("pacemaker-result") {
         let name = root.tag_name().name();
         return Err(Error::Schema(format!(
@@ -73,7 +73,7 @@ pub fn parse_crm_mon(xml: &str) -> Result<Status, Error> {
             message: complaints,
         });
     }
-    // Seen from 2.1.5 without a connection: code 0, and only <errors>.
+    // Pacemaker 2.1.5 without a cluster connection was seen to return code 0 and only <errors>.
     let (Some(summary), Some(nodes)) = (child(root, "summary"), child(root, "nodes")) else {
         return Err(Error::NotRunning(complaints));
     };

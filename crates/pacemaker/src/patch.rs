@@ -13,12 +13,12 @@ use roxmltree::Node as Element;
 pub(crate) struct Patch<'a, 'i> {
     deleted: Vec<Element<'a, 'i>>,
     modified: String,
-    /// Each with the element that it is added to, and with its text.
+    /// The elements to create, each as its parent and its XML text.
     created: Vec<(Element<'a, 'i>, &'a str)>,
 }
 
 impl<'a, 'i> Patch<'a, 'i> {
-    /// Deletes an element with all its content. An element that is gone already is no error.
+    /// Deletes an element with all its content. An element that is gone already is ignored.
     pub(crate) fn delete(&mut self, element: Element<'a, 'i>) {
         self.deleted.push(element);
     }
@@ -68,8 +68,8 @@ impl<'a, 'i> Patch<'a, 'i> {
         }
         text += &self.modified;
         for (nth, (within, written)) in self.created.iter().enumerate() {
-            // The position is behind the children that stay. Pacemaker complains of any position but the first in an
-            // empty element.
+            // Append after the remaining children. Pacemaker complains of any position but the first in an empty
+            // element.
             let left = within.children().filter(Element::is_element);
             let left = left.filter(|child| !self.deleted.contains(child)).count();
             let before = self.created.iter().take(nth);

@@ -28,7 +28,7 @@ pub enum Error {
     Answer {
         /// `crm_mon` or `cibadmin`.
         tool: &'static str,
-        /// How it ended.
+        /// The tool's exit status.
         exit: Exit,
         /// The tool's error, or the reason why its output cannot be parsed.
         #[source]
@@ -46,7 +46,7 @@ pub fn status(runner: &dyn Runner) -> Result<Status, Error> {
     status_within(runner, DEADLINE)
 }
 
-/// The same as [`status`], with another time limit.
+/// Like [`status`], with a custom time limit.
 pub fn status_within(runner: &dyn Runner, deadline: Duration) -> Result<Status, Error> {
     let call = Call::new("crm_mon", deadline).args(["--output-as=xml", "-1", "--fence-history=3"]);
     let output = runner.run(&call)?;

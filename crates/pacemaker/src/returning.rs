@@ -5,7 +5,7 @@ use crate::node_state::{NodeState, Returning};
 use crate::verdict::PeerNode;
 
 impl Cib {
-    /// Why nothing of DRBD runs on the node of that name yet ([`NodeState::returns`]). If several entries have the
+    /// Why DRBD cannot be running on the node of that name yet ([`NodeState::returns`]). If several entries have the
     /// name, each of them has to be in this state, or down.
     ///
     /// For a fenced node, the CIB has to be read again after the fencer's answer: at the end of a join the record is

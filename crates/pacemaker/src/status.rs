@@ -45,8 +45,8 @@ pub struct Node {
     pub maintenance: bool,
     /// The node is about to leave, on request.
     pub shutdown: bool,
-    /// Whether the node should be in the cluster. An offline node that should be was lost, whatever [`Node::unclean`]
-    /// says.
+    /// Whether the node should be in the cluster. An offline node that is expected up was lost, whatever
+    /// [`Node::unclean`] says.
     pub expected_up: bool,
     /// Whether the node is the DC.
     pub is_dc: bool,
@@ -94,17 +94,17 @@ pub struct ResourceInstance {
     pub active: bool,
     /// Whether its last operation failed.
     pub failed: bool,
-    /// Whether Pacemaker manages it.
+    /// Whether Pacemaker manages the instance.
     pub managed: bool,
-    /// Whether Pacemaker leaves it alone until somebody cleans it up.
+    /// Whether Pacemaker leaves the instance alone until somebody cleans it up.
     pub blocked: bool,
     /// The operation in progress, such as `Starting` or `Monitoring`.
     pub pending: Option<String>,
-    /// The node it runs on.
+    /// The node the instance runs on.
     pub node: Option<String>,
-    /// Id of the clone it is an instance of.
+    /// Id of the clone that this resource is an instance of.
     pub clone: Option<String>,
-    /// Id of the group it is a member of.
+    /// Id of the group that this resource is a member of.
     pub group: Option<String>,
 }
 
@@ -121,7 +121,7 @@ pub struct Failure {
     pub exit_reason: String,
     /// Such as `complete`, `Timed Out`; the wording depends on the version.
     pub status: String,
-    /// When, in the cluster's wording.
+    /// The time of the failure, as Pacemaker formats it.
     pub last_change: Option<String>,
 }
 
@@ -160,15 +160,15 @@ pub struct FenceEvent {
     pub action: String,
     /// The result.
     pub status: FenceStatus,
-    /// The program that requested it.
+    /// The program that requested the fencing.
     pub client: String,
-    /// The node that requested it.
+    /// The node that requested the fencing.
     pub origin: String,
-    /// The node that executed it.
+    /// The node that executed the fencing.
     pub delegate: Option<String>,
-    /// When it ended, in the cluster's wording.
+    /// When the fencing ended, as Pacemaker formats it.
     pub completed: Option<String>,
-    /// Why it failed.
+    /// Why the fencing failed.
     pub reason: Option<String>,
 }
 

@@ -72,14 +72,14 @@ pub struct Decision {
     pub state: State,
     /// The next steps, in this order. Without steps, the agent waits.
     pub steps: Vec<Step>,
-    /// Why, in sentences.
+    /// The reasons for the decision, as sentences.
     pub reasons: Vec<String>,
     /// Problems that do not stop this node.
     pub warnings: Vec<String>,
-    /// What to do about a [`State::Blocked`]; only there.
+    /// The remedy for the operator; set only in [`State::Blocked`].
     pub remedy: Option<String>,
-    /// Whether the agent reports a [`State::Blocked`] to Pacemaker at once. The peer may be able to be the voter, or
-    /// what is missing here happens only after this start has ended.
+    /// Whether the agent reports a [`State::Blocked`] to Pacemaker at once. The flag is set if the peer may be able to
+    /// run the voter, or if the missing precondition can only be met after Pacemaker's start operation has ended.
     #[serde(default)]
     pub only_here: bool,
     /// Whether there is nothing to do and nothing to wait for. A settled agent sets no timer.

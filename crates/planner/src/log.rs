@@ -15,7 +15,7 @@ pub enum Log {
     None,
     /// The log can be read, and ends here.
     Ends(End),
-    /// The log cannot be read, or dqlite would lose a part of it: why.
+    /// The log cannot be read, or dqlite would lose a part of it. Contains the reason.
     Unreadable(String),
 }
 
@@ -35,11 +35,11 @@ impl Log {
 pub struct End {
     /// The position of the last entry.
     pub last: Position,
-    /// Who votes by the last configuration in the log.
+    /// The voters in the log's last raft configuration.
     pub voters: Voters,
 }
 
-/// Who votes, from one node's point of view.
+/// The raft voters, from one node's point of view.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Voters {
     /// This node votes.
@@ -60,7 +60,7 @@ impl Voters {
 #[derive(Debug, Clone, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum LogRelation {
-    /// The volume's log has all of its entries.
+    /// The volume's log contains every entry of the other log.
     #[default]
     Within,
     /// The log has all of the volume's entries, and these after them.
@@ -81,14 +81,14 @@ pub enum LogRelation {
         /// The index of the first entry that differs; `None` if the logs have no entry in common.
         at: Option<u64>,
     },
-    /// The logs cannot be compared: why.
+    /// The logs cannot be compared. Contains the reason.
     Unknown(String),
 }
 
 impl LogRelation {
-    /// The same relation, corrected by `taken`: the entries that the volume has adopted from a node's log. A log of
-    /// that node that ends no later has nothing that the volume lacks, even if the volume's log has since been
-    /// truncated and the two have no entry in common.
+    /// Corrects the relation using `taken`: the entries that the volume has adopted from a node's log. A log of that
+    /// node that ends no later has nothing that the volume lacks, even if the volume's log has since been truncated and
+    /// the two have no entry in common.
     #[must_use]
     pub fn given(self, taken: Option<&StrayEntries>, node: &str) -> Self {
         let all_of_it = |end: &Position| {

@@ -79,7 +79,7 @@ pub fn printable(text: &str) -> Cow<'_, str> {
 }
 
 /// Whether a character is a control character (C0 or C1), ends a line in Unicode, changes the direction of the text, or
-/// is invisible. With such characters a text shows something else than it contains.
+/// is invisible. With such characters a text can be displayed misleadingly.
 fn is_hidden(c: char) -> bool {
     c.is_control()
         || matches!(c,

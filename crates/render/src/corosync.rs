@@ -48,8 +48,8 @@ pub fn render(c: &Config) -> String {
         out += &format!("    ip_version: ipv{family}\n");
     }
     out += &format!("    token: {}\n", corosync.token.as_millis());
-    // By default this is 1.2 times the token, so that all of many nodes agree. With two nodes it may be shorter than
-    // the token (corosync.conf(5)).
+    // By default this is 1.2 times the token, so that a large cluster has time to agree. With two nodes it may be
+    // shorter than the token (corosync.conf(5)).
     out += &format!("    consensus: {}\n", corosync.consensus.as_millis());
     let links = c.nodes[0].corosync_addresses.len();
     for (link, port) in (0..links).zip(corosync.port..) {

@@ -7,14 +7,14 @@ use thiserror::Error;
 
 /// A record or message that contains its version.
 pub trait Versioned: DeserializeOwned {
-    /// The version that this program writes. It reads this one and all older ones, and refuses newer ones. A new field
-    /// that the previous program may ignore does not raise the version.
+    /// The version that this program writes. The program reads this version and all older ones, and refuses newer ones.
+    /// A new field that the previous program may ignore does not raise the version.
     const VERSION: u32;
 
     /// The field that contains the version.
     const FIELD: &'static str = "format";
 
-    /// What the user has to do if the version is newer.
+    /// The remedy shown to the user if the record's version is too new.
     const REMEDY: &'static str = "upgrade two-node-ha here";
 
     /// Reads a record of any version up to this program's.
@@ -43,7 +43,7 @@ pub trait Versioned: DeserializeOwned {
 /// Why a record could not be read. The message of [`Unreadable::Newer`] follows the record's name.
 #[derive(Debug, Clone, PartialEq, Eq, Error)]
 pub enum Unreadable {
-    /// No version writes such a record: the parser's error.
+    /// The record is invalid in every version. Contains the parser's error.
     #[error("{0}")]
     Malformed(String),
     /// The record is from a newer version of this program.
@@ -53,7 +53,7 @@ pub enum Unreadable {
         found: u64,
         /// The newest version that this program knows.
         known: u32,
-        /// What the user has to do.
+        /// The remedy shown to the user if the record's version is too new.
         remedy: &'static str,
     },
 }

@@ -119,8 +119,8 @@ fn gate(service: &str, datastore: bool, services: &Services<'_>, origin: Origin<
         );
         unit.set("After", "two-node-ha-k8s.service pacemaker.service");
     } else {
-        // The service does not stop after Pacemaker: Pacemaker's stop, and with it the failover, would wait for all of
-        // these services.
+        // The service is not ordered to stop after Pacemaker: Pacemaker's stop, and with it the failover, would wait
+        // for all of these services.
         unit.set("After", "two-node-ha-k8s.service");
     }
     unit.section("Service");

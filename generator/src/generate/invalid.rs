@@ -9,10 +9,10 @@ use crate::unit::{DROP_IN, Unit};
 
 const CONFIG_ERROR: &str = "two-node-ha-config-error.service";
 
-/// The operator's next commands if no agent runs.
+/// The recovery instructions for the operator if no agent is running.
 const THEN_START: &str = "Correct the file, look at it with `two-node-ha check`, then run\n\
      `systemctl daemon-reload` and `systemctl start two-node-ha-k8s`, or reboot.";
-/// The operator's next commands if an agent runs.
+/// The recovery instructions for the operator if an agent is running.
 const THEN_RESTART: &str = "Correct the file, look at it with `two-node-ha check`, then run\n\
      `systemctl daemon-reload` and `systemctl restart two-node-ha-k8s`.";
 
@@ -20,7 +20,7 @@ const THEN_RESTART: &str = "Correct the file, look at it with `two-node-ha check
 #[derive(Debug, Clone)]
 pub struct Problem {
     broken: ConfigError,
-    /// Why the accepted configuration cannot replace it, if there is one.
+    /// Why the accepted configuration, if one exists, cannot serve as a fallback.
     accepted: Option<String>,
 }
 
@@ -39,7 +39,7 @@ impl Problem {
         }
     }
 
-    /// A problem without a line in the file: a value that fits no unit.
+    /// A problem without a line number: a value that cannot be written into a unit.
     pub fn other(why: String) -> Self {
         Self::new(ConfigError::Unusable(why))
     }
@@ -189,7 +189,7 @@ fn input_text(text: &str) -> Vec<String> {
                 '\t' => out.push_str("\\t"),
                 // systemd removes blanks at the ends of a value.
                 ' ' if i == 0 || i + 1 == line.len() => out.push_str("\\x20"),
-                // Control characters could steer a terminal, and no unit file can have them.
+                // Control characters could be interpreted by a terminal, and no unit file can have them.
                 c if c.is_control() => out.push('\u{fffd}'),
                 c => out.push(c),
             }

@@ -9,8 +9,8 @@ use crate::unit::{DROP_IN, InvalidValue, Unit, argument};
 const TIMER: &str = "two-node-ha-metrics.timer";
 const SERVICE: &str = "two-node-ha-metrics.service";
 
-/// The timer, if the configuration names a file. The agent's unit starts it, like the timer of the comparison. It
-/// continues when the agent ends, since the metrics have to report that.
+/// The timer, if the configuration names a file. The agent's unit starts it, like the verification timer. The timer
+/// keeps running when the agent ends, since the metrics have to report that.
 pub fn timer(config: &Config) -> Option<&'static str> {
     config.metrics.textfile.as_ref().map(|_| TIMER)
 }

@@ -1,4 +1,4 @@
-//! The regular comparison of the volume's two copies.
+//! The units for DRBD's periodic online verification.
 
 use two_node_ha_config::{Config, Schedule};
 

@@ -1,4 +1,4 @@
-//! The units below Pacemaker: the loop device or the disk, and the DRBD units that must not run beside it.
+//! The units that Pacemaker depends on: the loop device or the disk, and the DRBD units that must not run beside it.
 
 use std::path::Path;
 
@@ -21,8 +21,8 @@ const DRBD_UNITS: [&str; 6] = [
     "drbd-reconfigure-suspend-or-error@.service",
 ];
 
-/// Writes the unit of the loop device, Pacemaker's drop-in and the masks. Fails if a path has no unit, or too long a
-/// one.
+/// Writes the unit of the loop device, Pacemaker's drop-in and the masks. Fails if a path cannot be escaped into a unit
+/// name, or if the name is too long.
 pub fn write(tree: &mut Tree, volume: &Volume, origin: Origin<'_>) -> Result<(), InvalidValue> {
     let backing_unit = match &volume.backing {
         Backing::File {
@@ -51,7 +51,8 @@ pub fn write(tree: &mut Tree, volume: &Volume, origin: Origin<'_>) -> Result<(),
     masks(tree, &volume.resource)
 }
 
-/// The unit that attaches the volume's backing file, if there is one. Fails if the path has no unit, or too long a one.
+/// The unit that attaches the volume's backing file, if there is one. Fails if the path cannot be escaped into a unit
+/// name, or if the name is too long.
 pub fn loop_unit(volume: &Volume) -> Result<Option<String>, InvalidValue> {
     match &volume.backing {
         Backing::File { path, .. } => loop_instance(path).map(Some),

@@ -85,8 +85,8 @@ impl Run<'_> {
                         continue;
                     };
                     let pause = self.place(view, &mut done);
-                    // An online peer proves by its own answer that it has the constraint. That the peer is down must be
-                    // in a CIB that has the constraint.
+                    // An online peer's own answer proves that it has the constraint. For an offline peer, one read of
+                    // the CIB must show both the constraint and the peer as down.
                     if !done.placed || view.peer != PeerNode::Online {
                         observed = None;
                     }
@@ -160,7 +160,7 @@ impl Run<'_> {
         }
     }
 
-    /// Has the peer fenced. If a fencing is running, or if that is not known, Pacemaker gets as much time again.
+    /// Has the peer fenced. If a fencing is running, or if that is not known, the wait for Pacemaker starts over.
     fn fence_peer(&self, done: &mut Done) {
         let peer = &self.subject.peer;
         let fenced = fence::is_being_fenced(self.runner, peer, self.limit(ASK_LIMIT));
@@ -181,7 +181,7 @@ impl Run<'_> {
         }
     }
 
-    /// Gives the existing constraint a new mark; returns whether it has it.
+    /// Gives the existing constraint a new mark; returns whether the renewal succeeded.
     fn renew(&self, view: &mut View, done: &mut Done) -> bool {
         let ConstraintState::Mine(read) = &view.constraint else {
             return false;
@@ -231,7 +231,7 @@ impl Run<'_> {
         }
     }
 
-    /// Records why a change of the CIB failed, and logs it if it is another error than the last one.
+    /// Records why a change of the CIB failed, and logs the error if it differs from the previous one.
     fn record_error(&self, done: &mut Done, error: &ChangeError) {
         let text = error.to_string();
         if done.last_error.as_ref() != Some(&text) {
@@ -261,7 +261,7 @@ impl Run<'_> {
             }
             Err(error) => {
                 match &error {
-                    // A DC may still make the constraint.
+                    // A DC may still create the constraint.
                     ChangeError::NoDc(_) | ChangeError::Unknown(_) => done.tried.push(ours),
                     ChangeError::Exists
                     | ChangeError::Changed

@@ -1,7 +1,7 @@
 //! unfence-peer: the resync onto the peer has ended.
 //!
 //! DRBD 8.4 calls this handler in the worker that every state change waits for. So the handler tries once and does not
-//! wait; the agent deletes the constraints that it leaves.
+//! wait; the agent deletes the constraints that remain.
 
 use std::time::Duration;
 
@@ -18,7 +18,7 @@ use two_node_ha_fence::{Data, Disks, Subject};
 /// The time limit of one program.
 const LIMIT: Duration = Duration::from_secs(3);
 
-/// Attempts at a deletion that conflicts with other changes of the CIB.
+/// Maximum number of attempts to delete the constraint if concurrent CIB changes conflict with the deletion.
 const ATTEMPTS: usize = 3;
 
 /// Deletes the constraints of this resource if both nodes have the same, current data. The constraints are read before

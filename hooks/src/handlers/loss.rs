@@ -27,7 +27,7 @@ pub fn primary_lost(action: LossAction) -> Answer {
     )
 }
 
-/// The same, decided by an `after-sb` policy.
+/// An `after-sb` policy chose the peer's data, and this node is primary.
 pub fn primary_lost_after_split_brain(action: LossAction) -> Answer {
     Answer::loss(
         Level::Critical,
@@ -37,7 +37,7 @@ pub fn primary_lost_after_split_brain(action: LossAction) -> Answer {
     )
 }
 
-/// This node is primary with inconsistent data, and no good data is in reach.
+/// This node is primary with inconsistent data, and cannot access up-to-date data.
 pub fn primary_without_data(action: LossAction) -> Answer {
     Answer::loss(
         Level::Critical,

@@ -10,9 +10,9 @@ use crate::call::Call;
 use crate::settings::Settings;
 use two_node_ha_fence::answer::{Answer, Code, Level, ResyncCode};
 
-/// The time that is reserved for the answer itself: at most a second,
+/// Maximum time reserved for delivering the answer.
 const ANSWER_MARGIN: Duration = Duration::from_secs(1);
-/// and at most a tenth of the deadline.
+/// The time reserved for the answer is also limited to the deadline divided by this number.
 const ANSWER_FRACTION: u32 = 10;
 
 const ABOUT: &str = "this node's data is about to be overwritten by the peer's";

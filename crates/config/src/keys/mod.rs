@@ -57,9 +57,9 @@ impl Kind {
 pub struct Key {
     /// Table and key, such as `volume.mount_point`; `node` and `fencing.device` are arrays of tables.
     pub path: &'static str,
-    /// The type of its value.
+    /// The type of the key's value.
     pub kind: Kind,
-    /// Whether the file must have it.
+    /// Whether the key is mandatory.
     pub required: bool,
     /// The default as TOML; `None` if there is none, or if it follows from other values ([`Key::derived`]).
     pub default: Option<&'static str>,
@@ -70,11 +70,11 @@ pub struct Key {
     /// The purpose of the key, in a sentence or two. Text in backticks is typed as it is written.
     pub doc: &'static str,
     /// The rest of the manual's text, which follows `doc`. An empty line separates paragraphs; if there are several,
-    /// `doc` is one of its own.
+    /// `doc` forms a separate paragraph.
     pub more: &'static str,
-    /// The setting of `two-node-ha.sh` or the value in the guide that it replaces.
+    /// The setting of `two-node-ha.sh` or the value in the guide that this key replaces.
     pub script: Option<&'static str>,
-    /// The position of the last dot in `path`. The compiler determines it, so that a boot need not.
+    /// The position of the last dot in `path`. Computed at compile time to save work at boot.
     dot: usize,
 }
 
@@ -91,8 +91,8 @@ impl Key {
         &self.path[self.dot + 1..]
     }
 
-    /// Whether everybody may see its value in a diagnostic. A fence device's parameters are passwords, an ssh option
-    /// can contain a command with its secrets, and users may write the secret itself in place of its file's name.
+    /// Whether a diagnostic may show the key's value. A fence device's parameters are passwords, an ssh option can
+    /// contain a command with its secrets, and users may write the secret itself in place of its file's name.
     #[must_use]
     pub fn is_public(&self) -> bool {
         self.kind != Kind::Params
@@ -158,7 +158,7 @@ impl Key {
 pub struct Table {
     /// The table's name, such as `volume` or `fencing.device`.
     pub name: &'static str,
-    /// Whether it is written `[[name]]`, once for each item.
+    /// Whether the table is written `[[name]]`, once for each item.
     pub array: bool,
     /// The purpose of the table.
     pub doc: &'static str,

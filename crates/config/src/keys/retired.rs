@@ -1,5 +1,4 @@
-//! Keys of released versions that no longer have a meaning. A file that has one stays valid: an upgrade alone stops
-//! nothing.
+//! Obsolete keys of earlier releases. Files with these keys stay valid, so that an upgrade never stops a node.
 
 /// A retired key.
 pub(crate) struct Retired {

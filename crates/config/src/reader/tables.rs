@@ -105,7 +105,7 @@ impl Reader<'_> {
                     Some(name.to_owned()),
                     fault(other),
                 );
-                // The keys of the table are checked all the same.
+                // The keys of the table are checked anyway.
                 if other.is_table() {
                     vec![self.open(value, name, 0)]
                 } else {
@@ -177,7 +177,7 @@ impl Reader<'_> {
         section
     }
 
-    /// The place where an unknown key belongs: another table, or the old script.
+    /// A hint for an unknown key that belongs to another table or to `two-node-ha.sh`.
     fn elsewhere(&self, text: &str, table: &str) -> Option<String> {
         let keys = || TABLES.iter().flat_map(|t| keys_of(t.name));
         if let Some(key) = keys().find(|k| k.name() == text && k.table() != table) {

@@ -50,12 +50,13 @@ pub(crate) fn check(r: &mut Reader<'_>, c: &Config) {
         .help(format!(
             "line {line} has the same one; correct the file on both nodes, then `two-node-ha apply`"
         ));
-        // 9ec99dc accepted this. An agent that refused its file would not start after an upgrade.
+        // Only a warning: release 9ec99dc accepted such a file, and an error would keep the agent from starting after
+        // an upgrade.
         r.warning_at("fencing.device.params", j, fault);
     }
 }
 
-/// What two devices of different nodes have in common if they power off the same machine.
+/// Describes the shared target, if the fence devices of two different nodes power off the same machine.
 fn in_common(a: &FenceDevice, b: &FenceDevice) -> Option<&'static str> {
     let switched = Switched::of(a);
     if a.node == b.node || switched != Switched::of(b) {
@@ -67,7 +68,7 @@ fn in_common(a: &FenceDevice, b: &FenceDevice) -> Option<&'static str> {
     })
 }
 
-/// A line for every status, with its remedy, if to fence one node would power off the other.
+/// A status warning, with its remedy, if fencing one node would power off the other.
 pub(crate) fn wrong_node(c: &Config) -> Option<String> {
     if c.fencing.mode != FencingMode::Stonith {
         return None;

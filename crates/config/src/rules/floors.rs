@@ -1,5 +1,5 @@
-//! Time-outs that have to be longer than what they wait for. A shorter one is raised, with a warning: released versions
-//! had to wait for less, and their files stay valid.
+//! Minimum time-outs. A time-out shorter than the operations that it covers is raised with a warning, because earlier
+//! releases had lower minimums and their files must stay valid.
 
 use std::time::Duration;
 

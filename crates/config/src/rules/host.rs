@@ -34,7 +34,7 @@ fn by_name(r: &mut Reader<'_>, c: &Config, name: &str) -> Option<usize> {
     this
 }
 
-/// The node as which an agent has run here, unless this host has the other node's name.
+/// Returns the node that an agent last used on this host, unless the host now has the other node's name.
 fn as_before(r: &mut Reader<'_>, c: &Config, hostname: &str, known: usize) -> Option<usize> {
     let node = &c.nodes[known];
     if node.hostname == hostname {

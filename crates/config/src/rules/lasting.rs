@@ -1,4 +1,4 @@
-//! Warnings about values that work today, and not after the next boot or the next refresh of the snap.
+//! Warnings about values that work now but may break after the next boot or the next refresh of the snap.
 
 use crate::reader::{Fault, Reader};
 use crate::schema::{Backing, Config};
@@ -53,7 +53,7 @@ fn minor(channel: &str) -> Option<u32> {
     rest[..end.unwrap_or(rest.len())].parse().ok()
 }
 
-/// Whether the kernel gives this name in the order in which it finds the devices.
+/// Whether the device name depends on the kernel's probe order.
 fn changes(path: &str) -> bool {
     let Some(name) = path.strip_prefix("/dev/") else {
         return false;

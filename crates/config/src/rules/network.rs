@@ -21,7 +21,7 @@ pub(crate) fn check(r: &mut Reader<'_>, c: &Config) {
 /// Warns of values that are allowed but seldom intended.
 pub(crate) fn warnings(r: &mut Reader<'_>, c: &Config) {
     let path = "node.drbd_address";
-    // A `drbd_address` that repeats the address counts as none.
+    // A `drbd_address` that repeats the address is treated as unset.
     let given = [0, 1].map(|i| c.nodes[i].drbd_address != c.nodes[i].address);
     if given[0] != given[1] && r.usable(&[path]) {
         let at = usize::from(given[1]);
@@ -86,7 +86,7 @@ fn families(r: &mut Reader<'_>, c: &Config) {
 
 fn family(r: &mut Reader<'_>, path: &'static str, what: &str, ends: [IpAddr; 2]) {
     let number = ends.map(|end| if end.is_ipv4() { 4 } else { 6 });
-    // For a default, the mistake is in `address`, which is reported already.
+    // If both values are defaults, the error is in `address` and has already been reported.
     let Some(at) = [1, 0].into_iter().find(|i| r.given(path, *i)) else {
         return;
     };

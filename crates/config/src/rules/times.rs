@@ -101,7 +101,7 @@ pub(crate) fn check(r: &mut Reader<'_>, c: &Config) {
     }
 }
 
-/// One of two keys that the file has; the first one if it has both.
+/// Returns whichever of the two keys is set in the file, preferring the first.
 fn either(r: &Reader<'_>, a: &'static str, b: &'static str) -> &'static str {
     if r.given(a, 0) || !r.given(b, 0) {
         a

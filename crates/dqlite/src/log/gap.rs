@@ -162,7 +162,7 @@ impl<'a> Log<'a> {
                 find_offer(behind(before_it.last), highest, newest, parts)
             })
         });
-        // An open segment that fits into the gap was not written after the newest closed one.
+        // An open segment that fills the gap predates the newest closed segment.
         let open = match &offer {
             Some(_) => 0,
             None => parts.open_entries(),
@@ -226,7 +226,7 @@ impl<'a> Log<'a> {
             && content.entries != entries_by_name(segment)
             && kept.saturating_add(content.entries) < segment.first
             && content.terms.first >= before
-            // Entries in open segments could belong before or behind this one, and it is unknown which.
+            // Entries in open segments could belong before or after this one, and it is unknown which.
             && parts.open_is_unused()
     }
 
@@ -293,8 +293,8 @@ impl<'a> Log<'a> {
     }
 }
 
-/// Whether `holder` is valid for dqlite and contains every entry of which `other` has a trace. Of two equal segments,
-/// the one with the name that dqlite would write counts.
+/// Whether `holder` is valid for dqlite and contains every entry detectable in `other`. Of two equal segments, the one
+/// with the name that dqlite would write counts.
 fn contains_all_of(holder: &ClosedSegment, other: &ClosedSegment) -> bool {
     let sound = |segment: &ClosedSegment| {
         segment.content.is_whole() && segment.content.entries == entries_by_name(segment)
@@ -311,9 +311,10 @@ fn contains_all_of(holder: &ClosedSegment, other: &ClosedSegment) -> bool {
     !same || !sound(other) || holder.file.len() >= other.file.len()
 }
 
-/// Finds an open segment that may fill the gap. It must contain exactly as many entries as are missing, be the only one
-/// of that length, and be the first with any entries, because dqlite closes segments in the order of their numbers.
-/// Entries contain no index, so only their number speaks for it, and only their terms can speak against it.
+/// Finds an open segment that may fill the gap. The segment must contain exactly as many entries as are missing, be the
+/// only one of that length, and be the first with any entries, because dqlite closes segments in the order of their
+/// numbers. Entries contain no index, so a matching count is the only evidence for a candidate, and only the terms can
+/// rule it out.
 fn find_offer(
     missing: IndexRange,
     before: Option<u64>,
@@ -347,7 +348,7 @@ fn find_offer(
     })
 }
 
-/// A name for an open segment behind all existing ones, which are unused.
+/// A name for an open segment after all existing ones, which are unused.
 fn next_open_name(scan: &Scan) -> String {
     let highest = scan.open.iter().map(|open| open.counter).max();
     format!("open-{}", highest.unwrap_or(0).saturating_add(1))

@@ -135,7 +135,7 @@ impl<'a> Log<'a> {
         }
     }
 
-    /// Checks the end of an open segment. Returns false if the segments behind it are lost.
+    /// Checks the end of an open segment. Returns false if the segments after it are lost.
     ///
     /// `before` are the steps that close the open segments before it.
     fn open_end(
@@ -286,7 +286,7 @@ enum Fitness {
     Sound,
     /// The segment is damaged, but the snapshot has all its entries.
     Superfluous,
-    /// The segment is valid once it is cut off behind its entries.
+    /// The segment is valid once it is cut off after its entries.
     TooLong,
     /// The segment is damaged; only its first `keep` entries can be kept.
     Damaged { keep: u64 },

@@ -33,7 +33,7 @@ pub(crate) struct Log<'a> {
     pub loaded: Vec<(&'a str, u64)>,
     /// The problems of the log.
     pub problems: Vec<Problem>,
-    /// Facts that are worth knowing, but are no problems.
+    /// Informational findings that need no repair.
     pub notes: Vec<Note>,
     /// All segments, in dqlite's order.
     order: Vec<&'a str>,
@@ -56,17 +56,17 @@ impl Candidates<'_> {
     }
 }
 
-/// Number of entries of which these open segments have a trace.
+/// Number of entries detectable in these open segments, including damaged entries.
 fn count_traced(open: &[(&str, &Segment)]) -> u64 {
     let each = open.iter().map(|(_, content)| content.traced());
     each.fold(0, u64::saturating_add)
 }
 
-/// Whether dqlite has skipped numbers behind this segment because its file system took no writes. Each attempt uses up
-/// a segment that was prepared and stays empty, and then a number for which no file is created (`uv_prepare.c`). The
-/// next written segment still follows this one, and dqlite loads it that way.
+/// Whether dqlite has skipped numbers after this segment because its file system took no writes. Each attempt uses up a
+/// segment that was prepared and stays empty, and then a number for which no file is created (`uv_prepare.c`). The next
+/// written segment still follows this one, and dqlite loads it that way.
 ///
-/// If other segments were closed since, this segment is stale instead. Only the modification times of the files
+/// If other segments have been closed since, this segment is stale instead. Only the modification times of the files
 /// distinguish the two cases.
 fn has_skipped_numbers(scan: &Scan, segment: &OpenSegment) -> bool {
     let next = |other: &&OpenSegment| segment.counter.checked_add(1) == Some(other.counter);
@@ -94,7 +94,7 @@ fn entries_by_name(segment: &ClosedSegment) -> u64 {
 fn last_possible(segment: &ClosedSegment) -> u64 {
     const SEGMENT: u64 = 8 << 20;
     const ENTRY: u64 = 16;
-    // If the name allows it, one more entry existed than has left a trace.
+    // Assume one more entry than was detected, if the range in the name allows it.
     let traced = segment.content.traced().saturating_add(1);
     let most = (segment.content.size.max(SEGMENT) / ENTRY).max(traced);
     segment.last.min(segment.first.saturating_add(most - 1))
@@ -175,7 +175,7 @@ impl<'a> Log<'a> {
         self.problems.push(problem.losing(lost).settled_by(remedy));
     }
 
-    /// Steps that leave out every segment behind this one.
+    /// Steps that leave out every segment after this one.
     fn leave_out_following(&self, file: &str) -> Vec<Step> {
         let at = self.order.iter().position(|other| *other == file);
         let behind = at.map_or(&[][..], |at| &self.order[at + 1..]);
@@ -208,10 +208,10 @@ impl<'a> Log<'a> {
         });
     }
 
-    /// Finds a gap in the numbers of the open segments, and removes the segments behind it from the candidates. dqlite
+    /// Finds a gap in the numbers of the open segments, and removes the segments after it from the candidates. dqlite
     /// numbers open segments without gaps and closes them in that order, unless a write was refused (see
-    /// [`Self::offer_stale_segments`] and [`has_skipped_numbers`]). Returns the file before the gap, the file behind
-    /// it, and the number of entries behind it.
+    /// [`Self::offer_stale_segments`] and [`has_skipped_numbers`]). Returns the file before the gap, the file after it,
+    /// and the number of entries after it.
     fn split_at_number_gap(
         scan: &'a Scan,
         parts: &mut Candidates<'a>,
@@ -253,9 +253,9 @@ impl<'a> Log<'a> {
     }
 
     /// Offers to leave out stale segments. After a refused write, as on a volume that is read-only for a while, dqlite
-    /// continues in another segment (`uvAliveSegmentWriteCb` in `uv_append.c`). If it cannot rename the previous one,
-    /// that one stays permanently. Its entries precede everything that was closed since, but the next start of dqlite
-    /// takes them for the newest.
+    /// continues in another segment (`uvAliveSegmentWriteCb` in `uv_append.c`). If dqlite cannot rename the previous
+    /// segment, that segment stays open permanently. The stale entries precede everything that was closed since, but
+    /// the next start of dqlite takes them for the newest.
     fn offer_stale_segments(&self, before: &str, file: &str) -> Offer {
         let open = self.order.iter().filter(|other| other.starts_with("open-"));
         let up_to = open.clone().position(|other| *other == before);

@@ -6,8 +6,9 @@ use crate::configuration::{ConfigurationFault, Server, decode_configuration};
 use crate::encode::encode_configuration;
 use crate::node::{NodeInfo, Role};
 
-/// Maximum size of a configuration that libdqlite accepts for a recovery, in bytes. It must fit into the segment's
-/// first block of 4096 bytes, behind the format, the checksums and the batch's header (`uvWriteClosedSegment`).
+/// Maximum size of a configuration that libdqlite accepts for a recovery, in bytes. The configuration must fit into the
+/// segment's first block of 4096 bytes, after the format, the checksums and the batch's header
+/// (`uvWriteClosedSegment`).
 const LONGEST: usize = 4096 - 8 - 8 - 24;
 
 /// Why the new members are invalid.

@@ -3,7 +3,7 @@
 //!
 //! [`Plan::of`] only reads. [`apply`] does what `raft_recover` of libdqlite does (`uvRecover` in `uv.c`,
 //! `uvSegmentLoadOpen` and `uvSegmentCreateClosedWithConfiguration` in `uv_segment.c`, equal in 1.11 and 1.18). Every
-//! open segment is cut off behind its last entry and becomes a closed one, unused segments are removed, and a closed
+//! open segment is cut off after its last entry and becomes a closed one, unused segments are removed, and a closed
 //! segment with one CHANGE entry is added, which contains the new configuration. The caller writes `info.yaml` and
 //! `cluster.yaml`.
 //!
@@ -11,7 +11,7 @@
 //! - The new entry has the log's term, see [`Plan::term`]. With libdqlite it always has term 1.
 //! - The new segment gets its final name only once it is complete and durable. libdqlite writes it under its final
 //!   name; after a crash there, dqlite may not start, or not with all entries.
-//! - The snapshot's data half is not read, so that a recovery takes equally long for large and small databases.
+//! - The snapshot's data file is not read, so that a recovery takes equally long for large and small databases.
 //!   libdqlite loads it.
 //! - Damage that libdqlite would silently move away as `corrupt-*`, with the entries in it, is refused.
 //!

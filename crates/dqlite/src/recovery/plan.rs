@@ -18,7 +18,7 @@ use crate::scan_error::ScanError;
 /// How a recovery treats an open segment.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Closing {
-    /// The segment is cut off behind its last valid batch and renamed to a closed one. The removed part consists of
+    /// The segment is cut off after its last valid batch and renamed to a closed one. The removed part consists of
     /// zeros that were allocated ahead, or of an interrupted write, which was never acknowledged and which dqlite drops
     /// when it starts.
     Close {
@@ -68,7 +68,8 @@ pub struct Plan {
     pub configuration: Vec<Server>,
     /// Index of the entry with that configuration.
     pub configuration_index: Option<u64>,
-    /// The new segment gets the mode and owner of this file. It is a metadata file, which the same node has written.
+    /// The new segment gets the mode and owner of this file. The file is a metadata file that the same node has
+    /// written.
     pub(super) neighbour: &'static str,
 }
 
@@ -114,10 +115,10 @@ pub enum PlanError {
 
 impl Plan {
     /// Plans a recovery of a directory whose node is stopped. Reads only what dqlite would silently lose if it were
-    /// damaged: the last closed segment and everything behind it. So planning takes equally long for large and small
+    /// damaged: the last closed segment and everything after it. So planning takes equally long for large and small
     /// databases.
     ///
-    /// The newest snapshot's data half, the segments that it covers, and the data of entries in earlier closed segments
+    /// The newest snapshot's data file, the segments that it covers, and the data of entries in earlier closed segments
     /// are assumed to be sound. If they are damaged, dqlite starts neither before nor after the recovery, and the
     /// recovery loses nothing. To check them too, use [`crate::scan`] and [`Self::of_scan`].
     ///

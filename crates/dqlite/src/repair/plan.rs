@@ -42,16 +42,16 @@ pub struct Plan {
     pub sources: Vec<Source>,
     /// The part of the directory that is repaired.
     pub scope: Scope,
-    /// The accepted evidence.
+    /// The level of evidence that a remedy needs.
     trust: RepairTrust,
 }
 
-/// The evidence that a repair accepts.
+/// The level of evidence that a repair requires.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum RepairTrust {
-    /// Only what content and checksums prove.
+    /// Accept only remedies that content and checksums prove correct.
     Shown,
-    /// Also offers ([`crate::Offer`]), such as that an open segment belongs where its length fits.
+    /// Also accept unproven remedies ([`crate::Offer`]), such as placing an open segment in a gap of matching length.
     Offered,
 }
 
@@ -102,7 +102,7 @@ pub enum PlanError {
         /// The existing snapshots, as text.
         there: String,
     },
-    /// The steps cause new problems without end.
+    /// Planning does not terminate, because the steps keep causing new problems.
     #[error("after {steps} steps there still is a problem: {}", problem.detail)]
     NoEnd {
         /// Number of steps so far.
@@ -305,7 +305,7 @@ impl Plan {
         Ok(None)
     }
 
-    /// Accepts an offer, if the evidence allows that.
+    /// Applies an unproven remedy, if the plan's trust level allows it.
     fn accept_offer<'a>(
         &self,
         simulation: &Simulation<'a>,
@@ -346,7 +346,7 @@ impl Plan {
             };
             let sound = source.scan.snapshots.iter().rev();
             for snapshot in sound.filter(|snapshot| snapshot.sound().is_some()) {
-                // A snapshot beyond the compared entries may be of another history.
+                // A snapshot beyond the compared entries may belong to a diverged log.
                 if snapshot.name.index > same.last.min(lost.last) {
                     continue;
                 }

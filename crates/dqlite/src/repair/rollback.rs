@@ -10,7 +10,7 @@ use crate::report::{Problem, ProblemKind, Report, Verdict};
 use crate::scan::{Scan, scan};
 
 impl Plan {
-    /// Plans the rollback to a snapshot, given by the name of its data half. Changes nothing. The plan has no steps if
+    /// Plans the rollback to a snapshot, given by the name of its data file. Changes nothing. The plan has no steps if
     /// the directory already ends with this snapshot.
     pub fn to_snapshot(dir: &Path, wanted: &str) -> Result<Self, PlanError> {
         let scanned = scan(dir)?;
@@ -36,7 +36,7 @@ impl Plan {
         if plan.before.verdict == Verdict::Sound && steps.is_empty() && last == to.index {
             return Ok(plan);
         }
-        // All segments are left out. Entries in open ones would get the indexes behind the snapshot's, and older closed
+        // All segments are left out. Entries in open ones would get the indexes after the snapshot's, and older closed
         // ones are useless without their successors.
         let closed = scanned.closed.iter().map(|s| &s.file);
         let segments = closed.chain(scanned.open.iter().map(|s| &s.file));
@@ -68,7 +68,7 @@ impl Plan {
     }
 }
 
-/// The last index that has left a trace.
+/// The highest index known to have existed.
 fn last_traced(report: &Report) -> u64 {
     let newest = report.snapshots.iter().map(|snapshot| snapshot.index).max();
     let lost = match report.verdict {

@@ -129,7 +129,7 @@ impl<'a> Simulation<'a> {
             FileKind::Yaml => scan.cluster = None,
             FileKind::Other => {
                 scan.other.retain(|other| other != file);
-                // Tests use invented names.
+                // Tests use segments whose names do not follow dqlite's pattern.
                 scan.closed.retain(|segment| segment.file != file);
                 scan.open.retain(|segment| segment.file != file);
             }

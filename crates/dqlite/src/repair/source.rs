@@ -15,7 +15,7 @@ use crate::scan_error::ScanError;
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case", tag = "is")]
 pub enum SourceLog {
-    /// The same log: the common entries are byte for byte equal.
+    /// The logs match: their common entries are identical.
     #[serde(rename = "kin")]
     Same {
         /// Range from the first to the last common entry.

@@ -31,27 +31,26 @@ pub enum Action {
     WakePeer,
     /// Reply to the failover unit.
     ReplyToHold(HoldReply),
-    /// Record who owns the databases on the volume. Nothing depends on the success.
+    /// Record who owns the databases on the volume. A failure is ignored.
     NoteVolume(VolumeOwner),
-    /// Record that the peer doubts whether the copies of the volume are equal. Nothing depends on the success.
+    /// Record that the peer doubts whether the copies of the volume are equal. A failure is ignored.
     NoteDoubt(Doubt),
-    /// Remove the mark that this agent disconnected DRBD, because DRBD looks for its peer again. Nothing depends on the
-    /// success.
+    /// Remove the mark that this agent disconnected DRBD, because DRBD looks for its peer again. A failure is ignored.
     ForgetOwnDisconnect,
     /// Add both agents' views to the evidence of a split brain. Nothing waits for it.
     CompleteEvidence,
     /// Remove the handler's event file with this ticket.
     HandlerDone(Ticket),
-    /// Read the datastore like this from now on.
+    /// Set the policy for the datastore's health-check reads.
     ReadDatastore(ReadPolicy),
-    /// Treat connections to the databases' ports on the peer like this from now on. What an earlier agent left is
-    /// removed before the machine begins. Nothing depends on the success.
+    /// Set the policy for connections to the peer's database ports. Rules left by an earlier agent are removed before
+    /// the machine starts. A failure is ignored.
     PeerPorts(PeerPorts),
-    /// Publish this to everyone who asks.
+    /// Publish the snapshot as the answer to status queries.
     Publish(Box<Snapshot>),
-    /// Withdraw the promise that this node is a voter, until the next [`Action::Publish`].
+    /// Stop reporting to the peer that this node is a voter, until the next [`Action::Publish`].
     Retract,
-    /// Report to the peer that the databases are stopped, before the next [`Action::Publish`] does.
+    /// Report to the peer that the databases are stopped, without waiting for the next [`Action::Publish`].
     DatabasesStopped,
     /// Answer the request with this ticket.
     Answer(Ticket, Result<(), String>),
@@ -87,37 +86,37 @@ impl Task {
     }
 }
 
-/// How the datastore on this node is read.
+/// The policy for health-check reads of the local datastore.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub enum ReadPolicy {
     /// No confirmed voter runs here. Nothing is read, and the count of missing answers is reset.
     None,
-    /// The voter runs, but may fail to answer: its volume is suspended, or a step is being taken. Nothing is read, and
-    /// a read that is under way does not count either.
+    /// The voter runs, but failed reads are expected: its volume is suspended, or a step is being taken. Nothing is
+    /// read, and a read that is under way does not count either.
     Excused,
     /// The voter runs and has to answer.
     Running {
-        /// Returned with each answer.
+        /// A sequence number, returned with each result so that stale results can be ignored.
         round: u64,
         /// Which answers are reported to the machine.
         reported: ReportedAnswers,
-        /// Whether live watches are reported as well. Dead ones always are.
+        /// Whether successful checks of the datastore's watches are reported too. Failed checks are always reported.
         doubted: bool,
     },
-    /// The k8s-dqlite of a spare runs. Its answers are not counted, and only its watches are checked.
+    /// This node runs k8s-dqlite as a spare. Reads depend on the voter and are not counted; only the local watches are
+    /// checked.
     Spare {
-        /// Returned with each result.
+        /// A sequence number, returned with each result so that stale results can be ignored.
         round: u64,
-        /// Whether live watches are reported as well. Dead ones always are.
+        /// Whether successful checks of the datastore's watches are reported too. Failed checks are always reported.
         doubted: bool,
     },
 }
 
-/// Which answers of the datastore are reported. The others change nothing and wake nobody, so that a settled agent
-/// sleeps.
+/// Which read results are reported to the machine. All other results are dropped, so that a settled agent stays asleep.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub enum ReportedAnswers {
-    /// The last read was answered. Only a missing answer is reported, or one while raft names another voter.
+    /// The last read succeeded. Report only a failed read, or a successful read while raft names another voter.
     Misses,
     /// Missing answers are being counted, so every answer is reported.
     Any,
@@ -129,7 +128,7 @@ pub enum PeerPorts {
     /// The connections go out to the network.
     #[default]
     Open,
-    /// This node refuses them at once, because the peer is off.
+    /// This node refuses the connections at once, because the peer is off.
     Refused,
 }
 
@@ -168,7 +167,7 @@ pub enum Notice {
     WasFenced(String),
     /// The peer is about to become the voter, and this node stops its databases for it.
     StopsForPeer,
-    /// The named handler was called too long ago to demote this node for it.
+    /// The named handler's demotion request has expired.
     TooLate(String),
     /// The named handler asked for a demotion, but this node is not primary.
     NotPrimary(String),

@@ -1,8 +1,7 @@
-//! Services beside the datastore that may run and are down: since when, and when to start them again.
+//! Tracks services other than the datastore that should run but are down, and schedules their restarts.
 //!
-//! A service is reported as down, and as up again, only after some seconds. A starting service needs them, and one that
-//! ends right after each start would otherwise change many times a second. For the same reason only the time causes
-//! another try, never a change.
+//! State changes are reported only after a few seconds: a service needs time to start, and a crash-looping service
+//! would otherwise flap many times a second. For the same reason, only the timer triggers a retry.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -12,7 +11,7 @@ use crate::observation::MissingServices;
 
 /// How long the services must differ from the last report before it changes.
 const GRACE: Duration = Duration::from_secs(5);
-/// The second try comes after this time, and each later one after twice the time before, up to the longest.
+/// The initial retry delay. The delay doubles with each retry, up to the maximum.
 const SHORTEST: Duration = Duration::from_secs(10);
 const LONGEST: Duration = Duration::from_secs(60);
 
@@ -24,13 +23,13 @@ pub(super) struct DownServices {
     differs_since: Option<Moment>,
     /// When to try next, while services are reported as down.
     due: Moment,
-    /// How long until the try after that; zero before the first.
+    /// The delay after the next attempt; zero before the first attempt.
     retry_delay: Duration,
 }
 
 impl DownServices {
-    /// Takes in which services are down, and returns the report about them. A due try is due in this report only. The
-    /// next one follows after its time, whatever becomes of this one.
+    /// Records which services are down, and returns a report on them. A due restart is reported only once. The next
+    /// restart is scheduled regardless of the outcome.
     pub(super) fn update(&mut self, down: BTreeSet<String>, now: Moment) -> MissingServices {
         if down == self.reported {
             self.differs_since = None;

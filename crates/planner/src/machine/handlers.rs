@@ -1,4 +1,4 @@
-//! The machine's part after DRBD has called a handler.
+//! The state machine's reaction to calls of DRBD's handlers.
 
 use std::time::Duration;
 
@@ -7,7 +7,7 @@ use super::input::{FollowUp, Moment, Ticket};
 use super::{Machine, Work};
 use crate::observation::{Observation, Request, Role};
 
-/// A loss that is older is no reason to demote the node that is primary by now.
+/// Maximum age of a handler's loss report that still justifies demoting the current primary.
 pub const MAX_LOSS_AGE: Duration = Duration::from_secs(600);
 
 /// A handler's request to demote this node.
@@ -56,7 +56,7 @@ impl Machine {
     }
 
     /// The demotion that is due after this observation. Outdated requests are closed, and so are all of them if this
-    /// node is secondary. They wait while DRBD reports no role, and during a release.
+    /// node is secondary. Requests stay queued while DRBD reports no role, and during a release.
     pub(super) fn due_demotion(&mut self, o: &Observation, now: Moment) -> Option<(Work, Task)> {
         while let Some(late) = self
             .demotions

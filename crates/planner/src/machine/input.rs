@@ -107,7 +107,7 @@ pub enum FollowUp {
     Demotion,
 }
 
-/// The observer's findings on this node. The machine completes them to an
+/// The observer's findings on this node. The machine extends them into an
 /// [`Observation`](crate::observation::Observation).
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
 pub struct Observed {
@@ -127,7 +127,7 @@ pub struct Observed {
     pub shutting_down: bool,
     /// The epoch record on the volume, while the volume is mounted here.
     pub epoch: Known<Epoch>,
-    /// Whether the volume does not answer, so that everything known of it is older, or missing.
+    /// Whether the volume is unresponsive, so that the data observed from it is stale or missing.
     pub volume_silent: bool,
     /// Whether one of DRBD's handlers is running.
     pub handler_running: bool,
@@ -135,7 +135,7 @@ pub struct Observed {
     pub own_disconnect: bool,
     /// This node's journal.
     pub journal: Journal,
-    /// How far the copies of the volume may be taken for equal, if DRBD reports that they are.
+    /// Whether DRBD can be trusted when it reports that both copies are equal.
     pub trust: Trust,
     /// The directories of each database.
     pub databases: BTreeMap<Database, Directories>,
@@ -154,10 +154,10 @@ pub struct Observed {
     pub split_brain_reported: bool,
 }
 
-/// A task's result, beyond its success.
+/// The result of a successful task.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub enum Outcome {
-    /// Nothing more.
+    /// The task succeeded and has no further result.
     Done,
     /// The voter on this node works.
     VoterConfirmed,
@@ -176,9 +176,9 @@ pub enum Outcome {
 /// The kind of a failure.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub enum FailureKind {
-    /// The task ended early because it was asked to. That is no failure of its own.
+    /// The task was interrupted on request, which does not count as a fault.
     Interruption,
-    /// The guard refused, because the node is not as the plan saw it.
+    /// The guard refused, because the node's state has changed since the plan was made.
     Guard,
     /// The peer did not answer, or refused.
     Peer,

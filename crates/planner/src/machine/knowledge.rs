@@ -1,4 +1,4 @@
-//! Knowledge of the peer and of Pacemaker in the current round, and the questions that are under way.
+//! Cached answers from the peer and Pacemaker, and the queries in flight.
 
 use two_node_ha_config::{Difference, Facts, differences};
 
@@ -24,7 +24,8 @@ impl PeerConfiguration {
             return Self::default();
         }
         Self {
-            // Text from the peer is received as plain text, so this node's own values are made plain as well.
+            // Text from the peer is sanitised on receipt, so the local values are sanitised the same way before
+            // comparing.
             differences: differences(&as_received(own), theirs),
             digest: Some(digest(theirs)),
         }
@@ -50,7 +51,7 @@ pub(super) struct Knowledge {
     pub(super) silent_since: Option<Moment>,
     /// Whether the peer's logs were fetched after its databases had stopped.
     pub(super) logs_fetched: bool,
-    /// The peer's last configuration. It stays valid until the peer sends another one.
+    /// The peer's last configuration. The value stays valid until the peer sends another one.
     pub(super) configuration: PeerConfiguration,
     /// Whether DRBD suspends writes until fence-peer answers.
     pub(super) suspended: bool,
@@ -63,7 +64,7 @@ pub(super) struct Knowledge {
     primary: bool,
     /// Whether DRBD was primary here when the peer was last asked.
     asked_as_primary: bool,
-    /// Whether DRBD was primary here when the question was asked that the peer answered last.
+    /// Whether DRBD was primary here when the most recently answered query was sent to the peer.
     answered_as_primary: bool,
     /// See [`Observation::unproven_epoch`](crate::observation::Observation::unproven_epoch).
     pub(super) unproven_epoch: Option<u64>,
@@ -82,9 +83,9 @@ impl Knowledge {
         self.forget_promotion();
     }
 
-    /// Remembers the epoch of the peer's voter, while this node is its spare or waits to become one. An epoch that is
-    /// not believed is remembered only until both copies are equal. From then on the record on this volume is the same
-    /// as the peer's, and a takeover reads it.
+    /// Remembers the epoch of the peer's voter, while this node is its spare or waits to become one. An implausible
+    /// epoch is remembered only until both copies are equal. From then on the record on this volume is the same as the
+    /// peer's, and a takeover reads it.
     pub(super) fn track_unproven_epoch(&mut self, journal: &Journal, drbd: &Drbd, spare: bool) {
         if let (true, Asked::Answer(report)) = (spare, &self.report) {
             if report.voter {
@@ -96,7 +97,7 @@ impl Knowledge {
             .filter(|epoch| !drbd.equal && !journal.is_plausible(*epoch));
     }
 
-    /// Forgets that the peer was down. That says little after some time in which DRBD was not primary here.
+    /// Discards Pacemaker's answer that the peer is down. The answer goes stale while DRBD is not primary here.
     pub(super) fn forget_peer_death(&mut self) {
         if self.node == Asked::Answer(PeerNode::Down) {
             self.node = Asked::NotYet;
@@ -120,7 +121,7 @@ impl Knowledge {
         self.asked_as_primary = self.primary;
     }
 
-    /// Takes in the peer's answer.
+    /// Stores the peer's answer.
     pub(super) fn set_report(&mut self, report: Asked<Report>) {
         self.answered_as_primary = self.asked_as_primary;
         self.report = report;
@@ -148,9 +149,9 @@ impl Knowledge {
         }
     }
 
-    /// Ends the silence of a peer that is not in the cluster: the time-out applies to cluster members only. A fenced
-    /// peer has the full time again after its boot, because its agent starts later than its Corosync, and a takeover
-    /// may take longer than the boot.
+    /// Resets the silence timer for a peer that is not in the cluster: the time-out applies to cluster members only. A
+    /// fenced peer has the full time again after its boot, because its agent starts later than its Corosync, and a
+    /// takeover may take longer than the boot.
     pub(super) fn end_silence_of_absent_peer(&mut self) {
         match &self.node {
             Asked::Answer(PeerNode::Down | PeerNode::Lost) => self.silent_since = None,
@@ -160,8 +161,8 @@ impl Knowledge {
         }
     }
 
-    /// Sets whether DRBD suspends writes for fence-peer. At the beginning of that, DRBD has called the handler, which
-    /// is about to start, and Pacemaker's answer about the peer is from before.
+    /// Sets whether DRBD suspends writes for fence-peer. When a suspension begins, DRBD has already called the handler,
+    /// which is about to start, and Pacemaker's cached answer about the peer is stale.
     pub(super) fn set_suspended(&mut self, suspended: bool) {
         if suspended && !self.suspended {
             self.node = Asked::NotYet;

@@ -47,15 +47,15 @@ use crate::record::{Doubt, Resolution};
 use crate::split_brain::plan as resolve;
 use crate::step::Step;
 
-/// The first retry comes after this time, and each later one after twice the time before, up to the longest.
+/// The initial retry delay. The delay doubles with each retry, up to the maximum.
 const SHORTEST_RETRY: Duration = Duration::from_secs(1);
 const LONGEST_RETRY: Duration = Duration::from_secs(20);
 /// How long the start of the voter may wait for something that Pacemaker does not do meanwhile, such as the mount. An
 /// unmount that is under way waits for DRBD, and DRBD for the fence device. After three failed starts Pacemaker tries
 /// the other node.
 const START_TIMEOUT: Duration = Duration::from_secs(20);
-/// The same limit while DRBD does not report its state. That is normal on a busy node for a while, and Pacemaker's
-/// monitors have as long.
+/// The start time-out while DRBD does not report its state. Such a delay is normal on a busy node, and Pacemaker's
+/// monitors have the same time-out.
 const DRBD_TIMEOUT: Duration = Duration::from_secs(120);
 
 /// The time between retries while all writes are suspended. A handler that has not started by then was not called.
@@ -83,13 +83,13 @@ enum Work {
 }
 
 impl Work {
-    /// Whether the task has to end early because Pacemaker's request changed to this one.
+    /// Whether the task has to end early because Pacemaker's request changed to `request`.
     fn yields_to(&self, request: Request) -> bool {
         match self {
             Self::Step { step, .. } => request != Request::Hold && step.gives_way(),
             // Every release stops the databases, too.
             Self::StopForPeer(_) => false,
-            // A copy takes as long as the volume is large, and this node may be about to become the voter.
+            // Copying a large volume takes a long time, and this node may be about to become the voter.
             Self::Resolve { step, .. } => {
                 step.gives_way() && (request != Request::Hold || *step == resolve::Step::Copy)
             }
@@ -145,12 +145,13 @@ pub struct Machine {
     was_unmounted: bool,
     /// The request that Pacemaker changed to since the observer began.
     request_meanwhile: Option<Request>,
-    /// Since when the start of the voter waits for something that may not happen before the start has ended.
+    /// When the voter's start began to wait for a condition that may only be met after Pacemaker's start operation
+    /// ends.
     waiting_since: Option<Moment>,
     /// Whether the voter has worked under this hold, so that Pacemaker does not wait for its start any more.
     started: bool,
-    /// The observation and the decision before the last step of this turn. If the next ones are equal, the step changed
-    /// nothing observable, and would be taken forever.
+    /// The observation and the decision before the last step of this turn. If the next observation and decision are the
+    /// same, the step changed nothing observable, and would be taken forever.
     previous: Option<Box<(Observation, Decision)>>,
     /// Whether the last step of this turn failed. One more observation follows, so that the status shows the failure.
     step_failed: bool,
@@ -195,7 +196,7 @@ pub struct Machine {
 }
 
 impl Machine {
-    /// The machine of an agent that has just started. Its first action is an observation. The peer receives `facts`,
+    /// The machine of an agent that has just started. The first action is an observation. The peer receives `facts`,
     /// which describe this node's configuration.
     #[must_use]
     pub fn new(node: &str, peer: &str, facts: Facts) -> Self {
@@ -241,7 +242,7 @@ impl Machine {
         self.configuration_error = error;
     }
 
-    /// Takes in an input.
+    /// Processes an input.
     pub fn handle(&mut self, input: Input, now: Moment) {
         match input {
             Input::Changed => {}
@@ -252,10 +253,10 @@ impl Machine {
             Input::Suspended => {
                 self.retry_delay = SHORTEST_RETRY;
                 match &self.turn {
-                    // The observation may have been made before.
+                    // The running observation may predate the suspension.
                     Turn::Observing => self.suspended_meanwhile = true,
-                    // DRBD can be made to call fence-peer again only once this task has ended, in case the first call
-                    // did not help.
+                    // Interrupt the task: if the first fence-peer call fails, the agent can trigger another only after
+                    // this task has ended.
                     Turn::Executing(work) if work.waits_for_datastore() => {
                         self.actions.push_back(Action::Interrupt);
                     }
@@ -264,7 +265,7 @@ impl Machine {
             }
             Input::PeerAlive => {
                 if !self.peer_is_alive() {
-                    // The peer only repeats its questions.
+                    // The peer is already known to be alive, so no new observation is needed.
                     return;
                 }
             }
@@ -296,7 +297,7 @@ impl Machine {
                 epoch,
             } => {
                 self.peer_is_alive();
-                // Nothing is promised until the request is answered, whatever the answer is.
+                // Stop reporting this node as a voter until the request is answered, whatever the answer is.
                 self.retract();
                 self.retry_delay = SHORTEST_RETRY;
                 if matches!(&self.turn, Turn::Executing(work) if work.yields_to_peer()) {
@@ -324,7 +325,7 @@ impl Machine {
                 self.retry_delay = SHORTEST_RETRY;
                 self.set_ports_by_request(request);
                 match &self.turn {
-                    // The observation may still show the request before.
+                    // The running observation may still show the previous request.
                     Turn::Observing => self.request_meanwhile = Some(request),
                     Turn::Executing(work) if work.yields_to(request) => {
                         self.actions.push_back(Action::Interrupt);
@@ -418,8 +419,8 @@ impl Machine {
                 self.knowledge.forget_promotion();
             }
             (Request::None, Asked::NotYet | Asked::Silent(_)) => {
-                // Pacemaker's answer also stays valid until the new one arrives. A node that waits for the volume has
-                // one by then.
+                // Pacemaker's answer also stays valid until the new one arrives. A waiting node thus already has an
+                // answer when it gets the volume.
                 let node = std::mem::take(&mut self.knowledge.node);
                 self.knowledge.forget();
                 if node != Asked::NotYet {
@@ -472,8 +473,9 @@ impl Machine {
         self.knowledge.asking_peer = false;
         let report = match answer {
             Ok(mut report) => {
-                // The configuration counts whatever name the report has, because names are part of the comparison. Only
-                // the differences are needed afterwards, and each observation carries the report along.
+                // Compare the configuration even if the report has an unexpected node name, because names are part of
+                // the comparison. Only the differences are needed afterwards, and each observation carries the report
+                // along.
                 let theirs = std::mem::take(&mut report.config);
                 self.knowledge.configuration = PeerConfiguration::compare(&self.facts, &theirs);
                 self.log_own_fencing(report.fenced.as_deref());

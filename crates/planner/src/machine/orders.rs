@@ -1,4 +1,4 @@
-//! Orders whose sender waits for an answer: the peer, or the operator's command.
+//! Requests from the peer or from the operator's command, whose sender waits for an answer.
 
 use std::collections::VecDeque;
 
@@ -54,7 +54,7 @@ impl Machine {
         due
     }
 
-    /// The order's task; an order that needs none is answered at once.
+    /// Returns the task that carries out the order. An order that needs no task is answered at once.
     fn begin_order(
         &mut self,
         order: Order,
@@ -83,7 +83,7 @@ impl Machine {
                 }
                 self.actions.push_back(Action::Log(Notice::StopsForPeer));
                 self.confirmed = false;
-                // The peer's last report is from before. Only a new one may start the spare again.
+                // The peer's last report predates this request. Only a new report may restart the spare.
                 self.knowledge.forget();
                 Some((Work::StopForPeer(ticket), Task::StopForPeer))
             }
@@ -160,7 +160,7 @@ impl Machine {
 /// peer of `here`, `request` is Pacemaker's request to `here`, and `highest` is the highest epoch that `here` knows.
 ///
 /// # Errors
-/// Why `here` does not stop them, in words.
+/// The reason why `here` refuses to stop its databases.
 pub fn may_stop_for(
     (here, peer, request): (&str, &str, Request),
     (node, epoch): (&str, u64),

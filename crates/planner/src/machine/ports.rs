@@ -1,12 +1,12 @@
 //! Whether this node refuses its own connections to the databases' ports on the peer.
 //!
 //! The databases on this node dial each member of the cluster, and wait for a dead one until the time-out. So this node
-//! refuses the ports as soon as the peer is known to be off. It opens them as soon as the peer's agent, DRBD or
-//! Pacemaker shows that the peer is alive. Ports that open too early cost a time-out. Ports that are refused too long
-//! would keep the peer from rejoining. The ports are open while nothing is known.
+//! refuses the ports as soon as the peer is known to be off. The node reopens the ports as soon as the peer's agent,
+//! DRBD or Pacemaker shows that the peer is alive. Ports that open too early cost a time-out. Ports that are refused
+//! too long would keep the peer from rejoining. The ports are open while nothing is known.
 //!
-//! Refusing takes several runs of ip(8). It therefore begins once DRBD has made this node primary, and not only when
-//! Pacemaker gives it the role: by then the volume is mounted, and everything waits for the datastore.
+//! Refusing takes several runs of ip(8). The refusal therefore begins once DRBD has made this node primary, and not
+//! only when Pacemaker gives it the role: by then the volume is mounted, and everything waits for the datastore.
 
 use super::Machine;
 use super::action::{Action, PeerPorts};
@@ -17,8 +17,8 @@ use crate::observation::{Asked, Drbd, PeerNode, Request, Role};
 pub(super) struct Ports {
     /// The current state. An agent that has just started has opened the ports.
     state: PeerPorts,
-    /// Whether the peer was alive after it may have died. A booting peer sends requests before it joins the cluster,
-    /// and Pacemaker reports it as down until then.
+    /// Whether the peer has been heard from since it was last suspected to be down. A booting peer sends requests
+    /// before it joins the cluster, and Pacemaker reports it as down until then.
     peer_alive: bool,
     /// Whether the peer was alive since the last observation, and so perhaps after the changes that the next one shows.
     alive_since_observation: bool,
@@ -41,23 +41,23 @@ impl Machine {
         !(peer_alive && alive_since_observation)
     }
 
-    /// Sets the ports by Pacemaker's answer about the peer.
+    /// Updates the port policy from Pacemaker's answer about the peer.
     pub(super) fn set_ports_by_pacemaker(&mut self, answer: &Result<PeerNode, String>) {
         match answer {
             Ok(PeerNode::Down) => self.peer_is_off(),
             Ok(PeerNode::Online | PeerNode::Lost | PeerNode::Unknown) => {
-                // A peer that is down later has died since.
+                // Reset the flags: if Pacemaker later reports the peer as down, the peer failed after this answer.
                 (self.ports.peer_alive, self.ports.alive_since_observation) = (false, false);
                 self.set_ports(PeerPorts::Open);
             }
-            // The peer may be down all the same.
+            // The query failed and the peer may still be down, so the ports stay unchanged.
             Err(_) => {}
         }
     }
 
     /// Notes that the peer was fenced, or that Pacemaker reports it as down.
     pub(super) fn peer_is_off(&mut self) {
-        // Only the work of a voter waits for the peer.
+        // Only a voter is delayed by connections to a dead peer.
         let voter = match self.request {
             Request::Hold => true,
             Request::None => self.ports.primary,
@@ -68,8 +68,8 @@ impl Machine {
         }
     }
 
-    /// Sets the ports by an observation: DRBD is connected to the peer, or this node is not to become the voter any
-    /// more.
+    /// Updates the port policy from an observation: DRBD is connected to the peer, or this node is not to become the
+    /// voter any more.
     pub(super) fn set_ports_by_observation(&mut self, drbd: &Drbd, another_request: bool) {
         let was_connected = std::mem::replace(&mut self.ports.connected, drbd.connected);
         let alive_since_observation = std::mem::take(&mut self.ports.alive_since_observation);
@@ -83,8 +83,8 @@ impl Machine {
             self.ports.asked = false;
         }
         if drbd.connected {
-            // Only once: Pacemaker on the peer may be stopped, and this node's Pacemaker then goes on reporting it as
-            // down.
+            // Discard the cached answer only when DRBD reconnects: Pacemaker on the peer may be stopped, and this
+            // node's Pacemaker then goes on reporting it as down.
             if !was_connected && self.knowledge.node == Asked::Answer(PeerNode::Down) {
                 self.knowledge.node = Asked::NotYet;
             }
@@ -96,7 +96,7 @@ impl Machine {
         }
     }
 
-    /// Sets the ports by Pacemaker's request. A node that is not to become the voter refuses none.
+    /// Updates the port policy from Pacemaker's request. A node that is not to become the voter refuses none.
     pub(super) fn set_ports_by_request(&mut self, request: Request) {
         match request {
             Request::Hold => {}
@@ -104,9 +104,9 @@ impl Machine {
         }
     }
 
-    /// Asks whether the peer is off. A running voter has no other question about its peer. It asks once for each loss
-    /// of the link, after DRBD's own question has been answered: Pacemaker, and the peer itself, which may run without
-    /// Pacemaker.
+    /// Asks whether the peer is off, which is a running voter's only query about its peer. The query is sent once per
+    /// link loss, after fence-peer has answered. Both Pacemaker and the peer are asked, because the peer may run
+    /// without Pacemaker.
     pub(super) fn ask_whether_peer_is_off(&mut self, drbd: &Drbd) {
         if !drbd.connected
             && drbd.suspended.is_none()

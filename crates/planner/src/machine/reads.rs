@@ -1,4 +1,4 @@
-//! The count of the datastore's missing answers on the voter.
+//! Counts the failed health-check reads of the voter's datastore.
 //!
 //! The machine counts, and sets which answers the reading thread reports ([`ReportedAnswers`]). A datastore that goes
 //! on answering therefore wakes only that thread. An answer is interpreted in one place, where the count is.
@@ -14,11 +14,12 @@ pub(super) enum Counting {
     /// No confirmed voter runs here; the count is reset.
     #[default]
     None,
-    /// The voter runs, but may fail to answer; the count stays.
+    /// The voter runs, but failed reads are expected; the count is frozen.
     Excused,
     /// The voter runs and has to answer.
     Running,
-    /// The k8s-dqlite of a spare runs. Its answers depend on the voter and are not counted. Its watches are its own.
+    /// This node runs k8s-dqlite as a spare. Reads depend on the voter and are not counted; only the local watches are
+    /// checked.
     Spare,
 }
 
@@ -27,7 +28,7 @@ pub(super) enum Counting {
 pub(super) struct Reads {
     pub(super) counting: Counting,
     pub(super) health: Health,
-    /// Incremented whenever a read that is under way stops counting.
+    /// Incremented to invalidate any read in flight.
     pub(super) round: u64,
     pub(super) watches: Watches,
 }
@@ -72,7 +73,7 @@ impl Machine {
         self.update_read_policy(before);
     }
 
-    /// Counts an answer, unless its read does not count any more. Returns whether the count has changed.
+    /// Counts the result of a read, unless the read is stale. Returns whether the count has changed.
     pub(super) fn datastore_answered(&mut self, round: u64, answer: Result<(), String>) -> bool {
         let reads = &mut self.reads;
         if reads.round != round {

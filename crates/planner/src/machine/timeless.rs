@@ -33,7 +33,7 @@ impl Machine {
         if self.reads.counting == Counting::Spare {
             self.reads.counting = Counting::None;
         }
-        // These are only reported, and decide nothing.
+        // These fields are only reported, and decide nothing.
         self.fenced = None;
         self.logged_fencing = None;
         std::mem::take(&mut self.knowledge.round) > 0

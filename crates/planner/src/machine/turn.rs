@@ -20,7 +20,7 @@ use crate::report::{Report, SpareLog};
 use crate::step::{Step, Target};
 
 impl Machine {
-    /// Takes in an observation, and begins what follows from it.
+    /// Processes an observation and starts the resulting actions.
     pub fn observed(&mut self, observed: Observed, config: &Config, now: Moment) {
         if self.turn != Turn::Observing {
             return;
@@ -57,8 +57,9 @@ impl Machine {
             return;
         }
         if self.previous.take().is_some() && !self.step_failed {
-            // A step was taken, and something observable changed. Only that, and inputs from outside, count as
-            // progress. A changed state does not: it may alternate with each try of a step that its guard refuses.
+            // A step was taken, and something observable changed. Only such changes and external inputs count as
+            // progress. The decision's state does not count, because it may alternate with each try of a step that its
+            // guard refuses.
             self.retry_delay = SHORTEST_RETRY;
         }
         self.state = Some(decision.state);
@@ -102,7 +103,7 @@ impl Machine {
         now.saturating_sub(*self.waiting_since.get_or_insert(now)) >= enough
     }
 
-    /// Takes in the result of a task.
+    /// Processes the result of a task.
     pub fn done(&mut self, result: Result<Outcome, Failure>, now: Moment) {
         let Turn::Executing(work) = std::mem::replace(&mut self.turn, Turn::ObservationDue) else {
             return;
@@ -159,10 +160,10 @@ impl Machine {
         self.step_failed = false;
     }
 
-    /// Begins a task that is in no plan.
+    /// Starts a task that was requested outside the planner.
     fn begin_unplanned(&mut self, (work, task): (Work, Task), o: &Observation, config: &Config) {
         match &task {
-            // Nothing is promised until the peer has its answer.
+            // This node does not report itself as a voter until the peer's request is answered.
             Task::StopForPeer => {}
             Task::Take(_) | Task::Resolve(..) | Task::Demote(_) => {
                 self.publish(o, &plan(o, config), Some(task.clone()));
@@ -171,7 +172,7 @@ impl Machine {
         self.execute(work, task);
     }
 
-    /// Takes the first step that is more than a question.
+    /// Takes the first step that is not merely a query to the peer or Pacemaker.
     fn take_first_step(&mut self, o: Observation, decision: Decision) {
         for step in &decision.steps {
             match step {
@@ -211,7 +212,7 @@ impl Machine {
     }
 
     fn execute(&mut self, work: Work, task: Task) {
-        // The task may keep the datastore from answering. The next observation ends this excuse.
+        // The task may keep the datastore from answering. Failed reads are ignored until the next observation.
         if self.reads.counting == Counting::Running {
             self.set_counting(Counting::Excused);
         }
@@ -237,7 +238,7 @@ impl Machine {
             Outcome::FencePeerAsked => self.knowledge.fence_peer_asked = true,
             Outcome::ConstraintRemoved => {
                 self.knowledge.forget_promotion();
-                // The peer waits for this.
+                // The peer is waiting for the constraint's removal.
                 self.actions.push_back(Action::WakePeer);
             }
         }
@@ -256,7 +257,7 @@ impl Machine {
             return false;
         }
         self.own_disk = Some(failure.why.clone());
-        // The recorded failure is no progress, so the next try comes later than this one did.
+        // Recording the failure does not count as progress, so the retry delay keeps growing.
         self.previous = None;
         true
     }
@@ -270,11 +271,11 @@ impl Machine {
             _ if failure.shutting_down => {}
             // This failure says nothing about the voter here, which cannot write anyway.
             (Step::AskFencePeer, _) => {}
-            // The role does not depend on these services. They are reported as long as they are down.
+            // The role does not depend on these services. The agent reports them while they are down.
             (Step::StartRest, _) => {}
             // The fencing is tried again, and the fencer's history has the reason for the failure.
             (Step::FencePeer, _) => {}
-            // A peer that does not answer may be dead. Pacemaker knows.
+            // A peer that does not answer may be down, which Pacemaker can confirm.
             (Step::StopPeer | Step::FetchLogs, FailureKind::Peer) => {
                 self.knowledge.report = Asked::Silent(failure.error);
             }
@@ -301,7 +302,7 @@ impl Machine {
         }
     }
 
-    /// Completes the observer's findings with what the machine knows, and drops the knowledge that they outdate.
+    /// Merges the observer's findings with the machine's cached answers, and drops the answers that are now stale.
     fn complete(&mut self, observed: Observed, config: &Config, now: Moment) -> Observation {
         let Observed {
             drbd,
@@ -334,8 +335,8 @@ impl Machine {
         let another_hold = std::mem::replace(&mut self.hold, hold) != hold;
         if another_hold {
             self.waiting_since = None;
-            // Databases run on the volume only under a hold, so this agent was restarted beside its voter. If that
-            // voter was still starting, only Pacemaker's own time-out limits the start.
+            // Databases run on the volume only under a hold, so this agent was restarted while its voter kept running.
+            // If that voter was still starting, only Pacemaker's own time-out limits the start.
             let on_volume = |d: &Directories| d.leads == LinkTarget::ToVolume;
             self.started =
                 services == Services::Running && token && databases.values().all(on_volume);
@@ -369,8 +370,8 @@ impl Machine {
             self.retry_delay = SHORTEST_RETRY;
         }
         if another_hold || request != Request::Hold {
-            // A failure belongs to the hold that it ended, and so does the patience with a silent peer. The next hold
-            // may exist before the next observation.
+            // The last failure and the peer's silence timer apply to one hold only. The next hold may exist before the
+            // next observation.
             self.failure = None;
             self.knowledge.silent_since = None;
         }

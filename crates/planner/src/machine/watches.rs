@@ -3,8 +3,8 @@
 //! From version 1.6 on, one query for new rows that takes more than 20 s ends the loop that feeds all watches and
 //! leases, until k8s-dqlite is restarted. A volume that is suspended during a fencing is enough for that. Everything
 //! else works, so only the clients notice: controllers see no change, and no lease expires. So k8s-dqlite is restarted,
-//! on the voter and on the spare, which has its own watches. It is restarted once, because a second restart would not
-//! help either.
+//! on the voter and on the spare, which has its own watches. The agent restarts it only once, because a second restart
+//! would not help either.
 
 use two_node_ha_config::Config;
 
@@ -26,8 +26,7 @@ pub(super) struct Watches {
 }
 
 impl Machine {
-    /// Takes in whether the watches are alive, unless that check does not count any more. Returns whether the result is
-    /// new.
+    /// Records the result of a watch check, unless the check is stale. Returns whether the result has changed.
     pub(super) fn watches_answered(&mut self, round: u64, answer: Result<(), String>) -> bool {
         if self.reads.round != round {
             return false;
@@ -85,7 +84,7 @@ impl Machine {
         let then = plan(&stopped, config);
         match then.steps.first() {
             Some(Step::StartServices) => {}
-            // The start depends on this answer.
+            // The planner needs the answer to this query before it can decide on the restart.
             Some(question @ (Step::AskPeer | Step::AskPacemaker)) => {
                 return Decision {
                     steps: vec![question.clone()],

@@ -5,7 +5,7 @@ use two_node_ha_config::Difference;
 use super::Decision;
 use crate::observation::{Asked, Observation};
 
-/// The number of differences that a message lists. More of them only show that the two files are different.
+/// The number of differences that a message lists. A longer list would add nothing useful.
 const MOST: usize = 4;
 
 /// Adds warnings about the configurations, whatever the decision is.

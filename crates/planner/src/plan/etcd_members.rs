@@ -1,4 +1,5 @@
-//! From the snap's two members of etcd to one on the volume: in the initial set-up, and after a node has joined again.
+//! Reduces the snap's two etcd members to a single member on the volume, during the initial set-up and after a node
+//! rejoins.
 //!
 //! Two members acknowledge a write only when both have it, so either has all writes. But neither works alone. The
 //! spare therefore has raft remove its member while both run. The voter moves nothing before the spare has recorded that,
@@ -30,7 +31,7 @@ pub(super) fn become_only(o: &Observation, report: &Report) -> Option<Decision> 
     })
 }
 
-/// On the other node: does with this node's member what a peer needs that is becoming the voter.
+/// On the other node: starts or removes the local etcd member, as required for the peer to become the voter.
 pub(super) fn assist_peer(o: &Observation, report: &Report) -> Option<Decision> {
     if !report.wants_voter || !o.has_own_member() {
         return None;

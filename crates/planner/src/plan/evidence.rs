@@ -14,18 +14,18 @@ use crate::observation::{Asked, Directories, End, Log, LogRelation, Observation}
 use crate::record::{Epoch, Phase};
 use crate::report::Report;
 
-/// What the logs show to a node that has the volume of an epoch.
+/// The result of comparing the volume's logs with the logs on the nodes' own disks.
 #[derive(Debug)]
 pub(super) enum Evidence {
     /// The volume has every acknowledged write.
     Complete,
-    /// Another log continues the volume's, and is available to be adopted: why.
+    /// Another log continues the volume's, and is available to be adopted. Contains the reason.
     Continued(String),
-    /// Something has to be found out first, or this node must not go on.
+    /// More information is needed, or this node must not continue. Contains the decision to return.
     Not(Box<Decision>),
 }
 
-/// Weighs the logs of both databases.
+/// Evaluates the logs of both databases.
 pub(super) fn weigh(o: &Observation, config: &Config, epoch: &Epoch) -> Evidence {
     for (database, d) in &o.databases {
         if let Log::Unreadable(why) = &d.volume_log {
@@ -173,8 +173,8 @@ fn judge_peer(
             vec![Step::AskPeer],
             suspicion,
         ))),
-        // The peer has just stopped its databases, and so is alive. It is asked again in the next round, rather than at
-        // once after each refusal.
+        // The peer has just stopped its databases, and so is alive. The peer is asked again in the next round, rather
+        // than at once after each refusal.
         (_, None) if o.peer_stopped => Err(Box::new(Decision::wait(
             State::PrimaryPrep,
             format!("{suspicion}, and {peer}, which has stopped its databases, does not answer now"),
@@ -199,7 +199,8 @@ fn judge_peer(
 fn expected_here(o: &Observation, epoch: &Epoch, database: Database) -> bool {
     match epoch.expected_voter(database) {
         Some(node) => node == o.node,
-        // An older record does not name the voter of a pending database. It is the node that does not own this epoch.
+        // An older record does not name the voter of a pending database. That voter is the node that does not own this
+        // epoch.
         None => epoch.owner != o.node,
     }
 }

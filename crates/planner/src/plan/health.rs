@@ -1,4 +1,4 @@
-//! A voter that runs and does not answer.
+//! Detects a voter that runs but does not answer.
 //!
 //! systemd sees a running process and reports the voter as healthy, while its clients wait. Pacemaker cannot notice
 //! that by itself, so the agent reports it. Pacemaker then treats the voter like any failed unit: it stops the voter by

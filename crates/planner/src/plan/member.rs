@@ -24,7 +24,7 @@ pub(super) fn plan(o: &Observation, config: &Config) -> Option<Decision> {
     }
     let k8sd = o.databases.get(&Database::K8sd)?;
     let datastore = o.databases.get(&config.k8s.datastore())?;
-    // `k8s remove-node` deletes the datastore's link first, and has the services but k8sd stopped without waiting for
+    // `k8s remove-node` deletes the datastore's link first, and stops all services except k8sd without waiting for
     // them. If the agent stopped k8sd now, or put the link back, this node would pass for a spare without being a
     // member.
     let halfway = datastore.leads == LinkTarget::Nowhere && k8sd.leads != LinkTarget::Directory;

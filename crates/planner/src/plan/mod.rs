@@ -98,11 +98,11 @@ fn warn_of_last_failure(o: &Observation, decision: &mut Decision) {
     }
 }
 
-/// Whether the start of the voter waits for something that should have happened before, or that can happen only after
-/// this start has ended. The machine gives such a start up after some time.
+/// Whether the voter's start waits for a precondition that should already hold, or that can only be met after
+/// Pacemaker's start operation ends. The machine gives such a start up after some time.
 pub(crate) fn start_is_stuck(o: &Observation) -> bool {
-    // Pacemaker mounts the volume before it requests the voter. It may still complete an unmount that it began before
-    // its request changed.
+    // Pacemaker mounts the volume before it requests the voter. Pacemaker may still complete an unmount that it began
+    // before its request changed.
     let unmounted = o.request == Request::Hold && o.mount == Mount::None;
     // DRBD does not report this node as primary, or the peer is waiting to join the cluster.
     unmounted

@@ -6,11 +6,11 @@ use super::{Decision, State, Step};
 use crate::observation::{Asked, Observation, PeerNode};
 use crate::record::Epoch;
 
-/// Whether the peer may be a voter, as far as a node knows that is about to become the voter of an epoch.
+/// Whether the peer may still be a voter, as seen by the node that is about to become the voter.
 pub(super) enum Verdict {
-    /// The peer cannot be a voter: why.
+    /// The peer cannot be a voter. Contains the reason.
     Safe(String),
-    /// The peer may be a voter: what to do first.
+    /// The peer may be a voter. Contains the decision to carry out first.
     Not(Box<Decision>),
 }
 
@@ -143,7 +143,7 @@ fn voter_by_raft(o: &Observation) -> bool {
         .all(|(_, d)| d.volume_log.end().is_some_and(|end| end.voters.only_here()))
 }
 
-/// Judges a peer that may still write, for all that is known. Only the operator's policy can allow the start.
+/// Judges a peer that may still write, as far as this node knows. Only the operator's policy can allow the start.
 fn by_policy(o: &Observation, config: &Config, why: &str) -> Verdict {
     if config.fencing.mode != FencingMode::Stonith && config.fencing.promote_without_fencing {
         return Verdict::Safe(format!(

@@ -1,4 +1,4 @@
-//! The snap's services beside the datastore. The agent warns of those that do not run, and starts them again with
+//! The snap's services other than the datastore. The agent warns of those that do not run, and starts them again with
 //! growing pauses. No node gives up the voter or the spare because of them. This includes k8sd, without which writes
 //! are still accepted.
 
@@ -8,7 +8,7 @@ use crate::observation::{Asked, Mount, Observation, Request, Services};
 /// Warns of the services that do not run, and starts them if they may run and there is nothing else to do.
 pub(super) fn plan(o: &Observation, decision: &mut Decision) {
     let may_run = o.services == Services::Running && o.token && !o.shutting_down;
-    // snapd itself starts the services again that it has stopped.
+    // snapd restarts the services that it has stopped.
     if o.rest.is_up() || !may_run || o.request == Request::Release || o.snap.refreshing {
         return;
     }
@@ -36,7 +36,7 @@ pub(super) fn plan(o: &Observation, decision: &mut Decision) {
     }
 }
 
-/// Whether k8sd may be among the services to start. The gate of each service checks the same, with the kernel.
+/// Whether k8sd may be among the services to start. Each service's gate repeats this check against the kernel's state.
 pub(super) fn may_start(o: &Observation, decision: &Decision) -> bool {
     match o.request {
         Request::Hold => decision.state == State::PrimaryRunning,

@@ -191,7 +191,7 @@ fn become_spare(o: &Observation, config: &Config, epoch: u64) -> Decision {
         }
         let mut steps: Vec<Step> = stop_if_needed(o).into_iter().collect();
         for database in originals {
-            // A crash may have come between the copy of the directory and the note of its epoch.
+            // A crash may have occurred after the directory was copied and before its epoch was recorded.
             let spare = &o.databases[&database].spare;
             if matches!(spare, Contents::Missing | Contents::Former)
                 || !o.journal.spare_epoch.contains_key(&database)

@@ -7,7 +7,7 @@
 //! handler has not confirmed.
 //!
 //! While the voter starts, Pacemaker lets no node join the cluster, and fences none. A start that waits for either
-//! would wait for itself.
+//! would deadlock.
 
 use super::claim::Claim;
 use super::{Decision, State, Step};
@@ -63,9 +63,9 @@ pub(super) fn finish_reconnect(o: &Observation, state: State) -> Option<Decision
     })
 }
 
-/// Blocks a start without a usable copy: the disk here has failed or has half a resync, and the peer is not connected.
-/// No answer of fence-peer helps then, and Pacemaker lets the peer join only after this start has ended. A voter that
-/// already runs does not keep the peer out, and continues when the peer is back.
+/// Blocks a start without a usable copy: the disk here has failed or is only partly resynchronised, and the peer is not
+/// connected. No answer of fence-peer helps then, and Pacemaker lets the peer join only after this start has ended. A
+/// voter that already runs does not keep the peer out, and continues when the peer is back.
 fn check_usable_copy(o: &Observation) -> Option<Decision> {
     if !o.starting || o.drbd.up_to_date || o.drbd.connected {
         return None;

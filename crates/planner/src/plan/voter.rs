@@ -282,7 +282,8 @@ pub(super) fn with_epoch(o: &Observation, config: &Config, epoch: &Epoch) -> Dec
         Claim::OursStopped => check_epoch(o, number)
             .or_else(|| doubt::check(o))
             .unwrap_or_else(|| restart(o, config, epoch)),
-        // A takeover that has begun goes on in spite of a doubt or a difference: half a takeover is worse.
+        // A takeover in progress continues even if the copies are in doubt or the configurations differ, because an
+        // unfinished takeover is worse.
         Claim::OursUnfinished => check_epoch(o, number).unwrap_or_else(|| {
             let reason =
                 format!("epoch {number} is this node's, and not every database is recovered yet");
@@ -355,7 +356,7 @@ fn restart(o: &Observation, config: &Config, epoch: &Epoch) -> Decision {
     Decision::act(State::Recovering, steps, newer_log).because(peer)
 }
 
-/// Makes the databases this node's own, or completes that, and starts the voter.
+/// Takes ownership of the databases, or finishes an interrupted takeover, and starts the voter.
 fn take_over(o: &Observation, config: &Config, epoch: &Epoch, reason: String) -> Decision {
     let (peer, newer_log) = match may_start(o, config, epoch) {
         Ok(reasons) => reasons,
@@ -372,8 +373,8 @@ fn take_over(o: &Observation, config: &Config, epoch: &Epoch, reason: String) ->
     }
 }
 
-/// Why the peer cannot be a voter, and why another log is to be adopted, if one continues the volume's. The error is
-/// what has to be done before a voter may start here.
+/// Returns why the peer cannot be a voter, and why another log is to be adopted, if one continues the volume's. The
+/// error is the decision to carry out before a voter may start here.
 fn may_start(
     o: &Observation,
     config: &Config,
@@ -393,7 +394,8 @@ fn may_start(
     }
 }
 
-/// Leads the state directories onto the volume, takes the steps of a takeover, if there are any, and starts the voter.
+/// Points the state directories' links at the volume, takes the steps of a takeover, if there are any, and starts the
+/// voter.
 fn start(o: &Observation, epoch: &Epoch, mut steps: Vec<Step>, reason: String) -> Decision {
     // I1: no database runs while a link changes, so a running spare is stopped before the first step.
     let links = flips(o, epoch);
@@ -420,7 +422,7 @@ fn ordered(steps: Vec<Step>, links: Vec<Step>) -> Vec<Step> {
     begin.into_iter().chain(links).chain(recoveries).collect()
 }
 
-/// The steps that make the links lead onto the volume, and those that save an identity before.
+/// The steps that point the links at the volume, preceded by any steps that save this node's dqlite identity.
 fn flips(o: &Observation, epoch: &Epoch) -> Vec<Step> {
     let mut steps = Vec::new();
     for (database, d) in &o.databases {
@@ -435,7 +437,8 @@ fn flips(o: &Observation, epoch: &Epoch) -> Vec<Step> {
                 (Contents::Missing | Contents::Trap(_), true) => {
                     steps.push(Step::KeepIdentity(*database));
                 }
-                // If this node was joined again, the identity in its spare directory is not a member's any more.
+                // If this node has rejoined the cluster, the identity in its spare directory belongs to a removed
+                // member.
                 (Contents::Missing, false) | (Contents::Former, _) => {
                     steps.push(Step::KeepOriginal(*database));
                 }

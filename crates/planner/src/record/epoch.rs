@@ -82,7 +82,7 @@ impl Epoch {
         }
     }
 
-    /// The identities that databases keep which were not recovered in this epoch.
+    /// For each database still pending in this epoch, the node whose identity the database carries.
     fn carried_on(&self) -> BTreeMap<Database, String> {
         let pending = |d: &Database| self.phase(*d) == Phase::Pending;
         let carried = |d| Some((d, self.expected_voter(d)?.to_owned()));
@@ -126,8 +126,8 @@ impl Epoch {
         }
     }
 
-    /// Marks a recovered database as pending, because it cannot be loaded as it is. It is then recovered again. raft
-    /// already names the owner as its voter.
+    /// Marks a recovered database as pending, because it cannot be loaded as it is. The database is then recovered
+    /// again. raft already names the owner as its voter.
     pub fn mark_pending(&mut self, database: Database) {
         self.databases.insert(database, Phase::Pending);
         self.carries.insert(database, self.owner.clone());

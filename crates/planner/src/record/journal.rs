@@ -23,7 +23,7 @@ pub struct VolumeOwner {
 pub enum InProgress {
     /// A step that this version knows.
     Step(Step),
-    /// The original text of a step that this version does not know. It is only shown to people, so that an unknown step
+    /// The original text of a step that this version does not know. The text is only displayed, so that an unknown step
     /// does not make the journal unreadable.
     Unknown(String),
 }
@@ -51,7 +51,7 @@ impl<'de> Deserialize<'de> for InProgress {
         Ok(match (&value, Known::deserialize(&value)) {
             (_, Ok(Known::Step(step))) => Self::Step(step),
             (_, Ok(Known::Unknown(what))) => Self::Unknown(what),
-            // Version 1 has a sentence.
+            // Version 1 stores the step as a sentence.
             (serde_json::Value::String(sentence), Err(_)) => match journal_v1::step(sentence) {
                 Some(step) => Self::Step(step),
                 None => Self::Unknown(sentence.clone()),
@@ -72,8 +72,8 @@ pub struct Journal {
     /// The highest epoch that this node has read on the volume, or that its peer has reported and that was
     /// [plausible](Journal::is_plausible). A volume with a lower epoch is stale.
     pub highest_epoch: u64,
-    /// The epoch and the owner when the volume was last mounted here read-write. They describe this node's copy while
-    /// it is not mounted.
+    /// The epoch and the owner when the volume was last mounted here read-write. These values describe this node's copy
+    /// while it is not mounted.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub volume: Option<VolumeOwner>,
     /// The epoch that this node's own spare directory was made for, for each database.
@@ -96,7 +96,7 @@ struct Form {
 impl From<Form> for Journal {
     fn from(form: Form) -> Self {
         Self {
-            // The journal is written in the current form, whichever form it was read in.
+            // The journal is always written in the current format, regardless of the format that was read.
             format: version(form.in_progress.as_ref()),
             node: form.node,
             highest_epoch: form.highest_epoch,
@@ -149,8 +149,8 @@ impl Journal {
     /// Whether an epoch that the peer reports is plausible: at most one above the highest epoch known here. An epoch
     /// begins when a node takes the volume over from the other and writes the new number there, and the other node
     /// rejoins as the spare before that voter can begin the next one. So a node that has kept its journal never misses
-    /// more than one. A higher number means that the peer reports nonsense, or that this node has lost its journal. It
-    /// is not remembered: if no volume ever reached it, this node could never take over again.
+    /// more than one. A higher number means that the peer reports nonsense, or that this node has lost its journal.
+    /// Such a number is not remembered: if no volume ever reached it, this node could never take over again.
     #[must_use]
     pub fn is_plausible(&self, epoch: u64) -> bool {
         epoch <= self.highest_epoch.saturating_add(1)

@@ -1,7 +1,7 @@
 //! Version 1 of `journal.json`, in which the step in progress is a sentence.
 //!
-//! The sentences are those of the last program that wrote version 1. They stay as they are when [`Step::describe`]
-//! changes.
+//! The sentences are those of the last program that wrote version 1. These sentences must stay fixed when
+//! [`Step::describe`] changes.
 
 use crate::{Database, Step, Target};
 

@@ -1,5 +1,5 @@
-//! `split-brain.json` on both nodes: the resolution of a split brain that is in progress. It holds only what cannot be
-//! observed.
+//! `split-brain.json` on both nodes: the resolution of a split brain that is in progress. The file holds only what
+//! cannot be observed.
 
 use serde::{Deserialize, Serialize};
 use two_node_ha_versioned::Versioned;
@@ -13,7 +13,7 @@ pub struct Resolution {
     /// node. The mark is empty if an older version has begun the resolution, or if there was none.
     #[serde(default, skip_serializing_if = "String::is_empty")]
     pub mark: String,
-    /// In a request to begin a resolution: the mark of the resolution that it replaces. It is not stored.
+    /// In a request to begin a resolution: the mark of the resolution that it replaces. This field is not stored.
     #[serde(default, skip_serializing_if = "String::is_empty")]
     pub over: String,
     /// The node whose data is kept.
@@ -50,7 +50,7 @@ impl Versioned for Resolution {
 }
 
 impl Resolution {
-    /// A resolution that begins.
+    /// Creates the record of a new resolution.
     #[must_use]
     pub fn new(winner: &str, loser: &str, without_copy: bool) -> Self {
         Self {
@@ -65,7 +65,7 @@ impl Resolution {
         }
     }
 
-    /// The same resolution with this mark.
+    /// Sets the resolution's mark.
     #[must_use]
     pub fn marked(mut self, mark: &str) -> Self {
         mark.clone_into(&mut self.mark);

@@ -78,7 +78,7 @@ impl Trust {
         })
     }
 
-    /// Records that DRBD has resumed the resync after all, whose interruption had raised the doubt with this mark.
+    /// Records that DRBD has resumed the interrupted resync that raised the doubt with this mark.
     pub fn note_resumed_resync(&mut self, mark: u64) {
         if self.doubt.as_ref().is_some_and(|doubt| doubt.mark == mark) {
             self.settle();

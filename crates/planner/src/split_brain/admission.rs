@@ -2,7 +2,7 @@
 //!
 //! The command has compared both sides ([`plan`](super::plan)) before it asks for a step. That may be a while ago, and
 //! the request may be late, repeated, or from another command. So the node checks whether the plan could name this step
-//! for the node's current state. It leaves out what only the other side or a program can show: the generations,
+//! for the node's current state. This check omits what only the other side or a program can show: the generations,
 //! Pacemaker's constraint, and writes since the copy was made. The command checks those, and so does the guard right
 //! before the step's effect.
 
@@ -26,15 +26,15 @@ pub struct LocalState<'a> {
     pub seen: &'a Observation,
     /// The resolution that the node has recorded.
     pub noted: &'a Known<Resolution>,
-    /// Whether DRBD reported a split brain here that is not resolved. The observation does not show that beside a
-    /// recorded resolution.
+    /// Whether DRBD reported a split brain here that is not resolved. The observation does not show this fact while a
+    /// resolution is recorded.
     pub reported: bool,
 }
 
 /// Whether the node takes the step.
 ///
 /// # Errors
-/// Why it does not, and what to do.
+/// The reason for the refusal, and the remedy.
 pub fn may_take(
     here: LocalState<'_>,
     step: &Step,
@@ -101,7 +101,7 @@ pub fn may_take(
 /// the record, so the result is valid until the step is taken.
 ///
 /// # Errors
-/// What is recorded instead, and what to do.
+/// A message with the resolution that is recorded instead, and the remedy.
 pub fn compare(
     noted: &Known<Resolution>,
     step: &Step,
@@ -115,7 +115,7 @@ pub fn compare(
     };
     let mark = noted.map_or("", |noted| noted.mark.as_str());
     let decided_on = match step {
-        // The request is repeated. What was done since stays.
+        // The request is a duplicate. Keep the progress made since the first request.
         Step::Begin if !asked.mark.is_empty() && mark == asked.mark => {
             return Ok(Admission::Taken);
         }
@@ -147,7 +147,7 @@ pub fn compare(
     ))
 }
 
-/// Whether a resolution may begin here. That takes a possible split brain, and a connected DRBD has none: it would have
+/// Whether a resolution may begin here. A split brain must be possible, which a connected DRBD rules out: it would have
 /// refused to connect diverged copies.
 ///
 /// If DRBD is not connected, only both generations together show whether the copies have diverged. The command has
@@ -218,8 +218,8 @@ fn may_disconnect(here: LocalState<'_>, asked: &Resolution) -> Result<Admission,
     })
 }
 
-/// Whether this node may forget the epochs above `epoch`. They exist on the loser only; the epoch of a volume that is
-/// mounted here is never forgotten.
+/// Whether this node may forget the epochs above `epoch`. Those epochs exist on the loser only; the epoch of a volume
+/// that is mounted here is never forgotten.
 fn may_forget(here: LocalState<'_>, asked: &Resolution, epoch: u64) -> Result<Admission, String> {
     let o = here.seen;
     let noted = matching_resolution(here, asked)?;
@@ -229,8 +229,8 @@ fn may_forget(here: LocalState<'_>, asked: &Resolution, epoch: u64) -> Result<Ad
             o.drbd.summary
         ));
     }
-    // The epochs that a spare remembers keep it from an older volume, and its link may be down for other reasons than a
-    // split brain.
+    // The epochs that a spare remembers keep it from taking over an older volume, and its link may be down for other
+    // reasons than a split brain.
     if noted.loser == o.node {
         require_idle_loser(here, asked)?;
     }
@@ -278,7 +278,7 @@ fn matching_resolution<'a>(
     }
 }
 
-/// The same, if this node gives its data up.
+/// Like `matching_resolution`, but also requires this node to be the loser.
 fn require_loser<'a>(here: LocalState<'a>, asked: &Resolution) -> Result<&'a Resolution, String> {
     let noted = matching_resolution(here, asked)?;
     if noted.loser != here.seen.node {

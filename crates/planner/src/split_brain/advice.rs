@@ -1,7 +1,8 @@
 //! Advice on which node's data to keep, with the reasons; or why there is none.
 //!
 //! Only certain facts count: one side has lost its data, has written nothing to the databases, or has every entry of
-//! the other side. The length of a log does not show whose writes are worth more. It is displayed, but not considered.
+//! the other side. The length of a log does not show whose writes are worth more. The length is displayed, but not
+//! considered.
 
 use serde::Serialize;
 use two_node_ha_dqlite::{FingerprintComparison, Relation as LogOrder, compare_fingerprints};
@@ -38,7 +39,7 @@ pub enum Logs {
 pub enum Advice {
     /// There is no split brain.
     None {
-        /// Why there is none.
+        /// The reasons for ruling out a split brain.
         reasons: Vec<String>,
     },
     /// Keep this node's data.

@@ -5,11 +5,11 @@
 //! the old one becomes the bitmap identifier.
 //!
 //! The comparison is DRBD's own (`drbd_uuid_compare` of 8.4's `drbd_receiver.c`), reduced to what matters for a split
-//! brain. It is made for two nodes that are not connected; once they are, DRBD decides.
+//! brain. The comparison applies to two nodes that are not connected; once they are, DRBD decides.
 
 use serde::{Deserialize, Serialize};
 
-/// The lowest bit of an identifier says that its node was primary. It is not part of the identifier.
+/// The lowest bit of an identifier says that its node was primary. The bit is not part of the identifier.
 const PRIMARY_BIT: u64 = 1;
 
 /// The identifier that DRBD gives a newly created volume.

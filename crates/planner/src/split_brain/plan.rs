@@ -46,7 +46,7 @@ pub enum Step {
     /// Record the resolution.
     Begin,
     /// Keep Pacemaker from promoting the loser.
-    // Agents of the previous version use this name, and the peer may be one. The same holds for `unban`.
+    // The serialised name must stay, because the peer may run the previous version. This also applies to `unban`.
     #[serde(rename = "bar")]
     Ban,
     /// Make DRBD secondary, if no Pacemaker does it.
@@ -105,12 +105,12 @@ impl Step {
     }
 }
 
-/// The continuation of a resolution.
+/// The next action of a resolution.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Next {
     /// A node takes a step.
     Take(On, Step),
-    /// There is nothing to do but to wait for this.
+    /// Wait for the described condition.
     Wait(String),
     /// There is no split brain, or it is resolved.
     Done,
@@ -154,7 +154,7 @@ pub fn next(winner: &Side, loser: &Side, order: &Order) -> Next {
     if let Some(next) = reversed(winner, loser) {
         return next;
     }
-    // A copy, and the order to discard, apply only to the data of their time.
+    // A backup copy and the order to discard become invalid once the loser writes again.
     let noted = loser.noted().filter(|noted| !is_stale(noted, loser));
     if noted.is_none() {
         if let Some(next) = reason_not_to_begin(winner, loser) {
@@ -164,8 +164,8 @@ pub fn next(winner: &Side, loser: &Side, order: &Order) -> Next {
     let Some(noted) = noted.filter(|noted| covers(noted, order)) else {
         return Next::Take(On::Loser, Step::Begin);
     };
-    // An older resolution on the winner would let a late step of its own pass. A resolution without a mark is from an
-    // older version, which has no marks.
+    // If the winner kept an older resolution, it would accept delayed requests for that resolution. A resolution
+    // without a mark is from an older version, which has no marks.
     let same = |own: &Resolution| own.mark == noted.mark || own.mark.is_empty();
     if !winner.noted().is_some_and(same) {
         return Next::Take(On::Winner, Step::Begin);
@@ -205,7 +205,7 @@ pub fn asked(
     }
 }
 
-/// The continuation if a resolution in the opposite direction is recorded.
+/// The next action if a resolution in the opposite direction is recorded.
 fn reversed(winner: &Side, loser: &Side) -> Option<Next> {
     for (on, side) in [(On::Loser, loser), (On::Winner, winner)] {
         let Some(noted) = side.noted().filter(|noted| noted.winner != winner.node) else {
@@ -293,8 +293,8 @@ fn reason_not_to_begin(winner: &Side, loser: &Side) -> Option<Next> {
     None
 }
 
-/// Whether the recorded resolution does not depend on the operator's choice about a copy any more, or has the same
-/// choice.
+/// Whether the recorded resolution matches the operator's choice about a backup copy, or is past the point where that
+/// choice matters.
 fn covers(noted: &Resolution, order: &Order) -> bool {
     noted.discarding.is_some() || noted.copy.is_some() || noted.without_copy == order.without_copy
 }
@@ -316,7 +316,7 @@ fn is_stale(noted: &Resolution, loser: &Side) -> bool {
             .is_some_and(|copy| other(Some(copy.generation)) || copy.writes != loser.writes)
 }
 
-/// The continuation until the loser is banned, and nothing uses its volume.
+/// The next action until the loser is banned, and nothing uses its volume.
 fn free_loser(winner: &Side, loser: &Side) -> Option<Next> {
     for (on, side) in [(On::Loser, loser), (On::Winner, winner)] {
         match &side.cluster {
@@ -366,7 +366,7 @@ fn free_loser(winner: &Side, loser: &Side) -> Option<Next> {
     })
 }
 
-/// The continuation until the loser's data may be given up. Nothing uses the loser's volume by then.
+/// The next action until the loser's data may be given up. Nothing uses the loser's volume by then.
 fn prepare(winner: &Side, loser: &Side, noted: &Resolution) -> Next {
     if matches!(loser.link, Link::Connected | Link::Resyncing) {
         return Next::Wait("DRBD has connected the nodes by itself".into());
@@ -387,7 +387,7 @@ fn prepare(winner: &Side, loser: &Side, noted: &Resolution) -> Next {
     Next::Take(On::Loser, Step::Discard)
 }
 
-/// The continuation until DRBD has discarded the loser's data, as ordered.
+/// The next action until DRBD has discarded the loser's data, as ordered.
 fn await_discard(winner: &Side, loser: &Side) -> Next {
     match (loser.link, winner.link) {
         // The connection was cut again before the handshake, or DRBD was restarted.
@@ -403,7 +403,7 @@ fn await_discard(winner: &Side, loser: &Side) -> Next {
     }
 }
 
-/// The continuation once both copies are equal: the remains of the resolution are cleared away.
+/// The next action once both copies are equal: the remains of the resolution are cleared away.
 fn finish(winner: &Side, loser: &Side) -> Next {
     for (on, side) in [(On::Loser, loser), (On::Winner, winner)] {
         let banned = matches!(&side.cluster, Cluster::Here { banned: Some(_) });

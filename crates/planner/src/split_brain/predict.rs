@@ -61,7 +61,7 @@ pub fn take(winner: &mut Side, loser: &mut Side, on: On, step: &Step, asked: &Re
     }
 }
 
-/// Lets the next thing happen that a plan waits for, and returns whether there was any.
+/// Simulates the next event that the plan waits for; returns whether there was such an event.
 pub fn wait(winner: &mut Side, loser: &mut Side) -> bool {
     if loser.is_in_use() {
         // Pacemaker obeys the constraint.

@@ -88,7 +88,7 @@ pub enum Cluster {
     /// Pacemaker runs.
     Here {
         /// The node that our constraint keeps from being promoted.
-        // Agents of the previous version use this name.
+        // The serialised name must stay, because agents of the previous version use it.
         #[serde(rename = "barred")]
         banned: Option<String>,
     },

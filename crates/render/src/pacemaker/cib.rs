@@ -1,9 +1,9 @@
 //! The `configuration` of the CIB as XML, for users of crmsh and of pcs alike.
 //!
-//! It is meant for `cibadmin --modify --allow-create --scope configuration --xml-pipe`, which adds and changes elements
-//! by their ids and leaves all others alone. It must never be used with `--replace`, which would delete the constraint
-//! by which a DRBD handler keeps an outdated node from becoming primary. Elements of an earlier configuration stay;
-//! `two-node-ha apply` deletes them.
+//! The output is meant for `cibadmin --modify --allow-create --scope configuration --xml-pipe`, which adds and changes
+//! elements by their ids and leaves all others alone. The output must never be used with `--replace`, which would
+//! delete the constraint by which a DRBD handler keeps an outdated node from becoming primary. Elements of an earlier
+//! configuration stay; `two-node-ha apply` deletes them.
 
 use super::{Constraint, FENCE, Model, Operation, Pair, Resource, time};
 

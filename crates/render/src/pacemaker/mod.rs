@@ -81,7 +81,7 @@ pub struct Model {
     pub properties: Vec<Pair>,
     /// Primitives, the DRBD one first.
     pub resources: Vec<Resource>,
-    /// The clone over the first of them.
+    /// The promotable clone of the DRBD primitive.
     pub clone: PromotableClone,
     /// The order and the placement of the resources.
     pub constraints: Vec<Constraint>,
@@ -301,8 +301,8 @@ fn voter_has_a_head_start(c: &Config) -> bool {
     c.fencing.mode == FencingMode::Stonith && !c.fencing.voter_head_start.is_zero()
 }
 
-/// The limits for failures. Because of `start-failure-is-fatal` = false, a start that always fails would otherwise be
-/// tried for ever.
+/// The meta attributes that limit retries. Because of `start-failure-is-fatal` = false, a start that always fails would
+/// otherwise be tried for ever.
 fn failure_limits(c: &Config, forgotten: Duration) -> Vec<Pair> {
     vec![
         pair(
@@ -313,8 +313,8 @@ fn failure_limits(c: &Config, forgotten: Duration) -> Vec<Pair> {
     ]
 }
 
-/// When the failures of DRBD are forgotten. While DRBD is banned from a node, the writes have no replica. So it is
-/// tried again sooner than a voter, which can run on the other node. 0 means never, for both.
+/// The `failure-timeout` of the DRBD resource. While DRBD is banned from a node, the writes have no replica. So DRBD is
+/// retried sooner than a voter, which can run on the other node. 0 means never, for both.
 fn drbd_failure_timeout(c: &Config) -> Duration {
     c.pacemaker.failure_timeout.min(DRBD_FAILURE_TIMEOUT)
 }

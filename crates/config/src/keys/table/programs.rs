@@ -5,7 +5,7 @@ use super::{PORT, key};
 use crate::keys::Kind::{Choice, Duration, Integer, Path, Text, Texts};
 use crate::keys::{Key, Kind};
 
-/// The actions that may follow a loss.
+/// The possible reactions when DRBD reports a loss, such as that of a disk or of quorum.
 const LOSS: Kind = Choice(&["none", "demote", "reboot"]);
 
 /// The tables from `k8s` to `metrics`.
