@@ -4,7 +4,7 @@
 pub const FAILURE: u8 = 1;
 /// `status`, `plan`: the agent is blocked and a person has to look.
 pub const BLOCKED: u8 = 3;
-/// `status`, `plan`: the agent is on its way, not settled.
+/// `status`, `plan`: the agent has not settled yet.
 pub const UNSETTLED: u8 = 4;
 /// `split-brain show`: there is a split brain.
 pub const SPLIT: u8 = 3;
@@ -14,7 +14,7 @@ pub const UNFINISHED: u8 = 4;
 pub const DIFFERENT: u8 = 3;
 /// `apply`, `init`: something is left to do.
 pub const PENDING: u8 = 3;
-/// `doctor`: something works and is worth a look.
+/// `doctor`: there are warnings, but everything works.
 pub const DOUBTFUL: u8 = 3;
 /// `doctor`: something does not work, or a failover would not.
 pub const BROKEN: u8 = 4;
@@ -23,9 +23,9 @@ pub const BROKEN: u8 = 4;
 pub const REPAIRABLE: u8 = 1;
 /// `raft verify`, `raft repair`: the directory is damaged, and something is lost.
 pub const LOSSY: u8 = 2;
-/// `raft compare`: one of the two has more.
+/// `raft compare`: one log is ahead of the other.
 pub const AHEAD: u8 = 1;
-/// `raft compare`: each has what the other has not, or that cannot be told.
+/// `raft compare`: the logs have diverged, or their relation cannot be determined.
 pub const DIVERGED: u8 = 2;
 /// `raft`: the directory is no dqlite directory, or cannot be read.
 pub const NOT_DQLITE: u8 = 3;

@@ -4,18 +4,18 @@ use std::error::Error;
 use std::fmt;
 use std::io;
 
-/// The reason of a failure, and what decides how it is printed.
+/// The reason for a failure, with the flags that control how it is printed.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Failure {
     reason: String,
-    /// The reason is the diagnostics of a configuration: whole lines that say themselves how severe they are.
+    /// Whether the reason consists of configuration diagnostics: complete lines that include their severity.
     diagnostics: bool,
-    /// The kernel has refused something to a user without the rights of root.
+    /// Whether the cause is a permission error of a non-root user.
     denied: bool,
 }
 
 impl Failure {
-    /// The text of an error, which knows by its causes whether the kernel has refused something.
+    /// Converts an error, and checks its causes for a permission error.
     pub fn of(error: impl Error + 'static) -> Self {
         Self {
             denied: is_denied(&error),
@@ -23,7 +23,7 @@ impl Failure {
         }
     }
 
-    /// The kernel has refused something.
+    /// Creates a failure for a permission error.
     pub fn denied(reason: String) -> Self {
         Self {
             denied: true,
@@ -61,7 +61,7 @@ impl Failure {
     }
 }
 
-/// Whether an error, or one of its causes, is the kernel's refusal.
+/// Whether an error, or one of its causes, is a permission error.
 fn is_denied(error: &(dyn Error + 'static)) -> bool {
     let cause = error.downcast_ref::<io::Error>();
     cause.is_some_and(|cause| cause.kind() == io::ErrorKind::PermissionDenied)

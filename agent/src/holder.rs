@@ -1,6 +1,6 @@
 //! Shows which process holds the voter's role for Pacemaker: the failover unit's main process, from its start until it
-//! ends or is asked to stop. It has a lock, which the kernel releases when the process is gone, in whatever way. A
-//! paused program with outdated knowledge cannot hold the role by mistake.
+//! ends or is asked to stop. That process holds a lock, which the kernel releases when the process is gone, in whatever
+//! way. A paused program with outdated knowledge cannot hold the role by mistake.
 
 use std::io;
 
@@ -20,7 +20,7 @@ pub fn take(paths: &Paths) -> io::Result<Result<Held, LockOwner>> {
     Ok(taken.map(|lock| Held { _lock: lock }))
 }
 
-/// Whether some process has the lock. The check itself takes nothing, so that it cannot be in the holder's way.
+/// Whether any process holds the lock. The check does not acquire the lock, so it cannot block the holder.
 pub fn is_held(paths: &Paths) -> io::Result<bool> {
     lock::is_held(&paths.holder())
 }

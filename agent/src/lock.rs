@@ -72,7 +72,7 @@ pub fn take(paths: &Paths, path: &Path) -> io::Result<Result<Lock, LockOwner>> {
     })
 }
 
-/// Whether some process has the lock. The check itself takes nothing, so that it cannot be in anybody's way.
+/// Whether any process holds the lock. The check does not acquire the lock, so it cannot block another process.
 pub fn is_held(path: &Path) -> io::Result<bool> {
     let file = match File::open(path) {
         Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(false),
@@ -83,7 +83,7 @@ pub fn is_held(path: &Path) -> io::Result<bool> {
     Ok(lock.l_type != libc::F_UNLCK as libc::c_short)
 }
 
-/// Lets one process at a time acquire a lock, from opening the file to writing its number there.
+/// Lets one process at a time acquire a lock, from opening the file to writing its PID there.
 fn acquire_turn(path: &Path) -> io::Result<File> {
     let directory = File::open(path.parent().unwrap_or(Path::new("/")))?;
     let since = Instant::now();
@@ -127,7 +127,7 @@ fn write_lock() -> libc::flock {
     }
 }
 
-/// Writes this process's number to the file. If `/run` is full the lock is held all the same, but nobody is named.
+/// Writes this process's PID to the file. If `/run` is full, the lock is still held but the file names no owner.
 fn write_owner(mut file: File) -> Lock {
     let said = file
         .set_len(0)
@@ -149,7 +149,7 @@ fn read_owner(paths: &Paths, path: &Path) -> LockOwner {
     LockOwner { pid, unit }
 }
 
-/// The unit in `/proc/PID/cgroup`, from systemd's own hierarchy, or from the only one.
+/// The unit in `/proc/PID/cgroup`, from systemd's own hierarchy, or from the unified hierarchy.
 fn unit(groups: &str) -> Option<String> {
     let path = groups
         .lines()

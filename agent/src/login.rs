@@ -11,7 +11,7 @@ use two_node_ha_node::Paths;
 
 use crate::output::each_line;
 
-/// The name of a connection's socket, before the number of its process.
+/// Name prefix of a connection's control socket. The PID follows.
 const SOCKET: &str = "ssh-";
 /// The line that the peer prints before its answer.
 const GREETING: &str = "two-node-ha-login";
@@ -27,8 +27,8 @@ pub struct Login {
     socket: PathBuf,
     root: bool,
     host: String,
-    /// The process of the connection. The program at its other end waits for the end of its input, which comes with any
-    /// end of this process: no login is left behind.
+    /// The ssh master process. The remote program waits for EOF on its input, which arrives however this process exits,
+    /// so no login is left behind.
     master: Child,
 }
 
@@ -66,7 +66,7 @@ impl Login {
         let complaining =
             std::thread::spawn(move || each_line(complaints, |line| errln!("{line}")));
         let greeted = master.stdout.take().and_then(greeted);
-        // The login is closed from here on, whatever fails.
+        // From here on, dropping `Login` closes the connection on any failure.
         let (user, host) = greeted.clone().unwrap_or_default();
         let login = Self {
             destination: destination.to_owned(),
@@ -123,8 +123,8 @@ impl Drop for Login {
     }
 }
 
-/// The user's number and the host's name, which follow the greeting. The output of a login script comes before it, and
-/// is skipped.
+/// Reads the UID and the host name, which follow the greeting. The output of a login script comes before it, and is
+/// skipped.
 fn greeted(from: impl Read) -> Option<(String, String)> {
     let lines = BufReader::new(from.take(LONGEST)).lines();
     let mut lines = lines

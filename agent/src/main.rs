@@ -1,6 +1,6 @@
 //! `two-node-ha`: the agent and the operator's commands.
 
-// The macros of the standard library panic if nobody reads: see `output`.
+// The standard print macros panic on a closed pipe: see `output`.
 #![cfg_attr(not(test), deny(clippy::print_stdout, clippy::print_stderr))]
 
 #[macro_use]

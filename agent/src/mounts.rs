@@ -53,7 +53,6 @@ impl<'a> Line<'a> {
     }
 }
 
-/// A mount.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Mounted {
     /// Major and minor number of its device.

@@ -42,7 +42,7 @@ macro_rules! errln {
     ($($words:tt)*) => { err!("{}\n", format_args!($($words)*)) };
 }
 
-/// Prints to standard output. The result is whether somebody still reads it.
+/// Prints to standard output. Returns whether the output is still being read.
 pub fn out(words: fmt::Arguments<'_>) -> bool {
     let mut out = io::stdout().lock();
     let written = say(&mut out, words).and_then(|()| out.flush());
@@ -118,7 +118,7 @@ fn escaped(json: &str) -> String {
     for c in json.chars() {
         match c {
             '\n' => text.push(c),
-            // Each of these characters has four digits.
+            // Each of these code points fits into four hex digits.
             c if is_strange(c) => text += &format!("\\u{:04x}", u32::from(c)),
             c => text.push(c),
         }

@@ -1,13 +1,13 @@
 //! Finds services that systemd starts again and again.
 //!
 //! Such a service is always observed as running or starting, because it ends between two observations. systemd gives a
-//! service up only if it ends five times in ten seconds. One that takes half a minute to fail never does, and on a busy
-//! node none does. What tells is how often it was restarted.
+//! service up only if it ends five times in ten seconds. A service that takes half a minute to fail never does, and on
+//! a busy node none does. Only the restart count reveals the loop.
 
 use std::collections::HashMap;
 use std::time::{Duration, Instant};
 
-/// Two restarts within this time are no accident.
+/// Two restarts within this time count as a restart loop.
 const WITHIN: Duration = Duration::from_secs(120);
 
 /// The restarts of each unit.
@@ -16,7 +16,7 @@ pub struct Restarts(HashMap<String, Counted>);
 
 #[derive(Debug)]
 struct Counted {
-    /// systemd's count since the last start that it was asked for.
+    /// systemd's restart count since the last explicit start.
     count: u32,
     /// When the last two restarts happened.
     last: [Option<Instant>; 2],

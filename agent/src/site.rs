@@ -20,7 +20,7 @@ pub struct Site {
     /// This node.
     pub me: Node,
     pub peer: Node,
-    /// The programs of this node.
+    /// Runs programs on this node.
     pub runner: System,
 }
 
@@ -38,7 +38,7 @@ impl Site {
         })
     }
 
-    /// The other node than the one of that name, which has to be one of the two.
+    /// Returns the peer of the named node. Fails if `name` is neither of the two nodes.
     pub fn other(&self, name: &str) -> Result<&Node, String> {
         let [first, second] = &self.config.nodes;
         match name {

@@ -75,7 +75,7 @@ trait Manager {
     fn reset_failed_unit(&self, name: &str) -> zbus::Result<()>;
     fn load_unit(&self, name: &str) -> zbus::Result<OwnedObjectPath>;
     fn ref_unit(&self, name: &str) -> zbus::Result<()>;
-    /// systemd sends no signal for it, so it must not be cached (org.freedesktop.systemd1(5)).
+    /// systemd sends no signal when this property changes, so it must not be cached (org.freedesktop.systemd1(5)).
     #[zbus(property(emits_changed_signal = "false"))]
     fn system_state(&self) -> zbus::Result<String>;
     #[allow(clippy::type_complexity)]
@@ -154,8 +154,7 @@ pub trait Units: std::fmt::Debug {
         Vec::new()
     }
 
-    /// The state of the snap that the units belong to, by snapd. Whether it is refreshing the snap is asked only if
-    /// some of the units do not run.
+    /// Asks snapd for the state of the units' snap. Checks for a refresh in progress only if some units are down.
     fn snap(&self, _config: &Config, _some_down: bool) -> Snap {
         Snap::default()
     }
@@ -304,8 +303,8 @@ impl Units for Systemd {
         alive: &mut dyn FnMut(),
     ) -> Result<(), Error> {
         for unit in units {
-            // systemd would refuse to start a unit that has failed too often (start-limit). Whether it may run is
-            // decided here, once, and not by its history. The unit may not be loaded at all.
+            // systemd would refuse to start a unit that has failed too often (start-limit). The agent alone decides
+            // whether the unit may run, so earlier failures are reset. The unit may not be loaded at all.
             let _ = self.manager.reset_failed_unit(unit);
         }
         let wait = Wait {
@@ -436,7 +435,7 @@ fn run_jobs(
             }
             Err(RecvTimeoutError::Timeout) if left.is_zero() => {
                 let unit = pending.into_values().next().cloned().unwrap_or_default();
-                // A refusal tells more than the timeout.
+                // Prefer the refusal, which is more informative than the timeout.
                 return Err(failed.unwrap_or(Error::Slow {
                     action,
                     unit,

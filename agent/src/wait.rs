@@ -3,7 +3,7 @@
 use std::thread;
 use std::time::{Duration, Instant};
 
-/// The end of a time that begins now. `None`, for a time longer than the clock can count, is no limit.
+/// The deadline that is `within` from now. `None` means no limit: the duration overflows the clock.
 pub fn deadline(within: Duration) -> Option<Instant> {
     Instant::now().checked_add(within)
 }
@@ -24,7 +24,7 @@ pub fn until<T, E>(
     until_woken(deadline, |left| thread::sleep(every.min(left)), look)
 }
 
-/// Waits as [`until`] does, with another `pause` between two looks. A pause is given the time that is left.
+/// Like [`until`], but calls `pause` with the remaining time between two polls.
 pub fn until_woken<T, E>(
     deadline: Option<Instant>,
     mut pause: impl FnMut(Duration),
@@ -40,12 +40,12 @@ pub fn until_woken<T, E>(
     }
 }
 
-/// The last text that was printed of something that is looked at again and again.
+/// The text that a polling loop printed last, kept to avoid repeating it.
 #[derive(Debug, Default)]
 pub struct Printed(String);
 
 impl Printed {
-    /// Whether the text differs from the last one, whose place it takes.
+    /// Stores the text, and returns whether it differs from the previous one.
     pub fn is_new(&mut self, text: &str) -> bool {
         let new = self.0 != text;
         if new {
@@ -54,7 +54,6 @@ impl Printed {
         new
     }
 
-    /// The last text.
     pub fn last(&self) -> &str {
         &self.0
     }

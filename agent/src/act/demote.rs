@@ -1,4 +1,4 @@
-//! Has Pacemaker take the primary role away from this node, which has lost something that it needs.
+//! Asks Pacemaker to demote this node when the node has lost something that the primary role requires.
 
 use std::time::Duration;
 
@@ -15,7 +15,7 @@ const PACEMAKER: Duration = Duration::from_secs(60);
 const BAN: &str = "PT1H";
 
 impl Actor {
-    /// Has Pacemaker demote this node if it is primary. Returns what was done, in words.
+    /// Has Pacemaker demote this node if it is primary. Returns a description of the action taken.
     pub fn demote(&self) -> Result<String, String> {
         demote(
             &*self.runner,

@@ -1,4 +1,4 @@
-//! The steps from the snap's two members of etcd to one.
+//! The steps that reduce the snap's etcd cluster from two members to one.
 
 use std::time::{Duration, Instant};
 
@@ -7,11 +7,11 @@ use two_node_ha_config::Database;
 use super::{Actor, Error, Outcome, Progress, files};
 use crate::datastore::etcd::directory::{Mark, is_own_member};
 
-/// The pause between two attempts. etcd refuses a change until its members have been connected for 5 s.
+/// Retry interval. etcd refuses a change until its members have been connected for 5 s.
 const PAUSE: Duration = Duration::from_millis(500);
 
 impl Actor {
-    /// Starts this node's own member. Its gate needs no token for that.
+    /// Starts this node's own member. The gate allows this start without a token.
     pub(super) fn start_member(&self, progress: &mut Progress<'_>) -> Result<Outcome, Error> {
         self.require_own_member()?;
         let k8s = &self.config.k8s;
@@ -36,7 +36,7 @@ impl Actor {
             Mark::Only => (&self.node, &self.peer, Some(self.context().pin_volume()?)),
             Mark::Removed => {
                 self.context().require_nothing_mounted()?;
-                // The removal needs this member's vote. If it was removed before a crash, it ends at once.
+                // The removal needs this member's vote. A member that was already removed before a crash exits at once.
                 if let Err(error) = self.start_member(progress) {
                     tracing::info!("this node's member of etcd was not started: {error}");
                 }

@@ -1,4 +1,4 @@
-//! Has Pacemaker fence a peer that is in the cluster and whose agent is silent.
+//! Asks Pacemaker to fence a peer that is still a cluster member but whose agent does not respond.
 
 use std::time::Duration;
 
@@ -9,7 +9,7 @@ use two_node_ha_protocol::peer::{Request, Response, VERSION};
 use super::{Actor, Error, Outcome, Progress};
 use crate::observe::live;
 
-/// How long the peer's agent has for a last answer.
+/// Timeout of the last request to the peer's agent before fencing.
 const LAST_ANSWER: Duration = Duration::from_secs(10);
 
 /// How long fencing may take: a management controller is slow, and each device is tried more than once.

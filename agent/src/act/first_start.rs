@@ -57,7 +57,8 @@ impl Actor {
                 "{database} was copied onto the volume and read back"
             );
         }
-        // A volume that was remounted read-only in the meantime is noticed here. The first pin keeps it mounted.
+        // Pinning again detects a volume that was remounted read-only in the meantime. The first pin keeps the volume
+        // mounted.
         let _pin = self.context().pin_volume()?;
         Epoch::first(&self.node.name, self.config.k8s.databases())
             .write(&self.paths.epoch(&self.config))?;

@@ -36,8 +36,8 @@ impl Actor {
 /// waits for the lock, and then sees the result.
 ///
 /// The lock is not enough: a handler waits for it only for a limited time, and this process may be paused for longer
-/// between any two lines. What protects a constraint is the order of these lines, and that it is deleted by the mark
-/// that was read first (see [`fence`]). A handler that relies on the constraint again gives it a new mark.
+/// between any two lines. Two things protect a constraint: the order of these lines, and the deletion only matching the
+/// mark that was read first (see [`fence`]). A handler that relies on the constraint again gives it a new mark.
 fn remove(
     runner: &dyn Runner,
     run: &Path,
@@ -57,7 +57,7 @@ fn remove(
         ));
     }
     let Some(constraint) = constraints.into_iter().find(|c| c.id == id) else {
-        // The handler has removed it first.
+        // The handler has already removed the constraint.
         return Ok(());
     };
     if constraint.forbids(node) {

@@ -48,11 +48,10 @@ pub struct Args {
 struct Report<'a> {
     /// Whether the file has no error.
     ok: bool,
-    /// The file.
     file: &'a str,
     /// The node that this host is, if it is one of the two.
     this: Option<&'a str>,
-    /// The words that the terminal gets; of a file with errors, how many.
+    /// The summary as printed on a terminal. For an invalid file, the number of errors.
     summary: String,
     /// Errors and warnings in the order of the file.
     diagnostics: &'a [two_node_ha_config::Diagnostic],
@@ -97,7 +96,7 @@ pub fn run(args: &Args) -> ExitCode {
         Some(config) if args.node.is_none() => lacking(config, &paths),
         Some(_) | None => Vec::new(),
     };
-    // A valid file is not used if it has lost the datastore of the accepted one.
+    // The agent rejects even a valid file if it no longer names the datastore of the accepted configuration.
     if installed && result.is_ok() {
         let selection = super::Selection {
             config: None,
@@ -152,8 +151,8 @@ pub fn run(args: &Args) -> ExitCode {
     }
 }
 
-/// The files that this node lacks beside the configuration. `init` makes all of them, so that they are missed only
-/// after a node was set up.
+/// Lists the files that the configuration needs and this node lacks. `init` creates all of them, so they are reported
+/// only once the set-up has begun.
 fn lacking(config: &Config, paths: &Paths) -> Vec<String> {
     match config.this_node() {
         Some(_) if is_begun(config, paths) => secret::lacking(config, paths).into_iter().collect(),
@@ -161,7 +160,7 @@ fn lacking(config: &Config, paths: &Paths) -> Vec<String> {
     }
 }
 
-/// Whether nobody else reads the passwords in the file.
+/// Rejects the file if other users can read the passwords in it.
 fn private(parsed: Parsed, file: &Path) -> Result<Parsed, Refused> {
     match readable_passwords(file, &file.display().to_string()) {
         Some(exposed) => Err(Refused::Invalid(parsed.warnings.and(exposed))),

@@ -32,7 +32,7 @@ pub enum Refused {
     /// The file could not be read.
     Unreadable {
         why: String,
-        /// Only root may read it.
+        /// Whether permission was denied: only root may read the file.
         denied: bool,
     },
     /// The file has errors.
@@ -55,7 +55,7 @@ impl From<Refused> for Failure {
     }
 }
 
-/// Whether the kernel keeps this process from reading a file.
+/// Whether this process lacks the permission to read a file.
 fn is_denied(file: &Path) -> bool {
     let access = rustix::fs::access(file, rustix::fs::Access::READ_OK);
     access == Err(rustix::io::Errno::ACCESS)
@@ -118,12 +118,12 @@ pub struct Unusable {
     whole: String,
     /// The error without the lines of the file.
     public: String,
-    /// Only root may read it.
+    /// Whether permission was denied: only root may read the file.
     denied: bool,
 }
 
 impl Unusable {
-    /// As much as standard error may have: the whole diagnostics on a terminal. If systemd has started this process,
+    /// Chooses how much detail to print: a terminal gets the full diagnostics. If systemd has started this process,
     /// standard error is the journal, which more people may read than the file.
     pub fn for_standard_error(self) -> Failure {
         match io::stderr().is_terminal() {
@@ -154,7 +154,7 @@ impl From<Refused> for Unusable {
     }
 }
 
-/// The configuration that this node uses. A file that was named on the command line has no other in reserve.
+/// The configuration that this node uses. A file that was named on the command line has no fallback.
 pub fn choose(selection: &Selection, paths: &Paths) -> Result<ChosenConfig, Unusable> {
     let identity;
     let host = match &selection.node {
@@ -188,8 +188,8 @@ pub fn choose(selection: &Selection, paths: &Paths) -> Result<ChosenConfig, Unus
     })
 }
 
-/// Warns of a configuration that cannot be used now, for a command that asks only the agent: an agent that has run
-/// since before does not know of it. Warnings that are in `said` already are left out.
+/// Warns that the configuration file is unusable. Meant for commands that only query the agent, which does not know if
+/// the file broke after its start. Skips the warnings that are already in `said`.
 pub fn warn_beside(paths: &Paths, said: &[String]) {
     let selection = Selection {
         config: None,
@@ -214,7 +214,7 @@ pub fn warn_beside(paths: &Paths, said: &[String]) {
     }
 }
 
-/// The default file is below the root. Every other file is at its own path.
+/// Resolves the default configuration path against the root of `paths`. Returns any other path unchanged.
 pub fn located(file: &Path, paths: &Paths) -> PathBuf {
     if file == Path::new(two_node_ha_config::PATH) {
         paths.config()
@@ -223,13 +223,13 @@ pub fn located(file: &Path, paths: &Paths) -> PathBuf {
     }
 }
 
-/// The file that is at that path of the node.
+/// The configuration file at `path`, resolved against the root of `paths`.
 fn at(paths: &Paths, path: &str) -> ConfigFile {
     let path = paths.at(Path::new(path));
     two_node_ha_config::read(&path, &path.display().to_string())
 }
 
-/// The host's name, and the node that it was when an agent ran here.
+/// The host name, and the node name under which an agent last ran here.
 pub fn identity(paths: &Paths) -> io::Result<Identity> {
     Ok(Identity::new(&hostname(paths)?, &at(paths, ACCEPTED_NODE)))
 }

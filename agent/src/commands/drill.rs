@@ -88,7 +88,7 @@ fn go(args: &Args, kind: Kind) -> Result<(), Failure> {
     Ok(())
 }
 
-/// The node that is cut off, if nothing is lost by it.
+/// Returns the node to fence. Fails if fencing that node could lose anything.
 fn may_begin(config: &Config, picture: &PairStatus, kind: Kind) -> Result<String, String> {
     let (outlook, words) = picture.outlook();
     let off = "fencing is off, so there is nothing to test: see fencing in two-node-ha.toml(5)";
@@ -120,8 +120,8 @@ fn may_begin(config: &Config, picture: &PairStatus, kind: Kind) -> Result<String
     }
 }
 
-/// Asks each fence device of the node for its state before the fencing. The result is the devices of other levels than
-/// the first: a drill does not need them.
+/// Asks each fence device of the node for its state before the fencing. Returns the devices beyond the first fencing
+/// level, which a drill does not exercise.
 fn devices_answer(config: &Config, runner: &dyn Runner, node: &str) -> Result<Vec<String>, String> {
     let devices = || config.fencing.devices.iter().filter(|d| d.node == node);
     for device in devices() {
@@ -165,7 +165,7 @@ fn hold(site: &Site, kind: Kind, node: &str, within: Duration) -> Result<String,
             began.elapsed().as_secs_f64()
         );
     }
-    // The picture may be of the time before the fencing for a moment.
+    // For a moment the status may still show the state from before the fencing.
     until_both(site, within, |picture| !picture.is_well())?;
     until_both(site, within, PairStatus::is_well)?;
     Ok(format!(

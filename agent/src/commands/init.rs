@@ -41,7 +41,7 @@ pub struct Args {
     overwrite: Vec<Overwrite>,
 }
 
-/// The limit of a request, whose longest part is the configuration.
+/// Maximum size of a request, whose longest part is the configuration.
 const LONGEST: u64 = 8 << 20;
 
 pub fn run(args: &Args) -> ExitCode {
@@ -52,7 +52,7 @@ pub fn run(args: &Args) -> ExitCode {
     }
 }
 
-/// Whether both nodes are set up at its end.
+/// Runs `init`. Returns whether both nodes are set up afterwards.
 fn go(args: &Args) -> Result<bool, Failure> {
     let paths = Paths::from_env();
     let chosen = choose(&Selection::default(), &paths)?;

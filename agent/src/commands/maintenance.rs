@@ -1,4 +1,4 @@
-//! `two-node-ha maintenance`: a node, or the whole cluster, left alone for a while.
+//! `two-node-ha maintenance`: puts a node on standby, or the whole cluster into maintenance mode.
 
 use std::process::ExitCode;
 use std::time::Duration;
@@ -80,7 +80,8 @@ fn go(args: &Args, on: bool) -> Result<(), Failure> {
     }
 }
 
-/// Moves the role before the standby, which alone would take it away from a voter whose peer cannot take over.
+/// Moves the role first, then puts the node on standby. Standby alone would stop the voter even if the peer cannot take
+/// over.
 fn begin_of_node(site: &Site, node: &str, within: Duration) -> Result<(), Failure> {
     site.other(node)?;
     if let Some(successor) = successor(&picture_of(site), node)? {

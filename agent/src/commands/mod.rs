@@ -53,8 +53,8 @@ fn finished<F: Into<Failure>>(done: Result<(), F>) -> ExitCode {
     done.map_or_else(failed, |()| ExitCode::SUCCESS)
 }
 
-/// Asks a question unless `yes` was given. It fails with every other answer than yes, and without a terminal;
-/// `otherwise` then says what was left undone.
+/// Asks a question unless `yes` was given. Fails if the answer is not yes or there is no terminal; `otherwise` then
+/// says what was left undone.
 fn confirmed(yes: bool, question: &str, otherwise: &str) -> Result<(), String> {
     let agrees = |typed: String| matches!(typed.as_str(), "y" | "Y" | "yes");
     match yes || answer(&format!("{question} [y/N] ")).map(agrees)? {
@@ -63,7 +63,8 @@ fn confirmed(yes: bool, question: &str, otherwise: &str) -> Result<(), String> {
     }
 }
 
-/// Asks for a name, which nobody types by mistake. It fails with another name, and without a terminal.
+/// Asks the operator to confirm by typing a name, which cannot happen by accident. Fails if the name differs or there
+/// is no terminal.
 fn typed(question: &str, name: &str) -> Result<(), String> {
     match answer(question)? == name {
         true => Ok(()),

@@ -29,7 +29,7 @@ pub struct Args {
     selection: Selection,
 }
 
-/// The constraint of the move ends by itself, should this command be interrupted.
+/// Lifetime of the move's constraint, so that it expires if this command is interrupted.
 const LIFETIME: &str = "PT15M";
 /// How long a command of Pacemaker's may take.
 const COMMAND: Duration = Duration::from_secs(60);
@@ -86,7 +86,7 @@ pub(super) fn to(site: &Site, target: &str, within: Duration) -> Result<(), Fail
     Ok(())
 }
 
-/// Refuses a move that cannot end well before Pacemaker takes the role away from the voter.
+/// Refuses a move that cannot succeed. This check runs before Pacemaker stops the current voter.
 fn promotable(drbd: &Drbd, promotion: &Promotion, target: &str) -> Result<(), String> {
     if !drbd.connected {
         return Err(format!(

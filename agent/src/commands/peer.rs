@@ -62,7 +62,7 @@ pub fn run(command: &Command) -> ExitCode {
         }) => {
             let address = site(selection).map(|site| site.peer.address.to_string());
             err!("{}", both_ways(address.ok()));
-            // The code of clap for a missing argument.
+            // clap's exit code for a missing argument.
             return ExitCode::from(2);
         }
         Command::Setup(setup) => self::setup(setup),
@@ -163,7 +163,7 @@ fn open_ports() -> Result<(), String> {
             peer_ports::PROTOCOL
         )
     })?;
-    // Silent where there was nothing, as nearly always.
+    // Print nothing in the usual case that no rule existed.
     if changed.removed > 0 {
         errln!(
             "{} routing rules were removed; connections to the peer's databases are allowed again",

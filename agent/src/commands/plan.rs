@@ -28,7 +28,7 @@ pub struct Args {
     selection: Selection,
 }
 
-/// Prints a decision. Exit 0 when settled, 3 when blocked, 4 on the way.
+/// Prints a decision. Exit 0 when settled, 3 when blocked, 4 while in transition.
 pub fn run(args: &Args) -> ExitCode {
     go(args).unwrap_or_else(failed)
 }
@@ -47,7 +47,7 @@ fn go(args: &Args) -> Result<ExitCode, Failure> {
     Ok(code(decision.state, decision.settled))
 }
 
-/// 0 when settled, 3 when blocked, 4 on the way.
+/// The exit code: 0 when settled, 3 when blocked, 4 while in transition.
 pub fn code(state: State, settled: bool) -> ExitCode {
     match (state, settled) {
         (State::Blocked, _) => exit::BLOCKED.into(),

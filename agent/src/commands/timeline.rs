@@ -1,4 +1,4 @@
-//! `two-node-ha timeline`: the waits of a takeover, from the journals of the nodes.
+//! `two-node-ha timeline`: shows what a takeover waited for, from the journals of the nodes.
 
 use std::path::PathBuf;
 use std::process::ExitCode;
@@ -97,7 +97,7 @@ fn began(takeover: &Takeover) -> String {
     time::text(takeover.began() as u64)
 }
 
-/// The last takeover, or all takeovers since then, by time.
+/// The last takeover, or all takeovers after `since`, in chronological order.
 fn takeovers(journals: &[Journal], since: Option<&str>) -> Result<Vec<Takeover>, String> {
     let mut begun = read(journals, &begun(since))?;
     if since.is_none() {
@@ -132,7 +132,7 @@ fn around(anchor: &Record) -> Vec<String> {
     arguments
 }
 
-/// The records of all journals, by time.
+/// The records of all journals, in chronological order.
 fn read(journals: &[Journal], arguments: &[String]) -> Result<Vec<Record>, String> {
     let mut records = Vec::new();
     for journal in journals {

@@ -8,7 +8,7 @@ use crate::failure::Failure;
 use crate::site::Site;
 use crate::wait::{self, Printed};
 
-/// Between two looks, each of which asks both agents and Pacemaker.
+/// Polling interval. Each poll queries both agents and Pacemaker.
 const BETWEEN: Duration = Duration::from_secs(2);
 
 /// Prints each change of the outlook until both nodes are as wanted.

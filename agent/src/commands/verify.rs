@@ -43,12 +43,12 @@ pub struct Args {
 
 /// How long a command of DRBD's may take.
 const COMMAND: Duration = Duration::from_secs(30);
-/// Between two looks at the progress of DRBD, and at the state of the agent.
+/// Intervals for polling DRBD's progress and the agent's state.
 const LOOK: Duration = Duration::from_secs(1);
 const LOOK_AT_AGENT: Duration = Duration::from_millis(250);
 /// How long the agents may take to observe the end of a comparison, or to connect DRBD again.
 const OBSERVED: Duration = Duration::from_secs(60);
-/// How long the timer's call waits for a better moment, and how often it looks for one.
+/// How long a scheduled run waits until a comparison is possible, and how often it checks.
 const PATIENCE: Duration = Duration::from_secs(24 * 3600);
 const NEXT_TRY: Duration = Duration::from_secs(300);
 
@@ -123,14 +123,15 @@ fn settled(site: &Site) -> Result<Status, Failure> {
     let settled = wait::until(deadline, LOOK_AT_AGENT, || {
         let status = site.agent().status()?;
         let settled = status.settled && status.doing.is_none();
-        // Without a connection there is no comparison, and no connection within a moment.
+        // Stop waiting if DRBD is disconnected: a comparison needs the connection, which will not return soon.
         let hopeless = !status.drbd.connected;
         Ok::<_, Failure>((settled || hopeless).then_some(status))
     })?;
     settled.map_or_else(|| site.agent().status(), Ok)
 }
 
-/// Waits for a good moment, for the timer. The timers of both nodes call this: the node with the volume compares.
+/// The scheduled run: waits until a comparison is possible. The timers of both nodes call this: the node with the
+/// volume compares.
 fn when_possible(site: &Site) -> Result<Found, Failure> {
     let mut printed = Printed::default();
     let found = wait::until(wait::deadline(PATIENCE), NEXT_TRY, || {
@@ -309,7 +310,7 @@ fn show_progress(
     .map(drop)
 }
 
-/// Refuses beside a resync or a takeover: both need the disk, and a takeover needs the link as well.
+/// Refuses to start during a resync or a takeover: both need the disk, and a takeover needs the link as well.
 fn may_begin(resource: &Resource, status: &Status) -> Result<(), String> {
     if resource.resyncing() {
         return Err(format!(

@@ -12,15 +12,15 @@ use crate::store::accepted;
 pub(super) struct ConfigSource {
     file: ConfigFile,
     node: Option<String>,
-    /// A danger that every status has to show, with what to type.
+    /// A warning that every status has to show, with the command that fixes the cause.
     danger: Option<String>,
 }
 
 #[derive(Debug)]
 enum ConfigFile {
-    /// The file in `/etc`: its bytes, which are to be kept.
+    /// The file in `/etc`, with the bytes to store as the accepted configuration.
     Etc(Vec<u8>),
-    /// The configuration accepted last, which is kept already: the warning about it.
+    /// The last accepted configuration, which is stored already. Holds the warning about this fallback.
     Accepted(String),
     /// A file named on the command line, which no other program reads.
     CommandLine,

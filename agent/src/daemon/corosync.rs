@@ -2,9 +2,10 @@
 //!
 //! Corosync ends when it cannot write: a file system that is read-only for a minute is enough. systemd does not start
 //! it again. It would start Pacemaker again, but not without Corosync, and after one attempt it waits forever: the unit
-//! stays `activating`. Such a node would be out of the cluster, and its voter without a spare, until somebody comes.
+//! stays `activating`. Such a node would be out of the cluster, and its voter without a spare, until an administrator
+//! intervenes.
 //!
-//! On the node that runs the voter they are not started. Whatever Pacemaker has started runs on without it. A Corosync
+//! On the node that runs the voter the two units are not started. Resources keep running without Pacemaker. A Corosync
 //! that has just started and sees no other node has no quorum, and Pacemaker would stop the voter.
 
 use std::sync::mpsc::{Receiver, RecvTimeoutError};
@@ -35,7 +36,7 @@ pub(super) fn start(paths: &Paths, peer: &str, changes: Receiver<()>) -> Result<
         .spawn(move || {
             let mut checks = UnitChecks::default();
             loop {
-                // A node that cannot tell may run the voter.
+                // If the lock cannot be checked, assume that this node runs the voter.
                 let is_voter = holder::is_held(&paths).unwrap_or(true);
                 let change = match checks.check(&System::new(), is_voter, &peer, Instant::now()) {
                     Some(left) => changes.recv_timeout(left),
@@ -57,7 +58,7 @@ pub(super) fn start(paths: &Paths, peer: &str, changes: Receiver<()>) -> Result<
 struct UnitChecks {
     /// Since when a unit has been down, or when it was last started.
     down: Option<Instant>,
-    /// Whether that has been logged.
+    /// Whether the outage has been logged.
     logged: bool,
 }
 

@@ -144,7 +144,7 @@ impl DatastoreMonitor {
 }
 
 impl Inner {
-    /// Locks the state. A thread that panicked with the lock left plain values behind.
+    /// Locks the state. A poisoned lock is safe to use, because the state holds only plain values.
     fn lock(&self) -> MutexGuard<'_, State> {
         self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
@@ -174,8 +174,8 @@ impl Inner {
         }
     }
 
-    /// Whether the loop wants to know that watches, checked in the round `read_round`, are alive: only if it was in
-    /// doubt.
+    /// Whether to tell the loop that the watches checked in `read_round` are alive. The loop wants that only while it
+    /// suspects them.
     fn wants_alive(&self, read_round: u64) -> bool {
         match self.lock().mode {
             Mode::None | Mode::Excused => false,
@@ -211,7 +211,7 @@ const WATCHES_UNREPORTED: Duration = Duration::from_secs(3600);
 const UNREPORTED: u32 = 3;
 /// k8s-dqlite allows 20 s for the query that feeds its watches. The check waits for a query that takes as long.
 const QUERY: Duration = Duration::from_secs(25);
-/// Three runs of that query, when it is quick.
+/// Time for three runs of the watch query at its normal speed.
 const TURNS: Duration = Duration::from_secs(3);
 
 /// Checks the watches of k8s-dqlite.
@@ -267,7 +267,8 @@ fn are_alive(datastore: &dyn Datastore) -> Result<bool, String> {
     if datastore.watches(Duration::ZERO)? || datastore.watches(QUERY)? {
         return Ok(true);
     }
-    // Watches get nothing while there is no leader. A read shows that there is one now; then they get another chance.
+    // Watches receive nothing while there is no leader. Confirm by a read that there is a leader now, then check the
+    // watches again.
     datastore.read(PATIENCE)?;
     datastore.watches(TURNS)
 }

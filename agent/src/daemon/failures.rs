@@ -61,7 +61,7 @@ pub(super) fn clear(runner: &dyn Runner, resource: &str, node: &str) -> Result<(
     Ok(())
 }
 
-/// Reads the count from `scope=status  name=fail-count-fs_res value=3`. After a start that must not fail it is
+/// Reads the count from `scope=status  name=fail-count-fs_res value=3`. After a fatal start failure the count is
 /// `INFINITY`.
 fn count(said: &str) -> Option<&str> {
     said.split_whitespace()

@@ -31,7 +31,7 @@ pub(super) struct Housekeeping {
     config: Arc<Config>,
     node: String,
     segments: BTreeMap<Database, StaleSegments>,
-    /// Number of the last voter on this node for which no constraint of a move is left.
+    /// Number of the last voter on this node that was found to have no leftover move constraint.
     without_move: Option<u64>,
 }
 

@@ -95,7 +95,7 @@ pub enum Message {
     SettleDoubt { reply: Sender<Result<(), String>> },
     /// An operator wants the blocks that differ copied to the peer. The answer goes back through `reply`.
     MendCopy { reply: Sender<Result<(), String>> },
-    /// DRBD's events say something about whether the two copies are equal.
+    /// A DRBD event that shows whether the two copies are in sync.
     CopyNews(CopyEvent),
     /// A DRBD handler has left an event file. The file stays until the event is dealt with.
     Handler(Box<Pending>),

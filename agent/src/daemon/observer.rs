@@ -58,7 +58,7 @@ impl Observer {
             let (paths, config) = (paths.clone(), Arc::clone(config));
             let log_reader = Arc::clone(volume_log_reader);
             volume.read(drbd.suspended.is_some(), volume::PATIENCE, move || {
-                // One read at a time. A read that panicked left plain values behind.
+                // One read at a time. A poisoned lock is safe to use, because the reader holds only plain values.
                 let mut log_reader = log_reader.lock().unwrap_or_else(PoisonError::into_inner);
                 live::volume(&paths, &config, &mut log_reader)
             })

@@ -12,13 +12,13 @@ use two_node_ha_planner::machine::PeerPorts;
 
 use crate::peer_ports::{self, Changed, dialled};
 
-/// Pauses between two attempts.
+/// Retry and recheck intervals.
 #[derive(Debug, Clone, Copy)]
 struct Intervals {
-    /// Before the next attempt to open the ports: the first pause, and the longest.
+    /// Initial and maximum delay before opening the ports is retried.
     retry: [Duration; 2],
-    /// Before refused ports are checked again. Whenever systemd-networkd configures an interface, as at its start, it
-    /// removes every rule that is not its own (networkd.conf(5), `ManageForeignRoutingPolicyRules=`).
+    /// Interval for checking that the ports are still refused. Whenever systemd-networkd configures an interface, as at
+    /// its start, it removes every rule that is not its own (networkd.conf(5), `ManageForeignRoutingPolicyRules=`).
     check: Duration,
 }
 
@@ -43,7 +43,7 @@ pub(super) struct PortsThread {
 impl Ports for PortsThread {
     fn set(&self, ports: PeerPorts) {
         if let Some(sender) = &self.sender {
-            // The thread ends with this value and not before.
+            // The send cannot fail: the thread runs until this value is dropped.
             let _ = sender.send(ports);
         }
     }

@@ -33,7 +33,7 @@ pub(super) trait Questions {
     fn wake_peer(&self);
     /// Adds what both agents observe to the evidence of a split brain, in the background.
     fn complete_evidence(&self);
-    /// Rebuilds the successful takeover of `epoch` and records it, in the background.
+    /// Reconstructs the timeline of the successful takeover of `epoch` and records it, in the background.
     fn record_takeover(&self, epoch: u64);
     /// Clears the failures that Pacemaker counts against this node as the voter, in the background.
     fn clear_failures(&self);
@@ -78,8 +78,8 @@ impl QuestionThreads {
     }
 }
 
-/// Whether the peer that answers so still lacks this node's configuration. A settled voter asks nobody, so it has to be
-/// sent. An older agent would not understand the request, and does not get it.
+/// Whether the peer's answer shows that it still lacks this node's configuration. A settled voter sends no requests, so
+/// the configuration has to be pushed to it. An older agent would not understand the request, and does not get it.
 pub(super) fn lacks_configuration(answer: &Response, facts: &Facts) -> bool {
     match answer {
         Response::Report(report) => {

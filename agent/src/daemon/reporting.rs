@@ -8,7 +8,7 @@ use two_node_ha_protocol::control::Status;
 /// Logs each state and each warning once.
 #[derive(Debug, Default)]
 pub(super) struct Reporting {
-    /// The warnings that were logged. One is removed when the node has settled without it.
+    /// The warnings that were logged. A warning is removed when the node has settled without it.
     logged: Vec<String>,
     state: Option<State>,
 }

@@ -68,7 +68,7 @@ impl Shared {
         }
     }
 
-    /// Locks the state. A thread that panicked with the lock left plain values behind, which are still valid.
+    /// Locks the state. A poisoned lock is safe to use, because the state holds only plain values.
     fn lock(&self) -> MutexGuard<'_, Inner> {
         self.inner.lock().unwrap_or_else(PoisonError::into_inner)
     }
@@ -105,7 +105,7 @@ impl Shared {
         }
     }
 
-    /// Pacemaker's request to this node, by the current hold.
+    /// Pacemaker's request to this node, derived from the current hold.
     pub fn request(&self) -> Request {
         self.request_and_hold().0
     }

@@ -86,7 +86,7 @@ impl DrbdProcess {
     }
 }
 
-/// The message to the loop that a line of DRBD's events causes.
+/// Converts a line of DRBD's events into a message to the loop.
 fn reason_to_observe(line: &str) -> Message {
     if ["connection:", "peer-disk:", "helper:"]
         .iter()
@@ -125,8 +125,8 @@ fn messages_for(line: &str, resource: &str, copies: &mut CopyTracker) -> Vec<Mes
     news.chain([reason]).collect()
 }
 
-/// Watches DRBD's own event stream. Each line is a reason to observe the node. That one copy may lack something shows
-/// only in the order of the lines, and in no state that could be read later.
+/// Watches DRBD's own event stream. Each line is a reason to observe the node. Only the order of the lines reveals that
+/// a copy may lack writes; no state that can be read later does.
 pub fn watch_drbd(resource: &str, messages: Sender<Message>) -> Result<DrbdProcess, String> {
     let program = DrbdProcess::default();
     let running = program.clone();
@@ -219,7 +219,7 @@ fn new_events(directory: &Path, delivered: &mut BTreeSet<PathBuf>) -> Vec<Pendin
             continue;
         }
         let event = &pending.event;
-        // An earlier version has left an event for each uevent of a DRBD device. Nothing follows from these.
+        // An earlier version has left an event for each uevent of a DRBD device. These events need no action.
         if event.handler.as_str() == "udev" {
             if let Err(error) = pending.ack() {
                 tracing::warn!("an event of a hook cannot be removed: {error}");

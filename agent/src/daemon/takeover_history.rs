@@ -11,12 +11,12 @@ use two_node_ha_protocol::history::Takeover;
 use crate::store::Record;
 use crate::store::history::LastTakeover;
 
-/// Delay after the takeover before it is rebuilt. By then the services that start after it no longer compete for the
-/// processor, and the journal is complete.
+/// Delay after the takeover before its timeline is reconstructed. By then the services that start after it no longer
+/// compete for the processor, and the journal is complete.
 pub(super) const DELAY: Duration = Duration::from_secs(30);
 /// Timeout for reading the journal.
 const TIMEOUT: Duration = Duration::from_secs(300);
-/// This program, also after a package has replaced its file.
+/// Path of this program, valid even after a package upgrade has replaced the file.
 const PROGRAM: &str = "/proc/self/exe";
 
 /// The part of the output of `two-node-ha timeline --json` that is needed here.
@@ -40,8 +40,8 @@ pub(super) fn is_recorded(paths: &Paths, epoch: u64) -> bool {
     last.is_some_and(|last| last.takeover.epoch == epoch)
 }
 
-/// Rebuilds the takeover of `epoch` and records it. A separate process reads the journal, so that the memory for it is
-/// freed at once. An error says why there is nothing to record.
+/// Reconstructs the timeline of the takeover of `epoch` and records it. A separate process reads the journal, so that
+/// the memory for it is freed at once. An error says why there is nothing to record.
 pub(super) fn record(runner: &dyn Runner, paths: &Paths, epoch: u64) -> Result<(), String> {
     let call = Call::new(PROGRAM, TIMEOUT).args(["timeline", "--json"]);
     let output = succeed(runner, &call)?;

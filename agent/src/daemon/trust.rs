@@ -18,7 +18,7 @@ use crate::store::{self, Record};
 /// Timeout of an operator's request, which may have to wait for the worker's current job.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(110);
 
-/// The record, and what raised its current doubt.
+/// The trust record, and the cause of the current doubt that the copies are equal.
 #[derive(Debug)]
 pub(super) struct CopyTrust {
     trust: Trust,
@@ -113,7 +113,7 @@ impl CopyTrust {
         Ok(())
     }
 
-    /// Writes the record if it has changed. What cannot be written is valid only while this agent runs.
+    /// Writes the record if it has changed. If the write fails, the change lasts only until this agent exits.
     fn write_changes(&self, before: &Trust, paths: &Paths) {
         if self.trust == *before {
             return;
@@ -150,7 +150,7 @@ fn log_verified(differs: Option<u64>) {
     }
 }
 
-/// The node whose copy follows the other's, if exactly one node is primary.
+/// The replication target: the secondary, if exactly one node is primary.
 fn follower(resource: &Resource) -> Option<CopySide> {
     match (resource.is_primary(), resource.peer_primary()) {
         (true, false) => Some(CopySide::Peer),

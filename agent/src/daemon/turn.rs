@@ -38,7 +38,7 @@ impl Daemon {
                 self.busy = false;
                 self.machine.done(result, now);
             }
-            // This answer came in between: the loop still waits for another job.
+            // An answer to an operator does not complete the job that the loop is waiting for.
             JobResult::Answered(ticket, answer) => {
                 self.answer(ticket, answer);
                 self.machine.handle(Input::Changed, now);
@@ -46,7 +46,7 @@ impl Daemon {
         }
     }
 
-    /// Answers a caller. It may be gone; the work is done all the same.
+    /// Answers a caller. A caller that has disconnected is ignored: the work is done anyway.
     fn answer(&mut self, ticket: Ticket, answer: Result<(), String>) {
         if let Some(reply) = self.replies.remove(&ticket) {
             let _ = reply.send(answer);

@@ -73,7 +73,7 @@ pub(super) struct WorkerThread(Sender<Job>);
 
 impl Jobs for WorkerThread {
     fn add(&mut self, job: Job) {
-        // A worker that has ended has reported it.
+        // A failed send needs no handling: the worker reports its own exit.
         let _ = self.0.send(job);
     }
 }
@@ -324,7 +324,7 @@ impl Worker {
             Err(why) => {
                 tracing::error!(step = ?step, "split brain: step refused: {why}");
                 let failure = self.other_failure(&words, why.clone());
-                // The command that asked prints itself which step failed, so it gets only the reason.
+                // The requesting command prints the name of the failed step, so return only the reason.
                 let why = match failure.kind {
                     FailureKind::Interruption => format!(
                         "{} received a request of higher priority ({why})",

@@ -66,7 +66,7 @@ fn resources(node: &Node<'_>) -> Finding {
     }
 }
 
-/// A constraint that a manual move has left. `two-node-ha move` removes its own.
+/// Checks for a constraint left by a manual move. `two-node-ha move` removes its own constraint.
 fn constraints(node: &Node<'_>) -> Option<Finding> {
     const CHECK: &str = "constraints";
     let left = query::manual_constraints(node.runner).ok()?;
@@ -144,7 +144,7 @@ fn peer(node: &Node<'_>) -> Finding {
     }
 }
 
-/// The drills from this node. A node without any drill has no problem.
+/// Reports the drills started from this node. Having run no drill is not a fault.
 fn drills(drills: &[Drill]) -> Finding {
     const CHECK: &str = "drills";
     let told = |drill: &Drill| {

@@ -7,10 +7,10 @@ use two_node_ha_command::Call;
 
 use super::{Finding, Node, etcd};
 
-/// The limit for each program, which prints its version at once.
+/// Timeout for each program, which prints its version at once.
 const QUICK: Duration = Duration::from_secs(10);
 
-/// The programs with a minimal version, how they are asked for it, and how their answer begins.
+/// A required program: its minimum version, how to query the version, and the prefix of the output.
 struct Program {
     check: &'static str,
     call: [&'static str; 2],
@@ -43,8 +43,8 @@ const PROGRAMS: [Program; 3] = [
     },
 ];
 
-/// Pacemaker's resource agents, and the packages that bring them. On Ubuntu 24.04 the first is apart from
-/// `resource-agents-base`.
+/// Pacemaker's resource agents, and the packages that provide them. On Ubuntu 24.04 the first is packaged separately
+/// from `resource-agents-base`.
 const AGENTS: [(&str, &str); 3] = [
     (
         "heartbeat/Filesystem",

@@ -112,7 +112,7 @@ pub fn preflight(config: &Config, paths: &Paths, runner: &dyn Runner) -> Vec<Str
     .collect()
 }
 
-/// The checks of files that `init` makes: they fail before it, and nobody should make these files by hand.
+/// The checks of files that `init` makes: they fail before `init` has run, and nobody should make these files by hand.
 const BY_INIT: [&str; 4] = [
     "written files",
     "corosync key",

@@ -26,7 +26,7 @@ pub(super) fn examine(node: &Node<'_>) -> Vec<Finding> {
 /// A file that only root may change.
 struct File<'a> {
     path: &'a Path,
-    /// The secret's key in the configuration.
+    /// The file's name in messages, such as its key in the configuration.
     what: &'a str,
     /// Whether only root may read it.
     secret: bool,
@@ -52,7 +52,7 @@ fn files(config: &Config) -> Vec<File<'_>> {
     let alert = config.hooks.alert_command.as_deref();
     all.extend(alert.map(|path| file("hooks.alert_command", path, false)));
     if let Backing::File { path, .. } = &config.volume.backing {
-        // Another check has its mode.
+        // Another check covers the backing file's permissions.
         all.push(file("volume.backing_file", path, false));
     }
     for device in &config.fencing.devices {
@@ -60,7 +60,7 @@ fn files(config: &Config) -> Vec<File<'_>> {
             .params
             .iter()
             .filter(|(name, value)| name.ends_with("_script") && value.starts_with('/'));
-        // The script prints the password, and mostly has it in its text.
+        // The script prints the password, and usually contains it.
         all.extend(scripts.map(|(name, value)| file(name, Path::new(value), true)));
     }
     // Both devices may have the same script.

@@ -36,7 +36,7 @@ fn configuration(node: &Node<'_>) -> Finding {
     }
 }
 
-/// Checks the programs that nobody misses before they are needed.
+/// Checks the programs named in the configuration, whose absence would go unnoticed until they are needed.
 fn programs(node: &Node<'_>) -> Finding {
     const CHECK: &str = "named programs";
     let named = [
@@ -153,16 +153,16 @@ fn fencing(node: &Node<'_>) -> Vec<Finding> {
 
 const FENCE_DEVICE: &str = "fence device";
 
-/// `runs`: by another one of its devices, the device's node is on.
+/// Grades a fence device's answer. `runs` says that another device of the same node reports the node as on.
 fn answers(node: &Node<'_>, device: &FenceDevice, answer: &Answer, runs: bool) -> Finding {
     let FenceDevice { name, agent, .. } = device;
     let name = match node.config.fencing.devices.as_slice() {
         [_, _] => format!("{agent} of {}", device.node),
-        // Several of one node may have the same agent.
+        // Several devices of one node may use the same fence agent.
         _ => format!("{name} ({agent} of {})", device.node),
     };
     match answer {
-        // A fencing in which another device has failed leaves this.
+        // A device stays off after a fencing in which another device has failed.
         Answer::Off if runs => Finding::warning(
             FENCE_DEVICE,
             format!("{name} is off, and the node is powered through its other devices"),
@@ -188,7 +188,7 @@ fn answers(node: &Node<'_>, device: &FenceDevice, answer: &Answer, runs: bool) -
     }
 }
 
-/// SBD without a shared disk resets a node that has lost its peer: no node of two is left.
+/// SBD without a shared disk resets a node that has lost its peer, so a two-node cluster would lose both nodes.
 fn watchdog(node: &Node<'_>) -> Option<Finding> {
     const CHECK: &str = "sbd";
     let at = |path: &str| node.paths.at(Path::new(path));
@@ -221,7 +221,7 @@ fn watchdog(node: &Node<'_>) -> Option<Finding> {
     })
 }
 
-/// `SBD_DEVICE="/dev/x;/dev/y"`, as a shell reads it.
+/// Parses `SBD_DEVICE="/dev/x;/dev/y"` as a shell would.
 fn sbd_disk(settings: &str) -> Option<String> {
     let lines = settings.lines().map(str::trim);
     let value = lines

@@ -10,14 +10,14 @@ use rustix::io::Errno;
 use serde::{Deserialize, Serialize};
 use two_node_ha_copies::Generation;
 
-/// Bytes that are read at either end of a device: every file system and volume manager leaves a mark there.
+/// Bytes that are read at either end of a device: every file system and volume manager leaves a signature there.
 const END: u64 = 1 << 20;
 const CHUNK: u64 = 1 << 20;
 
 /// A backing file or device.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct BackingDevice {
-    /// Bytes.
+    /// Size in bytes.
     pub size: u64,
     /// DRBD's metadata at its end.
     pub drbd: Option<Generation>,
@@ -29,13 +29,13 @@ pub struct BackingDevice {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Content {
-    /// Zeros, every byte of it.
+    /// Every byte is zero.
     Zero,
     /// Zeros at both ends of a device. The rest was not read.
     Blank,
     /// `ext4` or `xfs`.
     FileSystem(String),
-    /// Something else, in words.
+    /// Any other data, with a description.
     Data(String),
 }
 
@@ -78,21 +78,21 @@ fn metadata(file: &File, size: u64) -> io::Result<(Option<Generation>, u64)> {
     let mut block = vec![0; 4096];
     file.read_exact_at(&mut block, offset)?;
     let found = Generation::parse(&block);
-    // An interrupted `create-md` has written some metadata, and not this block: that is no data of anybody. Its size is
-    // then LINBIT's estimate, in sectors (DRBD user's guide, "Estimating metadata size").
+    // An interrupted `create-md` may have written some metadata but not this block. Such remains must not count as user
+    // data. The metadata size is then LINBIT's estimate, in sectors (DRBD user's guide, "Estimating metadata size").
     let estimate = (size.div_ceil(512 << 18) * 8 + 72) * 512 + 4096;
     let length = Generation::size(&block).unwrap_or(estimate);
     Ok((found, (offset + 4096).saturating_sub(length)))
 }
 
-/// The first byte that is not zero in a file, whose holes and unwritten parts cost nothing.
+/// Finds the first non-zero byte of a file, skipping holes and unwritten extents.
 fn data(file: &File, end: u64) -> io::Result<Option<u64>> {
     let mut from = 0;
     while from < end {
         let begin = match seek(file, SeekFrom::Data(from)) {
             Ok(begin) => begin,
             Err(Errno::NXIO) => return Ok(None),
-            // The file system has no holes.
+            // The file system does not support `SEEK_DATA`.
             Err(Errno::INVAL) => return find(file, from, end),
             Err(error) => return Err(error.into()),
         };
@@ -105,7 +105,7 @@ fn data(file: &File, end: u64) -> io::Result<Option<u64>> {
     Ok(None)
 }
 
-/// The first byte that is not zero between two places.
+/// Finds the first non-zero byte between two offsets.
 fn find(file: &File, mut from: u64, end: u64) -> io::Result<Option<u64>> {
     let mut buffer = vec![0; usize::try_from(CHUNK).unwrap_or(4096)];
     while from < end {
@@ -120,7 +120,7 @@ fn find(file: &File, mut from: u64, end: u64) -> io::Result<Option<u64>> {
     Ok(None)
 }
 
-/// The kind of the content, by the marks of well-known formats.
+/// Identifies the content by the signatures of well-known formats.
 fn kind(file: &File) -> io::Result<Content> {
     let mut begin = [0; 2048];
     let read = file.read_at(&mut begin, 0)?;

@@ -48,7 +48,7 @@ pub(super) fn install(paths: &Paths, toml: &str) -> Result<(), String> {
     let file = paths.config();
     let failed = |error: io::Error| format!("writing {}: {error}", file.display());
     if compare(paths, toml)? == Configuration::Missing {
-        // A file that is a link stays one.
+        // If the file is a symlink, write to its target and keep the link.
         let target = file.canonicalize().unwrap_or_else(|_| file.clone());
         return atomic::replace(&target, toml.as_bytes()).map_err(failed);
     }

@@ -43,11 +43,10 @@ pub struct Ask {
     pub version: String,
     /// The configuration, which the node may not have yet.
     pub toml: String,
-    /// What to do.
     pub task: Task,
 }
 
-/// A task that a node does on itself. Each may be repeated.
+/// A task that a node executes locally. Every task is idempotent.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Task {
@@ -55,9 +54,9 @@ pub enum Task {
     Look,
     /// Write the configuration and the files that are made from it.
     Files,
-    /// Store this secret for DRBD. Without one: return the node's own, which is made where there is none.
+    /// Store this secret for DRBD. With `None`, return the node's own secret, generating it if needed.
     Secret(Option<String>),
-    /// Store this key for Corosync. Without one: return the node's own, which is made where there is none.
+    /// Store this key for Corosync. With `None`, return the node's own key, generating it if needed.
     Key(Option<Vec<u8>>),
     /// Return the node's keys for the channel between the agents.
     Export,
@@ -66,7 +65,7 @@ pub enum Task {
     /// Make the backing file or device of the volume, with DRBD's metadata.
     #[serde(rename = "beneath")]
     Backing {
-        /// Also where it holds data.
+        /// Overwrite the file or device even if it holds data.
         overwrite: bool,
     },
     /// Connect DRBD.
@@ -75,9 +74,9 @@ pub enum Task {
     Adjust,
     /// Report the state of DRBD.
     Replication,
-    /// Make both copies the same as this one.
+    /// Synchronise the peer's copy from this node's copy.
     Equal {
-        /// Both are empty, and the same already.
+        /// Both copies are empty, and therefore equal already.
         nothing_to_copy: bool,
     },
     /// Make the file system on the volume.
@@ -158,9 +157,9 @@ pub struct NodeState {
 pub enum Configuration {
     /// The file equals the one that `init` has read.
     Same,
-    /// None.
+    /// The node has no configuration file.
     Missing,
-    /// Another.
+    /// The file differs from the one that `init` has read.
     Other,
 }
 
@@ -170,7 +169,7 @@ pub enum Configuration {
 pub enum Cluster {
     /// Pacemaker does not run, or not with both nodes.
     Apart,
-    /// Both nodes are in it, and it has nothing of this project's.
+    /// Both nodes are cluster members, and Pacemaker has none of this project's resources.
     Joined,
     /// Pacemaker has the resources.
     Loaded,

@@ -25,10 +25,10 @@ use crate::setup::rendered::secret;
 use crate::systemd::{JOB, RESTART_OF_THE_AGENT};
 
 const COMMAND: Duration = Duration::from_secs(120);
-/// `create-md` writes the bitmap, `mkfs` its tables.
+/// Timeout for `create-md` to write its bitmap, and for `mkfs` to write its tables.
 const WRITES: Duration = Duration::from_secs(20 * 60);
 const COROSYNC_KEY: &str = "/etc/corosync/authkey";
-/// The bytes at the beginning of a device in which every format has its mark.
+/// The bytes at the beginning of a device in which every format has its signature.
 const BEGINNING: usize = 1 << 20;
 
 /// Carries a task out.
@@ -256,7 +256,7 @@ impl Node<'_> {
                     .map_err(|error| format!("making {}: {error}", path.display()))?;
             }
             self.run("systemctl", &["start", "resource-agents-deps.target"])?;
-            // A target starts even if its units have failed.
+            // A systemd target starts even if its units have failed.
             if !self.paths.at(symlink).exists() {
                 return Err(format!(
                     "{} was not attached to a loop device; see `systemctl --failed`",
@@ -348,10 +348,10 @@ impl Node<'_> {
             let call = Call::new(program, within).args(arguments.iter().copied());
             succeed(self.runner, &call).map(drop)
         };
-        // A refresh restarts everything, at a time of its own.
+        // Hold the snap, because an automatic refresh restarts all services at an unpredictable time.
         let snap = self.config.k8s.snap.as_str();
         run("snap", COMMAND, &["refresh", "--hold", snap])?;
-        // `remove` has turned them off for every boot.
+        // An earlier `remove` may have disabled both units.
         run("systemctl", COMMAND, &["enable", "corosync", "pacemaker"])?;
         if cluster {
             run("systemctl", JOB, &["restart", "corosync", "pacemaker"])?;
@@ -368,7 +368,7 @@ fn part(path: &Path) -> PathBuf {
     name.into()
 }
 
-/// Makes a file of zeros with all its blocks, for root alone.
+/// Creates a fully allocated, zero-filled file that only root can access.
 fn allocate(path: &Path, size: u64) -> io::Result<()> {
     let part = part(path);
     remove_file_if_there(&part)?;

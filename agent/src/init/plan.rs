@@ -11,7 +11,7 @@ use crate::setup::rendered::secret;
 /// A backing file or device that may be overwritten although it holds data, as it is typed: `hatwo:/dev/sdb1`.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Overwrite {
-    /// On which node.
+    /// The node that has the file or device.
     pub node: String,
     /// The file or device beneath the volume.
     pub path: PathBuf,
@@ -48,7 +48,7 @@ pub enum Step {
     Start,
     /// Pacemaker's resources, and with them the move of the databases.
     Resources,
-    /// A running DRBD asks for the secret.
+    /// Makes the running DRBD require the shared secret.
     Adjust,
 }
 
@@ -63,7 +63,7 @@ pub struct Plan {
     pub secret: usize,
     /// Whether the backing file or device of each node is overwritten.
     pub overwrite: [bool; 2],
-    /// Whether the cluster is not formed, or not of this configuration.
+    /// Whether the cluster has yet to be formed, or was formed with another configuration.
     pub cluster: bool,
     /// The steps in their order, each in words.
     pub steps: Vec<(Step, Vec<String>)>,

@@ -13,7 +13,7 @@ use crate::login::Login;
 use crate::output::each_line;
 use crate::systemd::JOB;
 
-/// The limit for any task. The peer has a limit for each command of a task, the longest of which is [`JOB`].
+/// Timeout for any task. The peer has a timeout for each command of a task, the longest of which is [`JOB`].
 const TASK: Duration = JOB.saturating_add(Duration::from_secs(3600));
 /// The command that gives Pacemaker its resources, on the node with the databases.
 const APPLY: [&str; 3] = ["two-node-ha", "apply", "--yes"];

@@ -1,4 +1,4 @@
-//! The steps of a plan, taken on both nodes at once where neither needs the other.
+//! Executes the steps of a plan, on both nodes in parallel where they are independent.
 
 use std::time::{Duration, Instant};
 
@@ -21,7 +21,7 @@ pub trait NodeInterface: Sync {
 pub struct Nodes<'a> {
     names: [&'a str; 2],
     interfaces: [&'a dyn NodeInterface; 2],
-    /// Between two looks at DRBD.
+    /// Interval for polling DRBD.
     pause: Duration,
 }
 
@@ -57,8 +57,8 @@ impl Nodes<'_> {
                     };
                     self.ask(1 - plan.secret, &Task::Secret(Some(secret)))?;
                 }
-                // If the link drops between the two changes, the node that asks for the secret already gives up. The
-                // second time connects it again, and changes nothing otherwise.
+                // If the link drops between the two nodes' changes, the node that already requires the secret stops
+                // connecting. The second pass reconnects that node, and otherwise changes nothing.
                 Step::Adjust => {
                     for _ in 0..2 {
                         self.both(|_| Task::Adjust)?;
@@ -205,7 +205,7 @@ struct Replication {
     equal: bool,
 }
 
-/// How long the rest takes, if it goes on as it did.
+/// Estimates the remaining time from the rate so far.
 fn left(done: f32, rest: f32, took: Duration) -> Option<String> {
     (done > 0.5).then(|| {
         let left = took.mul_f32((rest / done).max(0.0)).as_secs();

@@ -85,22 +85,23 @@ pub fn complete(directory: &Path, own: impl Fn() -> Result<Side, String>, client
 const OTHERWISE: &str =
     "DRBD has connected the two copies again; `two-node-ha split-brain resolve` had no part in it";
 
-/// Notes the end of each split brain. Evidence without an end counts as a split brain whenever the connection is lost.
+/// Records in the evidence that a split brain has ended. Otherwise the evidence would count as a current split brain
+/// whenever the connection is lost.
 #[derive(Debug, Default)]
 pub struct SplitBrainEnds {
-    /// Whether all evidence has had an end since DRBD was last connected.
+    /// Whether all evidence has been marked as ended since DRBD last connected.
     all_noted: bool,
 }
 
 impl SplitBrainEnds {
-    /// Called after each observation. Once DRBD has connected or this agent has started, it reads the evidence until no
-    /// end is missing.
+    /// Called after each observation. Once DRBD has connected or this agent has started, each call rereads the evidence
+    /// until all of it is marked as ended.
     pub fn note(&mut self, connected: bool, runner: &dyn Runner, paths: &Paths, resource: &str) {
         self.all_noted = connected && (self.all_noted || note_ends(runner, paths, resource));
     }
 }
 
-/// Notes the missing ends. Returns whether none is missing any more.
+/// Marks the open evidence as ended. Returns whether none is left open.
 fn note_ends(runner: &dyn Runner, paths: &Paths, resource: &str) -> bool {
     let open = two_node_ha_evidence::unresolved(&paths.evidence()).unwrap_or_default();
     if open.is_empty() {

@@ -43,10 +43,10 @@ pub struct NodeContext<'a> {
 /// Whether to read the databases' logs, which takes as long as reading their files.
 #[derive(Clone, Copy)]
 pub enum Logs<'a> {
-    /// Do not read them.
+    /// Skip the logs.
     Unread,
-    /// Read them until the volume is being left. Then every process on it is killed, by the failover unit's release or
-    /// by Pacemaker's unmount, and that would be the whole agent.
+    /// Read the logs, but stop when this node begins to release the volume. The failover unit's release or Pacemaker's
+    /// unmount then kills every process on the volume, which would include the agent.
     Until(&'a IsCancelled<'a>),
 }
 
@@ -60,15 +60,15 @@ pub fn side(here: NodeContext<'_>, runner: &dyn Runner, held: bool, logs: Logs<'
     let mount = mounts::of_volume(paths, config)
         .unwrap_or_else(|error| Mount::Foreign(format!("unknown: {error}")));
     let (role, disk, link, summary) = resource(runner, config);
-    // The logs are read before Pacemaker is asked. It takes its time when the nodes have just found each other again,
-    // and then takes the volume away.
+    // The logs are read before Pacemaker is asked. Pacemaker answers slowly when the nodes have just reconnected, and
+    // then unmounts the volume.
     let logs = match logs {
         Logs::Unread => BTreeMap::new(),
         Logs::Until(left) => databases(here, &mount, role, left),
     };
     let journal = journal_or_new(&paths.journal(), node).ok();
-    // Pacemaker takes a volume without a hold away and kills every process on it, so only a held one is read. The
-    // journal has what was last on it.
+    // Read the volume only while the role is held: otherwise Pacemaker unmounts it and kills every process on it. The
+    // journal has the volume's last known state.
     let on_volume = match (&mount, role, held) {
         (Mount::ReadWrite, Role::Primary, true) => Epoch::read(&paths.epoch(config)).ok().flatten(),
         _ => None,
@@ -140,7 +140,7 @@ pub(super) fn generation(runner: &dyn Runner, resource: &str) -> Result<Generati
     Generation::parse(&text).ok_or_else(|| format!("`{call}` printed {text:?}"))
 }
 
-/// A value that changes with every write to the volume, also with one by hand, and with the small one of a mount. A
+/// A value that changes with every write to the volume, including manual writes and the small write of a mount. A
 /// reboot and another attach change it, too.
 pub(super) fn writes(here: NodeContext<'_>, runner: &dyn Runner) -> Option<String> {
     let boot = here.paths.at(Path::new("/proc/sys/kernel/random/boot_id"));
@@ -207,7 +207,7 @@ fn databases(
 }
 
 fn log(here: NodeContext<'_>, database: Database, left: &IsCancelled<'_>) -> Log {
-    // An unknown log keeps the advice from relying on the other databases alone.
+    // Report this log as unknown, so that the advice on which node to keep does not rest on the other databases alone.
     if !database.is_dqlite() {
         return Log::Unknown(format!("two-node-ha does not read the log of {database}"));
     }

@@ -14,7 +14,7 @@ use crate::systemd::{UnitState, Units};
 #[derive(Debug, PartialEq, Eq)]
 pub struct UnitStates {
     pub services: Services,
-    /// The services beside the datastore that should run while it does, and do not.
+    /// The other services that should run together with the datastore, but are down.
     pub down: BTreeSet<String>,
     /// The state of the snap, by snapd.
     pub snap: Snap,

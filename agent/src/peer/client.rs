@@ -78,7 +78,7 @@ struct Ssh(Child);
 
 impl Drop for Ssh {
     fn drop(&mut self) {
-        // The number of a reaped process may belong to another one by now.
+        // The PID of a reaped process may have been reused.
         if matches!(self.0.try_wait(), Ok(None)) {
             let _ = kill_process_group(Pid::from_child(&self.0), Signal::KILL);
             let _ = self.0.wait();
@@ -101,7 +101,7 @@ impl Client {
         let key = keys.join(super::keys::KEY);
         let mut arguments: Vec<String> = Vec::new();
         for option in [
-            // Nobody is there to type, and root's own ssh configuration must not interfere.
+            // ssh must never prompt, and root's own ssh configuration must not interfere.
             "BatchMode=yes".to_owned(),
             "StrictHostKeyChecking=yes".into(),
             "IdentitiesOnly=yes".into(),
@@ -321,8 +321,7 @@ fn receive(
         host: host.to_owned(),
         detail,
     };
-    // A backslash never belongs to a name: reading the message has put it in place of a character that a name must not
-    // have.
+    // A backslash marks an invalid name: the message parser substitutes it for forbidden characters.
     let bad = ['/', '\0', '\\'];
     if file.name.is_empty() || file.name.starts_with('.') || file.name.contains(bad) {
         return Err(garbled(format!(

@@ -37,7 +37,7 @@ pub const VERSION: u32 = 1;
 #[serde(deny_unknown_fields)]
 pub struct KeyExchange {
     pub format: u32,
-    /// The node that it is from.
+    /// The node that exported the keys.
     pub node: String,
     /// `ssh-ed25519 AAAA…`
     pub public_key: String,
@@ -66,7 +66,7 @@ pub enum Error {
     /// sshd has no host key yet.
     #[error("no public host key in {0}: install openssh-server, or make them with `ssh-keygen -A`")]
     NoHostKey(PathBuf),
-    /// The text is not what the peer printed.
+    /// The text is not a valid key export of the peer.
     #[error("this is not what `two-node-ha peer setup --export` prints on the other node: {0}")]
     NotABundle(String),
 }
@@ -132,8 +132,8 @@ pub fn export(paths: &Paths, node: &str, runner: &dyn Runner) -> Result<KeyExcha
     })
 }
 
-/// The addresses that the peer's requests come from: all that the configuration has of it. [`import`] puts them into
-/// the key's `from=`. There are none if `peer.ssh_options` lead the requests another way, because only the operator
+/// The addresses that the peer's requests come from: all of the peer's configured addresses. [`import`] puts them into
+/// the key's `from=`. There are none if `peer.ssh_options` route the requests differently, because only the operator
 /// knows the addresses then.
 pub fn sources(config: &Config, peer: &Node) -> Vec<IpAddr> {
     let elsewhere = |option: &String| {
@@ -145,7 +145,7 @@ pub fn sources(config: &Config, peer: &Node) -> Vec<IpAddr> {
     }
     let mut all = vec![peer.address, peer.drbd_address];
     all.extend(&peer.corosync_addresses);
-    // The kernel reports addresses in this form for a socket of both families.
+    // The kernel reports addresses in this form for a dual-stack socket.
     for address in &mut all {
         *address = address.to_canonical();
     }

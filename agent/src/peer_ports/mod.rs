@@ -23,12 +23,12 @@ pub use dialled::dialled;
 use rules::{Family, Listed};
 
 /// The mark of this project's rules, in rtnetlink's `rtm_protocol`. The kernel's list
-/// (`include/uapi/linux/rtnetlink.h`) and iproute2's (`/etc/iproute2/rt_protos`) leave this number free. As a block
-/// device, it is DRBD's.
+/// (`include/uapi/linux/rtnetlink.h`) and iproute2's (`/etc/iproute2/rt_protos`) leave this number free. 147 is also
+/// DRBD's block major number.
 pub const PROTOCOL: u8 = 147;
 
-/// The position of the rules: before all that send a packet anywhere, such as those of a node with more than one
-/// network. The first rule of Cilium, the network of Canonical Kubernetes, is at 9.
+/// The priority of the rules. They precede all rules that route packets, such as those of a multi-homed node. The first
+/// rule of Cilium, the network of Canonical Kubernetes, is at 9.
 pub const PRIORITY: u32 = 5;
 
 /// Timeout of `ip`. It asks only the kernel, but a machine that swaps is slow.
@@ -94,8 +94,8 @@ fn set_rules(
         )?;
         changed.removed += 1;
     }
-    // A kernel before Linux 4.17 ignores what it does not know of a rule, mark and port among it. The rule would cut
-    // the whole peer off, and could not be told from others. A kernel that knows the mark also knows the port, and
+    // A kernel before Linux 4.17 ignores unknown attributes of a rule, including the mark and the port. The rule would
+    // cut the whole peer off, and could not be told from others. A kernel that knows the mark also knows the port, and
     // shows the mark of its own rules.
     if !wanted.is_empty() && listed.iter().all(|rule| rule.protocol.is_none()) {
         return Err(
@@ -125,7 +125,7 @@ fn list(runner: &dyn Runner, family: Family) -> Result<Vec<Listed>, String> {
 /// The protocol as a number: its name needs /etc/protocols, which a small system does not have.
 const TCP: &str = "6";
 
-/// `iif lo` matches what this node sends itself (ip-rule(8)). What it forwards for others goes on.
+/// `iif lo` matches locally generated packets (ip-rule(8)). Forwarded packets are unaffected.
 fn add(family: Family, address: &SocketAddr) -> Call {
     ip(family).args([
         "rule",

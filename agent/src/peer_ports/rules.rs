@@ -37,7 +37,7 @@ impl Family {
 #[derive(Debug, Clone, PartialEq, Eq, Deserialize)]
 #[serde(untagged)]
 pub(super) enum Number {
-    /// As it is.
+    /// A JSON number.
     Plain(u64),
     /// The number in digits, or its name on this machine.
     Text(String),
@@ -56,15 +56,15 @@ impl Number {
 #[derive(Debug, Clone, PartialEq, Eq, Deserialize)]
 pub(super) struct Listed {
     pub(super) priority: u32,
-    /// The mark of the program that added it. A kernel that does not keep it shows none.
+    /// The mark of the program that added the rule. Absent if the kernel does not store marks.
     pub(super) protocol: Option<Number>,
     src: Option<String>,
     dst: Option<String>,
-    /// Only a network has it.
+    /// The prefix length. Present only if the destination is a network.
     dstlen: Option<u8>,
     iif: Option<String>,
     ipproto: Option<String>,
-    /// A range has two other fields.
+    /// A single destination port. A port range is listed in two other fields.
     dport: Option<Number>,
     action: Option<String>,
 }
@@ -97,7 +97,7 @@ impl Listed {
     }
 }
 
-/// Parses a list. A list without rules is empty, and does not even have brackets.
+/// Parses the rule list. Without rules, `ip` prints nothing, not even brackets.
 pub(super) fn read(text: &[u8]) -> Result<Vec<Listed>, serde_json::Error> {
     if text.trim_ascii().is_empty() {
         return Ok(Vec::new());

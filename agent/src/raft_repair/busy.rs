@@ -11,7 +11,7 @@ use nix::fcntl::{Flock, FlockArg};
 /// dqlite's lock, since 1.16.5.
 const LOCK: &str = "dqlite-lock";
 
-/// The user of a directory in words; `None` if there is none.
+/// Describes a process that uses the directory; `None` if there is none.
 ///
 /// Only root sees the processes of other users.
 pub(super) fn user(dir: &Path) -> io::Result<Option<String>> {
@@ -73,7 +73,7 @@ fn used_by(process: &Path, files: &HashSet<(u64, u64)>) -> Option<String> {
     None
 }
 
-/// Whether a process holds the lock that could not be found: in another container, or on another node.
+/// Whether the lock is held by a process that the scan cannot see, in another container or on another node.
 fn locked(path: &Path) -> io::Result<Option<String>> {
     let file = match OpenOptions::new().read(true).write(true).open(path) {
         Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(None),

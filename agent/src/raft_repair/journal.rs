@@ -131,7 +131,7 @@ pub fn all(dir: &Path) -> Result<Vec<(PathBuf, Option<Journal>)>, Error> {
         }
         match Journal::read(&path)? {
             Some(journal) if journal.directory != dir => {}
-            // Other files of that name belong to somebody else.
+            // Skip entries that have a matching name but were not created by a repair.
             None if !path.is_dir() || path.join(super::STATE).exists() => {}
             journal => found.push((path, journal)),
         }

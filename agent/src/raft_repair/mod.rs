@@ -250,7 +250,7 @@ fn build(
     .map_err(io("repair", copy))?;
     applied?;
     let report = assess(&plan.scope.of(scan(copy)?));
-    // Everything is compared but the names of foreign files, among which are sockets.
+    // The comparison leaves out the names of files that are not dqlite's, because those include sockets.
     if report.verdict == Verdict::Sound
         && (report.last_index, report.last_term) == (plan.after.last_index, plan.after.last_term)
         && report.segments == plan.after.segments

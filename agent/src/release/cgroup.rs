@@ -61,7 +61,7 @@ fn kill(proc: &Path, group: &Path) -> Vec<String> {
             }
             let mut said = String::new();
             if !at_once {
-                // The list is read again once the process is pinned: its number may belong to another process by now.
+                // The list is read again once the process is pinned: its PID may have been reused.
                 if let Err(error) = kill_if(pid, || members(&group).contains(&pid)) {
                     said = format!(", which cannot be killed: {error}");
                 }

@@ -37,15 +37,15 @@ pub enum HolderKind {
     Other,
 }
 
-/// A process that is in the way.
+/// A process that prevents the release of the volume.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Holder {
     pub process: Process,
-    /// The `/proc` in which it was found.
+    /// The `/proc` in which the process was found.
     pub proc: PathBuf,
     pub name: String,
     pub kind: HolderKind,
-    /// In words: the file that it has open, or the program that it is.
+    /// A description of the process's open file, or of its program.
     pub what: String,
     /// Whether the process waits for a device in the kernel, so that no signal wakes it.
     pub uninterruptible: bool,
@@ -74,7 +74,7 @@ struct Guarded {
     namespace: Option<PathBuf>,
 }
 
-/// Everything that is in the way.
+/// All processes and mounts that prevent the release.
 #[derive(Debug)]
 pub struct Findings {
     /// The devices that are the volume.
@@ -120,7 +120,7 @@ pub fn scan(paths: &Paths, major: u32) -> io::Result<Findings> {
     if certain {
         volumes.retain(|volume| devices.contains(&volume.device));
     } else {
-        // Nothing tells which device is the volume, so each of them may be.
+        // The volume's device cannot be identified, so treat every DRBD device as the volume.
         devices.extend(volumes.iter().map(|volume| volume.device));
     }
     let guarded = Guarded {
@@ -173,10 +173,10 @@ fn is_in_host_namespace(proc: &Path) -> bool {
     namespace("1").is_some_and(|hosts| namespace("self") == Some(hosts))
 }
 
-/// Where the files of a database are: where the link of its state directory leads, or there if that is no link. The
-/// target is not accessed, because that could wait for the volume.
+/// Locates a database's files: the target of the state directory if that is a symlink, otherwise the directory itself.
+/// The target is not accessed, because that could wait for the volume.
 fn locations(directory: &Path) -> Vec<PathBuf> {
-    // There may be a link above it, such as `/var/snap` on another disk.
+    // A parent directory may be a symlink, such as `/var/snap` on another disk.
     let resolved = directory
         .parent()
         .and_then(|parent| Some(fs::canonicalize(parent).ok()?.join(directory.file_name()?)));
@@ -220,8 +220,8 @@ fn examine(proc: &Path, process: Process, guarded: &Guarded) -> Option<Holder> {
         Some(Holds::Database(path)) if of_dqlite => (HolderKind::Writer, path),
         Some(Holds::Writes(path)) if of_dqlite || !agent => (HolderKind::Writer, path),
         Some(Holds::Volume(path)) if of_dqlite => (HolderKind::Writer, path),
-        // A program of dqlite that has opened nothing yet is about to. One in another container does not belong to this
-        // node.
+        // A dqlite process without open files is about to open some. A dqlite process in another container does not
+        // belong to this node.
         None if of_dqlite && is_in_our_pid_namespace(&dir, guarded) => {
             return found(HolderKind::Writer, "is a program of dqlite".into());
         }
@@ -251,7 +251,7 @@ fn is_in_our_pid_namespace(dir: &Path, guarded: &Guarded) -> bool {
     }
 }
 
-/// The worst that a process holds.
+/// The most critical file that a process has open.
 enum Holds {
     /// A file of a database, for writing.
     Writes(PathBuf),

@@ -1,5 +1,5 @@
-//! Logs and notifies systemd from a thread of its own. A journal on a full or broken disk stops reading, and then its
-//! senders wait, which a release must not.
+//! Logs and notifies systemd from a thread of its own. A journal on a full or broken disk stops reading, which blocks
+//! its senders, and a release must never block.
 
 use std::sync::mpsc::{Sender, channel};
 use std::thread::{self, JoinHandle};
@@ -55,7 +55,7 @@ impl LogThread {
         self.line(Line::Warn(text));
     }
 
-    /// Logs a warning whose text only the thread makes, because that may take long.
+    /// Logs a warning whose text is built on the log thread, because building it may be slow.
     pub fn warn_with(&self, words: impl FnOnce() -> String + Send + 'static) {
         self.line(Line::WarnWith(Box::new(words)));
     }

@@ -1,5 +1,5 @@
-//! Reads from the gates which services write a database, and where. The gates are there whatever has become of the
-//! configuration.
+//! Reads from the gates which services write a database, and where. The gates exist even if the configuration is
+//! missing or broken.
 
 use std::collections::BTreeSet;
 use std::fs;
@@ -10,15 +10,15 @@ use two_node_ha_node::Paths;
 
 /// The generator's drop-in in `NAME.service.d`.
 const DROP_IN: &str = "50-two-node-ha.conf";
-/// This project's section in it; systemd ignores sections that begin with `X-`. It has no version: nothing may keep a
-/// release from its end, and the generator of the installed package writes it anew at every reload of systemd. So a
-/// line may be added to it, and none may ever change its meaning.
+/// This project's section in the drop-in; systemd ignores sections that begin with `X-`. The section has no version:
+/// nothing may prevent a release from completing, and the generator of the installed package writes it anew at every
+/// reload of systemd. So a line may be added to it, and none may ever change its meaning.
 const SECTION: &str = "[X-TwoNodeHA]";
 
 /// The units that write a database.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Units {
-    /// As the gates name them.
+    /// The units that the gates name.
     Gated(BTreeSet<String>),
     /// There are no gates, or they name no unit. The names are those that every release of the snap has.
     Default,
@@ -131,7 +131,7 @@ fn mark(text: &str) -> Option<Option<PathBuf>> {
         } else if ours {
             match line.split_once('=') {
                 Some(("WritesDatabase", "yes")) => writes = true,
-                // The generator doubles it, as in every other value.
+                // The generator escapes `%` as `%%`, as in every other value.
                 Some(("StateDirectory", path)) => state = Some(path.replace("%%", "%").into()),
                 Some(_) | None => {}
             }

@@ -42,18 +42,19 @@ pub use log_thread::LogThread;
 pub use process::has_ended;
 pub use second_mounts::SecondMount;
 
-/// How long a release waits before it goes on in another way.
+/// The timeouts and intervals of a release.
 #[derive(Debug, Clone, Copy)]
 struct Patience {
-    /// For the agent, which may be executing a step. It is built to be killed at any point of one.
+    /// Grace period for the agent, which may be executing a step. Killing the agent is safe at any point of a step.
     agent: Duration,
-    /// For any other process on the volume, such as a person's shell. Pacemaker's own agent would wait as long.
+    /// Grace period for any other process on the volume, such as a person's shell. Pacemaker's own resource agent would
+    /// wait as long.
     other: Duration,
-    /// Between two scans while a process has to be killed, and before the second of two clean ones.
+    /// Delay between scans while a process has to be killed, and between the two clean scans.
     between: Duration,
-    /// For a scan, before it counts as hanging.
+    /// Time after which a scan counts as hung.
     scan: Duration,
-    /// Before the same reason to wait is reported again.
+    /// Interval for repeating the report of an unchanged obstacle.
     again: Duration,
 }
 
@@ -69,7 +70,7 @@ const PATIENCE: Patience = Patience {
 /// Whether there was a release before.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum EarlierRelease {
-    /// Nothing that can be relied on.
+    /// No earlier release is known to have completed.
     Unknown,
     /// The unit's main process has completed a release, moments ago.
     Done,
@@ -176,9 +177,9 @@ fn remove_token(paths: &Paths, log: &LogThread, obstacles: &mut Obstacles) {
 /// Processes and mounts that the release waits for, and since when.
 #[derive(Debug, Default)]
 struct Obstacles {
-    /// By process: since when, and whether it was killed.
+    /// For each process: when it was first seen, and whether it was killed.
     since: BTreeMap<Process, (Instant, bool)>,
-    /// By mount namespace.
+    /// The state of the unmount in each mount namespace.
     private: BTreeMap<PathBuf, Unmount>,
     /// Whether the unmount of a second mount on the host hangs.
     second_hangs: bool,
@@ -295,7 +296,7 @@ impl Obstacles {
         *killed = true;
     }
 
-    /// Reports what is in the way, at each change and at an interval.
+    /// Reports the obstacles, at each change and at an interval.
     fn report(&mut self, busy: &[String], patience: Patience, log: &LogThread) {
         if let Some((at, reported)) = &self.reported {
             if reported == busy && at.elapsed() < patience.again {
@@ -306,7 +307,7 @@ impl Obstacles {
         self.reported = Some((Instant::now(), busy.to_vec()));
         let who = busy.join("; ");
         log.status(format!("the volume is not free yet: {who}"));
-        // Whatever goes at the first kill is not worth a warning.
+        // Do not warn about processes that exit at the first kill.
         if !first {
             log.warn(format!(
                 "the volume is not free yet: {who}. Retrying until it is; if it is still busy when Pacemaker's stop \

@@ -89,13 +89,13 @@ pub struct PrivateMount {
     proc: PathBuf,
     /// The namespace's name in the kernel, such as `mnt:[4026531841]`.
     pub namespace: PathBuf,
-    /// One of its processes, by which it is named and entered.
+    /// One process in the namespace, used to name and enter the namespace.
     first: Process,
     name: String,
-    /// The UID of its pod, if it belongs to one.
+    /// The UID of the namespace's pod, if any.
     pub pod: Option<String>,
     processes: Vec<Process>,
-    /// Where the volume is mounted in it.
+    /// The volume's mount points in the namespace.
     points: Vec<String>,
 }
 
@@ -118,7 +118,7 @@ impl PrivateMount {
         within(patience, move || private.enter_and_unmount(&volumes))
     }
 
-    /// Kills all its processes, and the namespace ends with them. An error is the last one that the kernel reported.
+    /// Kills all processes in the namespace, which destroys it. Returns the last error that the kernel reported.
     pub fn kill(&self) -> io::Result<()> {
         let kill = |result, process: &Process| process.kill(&self.proc).and(result);
         self.processes.iter().fold(Ok(()), kill)
@@ -131,7 +131,7 @@ impl PrivateMount {
             Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(0),
             other => other?,
         };
-        // The number may belong to another process by now.
+        // The PID may have been reused.
         let inode = namespace.metadata()?.ino();
         if self.namespace != Path::new(&format!("mnt:[{inode}]")) {
             return Ok(0);
@@ -182,7 +182,7 @@ fn to_unmount(list: &str, volumes: &BTreeSet<Device>) -> io::Result<Vec<String>>
     let is_volume = |mount: &&Mount| volumes.contains(&mount.mounted.device);
     let copies: Vec<&Mount> = all.iter().filter(is_volume).collect();
     if copies.iter().any(|copy| copy.mounted.point == "/") {
-        // Everything in the namespace would go with it.
+        // Unmounting the root would remove every mount in the namespace.
         return Err(io::Error::other("its root directory is on the volume"));
     }
     let on_them = |mount: &&Mount| copies.iter().any(|copy| mount.is_on(copy, &all));

@@ -1,4 +1,4 @@
-//! Identifies a process, so that no other one that got its number later is killed.
+//! Identifies a process, so that a later process with the same PID is never killed.
 
 use std::fs;
 use std::io;
@@ -6,11 +6,11 @@ use std::path::Path;
 
 use rustix::process::{Pid, PidfdFlags, Signal, pidfd_open, pidfd_send_signal};
 
-/// A process, identified by its number and its start.
+/// A process, identified by its PID and start time.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Process {
     pub pid: i32,
-    /// When it started, in clock ticks since the boot (proc(5), `starttime`).
+    /// The start time, in clock ticks since the boot (proc(5), `starttime`).
     started: u64,
 }
 
@@ -22,21 +22,21 @@ impl Process {
         (!matches!(state, "Z" | "X")).then_some(Self { pid, started })
     }
 
-    /// Sends SIGKILL, unless the number belongs to another process by now. A process that is gone is no error.
+    /// Sends SIGKILL, unless the PID has been reused. A process that is gone is not an error.
     pub fn kill(&self, proc: &Path) -> io::Result<()> {
         kill_if(self.pid, || Self::at(proc, self.pid) == Some(*self))
     }
 }
 
-/// Whether a process was killed or has ended and is only not gone yet: its first thread has ended, and no other one
-/// will run again. False for a process that `/proc` does not have.
+/// Whether a process is dead but still listed: its main thread has exited, and no other thread will run again. False
+/// for a process that `/proc` does not have.
 pub fn has_ended(proc: &Path, pid: i32) -> bool {
     let stat = fs::read_to_string(proc.join(pid.to_string()).join("stat")).unwrap_or_default();
     state_and_start(&stat).is_some_and(|(state, _)| matches!(state, "Z" | "X"))
 }
 
 /// Sends SIGKILL to a process if `still` confirms that it is the right one. `still` is called while the process is
-/// pinned, so that its number cannot become another one's.
+/// pinned, so that its PID cannot be reused.
 pub fn kill_if(pid: i32, still: impl FnOnce() -> bool) -> io::Result<()> {
     use rustix::io::Errno;
     let Some(target) = Pid::from_raw(pid) else {

@@ -38,7 +38,7 @@ impl fmt::Display for SecondMount {
 }
 
 impl SecondMount {
-    /// Finds them in this node's list of mounts, by the configuration.
+    /// Finds the second mounts of the configured volume on this node.
     pub fn here(config: &Config, paths: &Paths) -> Option<Self> {
         let list = fs::read_to_string(paths.at(Path::new("/proc/self/mountinfo"))).ok()?;
         let volume = [(DRBD_MAJOR, config.volume.minor)].into();
@@ -47,8 +47,8 @@ impl SecondMount {
         })
     }
 
-    /// Finds them in the host's `mountinfo`. `own` recognises the volume's own mount point. If it recognises none, that
-    /// is the first mount that shows the whole volume.
+    /// Finds the second mounts in the host's `mountinfo`. `own` recognises the volume's own mount point. Without a
+    /// match, the first mount of the whole volume counts as the own mount.
     pub fn find(
         list: &str,
         volumes: &BTreeSet<Device>,
@@ -81,20 +81,20 @@ impl SecondMount {
         })
     }
 
-    /// Unmounts them. Waits no longer than `patience`.
+    /// Unmounts the second mounts. Waits no longer than `patience`.
     pub fn unmount(&self, patience: Duration) -> Result<usize, Failed> {
         let points = self.points.clone();
         within(patience, move || unmount_all(&points))
     }
 
-    /// The consequence for them when the role leaves this node.
+    /// Describes what happens to the second mounts when the role leaves this node.
     pub fn outlook(&self) -> String {
         format!(
             "{self}: before the role leaves this node it is unmounted there, and processes that use it are killed"
         )
     }
 
-    /// The command that unmounts them.
+    /// The command that unmounts the second mounts.
     pub fn remedy(&self) -> String {
         let points: Vec<_> = self.points.iter().map(|point| quoted(point)).collect();
         format!("umount {}; {SEE}", points.join(" "))

@@ -16,12 +16,12 @@ pub type Device = (u32, u32);
 pub struct Mount<'a> {
     id: &'a str,
     parent: &'a str,
-    /// The directory of the file system that it shows.
+    /// The directory of the file system that forms the root of this mount.
     pub root: &'a str,
     point: &'a str,
     /// The mount's peer group: an unmount in one member of the group reaches all of them.
     shared: Option<&'a str>,
-    /// The peer group that it follows.
+    /// The peer group from which this mount receives propagation.
     master: Option<&'a str>,
     pub mounted: mounts::Mounted,
 }
@@ -47,7 +47,7 @@ impl<'a> Mount<'a> {
         })
     }
 
-    /// The mount that it is mounted on, and where in that one's file system.
+    /// The parent mount, and this mount's path within the parent's file system.
     fn place<'b>(&self, all: &'b [Mount<'a>]) -> Option<(&'b Mount<'a>, PathBuf)> {
         let parent = all.iter().find(|other| other.id == self.parent)?;
         let below = Path::new(self.point).strip_prefix(parent.point).ok()?;
@@ -70,8 +70,9 @@ impl<'a> Mount<'a> {
     }
 }
 
-/// Whether `mount`, which is one of `all`, goes when the host unmounts `unmounted`, which is one of `host`. An unmount
-/// reaches the same place in every mount that is a peer of the parent, or follows it (mount_namespaces(7)).
+/// Whether `mount`, which is one of `all`, is also unmounted when the host unmounts `unmounted`, which is one of
+/// `host`. An unmount propagates to the same place in every mount that is a peer or slave of the parent
+/// (mount_namespaces(7)).
 pub fn goes_with(
     (mount, all): (&Mount<'_>, &[Mount<'_>]),
     (unmounted, host): (&Mount<'_>, &[Mount<'_>]),

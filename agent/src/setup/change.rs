@@ -9,9 +9,9 @@ use two_node_ha_pacemaker::{Change, query};
 use super::cluster::{COMMAND, away, compared, load};
 use crate::wait;
 
-/// How long a replaced resource may take to stop. Its own time-outs end it before, by fencing.
+/// How long a replaced resource may take to stop. The resource's own stop time-outs expire earlier, and cause fencing.
 const STOP: Duration = Duration::from_secs(10 * 60);
-/// Between two looks at it.
+/// Interval for polling a resource that is stopping.
 const BETWEEN: Duration = Duration::from_secs(1);
 
 /// Makes a change that was shown before. After an error the cluster's configuration is as it was.
@@ -40,7 +40,7 @@ pub fn make(
         .and_then(|()| compared(runner, wanted))
         .and_then(|change| patch(runner, &bans.lifted(&change.patch)));
     if made.is_err() {
-        // The constraints also end by themselves.
+        // If this fails, the constraints still expire.
         let _ = patch(runner, &bans.lifted(NOTHING));
     }
     made
@@ -49,9 +49,9 @@ pub fn make(
 /// A patch without a change.
 const NOTHING: &str = "<diff format=\"2\"></diff>";
 
-/// Constraints that keep resources from both nodes for a while.
+/// Temporary constraints that ban resources from both nodes.
 struct Bans {
-    /// For [`load`].
+    /// The constraints as XML for [`load`].
     xml: String,
     ids: Vec<String>,
 }
@@ -103,7 +103,7 @@ fn stopped(runner: &dyn Runner, resources: &[String]) -> Result<(), String> {
 
 /// Makes Pacemaker apply all of the patch, or nothing.
 fn patch(runner: &dyn Runner, patch: &str) -> Result<(), String> {
-    // By the standard input: it may hold the passwords of fence devices.
+    // The patch goes through standard input, because it may contain the passwords of fence devices.
     let call = Call::new("cibadmin", COMMAND)
         .args(["--patch", "--xml-pipe"])
         .input(patch);

@@ -17,18 +17,18 @@ pub(super) const COMMAND: Duration = Duration::from_secs(60);
 /// The cluster's configuration, compared with the configuration of this project.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum ClusterState {
-    /// The cluster can be neither asked nor changed, and why.
+    /// The cluster is unreachable, for this reason.
     Away(String),
     /// Nodes are joining, which takes some seconds.
     Forming(String),
-    /// The cluster has nothing of this project's.
+    /// The cluster has none of this project's resources.
     New,
     /// The differences, of which there may be none.
     Drift(Change),
 }
 
-/// The state of the cluster once all nodes have joined that are about to. `waits` is called once, with the reason, if
-/// that takes time.
+/// The state of the cluster after all pending nodes have joined. `waits` is called once, with the reason, if that takes
+/// time.
 pub fn settled(
     runner: &dyn Runner,
     config: &Config,
@@ -65,8 +65,7 @@ pub fn wanted(config: &Config, paths: &Paths) -> String {
 pub fn state(runner: &dyn Runner, config: &Config, wanted: &str) -> ClusterState {
     let status = match query::status(runner) {
         Ok(status) => status,
-        // The tools of Pacemaker wait for a controller during an election, on a slow machine for longer than their
-        // time-out.
+        // The tools of Pacemaker wait for the DC during an election, on a slow machine for longer than their time-out.
         Err(error @ query::Error::Call(Unanswered::Deadline { .. })) => {
             return ClusterState::Forming(describe_error(&error));
         }
@@ -83,7 +82,7 @@ pub fn state(runner: &dyn Runner, config: &Config, wanted: &str) -> ClusterState
             "{} is not in the cluster that Pacemaker sees here",
             away.name
         );
-        // No node is online before there is a controller.
+        // No node is online before a DC is elected.
         let forming = status.dc.is_none() || status.nodes.iter().any(|node| node.pending);
         return match forming {
             true => ClusterState::Forming(why),
@@ -113,7 +112,7 @@ pub(super) fn compared(runner: &dyn Runner, wanted: &str) -> Result<Change, Stri
 
 /// Makes Pacemaker add and change the elements in `xml`, all at once. After an error nothing has changed.
 pub fn load(runner: &dyn Runner, xml: &str) -> Result<(), String> {
-    // By the standard input: it may hold the passwords of fence devices.
+    // The XML goes through standard input, because it may contain the passwords of fence devices.
     let call = Call::new("cibadmin", COMMAND)
         .args(["--modify", "--allow-create", "--scope", "configuration"])
         .args(["--xml-pipe"])
@@ -123,8 +122,8 @@ pub fn load(runner: &dyn Runner, xml: &str) -> Result<(), String> {
 
 /// The first configuration, which keeps the volume away from the peer of `node`, because the data is on `node`. Both
 /// are one change: Pacemaker promotes DRBD on either node as soon as it knows of it. A preference for `node` is not
-/// enough: if DRBD is later to report there that it can be promoted, the peer is promoted and mounts the volume. The
-/// constraint is that of `crm_resource --ban`, which `--clear` removes, and which ends by itself.
+/// enough: if DRBD on `node` is slower to report that it can be promoted, the peer is promoted and mounts the volume.
+/// The constraint is that of `crm_resource --ban`, which `--clear` removes, and which expires.
 pub fn first_on(xml: &str, config: &Config, node: &str, until: SystemTime) -> String {
     let resource = &config.pacemaker.fs_resource;
     let others = config.nodes.iter().filter(|other| other.name != node);
@@ -134,7 +133,7 @@ pub fn first_on(xml: &str, config: &Config, node: &str, until: SystemTime) -> St
     xml.replacen("</constraints>", &(bans + "</constraints>"), 1)
 }
 
-/// The constraint, with its id, that keeps a resource from a node until then.
+/// Builds the constraint that bans a resource from a node up to the time `until`. Also returns its id.
 pub(super) fn away(resource: &str, node: &str, until: SystemTime) -> (String, String) {
     let end = format_time(until).replace(" UTC", "Z");
     let id = format!("cli-ban-{resource}-on-{node}");

@@ -8,18 +8,18 @@ use two_node_ha_config::FenceDevice;
 /// A management controller takes seconds to answer.
 const CONTROLLER: Duration = Duration::from_secs(30);
 
-/// The answer.
+/// The power state that a fence device reports, or the reason why there is none.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Answer {
-    /// The node is on, or its outlet.
+    /// The node or its power outlet is on.
     On,
     /// The node is off.
     Off,
     /// An agent of cluster-glue, which only Pacemaker can run.
     NotAskable,
-    /// The device does not tell the state, and why.
+    /// The device did not report the state, for this reason.
     Refused(String),
-    /// The fence agent cannot be run, and why.
+    /// The fence agent cannot be run, for this reason.
     Missing(String),
 }
 

@@ -22,7 +22,7 @@ pub struct Wanted {
     pub text: String,
     /// The command that makes a change take effect.
     pub effect: String,
-    /// The command while the cluster is not formed, if it is another.
+    /// The command to use instead while the cluster is not formed yet, if it differs.
     pub first: Option<String>,
 }
 
@@ -33,9 +33,9 @@ pub enum State {
     Right,
     /// The file is missing.
     Missing,
-    /// The content is right, and the permissions are these.
+    /// The content is right, but the file has this wrong mode.
     Mode(u32),
-    /// The content is this.
+    /// The file differs, and has this content.
     Differs(String),
 }
 
@@ -131,8 +131,8 @@ impl Wanted {
             .to_string()
     }
 
-    /// Writes the file. A file of somebody else that was there before is kept beside it, once. Returns the path of that
-    /// file.
+    /// Writes the file. An existing file that this project did not write is backed up beside it, once. Returns the path
+    /// of the backup.
     pub fn write(&self, paths: &Paths) -> Result<Option<PathBuf>, String> {
         let path = paths.at(&self.path);
         let parent = path.parent().unwrap_or(Path::new("/"));
@@ -150,7 +150,7 @@ impl Wanted {
         let taking = |error: io::Error| format!("taking {} away: {error}", path.display());
         match fs::read(&path) {
             Ok(content) if is_ours(&content) => {}
-            // The file of somebody else stays.
+            // Keep a file that this project did not write.
             Ok(_) => return Ok(()),
             Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(()),
             Err(error) => return Err(taking(error)),
@@ -180,14 +180,14 @@ impl Wanted {
     }
 }
 
-/// The path at which the file from before is kept.
+/// The path of the original file's backup.
 fn original(path: &Path) -> PathBuf {
     let mut kept = path.as_os_str().to_owned();
     kept.push(".orig");
     kept.into()
 }
 
-/// Whether this project has written it, as its first line says.
+/// Whether this project has written the file, as its first line says.
 fn is_ours(content: &[u8]) -> bool {
     content.starts_with(b"# Written by `two-node-ha ")
 }

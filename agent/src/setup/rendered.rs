@@ -11,13 +11,13 @@ use two_node_ha_node::Paths;
 use two_node_ha_render::drbd::{self, Generation};
 use two_node_ha_render::pacemaker::Unmounting;
 
-/// DRBD's resource, for this generation or for the one that runs here.
+/// Renders DRBD's resource file for the given DRBD version, or else for the version that runs here.
 pub fn drbd(config: &Config, generation: Option<Generation>, secret: Option<&str>) -> String {
     let running = || running_drbd().unwrap_or(Generation::V84);
     drbd::render(config, generation.unwrap_or_else(running), secret)
 }
 
-/// The abilities of this machine's Filesystem agent, whose metadata is in its text.
+/// Detects the features of this machine's Filesystem agent from the metadata in its script.
 pub fn unmounting(paths: &Paths) -> Unmounting {
     let agent = paths.at(Path::new("/usr/lib/ocf/resource.d/heartbeat/Filesystem"));
     let knows = fs::read_to_string(agent)
@@ -43,7 +43,7 @@ fn running_drbd() -> Option<Generation> {
     })
 }
 
-/// From `version: 8.4.11 (api:1/proto:86-101)`.
+/// Parses `version: 8.4.11 (api:1/proto:86-101)`.
 fn from_proc(text: &str) -> Option<Generation> {
     let version = text.lines().find_map(|l| l.strip_prefix("version: "))?;
     match version.split('.').next()? {
@@ -53,7 +53,7 @@ fn from_proc(text: &str) -> Option<Generation> {
     }
 }
 
-/// From `DRBD_KERNEL_VERSION_CODE=0x08040b`; 0 where no module is known.
+/// Parses `DRBD_KERNEL_VERSION_CODE=0x08040b`; the code is 0 if no module is known.
 fn from_drbdadm(text: &str) -> Option<Generation> {
     let code = text
         .lines()

@@ -15,7 +15,7 @@ use two_node_ha_protocol::control::{Request, Response, Status};
 use super::connection::Connection;
 use crate::failure::Failure;
 
-/// Between two attempts to connect to an agent that is away.
+/// Delay between attempts to connect to an unreachable agent.
 const RECONNECT: Duration = Duration::from_secs(1);
 
 /// The agent of this node. Each question has a connection of its own.
@@ -26,7 +26,7 @@ pub struct Agent<'a> {
 }
 
 impl<'a> Agent<'a> {
-    /// An agent that may take any time for its answers.
+    /// Creates a client without a timeout.
     pub fn new(paths: &'a Paths) -> Self {
         Self {
             paths,
@@ -34,7 +34,7 @@ impl<'a> Agent<'a> {
         }
     }
 
-    /// The same agent, with a limit for each answer.
+    /// Sets a timeout for each answer.
     pub fn within(self, within: Duration) -> Self {
         Self {
             within: Some(within),
@@ -82,12 +82,12 @@ impl<'a> Agent<'a> {
         })
     }
 
-    /// Has DRBD copy from here what is known to differ between the two copies.
+    /// Asks DRBD to copy the out-of-sync blocks from this node to the peer.
     pub fn mend_copy(&self) -> Result<(), Failure> {
         self.order(&Request::MendCopy)
     }
 
-    /// Has the agent take this node's copy as it is.
+    /// Tells the agent to accept this node's copy as it is.
     pub fn trust_copy(&self) -> Result<(), Failure> {
         self.order(&Request::TrustCopy)
     }
@@ -121,7 +121,7 @@ fn unexpected(response: &Response) -> Failure {
 pub struct Statuses(Connection);
 
 impl Statuses {
-    /// Waits for the next one.
+    /// Waits for the next status.
     pub fn next(&mut self) -> Result<Status, Failure> {
         match self.0.answer()? {
             Response::Status(status) => Ok(*status),
@@ -130,7 +130,7 @@ impl Statuses {
     }
 }
 
-/// Receives something at each change of the agent's status. An agent that was restarted is connected to again.
+/// Returns a channel that signals each change of the agent's status. Reconnects if the agent restarts.
 pub fn changes(paths: &Paths) -> Receiver<()> {
     let (send, changes) = channel();
     let paths = paths.clone();

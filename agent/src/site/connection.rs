@@ -9,7 +9,6 @@ use two_node_ha_protocol::control::{Request, Response};
 
 use crate::failure::Failure;
 
-/// An open connection.
 #[derive(Debug)]
 pub struct Connection {
     lines: BufReader<UnixStream>,
@@ -80,7 +79,7 @@ impl Connection {
             .map_err(|error| error.to_string())
     }
 
-    /// The next answer, which must be there and no refusal.
+    /// Reads the next answer. A closed connection or a refusal is an error.
     pub fn answer(&mut self) -> Result<Response, String> {
         match self.next()? {
             None => {

@@ -1,4 +1,4 @@
-//! How long to wait for units: never shorter than they may take.
+//! Timeouts for waiting on units, never shorter than the units' own timeouts.
 
 use std::time::Duration;
 
@@ -9,7 +9,7 @@ const LONGEST_STOP: Duration = Duration::from_secs(900);
 /// Timeout of a `systemctl` that starts or stops a unit. systemd ends the job itself, by the timeouts of the unit and
 /// of those that it needs, and `systemctl` reports the result.
 pub const JOB: Duration = Duration::from_secs(24 * 3600);
-/// Added for systemd itself.
+/// Margin for systemd's own overhead.
 const MARGIN: Duration = Duration::from_secs(10);
 /// `TimeoutStartSec` of the agent's unit.
 const AGENT_START: Duration = Duration::from_secs(60);

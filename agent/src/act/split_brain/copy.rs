@@ -17,7 +17,7 @@ pub struct Copies {
     pub root: PathBuf,
 }
 
-/// Reports the progress of a copy, and ends it if it is interrupted.
+/// Reports the progress of a copy, and aborts the copy on an interrupt.
 struct Way<'a, 'p> {
     interrupt: &'a Interrupt,
     progress: &'a mut Progress<'p>,

@@ -31,7 +31,7 @@ use crate::store::Record;
 const COMMAND: Duration = Duration::from_secs(60);
 
 pub trait Copier: Send + Sync + std::fmt::Debug {
-    /// Copies the data below DRBD, while nothing writes to it, unless `interrupt` is set. Returns the copy's name.
+    /// Copies DRBD's backing device, while nothing writes to it, unless `interrupt` is set. Returns the copy's name.
     fn copy(&self, interrupt: &Interrupt, progress: &mut Progress<'_>) -> Result<String, String>;
 }
 
@@ -43,7 +43,7 @@ pub struct Executor<'a> {
     pub copier: &'a dyn Copier,
     /// Whether the failover unit holds the role on this node.
     pub held: bool,
-    /// Set when this node has something else to do.
+    /// Set when the step should stop early because this node has other work.
     pub interrupt: &'a Interrupt,
 }
 
@@ -143,7 +143,7 @@ impl Executor<'_> {
             .map_err(|error| error.to_string())
     }
 
-    /// The resolution that is recorded on this node. It has to be the requested one.
+    /// Returns the resolution recorded on this node. Fails unless it matches the requested resolution.
     fn recorded(&self, side: &Side, asked: &Resolution) -> Result<Resolution, String> {
         match &side.resolution {
             Known::Present(noted)
@@ -295,8 +295,7 @@ impl Executor<'_> {
         self.pacemaker("cibadmin", words)
     }
 
-    /// Runs a program of Pacemaker, which changes its records at once or not at all. It may be slow because Pacemaker
-    /// waits for this very node.
+    /// Runs a Pacemaker tool, whose change is atomic. The tool may be slow because Pacemaker is waiting for this node.
     fn pacemaker<'s>(
         &self,
         program: &str,

@@ -1,4 +1,4 @@
-//! The steps of `two-node-ha alone`, carried out.
+//! Executes the steps of `two-node-ha alone`.
 
 use std::time::{Duration, Instant};
 
@@ -10,9 +10,9 @@ use super::copy::{Freshness, attached, worth};
 use crate::wait;
 
 const COMMAND: Duration = Duration::from_secs(60);
-/// Pacemaker may need as long to decide, and to attach a disk on a busy node.
+/// Timeout for Pacemaker to schedule DRBD's start and attach the disk on a busy node.
 const START: Duration = Duration::from_secs(180);
-/// Between two tries of a command that another program blocks for a moment.
+/// Retry interval for a command that another program blocks briefly.
 const BETWEEN: Duration = Duration::from_millis(500);
 
 /// Tells Pacemaker that the other node is off.
@@ -21,7 +21,7 @@ pub fn confirm(runner: &dyn Runner, peer: &str) -> Result<(), String> {
     succeed(runner, &call).map(drop)
 }
 
-/// Makes Pacemaker forget that the voter could not be started: it may have given up for a while.
+/// Clears the voter's failed starts in Pacemaker, which may have stopped retrying for a while.
 pub fn forget_failures(runner: &dyn Runner, config: &Config) -> Result<(), String> {
     let role = &config.pacemaker.failover_resource;
     let call = Call::new("crm_resource", COMMAND).args(["--cleanup", "--resource", role]);
@@ -50,7 +50,7 @@ pub fn drbd_is_up(
         is_up = copy.is_some();
         Ok::<_, String>(copy.filter(|worth| *worth != Freshness::None))
     })?;
-    // A volume that still has no disk is refused with its reason by the steps that follow.
+    // If the volume is still diskless, the following steps refuse it and report why.
     match is_up {
         true => Ok(()),
         false => Err(format!(
@@ -60,14 +60,14 @@ pub fn drbd_is_up(
     }
 }
 
-/// Makes DRBD take this node's copy for the newest, and leaves the promotion to Pacemaker.
+/// Makes DRBD treat this node's copy as the newest, and leaves the promotion to Pacemaker.
 ///
 /// A fence-peer handler leaves a constraint that lets this node alone be promoted if the node goes on without its peer.
 /// With this constraint in place the handler accepts a copy that is only `Consistent`, and DRBD promotes the copy as
-/// after any loss of its peer: with one new generation, whose ancestor both copies have, so that the peer's copy
-/// follows when it is back. `primary --force` alone begins two generations on 8.4.11, and forgets the ancestor: the
-/// copies would then be unrelated. The generation, and the mark that the peer's copy is outdated, outlast the return to
-/// secondary and a power cut.
+/// after any loss of its peer: with one new generation, whose ancestor both copies have, so that the peer's copy is
+/// resynchronised when the peer returns. `primary --force` alone begins two generations on 8.4.11, and forgets the
+/// ancestor: the copies would then be unrelated. The generation, and the mark that the peer's copy is outdated, outlast
+/// the return to secondary and a power cut.
 pub fn take_copy(
     runner: &dyn Runner,
     config: &Config,
@@ -77,13 +77,13 @@ pub fn take_copy(
 ) -> Result<(), String> {
     let resource = &config.volume.resource;
     go_on_with(runner, resource, here, given_up)?;
-    // DRBD promotes a copy that is known to be older by force only.
+    // DRBD promotes an outdated copy only with `--force`.
     let force = (worth == Some(Freshness::Older)).then_some("--force");
     let words = ["primary"]
         .into_iter()
         .chain(force)
         .chain([resource.as_str()]);
-    // The kernel runs the fence-peer handler meanwhile, which may take all of its time.
+    // The kernel runs the fence-peer handler meanwhile, which may take until its deadline.
     let asks = COMMAND + config.hooks.fence_peer_deadline;
     patiently(runner, &Call::new("drbdadm", asks).args(words))?;
     patiently(
@@ -106,7 +106,7 @@ fn go_on_with(
     let standing = cib.fencing(resource).next();
     match standing {
         Some(constraint) if constraint.allows_only(here) => return Ok(()),
-        // The peer's handler has placed it when the peer went on alone.
+        // The peer's handler placed this constraint when the peer continued alone.
         Some(constraint) if !given_up => {
             return Err(format!(
                 "the constraint {} says that the other node has continued without this one, so its copy is newer. \

@@ -1,13 +1,13 @@
-//! The last time at which both copies of the volume were the same, by the journal of this node.
+//! Finds in this node's systemd journal when both copies of the volume were last in sync.
 
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use two_node_ha_command::{Call, Runner, succeed};
 
-/// A journal may be long. Without an answer in time the person gets less information.
+/// Timeout for searching the journal, which may be large. On a timeout the operator only gets less information.
 const COMMAND: Duration = Duration::from_secs(20);
 
-/// The messages of DRBD's kernel module about its connection, of 8.4 and 9.
+/// Matches the kernel messages of DRBD 8.4 and 9 about changes of the connection state.
 const CHANGES: &str = r"drbd.* conn\( \S+ -> (Connected|Timeout|BrokenPipe|NetworkFailure|ProtocolError|TearDown|Disconnecting) \)";
 
 /// The time until which DRBD has replicated writes between the nodes: the loss of the link, or of this node's power.
@@ -25,7 +25,7 @@ pub fn last(runner: &dyn Runner) -> Option<SystemTime> {
     if !newest.message.contains("-> Connected") {
         return Some(newest.time);
     }
-    // The link was up until the power failed: the last line of that boot.
+    // The link was up until the power failed, so use the time of the last entry of that boot.
     let boot = format!("--boot={}", newest.boot);
     entry(runner, &[&boot]).map(|last| last.time)
 }

@@ -1,8 +1,8 @@
 //! The state of this node's copy of the volume while the peer cannot be asked.
 //!
-//! DRBD keeps marks in its metadata, from which its kernel module makes the disk's state at the next start. Without the
-//! peer the state remains: `Consistent` is a whole copy, and the peer's copy may be newer. Neither Pacemaker promotes
-//! such a copy, nor `drbdadm primary` without `--force`.
+//! DRBD keeps flags in its metadata, from which its kernel module derives the disk's state at the next start. Without
+//! the peer the state remains: `Consistent` is a complete copy, and the peer's copy may be newer. Pacemaker does not
+//! promote such a copy, and `drbdadm primary` needs `--force`.
 
 use std::time::Duration;
 
@@ -16,9 +16,9 @@ const COMMAND: Duration = Duration::from_secs(15);
 pub enum Freshness {
     /// The peer's copy is known to be older: Pacemaker may promote this copy.
     Newest,
-    /// Whole, and the peer's copy may be newer.
+    /// The copy is consistent, but the peer's copy may be newer.
     Whole,
-    /// Whole, and known to be older than the peer's copy.
+    /// The copy is consistent, but known to be older than the peer's copy.
     Older,
     /// Partly overwritten with the peer's copy: neither the old state nor the new one.
     Partial,
@@ -30,11 +30,11 @@ pub enum Freshness {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Copy {
     pub worth: Freshness,
-    /// Whether this node wrote to it when it lost its power.
+    /// Whether this node was writing to the copy when the node lost power.
     pub written_here: bool,
 }
 
-/// The marks that `drbdadm get-gi` prints behind the identifiers, as 0 or 1.
+/// The flags (0 or 1) that `drbdadm get-gi` prints after the generation identifiers.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 struct Marks {
     consistent: bool,
@@ -50,7 +50,7 @@ impl Marks {
         let marks: Vec<bool> = line
             .trim()
             .split(':')
-            // An identifier has sixteen digits.
+            // Skip the generation identifiers, which have sixteen digits.
             .filter(|field| field.len() == 1)
             .map(|field| field == "1")
             .collect();
@@ -76,7 +76,7 @@ impl Marks {
         })
     }
 
-    /// As DRBD reads the marks when it attaches the disk.
+    /// Interprets the flags as DRBD does when it attaches the disk.
     fn worth(self) -> Freshness {
         match self {
             Self {
@@ -122,7 +122,7 @@ pub fn look(runner: &dyn Runner, resource: &str) -> Result<Option<Copy>, String>
     }))
 }
 
-/// The worst of its volumes.
+/// The freshness of the resource's least current volume.
 pub fn worth(resource: &Resource) -> Freshness {
     let of = |disk: &DiskState| match disk {
         DiskState::UpToDate => Freshness::Newest,

@@ -116,7 +116,7 @@ fn go(args: &Args) -> Result<(), Failure> {
     Ok(())
 }
 
-/// Whether the cluster waits for both nodes. It fails without a running cluster.
+/// Whether Corosync is waiting for both nodes. Fails if the cluster is not running.
 fn waits(runner: &dyn Runner) -> Result<bool, String> {
     quorum::waits_for_both(runner).map_err(|why| {
         format!(
@@ -203,8 +203,8 @@ fn sign_of_life(picture: &PairStatus, peer: &str) -> Option<&'static str> {
     }
 }
 
-/// Whether the peer's machine answers a connection, also by a refusal. The port is that of ssh, which this node never
-/// refuses by itself.
+/// Whether the peer's machine accepts or refuses a TCP connection. Uses the ssh port, because this node's own routing
+/// rules never block that port.
 fn answers(site: &Site) -> Option<&'static str> {
     let address = SocketAddr::new(site.peer.address, site.config.peer.ssh_port);
     let answered = match TcpStream::connect_timeout(&address, KNOCK) {

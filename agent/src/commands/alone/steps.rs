@@ -25,7 +25,7 @@ pub enum Step {
     Confirm,
     /// Corosync is told not to wait for the peer.
     StopWaiting,
-    /// DRBD takes this node's copy for the newest.
+    /// DRBD is made to treat this node's copy as the newest.
     TakeCopy,
 }
 
@@ -121,9 +121,9 @@ pub fn explained(step: Step, seen: &Seen) -> String {
     }
 }
 
-/// The future of the peer, by DRBD's rules. Taking this copy has begun a new generation of the data, whose ancestor
-/// both copies have. The peer's copy follows if it still is of that ancestor, and does not if the peer has gone on by
-/// itself.
+/// Describes what DRBD will do when the peer returns. Promoting this copy has started a new data generation, whose
+/// ancestor both copies share. The peer's copy is resynchronised if it is still at that ancestor, but not if the peer
+/// has continued on its own.
 pub fn afterwards(peer: &str, older: bool) -> String {
     if older {
         return format!(

@@ -1,4 +1,4 @@
-//! `two-node-ha copies restore --both`: restores a copy here, and makes the peer follow.
+//! `two-node-ha copies restore --both`: restores a copy here, and resynchronises the peer from it.
 //!
 //! The steps are those that `restore` prints and two-node-ha-copies(8) explains. The number of finished steps is kept
 //! below `/run`: after a reboot of this node Pacemaker has had DRBD up meanwhile, and all steps are due again.
@@ -23,24 +23,24 @@ use crate::store::Record;
 use crate::systemd::JOB;
 use crate::wait;
 
-/// A step begins only after the end of the step above.
+/// The steps of a restore, which run one after the other in this order.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Step {
-    /// Pacemaker and DRBD are down on both nodes.
+    /// Stop Pacemaker and DRBD on both nodes.
     Stop,
-    /// The copy is this node's data.
+    /// Restore the copy as this node's data.
     Restore,
-    /// The peer's data is kept in a copy there: a disk with new meta-data counts as never used.
+    /// Save the peer's data in a copy on the peer, because a disk with new meta-data counts as never used.
     KeepOther,
-    /// The peer's DRBD forgets that it has newer data.
+    /// Reset the peer's DRBD meta-data, so that its data no longer counts as newer.
     Forget,
-    /// DRBD is up on both nodes, and overwrites the peer's data.
+    /// Bring DRBD up on both nodes, which starts overwriting the peer's data.
     Connect,
-    /// Both copies are the same.
+    /// Wait until both copies are in sync.
     Synchronise,
-    /// The volume records that the older databases are to be used.
+    /// Record on the volume that the older databases are to be used.
     Epoch,
-    /// Pacemaker starts, and one node takes the databases over.
+    /// Start Pacemaker, so that one node takes the databases over.
     Start,
 }
 
@@ -81,17 +81,17 @@ impl Step {
 }
 
 const QUICK: Duration = Duration::from_secs(60);
-/// Between two looks at a state that takes a moment.
+/// Polling interval for short waits.
 const SOON: Duration = Duration::from_millis(200);
-/// The limit for a copy, which is read and written as a whole.
+/// Timeout for a copy, which is read and written as a whole.
 const SLOW: Duration = Duration::from_secs(24 * 3600);
-/// The limit for the connection of both DRBDs.
+/// Timeout for DRBD to connect to the peer.
 const CONNECTS: Duration = Duration::from_secs(120);
-/// The limit for the start of Pacemaker and a takeover.
+/// Timeout for the start of Pacemaker and a takeover.
 const STARTS: Duration = Duration::from_secs(900);
 
-/// Puts a copy back on this node, and has the other one follow it. After a failure the next call goes on with the step
-/// that has failed.
+/// Restores a copy on this node, and resynchronises the peer from it. After a failure the next call goes on with the
+/// step that has failed.
 pub fn run(
     site: &Site,
     name: &str,
@@ -146,8 +146,8 @@ pub fn run(
     ))
 }
 
-/// Takes each step that is not done, and notes it. A step that was interrupted is taken again. If the cluster has run
-/// since, `overtaken`, all steps are.
+/// Runs each unfinished step and records its completion. An interrupted step is repeated. If the cluster has run in the
+/// meantime (`overtaken`), all steps are repeated.
 fn go_on(
     note: &Path,
     overtaken: bool,
@@ -174,7 +174,7 @@ fn go_on(
 struct Work<'a> {
     site: &'a Site,
     login: &'a Login,
-    /// Whether DRBD did not call the copy current when it was made.
+    /// Whether promotion needs `--force`, because DRBD did not consider the data current when the copy was made.
     forced: bool,
 }
 
@@ -196,7 +196,7 @@ impl Work<'_> {
         Ok(String::from_utf8_lossy(&output.stdout).into_owned())
     }
 
-    /// Stops the node that has the volume last: a spare that stops first hands nothing over.
+    /// Stops the spare first and the node with the volume last, so that no role moves.
     fn stop(&self) -> Result<(), Failure> {
         let pacemaker = ["systemctl", "stop", "pacemaker"];
         let down = ["drbdadm", "down", self.resource()];
@@ -223,7 +223,7 @@ impl Work<'_> {
         let resource = self.resource();
         self.here(&["drbdadm", "up", resource], QUICK)?;
         if self.forced {
-            // Before the peer is connected: DRBD 9 does not recover from it afterwards.
+            // Force the promotion before the peer connects: DRBD 9 does not recover if that is done afterwards.
             self.here(&["drbdadm", "primary", "--force", resource], QUICK)?;
             self.here(&["drbdadm", "secondary", resource], QUICK)?;
         }
@@ -236,7 +236,7 @@ impl Work<'_> {
         if seen == Some(Direction::Out) {
             return Ok(());
         }
-        // What was restored would be overwritten.
+        // Disconnect, because the resync would overwrite the restored data.
         self.here(&["drbdadm", "disconnect", resource], QUICK)?;
         Err(format!(
             "DRBD does not synchronise from this node, and was disconnected at once; see \
@@ -316,7 +316,7 @@ impl Work<'_> {
     }
 }
 
-/// Mounts the volume for a note on it.
+/// The command that mounts the volume so that the new epoch can be recorded on it.
 fn mount<'a>(device: &'a str, point: &'a str) -> [&'a str; 5] {
     ["mount", "-o", HARMLESS, device, point]
 }

@@ -8,7 +8,7 @@ use super::{copies, loops};
 use crate::failure::Failure;
 use crate::site::Site;
 
-/// Drops one copy, or all with what a crash left.
+/// Drops one copy, or all copies including the incomplete ones left by a crash.
 pub fn run(site: &Site, name: Option<&str>, yes: bool) -> Result<String, Failure> {
     let copies = copies(site);
     let listing = copies.list().map_err(Failure::of)?;

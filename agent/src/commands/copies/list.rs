@@ -23,7 +23,7 @@ pub fn run(copies: &Copies, json: bool) -> Result<String, Failure> {
 struct Json<'a> {
     resource: &'a str,
     dir: &'a Path,
-    /// How many from before a resync are kept.
+    /// How many pre-resync copies are kept.
     keep: u32,
     copies: Vec<JsonCopy<'a>>,
     unfinished_resync: Option<JsonUnfinished<'a>>,

@@ -11,11 +11,11 @@ use super::copies;
 use crate::failure::Failure;
 use crate::site::Site;
 
-/// Mount options for a file system that the peer may have written: no program of it may run here, and none of its files
-/// may lend the rights of its owner.
+/// Mount options for a file system that the peer may have written: its programs, setuid bits and device files must have
+/// no effect here.
 pub const HARMLESS: &str = "nosuid,nodev,noexec";
 
-/// The limit for a mount, which reads a superblock.
+/// Timeout for a mount, which reads a superblock.
 const DEADLINE: Duration = Duration::from_secs(60);
 
 /// Mounts a copy, read-only, until it is unmounted or the node restarts.
@@ -54,7 +54,7 @@ fn prepare(dir: &Path) -> Result<(), String> {
 }
 
 /// The mount uses a loop device for an image, which the kernel detaches at the unmount. The journal is not replayed, so
-/// that nothing is written. Two XFS of one UUID may be mounted at once.
+/// that nothing is written. Two XFS file systems with the same UUID may be mounted at once.
 fn call(copy: &Copy, fstype: &str, dir: &Path) -> Call {
     let mut options = vec!["ro", HARMLESS];
     match fstype {

@@ -8,7 +8,7 @@ use two_node_ha_copies::Progress;
 const FIRST: Duration = Duration::from_secs(1);
 const EACH: Duration = Duration::from_millis(200);
 
-/// One line that is written again and again, and removed at the end.
+/// A progress line that is redrawn in place, and erased at the end.
 pub struct Bar {
     doing: &'static str,
     next: Instant,

@@ -37,7 +37,7 @@ pub fn state(site: &Site) -> Result<Option<Drbd>, String> {
     }))
 }
 
-/// Restores a copy on this node. The result has the next steps.
+/// Restores a copy on this node. Returns a text that lists the next steps.
 pub fn run(site: &Site, name: &str, yes: bool, keep: bool) -> Result<String, Failure> {
     let copy = copies(site).get(name).map_err(Failure::of)?;
     let said = put_back(site, &copy, yes, keep)?;
@@ -77,7 +77,7 @@ pub fn put_back(site: &Site, copy: &Copy, yes: bool, keep: bool) -> Result<Strin
         )
         .into());
     }
-    // The target is held to the end: neither DRBD nor a mount can come between.
+    // The target stays claimed until the restore ends, so neither DRBD nor a mount can open it meanwhile.
     let target = Target::claim(backing, &loops).map_err(Failure::of)?;
     let kept = if keep {
         let mut bar = Bar::new("saving the current data");
@@ -120,7 +120,7 @@ fn done(copy: &Copy, kept: Option<&Copy>, restored: Restored) -> String {
     )
 }
 
-/// The steps that follow by hand. `--both` takes them by itself.
+/// Describes the manual steps that must follow. `--both` runs them automatically.
 fn next(site: &Site, copy: &Copy) -> String {
     let resource = &site.config.volume.resource;
     let (this, other) = (&site.me.name, &site.peer.name);

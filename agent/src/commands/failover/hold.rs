@@ -14,9 +14,10 @@ use two_node_ha_protocol::control::Response;
 /// up interrupts the datastore: this time is longer than the start time-out of the agent's unit. On a busy node a
 /// restart has taken 16 s.
 pub const AGENT_GRACE: Duration = Duration::from_secs(120);
-/// The agent's grace during a start: only the agent makes this node the voter, and nobody serves before.
+/// Grace period for an absent agent during a start. Only the agent can make this node the voter, and the datastore is
+/// down until then.
 pub const AGENT_GRACE_AT_START: Duration = Duration::from_secs(15);
-/// The agent's grace during a stop, which is cleaner with an agent and possible without.
+/// Grace period for an absent agent during a stop. A stop is cleaner with the agent, but also works without it.
 pub const AGENT_GRACE_AT_STOP: Duration = times::AGENT_GONE_AT_STOP;
 /// How often the process tries to connect to a missing agent.
 pub const RECONNECT: Duration = Duration::from_millis(250);
@@ -34,7 +35,7 @@ pub enum Message {
     Connected,
     /// The agent has answered.
     Answer(Response),
-    /// The agent is not there, has closed the connection, or sends nonsense.
+    /// The agent is unreachable, has closed the connection, or has sent an invalid message.
     Lost(String),
 }
 
@@ -77,11 +78,11 @@ pub enum End {
     Failed(String),
 }
 
-/// The state.
+/// The state machine of the failover unit's process.
 #[derive(Debug)]
 pub struct Hold {
     connected: bool,
-    /// Whether the voter has worked, so that it goes on without an agent.
+    /// Whether the voter has been confirmed as working. From then on the voter can run without an agent.
     working: bool,
     /// When to connect again, and since when the agent is away.
     again: Option<Instant>,
@@ -91,7 +92,7 @@ pub struct Hold {
 }
 
 impl Hold {
-    /// Nothing is connected; begin with [`Action::Connect`] of a hold.
+    /// Creates the disconnected state. The caller begins with an [`Action::Connect`] that requests a hold.
     pub fn new() -> Self {
         Self {
             connected: false,
@@ -130,8 +131,8 @@ impl Hold {
                         self.away_since = None;
                         Vec::new()
                     }
-                    // The stop may have come during the connection for the hold. An agent that accepts every connection
-                    // and answers none counts as away.
+                    // The stop may have arrived while the process was connecting to request the hold. An agent that
+                    // accepts every connection and answers none counts as away.
                     Some(_) => vec![Action::Release],
                 }
             }
@@ -193,7 +194,7 @@ impl Hold {
         }
     }
 
-    /// The end, where the agent has been away for too long.
+    /// Returns the result to exit with if the agent has been absent for too long.
     fn without(&self, since: Instant, why: &str, now: Instant) -> Option<End> {
         let (grace, end): (_, fn(String) -> End) = match self.stopping {
             Some(_) => (AGENT_GRACE_AT_STOP, End::WithoutTheAgent),
@@ -211,7 +212,7 @@ impl Hold {
         [self.again, stop].into_iter().flatten().min()
     }
 
-    /// Time has passed.
+    /// Returns the actions that are due at `now`.
     pub fn tick(&mut self, now: Instant) -> Vec<Action> {
         if let Some((since, last)) = self.stopping {
             let gave_up = if now >= since + RELEASE {

@@ -114,7 +114,7 @@ pub fn run(args: &Args) -> ExitCode {
     }
 }
 
-/// Holds the role until it is over.
+/// Holds the role until it is released or lost.
 fn hold(paths: &Paths, held: Held, signals: SigSet) -> End {
     let mut held = Some(held);
     let (send, received) = channel();
@@ -140,10 +140,10 @@ fn hold(paths: &Paths, held: Held, signals: SigSet) -> End {
     end
 }
 
-/// What the threads send.
+/// A message from the helper threads.
 enum Received {
     Message(Message),
-    /// Connected, and where to write.
+    /// The agent is connected. Requests are written to this stream.
     Connected(UnixStream),
 }
 

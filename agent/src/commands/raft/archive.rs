@@ -9,9 +9,9 @@ use tempfile::TempDir;
 
 use super::survey::{Limits, Survey, survey};
 
-/// The directory is on a disk: `/tmp` may be in memory.
+/// Archives are unpacked on disk, because `/tmp` may be a tmpfs.
 const PLACE: &str = "/var/tmp";
-/// The bytes that stay free there.
+/// Bytes that must stay free on that file system.
 const SPARE: u64 = 256 << 20;
 /// A datastore has some gigabytes at most, in some dozen files.
 const LIMITS: Limits = Limits {
@@ -31,7 +31,7 @@ pub fn unpack(path: &Path) -> io::Result<TempDir> {
     let mut unpacked = 0_u64;
     for entry in archive.entries()? {
         let mut entry = entry?;
-        // No links, which could lead out of it, and no devices.
+        // Links, which could point outside the directory, and device files are not unpacked.
         let kind = entry.header().entry_type();
         if !(kind.is_file() || kind.is_gnu_sparse() || kind.is_dir()) {
             continue;
@@ -53,7 +53,7 @@ fn open(path: &Path) -> io::Result<File> {
     File::open(path)
 }
 
-/// The content, from its beginning.
+/// Returns a reader positioned at the start of the archive's content.
 fn reader(file: &File) -> io::Result<Box<dyn Read + '_>> {
     let mut file = file;
     let mut magic = Vec::new();

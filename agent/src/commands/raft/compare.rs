@@ -68,7 +68,7 @@ pub fn run(args: &Args) -> ExitCode {
     }
 }
 
-/// The comparison for people.
+/// Formats the comparison as human-readable text.
 fn text(a: &str, b: &str, comparison: &Comparison) -> String {
     let mut text = String::new();
     let mut line = |label: &str, words: String| text += &format!("{label:<10}{words}\n");

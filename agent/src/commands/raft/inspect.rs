@@ -5,7 +5,7 @@ use two_node_ha_dqlite::{Report, SegmentReport, SnapshotReport};
 use super::shown::shown;
 use super::table::{size, table};
 
-/// All about a directory, for people.
+/// Formats the full report on a directory as human-readable text.
 pub fn text(name: &str, report: &Report) -> String {
     let mut text = String::new();
     let mut line = |label: &str, words: String| text += &format!("{label:<15}{words}\n");

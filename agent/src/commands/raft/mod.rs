@@ -160,7 +160,7 @@ fn at_least(lost: IndexRange) -> String {
     format!("at least {lost}")
 }
 
-/// The way to accept an offer.
+/// The hint that tells how to accept an offered repair.
 const OFFER: &str = "`raft repair --offered` assumes this, and loses nothing if it is true";
 
 /// The problems and notes of a report, a line each.

@@ -269,7 +269,7 @@ fn print_report(
     shown::print(&text);
 }
 
-/// Plan and result for people.
+/// Formats the plan and its result as human-readable text.
 fn text(dir: &Path, plan: &Plan, found: &[Found], repaired: Option<&Repaired>) -> String {
     let place = shown::path(dir);
     let mut text = format!("{place}: {}\n", super::words(plan.before.verdict));

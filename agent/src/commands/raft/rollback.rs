@@ -35,7 +35,7 @@ pub fn run(args: &Args) -> ExitCode {
         yes: args.yes,
         json: args.json,
     };
-    // Either half, and with or without the directory: as a shell completes it.
+    // Accept the snapshot file or its `.meta` file, with or without a directory, as shell completion produces them.
     let name = args.to.file_name().unwrap_or_default().to_string_lossy();
     let name = name.strip_suffix(".meta").unwrap_or(&name);
     carry_out(&order, |dir| {

@@ -20,7 +20,7 @@ fn escaped(text: &str, keep: impl Fn(char) -> bool) -> String {
     shown
 }
 
-/// A text out of a file, on one line.
+/// Escapes text from a file so that it stays on one line.
 pub fn shown(text: &str) -> String {
     escaped(text, |_| false)
 }

@@ -15,7 +15,6 @@ use super::shown;
 pub struct Found {
     /// The path that the operator has typed.
     pub given: PathBuf,
-    /// The directory.
     pub dir: PathBuf,
     /// The path within the archive.
     inside: Option<PathBuf>,
@@ -26,7 +25,7 @@ pub struct Found {
 }
 
 impl Found {
-    /// The operator's name for it.
+    /// The directory's name as the operator gave it.
     pub fn name(&self) -> String {
         let given = shown::path(&self.given);
         match &self.inside {

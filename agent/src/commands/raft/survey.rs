@@ -7,10 +7,10 @@ use std::io::{self, Read};
 
 use tar::{EntryType, GnuExtSparseHeader, Header};
 
-/// The limits.
+/// Upper limits for the content of an archive.
 #[derive(Debug, Clone, Copy)]
 pub struct Limits {
-    /// Members, and the folders in their names.
+    /// Number of archive members, including the directories in their paths.
     pub members: u64,
     /// Bytes of all files, unpacked.
     pub bytes: u64,
@@ -19,7 +19,7 @@ pub struct Limits {
 /// The size of an archive.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Survey {
-    /// Members, and the folders in their names.
+    /// Number of archive members, including the directories in their paths.
     pub members: u64,
     /// Bytes of all files, unpacked.
     pub bytes: u64,
@@ -149,8 +149,8 @@ fn record(archive: &mut impl Read, size: u64) -> io::Result<Vec<u8>> {
     }
 }
 
-/// Refuses the pax records that give a member another size than its header does: files of more than 8 GiB,
-/// and holes in the way of pax.
+/// Refuses the pax records that give a member another size than its header does: files of more than 8 GiB, and sparse
+/// files in pax format.
 fn understood(record: &[u8]) -> io::Result<()> {
     for line in record.split(|byte| *byte == b'\n') {
         let key = line.splitn(2, |byte| *byte == b' ').nth(1).unwrap_or(line);
@@ -169,7 +169,7 @@ fn sparse(archive: &mut impl Read, header: &Header) -> io::Result<u64> {
     let wrong = || refused("a sparse file in it is invalid: it is damaged");
     let gnu = header.as_gnu().ok_or_else(wrong)?;
     let mut further = gnu.is_extended();
-    // The holes of a file of 8 MiB with a hole in every other page fit in.
+    // Enough extension headers for an 8 MiB file with a hole in every other page.
     let mut most = 128;
     while further {
         let mut more = GnuExtSparseHeader::new();

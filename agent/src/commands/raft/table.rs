@@ -1,6 +1,6 @@
 //! Tables for a terminal.
 
-/// Rows under a head, indented, each column as wide as need be.
+/// Formats an indented table with a header row. Each column is as wide as its content.
 pub fn table<const N: usize>(head: [&str; N], rows: impl Iterator<Item = [String; N]>) -> String {
     let mut all = vec![head.map(str::to_owned)];
     all.extend(rows);
@@ -19,7 +19,7 @@ pub fn table<const N: usize>(head: [&str; N], rows: impl Iterator<Item = [String
     text
 }
 
-/// A size with three digits or so: for people, not for programs.
+/// Formats a human-readable size with about three digits.
 pub fn size(bytes: u64) -> String {
     let units = [(30, "GiB"), (20, "MiB"), (10, "KiB")];
     match units.iter().find(|(shift, _)| bytes >> shift > 0) {

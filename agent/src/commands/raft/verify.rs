@@ -2,7 +2,7 @@
 
 use two_node_ha_dqlite::{Report, Verdict};
 
-/// The verdict, and what speaks for it.
+/// Formats the verdict and the findings that support it.
 pub fn text(name: &str, report: &Report) -> String {
     let last = match report.verdict {
         Verdict::Sound | Verdict::NotDqlite => "the last entry is",

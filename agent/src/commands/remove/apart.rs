@@ -1,4 +1,4 @@
-//! The files that a node without two-node-ha must not find. They are put aside; only the keys that let the peer in are
+//! Moves aside the files that must be gone once two-node-ha is removed. Only the keys that give the peer access are
 //! deleted.
 
 use std::fs;
@@ -13,7 +13,7 @@ use crate::setup::rendered::secret;
 
 /// The directory of Pacemaker's resources. Pacemaker does not read a copy in a directory below it.
 const CIB: &str = "/var/lib/pacemaker/cib";
-/// The name of that copy's directory, before the time.
+/// Name prefix of the backup directory. A timestamp follows.
 const BEFORE: &str = "before";
 
 /// Puts Pacemaker's resources, the configuration and the state of this node aside, in this order: while there is a
@@ -94,13 +94,13 @@ fn forget_the_peer(paths: &Paths) -> Result<(), String> {
     remove_file_if_there(&keys).map_err(|error| format!("removing {}: {error}", keys.display()))
 }
 
-/// The same name with the seconds since 1970 behind it.
+/// Appends the current Unix time to the path's name.
 pub fn dated(path: &Path) -> PathBuf {
     let now = SystemTime::now().duration_since(UNIX_EPOCH);
     with(path, &format!("-{}", now.map_or(0, |now| now.as_secs())))
 }
 
-/// The paths with this name and a number of seconds behind it, the oldest first.
+/// Lists the paths that consist of this name and a Unix time, the oldest first.
 pub fn kept(path: &Path) -> Result<Vec<PathBuf>, String> {
     let (Some(parent), Some(name)) = (path.parent(), path.file_name()) else {
         return Ok(Vec::new());
@@ -122,7 +122,7 @@ pub fn kept(path: &Path) -> Result<Vec<PathBuf>, String> {
     Ok(found.into_iter().map(|(_, path)| path).collect())
 }
 
-/// The same path with `ending` behind its name.
+/// Appends `ending` to the path's name.
 pub fn with(path: &Path, ending: &str) -> PathBuf {
     let mut name = path.as_os_str().to_owned();
     name.push(ending);

@@ -74,14 +74,15 @@ pub fn settle(
         link::restore_directory(&place, &copy).map_err(failed)?;
         let first = link::kept_name(&place);
         if first.exists() {
-            // The next `init` would take it for the database that it keeps itself.
+            // The next `init` would mistake this directory for its own backup of the database.
             rename_new(&first, &dated(&first)).map_err(failed)?;
         }
     }
     Ok(())
 }
 
-/// Removes the mark of etcd's only member. It may have a second one by now, which the next `init` has to remove.
+/// Removes the mark that declares this member etcd's only one. etcd may have a second member by now, which the next
+/// `init` has to remove.
 pub fn unmark(paths: &Paths, config: &Config) -> Result<(), String> {
     if config.k8s.datastore() != Database::Etcd {
         return Ok(());

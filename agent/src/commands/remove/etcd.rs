@@ -1,4 +1,4 @@
-//! The way back to the snap's two members of etcd: a spare that is taken out gets a member of its own again.
+//! Restores the snap's two-member etcd cluster: a spare that is removed from two-node-ha gets its own member again.
 
 use std::io;
 use std::time::Duration;
@@ -35,8 +35,8 @@ pub(super) fn has_to_join(site: &Site) -> bool {
         }
 }
 
-/// Refuses a node whose first start was interrupted. Its only member may have a copy on the volume, with which the peer
-/// has gone on. `voter` is the operator's statement that it has not.
+/// Refuses a node whose first start was interrupted. etcd's data may already be on the volume, and the peer may have
+/// continued from that copy. `voter` is the operator's statement that the peer has not.
 pub(super) fn require_no_copy(site: &Site, voter: bool) -> Result<(), String> {
     let state = site.paths.state_directory(&site.config, Database::Etcd);
     let is_copied = site.config.k8s.datastore() == Database::Etcd
@@ -76,7 +76,8 @@ pub(super) fn join(site: &Site) -> Result<(), String> {
         let name = snap::argument(paths, config, "name")?;
         let urls = snap::peer_urls(paths, config)?;
         let initial = retry(COMMAND, || members::add_learner(&voter, &name, &urls))?;
-        // I6: the arguments change first. The founder's would found a cluster in the empty directory.
+        // I6: change the arguments first. The founding member's arguments would bootstrap a new cluster in the empty
+        // directory.
         let file = snap::arguments_file(paths, config);
         let mut arguments = Arguments::read(&file)?;
         arguments.set("initial-cluster", &initial);

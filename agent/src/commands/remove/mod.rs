@@ -63,7 +63,7 @@ impl Part {
 }
 
 const COMMAND: Duration = Duration::from_secs(60);
-/// The limit for the services of the snap, which stop and start together.
+/// Timeout for the services of the snap, which stop and start together.
 const SERVICES: Duration = Duration::from_secs(1800);
 
 pub fn run(args: &Args) -> ExitCode {
@@ -159,7 +159,7 @@ fn note(paths: &Paths, part: Part) -> Result<(), String> {
         .map_err(|error| format!("writing {}: {error}", file.display()))
 }
 
-/// The databases that this node has to keep. It fails if that is not certain.
+/// Determines which databases this node has to keep. Fails if that is uncertain.
 fn part(peer: &str, picture: &PairStatus) -> Result<Part, String> {
     let status = picture.me().status.as_ref().map_err(|why| {
         format!("the agent does not say which databases are this node's: {why}. Nothing was done")
@@ -230,8 +230,8 @@ impl Work<'_> {
         Ok(units)
     }
 
-    /// Reads the volume below DRBD, which is down and would have to be told that the peer is down, too. The device is
-    /// read-only, so that the kernel refuses a file system that was not unmounted cleanly.
+    /// Reads the backing device directly, because DRBD is down and would have to be told that the peer is down, too.
+    /// The device is read-only, so that the kernel refuses a file system that was not unmounted cleanly.
     fn take_off_the_volume(&self, this: &str) -> Result<(), String> {
         if databases::are_plain(self.paths, self.config) {
             return Ok(());
@@ -315,7 +315,7 @@ impl Volume {
 }
 
 impl Drop for Volume {
-    /// A mount or a loop device that cannot be removed ends with the boot.
+    /// A mount or a loop device that cannot be removed disappears at the next reboot.
     fn drop(&mut self) {
         let _ = succeed(
             &System::new(),

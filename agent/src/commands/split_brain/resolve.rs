@@ -39,21 +39,21 @@ pub struct Args {
     selection: Selection,
 }
 
-/// How long a step may take, and how long the copy may.
+/// Timeouts of an ordinary step and of the copy step.
 const STEP: Duration = Duration::from_secs(120);
 const COPY: Duration = Duration::from_secs(24 * 3600);
-/// Between two looks at both nodes during a wait.
+/// Interval for polling both nodes during a wait.
 const PAUSE: Duration = Duration::from_secs(1);
 /// How often a node may fail to answer in a row.
 const PATIENCE: u32 = 15;
 
-/// A new mark for a resolution that begins.
+/// Generates the identifying mark of a new resolution.
 fn mark() -> String {
     let unique = (SystemTime::now(), std::process::id());
     format!("{:016x}", RandomState::new().hash_one(unique))
 }
 
-/// The order of the operator.
+/// The resolution that the operator has requested.
 struct Task {
     site: Site,
     winner: String,
@@ -103,7 +103,7 @@ impl Task {
     /// Prints the steps without taking any.
     fn announce(&self) -> Result<ExitCode, Failure> {
         let (mut winner, mut loser) = self.look()?;
-        // No resolution has nearly as many steps.
+        // The bound is far above the number of steps in any resolution.
         for number in 1..100 {
             match next(&winner, &loser, &self.order) {
                 Next::Take(on, step) => {
@@ -142,7 +142,7 @@ impl Task {
                     Ok(sides) => sides,
                     Err(why) => {
                         silent += 1;
-                        // Before the first step there is nothing to be patient about.
+                        // Before the first step, a node that does not answer is an immediate error.
                         if silent > PATIENCE || !taken {
                             let then = match taken {
                                 true => "; the same command then resumes",
@@ -215,7 +215,7 @@ impl Task {
         })
     }
 
-    /// Has a node take a step on itself.
+    /// Asks a node's agent to execute a step.
     fn order_step(
         &self,
         node: &str,

@@ -33,9 +33,9 @@ const VERSION: u32 = 1;
 struct Shown<'a> {
     format: u32,
     sides: Vec<&'a Side>,
-    /// The reason why the peer is not among them.
+    /// Why the peer's side is missing.
     silent: Option<&'a str>,
-    /// The peer's side is from the evidence, and not from now.
+    /// Whether the peer's side comes from the recorded evidence instead of a live query.
     earlier: bool,
     comparison: Option<&'a SideComparison>,
 }

@@ -22,7 +22,6 @@ pub enum Code {
 /// The answer to Pacemaker.
 #[derive(Debug, PartialEq, Eq)]
 pub struct Answer {
-    /// How it exits.
     pub code: Code,
     /// The reason, for `crm_mon`.
     pub reason: Option<String>,
@@ -51,7 +50,7 @@ pub fn start(unit: &dyn Unit) -> Answer {
     let asked = unit.start();
     match (asked, unit.state()) {
         (Ok(Ended::Done), Ok(State::Active)) => Answer::good(),
-        // The status of the unit comes first: systemd knows only that the unit has failed.
+        // Prefer the unit's own status text: systemd knows only that the unit has failed.
         (ended, state) => {
             let code = match state {
                 Ok(State::NotThere) => Code::Installed,

@@ -1,4 +1,4 @@
-//! The unit over D-Bus, with one connection, one job, and one thread, which connects.
+//! Controls the failover unit over D-Bus, with one connection, one job, and one thread for connecting.
 
 use std::sync::mpsc::channel;
 use std::thread;
@@ -29,7 +29,7 @@ pub enum Error {
     Gone(String),
 }
 
-/// The connection.
+/// A connection to the system bus.
 #[derive(Debug)]
 pub struct Bus {
     connection: Connection,
@@ -58,7 +58,7 @@ impl Bus {
         Ok(Self { connection })
     }
 
-    /// How the unit is.
+    /// Queries the unit's state.
     pub fn state(&self) -> Result<State, Error> {
         let load = self.property("org.freedesktop.systemd1.Unit", "LoadState")?;
         let active = self.property("org.freedesktop.systemd1.Unit", "ActiveState")?;

@@ -35,7 +35,7 @@ pub fn called(mut args: impl Iterator<Item = OsString>) -> Option<Option<OsStrin
     is_agent.then(|| args.next())
 }
 
-/// Runs one action, as the OCF Resource Agent API 1.1 has it.
+/// Runs one action, as the OCF Resource Agent API 1.1 specifies.
 pub fn run(action: Option<&OsString>) -> ExitCode {
     let answer = match action.and_then(|action| action.to_str()) {
         Some("meta-data") => return print(&meta_data::xml()),

@@ -7,10 +7,10 @@ use super::bus::{self, Bus};
 use super::systemctl;
 use super::unit::{Ended, State, Unit};
 
-/// Between two looks at a unit that is starting or stopping.
+/// Interval for polling a unit that is starting or stopping.
 const PAUSE: Duration = Duration::from_millis(200);
 
-/// The real one.
+/// The real failover unit, controlled through systemd.
 #[derive(Debug)]
 pub struct Service {
     bus: Option<Bus>,

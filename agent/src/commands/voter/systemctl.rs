@@ -1,4 +1,4 @@
-//! The unit through systemctl(1), which reaches systemd without the bus.
+//! Controls the failover unit through systemctl(1), which reaches systemd without the bus.
 
 use std::time::Duration;
 
@@ -8,10 +8,10 @@ use super::unit::{Ended, State};
 use crate::act::FAILOVER_UNIT;
 use crate::systemd::JOB;
 
-/// The limit for a question.
+/// Timeout of a query.
 const LOOK: Duration = Duration::from_secs(25);
 
-/// How the unit is.
+/// Queries the unit's state.
 pub fn state() -> Result<State, String> {
     let shown = ask(&["show", "--property=LoadState,ActiveState"])?;
     let value = |name: &str| {

@@ -5,11 +5,9 @@ use std::fmt;
 /// The states of the unit that matter to Pacemaker.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum State {
-    /// Up.
     Active,
-    /// Off.
     Inactive,
-    /// Off without having been stopped.
+    /// The unit has ended without being stopped.
     Failed,
     /// Starting or stopping.
     Changing,
@@ -18,14 +16,14 @@ pub enum State {
 }
 
 impl State {
-    /// Of systemd's `LoadState` and `ActiveState` (org.freedesktop.systemd1(5)).
+    /// Derives the state from systemd's `LoadState` and `ActiveState` (org.freedesktop.systemd1(5)).
     pub fn read(load: &str, active: &str) -> Self {
         match (load, active) {
             (_, "active" | "reloading" | "refreshing") => Self::Active,
             ("not-found" | "masked", "inactive" | "failed") => Self::NotThere,
             (_, "inactive") => Self::Inactive,
             (_, "failed") => Self::Failed,
-            // `activating`, `deactivating`, `maintenance`, and what a later systemd has: not over.
+            // `activating`, `deactivating`, `maintenance` and any state of a future systemd count as transitional.
             _ => Self::Changing,
         }
     }
@@ -46,9 +44,9 @@ impl fmt::Display for State {
 /// How a job of systemd's ended.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Ended {
-    /// As asked.
+    /// The job has succeeded.
     Done,
-    /// Otherwise, in systemd's word.
+    /// The job has failed, with this result from systemd.
     Otherwise(String),
 }
 
@@ -56,10 +54,10 @@ pub enum Ended {
 pub trait Unit: fmt::Debug {
     fn state(&self) -> Result<State, String>;
 
-    /// Starts it, and waits for the end of the job.
+    /// Starts the unit, and waits for the end of the job.
     fn start(&self) -> Result<Ended, String>;
 
-    /// Stops it, and waits for the end of the job.
+    /// Stops the unit, and waits for the end of the job.
     fn stop(&self) -> Result<Ended, String>;
 
     /// Resets the failed state of the unit. A failure to do so does no harm.
@@ -68,7 +66,7 @@ pub trait Unit: fmt::Debug {
     /// The last status of the unit (`STATUS=`); empty if there is none.
     fn status(&self) -> String;
 
-    /// Waits before the next look.
+    /// Sleeps until the next poll.
     fn pause(&self);
 }
 

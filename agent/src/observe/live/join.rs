@@ -18,7 +18,7 @@ fn forms_a_cluster(line: &[u8]) -> bool {
     let mut words = line.split(|byte| *byte == 0);
     let program = words.next().unwrap_or_default();
     let program = program.rsplit(|byte| *byte == b'/').next();
-    // An option may come before it.
+    // An option may precede the subcommand.
     program == Some(b"k8s") && words.any(|word| matches!(word, b"join-cluster" | b"bootstrap"))
 }
 

@@ -11,7 +11,7 @@ use two_node_ha_node::Paths;
 
 /// The file that `init` makes, unless the configuration names another.
 pub const PATH: &str = "/etc/two-node-ha.drbd-secret";
-/// SHARED_SECRET_MAX of the kernel's drbd_limits is 64, its end included.
+/// SHARED_SECRET_MAX of the kernel's drbd_limits is 64, including the terminating NUL.
 const LONGEST: usize = 63;
 
 /// The file with the secret, on each node.
@@ -94,7 +94,7 @@ pub fn make() -> io::Result<String> {
     Ok(bytes.iter().map(|byte| format!("{byte:02x}")).collect())
 }
 
-/// Writes the secret into its file, for root alone from the first byte.
+/// Writes the secret into its file, which only root can read from its creation on.
 pub fn write(config: &Config, paths: &Paths, secret: &str) -> Result<(), String> {
     let file = path(config);
     let failed = |why: &str| format!("writing DRBD's shared secret {}: {why}", file.display());
