@@ -1,6 +1,7 @@
 //! A DRBD resource file, for the in-kernel DRBD 8.4 or LINBIT's DRBD 9.
 
 use std::net::IpAddr;
+use std::time::Duration;
 
 use two_node_ha_config::{AfterSb, Backing, Config, Drbd, FencingMode};
 use two_node_ha_drbd::Handler;
@@ -120,6 +121,11 @@ fn net(out: &mut String, c: &Config, generation: Generation, secret: Option<&str
     if generation == Generation::V9 {
         *out += &format!("        {}\n", fencing(c));
     }
+    // Without `socket-check-timeout`, each new connection would wait for `ping-timeout`.
+    *out += &format!(
+        "        ping-int 1;\n        ping-timeout {};\n        socket-check-timeout 5;\n",
+        ping_timeout(c.corosync.token)
+    );
     if let Some(secret) = secret {
         *out += &format!(
             "        cram-hmac-alg {cram_hmac_alg};\n        shared-secret {};\n",
@@ -132,6 +138,13 @@ fn net(out: &mut String, c: &Config, generation: Generation, secret: Option<&str
         policy(*after_sb_1pri),
         policy(*after_sb_2pri),
     );
+}
+
+/// `ping-timeout`, in tenths of a second, between DRBD's default and its maximum. DRBD pings a peer that was silent for
+/// one to two `ping-int`. So it gives a dead peer up within a second of Corosync, and before Pacemaker promotes. With
+/// DRBD's defaults that takes 10 to 20 s, and a voter's writes wait as long for a dead spare.
+fn ping_timeout(token: Duration) -> u128 {
+    (token.as_millis().saturating_sub(1000) / 100).clamp(5, 300)
 }
 
 fn policy(policy: AfterSb) -> &'static str {
@@ -195,5 +208,11 @@ mod tests {
         let mut known = Handler::KNOWN.to_vec();
         known.sort_by_key(Handler::to_string);
         assert_eq!(rendered, known);
+    }
+
+    #[test]
+    fn the_ping_timeout_follows_the_token_within_drbds_range() {
+        let tenths = [500, 3_000, 10_000, 60_000].map(|ms| ping_timeout(Duration::from_millis(ms)));
+        assert_eq!(tenths, [5, 20, 90, 300]);
     }
 }

@@ -31,8 +31,7 @@ pub fn heal(lab: &Lab, node: Node) -> Result<()> {
     lab.sh(node, HEAL, COMMAND).map(drop)
 }
 
-/// DRBD's defaults would take some ten seconds to see that the link is gone, and as many to try it
-/// again.
+/// With the lab's long token, DRBD takes ten seconds to see that the link is gone, and as many to try it again.
 const HASTE: &str = "timeout 10; ping-int 2; ping-timeout 5; connect-int 2;";
 
 /// Runs the closure while DRBD sees within seconds that its link is gone, or back.
@@ -43,9 +42,9 @@ pub fn hastily<T>(lab: &Lab, run: impl FnOnce() -> Result<T>) -> Result<T> {
             lab.sh(node, &script, COMMAND).map(drop)
         })
     };
-    options(format!("s/protocol C;/& {HASTE}/"))?;
+    options(format!("s/^ *ping-/#&/; s/protocol C;/& {HASTE}/"))?;
     let result = run();
-    options(format!("s/ {HASTE}//"))?;
+    options(format!("s/ {HASTE}//; /^# *ping-/s/#//"))?;
     result
 }
 
