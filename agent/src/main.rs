@@ -104,7 +104,7 @@ enum Command {
     /// Whether a service that writes a database may start now (its gate's ExecCondition=)
     #[command(hide = true)]
     Gate(commands::gate::Args),
-    /// The forwarder in front of etcd (two-node-ha-forwarder.service)
+    /// The forwarder in front of the datastore (two-node-ha-forwarder.service)
     #[command(hide = true, subcommand)]
     Forwarder(commands::forwarder::Command),
     /// Print completions for a shell

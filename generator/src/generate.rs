@@ -45,7 +45,7 @@ pub fn valid(config: &Config, origin: Origin<'_>) -> Result<Output, InvalidValue
     gates::write(&mut output.gates, &services, origin);
     volume::write(&mut output.units, &config.volume, origin)?;
     k8s::write(&mut output.units, config, origin)?;
-    forwarder::write(&mut output.units, config, origin);
+    forwarder::write(&mut output.units, config, origin)?;
     verify::write(&mut output.units, config, origin)?;
     metrics::write(&mut output.units, config, origin)?;
     Ok(output)

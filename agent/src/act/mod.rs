@@ -235,6 +235,9 @@ impl Actor {
             files::private_directory(parent)?;
         }
         disk::link::flip(&link, &directory).map_err(Error::io("leading elsewhere", &link))?;
+        if to == Target::Volume && database == self.config.k8s.datastore() {
+            self.hold_clients();
+        }
         Ok(Outcome::Done)
     }
 

@@ -12,6 +12,7 @@ use super::{Actor, Error, Outcome, Progress};
 use crate::datastore::engine;
 use crate::effect::Pin;
 use crate::forwarder::control::{self, Mode};
+use crate::forwarder::socket;
 use crate::k8s::{datastore_units, gated_units};
 use crate::links;
 use crate::observe::live;
@@ -113,6 +114,7 @@ impl Actor {
         for database in self.config.k8s.databases() {
             pins.extend(self.require_startable(database)?);
         }
+        self.hold_clients();
         let token = self.paths.token();
         disk::atomic::replace_with_mode(&token, b"", 0o644)
             .map_err(Error::io("creating the token", &token))?;
@@ -139,6 +141,30 @@ impl Actor {
         let units = (&*datastore, &*rest);
         start_all(&*self.systemd, units, &self.interrupt, progress)?;
         Ok(Outcome::Done)
+    }
+
+    /// Lets the forwarder hold the clients of the datastore's socket until the datastore listens. A failure only delays
+    /// the API server. The caller has pinned the volume if the state directory leads there.
+    pub(super) fn hold_clients(&self) {
+        let store = &self.config.k8s.distribution.datastore;
+        let holding = self.paths.holding_socket();
+        let Some(name) = store.socket.filter(|_| holding.exists()) else {
+            return;
+        };
+        let path = self
+            .paths
+            .state_directory(&self.config, store.database)
+            .join(name);
+        // A running datastore would lose its socket for good.
+        if self.context().require_services_stopped().is_err() {
+            return;
+        }
+        if let Err(error) = socket::divert(&path, &holding) {
+            tracing::warn!(
+                "cannot link {} to the forwarder, so the API server may reconnect late: {error}",
+                path.display()
+            );
+        }
     }
 
     /// Whether `k8s remove-node` has removed both databases. If one were left, the token would let it start.
@@ -337,7 +363,9 @@ fn start_all(
     let text = "starting the datastore";
     progress(text);
     systemd.start(datastore, START, interrupt, &mut || progress(text))?;
-    tracing::info!(services = datastore.join(" "), "the datastore is started");
+    if !datastore.is_empty() && datastore != [FORWARDER_UNIT] {
+        tracing::info!(services = datastore.join(" "), "the datastore is started");
+    }
     request_start(systemd, rest, interrupt)
 }
 

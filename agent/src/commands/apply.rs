@@ -6,7 +6,7 @@ use std::time::{Duration, SystemTime};
 
 use two_node_ha_command::{Call, succeed};
 use two_node_ha_config::{Config, PATH};
-use two_node_ha_node::Paths;
+use two_node_ha_node::{FORWARDER_UNIT, Paths};
 use two_node_ha_pacemaker::{Blocker, Change, Drift};
 use two_node_ha_planner::observation::{LinkTarget, original_voter};
 
@@ -14,10 +14,10 @@ use super::{Selection, choose, confirmed, failed};
 use crate::commands::r#move as planned;
 use crate::exit;
 use crate::failure::Failure;
-use crate::setup::change;
 use crate::setup::cluster::{self, ClusterState};
 use crate::setup::file::{self, State, Wanted};
 use crate::setup::rendered::secret;
+use crate::setup::{change, forwarder};
 use crate::site::Site;
 use crate::systemd::RESTART_OF_THE_AGENT;
 use crate::wait;
@@ -94,6 +94,8 @@ struct Work {
     files: Vec<(Wanted, State)>,
     /// The agent runs with another configuration than the file's.
     agent: bool,
+    /// The forwarder runs with the addresses of an earlier configuration.
+    forwarder: bool,
     /// Both nodes are in the cluster.
     joined: bool,
     /// The configuration for the cluster.
@@ -126,6 +128,7 @@ impl Work {
             files,
             // A file that was named on the command line is not the agent's.
             agent: !bytes.is_empty() && accepted.as_ref().is_some_and(|accepted| accepted != bytes),
+            forwarder: !bytes.is_empty() && forwarder::is_outdated(&site.runner, paths, config),
             joined: true,
             xml: cluster::wanted(config, paths),
             cluster: None,
@@ -172,7 +175,7 @@ impl Work {
     }
 
     fn is_nothing(&self) -> bool {
-        self.files.is_empty() && !self.agent && self.cluster.is_none()
+        self.files.is_empty() && !self.agent && !self.forwarder && self.cluster.is_none()
     }
 
     fn describe(&self, config: &Config) -> String {
@@ -192,6 +195,12 @@ impl Work {
         }
         if self.agent {
             text += "two-node-ha-k8s.service: the agent does not run with this configuration\n";
+        }
+        if self.forwarder {
+            let _ = writeln!(
+                text,
+                "{FORWARDER_UNIT}: runs with the addresses of another configuration"
+            );
         }
         match &self.cluster {
             Some(Load::First) => {
@@ -234,15 +243,21 @@ impl Work {
             });
             outln!("{}: written{kept}", wanted.path.display());
         }
+        let systemctl = |words: &[&str]| {
+            succeed(
+                runner,
+                &Call::new("systemctl", RESTART_OF_THE_AGENT).args(words),
+            )
+        };
+        if self.agent || self.forwarder {
+            systemctl(&["daemon-reload"])?;
+        }
+        if self.forwarder {
+            systemctl(&["restart", FORWARDER_UNIT])?;
+            outln!("{FORWARDER_UNIT}: restarted; the API server connects again");
+        }
         if self.agent {
-            for arguments in [
-                &["daemon-reload"][..],
-                &["restart", "two-node-ha-k8s.service"],
-            ] {
-                let call = Call::new("systemctl", RESTART_OF_THE_AGENT);
-                let call = call.args(arguments.iter().copied());
-                succeed(runner, &call)?;
-            }
+            systemctl(&["restart", "two-node-ha-k8s.service"])?;
             outln!("two-node-ha-k8s.service: restarted; that moves and stops nothing");
         }
         match &self.cluster {

@@ -1,6 +1,7 @@
 //! `two-node-ha forwarder`: what `two-node-ha-forwarder.service` and the gate of etcd run.
 
 use std::net::{IpAddr, Ipv4Addr};
+use std::path::PathBuf;
 use std::process::ExitCode;
 
 use two_node_ha_config::LogLevel;
@@ -28,12 +29,19 @@ pub enum Command {
         #[arg(long, value_name = "ADDRESS")]
         peer: IpAddr,
     },
+    /// Hold connections until k8s-dqlite listens, and pass them on
+    Hold {
+        /// The socket of k8s-dqlite
+        #[arg(long, value_name = "PATH")]
+        socket: PathBuf,
+    },
     /// Make the running forwarder listen again, because etcd has ended on this node
     Listen,
 }
 
 pub fn run(command: &Command) -> ExitCode {
-    let socket = Paths::from_env().forwarder_socket();
+    let paths = Paths::from_env();
+    let socket = paths.forwarder_socket();
     let result = match *command {
         Command::Run { port, local, peer } => {
             logging::start("two-node-ha-forwarder", LogLevel::Info);
@@ -44,6 +52,10 @@ pub fn run(command: &Command) -> ExitCode {
                 socket,
                 most_connections: MOST_CONNECTIONS,
             })
+        }
+        Command::Hold { ref socket } => {
+            logging::start("two-node-ha-forwarder", LogLevel::Info);
+            forwarder::run_for_socket(&paths.holding_socket(), socket, MOST_CONNECTIONS)
         }
         Command::Listen => control::send(&socket, Mode::Listen),
     };

@@ -46,10 +46,18 @@ impl Local {
             .find(|store| store.database == database)
             .and_then(|store| store.socket);
         let socket = socket.ok_or_else(|| format!("{database} has no socket on this node"))?;
-        Ok(self
+        let socket = self
             .paths
             .state_directory(&self.config, database)
-            .join(socket))
+            .join(socket);
+        // The forwarder would keep the question waiting.
+        match socket.is_symlink() {
+            true => Err(format!(
+                "{database} does not listen on {} yet",
+                socket.display()
+            )),
+            false => Ok(socket),
+        }
     }
 }
 

@@ -6,18 +6,18 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use socket2::{SockRef, TcpKeepalive};
-use tokio::io::{AsyncReadExt, AsyncWriteExt, copy_bidirectional};
+use tokio::io::{AsyncRead, AsyncReadExt, AsyncWriteExt, copy_bidirectional};
 use tokio::net::TcpStream;
 use tokio::sync::{Mutex, watch};
 use tokio::time::{sleep, timeout};
 
 /// How long a client is held. gRPC's clients give up after 20 s, and connect again.
-const HOLD: Duration = Duration::from_secs(60);
+pub(super) const HOLD: Duration = Duration::from_secs(60);
 /// How much is read from a held client. It is read at all to notice a client that gives up.
 const HELD_BYTES: u64 = 8 << 10;
 /// The limit of one attempt to connect, and the pause after a failed one.
 const DIAL: Duration = Duration::from_secs(1);
-const REDIAL: Duration = Duration::from_millis(50);
+pub(super) const REDIAL: Duration = Duration::from_millis(50);
 /// A connection ends if etcd's node acknowledges nothing for this long. Its client then connects again, and is held
 /// before the takeover has ended. The API server's own keepalive takes 40 s.
 const SILENCE: Duration = Duration::from_secs(4);
@@ -96,7 +96,10 @@ impl Route {
 }
 
 /// Collects a held client's first bytes, and ends if the client closes its connection.
-async fn until_closed(client: &mut TcpStream, early: &mut Vec<u8>) -> io::Result<()> {
+pub(super) async fn until_closed(
+    client: &mut (impl AsyncRead + Unpin),
+    early: &mut Vec<u8>,
+) -> io::Result<()> {
     let mut limited = client.take(HELD_BYTES);
     while limited.limit() > 0 {
         if limited.read_buf(early).await? == 0 {

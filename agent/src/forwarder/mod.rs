@@ -6,13 +6,16 @@
 //!
 //! The forwarder is a process of its own, and knows nothing of roles. The unit of etcd sets its mode, right before etcd
 //! starts and after it has ended, and so does the agent when it starts a spare.
+//!
+//! [`socket`] holds the clients of k8s-dqlite in the same way.
 
 mod connection;
 pub mod control;
+pub mod socket;
 
 use std::io;
 use std::net::SocketAddr;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -47,11 +50,20 @@ pub struct Settings {
 
 /// Runs until the process is killed.
 pub fn run(settings: &Settings) -> Result<(), String> {
+    block_on(&settings.socket, serve(settings))
+}
+
+/// Holds the clients of k8s-dqlite's socket, until the process is killed.
+pub fn run_for_socket(holding: &Path, datastore: &Path, most: usize) -> Result<(), String> {
+    block_on(holding, socket::serve(holding, datastore, most))
+}
+
+fn block_on(socket: &Path, server: impl Future<Output = io::Result<()>>) -> Result<(), String> {
     let runtime = tokio::runtime::Builder::new_current_thread()
         .enable_all()
         .build();
-    let served = runtime.and_then(|runtime| runtime.block_on(serve(settings)));
-    served.map_err(|error| format!("serving {}: {error}", settings.socket.display()))
+    let served = runtime.and_then(|runtime| runtime.block_on(server));
+    served.map_err(|error| format!("serving {}: {error}", socket.display()))
 }
 
 async fn serve(settings: &Settings) -> io::Result<()> {

@@ -4,4 +4,5 @@ pub mod change;
 pub mod cluster;
 pub mod device;
 pub mod file;
+pub mod forwarder;
 pub mod rendered;

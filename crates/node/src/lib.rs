@@ -7,3 +7,24 @@ mod paths;
 pub use paths::{
     EVENTS, EVIDENCE, FORWARDER_UNIT, JOURNAL, PEER_LOG, Paths, ROOT_VARIABLE, RUN, TOKEN,
 };
+
+/// The arguments of `two-node-ha forwarder` on this node; `None` if they depend on a node that is not known.
+#[must_use]
+pub fn forwarder_arguments(config: &two_node_ha_config::Config) -> Option<Vec<String>> {
+    let store = &config.k8s.distribution.datastore;
+    if let Some(name) = store.socket {
+        let socket = Paths::rooted("/".into())
+            .state_directory(config, store.database)
+            .join(name);
+        return Some(vec![
+            "hold".into(),
+            format!("--socket={}", socket.display()),
+        ]);
+    }
+    Some(vec![
+        "run".into(),
+        format!("--port={}", config.k8s.etcd_port),
+        format!("--local={}", config.this_node()?.address),
+        format!("--peer={}", config.peer_node()?.address),
+    ])
+}

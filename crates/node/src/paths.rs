@@ -217,6 +217,12 @@ impl Paths {
         self.at(Path::new("/run/two-node-ha-forwarder/control.sock"))
     }
 
+    /// The socket on which the forwarder holds the clients of a k8s-dqlite that has not started yet.
+    #[must_use]
+    pub fn holding_socket(&self) -> PathBuf {
+        self.at(Path::new("/run/two-node-ha-forwarder/clients.sock"))
+    }
+
     /// The agent's socket for the peer's forced command.
     #[must_use]
     pub fn peer_socket(&self) -> PathBuf {

@@ -1,29 +1,36 @@
-//! The drop-in that gives the forwarder the addresses of etcd.
+//! The drop-in that tells the forwarder where the datastore listens.
 
-use two_node_ha_config::{Config, Database};
+use two_node_ha_config::Config;
 use two_node_ha_node::FORWARDER_UNIT;
 
 use super::Origin;
 use crate::tree::Tree;
-use crate::unit::{DROP_IN, Unit};
+use crate::unit::{DROP_IN, InvalidValue, Unit, argument};
 
-/// The forwarder's unit, if the datastore needs it.
-pub fn unit(config: &Config) -> Option<&'static str> {
-    (config.k8s.datastore() == Database::Etcd).then_some(FORWARDER_UNIT)
-}
-
-pub fn write(tree: &mut Tree, config: &Config, origin: Origin<'_>) {
-    let (Some(name), Some(node), Some(peer)) =
-        (unit(config), config.this_node(), config.peer_node())
-    else {
-        return;
+pub fn write(tree: &mut Tree, config: &Config, origin: Origin<'_>) -> Result<(), InvalidValue> {
+    let Some(words) = two_node_ha_node::forwarder_arguments(config) else {
+        return Ok(());
     };
-    let mut unit = Unit::new(origin.source, "The addresses of etcd on both nodes.");
+    let words: Result<Vec<_>, _> = words
+        .iter()
+        .map(|word| argument("the datastore's address", word))
+        .collect();
+    let mut unit = Unit::new(origin.source, "Where the datastore listens.");
     unit.section("Service");
-    let arguments = format!(
-        "--port {} --local {} --peer {}",
-        config.k8s.etcd_port, node.address, peer.address
+    unit.set("ExecStart", "");
+    unit.set(
+        "ExecStart",
+        &format!(":/usr/bin/two-node-ha forwarder {}", words?.join(" ")),
     );
-    unit.set("Environment", &format!("\"ADDRESSES={arguments}\""));
-    tree.file(format!("{name}.d/{DROP_IN}"), unit.finish());
+    if config.k8s.distribution.datastore.socket.is_some() {
+        unit.comment(
+            "Only root may connect to that socket. In return, the forwarder needs no network.",
+        );
+        unit.set("CapabilityBoundingSet", "CAP_DAC_OVERRIDE");
+        unit.set("AmbientCapabilities", "CAP_DAC_OVERRIDE");
+        unit.set("RestrictAddressFamilies", "");
+        unit.set("RestrictAddressFamilies", "AF_UNIX");
+    }
+    tree.file(format!("{FORWARDER_UNIT}.d/{DROP_IN}"), unit.finish());
+    Ok(())
 }

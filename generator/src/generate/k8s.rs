@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use two_node_ha_config::{Config, times};
 
-use super::{Origin, environment, forwarder, metrics, verify, volume};
+use super::{Origin, environment, metrics, verify, volume};
 use crate::tree::Tree;
 use crate::unit::{DROP_IN, InvalidValue, UNIT_DIR, Unit, span};
 
@@ -36,7 +36,7 @@ pub fn write(tree: &mut Tree, config: &Config, origin: Origin<'_>) -> Result<(),
     let wanted = [
         verify::timer(config),
         metrics::timer(config),
-        forwarder::unit(config),
+        Some(two_node_ha_node::FORWARDER_UNIT),
     ];
     for unit in wanted.into_iter().flatten() {
         agent.set("Wants", unit);

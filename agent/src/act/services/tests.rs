@@ -313,3 +313,32 @@ fn a_member_that_waits_for_its_first_log_is_started_as_the_spare_and_never_as_th
         }
     }
 }
+
+#[test]
+fn only_the_socket_of_a_stopped_datastore_is_linked_to_a_running_forwarder() {
+    for (forwarder, may_run, linked) in [
+        (true, false, true),
+        (false, false, false),
+        (true, true, false),
+    ] {
+        let node = Node::new(WRITABLE);
+        node.lead_all(Target::Volume);
+        let (paths, config) = (&node.actor.paths, &node.actor.config);
+        let (holding, state) = (
+            paths.holding_socket(),
+            paths.on_volume(config, Database::K8sDqlite),
+        );
+        fs::create_dir_all(&state).unwrap();
+        if forwarder {
+            fs::create_dir_all(&holding).unwrap();
+        }
+        if may_run {
+            node.give_token();
+        }
+        node.actor.hold_clients();
+        assert_eq!(
+            state.join("k8s-dqlite.sock").read_link().ok(),
+            linked.then_some(holding)
+        );
+    }
+}

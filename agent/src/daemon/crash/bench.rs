@@ -189,6 +189,9 @@ impl Bench {
         let run = node.paths.run();
         let _ = fs::remove_dir_all(&run);
         fs::create_dir_all(&run).unwrap();
+        let holding = node.paths.holding_socket();
+        fs::create_dir_all(holding.parent().unwrap()).unwrap();
+        fs::write(holding, "").unwrap();
         node.on.set(true);
         self.start_agent(index);
     }
