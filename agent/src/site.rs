@@ -8,6 +8,7 @@ pub use agent::{Agent, changes};
 pub use connection::Connection;
 pub use peer::{NoAnswer, PeerAgent};
 
+use crate::datastore::etcd::version::Skew;
 use two_node_ha_command::System;
 use two_node_ha_config::{Config, Node};
 use two_node_ha_node::Paths;
@@ -54,6 +55,17 @@ impl Site {
     /// The agent of this node.
     pub fn agent(&self) -> Agent<'_> {
         Agent::new(&self.paths)
+    }
+
+    /// The difference between the nodes' versions of etcd, if both agents report one.
+    pub fn etcd_skew(&self) -> Option<Skew> {
+        let here = self
+            .agent()
+            .status()
+            .ok()
+            .filter(|here| here.etcd_version.is_some())?;
+        let within = self.config.peer.connect_timeout.saturating_mul(2);
+        Skew::between(&here, &self.peer_agent().status(within).ok()?)
     }
 
     /// The agent of the peer, over the channel that the agents use.

@@ -75,14 +75,17 @@ fn found(args: &Args) -> Result<Vec<Finding>, Failure> {
     let agent = site.agent().status();
     let within = site.config.peer.connect_timeout.saturating_mul(2);
     let peer = site.peer_agent().report(within);
-    Ok(examine(&Node {
+    let skew = peer.is_ok().then(|| site.etcd_skew()).flatten();
+    let mut all = examine(&Node {
         config: &site.config,
         paths: &site.paths,
         runner: &site.runner,
         unsafe_choices: &choices,
         agent: &agent.map(Box::new).map_err(|why| why.to_string()),
         peer: &peer.map(Box::new).map_err(|why| why.to_string()),
-    }))
+    });
+    all.extend(skew.map(Finding::from));
+    Ok(all)
 }
 
 /// The width of the terminal. A file or a pipe gets one line for each finding, and one for each remedy.

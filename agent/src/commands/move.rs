@@ -57,6 +57,9 @@ pub(super) fn to(site: &Site, target: &str, within: Duration) -> Result<(), Fail
     if let Some(refused) = now.configured_apart.or(now.doubted) {
         return Err(refused.into());
     }
+    if let Some(skew) = site.etcd_skew().filter(|skew| skew.shuts_out(target)) {
+        return Err(format!("nothing was moved: {}. {}", skew.what, skew.remedy).into());
+    }
     let Site { config, runner, .. } = site;
     promotable(
         &live::drbd(runner, config),

@@ -17,6 +17,7 @@ use two_node_ha_node::database::raft_directory;
 use two_node_ha_pacemaker::query;
 use two_node_ha_planner::Database;
 
+use crate::observe::volume_access::VolumeAccess;
 use crate::store::copies_give_way;
 
 /// Timeout of Pacemaker's commands: the next read of the datastore waits for them.
@@ -47,13 +48,17 @@ impl Housekeeping {
     }
 
     /// Runs all tasks. `voter` numbers the voters that were confirmed on this node.
-    pub(super) fn run(&mut self, voter: u64) {
+    pub(super) fn run(&mut self, voter: u64, volume: &VolumeAccess) {
+        let Some(permit) = volume.permit() else {
+            return;
+        };
         copies_give_way::give_way(&self.paths, &self.config);
         for database in self.config.k8s.dqlite_databases() {
             if let Err(why) = self.set_aside_leftover_segments(database) {
                 tracing::warn!("{why}");
             }
         }
+        drop(permit);
         if self.without_move != Some(voter) {
             match end_move(&System::new(), &self.config, &self.node) {
                 Ok(()) => self.without_move = Some(voter),

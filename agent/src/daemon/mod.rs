@@ -263,7 +263,8 @@ pub fn run(chosen: ChosenConfig, paths: Paths) -> Result<(), String> {
         // A closed channel means that the loop has ended.
         let _ = sender.send(input.into());
     };
-    let on_success = move |voter| housekeeping.run(voter);
+    let shared = Arc::clone(&daemon.shared);
+    let on_success = move |voter| housekeeping.run(voter, &shared.volume);
     daemon
         .datastore_monitor
         .start(Box::new(datastore), send_input, on_success)?;

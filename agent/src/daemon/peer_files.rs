@@ -79,6 +79,7 @@ pub(super) fn publish(shared: &Shared, report: Report) {
         trust: o.trust.clone(),
         takeover: None,
         drills: Vec::new(),
+        etcd_version: None,
     };
     shared.publish(status, (o, decision), report);
 }
@@ -109,6 +110,9 @@ fn a_bundle_is_given_only_by_the_voter_of_that_very_epoch() {
         assert!(why.contains("not the voter of epoch 2"), "{state}: {why}");
     }
     publish(&shared, report(State::PrimaryRunning, 2));
+    shared.volume.set_leaving(true);
+    assert!(shared.bundle(2).unwrap_err().contains("leaving the volume"));
+    shared.volume.set_leaving(false);
     shared.retract_voter();
     assert!(shared.bundle(2).is_err(), "it may be the voter no more");
 }

@@ -108,6 +108,7 @@ pub(super) fn status(snapshot: &Snapshot) -> Status {
         // Added when a client asks for the status.
         takeover: None,
         drills: Vec::new(),
+        etcd_version: None,
     }
 }
 

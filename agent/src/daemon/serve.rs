@@ -22,7 +22,6 @@ use super::instance_lock::InstanceLock;
 use super::shared::{Shared, write_line};
 use crate::peer::server;
 use crate::store::Record;
-use crate::store::history::with_past;
 
 /// The group whose members may forward the peer's requests.
 const PEER_GROUP: &str = "two-node-ha";
@@ -178,8 +177,7 @@ fn control_connection(stream: UnixStream, shared: Arc<Shared>) {
         Err(reason) => refuse(&mut out, reason),
         Ok(Request::Status) => match shared.status() {
             Some(status) => {
-                let status = with_past(status, &shared.paths);
-                write_line(&mut out, &Response::Status(Box::new(status)));
+                write_line(&mut out, &Response::Status(shared.complete(status)));
             }
             None => refuse(&mut out, "the agent has only just started".into()),
         },
@@ -228,8 +226,7 @@ fn watch(out: &mut UnixStream, shared: &Shared) {
         let (generation, status) = shared.next_status(seen);
         seen = generation;
         let Some(status) = status else { continue };
-        let status = with_past(status, &shared.paths);
-        let mut line = match serde_json::to_vec(&Response::Status(Box::new(status))) {
+        let mut line = match serde_json::to_vec(&Response::Status(shared.complete(status))) {
             Ok(line) => line,
             Err(_) => return,
         };
@@ -262,7 +259,7 @@ impl server::Agent for Shared {
         match request {
             PeerRequest::Report { .. } => PeerResponse::Report(report),
             PeerRequest::Status { .. } => match self.status() {
-                Some(status) => PeerResponse::Status(Box::new(with_past(status, &self.paths))),
+                Some(status) => PeerResponse::Status(self.complete(status)),
                 None => refused("it has only just started".into()),
             },
             PeerRequest::Configuration { config, .. } => {
@@ -319,10 +316,9 @@ impl server::Agent for Shared {
     }
 
     fn stray_entries(&self) -> BTreeMap<Database, StrayEntries> {
-        let record = Epoch::read(&self.paths.epoch(&self.config));
-        record
-            .ok()
-            .flatten()
+        let permit = self.volume.permit();
+        permit
+            .and_then(|_permit| Epoch::read(&self.paths.epoch(&self.config)).ok()?)
             .map(|epoch| epoch.stray)
             .unwrap_or_default()
     }

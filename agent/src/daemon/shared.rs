@@ -5,8 +5,9 @@ use std::os::unix::net::UnixStream;
 use std::path::Path;
 use std::sync::mpsc::{RecvTimeoutError, Sender, channel};
 use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
+use two_node_ha_command::System;
 use two_node_ha_config::{Config, Node};
 use two_node_ha_node::Paths;
 use two_node_ha_node::database::{is_raft_file, raft_directory};
@@ -20,8 +21,13 @@ use two_node_ha_protocol::control::{Response, Status};
 use super::Message;
 use crate::datastore::dqlite::is_file;
 use crate::datastore::engine;
-use crate::observe::volume::UNMOUNT_GRACE;
+use crate::datastore::etcd::version::InstalledVersion;
+use crate::observe::volume_access::VolumeAccess;
 use crate::peer::server::OfferedFile;
+use crate::store::history::with_past;
+
+/// How long a release waits for threads that read the volume. They stop at their next file.
+const READERS_END: Duration = Duration::from_secs(2);
 
 /// The failover unit's connection, by which it holds the role.
 #[derive(Debug)]
@@ -36,8 +42,6 @@ struct Hold {
 struct Inner {
     hold: Option<Hold>,
     next_hold: u64,
-    /// When Pacemaker last asked this node to leave the volume. Cleared when the node gets the role again.
-    leaving: Option<Instant>,
     status: Option<Status>,
     /// Incremented at each change of `status`.
     generation: u64,
@@ -51,6 +55,8 @@ pub struct Shared {
     pub config: Arc<Config>,
     pub paths: Paths,
     pub node: Node,
+    pub volume: VolumeAccess,
+    etcd: InstalledVersion,
     messages: Sender<Message>,
     inner: Mutex<Inner>,
     changed: Condvar,
@@ -62,6 +68,8 @@ impl Shared {
             config,
             paths,
             node,
+            volume: VolumeAccess::default(),
+            etcd: InstalledVersion::default(),
             messages,
             inner: Mutex::default(),
             changed: Condvar::new(),
@@ -123,7 +131,7 @@ impl Shared {
         let mut inner = self.lock();
         inner.next_hold += 1;
         let id = inner.next_hold;
-        inner.leaving = releasing.then(Instant::now);
+        self.volume.set_leaving(releasing);
         inner.hold = Some(Hold {
             id,
             releasing,
@@ -144,7 +152,7 @@ impl Shared {
             true
         });
         if is_current {
-            inner.leaving = Some(Instant::now());
+            self.volume.set_leaving(true);
         }
         drop(inner);
         self.send(match is_current {
@@ -175,15 +183,11 @@ impl Shared {
 
     /// Reports that the volume is free, and ends the hold.
     pub fn report_released(&self) {
+        if !self.volume.wait_until_unused(READERS_END) {
+            tracing::warn!("a read of the volume has not ended, so the unmount may kill the agent");
+        }
         self.tell_holder(&Response::Released);
         self.lock().hold = None;
-    }
-
-    /// Whether this node is leaving the volume or has just left it, so that Pacemaker is about to unmount it.
-    pub(super) fn is_leaving(&self) -> bool {
-        self.lock()
-            .leaving
-            .is_some_and(|at| at.elapsed() < UNMOUNT_GRACE)
     }
 
     /// Publishes the status, the last observation and decision, and the report for the peer.
@@ -200,6 +204,14 @@ impl Shared {
 
     pub fn status(&self) -> Option<Status> {
         self.lock().status.clone()
+    }
+
+    /// Adds the parts of a status that are read only when a client asks for it.
+    pub fn complete(&self, status: Status) -> Box<Status> {
+        Box::new(Status {
+            etcd_version: self.etcd.get(&System::new(), &self.paths, &self.config),
+            ..with_past(status, &self.paths)
+        })
     }
 
     /// Waits for a status newer than the generation `seen`.
@@ -247,6 +259,10 @@ impl Shared {
                 self.node.name, report.state, report.epoch
             ));
         }
+        let _permit = self
+            .volume
+            .permit()
+            .ok_or("the voter is leaving the volume")?;
         let mut files = Vec::new();
         let root = self.paths.mount_point(&self.config);
         let offered = |database, name: String, path: &Path| {

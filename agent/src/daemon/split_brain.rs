@@ -39,7 +39,8 @@ impl Shared {
         // A role that ended without a release may leave the volume mounted, without a hold. Then the logs are read
         // anew.
         let (_, hold) = self.request_and_hold();
-        let left = || self.is_leaving() || hold.is_some() && self.request_and_hold().1 != hold;
+        let left =
+            || self.volume.is_leaving() || hold.is_some() && self.request_and_hold().1 != hold;
         let logs = if logs {
             Logs::Until(&left)
         } else {
@@ -50,6 +51,7 @@ impl Shared {
             &System::new(),
             self.is_held()?,
             logs,
+            &self.volume,
         ))
     }
 
@@ -78,18 +80,21 @@ mod tests {
     fn a_volume_is_being_left_after_a_release_not_after_a_failure() {
         let (shared, _dir) = node(&[]);
         let hold = || shared.hold(UnixStream::pair().unwrap().0, false);
-        assert!(!shared.is_leaving());
+        assert!(!shared.volume.is_leaving());
         // This node failed as the voter: the volume may stay mounted, and an operator may ask what is on it.
         let failed = hold();
         shared.drop_hold(failed);
-        assert!(!shared.is_leaving());
+        assert!(!shared.volume.is_leaving());
         let taken_away = hold();
-        assert!(!shared.is_leaving());
+        assert!(!shared.volume.is_leaving());
         shared.release(taken_away);
-        assert!(shared.is_leaving());
+        assert!(shared.volume.is_leaving());
         shared.report_released();
-        assert!(shared.is_leaving(), "Pacemaker has not unmounted it yet");
+        assert!(
+            shared.volume.is_leaving(),
+            "Pacemaker has not unmounted it yet"
+        );
         hold();
-        assert!(!shared.is_leaving());
+        assert!(!shared.volume.is_leaving());
     }
 }

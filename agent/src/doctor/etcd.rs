@@ -12,9 +12,12 @@ use crate::datastore::PATIENCE;
 use crate::datastore::etcd::client::{EtcdClient, Member, MemberStatus, Membership};
 use crate::datastore::etcd::members::url_address;
 use crate::datastore::etcd::snap;
+use crate::datastore::etcd::version::Skew;
 
 /// etcd keeps five files of its log, writes a sixth and allocates a seventh, of 64 MB each.
 const SMALLEST_VOLUME: u64 = 512 << 20;
+
+const VERSION: &str = "etcd version";
 
 /// Compares the arguments that the snap has given etcd with the configuration.
 pub(super) fn set_up(node: &Node<'_>) -> Option<Finding> {
@@ -109,7 +112,34 @@ pub(super) fn running(node: &Node<'_>) -> Vec<Finding> {
             Err(why) => Finding::bad("etcd", format!("does not answer: {why}"), format!("`two-node-ha status` shows whether a voter runs; TCP port {} has to be open between the nodes", config.k8s.etcd_port)),
         }
     });
-    [forwarder].into_iter().chain(member).collect()
+    let unknown = node
+        .agent
+        .as_ref()
+        .is_ok_and(|status| status.etcd_version.is_none());
+    let version = unknown.then(|| {
+        Finding::warning(
+            VERSION,
+            "is not known, and so is not compared with the peer's",
+            format!(
+                "see why `/snap/{}/current/bin/etcd --version` fails",
+                config.k8s.snap
+            ),
+        )
+    });
+    [forwarder]
+        .into_iter()
+        .chain(member)
+        .chain(version)
+        .collect()
+}
+
+impl From<Skew> for Finding {
+    fn from(skew: Skew) -> Self {
+        match skew.older_is_voter {
+            true => Self::warning(VERSION, skew.what, skew.remedy),
+            false => Self::bad(VERSION, skew.what, skew.remedy),
+        }
+    }
 }
 
 fn judge(voter: &two_node_ha_config::Node, status: &MemberStatus, members: &[Member]) -> Finding {

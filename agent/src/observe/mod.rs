@@ -5,3 +5,4 @@ pub mod live;
 pub mod split_brain;
 pub mod units;
 pub mod volume;
+pub mod volume_access;

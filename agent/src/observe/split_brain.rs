@@ -21,6 +21,7 @@ use two_node_ha_planner::split_brain::side::{Cluster, Disk, Link, Log, Side};
 
 use crate::mounts;
 use crate::observe::live;
+use crate::observe::volume_access::VolumeAccess;
 use crate::store::{Record, journal_or_new};
 use shared_work::SharedWork;
 
@@ -51,7 +52,13 @@ pub enum Logs<'a> {
 }
 
 /// Observes this node. `held` says whether the failover unit holds the role.
-pub fn side(here: NodeContext<'_>, runner: &dyn Runner, held: bool, logs: Logs<'_>) -> Side {
+pub fn side(
+    here: NodeContext<'_>,
+    runner: &dyn Runner,
+    held: bool,
+    logs: Logs<'_>,
+    access: &VolumeAccess,
+) -> Side {
     let NodeContext {
         config,
         paths,
@@ -60,6 +67,7 @@ pub fn side(here: NodeContext<'_>, runner: &dyn Runner, held: bool, logs: Logs<'
     let mount = mounts::of_volume(paths, config)
         .unwrap_or_else(|error| Mount::Foreign(format!("unknown: {error}")));
     let (role, disk, link, summary) = resource(runner, config);
+    let permit = access.permit();
     // The logs are read before Pacemaker is asked. Pacemaker answers slowly when the nodes have just reconnected, and
     // then unmounts the volume.
     let logs = match logs {
@@ -69,10 +77,11 @@ pub fn side(here: NodeContext<'_>, runner: &dyn Runner, held: bool, logs: Logs<'
     let journal = journal_or_new(&paths.journal(), node).ok();
     // Read the volume only while the role is held: otherwise Pacemaker unmounts it and kills every process on it. The
     // journal has the volume's last known state.
-    let on_volume = match (&mount, role, held) {
+    let on_volume = match (&mount, role, held && permit.is_some()) {
         (Mount::ReadWrite, Role::Primary, true) => Epoch::read(&paths.epoch(config)).ok().flatten(),
         _ => None,
     };
+    drop(permit);
     let volume = on_volume
         .map(|epoch| VolumeOwner {
             epoch: epoch.epoch,

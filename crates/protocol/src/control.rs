@@ -180,4 +180,7 @@ pub struct Status {
     /// The last drill of each kind that was started from this node.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub drills: Vec<Drill>,
+    /// The version of the etcd that is installed on this node, if etcd is the datastore.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub etcd_version: Option<String>,
 }

@@ -25,6 +25,7 @@ use two_node_ha_planner::split_brain::side::{Cluster, Disk, Link, Side};
 
 use crate::act::Progress;
 use crate::observe::split_brain::{self as sides, Logs, NodeContext};
+use crate::observe::volume_access::VolumeAccess;
 use crate::store::Record;
 
 /// The time limit of a command of DRBD or Pacemaker.
@@ -57,7 +58,9 @@ impl Executor<'_> {
     }
 
     fn observe(&self) -> Side {
-        sides::side(self.here, self.runner, self.held, Logs::Unread)
+        // This runs on the worker, so no release can end meanwhile.
+        let access = VolumeAccess::default();
+        sides::side(self.here, self.runner, self.held, Logs::Unread, &access)
     }
 
     /// Executes a step. The agent itself executes [`Step::Forget`]. The error says in words what prevented the step,

@@ -40,6 +40,12 @@ pub fn text(seen: &Seen<'_>) -> String {
         "version",
         [(seen.version, 1)],
     );
+    out.family(
+        "datastore_info",
+        "The datastore of Kubernetes.",
+        "datastore",
+        [(seen.config.k8s.datastore().name(), 1)],
+    );
     out.value(
         "observed_timestamp_seconds",
         "When they were collected.",

@@ -11,7 +11,7 @@ use std::time::Duration;
 
 use two_node_ha_command::{Call, succeed};
 
-use super::status::picture::{Outlook, PairStatus};
+use super::status::picture::PairStatus;
 use super::status::picture_of;
 use super::until_both::until_both;
 use super::{Selection, confirmed, finished, r#move, site};
@@ -126,7 +126,8 @@ fn both(args: &Args) -> Result<(), Failure> {
                 .map_err(Into::into),
             Step::Move(node) => r#move::to(&site, node, within),
         };
-        let well = taken.and_then(|()| until_both(&site, within, PairStatus::is_well));
+        let well =
+            taken.and_then(|()| until_both(&site, within, PairStatus::is_well_but_for_versions));
         well.map_err(|why| {
             format!(
                 "{why}. The same command resumes from here once `two-node-ha status` shows a healthy cluster; see \
@@ -149,9 +150,9 @@ fn both(args: &Args) -> Result<(), Failure> {
 
 /// The voter and the spare, if the spare can take over.
 fn roles(picture: &PairStatus) -> Result<[String; 2], String> {
-    let (outlook, words) = picture.outlook();
+    let (_, words) = picture.outlook();
     match picture.voter() {
-        Some(voter) if outlook == Outlook::Well => {
+        Some(voter) if picture.is_well_but_for_versions() => {
             Ok([voter.name.clone(), picture.other(&voter.name).name.clone()])
         }
         _ => Err(format!(

@@ -8,6 +8,7 @@ use two_node_ha_planner::observation::{Drbd, Mount, Role};
 use two_node_ha_protocol::control::Status;
 
 use super::silence::Silence;
+use crate::datastore::etcd::version::Skew;
 use crate::doctor::{START, troubles};
 use crate::quorum::started_alone;
 
@@ -15,7 +16,9 @@ use crate::quorum::started_alone;
 pub const INIT: &str = "`two-node-ha init --ssh root@OTHER`, on one of the two nodes: it sets both up, and shows first what it \
                         does";
 
-/// One of the two.
+const OLDER_ETCD: &str = "its etcd is older than the voter's";
+
+/// One of the two nodes.
 #[derive(Debug, Clone)]
 pub struct Node {
     pub name: String,
@@ -184,6 +187,18 @@ impl PairStatus {
         self.outlook().0 == Outlook::Well
     }
 
+    fn skew(&self) -> Option<Skew> {
+        let [one, other] = &self.nodes;
+        Skew::between(one.status.as_ref().ok()?, other.status.as_ref().ok()?)
+    }
+
+    /// Whether the pair is well, or will be once the spare has the voter's version of etcd.
+    pub fn is_well_but_for_versions(&self) -> bool {
+        let only_older = |voter: &Node| self.unready(self.other(&voter.name)) == Some(OLDER_ETCD);
+        self.is_well()
+            || self.outlook().0 == Outlook::Unsettled && self.voter().is_some_and(only_older)
+    }
+
     /// The outlook, with a sentence about it.
     pub fn outlook(&self) -> (Outlook, String) {
         let busy = |node: &&Node| self.busy_as(node) == Some(State::PrimaryRunning);
@@ -286,7 +301,10 @@ impl PairStatus {
             _ if !status.drbd.connected => Some("DRBD is not connected"),
             _ if !status.drbd.equal => Some("its copy of the volume is not up to date yet"),
             _ if doubted => Some("its copy of the volume may lack writes"),
-            State::SecondaryRunning if status.settled => None,
+            State::SecondaryRunning if status.settled => self
+                .skew()
+                .filter(|skew| skew.shuts_out(&node.name))
+                .map(|_| OLDER_ETCD),
             _ => Some("it is not the spare yet"),
         }
     }
@@ -352,6 +370,10 @@ impl PairStatus {
             what,
             remedy,
         };
+        all.extend(
+            self.skew()
+                .map(|skew| warning(skew.what, Some(skew.remedy))),
+        );
         match &self.cluster {
             Ok(cluster) => all.extend(
                 troubles(config, cluster)
@@ -457,5 +479,61 @@ impl Node {
         let warnings = status.warnings.iter();
         all.extend(warnings.map(|warning| one(Urgency::Warning, warning.clone(), None)));
         all
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::super::situations::{agents, of, resyncing_agents};
+    use super::*;
+
+    fn with_etcd(mut agents: [Status; 2], voter: &str, spare: &str) -> PairStatus {
+        agents[0].etcd_version = Some(voter.into());
+        agents[1].etcd_version = Some(spare.into());
+        of(agents)
+    }
+
+    fn remedy(pair: &PairStatus) -> Option<&str> {
+        pair.problems
+            .iter()
+            .find(|problem| problem.what.contains("etcd"))?
+            .remedy
+            .as_deref()
+    }
+
+    #[test]
+    fn a_spare_with_an_older_etcd_cannot_take_over_and_is_refreshed_next() {
+        let pair = with_etcd(agents(), "3.10.0", "3.9.13");
+        assert!(
+            pair.outlook()
+                .1
+                .contains("hatwo CANNOT TAKE OVER: its etcd is older")
+        );
+        assert!(
+            remedy(&pair)
+                .unwrap()
+                .starts_with("hatwo is next: on hatwo")
+        );
+        assert!(pair.is_well_but_for_versions());
+        assert!(!with_etcd(resyncing_agents(), "3.7.1", "3.6.13").is_well_but_for_versions());
+    }
+
+    #[test]
+    fn a_voter_with_an_older_etcd_is_moved_before_its_refresh() {
+        let pair = with_etcd(agents(), "3.6.13", "3.7.1");
+        assert!(pair.is_well());
+        assert!(
+            remedy(&pair)
+                .unwrap()
+                .starts_with("haone is next: `two-node-ha move hatwo`")
+        );
+    }
+
+    #[test]
+    fn patch_versions_and_unknown_versions_of_etcd_are_no_problem() {
+        for spare in ["3.6.4", "unknown"] {
+            let pair = with_etcd(agents(), "3.6.13", spare);
+            assert!(pair.is_well() && remedy(&pair).is_none());
+        }
     }
 }

@@ -45,6 +45,7 @@ pub fn agents() -> [Status; 2] {
         trust,
         takeover: None,
         drills: Vec::new(),
+        etcd_version: None,
     };
     let mut voter = Status {
         node: "haone".into(),
@@ -90,7 +91,7 @@ pub fn resyncing_agents() -> [Status; 2] {
     [voter, spare]
 }
 
-fn of(agents: [Status; 2]) -> PairStatus {
+pub fn of(agents: [Status; 2]) -> PairStatus {
     let nodes = agents.map(|status| Node {
         name: status.node.clone(),
         here: status.node == "hatwo",

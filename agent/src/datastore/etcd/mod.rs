@@ -5,6 +5,7 @@ pub mod client;
 pub mod directory;
 pub mod members;
 pub mod snap;
+pub mod version;
 
 use std::path::Path;
 

@@ -13,6 +13,10 @@ use super::*;
 /// Observes hatwo while it has the volume, with a log of each database on it. `asked` is called when Pacemaker is
 /// asked.
 fn looked_at(logs: Logs<'_>, asked: impl Fn() + 'static) -> Side {
+    observed(logs, &VolumeAccess::default(), asked)
+}
+
+fn observed(logs: Logs<'_>, access: &VolumeAccess, asked: impl Fn() + 'static) -> Side {
     let root = tempfile::tempdir().unwrap();
     let (config, paths) = (world::config(), Paths::rooted(root.path().into()));
     for database in Database::DQLITE {
@@ -20,6 +24,11 @@ fn looked_at(logs: Logs<'_>, asked: impl Fn() + 'static) -> Side {
         fs::create_dir_all(&raft).unwrap();
         fs::write(raft.join("open-1"), [0; 4096]).unwrap();
     }
+    fs::write(
+        paths.epoch(&config),
+        include_str!("../../../../crates/planner/tests/fixtures/v1/epoch.json"),
+    )
+    .unwrap();
     let mounts = root.path().join("proc/self/mountinfo");
     fs::create_dir_all(mounts.parent().unwrap()).unwrap();
     fs::write(mounts, "40 21 147:0 / /mnt/drbd0 rw - ext4 /dev/drbd0 rw\n").unwrap();
@@ -41,7 +50,7 @@ fn looked_at(logs: Logs<'_>, asked: impl Fn() + 'static) -> Side {
         paths: &paths,
         node: "hatwo",
     };
-    side(here, &runner, true, logs)
+    side(here, &runner, true, logs, access)
 }
 
 #[test]
@@ -70,4 +79,12 @@ fn on_a_volume_that_is_being_left_no_log_is_read() {
         };
         assert!(why.contains("being released"), "{why}");
     }
+}
+
+#[test]
+fn the_epoch_is_not_read_after_a_release_although_the_failover_unit_still_runs() {
+    let access = VolumeAccess::default();
+    assert!(observed(Logs::Unread, &access, || {}).volume.is_some());
+    access.set_leaving(true);
+    assert_eq!(observed(Logs::Unread, &access, || {}).volume, None);
 }

@@ -233,6 +233,7 @@ pub fn status() -> control::Status {
         trust: Trust::default(),
         takeover: None,
         drills: Vec::new(),
+        etcd_version: None,
     }
 }
 
