@@ -13,14 +13,14 @@ use crate::handler::HandlerDefaults;
 use crate::journal::{Journal, Record};
 use crate::reboot;
 use crate::root::Root;
-use two_node_ha_drbd::request::Request;
+use two_node_ha_drbd::request::HandlerRequest;
 
 /// The exit code has not been decided yet.
 const UNDECIDED: i32 = -1;
 
 pub struct Call {
     /// The arguments and environment of the call.
-    pub request: Request,
+    pub request: HandlerRequest,
     pub root: Root,
     /// When the call began, for deadlines.
     pub started: Instant,
@@ -35,7 +35,7 @@ pub struct Call {
 }
 
 impl Call {
-    pub fn new(request: Request, root: Root) -> Self {
+    pub fn new(request: HandlerRequest, root: Root) -> Self {
         let event = Event::new(request.handler.clone());
         Self {
             request,

@@ -33,7 +33,7 @@ use crate::root::Root;
 use crate::settings::Settings;
 use crate::watchdog::Watchdog;
 use two_node_ha_drbd::Handler;
-use two_node_ha_drbd::request::{self, Request};
+use two_node_ha_drbd::request::{self, HandlerRequest};
 
 const USAGE: &str = "\
 usage: two-node-ha-hook HANDLER [minor-N|RESOURCE]
@@ -77,7 +77,7 @@ fn main() -> ExitCode {
     };
 
     let root = Root::from_env();
-    let request = Request::new(handler, argument.as_deref(), env);
+    let request = HandlerRequest::new(handler, argument.as_deref(), env);
     let call = Arc::new(Call::new(request, root));
     let watchdog = Watchdog::start(Arc::clone(&call));
     let settings = Settings::load(&call.root);

@@ -11,7 +11,7 @@ use two_node_ha_config::{
 use crate::handler::HandlerDefaults;
 use crate::root::Root;
 use two_node_ha_drbd::Handler;
-use two_node_ha_drbd::request::Request;
+use two_node_ha_drbd::request::HandlerRequest;
 use two_node_ha_fence::answer::{Code, ResyncCode};
 
 const HOSTNAME: &str = "/proc/sys/kernel/hostname";
@@ -159,7 +159,7 @@ impl Settings {
 
     /// The resource of a request: the one that is named, else the configured one if the request has its minor. (8.4's
     /// kernel names no resource to most handlers.)
-    pub fn resource_of(&self, request: &Request) -> Option<String> {
+    pub fn resource_of(&self, request: &HandlerRequest) -> Option<String> {
         let of_minor = || {
             let volume = &self.config.as_ref()?.volume;
             request

@@ -9,7 +9,7 @@ use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 use std::time::{Duration, Instant};
 
-use two_node_ha_loopdev::{Device, Error, Host, Link, Request, attach, detach, status};
+use two_node_ha_loopdev::{AttachRequest, Device, Error, Host, Link, attach, detach, status};
 use two_node_ha_node::Paths;
 
 use crate::{exit, output};
@@ -108,7 +108,7 @@ fn execute(host: &Host, command: &Command) -> Result<String, Error> {
         } => {
             let attached = attach(
                 host,
-                &Request {
+                &AttachRequest {
                     file: file.clone(),
                     link: symlink_name.clone(),
                     direct_io: *direct_io,

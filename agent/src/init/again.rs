@@ -2,7 +2,7 @@
 
 use two_node_ha_config::Config;
 
-use super::plan::{Plan, Step, secret_step, two_secrets, whose_secret};
+use super::plan::{InitStep, Plan, secret_step, two_secrets, whose_secret};
 use super::{Cluster, NodeState};
 use crate::setup::file;
 
@@ -26,7 +26,7 @@ pub(super) fn plan(nodes: [&NodeState; 2], config: &Config) -> Result<Option<Pla
     }
     let file = file::resource(config, None).path;
     steps.push((
-        Step::Adjust,
+        InitStep::Adjust,
         vec![format!(
             "write {} on both, and have DRBD ask for the secret from its next connection on; nothing is interrupted",
             file.display()
@@ -66,7 +66,7 @@ mod tests {
         }
     }
 
-    fn kinds(nodes: [&NodeState; 2]) -> Vec<Step> {
+    fn kinds(nodes: [&NodeState; 2]) -> Vec<InitStep> {
         let plan = super::super::plan(nodes, &config(), &[], true).unwrap();
         let steps = plan.map(|plan| plan.steps).unwrap_or_default();
         steps.into_iter().map(|(step, _)| step).collect()
@@ -75,15 +75,18 @@ mod tests {
     #[test]
     fn a_pair_that_is_set_up_gets_a_secret_before_either_asks_for_it_and_then_nothing() {
         let (none, one) = (set_up("alpha", None), set_up("beta", None));
-        assert_eq!(kinds([&none, &one]), [Step::Secret, Step::Adjust]);
+        assert_eq!(kinds([&none, &one]), [InitStep::Secret, InitStep::Adjust]);
         // One had it already, or an init was cut off between the two.
         let have = [set_up("alpha", Some("s")), set_up("beta", Some("s"))];
-        assert_eq!(kinds([&none, &have[1]]), [Step::Secret, Step::Adjust]);
+        assert_eq!(
+            kinds([&none, &have[1]]),
+            [InitStep::Secret, InitStep::Adjust]
+        );
         let silent = NodeState {
             asks: false,
             ..have[1].clone()
         };
-        assert_eq!(kinds([&have[0], &silent]), [Step::Adjust]);
+        assert_eq!(kinds([&have[0], &silent]), [InitStep::Adjust]);
         assert_eq!(kinds([&have[0], &have[1]]), []);
         let other = set_up("beta", Some("t"));
         let why = super::super::plan([&have[0], &other], &config(), &[], true).unwrap_err();

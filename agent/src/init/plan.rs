@@ -33,7 +33,7 @@ impl FromStr for Overwrite {
 
 /// A step that both nodes take, or one for both.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub enum Step {
+pub enum InitStep {
     /// The secret that the two DRBDs share.
     Secret,
     /// The configuration, and the files made from it.
@@ -66,13 +66,13 @@ pub struct Plan {
     /// Whether the cluster has yet to be formed, or was formed with another configuration.
     pub cluster: bool,
     /// The steps in their order, each in words.
-    pub steps: Vec<(Step, Vec<String>)>,
+    pub steps: Vec<(InitStep, Vec<String>)>,
 }
 
 impl Plan {
     /// Whether both nodes run already.
     pub fn is_set_up(&self) -> bool {
-        self.steps.iter().any(|(step, _)| *step == Step::Adjust)
+        self.steps.iter().any(|(step, _)| *step == InitStep::Adjust)
     }
 }
 
@@ -145,7 +145,7 @@ pub(super) fn two_secrets(nodes: [&NodeState; 2], config: &Config) -> Option<Str
 }
 
 /// The step that gives both nodes the same secret, if they do not have it.
-pub(super) fn secret_step(nodes: [&NodeState; 2]) -> Option<(Step, Vec<String>)> {
+pub(super) fn secret_step(nodes: [&NodeState; 2]) -> Option<(InitStep, Vec<String>)> {
     if nodes[0].secret.is_some() && nodes[0].secret == nodes[1].secret {
         return None;
     }
@@ -158,7 +158,7 @@ pub(super) fn secret_step(nodes: [&NodeState; 2]) -> Option<(Step, Vec<String>)>
         ),
         None => "make a secret for DRBD, the same for both".to_owned(),
     };
-    Some((Step::Secret, vec![words]))
+    Some((InitStep::Secret, vec![words]))
 }
 
 /// Whether the device has data, and no metadata of DRBD.
@@ -246,7 +246,7 @@ fn steps(
     path: &Path,
     plan: &Plan,
     start: bool,
-) -> Vec<(Step, Vec<String>)> {
+) -> Vec<(InitStep, Vec<String>)> {
     let mut steps = Vec::new();
     let name = |which: usize| nodes[which].node.as_str();
     let (voter, spare) = (name(plan.voter), name(1 - plan.voter));
@@ -262,7 +262,7 @@ fn steps(
         }
     }
     if !files.is_empty() {
-        steps.push((Step::Files, files));
+        steps.push((InitStep::Files, files));
     }
     if nodes[0].key.is_none() || nodes[0].key != nodes[1].key {
         let has = nodes[plan.key].key.is_some();
@@ -274,10 +274,10 @@ fn steps(
             ),
             false => "make a key for Corosync, the same for both".to_owned(),
         };
-        steps.push((Step::Key, vec![words]));
+        steps.push((InitStep::Key, vec![words]));
     }
     let words = "let the two agents connect to each other, with ssh keys that allow nothing else";
-    steps.push((Step::ExchangeKeys, vec![words.to_owned()]));
+    steps.push((InitStep::ExchangeKeys, vec![words.to_owned()]));
     if !volume_is_made(nodes, plan.voter, config) {
         let mut words = Vec::new();
         for (node, overwrite) in nodes.iter().zip(plan.overwrite) {
@@ -294,7 +294,7 @@ fn steps(
             "make both copies of the volume the same, with an {} on it",
             config.volume.fstype
         ));
-        steps.push((Step::Volume, words));
+        steps.push((InitStep::Volume, words));
     }
     if start {
         let cluster = match plan.cluster {
@@ -302,9 +302,9 @@ fn steps(
             false => "",
         };
         let words = format!("hold the snap's refreshes; start {cluster}the agents");
-        steps.push((Step::Start, vec![words]));
+        steps.push((InitStep::Start, vec![words]));
         steps.push((
-            Step::Resources,
+            InitStep::Resources,
             vec![format!(
                 "give Pacemaker its resources: {voter}'s databases move onto the volume, and {spare} becomes the \
                  spare. Kubernetes' API is unavailable meanwhile, for about ten seconds plus the time to copy them"
@@ -363,7 +363,7 @@ pub(super) mod tests {
         plan([one, two], &config(), &[], true).unwrap()
     }
 
-    fn kinds(plan: &Plan) -> Vec<Step> {
+    fn kinds(plan: &Plan) -> Vec<InitStep> {
         plan.steps.iter().map(|(step, _)| *step).collect()
     }
 
@@ -372,7 +372,7 @@ pub(super) mod tests {
         let (one, two) = (fresh("alpha", true), fresh("beta", false));
         let there = planned(&two, &one);
         assert_eq!((planned(&one, &two).voter, there.voter), (0, 1));
-        use Step::{ExchangeKeys, Files, Key, Resources, Secret, Start, Volume};
+        use InitStep::{ExchangeKeys, Files, Key, Resources, Secret, Start, Volume};
         let all = [Secret, Files, Key, ExchangeKeys, Volume, Start, Resources];
         assert_eq!(kinds(&there), all);
         let last = &there.steps[6].1[0];
@@ -395,7 +395,7 @@ pub(super) mod tests {
             node.backing = backing(file_system(), Some(current));
         }
         let [one, two] = &nodes;
-        let rest = [Step::ExchangeKeys, Step::Start, Step::Resources];
+        let rest = [InitStep::ExchangeKeys, InitStep::Start, InitStep::Resources];
         assert_eq!(kinds(&planned(one, two)), rest);
         assert!(planned(one, two).cluster);
         let joined = [one, two].map(|node| NodeState {
@@ -408,7 +408,7 @@ pub(super) mod tests {
             backing: backing(file_system(), Some("CD0")),
             ..two.clone()
         };
-        assert!(kinds(&planned(one, &other)).contains(&Step::Volume));
+        assert!(kinds(&planned(one, &other)).contains(&InitStep::Volume));
     }
 
     #[test]

@@ -2,7 +2,7 @@
 
 use std::time::{Duration, Instant};
 
-use super::plan::{Plan, Step};
+use super::plan::{InitStep, Plan};
 use super::{Answer, Content, Task};
 use crate::wait::{self, Printed};
 
@@ -51,7 +51,7 @@ impl Nodes<'_> {
                 words.join("; ")
             ));
             match step {
-                Step::Secret => {
+                InitStep::Secret => {
                     let Answer::Secret(secret) = self.ask(plan.secret, &Task::Secret(None))? else {
                         return Err(self.nonsense(plan.secret));
                     };
@@ -59,25 +59,25 @@ impl Nodes<'_> {
                 }
                 // If the link drops between the two nodes' changes, the node that already requires the secret stops
                 // connecting. The second pass reconnects that node, and otherwise changes nothing.
-                Step::Adjust => {
+                InitStep::Adjust => {
                     for _ in 0..2 {
                         self.both(|_| Task::Adjust)?;
                     }
                 }
-                Step::Files => self.both(|_| Task::Files).map(drop)?,
-                Step::Key => {
+                InitStep::Files => self.both(|_| Task::Files).map(drop)?,
+                InitStep::Key => {
                     let Answer::Key(key) = self.ask(plan.key, &Task::Key(None))? else {
                         return Err(self.nonsense(plan.key));
                     };
                     self.ask(1 - plan.key, &Task::Key(Some(key)))?;
                 }
-                Step::ExchangeKeys => self.exchange_keys()?,
-                Step::Volume => self.volume(plan, say)?,
-                Step::Start => {
+                InitStep::ExchangeKeys => self.exchange_keys()?,
+                InitStep::Volume => self.volume(plan, say)?,
+                InitStep::Start => {
                     let cluster = plan.cluster;
                     self.both(|_| Task::Start { cluster })?;
                 }
-                Step::Resources => {
+                InitStep::Resources => {
                     let voter = self.interfaces[plan.voter];
                     let named = |why| format!("{}: {why}", self.names[plan.voter]);
                     voter.resources().map_err(named)?;

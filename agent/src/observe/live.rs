@@ -314,13 +314,15 @@ pub fn peer_node(runner: &dyn Runner, peer: &str) -> Result<PeerNode, String> {
         return Err(format!("Pacemaker does not know a node named {peer}"));
     }
     Ok(match status.peer_state(peer) {
-        pacemaker::PeerNode::Online => PeerNode::Online,
-        pacemaker::PeerNode::CleanOffline => PeerNode::Down,
-        pacemaker::PeerNode::UncleanOffline => PeerNode::Lost,
+        pacemaker::PeerMembership::Online => PeerNode::Online,
+        pacemaker::PeerMembership::CleanOffline => PeerNode::Down,
+        pacemaker::PeerMembership::UncleanOffline => PeerNode::Lost,
         // Pacemaker admits a pending node only once its current actions have ended, and one of them may be the start
         // that asks this.
-        pacemaker::PeerNode::Pending if counts_as_down(runner, peer) => PeerNode::Down,
-        pacemaker::PeerNode::Pending | pacemaker::PeerNode::Unknown => PeerNode::Unknown,
+        pacemaker::PeerMembership::Pending if counts_as_down(runner, peer) => PeerNode::Down,
+        pacemaker::PeerMembership::Pending | pacemaker::PeerMembership::Unknown => {
+            PeerNode::Unknown
+        }
     })
 }
 

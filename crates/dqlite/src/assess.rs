@@ -6,7 +6,7 @@ use crate::log::{Log, assemble_log};
 use crate::metadata::{Metadata, MetadataFault};
 use crate::misnamed::correct_names;
 use crate::node::{NodeInfo, Role};
-use crate::remedy::Step;
+use crate::remedy::RepairStep;
 use crate::report::{
     Note, Position, Problem, ProblemKind, Report, SegmentReport, SnapshotReport, Verdict,
 };
@@ -84,7 +84,7 @@ fn check_metadata(
         // Damaged metadata loses no log entries. The log has the term, and the vote matters only if there are several
         // voters.
         let problem = Problem::new(ProblemKind::Metadata, Some(file), detail, true);
-        problems.push(problem.settled_by(vec![Step::leave_out(away)]));
+        problems.push(problem.settled_by(vec![RepairStep::leave_out(away)]));
     };
     let mut found: Vec<Metadata> = Vec::new();
     for (half, number) in scan.metadata.iter().zip(1..) {
@@ -301,11 +301,11 @@ fn find_configuration(log: &Log<'_>, problems: &mut Vec<Problem>) -> (Vec<Server
 
 /// A step that raises the term above that of every entry. This node may have voted in the log's last term, but it
 /// cannot have voted in the new one.
-fn raise_term(log: &Log<'_>) -> Step {
+fn raise_term(log: &Log<'_>) -> RepairStep {
     let of_snapshot = log.base.map_or(0, |base| base.name.term);
     let highest = log.highest.unwrap_or(0).max(log.last_term);
     let highest = highest.max(of_snapshot);
-    Step::Term {
+    RepairStep::Term {
         term: highest.saturating_add(1),
     }
 }
@@ -315,18 +315,18 @@ fn is_member(configuration: &[Server], id: u64) -> bool {
 }
 
 /// Steps that rebuild `cluster.yaml` from raft's configuration.
-fn rebuild_cluster(configuration: &[Server]) -> Vec<Step> {
+fn rebuild_cluster(configuration: &[Server]) -> Vec<RepairStep> {
     if configuration.is_empty() {
         return Vec::new();
     }
     let nodes = configuration.iter().map(node_of).collect();
-    vec![Step::Cluster { nodes }]
+    vec![RepairStep::Cluster { nodes }]
 }
 
 /// Steps that rebuild `info.yaml` from raft's configuration. With several members it is unknown which one this node is.
-fn rebuild_info(configuration: &[Server]) -> Vec<Step> {
+fn rebuild_info(configuration: &[Server]) -> Vec<RepairStep> {
     match configuration {
-        [only] => vec![Step::Info {
+        [only] => vec![RepairStep::Info {
             node: node_of(only),
         }],
         _ => Vec::new(),
@@ -342,13 +342,13 @@ fn node_of(server: &Server) -> NodeInfo {
 }
 
 /// Steps that omit a snapshot's data file and meta file, if they exist.
-pub(crate) fn leave_out_snapshot(snapshot: &Snapshot) -> Vec<Step> {
+pub(crate) fn leave_out_snapshot(snapshot: &Snapshot) -> Vec<RepairStep> {
     let mut steps = Vec::new();
     if snapshot.data.is_some() {
-        steps.push(Step::leave_out(snapshot.name.to_string()));
+        steps.push(RepairStep::leave_out(snapshot.name.to_string()));
     }
     if snapshot.meta.is_some() {
-        steps.push(Step::leave_out(format!("{}.meta", snapshot.name)));
+        steps.push(RepairStep::leave_out(format!("{}.meta", snapshot.name)));
     }
     steps
 }
@@ -361,10 +361,11 @@ fn check_identity(
     problems: &mut Vec<Problem>,
     notes: &mut Vec<Note>,
 ) {
-    let mut wrong = |file: Option<&str>, detail: String, lossless: bool, remedy: Vec<Step>| {
-        let problem = Problem::new(ProblemKind::Identity, file, detail, lossless);
-        problems.push(problem.settled_by(remedy));
-    };
+    let mut wrong =
+        |file: Option<&str>, detail: String, lossless: bool, remedy: Vec<RepairStep>| {
+            let problem = Problem::new(ProblemKind::Identity, file, detail, lossless);
+            problems.push(problem.settled_by(remedy));
+        };
     if let Some(Err(fault)) = &scan.info {
         let remedy = rebuild_info(configuration);
         wrong(Some(crate::INFO_FILE), fault.clone(), true, remedy);
@@ -397,7 +398,7 @@ fn check_identity(
                 // A node that raft does not know has crashed while it was joining.
                 let joined = scan.info.as_ref().and_then(|info| info.as_ref().ok());
                 let joined = joined.is_some_and(|info| is_member(configuration, info.id));
-                let remedy = joined.then(|| Step::leave_out("join"));
+                let remedy = joined.then(|| RepairStep::leave_out("join"));
                 wrong(None, trap.to_string(), true, remedy.into_iter().collect());
             }
         }

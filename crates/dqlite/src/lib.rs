@@ -60,7 +60,7 @@ pub use metadata::{Metadata, MetadataFault};
 pub use name::SnapshotName;
 pub use node::{BOOTSTRAP_ID, NodeInfo, Role};
 pub use parallel::IsCancelled;
-pub use remedy::{Missing, Offer, Step};
+pub use remedy::{Missing, Offer, RepairStep};
 pub use report::{
     Note, Position, Problem, ProblemKind, Report, SegmentReport, SnapshotReport, Verdict,
 };

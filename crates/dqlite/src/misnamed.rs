@@ -6,7 +6,7 @@
 
 use std::borrow::Cow;
 
-use crate::remedy::{Step, closed_name};
+use crate::remedy::{RepairStep, closed_name};
 use crate::report::{Problem, ProblemKind};
 use crate::scan::{ClosedSegment, Scan};
 use crate::segment::SegmentEnd;
@@ -53,7 +53,7 @@ pub(crate) fn correct_names(scan: &Scan) -> (Cow<'_, Scan>, Vec<Problem>) {
             if other.content.entries >= segment.content.entries {
                 continue;
             }
-            remedy.push(Step::leave_out(&other.file));
+            remedy.push(RepairStep::leave_out(&other.file));
         }
         let detail = format!(
             "it holds {} sound entries and not the {} of its name, and dqlite does not accept it: rename it to {to}",
@@ -61,7 +61,7 @@ pub(crate) fn correct_names(scan: &Scan) -> (Cow<'_, Scan>, Vec<Problem>) {
             (segment.last - segment.first).saturating_add(1),
         );
         let file = segment.file.clone();
-        remedy.push(Step::Rename { file, to });
+        remedy.push(RepairStep::Rename { file, to });
         problems.push(
             Problem::new(ProblemKind::Misnamed, Some(&segment.file), detail, true)
                 .settled_by(remedy),

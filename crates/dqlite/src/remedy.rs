@@ -11,7 +11,7 @@ use crate::node::NodeInfo;
 /// One change of a directory.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case", tag = "do")]
-pub enum Step {
+pub enum RepairStep {
     /// Leaves a file out of the copy.
     LeaveOut {
         /// The file's name.
@@ -68,7 +68,7 @@ pub enum Step {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Missing {
     /// Steps that are necessary before the entries can be added.
-    pub steps: Vec<Step>,
+    pub steps: Vec<RepairStep>,
     /// The missing entries.
     pub range: IndexRange,
     /// Whether more entries may be missing. Then all available entries from the first missing one on are needed.
@@ -79,12 +79,12 @@ pub struct Missing {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Offer {
     /// The steps of the remedy.
-    pub steps: Vec<Step>,
+    pub steps: Vec<RepairStep>,
     /// The evidence for and against the remedy.
     pub evidence: String,
 }
 
-impl Step {
+impl RepairStep {
     pub(crate) fn leave_out(file: impl Into<String>) -> Self {
         Self::LeaveOut { file: file.into() }
     }

@@ -6,7 +6,7 @@ use crate::configuration::Server;
 use crate::index_range::IndexRange;
 use crate::metadata::Metadata;
 use crate::node::NodeInfo;
-use crate::remedy::{Missing, Offer, Step};
+use crate::remedy::{Missing, Offer, RepairStep};
 use crate::snapshot::Database;
 
 /// The state of a directory.
@@ -69,7 +69,7 @@ pub struct Problem {
     /// Steps that solve the problem with the reported loss; empty if there are none. Other problems may appear
     /// afterwards.
     #[serde(skip_serializing_if = "Vec::is_empty", default)]
-    pub remedy: Vec<Step>,
+    pub remedy: Vec<RepairStep>,
     /// Entries from another directory that would solve the problem without loss.
     #[serde(skip_serializing_if = "Option::is_none", default)]
     pub missing: Option<Missing>,
@@ -99,7 +99,7 @@ impl Problem {
     }
 
     /// Sets the remedy.
-    pub(crate) fn settled_by(self, remedy: Vec<Step>) -> Self {
+    pub(crate) fn settled_by(self, remedy: Vec<RepairStep>) -> Self {
         Self { remedy, ..self }
     }
 
@@ -113,7 +113,7 @@ impl Problem {
     }
 
     /// Sets the entries that another directory might have.
-    pub(crate) fn missing(self, steps: Vec<Step>, range: IndexRange, at_least: bool) -> Self {
+    pub(crate) fn missing(self, steps: Vec<RepairStep>, range: IndexRange, at_least: bool) -> Self {
         let missing = Missing {
             steps,
             range,

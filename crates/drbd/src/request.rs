@@ -2,7 +2,7 @@
 //! of DRBD 8.4 and 9 pass.
 //!
 //! Parsing cannot fail: a handler must answer whatever it was passed. Invalid values are left out, and listed in
-//! [`Request::problems`].
+//! [`HandlerRequest::problems`].
 
 use std::collections::BTreeMap;
 use std::ffi::{OsStr, OsString};
@@ -16,7 +16,7 @@ const VALUE_LIMIT: usize = 4096;
 
 /// A typed request.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Request {
+pub struct HandlerRequest {
     /// The handler that was called.
     pub handler: Handler,
     /// DRBD's resource. 8.4's kernel names it to (un)fence handlers only; the others get a minor.
@@ -108,7 +108,7 @@ fn is_kept(key: &str) -> bool {
     key.starts_with("DRBD_") || key.starts_with("UP_TO_DATE_NODES")
 }
 
-impl Request {
+impl HandlerRequest {
     /// Parses an environment. `argument` follows the handler's name: `minor-N`, or a resource.
     pub fn new(handler: Handler, argument: Option<&str>, env: BTreeMap<String, String>) -> Self {
         let env = env.into_iter().filter(|(key, _)| is_kept(key)).collect();

@@ -1,11 +1,11 @@
 use super::*;
 
-fn request(handler: &str, argument: Option<&str>, env: &[(&str, &str)]) -> Request {
+fn request(handler: &str, argument: Option<&str>, env: &[(&str, &str)]) -> HandlerRequest {
     let env = env
         .iter()
         .map(|(k, v)| ((*k).to_owned(), (*v).to_owned()))
         .collect();
-    Request::new(Handler::of(handler).unwrap(), argument, env)
+    HandlerRequest::new(Handler::of(handler).unwrap(), argument, env)
 }
 
 fn volume(number: Option<u32>, minor: u32, backing: Option<&str>) -> Volume {
@@ -228,7 +228,7 @@ proptest::proptest! {
         ),
     ) {
         for handler in Handler::KNOWN {
-            let request = Request::new(handler.clone(), argument.as_deref(), env.clone());
+            let request = HandlerRequest::new(handler.clone(), argument.as_deref(), env.clone());
             let _ = (request.subject(), request.peer.name());
         }
     }

@@ -28,7 +28,7 @@ use std::time::Duration;
 
 use two_node_ha_config::FencingMode;
 use two_node_ha_drbd::{Decision, DiskState};
-use two_node_ha_pacemaker::PeerNode;
+use two_node_ha_pacemaker::PeerMembership;
 use two_node_ha_pacemaker::fence::Returning;
 
 use crate::answer::{Answer, Code, FenceCode, Level};
@@ -200,19 +200,23 @@ fn decide_by_cluster(s: &Situation<'_>, disks: &Disks) -> Next {
     // A constraint from before this call shows that this node's data was the newest.
     let has_newest_data = disks.data() == Data::UpToDate || (mine && s.done.found);
     match view.peer {
-        PeerNode::Online => online(s, view, mine),
-        PeerNode::CleanOffline => down(s, view, disks, mine, has_newest_data),
-        PeerNode::UncleanOffline | PeerNode::Pending | PeerNode::Unknown => match view.returns {
-            Some(Returning::Stopped) => returning(s, view, disks, mine, has_newest_data, None),
-            Some(Returning::Fenced) if view.fencing_enabled => match &s.done.fenced {
-                None => Next::AskFencer,
-                Some(FencerRecord::Confirmed(how)) => {
-                    returning(s, view, disks, mine, has_newest_data, Some(how))
-                }
-                Some(FencerRecord::Unconfirmed(_)) => lost(s, view, disks, mine, has_newest_data),
-            },
-            Some(Returning::Fenced) | None => lost(s, view, disks, mine, has_newest_data),
-        },
+        PeerMembership::Online => online(s, view, mine),
+        PeerMembership::CleanOffline => down(s, view, disks, mine, has_newest_data),
+        PeerMembership::UncleanOffline | PeerMembership::Pending | PeerMembership::Unknown => {
+            match view.returns {
+                Some(Returning::Stopped) => returning(s, view, disks, mine, has_newest_data, None),
+                Some(Returning::Fenced) if view.fencing_enabled => match &s.done.fenced {
+                    None => Next::AskFencer,
+                    Some(FencerRecord::Confirmed(how)) => {
+                        returning(s, view, disks, mine, has_newest_data, Some(how))
+                    }
+                    Some(FencerRecord::Unconfirmed(_)) => {
+                        lost(s, view, disks, mine, has_newest_data)
+                    }
+                },
+                Some(Returning::Fenced) | None => lost(s, view, disks, mine, has_newest_data),
+            }
+        }
     }
 }
 
@@ -317,7 +321,7 @@ fn lost(s: &Situation<'_>, view: &View, disks: &Disks, mine: bool, has_newest_da
         // I/O is suspended meanwhile: nothing is acknowledged that the peer does not have.
         FencingMode::Stonith | FencingMode::None => wait(s, why),
         FencingMode::Constraint if !has_newest_data => {
-            if view.peer == PeerNode::UncleanOffline && !view.fencing_enabled {
+            if view.peer == PeerMembership::UncleanOffline && !view.fencing_enabled {
                 broken(
                     Decision::Stale,
                     level(s, disks),
@@ -337,10 +341,12 @@ fn lost(s: &Situation<'_>, view: &View, disks: &Disks, mine: bool, has_newest_da
         ),
         FencingMode::Constraint => {
             let hopeless = match view.peer {
-                PeerNode::UncleanOffline => !view.fencing_enabled,
+                PeerMembership::UncleanOffline => !view.fencing_enabled,
                 // The peer joins only after the promotion that this call was made for.
-                PeerNode::Pending => !disks.primary,
-                PeerNode::Online | PeerNode::CleanOffline | PeerNode::Unknown => false,
+                PeerMembership::Pending => !disks.primary,
+                PeerMembership::Online | PeerMembership::CleanOffline | PeerMembership::Unknown => {
+                    false
+                }
             };
             if hopeless || s.last {
                 answer(
@@ -358,7 +364,7 @@ fn lost(s: &Situation<'_>, view: &View, disks: &Disks, mine: bool, has_newest_da
 /// Whether Pacemaker should fence the peer, and has not begun for too long.
 fn is_fencing_overdue(s: &Situation<'_>, view: &View) -> bool {
     let since = |start| s.elapsed.saturating_sub(start);
-    view.peer == PeerNode::UncleanOffline
+    view.peer == PeerMembership::UncleanOffline
         && view.fencing_enabled
         && !view.maintenance
         && !s.last

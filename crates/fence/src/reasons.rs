@@ -2,7 +2,7 @@
 //! known facts, the answer, and the remedy.
 
 use two_node_ha_config::FencingMode;
-use two_node_ha_pacemaker::{FencingConstraint, PeerNode};
+use two_node_ha_pacemaker::{FencingConstraint, PeerMembership};
 
 use crate::disks::Disks;
 use crate::situation::{Removal, Situation};
@@ -213,16 +213,18 @@ pub fn before(s: &Situation<'_>, view: &View) -> String {
 pub fn lost(subject: &Subject, view: &View) -> String {
     let peer = &subject.peer;
     match view.peer {
-        PeerNode::UncleanOffline if view.fencing_enabled => {
+        PeerMembership::UncleanOffline if view.fencing_enabled => {
             format!("{peer} is lost and has not been fenced yet")
         }
-        PeerNode::UncleanOffline => format!(
+        PeerMembership::UncleanOffline => format!(
             "{peer} is lost, and the cluster's fencing is disabled (stonith-enabled), so nobody \
              will power it off"
         ),
-        PeerNode::Pending => format!("{peer} is joining or leaving the cluster"),
-        PeerNode::Unknown => "there is no DC yet".to_owned(),
-        PeerNode::Online | PeerNode::CleanOffline => format!("{peer}'s state is not settled"),
+        PeerMembership::Pending => format!("{peer} is joining or leaving the cluster"),
+        PeerMembership::Unknown => "there is no DC yet".to_owned(),
+        PeerMembership::Online | PeerMembership::CleanOffline => {
+            format!("{peer}'s state is not settled")
+        }
     }
 }
 

@@ -2,7 +2,7 @@
 
 use two_node_ha_config::FencingMode;
 use two_node_ha_pacemaker::fence::Returning;
-use two_node_ha_pacemaker::{Cib, FencingConstraint, PeerNode};
+use two_node_ha_pacemaker::{Cib, FencingConstraint, PeerMembership};
 
 /// The resource, the two nodes and the policy that a call is about.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -21,7 +21,7 @@ pub struct Subject {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct View {
     /// The state of the peer.
-    pub peer: PeerNode,
+    pub peer: PeerMembership,
     /// Why DRBD cannot be running on the peer, if it was down and has not joined since.
     pub returns: Option<Returning>,
     /// Whether the cluster has ever had a DC.

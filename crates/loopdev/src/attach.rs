@@ -18,7 +18,7 @@ use crate::{Error, Host, Link, link, map, private, sys};
 
 /// The file to attach, and the loop device's options.
 #[derive(Debug, Clone)]
-pub struct Request {
+pub struct AttachRequest {
     /// The backing file.
     pub file: PathBuf,
     /// Stable name for the device below `/dev` (`lodrbd`, `ha/lodrbd`); `None` for no such name.
@@ -61,7 +61,7 @@ const SECTOR: u64 = 512;
 /// After an error the file is attached only if it was before, or if only the stable name has failed.
 pub fn attach(
     host: &Host,
-    request: &Request,
+    request: &AttachRequest,
     progress: &mut dyn FnMut(u64, u64),
 ) -> Result<Attached, Error> {
     let path = std::path::absolute(&request.file).map_err(failed("find", &request.file))?;

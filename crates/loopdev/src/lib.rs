@@ -15,7 +15,7 @@ mod sys;
 
 use std::path::{Path, PathBuf};
 
-pub use attach::{Attached, Request, attach};
+pub use attach::{AttachRequest, Attached, attach};
 pub use detach::{Detached, detach};
 pub use error::Error;
 pub use link::Link;

@@ -10,7 +10,7 @@ use serde::{Deserialize, Serialize};
 use crate::constraint::{self, FencingConstraint};
 use crate::node_state::NodeState;
 use crate::parse::{Error, document, required};
-use crate::verdict::PeerNode;
+use crate::verdict::PeerMembership;
 use crate::xml::{boolean, child, children};
 
 /// The parts of a CIB that matter to decisions.
@@ -83,9 +83,9 @@ impl Cib {
     /// entry with its id. If several entries have the name, nothing here shows which of them is the real machine, so
     /// the worst state counts: of every entry, of every state with its id or its name, and of an entry without a state.
     #[must_use]
-    pub fn peer_state(&self, name: &str) -> PeerNode {
+    pub fn peer_state(&self, name: &str) -> PeerMembership {
         if self.dc.is_none() || !self.knows(name) {
-            return PeerNode::Unknown;
+            return PeerMembership::Unknown;
         }
         let entries = || self.nodes.iter().filter(|node| node.name == name);
         let of = |entry: &CibNode, state: &NodeState| match (&entry.id, &state.id) {
@@ -98,9 +98,9 @@ impl Cib {
             .iter()
             .filter(|state| state.name == name || entries().any(|entry| of(entry, state)))
             .map(NodeState::judge)
-            .chain(unseen.then_some(PeerNode::UncleanOffline))
+            .chain(unseen.then_some(PeerMembership::UncleanOffline))
             .max_by_key(|state| state.severity())
-            .unwrap_or(PeerNode::UncleanOffline)
+            .unwrap_or(PeerMembership::UncleanOffline)
     }
 
     /// The schema's name for the role that only one instance has. `Promoted` came with schema 3.7 (Pacemaker 2.1). A

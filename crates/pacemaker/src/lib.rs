@@ -37,5 +37,7 @@ pub use drift::Drift;
 pub use manual_constraint::{ManualConstraint, parse_manual_constraints};
 pub use node_state::{Join, NodeState};
 pub use parse::{Error, parse_crm_mon};
-pub use status::{Failure, FenceEvent, FenceStatus, Node, ResourceInstance, ResourceRole, Status};
-pub use verdict::{PeerNode, PeerVerdict};
+pub use status::{
+    FailedOperation, FenceEvent, FenceStatus, Node, ResourceInstance, ResourceRole, Status,
+};
+pub use verdict::{PeerMembership, PeerVerdict};

@@ -9,7 +9,7 @@
 use roxmltree::Node as Element;
 use serde::{Deserialize, Serialize};
 
-use crate::verdict::PeerNode;
+use crate::verdict::PeerMembership;
 use crate::xml::boolean;
 
 /// The state of one node.
@@ -112,8 +112,10 @@ impl NodeState {
     #[must_use]
     pub fn returns(&self) -> Option<Returning> {
         let away = match self.judge() {
-            PeerNode::Pending | PeerNode::UncleanOffline => true,
-            PeerNode::Online | PeerNode::CleanOffline | PeerNode::Unknown => false,
+            PeerMembership::Pending | PeerMembership::UncleanOffline => true,
+            PeerMembership::Online | PeerMembership::CleanOffline | PeerMembership::Unknown => {
+                false
+            }
         };
         if !away || self.member.is_none() || self.terminate || self.join != Join::Down {
             return None;
@@ -128,28 +130,28 @@ impl NodeState {
     /// The state of the node. With fencing disabled, Pacemaker itself calls a lost node clean, since it would not fence
     /// the node anyway; this function does not.
     #[must_use]
-    pub fn judge(&self) -> PeerNode {
+    pub fn judge(&self) -> PeerMembership {
         let here = self.member == Some(true);
         if self.member.is_none() || self.join == Join::Banned {
-            return PeerNode::UncleanOffline;
+            return PeerMembership::UncleanOffline;
         }
         if self.terminate {
             // `terminate` stays until the node comes back. The node's absence shows that the fencing was done.
             return match (here, self.online, self.join) {
-                (false, false, Join::Down) => PeerNode::CleanOffline,
-                _ => PeerNode::UncleanOffline,
+                (false, false, Join::Down) => PeerMembership::CleanOffline,
+                _ => PeerMembership::UncleanOffline,
             };
         }
         match (self.expected_up, self.online, self.join) {
             // The node's Pacemaker has left cleanly, or the node was fenced. Corosync may still, or already, run there.
             // If Pacemaker is started there again, it gets this CIB first.
-            (Some(false), false, Join::Down) => PeerNode::CleanOffline,
-            (Some(false), false, _) if !here => PeerNode::CleanOffline,
-            (Some(false), _, _) => PeerNode::Pending,
-            _ if !here || !self.online => PeerNode::UncleanOffline,
-            (_, _, Join::Member) => PeerNode::Online,
-            (_, _, Join::Pending | Join::Down) => PeerNode::Pending,
-            (_, _, Join::Banned | Join::Unrecognised) => PeerNode::UncleanOffline,
+            (Some(false), false, Join::Down) => PeerMembership::CleanOffline,
+            (Some(false), false, _) if !here => PeerMembership::CleanOffline,
+            (Some(false), _, _) => PeerMembership::Pending,
+            _ if !here || !self.online => PeerMembership::UncleanOffline,
+            (_, _, Join::Member) => PeerMembership::Online,
+            (_, _, Join::Pending | Join::Down) => PeerMembership::Pending,
+            (_, _, Join::Banned | Join::Unrecognised) => PeerMembership::UncleanOffline,
         }
     }
 }

@@ -4,7 +4,7 @@ use roxmltree::{Document, Node as Element, ParsingOptions};
 use thiserror::Error;
 
 use crate::status::{
-    Failure, FenceEvent, FenceStatus, Node, ResourceInstance, ResourceRole, Status,
+    FailedOperation, FenceEvent, FenceStatus, Node, ResourceInstance, ResourceRole, Status,
 };
 
 /// Maximum number of XML nodes, far above any status of two nodes.
@@ -193,11 +193,11 @@ fn node(element: Element<'_, '_>) -> Result<Node, Error> {
     })
 }
 
-fn failure(element: Element<'_, '_>) -> Result<Failure, Error> {
+fn failure(element: Element<'_, '_>) -> Result<FailedOperation, Error> {
     let operation = element
         .attribute("op_key")
         .or_else(|| element.attribute("id"));
-    Ok(Failure {
+    Ok(FailedOperation {
         operation: operation.unwrap_or_default().to_owned(),
         node: required(element, "node")?.to_owned(),
         exit_code: number("failure", "exitcode", required(element, "exitcode")?)?,

@@ -2,7 +2,7 @@
 
 use crate::cib::Cib;
 use crate::node_state::{NodeState, Returning};
-use crate::verdict::PeerNode;
+use crate::verdict::PeerMembership;
 
 impl Cib {
     /// Why DRBD cannot be running on the node of that name yet ([`NodeState::returns`]). If several entries have the
@@ -20,7 +20,7 @@ impl Cib {
         self.states
             .iter()
             .filter(|state| state.name == name || entries().any(|entry| entry.id == state.id))
-            .filter(|state| state.judge() != PeerNode::CleanOffline)
+            .filter(|state| state.judge() != PeerMembership::CleanOffline)
             .map(NodeState::returns)
             .reduce(|one, other| Some(one?.max(other?)))
             .flatten()

@@ -20,7 +20,7 @@ pub struct Status {
     /// Every instance of every resource: one for each node that it runs on, or one if it runs nowhere.
     pub resources: Vec<ResourceInstance>,
     /// Failed operations that have not been cleaned up or expired.
-    pub failures: Vec<Failure>,
+    pub failures: Vec<FailedOperation>,
     /// The fencing history: running fencings first, then the newest.
     pub fence_history: Vec<FenceEvent>,
 }
@@ -110,7 +110,7 @@ pub struct ResourceInstance {
 
 /// A failed operation.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Failure {
+pub struct FailedOperation {
     /// Such as `fs_res_start_0`.
     pub operation: String,
     /// The node on which the operation failed.

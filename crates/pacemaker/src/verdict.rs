@@ -6,7 +6,7 @@ use crate::status::{FenceEvent, FenceStatus, Node, Status};
 
 /// The state of a node.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Serialize, Deserialize)]
-pub enum PeerNode {
+pub enum PeerMembership {
     /// Member of the cluster, with a running Pacemaker.
     Online,
     /// Offline as expected: the node was shut down, or fenced.
@@ -20,7 +20,7 @@ pub enum PeerNode {
     Unknown,
 }
 
-impl PeerNode {
+impl PeerMembership {
     /// The severity of the state, by which one of several entries of one name is chosen. A node that may be writing
     /// unseen is the worst, a node that certainly runs nothing is the best.
     pub(crate) fn severity(self) -> u8 {
@@ -38,7 +38,7 @@ impl PeerNode {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub struct PeerVerdict {
     /// The state of the peer.
-    pub state: PeerNode,
+    pub state: PeerMembership,
     /// Whether a fence device has confirmed that the peer is off: fencing is enabled, the node is offline and clean,
     /// and the last entry of its history is a successful `off` or `reboot`.
     pub fenced: bool,
@@ -50,26 +50,26 @@ impl PeerVerdict {
     /// Whether the node certainly runs nothing: it was fenced, or has left cleanly.
     #[must_use]
     pub fn certainly_down(self) -> bool {
-        self.fenced || self.state == PeerNode::CleanOffline
+        self.fenced || self.state == PeerMembership::CleanOffline
     }
 }
 
 impl Node {
     /// The state of this node, if the status can be relied on (there is a DC).
     #[must_use]
-    pub fn peer_state(&self) -> PeerNode {
+    pub fn peer_state(&self) -> PeerMembership {
         if self.unclean {
-            PeerNode::UncleanOffline
+            PeerMembership::UncleanOffline
         } else if self.pending {
-            PeerNode::Pending
+            PeerMembership::Pending
         } else if self.online {
-            PeerNode::Online
+            PeerMembership::Online
         } else if self.expected_up {
             // With fencing disabled, Pacemaker calls a lost node clean, since it would not fence the node anyway. But
             // the node is still expected.
-            PeerNode::UncleanOffline
+            PeerMembership::UncleanOffline
         } else {
-            PeerNode::CleanOffline
+            PeerMembership::CleanOffline
         }
     }
 }
@@ -77,11 +77,11 @@ impl Node {
 impl Status {
     /// The state of the node of that name.
     #[must_use]
-    pub fn peer_state(&self, name: &str) -> PeerNode {
+    pub fn peer_state(&self, name: &str) -> PeerMembership {
         // Without a DC, the node states are outdated: they are those of the last DC.
         match self.node(name) {
             Some(node) if self.dc.is_some() => node.peer_state(),
-            _ => PeerNode::Unknown,
+            _ => PeerMembership::Unknown,
         }
     }
 
@@ -92,7 +92,7 @@ impl Status {
         let fencing = self
             .fence_events(name)
             .any(|event| event.status == FenceStatus::Pending);
-        let fenced = state == PeerNode::CleanOffline
+        let fenced = state == PeerMembership::CleanOffline
             && self.stonith_enabled == Some(true)
             && !fencing
             && self

@@ -10,7 +10,7 @@ use std::time::Duration;
 use two_node_ha_command::scripted::Scripted;
 use two_node_ha_command::{Exit, Output};
 use two_node_ha_pacemaker::fence::{self, ChangeError};
-use two_node_ha_pacemaker::{FenceStatus, FencingConstraint, PeerNode, parse_cib, query};
+use two_node_ha_pacemaker::{FenceStatus, FencingConstraint, PeerMembership, parse_cib, query};
 
 /// Written by cibadmin of Pacemaker 2.1.5 from the output of `two-node-ha render pacemaker`.
 const CIB: &str = include_str!("fixtures/cib.2.1.5.xml");
@@ -28,7 +28,7 @@ fn with_state(attributes: &str) -> String {
         .collect()
 }
 
-fn judged(attributes: &str) -> PeerNode {
+fn judged(attributes: &str) -> PeerMembership {
     parse_cib(&with_state(attributes))
         .unwrap()
         .peer_state("beta")
@@ -45,25 +45,55 @@ fn a_real_cib_is_read() {
     assert!(cib.knows("beta") && !cib.knows("gamma"));
     assert_eq!((cib.clone_of("r0"), cib.clone_of("r")), (Some(CLONE), None));
     assert_eq!(cib.constraints, []);
-    assert_eq!(cib.peer_state("beta"), PeerNode::Online);
-    assert_eq!(cib.peer_state("gamma"), PeerNode::Unknown);
+    assert_eq!(cib.peer_state("beta"), PeerMembership::Online);
+    assert_eq!(cib.peer_state("gamma"), PeerMembership::Unknown);
 }
 
 #[test]
 fn a_node_state_means_the_same_in_words_and_in_seconds() {
     for (member, online, join, expected, is) in [
-        (true, true, "member", "member", PeerNode::Online),
-        (true, true, "pending", "member", PeerNode::Pending),
-        (true, true, "pending", "down", PeerNode::Pending),
-        (true, true, "banned", "member", PeerNode::UncleanOffline),
-        (true, false, "member", "member", PeerNode::UncleanOffline),
-        (false, false, "down", "member", PeerNode::UncleanOffline),
-        (false, true, "member", "member", PeerNode::UncleanOffline),
-        (false, false, "down", "down", PeerNode::CleanOffline),
+        (true, true, "member", "member", PeerMembership::Online),
+        (true, true, "pending", "member", PeerMembership::Pending),
+        (true, true, "pending", "down", PeerMembership::Pending),
+        (
+            true,
+            true,
+            "banned",
+            "member",
+            PeerMembership::UncleanOffline,
+        ),
+        (
+            true,
+            false,
+            "member",
+            "member",
+            PeerMembership::UncleanOffline,
+        ),
+        (
+            false,
+            false,
+            "down",
+            "member",
+            PeerMembership::UncleanOffline,
+        ),
+        (
+            false,
+            true,
+            "member",
+            "member",
+            PeerMembership::UncleanOffline,
+        ),
+        (false, false, "down", "down", PeerMembership::CleanOffline),
         // Pacemaker has left and Corosync has not, as after `systemctl stop pacemaker`.
-        (true, false, "down", "down", PeerNode::CleanOffline),
-        (true, true, "member", "down", PeerNode::Pending),
-        (true, true, "nonsense", "member", PeerNode::UncleanOffline),
+        (true, false, "down", "down", PeerMembership::CleanOffline),
+        (true, true, "member", "down", PeerMembership::Pending),
+        (
+            true,
+            true,
+            "nonsense",
+            "member",
+            PeerMembership::UncleanOffline,
+        ),
     ] {
         let word = |yes: bool, words: [&str; 2]| words[usize::from(!yes)].to_owned();
         for spelled in [
@@ -93,7 +123,11 @@ fn a_missing_value_is_not_taken_for_good_news() {
         "in_ccm=\"0\" crmd=\"0\" join=\"down\"",
         "in_ccm=\"0\" crmd=\"0\" join=\"down\" expected=\"later\"",
     ] {
-        assert_eq!(judged(attributes), PeerNode::UncleanOffline, "{attributes}");
+        assert_eq!(
+            judged(attributes),
+            PeerMembership::UncleanOffline,
+            "{attributes}"
+        );
     }
     let unseen: String = CIB
         .lines()
@@ -101,7 +135,7 @@ fn a_missing_value_is_not_taken_for_good_news() {
         .collect();
     assert_eq!(
         parse_cib(&unseen).unwrap().peer_state("beta"),
-        PeerNode::UncleanOffline
+        PeerMembership::UncleanOffline
     );
     // With fencing disabled Pacemaker calls a lost node clean.
     let off = with_state("in_ccm=\"0\" crmd=\"0\" join=\"down\" expected=\"member\"").replace(
@@ -110,7 +144,7 @@ fn a_missing_value_is_not_taken_for_good_news() {
     );
     let off = parse_cib(&off).unwrap();
     assert!(!off.fencing_enabled);
-    assert_eq!(off.peer_state("beta"), PeerNode::UncleanOffline);
+    assert_eq!(off.peer_state("beta"), PeerMembership::UncleanOffline);
 }
 
 #[test]
@@ -129,9 +163,9 @@ fn a_node_that_was_asked_to_be_fenced_is_down_when_it_is_gone() {
     };
     let judge = |text: &str| parse_cib(text).unwrap().peer_state("beta");
     let gone = state("in_ccm=\"0\" crmd=\"0\" join=\"down\" expected=\"member\"");
-    assert_eq!(judge(&gone), PeerNode::CleanOffline);
+    assert_eq!(judge(&gone), PeerMembership::CleanOffline);
     let there = state("in_ccm=\"1\" crmd=\"1\" join=\"member\" expected=\"member\"");
-    assert_eq!(judge(&there), PeerNode::UncleanOffline);
+    assert_eq!(judge(&there), PeerMembership::UncleanOffline);
 }
 
 #[test]

@@ -6,7 +6,7 @@
 use two_node_ha_command::scripted::Scripted;
 use two_node_ha_command::{Exit, Output};
 use two_node_ha_pacemaker::{
-    Error, FenceStatus, PeerNode, ResourceRole, Status, parse_crm_mon, query,
+    Error, FenceStatus, PeerMembership, ResourceRole, Status, parse_crm_mon, query,
 };
 
 macro_rules! both_versions {
@@ -19,7 +19,7 @@ macro_rules! both_versions {
     };
 }
 
-fn peer_states(statuses: [Status; 2]) -> [PeerNode; 2] {
+fn peer_states(statuses: [Status; 2]) -> [PeerMembership; 2] {
     statuses.map(|status| status.peer_state("beta"))
 }
 
@@ -59,7 +59,7 @@ fn a_healthy_cluster_is_read_whole() {
 
 #[test]
 fn a_peer_whose_state_is_known_is_online_joining_or_gone() {
-    use PeerNode::{CleanOffline, Online, Pending, Unknown};
+    use PeerMembership::{CleanOffline, Online, Pending, Unknown};
     assert_eq!(peer_states(both_versions!("healthy")), [Online; 2]);
     assert_eq!(peer_states(both_versions!("peer-standby")), [Online; 2]);
     assert_eq!(peer_states(both_versions!("maintenance")), [Online; 2]);
@@ -78,7 +78,7 @@ fn a_peer_whose_state_is_known_is_online_joining_or_gone() {
 
 #[test]
 fn a_peer_that_may_still_run_is_unclean() {
-    let unclean = [PeerNode::UncleanOffline; 2];
+    let unclean = [PeerMembership::UncleanOffline; 2];
     assert_eq!(peer_states(both_versions!("peer-lost")), unclean);
     assert_eq!(peer_states(both_versions!("peer-process-lost")), unclean);
     assert_eq!(peer_states(both_versions!("peer-never-seen")), unclean);
@@ -90,7 +90,7 @@ fn a_lost_peer_is_unclean_although_pacemaker_without_fencing_calls_it_clean() {
     for status in both_versions!("peer-lost-stonith-off") {
         assert_eq!(status.stonith_enabled, Some(false));
         assert!(!status.node("beta").unwrap().unclean);
-        assert_eq!(status.peer_state("beta"), PeerNode::UncleanOffline);
+        assert_eq!(status.peer_state("beta"), PeerMembership::UncleanOffline);
         assert!(!status.peer_verdict("beta").certainly_down());
     }
 }
@@ -98,7 +98,7 @@ fn a_lost_peer_is_unclean_although_pacemaker_without_fencing_calls_it_clean() {
 #[test]
 fn a_node_of_another_cluster_is_unknown() {
     for status in both_versions!("healthy") {
-        assert_eq!(status.peer_state("gamma"), PeerNode::Unknown);
+        assert_eq!(status.peer_state("gamma"), PeerMembership::Unknown);
         assert!(!status.peer_verdict("gamma").certainly_down());
     }
 }
@@ -246,7 +246,7 @@ fn entities_do_not_explode() {
 fn the_query_asks_crm_mon_for_xml_and_passes_on_how_it_went() {
     let runner = Scripted::new().answer("crm_mon", 0, FENCED);
     let status = query::status(&runner).unwrap();
-    assert_eq!(status.peer_state("beta"), PeerNode::CleanOffline);
+    assert_eq!(status.peer_state("beta"), PeerMembership::CleanOffline);
     assert_eq!(
         runner.calls(),
         ["crm_mon --output-as=xml -1 --fence-history=3"]

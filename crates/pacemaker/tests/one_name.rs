@@ -4,7 +4,7 @@
 #![allow(clippy::unwrap_used)]
 
 use proptest::prelude::*;
-use two_node_ha_pacemaker::{Node, PeerNode, Status, parse_cib, parse_crm_mon};
+use two_node_ha_pacemaker::{Node, PeerMembership, Status, parse_cib, parse_crm_mon};
 
 /// An old entry of beta, cleanly down, before the current one, which is lost.
 const CIB: &str = include_str!("fixtures/two-entries-of-one-name.cib.xml");
@@ -19,12 +19,12 @@ const ONLINE: &str = "in_ccm=\"1\" crmd=\"1\" join=\"member\" expected=\"member\
 #[test]
 fn an_old_entry_that_is_cleanly_down_does_not_speak_for_a_node_that_is_lost() {
     let cib = parse_cib(CIB).unwrap();
-    assert_eq!(cib.peer_state("beta"), PeerNode::UncleanOffline);
+    assert_eq!(cib.peer_state("beta"), PeerMembership::UncleanOffline);
     let status = parse_crm_mon(CRM_MON).unwrap();
-    assert_eq!(status.peer_state("beta"), PeerNode::UncleanOffline);
+    assert_eq!(status.peer_state("beta"), PeerMembership::UncleanOffline);
     assert!(!status.peer_verdict("beta").certainly_down());
     assert_eq!(status.node("beta").unwrap().id, "2");
-    assert_eq!(status.peer_state("alpha"), PeerNode::Online);
+    assert_eq!(status.peer_state("alpha"), PeerMembership::Online);
 }
 
 #[test]
@@ -36,7 +36,7 @@ fn the_order_of_the_entries_says_nothing() {
     let turned = format!("{start}{}\n{old}{line}\n{end}", present.trim_start());
     let status = parse_crm_mon(&turned).unwrap();
     assert_eq!(status.nodes[1].id, "2");
-    assert_eq!(status.peer_state("beta"), PeerNode::UncleanOffline);
+    assert_eq!(status.peer_state("beta"), PeerMembership::UncleanOffline);
 }
 
 /// A CIB with these nodes and states: the id, the name, and for a state the rest.
@@ -59,7 +59,7 @@ fn cib(nodes: &[(&str, &str)], states: &[(&str, &str, &str)]) -> String {
     text
 }
 
-fn beta(nodes: &[(&str, &str)], states: &[(&str, &str, &str)]) -> PeerNode {
+fn beta(nodes: &[(&str, &str)], states: &[(&str, &str, &str)]) -> PeerMembership {
     parse_cib(&cib(nodes, states)).unwrap().peer_state("beta")
 }
 
@@ -68,10 +68,13 @@ fn a_state_is_that_of_the_node_of_its_id_whatever_it_is_called() {
     let one = [("2", "beta")];
     assert_eq!(
         beta(&one, &[("2", "renamed", DOWN)]),
-        PeerNode::CleanOffline
+        PeerMembership::CleanOffline
     );
     // A good state with another id does not count; a bad one would.
-    assert_eq!(beta(&one, &[("9", "beta", DOWN)]), PeerNode::UncleanOffline);
+    assert_eq!(
+        beta(&one, &[("9", "beta", DOWN)]),
+        PeerMembership::UncleanOffline
+    );
     // If both states exist, both count.
     for states in [
         [("9", "beta", DOWN), ("2", "beta", LOST)],
@@ -79,37 +82,44 @@ fn a_state_is_that_of_the_node_of_its_id_whatever_it_is_called() {
         [("2", "beta", DOWN), ("2", "beta", LOST)],
         [("2", "renamed", LOST), ("9", "beta", DOWN)],
     ] {
-        assert_eq!(beta(&one, &states), PeerNode::UncleanOffline, "{states:?}");
+        assert_eq!(
+            beta(&one, &states),
+            PeerMembership::UncleanOffline,
+            "{states:?}"
+        );
     }
     let two = [("9", "beta"), ("2", "beta")];
     let old = ("9", "beta", DOWN);
     assert_eq!(
         beta(&two, &[old, ("2", "beta", DOWN)]),
-        PeerNode::CleanOffline
+        PeerMembership::CleanOffline
     );
-    assert_eq!(beta(&two, &[old, ("2", "beta", ONLINE)]), PeerNode::Online);
+    assert_eq!(
+        beta(&two, &[old, ("2", "beta", ONLINE)]),
+        PeerMembership::Online
+    );
     // The current node was never seen.
-    assert_eq!(beta(&two, &[old]), PeerNode::UncleanOffline);
+    assert_eq!(beta(&two, &[old]), PeerMembership::UncleanOffline);
     // A state with another name does not concern beta.
     let other = [("2", "beta"), ("9", "gamma")];
     assert_eq!(
         beta(&other, &[("2", "beta", DOWN), ("9", "beta", LOST)]),
-        PeerNode::UncleanOffline
+        PeerMembership::UncleanOffline
     );
     assert_eq!(
         beta(&other, &[("2", "beta", DOWN), ("9", "gamma", LOST)]),
-        PeerNode::CleanOffline
+        PeerMembership::CleanOffline
     );
 }
 
 /// The severity of a state: the less certain it is that the node is down, the worse.
-fn severity(state: PeerNode) -> u8 {
+fn severity(state: PeerMembership) -> u8 {
     match state {
-        PeerNode::CleanOffline => 0,
-        PeerNode::Online => 1,
-        PeerNode::Pending => 2,
-        PeerNode::UncleanOffline => 3,
-        PeerNode::Unknown => 4,
+        PeerMembership::CleanOffline => 0,
+        PeerMembership::Online => 1,
+        PeerMembership::Pending => 2,
+        PeerMembership::UncleanOffline => 3,
+        PeerMembership::Unknown => 4,
     }
 }
 

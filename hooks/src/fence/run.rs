@@ -7,7 +7,7 @@ use std::time::{Duration, Instant};
 
 use two_node_ha_command::Runner;
 use two_node_ha_pacemaker::fence::{self, ChangeError};
-use two_node_ha_pacemaker::{FencingConstraint, PeerNode, query};
+use two_node_ha_pacemaker::{FencingConstraint, PeerMembership, query};
 
 use super::disks;
 use two_node_ha_fence::answer::Answer;
@@ -63,7 +63,7 @@ impl Run<'_> {
             let disks = self.disks();
             let elapsed = self.started.elapsed();
             done.lost_since = match &*cluster {
-                Cluster::Seen(view) if view.peer == PeerNode::UncleanOffline => {
+                Cluster::Seen(view) if view.peer == PeerMembership::UncleanOffline => {
                     done.lost_since.or(Some(elapsed))
                 }
                 Cluster::Seen(_) | Cluster::Silent { .. } => None,
@@ -87,7 +87,7 @@ impl Run<'_> {
                     let pause = self.place(view, &mut done);
                     // An online peer's own answer proves that it has the constraint. For an offline peer, one read of
                     // the CIB must show both the constraint and the peer as down.
-                    if !done.placed || view.peer != PeerNode::Online {
+                    if !done.placed || view.peer != PeerMembership::Online {
                         observed = None;
                     }
                     if pause {
@@ -133,7 +133,7 @@ impl Run<'_> {
                     ));
                 }
                 Next::AskFencer => {
-                    let down = matches!(&*cluster, Cluster::Seen(view) if view.peer == PeerNode::CleanOffline);
+                    let down = matches!(&*cluster, Cluster::Seen(view) if view.peer == PeerMembership::CleanOffline);
                     // The claim about a peer that comes back depends on the fencer's record, which a busy node takes
                     // longer to return. For a peer that is down, the CIB already says enough.
                     done.fenced = Some(self.fenced(if down { ASK_LIMIT } else { READ_LIMIT }));

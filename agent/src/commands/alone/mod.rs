@@ -24,7 +24,7 @@ use crate::failure::Failure;
 use crate::quorum;
 use crate::site::Site;
 use crate::wait;
-use steps::{Seen, Step};
+use steps::{AloneStep, Seen};
 
 /// Continue without the other node, after you have made sure that it is off
 ///
@@ -92,7 +92,7 @@ fn go(args: &Args) -> Result<(), Failure> {
     }
     outln!();
     let mut agreed = given_up;
-    if left.contains(&Step::TakeCopy) && !agreed {
+    if left.contains(&AloneStep::TakeCopy) && !agreed {
         agree(args, &seen).map_err(|why| format!("nothing was done: {why}"))?;
         agreed = true;
     }
@@ -160,7 +160,7 @@ fn go_on(
     let older = seen
         .copy
         .is_some_and(|copy| copy.worth == copy::Freshness::Older);
-    if steps::left(seen, given_up)?.contains(&Step::TakeCopy) {
+    if steps::left(seen, given_up)?.contains(&AloneStep::TakeCopy) {
         agreed(seen)?;
         let worth = seen.copy.map(|copy| copy.worth);
         carry_out::take_copy(runner, config, &seen.here, worth, given_up)?;

@@ -20,7 +20,7 @@ pub struct Seen {
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Step {
+pub enum AloneStep {
     /// Pacemaker is told that the other node is off.
     Confirm,
     /// Corosync is told not to wait for the peer.
@@ -32,16 +32,16 @@ pub enum Step {
 /// The steps that are left, in a working order: Pacemaker does not fence a node that it knows to be off once there is
 /// quorum, and it starts DRBD only with quorum. The error says why this node's copy is not used. `given_up` is whether
 /// the person has named the peer as the node whose writes may be lost.
-pub fn left(seen: &Seen, given_up: bool) -> Result<Vec<Step>, String> {
+pub fn left(seen: &Seen, given_up: bool) -> Result<Vec<AloneStep>, String> {
     let Seen { here, peer, .. } = seen;
-    let mut steps = vec![Step::Confirm];
+    let mut steps = vec![AloneStep::Confirm];
     if seen.waits {
-        steps.push(Step::StopWaiting);
+        steps.push(AloneStep::StopWaiting);
     }
     match seen.copy.map(|copy| copy.worth) {
         None | Some(Freshness::Newest) => {}
-        Some(Freshness::Whole) => steps.push(Step::TakeCopy),
-        Some(Freshness::Older) if given_up => steps.push(Step::TakeCopy),
+        Some(Freshness::Whole) => steps.push(AloneStep::TakeCopy),
+        Some(Freshness::Older) if given_up => steps.push(AloneStep::TakeCopy),
         Some(Freshness::Older) => {
             return Err(format!(
                 "{here}'s copy of the volume is known to be older than {peer}'s: {}. Switch {peer} on, and nothing \
@@ -79,18 +79,18 @@ fn lost(seen: &Seen) -> String {
 }
 
 /// The purpose, the effect and the risk of a step.
-pub fn explained(step: Step, seen: &Seen) -> String {
+pub fn explained(step: AloneStep, seen: &Seen) -> String {
     let Seen { here, peer, .. } = seen;
     match step {
-        Step::Confirm => format!(
+        AloneStep::Confirm => format!(
             "Nobody has made sure that {peer} is off. Pacemaker will treat it as off.\n     If it is not, both \
              write, and the writes of one of them are lost."
         ),
-        Step::StopWaiting => format!(
+        AloneStep::StopWaiting => format!(
             "The cluster has been waiting for both nodes since {here} started, and starts nothing. Corosync will \
              stop waiting for {peer}."
         ),
-        Step::TakeCopy => {
+        AloneStep::TakeCopy => {
             let was = match seen.copy {
                 Some(Copy {
                     worth: Freshness::Older,
@@ -160,17 +160,24 @@ mod tests {
     #[test]
     fn a_node_that_has_started_alone_after_a_power_cut_of_both_takes_three_steps_to_go_on() {
         let all = left(&seen(true, Freshness::Whole, true), false).unwrap();
-        assert_eq!(all, [Step::Confirm, Step::StopWaiting, Step::TakeCopy]);
+        assert_eq!(
+            all,
+            [
+                AloneStep::Confirm,
+                AloneStep::StopWaiting,
+                AloneStep::TakeCopy
+            ]
+        );
     }
 
     #[test]
     fn a_step_that_was_taken_is_not_taken_again() {
         // There is quorum since the last try.
         let rest = left(&seen(false, Freshness::Whole, true), false).unwrap();
-        assert_eq!(rest, [Step::Confirm, Step::TakeCopy]);
+        assert_eq!(rest, [AloneStep::Confirm, AloneStep::TakeCopy]);
         // DRBD has taken the copy; the power was cut before Pacemaker promoted it.
         let rest = left(&seen(true, Freshness::Newest, true), false).unwrap();
-        assert_eq!(rest, [Step::Confirm, Step::StopWaiting]);
+        assert_eq!(rest, [AloneStep::Confirm, AloneStep::StopWaiting]);
     }
 
     #[test]
@@ -182,8 +189,8 @@ mod tests {
             refused.contains("since about 2026-11-25 20:01:01 UTC would be lost"),
             "{refused}"
         );
-        assert!(left(&older, true).unwrap().contains(&Step::TakeCopy));
-        assert!(explained(Step::TakeCopy, &older).contains("OLDER"));
+        assert!(left(&older, true).unwrap().contains(&AloneStep::TakeCopy));
+        assert!(explained(AloneStep::TakeCopy, &older).contains("OLDER"));
     }
 
     #[test]
@@ -205,13 +212,13 @@ mod tests {
 
     #[test]
     fn the_copys_content_and_the_possible_loss_are_shown() {
-        let voter = explained(Step::TakeCopy, &seen(true, Freshness::Whole, true));
+        let voter = explained(AloneStep::TakeCopy, &seen(true, Freshness::Whole, true));
         assert!(voter.contains("was the voter when it stopped"), "{voter}");
         assert!(
             voter.contains("what hatwo has written since about 2026"),
             "{voter}"
         );
-        let spare = explained(Step::TakeCopy, &seen(true, Freshness::Whole, false));
+        let spare = explained(AloneStep::TakeCopy, &seen(true, Freshness::Whole, false));
         assert!(spare.contains("was the spare when it stopped"), "{spare}");
     }
 }

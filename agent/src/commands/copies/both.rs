@@ -25,7 +25,7 @@ use crate::wait;
 
 /// The steps of a restore, which run one after the other in this order.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Step {
+enum RestoreStep {
     /// Stop Pacemaker and DRBD on both nodes.
     Stop,
     /// Restore the copy as this node's data.
@@ -44,18 +44,18 @@ enum Step {
     Start,
 }
 
-const STEPS: [Step; 8] = [
-    Step::Stop,
-    Step::Restore,
-    Step::KeepOther,
-    Step::Forget,
-    Step::Connect,
-    Step::Synchronise,
-    Step::Epoch,
-    Step::Start,
+const STEPS: [RestoreStep; 8] = [
+    RestoreStep::Stop,
+    RestoreStep::Restore,
+    RestoreStep::KeepOther,
+    RestoreStep::Forget,
+    RestoreStep::Connect,
+    RestoreStep::Synchronise,
+    RestoreStep::Epoch,
+    RestoreStep::Start,
 ];
 
-impl Step {
+impl RestoreStep {
     fn words(self, here: &str, there: &str) -> String {
         match self {
             Self::Stop => "stop Pacemaker and DRBD on both nodes".into(),
@@ -115,25 +115,25 @@ pub fn run(
     go_on(&done, overtaken, |step| {
         outln!("{}", step.words(&here.name, &there.name));
         let taken = match step {
-            Step::Stop => work.stop(),
-            Step::Restore => {
+            RestoreStep::Stop => work.stop(),
+            RestoreStep::Restore => {
                 let said = restore::put_back(site, &copy, true, keep)?;
                 out!("{said}");
                 Ok(())
             }
-            Step::KeepOther => work
+            RestoreStep::KeepOther => work
                 .there(&["two-node-ha", "copies", "make"], SLOW)
                 .map(drop),
-            Step::Forget => work
+            RestoreStep::Forget => work
                 .there(&["drbdadm", "create-md", "--force", work.resource()], QUICK)
                 .map(drop),
-            Step::Connect => work.connect(),
-            Step::Synchronise => work.synchronise(),
-            Step::Epoch => work.epoch(),
-            Step::Start => work.start(),
+            RestoreStep::Connect => work.connect(),
+            RestoreStep::Synchronise => work.synchronise(),
+            RestoreStep::Epoch => work.epoch(),
+            RestoreStep::Start => work.start(),
         };
         taken.map_err(|why| match step {
-            Step::Start => {
+            RestoreStep::Start => {
                 format!("{name} is in place on both nodes, which are not healthy yet: {why}").into()
             }
             _ => format!("{why}. The same command resumes from here").into(),
@@ -151,7 +151,7 @@ pub fn run(
 fn go_on(
     note: &Path,
     overtaken: bool,
-    mut take: impl FnMut(Step) -> Result<(), Failure>,
+    mut take: impl FnMut(RestoreStep) -> Result<(), Failure>,
 ) -> Result<(), Failure> {
     let done = std::fs::read_to_string(note).unwrap_or_default();
     let done = match overtaken {
@@ -160,7 +160,7 @@ fn go_on(
     };
     let next = STEPS.get(done);
     if done > 0 && next.is_some_and(|next| next.needs_all_down()) {
-        take(Step::Stop)?;
+        take(RestoreStep::Stop)?;
     }
     for (index, step) in STEPS.into_iter().enumerate().skip(done) {
         take(step)?;
@@ -386,7 +386,7 @@ mod tests {
             let from = STEPS.iter().position(|step| *step == broken).unwrap();
             let mut due = STEPS[from..].to_vec();
             if broken.needs_all_down() {
-                due.insert(0, Step::Stop);
+                due.insert(0, RestoreStep::Stop);
             }
             assert_eq!(rest, due, "{broken:?}");
             assert!(!note.exists());

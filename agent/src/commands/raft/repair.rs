@@ -8,7 +8,9 @@ use std::time::{Duration, Instant};
 use serde::Serialize;
 use two_node_ha_command::Interrupt;
 use two_node_ha_dqlite::repair::{Plan, PlanError, Planned, RepairTrust, Scope, SourceLog};
-use two_node_ha_dqlite::{IndexRange, Position, Problem, ProblemKind, ScanError, Step, Verdict};
+use two_node_ha_dqlite::{
+    IndexRange, Position, Problem, ProblemKind, RepairStep, ScanError, Verdict,
+};
 use two_node_ha_node::Paths;
 
 use super::given_up;
@@ -351,28 +353,32 @@ fn text(dir: &Path, plan: &Plan, found: &[Found], repaired: Option<&Repaired>) -
 }
 
 /// A step in words.
-fn step(step: &Step, found: &[Found]) -> String {
+fn step(step: &RepairStep, found: &[Found]) -> String {
     let of = |source: usize| {
         let found = found.get(source);
         found.map_or(String::new(), Found::name)
     };
     match step {
-        Step::LeaveOut { file } => format!("- leave {file} out"),
-        Step::Rename { file, to } => format!("- rename {file} to {to}"),
-        Step::Cut { file, size, to } if file == to => format!("- cut {file} off at byte {size}"),
-        Step::Cut { file, size, to } => {
+        RepairStep::LeaveOut { file } => format!("- leave {file} out"),
+        RepairStep::Rename { file, to } => format!("- rename {file} to {to}"),
+        RepairStep::Cut { file, size, to } if file == to => {
+            format!("- cut {file} off at byte {size}")
+        }
+        RepairStep::Cut { file, size, to } => {
             format!("- cut {file} off at byte {size}, and rename it to {to}")
         }
-        Step::Term { term } => format!("- write new metadata, of term {term} and without a vote"),
-        Step::Info { node } => {
+        RepairStep::Term { term } => {
+            format!("- write new metadata, of term {term} and without a vote")
+        }
+        RepairStep::Info { node } => {
             format!(
                 "- write info.yaml: {} at {}, by raft",
                 node.id, node.address
             )
         }
-        Step::Cluster { .. } => "- write cluster.yaml by raft's configuration".to_owned(),
-        Step::Entries { source, range } => format!("- take {range} from {}", of(*source)),
-        Step::Snapshot { source, file } => format!("- take {file} from {}", of(*source)),
+        RepairStep::Cluster { .. } => "- write cluster.yaml by raft's configuration".to_owned(),
+        RepairStep::Entries { source, range } => format!("- take {range} from {}", of(*source)),
+        RepairStep::Snapshot { source, file } => format!("- take {file} from {}", of(*source)),
     }
 }
 

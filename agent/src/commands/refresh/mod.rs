@@ -21,7 +21,7 @@ use crate::login::Login;
 use crate::site::Site;
 use crate::wait;
 use installed::{Installed, Offered};
-use plan::Step;
+use plan::RefreshStep;
 
 /// Refresh the k8s snap on both nodes, interrupted only by one planned move
 ///
@@ -121,10 +121,10 @@ fn both(args: &Args) -> Result<(), Failure> {
     for step in &steps {
         outln!("{}", step.words());
         let taken = match step {
-            Step::Refresh(node) => nodes
+            RefreshStep::Refresh(node) => nodes
                 .refresh(node, channel, args.timeout)
                 .map_err(Into::into),
-            Step::Move(node) => r#move::to(&site, node, within),
+            RefreshStep::Move(node) => r#move::to(&site, node, within),
         };
         let well =
             taken.and_then(|()| until_both(&site, within, PairStatus::is_well_but_for_versions));

@@ -5,14 +5,14 @@ use two_node_ha_config::Distribution;
 use super::installed::{Installed, Offered, minor};
 
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum Step {
+pub enum RefreshStep {
     /// Refresh the snap of this node, which is the spare by then.
     Refresh(String),
     /// Move the voter role to this node.
     Move(String),
 }
 
-impl Step {
+impl RefreshStep {
     pub fn words(&self) -> String {
         match self {
             Self::Refresh(node) => format!(
@@ -51,7 +51,7 @@ pub fn steps(
     spare: On<'_>,
     channel: &str,
     offered: Option<&Offered>,
-) -> Result<Vec<Step>, String> {
+) -> Result<Vec<RefreshStep>, String> {
     let version = offered.and_then(|offered| minor(&offered.version));
     let to = version.or_else(|| minor(channel));
     let to = to.ok_or_else(|| {
@@ -66,11 +66,11 @@ pub fn steps(
     };
     let mut steps = Vec::new();
     if needs(spare.1) {
-        steps.push(Step::Refresh(spare.0.to_owned()));
+        steps.push(RefreshStep::Refresh(spare.0.to_owned()));
     }
     if needs(voter.1) {
-        steps.push(Step::Move(spare.0.to_owned()));
-        steps.push(Step::Refresh(voter.0.to_owned()));
+        steps.push(RefreshStep::Move(spare.0.to_owned()));
+        steps.push(RefreshStep::Refresh(voter.0.to_owned()));
     }
     Ok(steps)
 }
@@ -134,7 +134,11 @@ mod tests {
         }
     }
 
-    fn of(voter: &Installed, spare: &Installed, offered: &Offered) -> Result<Vec<Step>, String> {
+    fn of(
+        voter: &Installed,
+        spare: &Installed,
+        offered: &Offered,
+    ) -> Result<Vec<RefreshStep>, String> {
         let minor = minor(&offered.version).unwrap();
         let channel = format!("1.{minor}-classic/stable");
         steps(
@@ -148,10 +152,10 @@ mod tests {
 
     #[test]
     fn the_spare_is_refreshed_first_and_finished_steps_are_not_repeated() {
-        let refresh = |node: &str| Step::Refresh(node.into());
+        let refresh = |node: &str| RefreshStep::Refresh(node.into());
         let (old, new) = (installed(35, "17"), installed(35, "18"));
         let to = offered(35, "18");
-        let rest = [Step::Move("hatwo".into()), refresh("haone")];
+        let rest = [RefreshStep::Move("hatwo".into()), refresh("haone")];
         let all = [&[refresh("hatwo")], &rest[..]].concat();
         assert_eq!(of(&old, &old, &to).unwrap(), all);
         assert_eq!(of(&old, &new, &to).unwrap(), rest);

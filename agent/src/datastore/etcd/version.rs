@@ -113,7 +113,7 @@ mod tests {
         let get = |config: &Config, version: &str| {
             let answer = format!("etcd Version: {version}\nGit SHA: 0\n");
             installed.get(
-                &Scripted::new().answer(&format!("{} --version", program.display()), 0, &answer),
+                &Scripted::new().answer(&format!("{} --version", program.display()), 0, answer),
                 &paths,
                 config,
             )

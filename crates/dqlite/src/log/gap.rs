@@ -3,7 +3,7 @@
 use super::{Candidates, Log, contiguous_run, entries_by_name, last_possible};
 use crate::assess::leave_out_snapshot;
 use crate::index_range::IndexRange;
-use crate::remedy::{Offer, Step};
+use crate::remedy::{Offer, RepairStep};
 use crate::report::{Problem, ProblemKind};
 use crate::scan::{ClosedSegment, Scan};
 use crate::segment::SegmentEnd;
@@ -42,7 +42,7 @@ impl<'a> Log<'a> {
                 "{holder} contains everything in this one, and it is a matter of luck which one dqlite loads and \
                  whether it starts: move this one away"
             );
-            let remedy = vec![Step::leave_out(&segment.file)];
+            let remedy = vec![RepairStep::leave_out(&segment.file)];
             let last = last_possible(segment);
             if last <= self.last_index {
                 self.problem(
@@ -89,7 +89,7 @@ impl<'a> Log<'a> {
             .min(first.first - 1);
 
         if newest.len() == 1 && connected && self.is_misnamed(last, kept, prefix, parts) {
-            let mut remedy = vec![Step::Rename {
+            let mut remedy = vec![RepairStep::Rename {
                 file: last.file.clone(),
                 to: next_open_name(scan),
             }];
@@ -97,7 +97,9 @@ impl<'a> Log<'a> {
             // this segment's entries indexes that the snapshot covers.
             let ends_before = older.last().is_some_and(|before| before.last < covered);
             if ends_before {
-                let covered = older.iter().map(|segment| Step::leave_out(&segment.file));
+                let covered = older
+                    .iter()
+                    .map(|segment| RepairStep::leave_out(&segment.file));
                 remedy.extend(covered);
             }
             self.problem(
@@ -190,10 +192,13 @@ impl<'a> Log<'a> {
         let mut remedy: Vec<_> = scan
             .open
             .iter()
-            .map(|open| Step::leave_out(&open.file))
+            .map(|open| RepairStep::leave_out(&open.file))
             .collect();
         let gone = if connected { newest } else { &parts.closed[..] };
-        remedy.extend(gone.iter().map(|segment| Step::leave_out(&segment.file)));
+        remedy.extend(
+            gone.iter()
+                .map(|segment| RepairStep::leave_out(&segment.file)),
+        );
         let problem = Problem::new(ProblemKind::Gap, Some(&first.file), detail, false);
         let problem = problem.losing(lost).settled_by(remedy).offering(offer);
         self.problems.push(match missing {
@@ -250,7 +255,11 @@ impl<'a> Log<'a> {
                      {covered}: the snapshot has all that the segments have, move them all away"
                 ),
                 true,
-                self.order.iter().copied().map(Step::leave_out).collect(),
+                self.order
+                    .iter()
+                    .copied()
+                    .map(RepairStep::leave_out)
+                    .collect(),
             );
             parts.closed.clear();
             parts.open.clear();
@@ -287,7 +296,7 @@ impl<'a> Log<'a> {
                     pair[0].file, pair[1].file
                 ),
                 superfluous.is_some(),
-                vec![Step::leave_out(&file)],
+                vec![RepairStep::leave_out(&file)],
             );
         }
     }
@@ -333,7 +342,7 @@ fn find_offer(
         return None;
     }
     Some(Offer {
-        steps: vec![Step::close(
+        steps: vec![RepairStep::close(
             file,
             content.used,
             missing.first,

@@ -4,7 +4,7 @@ use super::{Candidates, Log, contiguous_run, count_traced, entries_by_name, last
 use crate::batch::BatchFault;
 use crate::damage::{Damage, DamageKind};
 use crate::index_range::IndexRange;
-use crate::remedy::Step;
+use crate::remedy::RepairStep;
 use crate::report::{Problem, ProblemKind};
 use crate::scan::ClosedSegment;
 use crate::segment::{Segment, SegmentEnd};
@@ -49,7 +49,7 @@ impl<'a> Log<'a> {
                                     || before.first <= segment.first
                                         && end <= covered.saturating_add(1)
                             })
-                            .map(|segment| Step::leave_out(&segment.file))
+                            .map(|segment| RepairStep::leave_out(&segment.file))
                             .collect(),
                     );
                     self.drop_loaded(segment.last);
@@ -65,7 +65,7 @@ impl<'a> Log<'a> {
                         content.used
                     ),
                     true,
-                    vec![Step::cut(&segment.file, content.used)],
+                    vec![RepairStep::cut(&segment.file, content.used)],
                 ),
                 // No entry in the segments has an index beyond the snapshot's.
                 Fitness::Damaged { .. } if traced_to <= covered && all_counted => {
@@ -78,7 +78,7 @@ impl<'a> Log<'a> {
                             fault_of(segment)
                         ),
                         true,
-                        self.order.iter().copied().map(Step::leave_out).collect(),
+                        self.order.iter().copied().map(RepairStep::leave_out).collect(),
                     );
                     self.drop_loaded(covered);
                     return;
@@ -126,7 +126,7 @@ impl<'a> Log<'a> {
             let before = closing.clone();
             if content.entries > 0 {
                 self.load(file, content, next);
-                closing.push(Step::close(file, content.used, next, content.entries));
+                closing.push(RepairStep::close(file, content.used, next, content.entries));
                 next = next.saturating_add(content.entries);
             }
             if !self.open_end(file, content, before, next, behind) {
@@ -142,7 +142,7 @@ impl<'a> Log<'a> {
         &mut self,
         file: &str,
         content: &Segment,
-        before: Vec<Step>,
+        before: Vec<RepairStep>,
         next: u64,
         behind: u64,
     ) -> bool {
@@ -157,7 +157,7 @@ impl<'a> Log<'a> {
             last: next.saturating_add(entries.saturating_sub(1)),
         };
         let nothing_here = |log: &Self| {
-            let mut steps = vec![Step::leave_out(file)];
+            let mut steps = vec![RepairStep::leave_out(file)];
             if behind > 0 {
                 steps.extend(log.leave_out_following(file));
             }
@@ -176,7 +176,7 @@ impl<'a> Log<'a> {
                         content.used
                     ),
                     true,
-                    vec![Step::cut(file, content.used)],
+                    vec![RepairStep::cut(file, content.used)],
                 );
                 true
             }
@@ -188,7 +188,7 @@ impl<'a> Log<'a> {
                     "it is too short to hold anything, and dqlite refuses to start: move it away"
                         .to_owned(),
                     true,
-                    vec![Step::leave_out(file)],
+                    vec![RepairStep::leave_out(file)],
                 );
                 true
             }
@@ -255,9 +255,9 @@ impl<'a> Log<'a> {
                 // Restored entries go into a closed segment, so all open segments before them must be closed too.
                 let mut steps = before;
                 steps.push(match content.entries {
-                    0 => Step::leave_out(file),
+                    0 => RepairStep::leave_out(file),
                     entries => {
-                        Step::close(file, content.used, next.saturating_sub(entries), entries)
+                        RepairStep::close(file, content.used, next.saturating_sub(entries), entries)
                     }
                 });
                 let (range, at_least) = match damage.entries {

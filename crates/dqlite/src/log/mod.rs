@@ -11,7 +11,7 @@ use load::fault_of;
 
 use crate::entry::Change;
 use crate::index_range::IndexRange;
-use crate::remedy::{Offer, Step};
+use crate::remedy::{Offer, RepairStep};
 use crate::report::{Note, Problem, ProblemKind};
 use crate::scan::{ClosedSegment, OpenSegment, Scan, Snapshot};
 use crate::segment::Segment;
@@ -125,7 +125,7 @@ pub(crate) fn assemble_log<'a>(scan: &'a Scan, base: Option<&'a Snapshot>) -> Lo
                 "its name is not a range of indexes, and dqlite aborts on it: move the file away"
                     .to_owned(),
                 segment.content.entries == 0,
-                vec![Step::leave_out(&segment.file)],
+                vec![RepairStep::leave_out(&segment.file)],
             );
         } else {
             parts.closed.push(segment);
@@ -157,7 +157,7 @@ impl<'a> Log<'a> {
         file: Option<&str>,
         detail: String,
         lossless: bool,
-        remedy: Vec<Step>,
+        remedy: Vec<RepairStep>,
     ) {
         let problem = Problem::new(kind, file, detail, lossless);
         self.problems.push(problem.settled_by(remedy));
@@ -169,17 +169,17 @@ impl<'a> Log<'a> {
         file: &str,
         detail: String,
         lost: IndexRange,
-        remedy: Vec<Step>,
+        remedy: Vec<RepairStep>,
     ) {
         let problem = Problem::new(kind, Some(file), detail, false);
         self.problems.push(problem.losing(lost).settled_by(remedy));
     }
 
     /// Steps that leave out every segment after this one.
-    fn leave_out_following(&self, file: &str) -> Vec<Step> {
+    fn leave_out_following(&self, file: &str) -> Vec<RepairStep> {
         let at = self.order.iter().position(|other| *other == file);
         let behind = at.map_or(&[][..], |at| &self.order[at + 1..]);
-        behind.iter().copied().map(Step::leave_out).collect()
+        behind.iter().copied().map(RepairStep::leave_out).collect()
     }
 
     /// Steps that end the log in a segment, after its first entries, which begin at index `first`. An open segment
@@ -190,11 +190,11 @@ impl<'a> Log<'a> {
         is_open: bool,
         first: u64,
         (entries, size): (u64, u64),
-    ) -> Vec<Step> {
+    ) -> Vec<RepairStep> {
         let last = match (entries, is_open) {
-            (0, _) => Step::leave_out(file),
-            (_, true) => Step::cut(file, size),
-            (entries, false) => Step::close(file, size, first, entries),
+            (0, _) => RepairStep::leave_out(file),
+            (_, true) => RepairStep::cut(file, size),
+            (entries, false) => RepairStep::close(file, size, first, entries),
         };
         let mut steps = vec![last];
         steps.extend(self.leave_out_following(file));
@@ -261,7 +261,7 @@ impl<'a> Log<'a> {
         let up_to = open.clone().position(|other| *other == before);
         let steps = open.take(up_to.map_or(0, |at| at + 1));
         Offer {
-            steps: steps.copied().map(Step::leave_out).collect(),
+            steps: steps.copied().map(RepairStep::leave_out).collect(),
             evidence: format!(
                 "dqlite leaves a segment behind when a write is refused, as on a file system that is read-only for \
                  a while, and continues in others. If {before} was last written before the newest closed segment \

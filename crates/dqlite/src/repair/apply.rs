@@ -13,7 +13,7 @@ use thiserror::Error;
 use super::encode;
 use super::plan::Plan;
 use super::simulation::{half, next_metadata};
-use crate::remedy::{Step, closed_name};
+use crate::remedy::{RepairStep, closed_name};
 use crate::scan::scan;
 use crate::scan_error::ScanError;
 use crate::yaml::{format_cluster, format_info};
@@ -53,18 +53,23 @@ pub fn apply(dir: &Path, plan: &Plan) -> Result<(), ApplyError> {
     names.sync_all().map_err(doing("sync", dir))
 }
 
-fn apply_step(dir: &Path, owner: (u32, u32), plan: &Plan, step: &Step) -> Result<(), ApplyError> {
+fn apply_step(
+    dir: &Path,
+    owner: (u32, u32),
+    plan: &Plan,
+    step: &RepairStep,
+) -> Result<(), ApplyError> {
     let source_of = |number: usize| {
         let missing = || ApplyError::Changed(dir.to_owned());
         plan.sources.get(number).ok_or_else(missing)
     };
     match step {
-        Step::LeaveOut { file } => {
+        RepairStep::LeaveOut { file } => {
             let path = dir.join(file);
             fs::remove_file(&path).map_err(doing("leave out", &path))
         }
-        Step::Rename { file, to } => rename(&dir.join(file), &dir.join(to)),
-        Step::Cut { file, size, to } => {
+        RepairStep::Rename { file, to } => rename(&dir.join(file), &dir.join(to)),
+        RepairStep::Cut { file, size, to } => {
             let (path, kept) = (dir.join(file), dir.join(format!("tmp-{file}")));
             let source = File::open(&path).map_err(doing("open", &path))?;
             let meta = source.metadata().map_err(doing("look at", &path))?;
@@ -78,20 +83,20 @@ fn apply_step(dir: &Path, owner: (u32, u32), plan: &Plan, step: &Step) -> Result
             fs::remove_file(&path).map_err(doing("leave out", &path))?;
             rename(&kept, &dir.join(to))
         }
-        Step::Term { term } => {
+        RepairStep::Term { term } => {
             let metadata = next_metadata(&scan(dir)?, *term);
             let name = ["metadata1", "metadata2"][half(metadata)];
             replace(&dir.join(name), owner, &metadata.encode())
         }
-        Step::Info { node } => {
+        RepairStep::Info { node } => {
             let content = format_info(node);
             replace(&dir.join(crate::INFO_FILE), owner, content.as_bytes())
         }
-        Step::Cluster { nodes } => {
+        RepairStep::Cluster { nodes } => {
             let content = format_cluster(nodes);
             replace(&dir.join(crate::CLUSTER_FILE), owner, content.as_bytes())
         }
-        Step::Entries { source, range } => {
+        RepairStep::Entries { source, range } => {
             let source = source_of(*source)?;
             let all = encode::segments(&mut source.entries_from(range.first), *range, |encoded| {
                 let path = dir.join(closed_name(encoded.first, encoded.entries));
@@ -103,7 +108,7 @@ fn apply_step(dir: &Path, owner: (u32, u32), plan: &Plan, step: &Step) -> Result
                 Err(ApplyError::Changed(source.dir.clone()))
             }
         }
-        Step::Snapshot { source, file } => {
+        RepairStep::Snapshot { source, file } => {
             let source = source_of(*source)?;
             for name in [file.clone(), format!("{file}.meta")] {
                 let from = source.dir.join(&name);

@@ -10,7 +10,7 @@ use super::source::{Source, SourceLog};
 use crate::assess::assess;
 use crate::index_range::IndexRange;
 use crate::name::SnapshotName;
-use crate::remedy::Step;
+use crate::remedy::RepairStep;
 use crate::report::{Problem, Report, Verdict};
 use crate::scan::{Scan, scan};
 use crate::scan_error::ScanError;
@@ -20,7 +20,7 @@ use crate::scan_error::ScanError;
 pub struct Planned {
     /// The step.
     #[serde(flatten)]
-    pub step: Step,
+    pub step: RepairStep,
     /// Index of the problem in [`Plan::problems`].
     pub problem: usize,
 }
@@ -210,7 +210,7 @@ impl Plan {
     }
 
     /// Adds a problem with its steps.
-    pub(super) fn record(&mut self, problem: Problem, steps: Vec<Step>) {
+    pub(super) fn record(&mut self, problem: Problem, steps: Vec<RepairStep>) {
         let number = self.problems.len();
         self.problems.push(problem);
         self.steps.extend(steps.into_iter().map(|step| Planned {
@@ -258,7 +258,7 @@ impl Plan {
         &self,
         simulation: &Simulation<'a>,
         problem: &Problem,
-        steps: Vec<Step>,
+        steps: Vec<RepairStep>,
         loses: bool,
     ) -> Result<Option<Attempt<'a>>, PlanError> {
         if steps.is_empty() {
@@ -292,7 +292,7 @@ impl Plan {
                 continue;
             };
             let mut steps = missing.steps.clone();
-            steps.push(Step::Entries {
+            steps.push(RepairStep::Entries {
                 source: number,
                 range,
             });
@@ -351,7 +351,7 @@ impl Plan {
                     continue;
                 }
                 let mut steps = unsound_snapshots(&simulation.scan, snapshot.name);
-                steps.push(Step::Snapshot {
+                steps.push(RepairStep::Snapshot {
                     source: number,
                     file: snapshot.name.to_string(),
                 });
@@ -376,7 +376,7 @@ impl Plan {
 }
 
 /// Steps that leave out all damaged snapshots, and any snapshot of this name.
-fn unsound_snapshots(scan: &Scan, name: SnapshotName) -> Vec<Step> {
+fn unsound_snapshots(scan: &Scan, name: SnapshotName) -> Vec<RepairStep> {
     let unsound = scan.snapshots.iter().filter(|snapshot| {
         snapshot.name == name || snapshot.is_candidate() && snapshot.sound().is_none()
     });
@@ -388,7 +388,7 @@ fn unsound_snapshots(scan: &Scan, name: SnapshotName) -> Vec<Step> {
 /// Steps that solve a problem, and their simulated result.
 struct Attempt<'a> {
     problem: Problem,
-    steps: Vec<Step>,
+    steps: Vec<RepairStep>,
     /// Whether the steps lose something.
     loses: bool,
     simulation: Simulation<'a>,

@@ -5,7 +5,7 @@ use std::path::Path;
 use super::plan::{Plan, PlanError};
 use super::simulation::Simulation;
 use crate::assess::leave_out_snapshot;
-use crate::remedy::Step;
+use crate::remedy::RepairStep;
 use crate::report::{Problem, ProblemKind, Report, Verdict};
 use crate::scan::{Scan, scan};
 
@@ -31,7 +31,7 @@ impl Plan {
         };
         let to = to.name;
         let newer = scanned.snapshots.iter().filter(|s| s.name > to);
-        let mut steps: Vec<Step> = newer.flat_map(leave_out_snapshot).collect();
+        let mut steps: Vec<RepairStep> = newer.flat_map(leave_out_snapshot).collect();
         let last = last_traced(&plan.before);
         if plan.before.verdict == Verdict::Sound && steps.is_empty() && last == to.index {
             return Ok(plan);
@@ -40,10 +40,10 @@ impl Plan {
         // ones are useless without their successors.
         let closed = scanned.closed.iter().map(|s| &s.file);
         let segments = closed.chain(scanned.open.iter().map(|s| &s.file));
-        steps.extend(segments.map(Step::leave_out));
+        steps.extend(segments.map(RepairStep::leave_out));
         // New entries reuse the discarded indexes, so they need a higher term to be distinguished from the discarded
         // ones.
-        steps.push(Step::Term {
+        steps.push(RepairStep::Term {
             term: highest_term(&plan.before, &scanned).saturating_add(1),
         });
         let lost = (last > to.index).then_some(last);

@@ -9,7 +9,7 @@ use super::encode;
 use super::source::Source;
 use crate::metadata::Metadata;
 use crate::name::FileKind;
-use crate::remedy::{Step, closed_name};
+use crate::remedy::{RepairStep, closed_name};
 use crate::scan::{ClosedSegment, OpenSegment, Scan};
 use crate::scan_error::{ScanError, io_error};
 use crate::segment::{Segment, SegmentEnd, read_segment};
@@ -34,17 +34,17 @@ impl<'a> Simulation<'a> {
     }
 
     /// Simulates a step. Returns false if it cannot be applied.
-    pub fn apply(&mut self, step: &Step, sources: &[Source]) -> Result<bool, ScanError> {
+    pub fn apply(&mut self, step: &RepairStep, sources: &[Source]) -> Result<bool, ScanError> {
         match step {
-            Step::LeaveOut { file } => self.leave_out(file),
-            Step::Rename { file, to } => {
+            RepairStep::LeaveOut { file } => self.leave_out(file),
+            RepairStep::Rename { file, to } => {
                 let Some(content) = self.segment(file) else {
                     return Ok(false);
                 };
                 self.leave_out(file);
                 return Ok(self.put(file, to, content));
             }
-            Step::Cut { file, size, to } => {
+            RepairStep::Cut { file, size, to } => {
                 let Some(content) = self.segment(file) else {
                     return Ok(false);
                 };
@@ -52,13 +52,13 @@ impl<'a> Simulation<'a> {
                 self.leave_out(file);
                 return Ok(self.put(file, to, content));
             }
-            Step::Term { term } => {
+            RepairStep::Term { term } => {
                 let metadata = next_metadata(&self.scan, *term);
                 self.scan.metadata[half(metadata)] = Some(Ok(metadata));
             }
-            Step::Info { node } => self.scan.info = Some(Ok(node.clone())),
-            Step::Cluster { nodes } => self.scan.cluster = Some(Ok(nodes.clone())),
-            Step::Entries { source, range } => {
+            RepairStep::Info { node } => self.scan.info = Some(Ok(node.clone())),
+            RepairStep::Cluster { nodes } => self.scan.cluster = Some(Ok(nodes.clone())),
+            RepairStep::Entries { source, range } => {
                 let Some(source) = sources.get(*source) else {
                     return Ok(false);
                 };
@@ -79,7 +79,7 @@ impl<'a> Simulation<'a> {
                 closed.sort_unstable_by_key(|segment| (segment.first, segment.last));
                 return Ok(all);
             }
-            Step::Snapshot { source, file } => {
+            RepairStep::Snapshot { source, file } => {
                 let snapshot = sources.get(*source).and_then(|source| {
                     let mut snapshots = source.scan.snapshots.iter();
                     snapshots.find(|snapshot| snapshot.name.to_string() == *file)

@@ -4,7 +4,7 @@
 
 use crate::real::{Fixture, GENERATIONS, State};
 use two_node_ha_dqlite::repair::{Plan, PlanError, SourceLog};
-use two_node_ha_dqlite::{Relation, Step, Verdict, compare};
+use two_node_ha_dqlite::{Relation, RepairStep, Verdict, compare};
 
 /// Runs a check on a fixture of each generation and a damaged copy of it.
 fn each(place: &str, damage: impl Fn(&State), mut check: impl FnMut(&State, &State)) {
@@ -19,7 +19,7 @@ fn each(place: &str, damage: impl Fn(&State), mut check: impl FnMut(&State, &Sta
 }
 
 /// The damage must cause a loss without another directory, but none with a complete one. Returns the steps.
-fn lossless_with_source(place: &str, damage: impl Fn(&State)) -> Vec<Step> {
+fn lossless_with_source(place: &str, damage: impl Fn(&State)) -> Vec<RepairStep> {
     let mut steps = Vec::new();
     each(place, damage, |state, damaged| {
         let alone = Plan::of(&damaged.0, &[]);
@@ -41,10 +41,10 @@ fn lossless_with_source(place: &str, damage: impl Fn(&State)) -> Vec<Step> {
     steps
 }
 
-fn has_entries(steps: &[Step]) -> bool {
+fn has_entries(steps: &[RepairStep]) -> bool {
     steps
         .iter()
-        .any(|step| matches!(step, Step::Entries { .. }))
+        .any(|step| matches!(step, RepairStep::Entries { .. }))
 }
 
 #[test]
@@ -87,7 +87,10 @@ fn entries_missing_behind_the_snapshot_are_restored_and_those_behind_them_stay()
         s.remove(&first.file);
     });
     assert!(
-        has_entries(&steps) && !steps.iter().any(|s| matches!(s, Step::LeaveOut { .. })),
+        has_entries(&steps)
+            && !steps
+                .iter()
+                .any(|s| matches!(s, RepairStep::LeaveOut { .. })),
         "{steps:#?}"
     );
 }
@@ -100,7 +103,9 @@ fn snapshots_that_are_all_damaged_are_replaced_by_one_that_fits() {
         }
     });
     assert!(
-        steps.iter().any(|s| matches!(s, Step::Snapshot { .. })),
+        steps
+            .iter()
+            .any(|s| matches!(s, RepairStep::Snapshot { .. })),
         "{steps:#?}"
     );
 }

@@ -4,7 +4,7 @@
 use crate::checks;
 use crate::real::{Fixture, GENERATIONS, State};
 use two_node_ha_dqlite::repair::{Plan, PlanError, apply};
-use two_node_ha_dqlite::{Step, Verdict};
+use two_node_ha_dqlite::{RepairStep, Verdict};
 
 fn each(check: impl Fn(&State)) {
     for generation in GENERATIONS {
@@ -51,7 +51,7 @@ fn the_next_term_is_above_all_that_was_given_up() {
         let metadata = copy.report().metadata.unwrap();
         assert!(metadata.term > term && metadata.voted_for == 0);
         let steps = plan.steps.iter();
-        let terms = steps.filter(|planned| matches!(planned.step, Step::Term { .. }));
+        let terms = steps.filter(|planned| matches!(planned.step, RepairStep::Term { .. }));
         assert_eq!(terms.count(), 1);
     });
 }

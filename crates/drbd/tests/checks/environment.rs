@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use two_node_ha_drbd::Handler;
-use two_node_ha_drbd::request::Request;
+use two_node_ha_drbd::request::HandlerRequest;
 
 /// The bytes are the handler's name, its argument and its variables, each ended by a zero, as in `/proc/PID/environ`.
 pub fn environment(bytes: &[u8]) {
@@ -16,7 +16,7 @@ pub fn environment(bytes: &[u8]) {
         .filter_map(|word| word.split_once('='))
         .map(|(key, value)| (key.to_owned(), value.to_owned()))
         .collect();
-    let request = Request::new(handler, argument, env.clone());
+    let request = HandlerRequest::new(handler, argument, env.clone());
     // No volume is made up.
     assert!(request.minors().len() <= request.volumes.len());
     assert!(
@@ -33,7 +33,7 @@ pub fn environment(bytes: &[u8]) {
     assert!(!request.subject().is_empty());
     // The same input gives the same request: there is no hidden state.
     assert_eq!(
-        Request::new(request.handler.clone(), argument, env),
+        HandlerRequest::new(request.handler.clone(), argument, env),
         request
     );
 }

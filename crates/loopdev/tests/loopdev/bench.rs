@@ -4,7 +4,7 @@ use std::fs::{self, OpenOptions};
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-use two_node_ha_loopdev::{Attached, Error, Host, Request, attach, status};
+use two_node_ha_loopdev::{AttachRequest, Attached, Error, Host, attach, status};
 
 /// A backing file, a directory for the stable names, and a name in `/dev`. All are removed at the end, even if the test
 /// fails.
@@ -47,7 +47,7 @@ impl Bench {
 
     /// Attaches the file with the stable name and direct I/O.
     pub fn attach(&self) -> Result<Attached, Error> {
-        let request = Request {
+        let request = AttachRequest {
             file: self.file.clone(),
             link: Some(self.link.clone()),
             direct_io: true,

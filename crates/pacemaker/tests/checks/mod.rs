@@ -1,6 +1,8 @@
 //! Properties of any text that is read as a CIB.
 
-use two_node_ha_pacemaker::{FencingConstraint, PeerNode, parse_cib, parse_fencing_constraints};
+use two_node_ha_pacemaker::{
+    FencingConstraint, PeerMembership, parse_cib, parse_fencing_constraints,
+};
 
 /// Any text is read without a panic and without a contradiction.
 pub fn cib(bytes: &[u8]) {
@@ -11,7 +13,7 @@ pub fn cib(bytes: &[u8]) {
     for node in &cib.nodes {
         let name = &node.name;
         // Without a DC no record can be relied on.
-        assert!(cib.dc.is_some() || cib.peer_state(name) == PeerNode::Unknown);
+        assert!(cib.dc.is_some() || cib.peer_state(name) == PeerMembership::Unknown);
     }
     for clone in &cib.clones {
         let found: Vec<_> = cib.fencing(&clone.resource).cloned().collect();

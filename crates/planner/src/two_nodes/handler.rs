@@ -8,7 +8,7 @@ use two_node_ha_fence::decide::{Next as Decided, decide};
 use two_node_ha_fence::situation::{Cluster, Done, FencerRecord, Removal, Situation};
 use two_node_ha_fence::{ConstraintState, Disks, KnownNodes, Subject, View};
 use two_node_ha_pacemaker::fence::Returning;
-use two_node_ha_pacemaker::{FencingConstraint, PeerNode};
+use two_node_ha_pacemaker::{FencingConstraint, PeerMembership};
 
 use super::agents::{Driver, Mutant};
 use super::model::*;
@@ -190,10 +190,10 @@ impl Case {
         let seen = call.seen.expect("it has looked");
         let view = View {
             peer: match seen.peer_status {
-                PeerStatus::Online => PeerNode::Online,
-                PeerStatus::Lost => PeerNode::UncleanOffline,
-                PeerStatus::Down => PeerNode::CleanOffline,
-                PeerStatus::Back => PeerNode::Pending,
+                PeerStatus::Online => PeerMembership::Online,
+                PeerStatus::Lost => PeerMembership::UncleanOffline,
+                PeerStatus::Down => PeerMembership::CleanOffline,
+                PeerStatus::Back => PeerMembership::Pending,
             },
             returns: (seen.peer_status == PeerStatus::Back && mutant != Mutant::WaitsForJoin)
                 .then_some(Returning::Fenced),

@@ -5,7 +5,7 @@ use std::time::Duration;
 use two_node_ha_command::scripted::Scripted;
 use two_node_ha_config::FencingMode;
 use two_node_ha_drbd::{Decision, DiskState};
-use two_node_ha_pacemaker::{FencingConstraint, PeerNode, parse_cib};
+use two_node_ha_pacemaker::{FencingConstraint, PeerMembership, parse_cib};
 
 use super::super::disks;
 use two_node_ha_fence::answer::{Answer, Level};
@@ -30,7 +30,7 @@ pub(super) fn constraint() -> FencingConstraint {
 
 pub(super) fn view() -> View {
     View {
-        peer: PeerNode::Online,
+        peer: PeerMembership::Online,
         returns: None,
         dc: true,
         quorum: true,
@@ -125,7 +125,7 @@ fn an_unknown_clone_or_node_is_named_and_nothing_is_placed() {
 fn data_that_may_be_old_needs_a_constraint_that_stood_before_and_stands_now() {
     let down = |standing, found| {
         let mut case = case(View {
-            peer: PeerNode::CleanOffline,
+            peer: PeerMembership::CleanOffline,
             constraint: standing,
             ..view()
         });
@@ -150,9 +150,9 @@ fn data_that_may_be_old_needs_a_constraint_that_stood_before_and_stands_now() {
 #[test]
 fn under_constraint_a_peer_that_is_on_its_way_is_waited_for_although_nobody_will_fence_it() {
     for (peer, waits) in [
-        (PeerNode::Pending, true),
-        (PeerNode::Unknown, true),
-        (PeerNode::UncleanOffline, false),
+        (PeerMembership::Pending, true),
+        (PeerMembership::Unknown, true),
+        (PeerMembership::UncleanOffline, false),
     ] {
         let standing = constraint();
         let mut case = case(View {
@@ -173,7 +173,7 @@ fn under_constraint_a_promotion_does_not_wait_for_a_join_that_ends_after_it() {
     for (primary, waits) in [(true, true), (false, false)] {
         let standing = constraint();
         let mut case = case(View {
-            peer: PeerNode::Pending,
+            peer: PeerMembership::Pending,
             constraint: ConstraintState::Mine(standing.clone()),
             ..view()
         });
@@ -287,7 +287,7 @@ fn a_peer_whose_role_is_not_known_may_be_primary() {
 #[test]
 fn an_unfenced_lost_peer_is_fenced_from_here_once_where_pacemaker_would() {
     let lost = || View {
-        peer: PeerNode::UncleanOffline,
+        peer: PeerMembership::UncleanOffline,
         ..view()
     };
     let since = |seconds| Done {
@@ -317,7 +317,7 @@ fn an_unfenced_lost_peer_is_fenced_from_here_once_where_pacemaker_would() {
         ..lost()
     };
     let joining = View {
-        peer: PeerNode::Pending,
+        peer: PeerMembership::Pending,
         ..view()
     };
     let shot = Done {

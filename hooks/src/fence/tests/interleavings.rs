@@ -12,7 +12,7 @@ use std::time::Duration;
 use two_node_ha_config::FencingMode::{self, Constraint, Stonith};
 use two_node_ha_drbd::DiskState;
 use two_node_ha_pacemaker::fence::Returning;
-use two_node_ha_pacemaker::{FencingConstraint, PeerNode};
+use two_node_ha_pacemaker::{FencingConstraint, PeerMembership};
 
 use two_node_ha_fence::answer::{Code, FenceCode};
 use two_node_ha_fence::decide::{Next, decide};
@@ -30,7 +30,7 @@ type Mark = u8;
 #[derive(Debug, Clone, Copy)]
 struct Rules {
     mode: FencingMode,
-    peer: PeerNode,
+    peer: PeerMembership,
     /// A deleting process reads the constraint before it checks the copies.
     reads_first: bool,
     /// A deletion names the mark, and not the constraint alone.
@@ -46,7 +46,7 @@ struct Rules {
 
 const RIGHT: Rules = Rules {
     mode: Stonith,
-    peer: PeerNode::Online,
+    peer: PeerMembership::Online,
     reads_first: true,
     by_mark: true,
     renews: true,
@@ -160,7 +160,7 @@ fn decided(rules: Rules, seen: &Seen, up: bool) -> Deed {
         disks: &disks,
         cluster: &Cluster::Seen(View {
             peer: rules.peer,
-            returns: (rules.peer == PeerNode::Pending).then_some(Returning::Fenced),
+            returns: (rules.peer == PeerMembership::Pending).then_some(Returning::Fenced),
             dc: true,
             quorum: true,
             fencing_enabled: true,
@@ -346,7 +346,7 @@ impl World {
                             seen.placed = true;
                             seen.looked = Some(Some(mark));
                         }
-                        if !seen.placed || rules.peer != PeerNode::Online {
+                        if !seen.placed || rules.peer != PeerMembership::Online {
                             seen.looked = None;
                         }
                     }
@@ -387,7 +387,7 @@ impl World {
                     }
                     Deed::AskFencer => {
                         seen.fenced = true;
-                        if rules.peer != PeerNode::CleanOffline {
+                        if rules.peer != PeerMembership::CleanOffline {
                             seen.looked = None;
                         }
                     }
@@ -496,12 +496,12 @@ fn explore(rules: Rules) -> (usize, usize, Vec<Rc<World>>) {
 fn no_claim_loses_its_constraint_wherever_sweep_unfence_and_handlers_are_stopped() {
     // A handler that gives up after two attempts needs six turns, and only if I/O is suspended.
     for (mode, peer, turns, last) in [
-        (Stonith, PeerNode::Online, 6, 3),
-        (Stonith, PeerNode::CleanOffline, 5, 2),
+        (Stonith, PeerMembership::Online, 6, 3),
+        (Stonith, PeerMembership::CleanOffline, 5, 2),
         // The peer was fenced, and is back.
-        (Stonith, PeerNode::Pending, 5, 2),
-        (Constraint, PeerNode::Online, 5, 2),
-        (Constraint, PeerNode::UncleanOffline, 5, 2),
+        (Stonith, PeerMembership::Pending, 5, 2),
+        (Constraint, PeerMembership::Online, 5, 2),
+        (Constraint, PeerMembership::UncleanOffline, 5, 2),
     ] {
         let rules = Rules {
             mode,

@@ -2,7 +2,7 @@
 
 use two_node_ha_config::LossAction;
 use two_node_ha_drbd::{Decision, DiskState};
-use two_node_ha_pacemaker::PeerNode;
+use two_node_ha_pacemaker::PeerMembership;
 
 use super::decisions::{Case, case, constraint, view};
 use super::world::{World, cut};
@@ -50,7 +50,7 @@ fn a_constraint_that_cannot_be_placed_is_tried_to_the_end_which_says_why() {
 fn removing_a_constraint_is_retried_until_the_deadline() {
     let ends = |removal, over| {
         let mut case = case(View {
-            peer: PeerNode::UncleanOffline,
+            peer: PeerMembership::UncleanOffline,
             constraint: ConstraintState::Mine(constraint()),
             ..view()
         });
@@ -103,21 +103,21 @@ fn without_a_clone_the_resource_is_named_with_what_to_compare() {
 fn each_peer_state_has_a_reason_for_waiting() {
     for (peer, fencing_enabled, words) in [
         (
-            PeerNode::UncleanOffline,
+            PeerMembership::UncleanOffline,
             true,
             "beta is lost and has not been fenced yet",
         ),
         (
-            PeerNode::UncleanOffline,
+            PeerMembership::UncleanOffline,
             false,
             "so nobody will power it off",
         ),
         (
-            PeerNode::Pending,
+            PeerMembership::Pending,
             true,
             "beta is joining or leaving the cluster",
         ),
-        (PeerNode::Unknown, true, "there is no DC yet"),
+        (PeerMembership::Unknown, true, "there is no DC yet"),
     ] {
         let mut case = case(View {
             peer,

@@ -10,7 +10,7 @@ use std::time::SystemTime;
 
 pub const SCENARIO: Scenario = Scenario {
     name: "forwarder-killed",
-    proves: "a forwarder that is killed comes back, on either node; that node takes writes again, and etcd is not restarted",
+    proves: "a forwarder that is killed comes back, on either node; that node takes writes again, and the datastore is not restarted",
     run,
 };
 
@@ -18,8 +18,8 @@ fn run(stage: &mut Stage) -> Result<()> {
     let lab = &stage.lab;
     let voter = agent::voter(lab, SETTLE)?;
     let before = lab.status()?;
-    let etcd = || service::pid(lab, voter, lab.datastore().unit());
-    let running = etcd()?;
+    let datastore = || service::pid(lab, voter, lab.datastore().unit());
+    let running = datastore()?;
     for node in [voter.peer(), voter] {
         let writer = Writer::faithful(before.supervisor, &format!("forwarder-{node}"), node);
         writer.wait_count(20, SETTLE)?;
@@ -35,8 +35,8 @@ fn run(stage: &mut Stage) -> Result<()> {
         writer.wait_after(SystemTime::now(), COMMAND)?;
         stage.acks.extend(writer.stop());
         ensure!(
-            etcd()? == running,
-            "etcd was restarted with the forwarder of {node}"
+            datastore()? == running,
+            "the datastore was restarted with the forwarder of {node}"
         );
     }
     super::whole_again(lab, voter, &before, 0)?;

@@ -42,6 +42,7 @@ mod maintained;
 mod move_back;
 mod moved_cut;
 mod nothing_left;
+mod older_etcd;
 mod partition;
 mod paused_agent;
 mod ports;
@@ -142,7 +143,7 @@ impl Length {
 
 /// All of them, in the order in which they are taken: what the product is for comes first, and long
 /// ones before short ones, so that all lanes end at about the same time.
-pub static SCENARIOS: [Scenario; 57] = [
+pub static SCENARIOS: [Scenario; 58] = [
     first_start::SCENARIO,
     power_cut::SCENARIO,
     silent_agent::SCENARIO,
@@ -173,6 +174,7 @@ pub static SCENARIOS: [Scenario; 57] = [
     slow_and_full::SCENARIO,
     services_gated::SCENARIO,
     forwarder_killed::SCENARIO,
+    older_etcd::SCENARIO,
     applied::SCENARIO,
     maintained::SCENARIO,
     upgraded::SCENARIO,
@@ -225,7 +227,7 @@ const ONLY_ON: [(&str, Datastore); 5] = [
     (damaged_log::SCENARIO.name, Datastore::K8sDqlite),
     (left_behind::SCENARIO.name, Datastore::K8sDqlite),
     (dead_watches::SCENARIO.name, Datastore::K8sDqlite),
-    (forwarder_killed::SCENARIO.name, Datastore::Etcd),
+    (older_etcd::SCENARIO.name, Datastore::Etcd),
 ];
 
 /// After which nothing can be compared, or was before by the scenario itself. After every other one DRBD
