@@ -1,0 +1,34 @@
+//! The spare's etcd is of an older minor version than the voter's. Only its answer to `--version` is replaced.
+
+use super::{COMMAND, SETTLE, Scenario, Stage};
+use crate::agent;
+use anyhow::{Result, ensure};
+
+pub const SCENARIO: Scenario = Scenario {
+    name: "older-etcd",
+    proves: "status and doctor name a spare with an older etcd as the next to refresh, and the voter is not moved there",
+    run,
+};
+
+const OLDER: &str = r"cd /snap/k8s/current/bin; mv etcd etcd.real
+    printf '#!/bin/sh\necho etcd Version: 3.5.21\n' >etcd; chmod 755 etcd";
+const RESTORE: &str = "cd /snap/k8s/current/bin; mv etcd.real etcd";
+
+fn run(stage: &mut Stage) -> Result<()> {
+    let lab = &stage.lab;
+    let voter = agent::voter(lab, SETTLE)?;
+    let (spare, before) = (voter.peer(), lab.status()?);
+    lab.sh(spare, OLDER, COMMAND)?;
+    for command in ["status --within 30", "doctor", &format!("move {spare}")] {
+        let said = lab.sh(voter, &format!("! two-node-ha {command} 2>&1"), SETTLE)?;
+        let unwrapped = said.split_whitespace().collect::<Vec<_>>().join(" ");
+        ensure!(
+            unwrapped.contains(&format!("{spare} is next")),
+            "`{command}` says:\n{said}"
+        );
+        eprint!("{said}");
+    }
+    lab.sh(spare, RESTORE, COMMAND)?;
+    lab.sh(voter, "two-node-ha status --within 30", COMMAND)?;
+    super::whole_again(lab, voter, &before, 0)
+}
