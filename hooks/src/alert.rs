@@ -83,7 +83,7 @@ fn run(root: &Root, call: &Call) -> Option<String> {
     match root.run(call) {
         Ok(output) if output.success() => None,
         Ok(output) => Some(output.failure(call)),
-        // This machine has no terminals, or no Pacemaker.
+        // `wall` or `attrd_updater` is not installed, which is not an error.
         Err(Error::NotInstalled { .. }) if !Path::new(&call.program).is_absolute() => None,
         Err(error) => Some(chain(&error)),
     }

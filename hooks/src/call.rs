@@ -48,7 +48,8 @@ impl Call {
         }
     }
 
-    /// Sets the configured action after a loss. The action runs even if this call times out or panics.
+    /// Sets the action configured for a loss handler such as `local-io-error`. A configured reboot happens even if this
+    /// call times out or panics.
     pub fn set_loss_action(&self, action: LossAction) {
         let reboots = action == LossAction::Reboot;
         self.reboots.store(reboots, Ordering::SeqCst);
@@ -68,7 +69,7 @@ impl Call {
         std::process::exit(self.code.load(Ordering::SeqCst));
     }
 
-    /// Sets the exit code for the deadline. Only the first call has an effect.
+    /// Sets the exit code to use on a timeout or panic. Only the first call has an effect.
     pub fn fall_back_to(&self, code: Code) {
         let _ = self.fallback.set(code);
     }

@@ -40,7 +40,7 @@ pub fn finish(call: &Arc<Call>, answer: &Answer, settings: &Settings) -> ! {
     ));
     if call.reboots() {
         journal.send_to_kernel(&Record::new(answer.level, answer.reason.clone()));
-        // The event file may be on the disk that was lost.
+        // Limit the wait: the event directory may be on the disk that has just failed.
         write_event_within_grace(call, event);
         call.end();
     }
@@ -111,7 +111,7 @@ fn write_event_within_grace(call: &Arc<Call>, event: Event) {
         let _ = done.send(());
     });
     if started.is_ok() {
-        // Tests that set the deadline check the event file, on a disk that other tests keep busy.
+        // Wait longer under test: the tests check the event file, and parallel tests slow the disk down.
         let tested = call.root.deadline().is_some();
         let _ = kept.recv_timeout(if tested { GRACE * 60 } else { GRACE });
     }

@@ -22,10 +22,11 @@ impl HandlerDefaults for Handler {
         let seconds = match self {
             // Shorter than Pacemaker's time-out of the promotion that may wait for this handler.
             Self::FencePeer => 60,
-            // The receiver is blocked, and with it the peer's writes; after 42 s DRBD drops the link.
+            // These handlers block DRBD's receiver thread, and thus the peer's writes. Stay well below the 42 s after
+            // which DRBD drops the link.
             Self::BeforeResyncTarget | Self::BeforeResyncSource | Self::AfterResyncTarget => 20,
-            // Only the connection waits for these handlers, and it has ended. The evidence and the alerts have shorter
-            // deadlines of their own.
+            // These handlers block only a connection that is already down. Collecting evidence and sending alerts have
+            // shorter timeouts of their own.
             Self::SplitBrain | Self::InitialSplitBrain => 15,
             Self::UnfencePeer
             | Self::LocalIoError

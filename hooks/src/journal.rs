@@ -1,5 +1,5 @@
-//! Journal records in journald's native protocol (systemd's `JOURNAL_NATIVE_PROTOCOL`): one datagram is one record. The
-//! protocol takes a few lines here, because a tracing subscriber would take most of this program's start-up time.
+//! Journal records in journald's native protocol (systemd's `JOURNAL_NATIVE_PROTOCOL`): one datagram is one record. It
+//! is implemented by hand, because a tracing subscriber would dominate this program's start-up time.
 //!
 //! A handler must never wait for the journal nor fail without it. The socket does not block, and without a journal
 //! (late in a shutdown, early in a boot) the kernel's log takes the message.
@@ -129,7 +129,7 @@ impl Journal {
         }
     }
 
-    /// Sends a record to the kernel's log, which a console shows although the node is reset.
+    /// Sends a record to the kernel log, which reaches the console even if the node is reset right afterwards.
     pub fn send_to_kernel(&self, record: &Record) {
         let line = record.kernel_line();
         let _ = OpenOptions::new()

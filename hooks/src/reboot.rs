@@ -6,7 +6,7 @@ use std::io::Write;
 
 use crate::root::Root;
 
-/// sysrq(8) of the kernel's documentation: "immediately reboot the system".
+/// Writing `b` to this file reboots the system immediately (magic SysRq).
 const TRIGGER: &str = "/proc/sysrq-trigger";
 
 /// Resets the node. Returns only under a test root, or with an error if the kernel refuses.

@@ -55,7 +55,7 @@ impl Versioned for Event {
 }
 
 impl Event {
-    /// An event of that handler with the current time, and without any other value.
+    /// Creates an event for this handler, with the current time and defaults for all other fields.
     #[must_use]
     pub fn new(handler: Handler) -> Self {
         let time = SystemTime::now()

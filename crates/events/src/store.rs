@@ -15,11 +15,11 @@ use crate::event::Event;
 /// Maximum size of an event in bytes. The environment of a handler has a few hundred.
 pub const SIZE_LIMIT: usize = 64 * 1024;
 
-/// The directory for unreadable events, beside the others.
+/// The subdirectory of the event directory to which unreadable files are moved.
 pub const UNREADABLE: &str = "unreadable";
 
-/// Maximum number of waiting events of one handler; the oldest are removed first. While no agent runs here, each
-/// attempt of a peer to connect leaves some, and the agent needs only what the newest say.
+/// Maximum number of queued events per handler; the oldest are dropped first. While the agent is down, every connection
+/// attempt by the peer adds events, and the agent needs only the newest.
 const EACH_LIMIT: usize = 256;
 
 /// Maximum number of unreadable files; the oldest are removed first.
@@ -73,8 +73,7 @@ pub fn write(dir: &Path, event: &Event) -> Result<PathBuf, Error> {
     let content = serialise(event)?;
     // Ignore a failure: exceeding the limit is better than losing this event.
     let _ = make_room(dir, &handler(event));
-    // An existing file is not replaced. A clock that was set back could repeat a time, and the process id of an old
-    // hook is free again.
+    // Never overwrite an existing file. Names can collide if the clock was set back and a process id was reused.
     atomic::create(|| dir.join(name(event)), &content).map_err(io_error("write an event to", dir))
 }
 
@@ -276,7 +275,7 @@ fn set_aside(dir: &Path, path: &Path) -> io::Result<PathBuf> {
     Ok(kept)
 }
 
-/// A failure is ignored: the removal is tried again the next time.
+/// Removes a temporary file older than [`STALE`]. Errors are ignored, because the next scan retries.
 fn remove_stale(path: &Path) {
     let age = fs::symlink_metadata(path)
         .and_then(|meta| meta.modified())

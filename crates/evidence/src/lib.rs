@@ -7,8 +7,8 @@
 //!
 //! The directory (`/var/lib/two-node-ha/evidence`, 0700) has the files `TIME-PID-HANDLER.json`, 0600: microseconds
 //! since 1970, the handler's process, its name. Sorted by name, they are in the order of their time. A link that flaps
-//! causes a split brain at each handshake, so the number of files is limited ([`KEEP`]). The first file of an
-//! unresolved split brain is kept, since it has the earliest state, and the newest ones.
+//! causes a split brain at each handshake, so the number of files is limited ([`KEEP`]). Pruning keeps the newest
+//! files, plus the oldest unresolved one, which shows the earliest state.
 
 use std::collections::BTreeMap;
 use std::fs::{self, File};
@@ -32,7 +32,7 @@ pub const VERSION: u32 = 1;
 /// The number of files that are kept.
 pub const KEEP: usize = 32;
 
-/// Maximum size of a file that is read, in bytes. Most of it is both sides' logs, with a number for each entry.
+/// Maximum number of bytes read from a file. Most of a file is the checksums of both nodes' raft log entries.
 pub const SIZE_LIMIT: u64 = 4 * 1024 * 1024;
 
 const SUFFIX: &str = ".json";
@@ -64,7 +64,7 @@ pub struct Evidence {
     /// DRBD's state during the call.
     #[serde(default)]
     pub drbd: Option<State>,
-    /// `/proc/drbd`, which has more on 8.4.
+    /// The content of `/proc/drbd`, which gives extra detail on DRBD 8.4.
     #[serde(default)]
     pub proc_drbd: Option<String>,
     /// This node's `journal.json`: the highest epoch that it knows, and the epoch and the owner that were last seen on
@@ -99,7 +99,8 @@ pub enum AgentValue<T> {
     Unknown(serde_json::Value),
 }
 
-/// One of the sides is the peer's report, which an older version may have stored without a check.
+/// Deserializes both nodes' reports and escapes unprintable text. One report came from the peer, and an older version
+/// may have stored it unescaped.
 fn read_sides<'de, D: Deserializer<'de>>(
     from: D,
 ) -> Result<Option<AgentValue<Vec<Side>>>, D::Error> {
@@ -133,7 +134,7 @@ impl AgentValue<Journal> {
 }
 
 impl Evidence {
-    /// The evidence of a handler's call at that time, in microseconds since 1970, without any other value.
+    /// Creates empty evidence for a handler call at `time`, in microseconds since 1970.
     #[must_use]
     pub fn new(handler: Handler, time: u64) -> Self {
         Self {
@@ -220,9 +221,8 @@ pub fn replace(path: &Path, evidence: &Evidence) -> Result<(), Error> {
     atomic::replace(path, &content).map_err(io_error("write", path))
 }
 
-/// Changes the current content of a file. The agent adds both nodes' reports, which takes it a minute, and the
-/// resolution, which may end within that minute. Both updates run in threads of one process, and a lock serialises
-/// them.
+/// Reads, modifies and rewrites a file under a process-wide lock. Two agent threads can race here: one adds both nodes'
+/// reports, which take a minute to collect, and the other records how the split brain was resolved.
 ///
 /// # Errors
 ///

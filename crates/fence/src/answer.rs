@@ -107,7 +107,8 @@ impl Answer {
         }
     }
 
-    /// The answer to the report of a loss, with the configured action.
+    /// The answer of a handler that reports a loss (such as `local-io-error` or `pri-lost`), including the action
+    /// configured for it.
     pub fn loss(level: Level, action: LossAction, what: &str) -> Self {
         let (decision, follows) = match action {
             LossAction::None => (Decision::Recorded, ""),

@@ -7,18 +7,18 @@
 //!   it by an answer of its controller after the constraint was placed: the cluster keeps messages in order, so the
 //!   peer has the constraint. For a peer that is down, the CIB that was read after the DC placed the constraint has to
 //!   say that the peer is down and not expected.
-//! - A constraint from before this call is renewed before anything is claimed on it: another process may have read it
-//!   while the link was up, and be about to delete it. A constraint that this call has neither placed nor renewed
-//!   supports no claim ([`mod@two_node_ha_pacemaker::fence`]).
+//! - A constraint that predates this call is renewed (given a new mark, its version tag) before an answer relies on it:
+//!   another process may have read it while the link was up, and be about to delete it. A constraint that this call has
+//!   neither placed nor renewed supports no claim ([`mod@two_node_ha_pacemaker::fence`]).
 //! - Code 7 also needs the fencer's record that its last action on the peer was to power it off. Without that record, a
 //!   peer that is cleanly down gets code 4. Both codes mean the same to DRBD.
 //! - A peer that was down still counts as down while it comes back. The kernel that had the link is gone, or DRBD was
 //!   stopped there. Pacemaker starts nothing on the peer before its join has ended, and the CIB that the peer receives
 //!   with the join has the constraint. Waiting for the end of the join may be in vain: Pacemaker ends no join while an
-//!   action is running, such as the promotion that waits for this answer. The order of the CIB's changes
-//!   ([`View::returns`]), and no clock, tells an old fencing from one since the link was last up: the peer had to join
-//!   for the link to be up. The claim needs this order, the fencer's record, and the CIB read once more after the
-//!   fencer's answer.
+//!   action is running, such as the promotion that waits for this answer. A fencing counts only if it happened after
+//!   the link was last up. No timestamps are needed for that: the link cannot come up before the peer joins, and the
+//!   CIB shows whether it has joined since ([`View::returns`]). The handler checks the CIB, then the fencer's history,
+//!   then the CIB again.
 //! - Code 5 is an assumption without evidence. It needs `fencing.mode = "constraint"`.
 //! - Nothing is waited for beyond the deadline. The code is then 1, and suspended I/O stays suspended.
 //! - Pacemaker fences a lost peer. If it has not begun after [`FENCING_START_LIMIT`], fence-peer asks the fencer
@@ -56,12 +56,12 @@ pub enum Next {
     Wait(String),
     /// Place the constraint.
     Place,
-    /// Give the existing constraint a new mark.
+    /// Give the existing constraint a new mark (version tag), so that a deletion based on an earlier read misses it.
     Renew,
     /// Delete the existing constraint.
     Remove,
-    /// Delete the constraint that this call has placed, but only with the mark of that placement: if the constraint was
-    /// renewed since, another handler relies on it, even if this call has renewed it once more after that.
+    /// Delete the constraint that this call placed, unless it has been renewed since. A renewal means that another
+    /// handler relies on it, even if this call then renewed it again.
     TakeBack,
     /// Ask whether the peer's controller answers.
     AskPeer,
@@ -100,9 +100,9 @@ pub fn decide(s: &Situation<'_>) -> Next {
     }
 }
 
-/// Whether a call that claims nothing deletes the constraint that it has placed. Under "stonith" nothing was written
-/// since, and a constraint that stays would only keep the peer from taking over. Under "constraint" writes went on, and
-/// the constraint must stay.
+/// Whether a call that answers 1 (inconclusive) deletes the constraint it placed. In "stonith" mode I/O was suspended,
+/// so the peer missed no write and the constraint would only block its takeover. In "constraint" mode writes continued,
+/// so the constraint must stay.
 fn deletes_own_constraint(s: &Situation<'_>) -> bool {
     s.subject.mode == FencingMode::Stonith && !s.done.tried.is_empty()
 }
@@ -342,7 +342,8 @@ fn lost(s: &Situation<'_>, view: &View, disks: &Disks, mine: bool, has_newest_da
         FencingMode::Constraint => {
             let hopeless = match view.peer {
                 PeerMembership::UncleanOffline => !view.fencing_enabled,
-                // The peer joins only after the promotion that this call was made for.
+                // On a secondary, a promotion triggered this call. The peer cannot finish joining until that promotion
+                // ends, so waiting is pointless.
                 PeerMembership::Pending => !disks.primary,
                 PeerMembership::Online | PeerMembership::CleanOffline | PeerMembership::Unknown => {
                     false
@@ -395,8 +396,8 @@ fn renew(s: &Situation<'_>) -> Next {
     }
 }
 
-/// Whether the existing constraint has a mark of this call. A process that deletes the constraint by such a mark has
-/// read it after the call began, and has then seen the link up again.
+/// Whether this call set the constraint's current mark (version tag). If so, the answer can rely on the constraint:
+/// another process can delete it only after reading the new mark and then seeing the link up again.
 fn has_own_mark(s: &Situation<'_>, view: &View) -> bool {
     let constraint = match &view.constraint {
         ConstraintState::Mine(constraint) => constraint,
@@ -419,7 +420,7 @@ fn wait(s: &Situation<'_>, why: String) -> Next {
 /// Ends the call at its deadline.
 fn give_up(s: &Situation<'_>, why: String) -> Next {
     let suspended = s.subject.mode == FencingMode::Stonith;
-    // A DC may be elected shortly before the deadline, so that the first attempt comes too early.
+    // Retry a failed deletion while time remains: a DC may have been elected since the first attempt.
     let try_again = match s.done.removal {
         Removal::NotTried => true,
         Removal::Failed => !s.over,

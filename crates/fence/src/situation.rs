@@ -20,7 +20,7 @@ pub struct Situation<'a> {
     pub done: &'a Done,
     /// The time since the call began.
     pub elapsed: Duration,
-    /// Whether this is the last attempt: the remaining time is for deleting the constraint.
+    /// Whether this is the last attempt. The time left is reserved for deleting the constraint if the call gives up.
     pub last: bool,
     /// Whether the remaining time is too short even for deleting the constraint.
     pub over: bool,
@@ -52,16 +52,16 @@ pub struct Done {
     pub tried: Vec<FencingConstraint>,
     /// The result of deleting the constraint again.
     pub removal: Removal,
-    /// The marks that this call has given to the constraint, or has tried to, by placing and by renewing it.
+    /// Every mark (version tag) that this call has set or tried to set when placing or renewing the constraint.
     pub marks: Vec<String>,
-    /// Whether the peer's controller answered, or why not. Asked since the cluster was last observed.
+    /// The result of pinging the peer's Pacemaker controller. Reset to `None` after each wait or renewal.
     pub alive: Option<Result<(), String>>,
     /// The fencer's record of the peer.
     pub fenced: Option<FencerRecord>,
     /// Why the last change of the CIB failed.
     pub last_error: Option<String>,
-    /// When the peer was first continuously seen as lost and unfenced, relative to the start of the call. A running
-    /// fencing starts this period again.
+    /// Since when the peer has been lost and unfenced without interruption, relative to the start of the call. The
+    /// timer restarts if a fencing is found in progress.
     pub lost_since: Option<Duration>,
     /// This call has asked the fencer to fence the peer.
     pub fencing_requested: bool,

@@ -102,7 +102,7 @@ impl View {
             peer: cib.peer_state(peer),
             returns: cib.returns(peer),
             dc: cib.dc.is_some(),
-            // Pacemaker writes `have-quorum` from the first membership on.
+            // `have-quorum` is absent until the first membership has formed; treat that as no quorum.
             quorum: cib.quorum.unwrap_or(false),
             fencing_enabled: cib.fencing_enabled,
             maintenance: cib.maintenance_mode,

@@ -15,8 +15,8 @@ pub fn ban(id: &str, promotable: &str, node: &str) -> String {
     )
 }
 
-/// The element that deletes the constraint, as long as it names this node: Pacemaker compares every attribute that is
-/// given. A constraint that names the other node by now stays.
+/// The XML for deleting the ban only if it still applies to `node`. Pacemaker matches every given attribute, so a ban
+/// that now applies to the other node is kept.
 #[must_use]
 pub fn ban_against(id: &str, node: &str) -> String {
     format!(

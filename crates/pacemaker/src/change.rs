@@ -71,7 +71,7 @@ pub fn change(cib: &str, wanted: &str) -> Result<Change, Error> {
         replaced: Vec::new(),
     };
     work.compare(model.root_element(), configuration);
-    // The id of a new element may belong to an element of another kind, such as an old `master`.
+    // Also delete elements whose id a new element reuses, such as an old `master` that becomes a `clone`.
     gone.extend(std::mem::take(&mut work.replaced));
     for element in outermost(gone) {
         work.patch.delete(element);
@@ -127,7 +127,7 @@ impl<'a, 'i> Work<'a, 'i> {
         for child in wanted.children().filter(Element::is_element) {
             let tag = child.tag_name().name();
             let Some(key) = key(child) else {
-                // This is a section, which exists at most once.
+                // An element without an id is a section, such as `<resources>`, and is matched by its tag.
                 match there.children().find(|e| e.has_tag_name(tag)) {
                     Some(section) => self.compare(child, section),
                     None => {

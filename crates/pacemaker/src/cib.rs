@@ -79,9 +79,9 @@ impl Cib {
 
     /// The state of the node of that name.
     ///
-    /// After a change of node ids, a cluster keeps the entries of the old ids and their states. A state belongs to the
-    /// entry with its id. If several entries have the name, nothing here shows which of them is the real machine, so
-    /// the worst state counts: of every entry, of every state with its id or its name, and of an entry without a state.
+    /// After a change of node ids, a cluster keeps the entries of the old ids and their states. If several `<node>`
+    /// entries share the name, the CIB does not show which is the real machine. The result is therefore the worst of
+    /// all `<node_state>` elements that match by id or name. An entry without a state counts as unclean.
     #[must_use]
     pub fn peer_state(&self, name: &str) -> PeerMembership {
         if self.dc.is_none() || !self.knows(name) {

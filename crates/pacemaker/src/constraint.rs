@@ -7,7 +7,7 @@
 //! Ids and structure are those of drbd-utils' scripts, so that the script's unfence finds our constraints, and ours
 //! finds the script's.
 //!
-//! [`crate::fence`] explains the mark of a constraint.
+//! [`crate::fence`] explains the mark, a version tag that makes concurrent deletion safe.
 
 use std::collections::hash_map::RandomState;
 use std::hash::BuildHasher;
@@ -31,8 +31,8 @@ pub struct FencingConstraint {
     pub clone: String,
     /// The nodes that may still be promoted.
     pub allowed: Vec<String>,
-    /// The mark, a token that identifies each placement or renewal of the constraint. The mark is the id of the first
-    /// exception (a rule expression that exempts a node); `None` if there is no exception.
+    /// The mark: a version tag that changes whenever the constraint is placed or renewed. It is stored as the id of the
+    /// first rule expression that exempts a node; `None` if there is no such expression.
     pub mark: Option<String>,
 }
 
@@ -63,7 +63,8 @@ impl FencingConstraint {
         }
     }
 
-    /// The part that the script puts before the clone in every id, such as `drbd-fence-by-handler-r0`.
+    /// The id prefix before the clone's name, as `crm-fence-peer.sh` builds it: `drbd-fence-by-handler-r0`, for
+    /// example.
     fn stem(&self) -> &str {
         self.id
             .strip_suffix(&self.clone)
@@ -92,7 +93,8 @@ impl FencingConstraint {
         let stem = escaped(self.stem());
         let mut expressions = String::new();
         for (index, node) in self.allowed.iter().enumerate() {
-            // crm-fence-peer.sh has one node, without a number; crm-fence-peer.9.sh numbers its nodes.
+            // Follow drbd-utils' ids: crm-fence-peer.sh writes one unnumbered expression, whereas crm-fence-peer.9.sh
+            // numbers them.
             let name = match (index, &self.mark) {
                 (0, Some(mark)) => escaped(mark),
                 (0, None) => format!("{stem}-expr-{clone}"),
@@ -110,7 +112,7 @@ impl FencingConstraint {
         )
     }
 
-    /// The XPath of this constraint, which matches only while the constraint has this mark.
+    /// An XPath that matches this constraint only while its mark (version tag) is unchanged.
     #[must_use]
     pub fn path(&self) -> String {
         self.path_with_marks_of(std::slice::from_ref(self))
@@ -136,7 +138,7 @@ impl FencingConstraint {
         )
     }
 
-    /// The element that names the constraint, whatever its mark, for deleting it by hand.
+    /// The XML that an operator passes to `cibadmin --delete` to remove the constraint unconditionally.
     #[must_use]
     pub fn name(&self) -> String {
         format!(
@@ -213,14 +215,14 @@ fn exceptions(location: Element<'_, '_>, attribute: &str) -> Vec<String> {
         .collect()
 }
 
-/// A unique random string. The standard library's hasher has random keys from the kernel and never waits for them,
-/// which would delay a handler at boot.
+/// A unique random string. `RandomState` is seeded by the kernel without blocking for entropy, so it cannot delay a
+/// handler at boot.
 fn random_word() -> String {
     let unique = (SystemTime::now(), std::process::id());
     format!("{:016x}", RandomState::new().hash_one(unique))
 }
 
-/// The text as a string of XPath, which has no escapes.
+/// Quotes the text as an XPath string literal. XPath has no escape sequences.
 fn quoted(text: &str) -> String {
     if !text.contains('\'') {
         format!("'{text}'")
@@ -231,7 +233,7 @@ fn quoted(text: &str) -> String {
     }
 }
 
-/// The text as the value of an attribute.
+/// Escapes the text for an XML attribute value.
 fn escaped(text: &str) -> String {
     let mut out = String::with_capacity(text.len());
     for c in text.chars() {

@@ -1,4 +1,5 @@
-//! The single differences between a cluster's configuration and a wanted one, for the operator who confirms the change.
+//! The individual differences between the cluster's configuration and the wanted one, shown to the operator for
+//! confirmation.
 
 use roxmltree::Node as Element;
 
@@ -7,11 +8,11 @@ use roxmltree::Node as Element;
 pub struct Drift {
     /// The resource or constraint that the difference belongs to; `None` for a property of the cluster.
     pub owner: Option<String>,
-    /// The name of the difference: `options`, `timeout of start`, the element itself.
+    /// What differs, such as `options` or `timeout of start`, or a fixed phrase if it is the whole element.
     pub what: String,
     /// The current value; `None` if there is none.
     pub now: Option<String>,
-    /// The wanted value; `None` if it is more than a value, or is deleted.
+    /// The wanted value; `None` for a deletion, or when a whole element is added.
     pub wanted: Option<String>,
     /// Whether the entry is deleted: an earlier configuration had it.
     pub surplus: bool,

@@ -1,26 +1,27 @@
-//! The operations of a fence handler: reading the local CIB, changing the constraint, and collecting two pieces of
-//! evidence.
+//! The operations of a fence handler: reading the local CIB, changing the constraint, pinging the peer's controller,
+//! and querying the fencer.
 //!
 //! Each function takes a time limit. At the limit, its program is killed with all processes that the program has
 //! started ([`two_node_ha_command`]). A tool that waits for a DC is told to give up earlier.
 //!
 //! # The mark
 //!
-//! The handlers, unfence-peer and the agent's sweep share the constraint, and each may be paused between reading and
-//! changing it. So a constraint carries a mark: the id of its first exception, with a new random word each time that
-//! the constraint is placed, and each time that a handler is about to claim something on a constraint that it has found
-//! ([`renew`]). A process that deletes a constraint names the mark that it has read ([`remove`]), and Pacemaker
-//! compares and deletes in one step. Every deletion follows this order:
+//! fence-peer, unfence-peer and the agent's clean-up of stale constraints can race: each may stall between reading the
+//! constraint and changing it. So a constraint carries a mark, a version tag for compare-and-delete. The mark is the id
+//! of the first exception (a rule expression that exempts a node). It gets a new random value when the constraint is
+//! placed, and before fence-peer bases its answer on an existing constraint ([`renew`]). A process that deletes a
+//! constraint names the mark that it has read ([`remove`]), and Pacemaker compares and deletes in one step. Every
+//! deletion follows this order:
 //!
 //! 1. read the constraint, and with it the mark;
 //! 2. check that both copies are the same, and connected;
 //! 3. delete the constraint with that mark.
 //!
-//! Then no claim loses its constraint. Assume that a handler was called for a lost link, and makes a claim on the mark
-//! m, which it has set itself. A process that deletes by m has read m after the handler was called (1), so it has seen
-//! the link up again after the handler was called (2); and DRBD drops the answer of a handler that was called before
-//! the link was last up. A process that deletes by another mark finds nothing (3). Step 2 before step 1 would be wrong:
-//! the link may drop in between, and the process would read the handler's new mark.
+//! With this order, a constraint is never deleted while an answer of fence-peer depends on it. Suppose that a handler
+//! is called for a lost link, sets the mark m, and answers. A process that deletes by m has read m after the handler
+//! was called (1), so it has seen the link up again after the handler was called (2); and DRBD drops the answer of a
+//! handler that was called before the link was last up. A process that deletes by another mark finds nothing (3). Step
+//! 2 before step 1 would be wrong: the link may drop in between, and the process would read the handler's new mark.
 //!
 //! The id of the exception can carry the mark because nothing else depends on it. Pacemaker's schema accepts any id.
 //! drbd-utils' scripts find the constraint by its own id, and remove all ids before they compare; crm-fence-peer.9.sh
@@ -140,7 +141,7 @@ pub fn place(
     changed(runner, &change, limit)
 }
 
-/// Gives the constraint that was read another mark, so that no process that has read the old mark can delete it.
+/// Gives the constraint a new mark (version tag), so that a deletion based on an earlier read misses it.
 ///
 /// Pacemaker finds the constraint by its old mark and replaces it, in one change of the CIB at the DC. Pacemaker does
 /// not create a constraint that is missing: if the constraint was deleted, or renewed by another handler, the result is
@@ -162,9 +163,9 @@ pub fn renew(
     changed(runner, &change, limit)
 }
 
-/// Deletes the constraint that was read, as long as it has the mark that was read. The result is also `Ok` if the
-/// constraint does not exist, or has another mark, with which it stays: [`remove_and_verify`] distinguishes these. The
-/// module documentation says what the caller has to check between reading and deleting.
+/// Deletes the constraint if its mark (version tag) still matches `read`. Also returns `Ok` if the constraint is
+/// absent, or was kept because its mark has changed: [`remove_and_verify`] distinguishes these. The module
+/// documentation says what the caller has to check between reading and deleting.
 ///
 /// `cibadmin --delete --xml-text` would compare the attributes of the element and not its children, so it cannot match
 /// a mark. With an XPath, Pacemaker searches and deletes in one change of the CIB.
@@ -238,7 +239,7 @@ pub fn remove_any_and_verify(
     }
 }
 
-/// The time for checking a change, however long the change itself has taken.
+/// The time allowed for verifying a deletion, even if the deletion itself used up the timeout.
 const VERIFY_TIME: Duration = Duration::from_millis(200);
 
 /// The pause between two checks.
@@ -300,9 +301,8 @@ fn changed(runner: &dyn Runner, change: &[&str], limit: Duration) -> Result<(), 
     }
 }
 
-/// Whether the controller of that node answers. The question and the answer pass through the cluster in the same total
-/// order as the changes of the CIB, so a controller that answers has seen every change that was made before the
-/// question.
+/// Whether the controller of that node answers. The ping and its reply pass through the cluster in the same total order
+/// as the changes of the CIB, so a controller that answers has seen every change that was made before the ping.
 ///
 /// # Errors
 ///
@@ -382,7 +382,8 @@ pub fn counts_as_down(runner: &dyn Runner, node: &str, limit: Duration) -> Resul
         Some(Returning::Stopped) => Ok(true),
         Some(Returning::Fenced) => {
             let last = last_fencing(runner, node, limit)?;
-            // The order matters: see `Cib::returns`.
+            // Re-read the CIB after querying the fencer: a node that is just finishing its join briefly looks fenced
+            // (see `Cib::returns`).
             Ok(last.is_some_and(|event| event.powered_off()) && returns()?.is_some())
         }
     }
@@ -425,7 +426,7 @@ fn newest_fencing(
     }
     let text = String::from_utf8_lossy(&output.stdout);
     let tree = document(&text).map_err(|error| format!("`{call}`: {error}"))?;
-    // The newest is first, but running ones are before all others.
+    // stonith_admin lists pending fencings first, then the others from newest to oldest.
     let all = tree
         .descendants()
         .filter(|element| element.has_tag_name("fence_event"))

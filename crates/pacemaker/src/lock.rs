@@ -1,4 +1,4 @@
-//! The lock that one fence handler of a resource, or the agent's sweep, holds at a time.
+//! A per-resource lock that serialises the fence handlers and the agent's clean-up of stale constraints.
 //!
 //! The kernel releases the lock when the process that holds it ends, for whatever reason, so that no lock is ever
 //! stale. The lock only keeps two handlers from undoing each other's changes. The cluster creates the constraint
@@ -17,7 +17,7 @@ const PAUSE: Duration = Duration::from_millis(20);
 /// Whether a fence handler of the resource is running, or another process has its lock.
 #[must_use]
 pub fn is_held(dir: &Path, resource: &str) -> bool {
-    // A handler that starts right now finds the lock taken for a moment, and tries again.
+    // This probe takes the lock briefly. A handler that starts at the same moment simply retries.
     OpenOptions::new()
         .write(true)
         .open(path(dir, resource))

@@ -35,7 +35,8 @@ pub struct NodeState {
     pub drbd: Record,
 }
 
-/// The DC's record of DRBD on a node (`lrm`), from the end of the node's last join and from each action since.
+/// What the node's resource history in the CIB (`<lrm>`) says about DRBD. The DC writes that history when the node
+/// finishes joining, and after each action.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Record {
     /// DRBD may run.
@@ -175,7 +176,7 @@ fn record(state: Element<'_, '_>) -> Record {
 
 /// Whether the last action on a resource has stopped it, or has found it stopped.
 fn is_stopped(resource: Element<'_, '_>) -> bool {
-    // A running action has the number -1.
+    // A pending action has `call-id` -1, which fails to parse, so the resource does not count as stopped.
     let number = |action: &Element<'_, '_>| action.attribute("call-id")?.parse::<u64>().ok();
     let actions: Option<Vec<_>> = resource
         .children()

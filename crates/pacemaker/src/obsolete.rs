@@ -59,7 +59,7 @@ impl<'a, 'i> Obsolete<'a, 'i> {
         let resources = self.cib.descendants().filter(|e| is_resource(*e));
         let former = resources.filter(|resource| {
             let id = resource.attribute("id").unwrap_or_default();
-            // A clone holds one resource.
+            // A clone wraps a single resource, so any unwanted resource inside one of our clones is obsolete.
             let around = resource.parent().filter(|e| is_resource(*e));
             let in_ours = around
                 .and_then(|around| around.attribute("id"))
@@ -144,9 +144,9 @@ impl<'a, 'i> Obsolete<'a, 'i> {
         may_go && id == format!("{owner}-{set}-{name}")
     }
 
-    /// Fencing levels that have only devices of ours. If somebody has added another device to a node, its levels stay:
-    /// without them that device alone would be left. A level that lacks a device from now on would fail, and is always
-    /// deleted.
+    /// The obsolete fencing levels among those that contain only our devices. They are kept if the node also has a
+    /// level with somebody else's device, which would otherwise become its only way to be fenced. A level that names a
+    /// deleted device would fail, so it is always deleted.
     fn levels(
         &self,
         former: &[Element<'a, 'i>],
@@ -181,8 +181,8 @@ impl<'a, 'i> Obsolete<'a, 'i> {
         all.filter(Element::is_element)
     }
 
-    /// The constraints and fencing levels that name one of these resources, and are useless without it: first those
-    /// that are deleted with it, then those of other owners. Elements that are rendered again are in neither list.
+    /// Finds the constraints and fencing levels that refer to a resource in `gone`. Returns those that may be deleted
+    /// with it, and those that belong to somebody else. Elements of the wanted configuration are in neither list.
     pub(crate) fn constraints_naming(
         &self,
         gone: &[Element<'a, 'i>],
@@ -217,8 +217,8 @@ impl<'a, 'i> Obsolete<'a, 'i> {
     }
 }
 
-/// The tag and the id by which an element of the CIB is found. Some elements refer to another one by an attribute of
-/// the same name.
+/// The tag and id that identify a CIB element. `None` for references such as `<resource_ref>`, whose `id` names another
+/// element.
 pub(crate) fn key<'a>(element: Element<'a, '_>) -> Option<(&'a str, &'a str)> {
     let tag = element.tag_name().name();
     let refers = matches!(tag, "resource_ref" | "obj_ref" | "role_ref");
@@ -276,7 +276,7 @@ fn is_our_operation(resource: Element<'_, '_>, op: Element<'_, '_>) -> bool {
         op.attribute("interval"),
     ]
     .map(Option::unwrap_or_default);
-    // DRBD's intervals are keys of the configuration.
+    // Whether any version rendered this interval. DRBD's monitor intervals are configurable, so any value may be ours.
     let ever = match (name, resource.attribute("type")) {
         ("monitor", Some("drbd")) => true,
         ("monitor", Some("Filesystem")) => interval == "20s",

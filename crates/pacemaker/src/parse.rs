@@ -52,7 +52,7 @@ pub(crate) fn document(xml: &str) -> Result<Document<'_>, Error> {
 pub fn parse_crm_mon(xml: &str) -> Result<Status, Error> {
     let document = document(xml)?;
     let root = document.root_element();
-    // Before the API of 2.0.3 the root element was `crm_mon`, which no supported system has.
+    // Before Pacemaker 2.0.3 the root element was `crm_mon`. No supported system is that old.
     if !root.has_tag_name("pacemaker-result") {
         let name = root.tag_name().name();
         return Err(Error::Schema(format!(

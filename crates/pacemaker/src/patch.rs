@@ -59,7 +59,7 @@ impl<'a, 'i> Patch<'a, 'i> {
         self.created.push((within, written));
     }
 
-    /// The patch, with the changes in the order that Pacemaker needs: an id must not exist twice.
+    /// The patch as XML. Deletions come before creations, because Pacemaker rejects duplicate ids.
     pub(crate) fn text(&self) -> String {
         let mut text = String::from("<diff format=\"2\">");
         for element in &self.deleted {

@@ -21,8 +21,8 @@ pub enum PeerMembership {
 }
 
 impl PeerMembership {
-    /// The severity of the state, by which one of several entries of one name is chosen. A node that may be writing
-    /// unseen is the worst, a node that certainly runs nothing is the best.
+    /// Ranks the states, to pick the worst if several CIB entries share a node name. A node that may be writing
+    /// unnoticed ranks highest; one that certainly runs nothing ranks lowest.
     pub(crate) fn severity(self) -> u8 {
         match self {
             Self::CleanOffline => 0,
@@ -78,7 +78,7 @@ impl Status {
     /// The state of the node of that name.
     #[must_use]
     pub fn peer_state(&self, name: &str) -> PeerMembership {
-        // Without a DC, the node states are outdated: they are those of the last DC.
+        // Without a DC, the node states are stale: the previous DC wrote them.
         match self.node(name) {
             Some(node) if self.dc.is_some() => node.peer_state(),
             _ => PeerMembership::Unknown,

@@ -86,9 +86,8 @@ pub enum LogRelation {
 }
 
 impl LogRelation {
-    /// Corrects the relation using `taken`: the entries that the volume has adopted from a node's log. A log of that
-    /// node that ends no later has nothing that the volume lacks, even if the volume's log has since been truncated and
-    /// the two have no entry in common.
+    /// Changes `Diverged` to `Within` if the volume has already adopted everything in `node`'s log, as recorded in
+    /// `taken`. Such logs only look diverged because the volume's log was truncated and no longer overlaps the other.
     #[must_use]
     pub fn given(self, taken: Option<&StrayEntries>, node: &str) -> Self {
         let all_of_it = |end: &Position| {

@@ -49,8 +49,7 @@ pub struct Observation {
     /// The state of the fence-peer handler while DRBD waits for its answer.
     #[serde(default)]
     pub fence_peer: FencePeer,
-    /// Whether DRBD is StandAlone because this node's agent has disconnected it, and has ended before it connected DRBD
-    /// again.
+    /// Whether DRBD is StandAlone because the agent disconnected it and exited before reconnecting it.
     #[serde(default)]
     pub own_disconnect: bool,
     /// Whether the volume was mounted while this agent ran, and Pacemaker has not requested a role since.
@@ -62,7 +61,7 @@ pub struct Observation {
     pub starting: bool,
     /// The journal on this node's own disk.
     pub journal: Journal,
-    /// Whether both copies of the volume are the same whenever DRBD says so, or there is a reason to doubt it.
+    /// Any doubt that the two copies are really identical when DRBD reports them in sync.
     #[serde(default)]
     pub trust: Trust,
     /// The directories of both databases.
@@ -79,27 +78,27 @@ pub struct Observation {
     pub token: bool,
     /// Whether the voter here was confirmed to work since its services were last started.
     pub confirmed: bool,
-    /// The results of the reads of the datastore since then.
+    /// The results of the datastore's health checks since the voter was confirmed.
     #[serde(default)]
     pub health: Health,
-    /// The peer's report, if it was asked for in this round.
+    /// The peer's cached report.
     pub peer_report: Asked<Report>,
-    /// The peer's state in the cluster, if Pacemaker was asked for it in this round.
+    /// Pacemaker's cached answer about the peer's cluster membership.
     pub peer_node: Asked<PeerNode>,
     /// Whether a constraint of a fence-peer handler keeps Pacemaker from promoting one of the nodes. The answer is
     /// forgotten whenever this node's copy is not up to date or DRBD is not connected.
     #[serde(default)]
     pub promotion: Asked<Promotion>,
-    /// The epoch that the peer has reported for its voter, if that is implausibly far ahead of what this node knows and
-    /// the two copies have not been equal since. It is in no journal.
+    /// An implausibly high epoch that the peer reported for its voter. It is kept in memory only, until the two copies
+    /// are next in sync.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub unproven_epoch: Option<u64>,
-    /// Whether the peer has confirmed in this round that its databases are stopped.
+    /// Whether the peer has confirmed that its databases are stopped. Expires with the cached answers.
     pub peer_stopped: bool,
     /// Whether the peer's agent has been silent for `peer.silent_timeout` since Pacemaker requested the voter here.
     #[serde(default, rename = "peer_patience_over")]
     pub peer_silent_too_long: bool,
-    /// Whether the peer's logs were fetched in this round, after its databases had stopped.
+    /// Whether the peer's logs were fetched after its databases had stopped. Expires with the cached answers.
     #[serde(default)]
     pub peer_logs_fetched: bool,
     /// An unresolved split brain that DRBD has reported, or the resolution that is in progress.
@@ -110,7 +109,7 @@ pub struct Observation {
     pub own_disk: Option<String>,
     /// Why the last attempt to make this node the voter failed, if nothing has changed since.
     pub failure: Option<String>,
-    /// The last step that has failed since this node was settled: which one, why, and what to do about it.
+    /// The last failed step, with its cause and remedy. Cleared when that step succeeds, or nothing is left to do.
     #[serde(default, rename = "stumbled")]
     pub last_failure: Option<String>,
     /// What is wrong with this node's configuration, in words for the administrator.
@@ -151,7 +150,7 @@ pub enum FencePeer {
     /// A handler runs.
     #[serde(rename = "at-work")]
     Running,
-    /// DRBD has called for the handler in this round, and the handler may be about to start.
+    /// DRBD has just invoked the handler, whose process may not have started yet.
     #[serde(rename = "asked")]
     Requested,
 }
@@ -178,16 +177,16 @@ pub enum Known<T> {
     Unreadable(String),
 }
 
-/// The answer to a question that costs a request over the network or the start of a program.
+/// The cached result of an expensive query: one that goes over the network or runs a program.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Asked<T> {
-    /// The question was not asked in this round.
+    /// No result yet, or the cached one has expired.
     #[default]
     NotYet,
     /// The answer.
     Answer(T),
-    /// There was no answer: why.
+    /// The query failed. Contains the reason.
     Silent(String),
 }
 
@@ -289,7 +288,8 @@ pub enum LinkTarget {
     Elsewhere(String),
 }
 
-/// The contents of a database's directory, as far as starting on them is concerned.
+/// What a database's directory contains, which determines whether the database can start on it. An identity is the set
+/// of files that identify a cluster member.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Contents {
@@ -297,20 +297,21 @@ pub enum Contents {
     Missing,
     /// An identity and raft's files. For k8sd, a bundle that it unpacks when it starts counts as well.
     Database,
-    /// An identity without raft's files, as a member has it that has always been a spare. dqlite waits for its leader
-    /// on such a directory. For etcd: the placeholder on which no member can start.
+    /// A member identity without raft files, as on a node that has always been a spare. dqlite starts on such a
+    /// directory and waits for its leader. For etcd, this is the placeholder, on which no member can start.
     Waiting,
     /// An identity only. Never start on it: dqlite would found a new, empty cluster.
     IdentityOnly,
-    /// No identity: this node is in no Kubernetes cluster yet, or was removed from it. Reported only of a real
-    /// directory at the link's path.
+    /// No identity: this node is in no Kubernetes cluster yet, or was removed from it. Occurs only while the state
+    /// directory is a real directory, not a link.
     NoMember,
-    /// `k8s join-cluster` is writing the directory. Reported only of a real directory at the link's path.
+    /// `k8s join-cluster` is writing the directory. Occurs only while the state directory is a real directory, not a
+    /// link.
     Joining,
-    /// An identity that this node had before it was joined again. Reported only of the spare directory, while the new
-    /// identity is in a real directory at the link's path.
+    /// This node's old member identity, from before it rejoined the cluster. Occurs only in the spare directory, while
+    /// the state directory is a real directory with the new identity.
     Former,
-    /// A start on the directory would do harm, or cannot work: why.
+    /// Starting the database on this directory would fail or do harm. Contains the reason.
     Trap(String),
 }
 
@@ -319,7 +320,7 @@ pub enum Contents {
 pub struct Directories {
     /// Where the state directory leads.
     pub leads: LinkTarget,
-    /// The contents of the real directory at the link's path; [`Contents::Missing`] unless `leads` is
+    /// The contents of the state directory while it is not yet a link; [`Contents::Missing`] unless `leads` is
     /// [`LinkTarget::Directory`].
     pub original: Contents,
     /// The contents of this node's own spare directory.
@@ -343,8 +344,8 @@ pub struct Directories {
     /// Whether dqlite's list of members in the spare directory lacks this node. dqlite updates that list while it runs.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub struck_off: bool,
-    /// Whether the real directory at the link's path belongs to this node's own member of etcd, as the snap has made it.
-    /// While each node has such a member, no write succeeds without both.
+    /// Whether the state directory is still a real directory with the etcd member that the snap created on this node.
+    /// While both nodes have such a member, every write needs both.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub own_member: bool,
 }
@@ -374,8 +375,8 @@ impl Observation {
     }
 }
 
-/// Whether this node is the voter of all databases before the initial set-up, or the spare of all; `None` if that is not
-/// certain. Two members of etcd are equal, and follow the other databases.
+/// This node's role before the initial set-up: `true` if it is the voter of all databases, `false` if the spare of all,
+/// `None` if mixed or unknown. A two-member etcd is ignored, because both members vote.
 pub fn original_voter<'a>(databases: impl IntoIterator<Item = &'a Directories>) -> Option<bool> {
     let deciding = databases.into_iter().filter(|d| !d.own_member);
     let mut all = deciding.map(|d| d.original_voter);
@@ -393,8 +394,8 @@ pub enum Services {
     Others,
     /// The datastore does not run, but another service that writes a database is active or activating.
     Partly,
-    /// The datastore runs; on a spare with etcd, the forwarder runs in its place.
-    /// [`MissingServices`] says whether the others do: a node does not give up the voter for them.
+    /// The datastore runs; on a spare with etcd, the forwarder runs in its place. [`MissingServices`] tracks the other
+    /// services, whose failure never causes a failover.
     Running,
 }
 
@@ -438,7 +439,7 @@ pub struct Snap {
 }
 
 impl Snap {
-    /// Whether no refresh runs and no service is outdated.
+    /// Whether no refresh is in progress and every service runs from the installed revision.
     #[must_use]
     pub fn is_quiet(&self) -> bool {
         !self.refreshing && self.outdated.is_empty()

@@ -10,8 +10,8 @@ use serde::de::DeserializeOwned;
 use serde::{Deserialize, Deserializer};
 use serde_json::Value;
 
-/// The length in bytes to which a text is cut. The longest text that an agent sends is a reason with its remedy, of
-/// some hundred bytes. A field of the journal and a screen hold this much.
+/// The length in bytes at which a text is truncated. This fits a journald field and a screen, and is well above the
+/// longest text that an agent sends (a few hundred bytes).
 pub const MAX_BYTES: usize = 4096;
 
 /// Marks the place where a text was cut.
@@ -32,7 +32,7 @@ impl<'de, T: DeserializeOwned> Deserialize<'de> for Printable<T> {
     }
 }
 
-/// Makes every text in the value printable. The recursion is as deep as serde_json lets a value be.
+/// Makes every text in the value printable. serde_json's nesting limit bounds the recursion.
 fn sanitized(value: Value) -> Value {
     match value {
         Value::Null | Value::Bool(_) | Value::Number(_) => value,

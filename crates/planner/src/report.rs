@@ -58,13 +58,13 @@ pub struct SpareLog {
     pub end: End,
 }
 
-/// A digest of a configuration's compared values, in hexadecimal. By it a node sees whether its peer has received them.
-/// It covers the texts as the peer receives them, which is [printable](crate::printable).
+/// A hexadecimal digest of the settings that the nodes compare. The peer echoes it to show which configuration it has
+/// received. Texts are hashed in their [printable](crate::printable) form, which is what the peer sees.
 #[must_use]
 pub fn digest(facts: &Facts) -> String {
     let mut digest = Sha256::new();
     for (key, value) in facts {
-        // The lengths keep different lists of words from giving the same bytes.
+        // Length prefixes keep ("ab", "c") and ("a", "bc") from hashing alike.
         for word in [printable(key), printable(value)] {
             digest.update((word.len() as u64).to_le_bytes());
             digest.update(word.as_bytes());

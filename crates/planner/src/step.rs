@@ -5,7 +5,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::Database;
 
-/// Where a state directory's link is to lead.
+/// The target of a state directory's link.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Target {
@@ -49,11 +49,12 @@ pub enum Step {
     RememberEpoch(u64),
     /// Copy this node's identity from the database's current directory into its spare directory.
     KeepIdentity(Database),
-    /// Copy this node's identity from the volume into its spare directory, and lead the state directory there.
+    /// Copy this node's identity files from the volume into its spare directory, and point the state directory's link
+    /// there.
     Leave(Database),
     /// Initial set-up of the spare: copy the state directory, which is not a link yet, to this node's spare directory.
     KeepOriginal(Database),
-    /// Lead the state directory's link to another target.
+    /// Point the state directory's link at another target.
     Flip(Database, Target),
     /// Begin the next epoch: record on the volume that this node takes over, and that every database is pending.
     BeginEpoch,
@@ -61,8 +62,8 @@ pub enum Step {
     FencePeer,
     /// Copy the peer's logs onto the volume to compare them. The peer's databases are stopped.
     FetchLogs,
-    /// Begin this epoch on a log that was written off the volume, with every database pending. This node already owns
-    /// the volume.
+    /// Begin the given epoch in order to adopt stray entries, and mark every database as needing recovery. This node
+    /// already owns the volume.
     RenewEpoch(u64),
     /// Recover a database: adopt a log that continues the volume's, if there is one; put this node's identity in place;
     /// make this node raft's only voter; store the bundle for the peer; record the database as done.
@@ -72,8 +73,8 @@ pub enum Step {
     /// Create the token, start the datastore, and have the snap's other services started. On a node that is in no
     /// Kubernetes cluster, start only k8sd, which can join one.
     StartServices,
-    /// Have the other services started that should run and do not. On a spare, also restart services that run from an
-    /// old revision of the snap.
+    /// Start the services, other than the datastore, that should be running but are down. On a spare, also restart
+    /// services that run from an old revision of the snap.
     StartRest,
     /// Wait until the voter here answers, and raft names it as the only voter.
     ConfirmVoter,
@@ -83,8 +84,8 @@ pub enum Step {
 
 impl Step {
     /// Whether the step must be in the journal before it is taken. Steps that leave the volume must also work with a
-    /// full or broken disk, and steps that change nothing of this node's own need no record. For both, the journal only
-    /// informs its reader.
+    /// full or broken disk, and steps that change nothing of this node's own need no record. For both kinds, the
+    /// journal entry is only informational.
     #[must_use]
     pub fn needs_the_journal(&self) -> bool {
         match self {
@@ -93,17 +94,17 @@ impl Step {
             | Self::Leave(_)
             | Self::Flip(_, Target::Spare)
             | Self::ReportReleased => false,
-            // Questions, including those to this node's own voter.
+            // These steps only query or call the peer, Pacemaker or the local voter.
             Self::AskPeer
             | Self::AskPacemaker
             | Self::AskPromotion
             | Self::StopPeer
             | Self::ConfirmVoter => false,
-            // Pacemaker's own state: its constraint, whose removal can be repeated, and its fencing, which it records
-            // itself.
+            // These steps change only Pacemaker's state. Removing a constraint is idempotent, and Pacemaker keeps its
+            // own fencing history.
             Self::RemoveConstraint(_) | Self::FencePeer => false,
-            // All writes are suspended until this step is done. The mark of the disconnect is kept in a file of its
-            // own.
+            // This step must not be held up, because I/O stays suspended until it is done. A separate marker file
+            // records the disconnect.
             Self::AskFencePeer => false,
             // The step only asks systemd, and a full disk may be the reason why the services do not run.
             Self::StartRest | Self::StartMember => false,

@@ -11,9 +11,8 @@ use two_node_ha_versioned::{Unreadable, Versioned};
 
 use crate::history::{Drill, Takeover};
 
-/// Version of these messages. A request has its version from version 2 on; version 1 leaves it out, so that older
-/// commands and agents understand the request. If a command and an agent do not fit after an upgrade, the error says
-/// so.
+/// The version of these messages. Version 1 requests omit the version field, for compatibility with older commands and
+/// agents; later versions must include it. A version mismatch after an upgrade is reported as such.
 pub const VERSION: u32 = 1;
 
 /// A command's request.
@@ -38,9 +37,9 @@ pub enum Request {
         /// The resolution that the operator has chosen.
         resolution: Resolution,
     },
-    /// Has the known differences between the two copies of the volume overwritten with this node's data.
+    /// Overwrites the peer's blocks that are known to differ with this node's data.
     MendCopy,
-    /// Has this node's copy of the volume accepted as it is: the other copy is lost for good.
+    /// Accepts this node's copy of the volume despite any doubt, because the other copy is permanently lost.
     TrustCopy,
     /// From the failover unit: the node has to be the voter while this connection lasts.
     Hold,
@@ -130,9 +129,9 @@ pub enum Response {
 }
 
 impl Status {
-    /// Version of the output of `two-node-ha status --json`. It is 2 since `drbd.frozen` was renamed to
+    /// Version of the output of `two-node-ha status --here --json`. It is 2 since `drbd.frozen` was renamed to
     /// `drbd.suspended`, DRBD's own term; both are read. An older command still shows a new agent's status correctly,
-    /// since it takes the reasons of the suspension from the text beside it.
+    /// because the status also describes the suspension in its text fields.
     pub const VERSION: u32 = 2;
 }
 
@@ -147,7 +146,7 @@ pub struct Status {
     pub peer: String,
     /// The agent's state.
     pub state: State,
-    /// Whether the agent has reached that state.
+    /// Whether the agent is idle, with nothing to do or wait for.
     pub settled: bool,
     /// The reasons for the state.
     pub reasons: Vec<String>,
@@ -171,7 +170,7 @@ pub struct Status {
     pub services: Services,
     /// The state of the peer, as text.
     pub peer_state: String,
-    /// How far the two copies of the volume can be trusted to be the same when DRBD says so.
+    /// Any doubt that the two copies are really identical when DRBD reports them in sync.
     #[serde(default)]
     pub trust: Trust,
     /// How this node became the voter, if it is.

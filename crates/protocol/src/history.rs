@@ -1,4 +1,4 @@
-//! The past events in a status.
+//! The past takeovers and drills that a status reports.
 
 use std::fmt;
 
@@ -11,9 +11,9 @@ pub struct Takeover {
     pub from: Option<String>,
     /// The epoch that began with it.
     pub epoch: u64,
-    /// The time of its first sign, in seconds since 1970.
+    /// When the first event of the takeover occurred, in seconds since 1970.
     pub began: u64,
-    /// The time from there to a running voter, in milliseconds.
+    /// The time from `began` until the voter ran, in milliseconds.
     pub took_ms: u64,
 }
 

@@ -16,8 +16,8 @@ use two_node_ha_versioned::{Unreadable, Versioned};
 use crate::control::Status;
 
 /// Version of the protocol, which is raised if an older agent could misunderstand a message. Each request has the
-/// version, and an agent refuses a newer one. A response has none, so its form has to be one that the version of its
-/// request can read.
+/// version, and an agent refuses a newer one. Responses carry no version, so they must be readable by the version that
+/// sent the request.
 ///
 /// An older agent ignores new fields in a response, but refuses an unknown request. So a new request is only sent if
 /// the peer's report shows that the peer knows it.
@@ -99,8 +99,8 @@ pub enum Request {
         /// [`VERSION`]
         version: u32,
     },
-    /// Asks for the peer's output of `two-node-ha status`. Only sent for a user, who is told if an older agent refuses
-    /// it.
+    /// Asks for the peer's output of `two-node-ha status`. Sent only on a user's command, so a refusal by an older
+    /// agent is simply shown to that user.
     Status {
         /// [`VERSION`]
         version: u32,
@@ -144,7 +144,7 @@ pub enum Response {
         epoch: u64,
         /// The files, in the order in which they follow.
         files: Vec<BundleFile>,
-        /// The stray entries that have become the base of that epoch.
+        /// The stray entries that this epoch adopted.
         #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
         astray: BTreeMap<Database, StrayEntries>,
     },
@@ -190,9 +190,8 @@ pub struct BundleFile {
     pub sha256: String,
 }
 
-/// Implements the traits so that a request or a response can only be read as [`Printable`]: no reader can forget that
-/// its texts are the peer's. With `remote` above, the derived functions belong to the types themselves, and the traits
-/// are written here.
+/// Implements `Serialize` and `Deserialize` so that deserializing always escapes the peer's text through [`Printable`].
+/// `#[serde(remote = "Self")]` makes the derives generate inherent functions, which these impls wrap.
 macro_rules! read_as_printable {
     ($message:ident) => {
         impl<'de> Deserialize<'de> for $message {

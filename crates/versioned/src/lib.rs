@@ -25,7 +25,8 @@ pub trait Versioned: DeserializeOwned {
         }
     }
 
-    /// Parses a record whose first version may lack the field for the version. No other field is checked.
+    /// Parses a record as untyped JSON and checks only its version. The version field may be absent, as in version 1 of
+    /// some formats.
     fn value_from_json(text: &[u8]) -> Result<Value, Unreadable> {
         let value: Value = serde_json::from_slice(text)?;
         match value.get(Self::FIELD).map(Value::as_u64) {
@@ -40,7 +41,8 @@ pub trait Versioned: DeserializeOwned {
     }
 }
 
-/// Why a record could not be read. The message of [`Unreadable::Newer`] follows the record's name.
+/// Why a record could not be read. The message of [`Unreadable::Newer`] is worded to follow a file name: "epoch.json
+/// has format 2, …".
 #[derive(Debug, Clone, PartialEq, Eq, Error)]
 pub enum Unreadable {
     /// The record is invalid in every version. Contains the parser's error.
@@ -59,7 +61,7 @@ pub enum Unreadable {
 }
 
 impl Unreadable {
-    /// The reason as a clause of its own, for a message that has named the record before.
+    /// The reason as a full clause ("it has format 2, …"), for a message that has already named the record.
     #[must_use]
     pub fn clause(&self) -> String {
         match self {

@@ -18,13 +18,13 @@ use two_node_ha_fence::{ConstraintState, Disks, Subject, View};
 /// The shortest and the longest pause between two observations.
 const PAUSE: (Duration, Duration) = (Duration::from_millis(50), Duration::from_millis(400));
 
-/// The time limits of single programs, unless less time is left. A change of the CIB has to go through a DC. While
-/// there is none, asking a new DC soon is better than waiting long for the old one.
+/// Timeouts for individual commands, capped by the handler's remaining time. The timeout for CIB changes is short
+/// because they go through the DC: if the DC is gone, retrying with its successor beats waiting.
 const READ_LIMIT: Duration = Duration::from_secs(5);
 const CHANGE_LIMIT: Duration = Duration::from_secs(3);
 const ASK_LIMIT: Duration = Duration::from_secs(2);
 
-/// With less time left, a change is not tried again: cibadmin waits in whole seconds.
+/// The minimum time left for retrying a CIB change. cibadmin's timeout cannot be shorter than one second.
 const MIN_CHANGE_TIME: Duration = Duration::from_millis(1500);
 
 /// One call of fence-peer.
@@ -99,8 +99,8 @@ impl Run<'_> {
                         Cluster::Seen(view) => self.renew(view, &mut done),
                         Cluster::Silent { .. } => false,
                     };
-                    // Evidence has to be newer than the mark. The CIB need not be read again: the constraint has
-                    // existed since it was read.
+                    // Query the peer and the fencer again: only answers from after the renewal count. A successful
+                    // renewal needs no new CIB read, since it proves that the constraint existed throughout.
                     done.alive = None;
                     done.fenced = None;
                     if !renewed {
@@ -134,8 +134,8 @@ impl Run<'_> {
                 }
                 Next::AskFencer => {
                     let down = matches!(&*cluster, Cluster::Seen(view) if view.peer == PeerMembership::CleanOffline);
-                    // The claim about a peer that comes back depends on the fencer's record, which a busy node takes
-                    // longer to return. For a peer that is down, the CIB already says enough.
+                    // Allow more time for a rejoining peer: the answer then depends on the fencer's history, which is
+                    // slow on a busy node. For a peer that is down, the CIB alone is enough.
                     done.fenced = Some(self.fenced(if down { ASK_LIMIT } else { READ_LIMIT }));
                     // The CIB must still show after the fencer's answer that the peer has not joined.
                     if !down {
@@ -181,7 +181,7 @@ impl Run<'_> {
         }
     }
 
-    /// Gives the existing constraint a new mark; returns whether the renewal succeeded.
+    /// Gives the existing constraint a new mark (version tag); returns whether the renewal succeeded.
     fn renew(&self, view: &mut View, done: &mut Done) -> bool {
         let ConstraintState::Mine(read) = &view.constraint else {
             return false;
@@ -208,7 +208,7 @@ impl Run<'_> {
         }
     }
 
-    /// Deletes the constraint if it still has one of these marks.
+    /// Deletes the constraint if its mark (version tag) still matches one of `any`.
     fn remove(&self, any: &[FencingConstraint], done: &mut Done) {
         if any.is_empty() {
             done.removal = Removal::Failed;
@@ -311,8 +311,8 @@ impl Run<'_> {
         }
     }
 
-    /// When the last attempt is due: the rest of the time has to suffice for deleting the constraint, and for a second
-    /// attempt at that.
+    /// When the last attempt is due, relative to the start of the call. This leaves time for two tries at deleting the
+    /// constraint.
     fn last_attempt(&self) -> Duration {
         let least = Duration::from_secs(2).min(self.deadline / 2);
         let margin = (self.deadline / 4).clamp(least, Duration::from_secs(8));

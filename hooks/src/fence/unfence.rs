@@ -24,9 +24,9 @@ const ATTEMPTS: usize = 3;
 /// Deletes the constraints of this resource if both nodes have the same, current data. The constraints are read before
 /// the state of the data; [`mod@two_node_ha_pacemaker::fence`] explains why.
 ///
-/// The constraint of a primary peer is left to the peer's own unfence-peer, or to its agent. A primary's claim holds
-/// from the moment at which *the primary* has lost the link. This node may notice the loss some seconds later, and see
-/// both copies connected and the same until then.
+/// The constraint of a primary peer is left to the peer's own unfence-peer, or to its agent. The primary relies on its
+/// constraint as soon as *it* loses the link. This node may notice the loss seconds later, and until then still sees
+/// both copies connected and in sync.
 pub fn unfence(runner: &dyn Runner, subject: &Subject, minors: &[u32]) -> Answer {
     let later = "; the agent removes it later";
     let constraints = constraints(runner, &subject.resource);
@@ -103,10 +103,9 @@ pub fn unfence(runner: &dyn Runner, subject: &Subject, minors: &[u32]) -> Answer
     }
 }
 
-/// The constraints of the resource: from Pacemaker's file on the disk, which needs no process, else from Pacemaker. The
-/// file may lack a constraint that was placed or renewed a moment ago, or have it with its old mark; while the disk is
-/// full, it may lack any. Such a constraint stays, and the agent deletes it. Deleting a constraint that is gone already
-/// does no harm.
+/// Reads the resource's constraints from Pacemaker's CIB file, which avoids spawning a process, and falls back to
+/// cibadmin. The file may lag briefly, or indefinitely on a full disk. That is harmless: the agent later deletes any
+/// constraint missed here, and deleting one that is already gone does nothing.
 fn constraints(
     runner: &dyn Runner,
     resource: &str,

@@ -17,8 +17,8 @@ const ANSWER_FRACTION: u32 = 10;
 
 const ABOUT: &str = "this node's data is about to be overwritten by the peer's";
 
-/// This node's data is about to be overwritten by the peer's. A copy of it is made first; without a copy,
-/// `hooks.no_copy` decides.
+/// This node's data is about to be overwritten by the peer's. A protected copy is made first; if that fails,
+/// `hooks.no_copy` decides whether the resync proceeds.
 ///
 /// This node's receiver is blocked until the handler answers, and with it the primary's writes.
 pub fn before_target(call: &Call, settings: &Settings) -> Answer {
@@ -65,7 +65,7 @@ pub fn before_target(call: &Call, settings: &Settings) -> Answer {
     }
 }
 
-/// The answer by `hooks.no_copy` if a copy should exist and does not.
+/// Answers according to `hooks.no_copy` when a protected copy is needed but could not be made.
 fn answer_without_copy(policy: NoCopyPolicy, why: &str) -> Answer {
     match policy {
         NoCopyPolicy::Proceed => proceed(
@@ -100,8 +100,8 @@ pub fn before_source() -> Answer {
     .with_level(Level::Info)
 }
 
-/// DRBD also calls this handler after a resync that failed. Only the state of the disk shows the difference, and copies
-/// are deleted only if it is UpToDate.
+/// DRBD also calls this handler after a resync that failed. Only the state of the disk shows the difference, and old
+/// protected copies are deleted only if it is UpToDate.
 pub fn after_target(call: &Call, settings: &Settings) -> Answer {
     const ENDED: &str = "the resync onto this node ended";
     let config = match config_of_volume(call, settings) {
@@ -173,7 +173,7 @@ fn config_of_volume<'a>(call: &Call, settings: &'a Settings) -> Result<&'a Confi
     Ok(config)
 }
 
-/// The copies, with a runner for LVM's programs that is safe inside a handler.
+/// Opens the store of protected copies, with a runner for LVM commands that is safe inside a handler.
 fn copies(call: &Call, config: &Config) -> Copies {
     let runner = Box::new(ReadOnly::rooted("/"));
     Copies::open(config, call.root.dir()).with_runner(runner)
@@ -185,7 +185,7 @@ fn local_disk(call: &Call, config: &Config, until: Instant) -> LocalDisk {
     LocalDisk::read(&system, &volume.resource, volume.minor, until)
 }
 
-/// When the copy must be finished, so that this handler answers before its watchdog does.
+/// When work on the protected copies must be finished, so that this handler answers before its watchdog does.
 fn until(call: &Call, settings: &Settings) -> Instant {
     let deadline = settings.deadline(&call.request.handler);
     let last = ANSWER_MARGIN.min(deadline / ANSWER_FRACTION);

@@ -24,7 +24,7 @@ pub enum Action {
     /// Ask Pacemaker about the promotion of both nodes. The answer is
     /// [`Input::PromotionAnswered`](super::Input::PromotionAnswered).
     AskPromotion {
-        /// The round, returned with the answer.
+        /// A sequence number, returned with the answer so that stale answers can be ignored.
         round: u64,
     },
     /// Notify the peer that something changed here.
@@ -35,7 +35,8 @@ pub enum Action {
     NoteVolume(VolumeOwner),
     /// Record that the peer doubts whether the copies of the volume are equal. A failure is ignored.
     NoteDoubt(Doubt),
-    /// Remove the mark that this agent disconnected DRBD, because DRBD looks for its peer again. A failure is ignored.
+    /// Remove the marker file which says that this agent disconnected DRBD, now that DRBD is connecting or connected
+    /// again. A failure is ignored.
     ForgetOwnDisconnect,
     /// Add both agents' views to the evidence of a split brain. Nothing waits for it.
     CompleteEvidence,
@@ -54,7 +55,7 @@ pub enum Action {
     DatabasesStopped,
     /// Answer the request with this ticket.
     Answer(Ticket, Result<(), String>),
-    /// Write the message to the journal.
+    /// Log the message.
     Log(Notice),
 }
 
@@ -113,12 +114,12 @@ pub enum ReadPolicy {
     },
 }
 
-/// Which read results are reported to the machine. All other results are dropped, so that a settled agent stays asleep.
+/// Which health-check results are reported to the machine. The others are dropped, so that an idle agent is not woken.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub enum ReportedAnswers {
     /// The last read succeeded. Report only a failed read, or a successful read while raft names another voter.
     Misses,
-    /// Missing answers are being counted, so every answer is reported.
+    /// The last read failed. Report every result, so that the machine can count consecutive failures.
     Any,
 }
 
@@ -158,7 +159,7 @@ pub struct Snapshot {
     pub peer_configuration_known: bool,
 }
 
-/// A message for the journal that is not part of a decision.
+/// A log message that is not part of a decision.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
 pub enum Notice {
     /// The steps were taken, and nothing observable changed.

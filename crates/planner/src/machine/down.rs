@@ -9,7 +9,7 @@ use std::time::Duration;
 use super::input::Moment;
 use crate::observation::MissingServices;
 
-/// How long the services must differ from the last report before it changes.
+/// The debounce period: how long a change in the set of down services must last before it is reported.
 const GRACE: Duration = Duration::from_secs(5);
 /// The initial retry delay. The delay doubles with each retry, up to the maximum.
 const SHORTEST: Duration = Duration::from_secs(10);

@@ -55,8 +55,8 @@ impl Machine {
         self.actions.push_back(Action::HandlerDone(ticket));
     }
 
-    /// The demotion that is due after this observation. Outdated requests are closed, and so are all of them if this
-    /// node is secondary. Requests stay queued while DRBD reports no role, and during a release.
+    /// Returns the demotion that is due, if any. Drops expired demotion requests, and all of them if this node is
+    /// already secondary. They stay queued while DRBD's role is unknown, and during a release.
     pub(super) fn due_demotion(&mut self, o: &Observation, now: Moment) -> Option<(Work, Task)> {
         while let Some(late) = self
             .demotions
@@ -97,7 +97,7 @@ impl Machine {
         Some((Work::Demote(handler.clone()), Task::Demote(handler)))
     }
 
-    /// Closes all requests, because Pacemaker demotes this node as each of them wanted.
+    /// Completes all queued demotion requests: one demotion satisfies them all.
     pub(super) fn demoted(&mut self) {
         while let Some(request) = self.demotions.pop_front() {
             self.handler_done(request.ticket);

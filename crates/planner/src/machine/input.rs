@@ -41,7 +41,7 @@ pub enum Input {
     PacemakerAnswered(Result<PeerNode, String>),
     /// Pacemaker's answer about the promotion of both nodes.
     PromotionAnswered {
-        /// The round in which the question was asked.
+        /// The sequence number of the query, used to detect stale answers.
         round: u64,
         /// The answer, or why there is none.
         answer: Result<Promotion, String>,
@@ -68,7 +68,7 @@ pub enum Input {
     RequestChanged(Request),
     /// A read of the datastore ended. [`ReadPolicy`](super::ReadPolicy) says when one is made.
     DatastoreAnswered {
-        /// The round of [`ReadPolicy::Running`](super::ReadPolicy::Running) in which the read began.
+        /// The sequence number from [`ReadPolicy::Running`](super::ReadPolicy::Running) when the read began.
         round: u64,
         /// Why the datastore did not answer, if it did not.
         answer: Result<(), String>,
@@ -78,7 +78,7 @@ pub enum Input {
     /// Whether k8s-dqlite's watches on this node are alive. [`ReadPolicy`](super::ReadPolicy) says when they are
     /// checked.
     WatchesAnswered {
-        /// The round in which the check began.
+        /// The read policy's sequence number when the check began, used to detect stale results.
         round: u64,
         /// Why the watches count as dead, if they do.
         answer: Result<(), String>,
@@ -101,7 +101,7 @@ pub enum Input {
 pub enum FollowUp {
     /// Nothing: the event is only logged.
     Nothing,
-    /// Both agents add to the evidence of a split brain what a handler cannot collect.
+    /// Add to the split-brain evidence what the handler could not collect: both agents' reports.
     Evidence,
     /// Pacemaker has to demote this node, because it lost something that a primary needs.
     Demotion,
@@ -119,7 +119,7 @@ pub struct Observed {
     pub mount_point: MountPoint,
     /// Pacemaker's request.
     pub request: Request,
-    /// The number of the hold that carries the request. Each start of the failover unit has its own.
+    /// The id of the current hold. Each start of the failover unit gets a new one.
     pub hold: Option<u64>,
     /// Whether systemd runs or starts the failover unit.
     pub failover_unit: bool,
@@ -131,7 +131,7 @@ pub struct Observed {
     pub volume_silent: bool,
     /// Whether one of DRBD's handlers is running.
     pub handler_running: bool,
-    /// Whether this agent left a mark that it disconnected DRBD, whatever DRBD has done since.
+    /// Whether a marker file says that this agent disconnected DRBD. DRBD may have reconnected since.
     pub own_disconnect: bool,
     /// This node's journal.
     pub journal: Journal,
@@ -141,7 +141,7 @@ pub struct Observed {
     pub databases: BTreeMap<Database, Directories>,
     /// The snap's services.
     pub services: Services,
-    /// The names of the other services that may run and are down at this moment.
+    /// The services other than the datastore that are allowed to run but are currently down.
     pub down: BTreeSet<String>,
     /// The snap's state according to snapd.
     pub snap: Snap,

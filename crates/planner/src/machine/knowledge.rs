@@ -55,7 +55,7 @@ pub(super) struct Knowledge {
     pub(super) configuration: PeerConfiguration,
     /// Whether DRBD suspends writes until fence-peer answers.
     pub(super) suspended: bool,
-    /// Whether DRBD has called fence-peer in this round.
+    /// Whether DRBD has called fence-peer since this cache was last cleared.
     pub(super) fence_peer_asked: bool,
     pub(super) asking_peer: bool,
     pub(super) asking_pacemaker: bool,
@@ -68,12 +68,12 @@ pub(super) struct Knowledge {
     answered_as_primary: bool,
     /// See [`Observation::unproven_epoch`](crate::observation::Observation::unproven_epoch).
     pub(super) unproven_epoch: Option<u64>,
-    /// Incremented whenever the answer about the promotion is dropped.
+    /// The sequence number of promotion queries. Incrementing it invalidates a query in flight.
     pub(super) round: u64,
 }
 
 impl Knowledge {
-    /// Drops all answers as outdated. An answer that is still under way is accepted.
+    /// Clears the cached answers. Replies still in flight are accepted when they arrive, except for a promotion query.
     pub(super) fn forget(&mut self) {
         self.report = Asked::NotYet;
         self.node = Asked::NotYet;
@@ -83,9 +83,9 @@ impl Knowledge {
         self.forget_promotion();
     }
 
-    /// Remembers the epoch of the peer's voter, while this node is its spare or waits to become one. An implausible
-    /// epoch is remembered only until both copies are equal. From then on the record on this volume is the same as the
-    /// peer's, and a takeover reads it.
+    /// Tracks an implausibly high epoch that the peer's voter reports while this node is, or waits to be, the spare.
+    /// The value is dropped once both copies are in sync, because a takeover can then read the real epoch from the
+    /// volume.
     pub(super) fn track_unproven_epoch(&mut self, journal: &Journal, drbd: &Drbd, spare: bool) {
         if let (true, Asked::Answer(report)) = (spare, &self.report) {
             if report.voter {
@@ -104,8 +104,8 @@ impl Knowledge {
         }
     }
 
-    /// Sets whether DRBD is primary here. The peer may have been primary itself when it sent its last report, so that
-    /// report is dropped.
+    /// Records whether DRBD is primary here. A promotion drops the peer's cached report, which may date from when the
+    /// peer was primary.
     pub(super) fn set_primary(&mut self, primary: bool) {
         if primary && !self.primary {
             self.report = Asked::NotYet;
@@ -127,9 +127,11 @@ impl Knowledge {
         self.report = report;
     }
 
-    /// The peer's report, if it cannot be outdated by the time Pacemaker gives this node the role: the question was
-    /// asked while DRBD was primary here, DRBD is connected, and the peer's databases were stopped. Such a peer starts
-    /// none before this node reports a voter, and cannot be primary at the same time.
+    /// Returns the peer's cached report if it will still be valid when Pacemaker gives this node the role.
+    ///
+    /// That requires a report that was requested while DRBD was primary here and shows the peer's databases stopped.
+    /// DRBD must also be connected. Such a peer cannot become primary, and starts no database until this node reports a
+    /// voter.
     pub(super) fn lasting_report(&self, connected: bool) -> Option<Report> {
         match &self.report {
             Asked::Answer(report) if self.answered_as_primary && connected => {
@@ -171,8 +173,8 @@ impl Knowledge {
         self.suspended = suspended;
     }
 
-    /// Drops the answer about the promotion, and one that is under way, because a handler may have placed its
-    /// constraint since.
+    /// Drops the cached answer on which nodes may be promoted, and invalidates a query in flight: a handler may have
+    /// placed a constraint since.
     pub(super) fn forget_promotion(&mut self) {
         self.promotion = Asked::NotYet;
         self.round += 1;

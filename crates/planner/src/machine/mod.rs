@@ -50,15 +50,15 @@ use crate::step::Step;
 /// The initial retry delay. The delay doubles with each retry, up to the maximum.
 const SHORTEST_RETRY: Duration = Duration::from_secs(1);
 const LONGEST_RETRY: Duration = Duration::from_secs(20);
-/// How long the start of the voter may wait for something that Pacemaker does not do meanwhile, such as the mount. An
-/// unmount that is under way waits for DRBD, and DRBD for the fence device. After three failed starts Pacemaker tries
-/// the other node.
+/// How long the voter's start may wait for something that Pacemaker will not do during that start, such as mounting the
+/// volume. This allows for an unmount in progress, which waits for DRBD, which in turn waits for the fence device.
+/// After three failed starts Pacemaker tries the other node.
 const START_TIMEOUT: Duration = Duration::from_secs(20);
 /// The start time-out while DRBD does not report its state. Such a delay is normal on a busy node, and Pacemaker's
 /// monitors have the same time-out.
 const DRBD_TIMEOUT: Duration = Duration::from_secs(120);
 
-/// The time between retries while all writes are suspended. A handler that has not started by then was not called.
+/// The retry interval while I/O is suspended. If fence-peer has not started within this time, DRBD did not call it.
 const SUSPENDED_RETRY: Duration = Duration::from_secs(5);
 
 /// The task of the executor, with what is needed when it ends.
@@ -87,7 +87,7 @@ impl Work {
     fn yields_to(&self, request: Request) -> bool {
         match self {
             Self::Step { step, .. } => request != Request::Hold && step.gives_way(),
-            // Every release stops the databases, too.
+            // No need to interrupt: a release would stop the databases anyway.
             Self::StopForPeer(_) => false,
             // Copying a large volume takes a long time, and this node may be about to become the voter.
             Self::Resolve { step, .. } => {
@@ -97,7 +97,7 @@ impl Work {
         }
     }
 
-    /// Whether the task only waits for the datastore here, which waits for the volume.
+    /// Whether the task just waits for the local datastore to answer, and so hangs while the volume is suspended.
     fn waits_for_datastore(&self) -> bool {
         matches!(
             self,
@@ -164,7 +164,7 @@ pub struct Machine {
     hold: Option<u64>,
     /// The state of the last decision.
     state: Option<State>,
-    /// Whether the peer may rely on a voter here.
+    /// Whether this node currently reports itself to the peer as a running voter.
     promised: bool,
     /// Whether the voter here was confirmed to work since its services started.
     confirmed: bool,
@@ -183,11 +183,11 @@ pub struct Machine {
     failure: Option<String>,
     /// Why the copies of the volume may differ, as last observed.
     doubt: Option<Doubt>,
-    /// The last task that has failed since this node was settled, and a description of the failure.
+    /// The last failed task and its error. Cleared when that task succeeds, or nothing is left to do.
     last_failure: Option<(Task, String)>,
-    /// When to observe again without an input; `None` if settled.
+    /// When to observe again if no input arrives; `None` if there is nothing to do or wait for.
     retry_at: Option<Moment>,
-    /// How long until the retry after the next one.
+    /// The backoff delay to use when the next retry is scheduled.
     retry_delay: Duration,
     /// The facts of this node's configuration that are compared with the peer's.
     facts: Facts,
@@ -408,9 +408,8 @@ impl Machine {
         self.turn == Turn::Idle
     }
 
-    /// Asks again after a while without inputs on a node that is not settled, because earlier answers may be old. A
-    /// spare keeps its voter's report until the new one arrives. Otherwise each observation would change the state, and
-    /// add a line to the journal.
+    /// Refreshes the cached answers when the retry timer fires. A spare keeps the voter's old report until the new one
+    /// arrives; otherwise its state would flap, and each retry would add a log line.
     fn expire_answers(&mut self) {
         self.own_disk = None;
         match (self.request, &self.knowledge.report) {
@@ -474,8 +473,8 @@ impl Machine {
         let report = match answer {
             Ok(mut report) => {
                 // Compare the configuration even if the report has an unexpected node name, because names are part of
-                // the comparison. Only the differences are needed afterwards, and each observation carries the report
-                // along.
+                // the comparison. Move it out of the report, which is cloned into every observation: only the
+                // differences are needed later.
                 let theirs = std::mem::take(&mut report.config);
                 self.knowledge.configuration = PeerConfiguration::compare(&self.facts, &theirs);
                 self.log_own_fencing(report.fenced.as_deref());

@@ -10,7 +10,7 @@ use crate::record::Resolution;
 use crate::split_brain::admission::{self, Admission, LocalState};
 use crate::split_brain::plan as resolve;
 
-/// An order to this node.
+/// A queued command from the peer or the operator.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
 pub(super) enum Order {
     /// Stop the databases for the peer, whose volume has this epoch.
@@ -28,9 +28,10 @@ pub(super) enum Order {
 }
 
 impl Machine {
-    /// Answers the waiting orders up to the first one that needs a task, and returns that task. Steps of a resolution
-    /// keep waiting while this node releases the volume. Pacemaker stops what it finds on both nodes once they are
-    /// connected again, and that is when a resolution begins.
+    /// Answers queued orders until one needs a task, and returns that task.
+    ///
+    /// During a release, split-brain steps stay queued instead of being refused. The two often coincide: when the nodes
+    /// reconnect, Pacemaker stops the resources that it finds active on both, just as a resolution begins.
     pub(super) fn next_task(
         &mut self,
         o: &Observation,

@@ -20,7 +20,8 @@ pub(super) struct Ports {
     /// Whether the peer has been heard from since it was last suspected to be down. A booting peer sends requests
     /// before it joins the cluster, and Pacemaker reports it as down until then.
     peer_alive: bool,
-    /// Whether the peer was alive since the last observation, and so perhaps after the changes that the next one shows.
+    /// Whether the peer has been heard from since the last observation. If the next observation shows a link loss, the
+    /// peer may have outlived it.
     alive_since_observation: bool,
     /// Whether DRBD was connected at the last observation.
     connected: bool,
@@ -31,8 +32,9 @@ pub(super) struct Ports {
 }
 
 impl Machine {
-    /// Notes that the peer is alive, and returns whether that is new. An observation then has to follow. Without one,
-    /// the peer's last message would count as a sign of life long after its death.
+    /// Records a sign of life from the peer. Returns true if that changed a flag, in which case the caller must trigger
+    /// an observation. The observation clears `alive_since_observation`, which would otherwise stay set long after the
+    /// peer has died.
     pub(super) fn peer_is_alive(&mut self) -> bool {
         let peer_alive = std::mem::replace(&mut self.ports.peer_alive, true);
         let alive_since_observation =
@@ -68,8 +70,8 @@ impl Machine {
         }
     }
 
-    /// Updates the port policy from an observation: DRBD is connected to the peer, or this node is not to become the
-    /// voter any more.
+    /// Updates the port policy from an observation. Reopens the ports if DRBD is connected, or if this node is no
+    /// longer going to be the voter.
     pub(super) fn set_ports_by_observation(&mut self, drbd: &Drbd, another_request: bool) {
         let was_connected = std::mem::replace(&mut self.ports.connected, drbd.connected);
         let alive_since_observation = std::mem::take(&mut self.ports.alive_since_observation);
@@ -83,8 +85,8 @@ impl Machine {
             self.ports.asked = false;
         }
         if drbd.connected {
-            // Discard the cached answer only when DRBD reconnects: Pacemaker on the peer may be stopped, and this
-            // node's Pacemaker then goes on reporting it as down.
+            // Drop a cached "peer is down" on reconnect only, not on every observation. If Pacemaker is stopped on the
+            // peer, the answer remains "down" even though DRBD is connected.
             if !was_connected && self.knowledge.node == Asked::Answer(PeerNode::Down) {
                 self.knowledge.node = Asked::NotYet;
             }

@@ -1,14 +1,14 @@
 //! Counts the failed health-check reads of the voter's datastore.
 //!
-//! The machine counts, and sets which answers the reading thread reports ([`ReportedAnswers`]). A datastore that goes
-//! on answering therefore wakes only that thread. An answer is interpreted in one place, where the count is.
+//! The machine counts, and sets which answers the reading thread reports ([`ReportedAnswers`]). Successful reads of a
+//! healthy datastore therefore never wake the machine, and all interpretation stays in this module.
 
 use super::Machine;
 use super::action::{Action, ReadPolicy, ReportedAnswers};
 use super::watches::Watches;
 use crate::observation::Health;
 
-/// Whether the datastore's answers count.
+/// Whether failed health-check reads are counted against the datastore.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Hash)]
 pub(super) enum Counting {
     /// No confirmed voter runs here; the count is reset.

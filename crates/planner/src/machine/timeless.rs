@@ -1,4 +1,4 @@
-//! A machine without clocks and counters, for the exploration of two nodes.
+//! Normalises the machine's timers and counters, so that the two-node model checker can merge equivalent states.
 
 use std::time::Duration;
 
@@ -8,13 +8,13 @@ use super::{Machine, Moment, SHORTEST_RETRY};
 /// The fixed time of the exploration.
 pub const NOW: Moment = Duration::from_secs(1_000_000);
 
-/// The time of a machine's next retry, however long the machine waits for it.
+/// The fixed time to which every pending retry is normalised, whatever its real delay.
 pub const RETRY: Moment = Duration::from_secs(1_000_001);
 
 impl Machine {
-    /// Moves the machine from `now` to [`NOW`]. Machines that differ only in the time they have waited and in the
-    /// number of rounds behave the same from here on, and are explored once. Returns whether the round was incremented:
-    /// a question from before then belongs to an older round.
+    /// Rebases all timers from `now` to [`NOW`] and resets the sequence numbers, so that machines that differ only in
+    /// these compare equal and are explored once. Returns whether the promotion sequence number had advanced, which
+    /// makes earlier queries stale.
     pub fn timeless(&mut self, now: Moment, silent_timeout: Duration) -> bool {
         self.retry_at = self.retry_at.map(|_| RETRY);
         self.retry_delay = SHORTEST_RETRY;
@@ -29,7 +29,7 @@ impl Machine {
         }
         self.waiting_since = self.waiting_since.map(|_| NOW);
         self.reads.round = 0;
-        // A spare differs only in that its watches are checked, which decides nothing as long as they are alive.
+        // `Spare` differs from `None` only in checking the watches, which has no effect while they are alive.
         if self.reads.counting == Counting::Spare {
             self.reads.counting = Counting::None;
         }

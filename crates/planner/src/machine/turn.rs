@@ -30,8 +30,8 @@ impl Machine {
             .take()
             .is_some_and(|request| request != observed.request);
         if std::mem::take(&mut self.suspended_meanwhile) || another {
-            // Pacemaker's request has changed since the observation, or the volume's I/O is suspended by now. Nothing
-            // is begun on outdated findings.
+            // The observation is stale: Pacemaker's request changed or I/O was suspended while it ran. Observe again
+            // before acting.
             self.turn = Turn::ObservationDue;
             return;
         }
@@ -57,9 +57,8 @@ impl Machine {
             return;
         }
         if self.previous.take().is_some() && !self.step_failed {
-            // A step was taken, and something observable changed. Only such changes and external inputs count as
-            // progress. The decision's state does not count, because it may alternate with each try of a step that its
-            // guard refuses.
+            // The last step changed something observable, so reset the backoff. A change of the decision's state alone
+            // is not progress: the state may flap on every retry of a step that its guard refuses.
             self.retry_delay = SHORTEST_RETRY;
         }
         self.state = Some(decision.state);
@@ -88,8 +87,8 @@ impl Machine {
         }
     }
 
-    /// Whether the start of the voter has waited long enough for something that Pacemaker does not do before the start
-    /// has ended.
+    /// Whether the voter's start has been stuck for too long on something that Pacemaker will only do after the start
+    /// ends.
     fn start_timed_out(&mut self, o: &Observation, now: Moment) -> bool {
         if !start_is_stuck(o) {
             self.waiting_since = None;
@@ -185,7 +184,7 @@ impl Machine {
                     self.previous = Some(Box::new((o, decision)));
                     return;
                 }
-                // The answers to questions arrive while the step is taken.
+                // Queries sent above are asynchronous; their answers arrive while this step runs.
                 step => {
                     let step = step.clone();
                     self.take_step(step, o, decision);
@@ -244,8 +243,8 @@ impl Machine {
         }
     }
 
-    /// Records that a step of a release failed because this node's own disk cannot be written, and returns whether it
-    /// did. The release then goes on without the step.
+    /// If a step of leaving the volume failed with a disk write error, records the error and returns true. The release
+    /// then continues without that step.
     fn record_disk_failure(&mut self, step: &Step, request: Request, failure: &Failure) -> bool {
         let down = match step {
             Step::StopServices | Step::Leave(_) | Step::Flip(_, Target::Spare) => {
@@ -326,7 +325,8 @@ impl Machine {
             resolution,
             split_brain_reported,
         } = observed;
-        // Pacemaker is about to unmount the volume after a release, so no takeover begins ahead of a request.
+        // Distinguish a fresh mount from one left over after a release. Pacemaker is about to unmount the latter, so it
+        // must not trigger the early takeover steps (`plan/ahead.rs`).
         if request != Request::None {
             self.was_unmounted = false;
         } else if mount == Mount::None {
@@ -335,8 +335,8 @@ impl Machine {
         let another_hold = std::mem::replace(&mut self.hold, hold) != hold;
         if another_hold {
             self.waiting_since = None;
-            // Databases run on the volume only under a hold, so this agent was restarted while its voter kept running.
-            // If that voter was still starting, only Pacemaker's own time-out limits the start.
+            // If the databases already run on the volume when a hold is first seen, the agent was restarted under a
+            // running voter. Treat that voter as started; if it was still starting, only Pacemaker's timeout applies.
             let on_volume = |d: &Directories| d.leads == LinkTarget::ToVolume;
             self.started =
                 services == Services::Running && token && databases.values().all(on_volume);
@@ -351,8 +351,7 @@ impl Machine {
             }
         }
         if another_request {
-            // The peer's earlier state, from when this node was its spare, says nothing about a peer that may just have
-            // died.
+            // Clear the cached answers: the request may have changed because the peer has just died.
             let dead = self.knowledge.node == Asked::Answer(PeerNode::Down);
             let report = self.knowledge.lasting_report(drbd.connected);
             self.knowledge.forget();
@@ -370,8 +369,8 @@ impl Machine {
             self.retry_delay = SHORTEST_RETRY;
         }
         if another_hold || request != Request::Hold {
-            // The last failure and the peer's silence timer apply to one hold only. The next hold may exist before the
-            // next observation.
+            // The last failure and the peer's silence timer apply to one hold only. One hold can replace another
+            // between two observations, hence the check of `another_hold`.
             self.failure = None;
             self.knowledge.silent_since = None;
         }

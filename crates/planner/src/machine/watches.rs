@@ -21,7 +21,7 @@ const SEE: &str = "see two-node-ha-runbook(7), \"The datastore does not answer\"
 pub(super) struct Watches {
     /// Why the watches count as dead, if they do.
     pub(super) dead: Option<String>,
-    /// Whether k8s-dqlite was restarted for dead watches that have not been alive since.
+    /// Whether k8s-dqlite was already restarted because of dead watches. Cleared by the next successful check.
     pub(super) restarted: bool,
 }
 
@@ -43,7 +43,7 @@ impl Machine {
         changed
     }
 
-    /// Notes that the databases are stopped, k8s-dqlite among them.
+    /// Called when the databases have stopped. If the watches were dead, this counts as their one restart.
     pub(super) fn watches_ended(&mut self) {
         let watches = &mut self.reads.watches;
         watches.restarted |= watches.dead.take().is_some();

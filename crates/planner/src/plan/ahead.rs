@@ -1,7 +1,8 @@
 //! Steps that are taken before Pacemaker starts the failover unit, while DRBD is primary here or the volume is mounted
 //! already. They shorten the takeover.
 //!
-//! I8 holds: no service starts before Pacemaker has started the failover unit.
+//! These steps cannot create a second voter (invariant I8): no service starts before Pacemaker has started the failover
+//! unit.
 
 use two_node_ha_config::Config;
 
@@ -10,16 +11,16 @@ use crate::observation::{Asked, Known, Mount, Observation, PeerNode, Role};
 
 /// Plans for a node whose DRBD is primary, while nothing is mounted yet.
 ///
-/// The spare's datastore runs on until the volume is mounted. The API server retries its socket with growing pauses,
-/// and so is back sooner if the datastore was away for a shorter time. A datastore that has become a voter off the
-/// volume is stopped at once, since it would accept more writes there.
+/// The spare's datastore runs on until the volume is mounted. The API server reconnects with backoff, so a shorter
+/// datastore outage also means a shorter reconnect delay. A datastore that has become a voter off the volume is stopped
+/// at once, since it would accept more writes there.
 ///
-/// I1 and I4 hold: the spare's databases are on this node's own disk, where a mount changes nothing, and a takeover
-/// stops them before it changes a link or the volume.
+/// Leaving the spare running is safe (invariants I1 and I4): the spare's databases are on this node's own disk, where a
+/// mount changes nothing, and a takeover stops them before it changes a link or the volume.
 pub(super) fn promoted(o: &Observation) -> Decision {
     let reason = "DRBD is primary here; waiting for Pacemaker to mount the volume";
-    // Pacemaker takes as long to say whether the peer is dead as a recovery takes. The agent of a live peer says what
-    // the peer is doing. Both are asked while the volume is being mounted.
+    // Query now, in parallel with the mount, because Pacemaker's answer takes as long as a whole recovery. If DRBD is
+    // disconnected, ask Pacemaker whether the peer is dead; otherwise ask the peer's agent for its report.
     let dead_or_not = !o.drbd.connected && o.peer_node == Asked::NotYet;
     let doing_what = o.drbd.connected && o.peer_report == Asked::NotYet;
     let question = dead_or_not
@@ -70,8 +71,8 @@ fn steps(o: &Observation, config: &Config) -> Vec<Step> {
         Known::Present(epoch) if epoch.epoch >= o.journal.highest_epoch => epoch,
         Known::Present(_) | Known::Absent | Known::Unreadable(_) => return Vec::new(),
     };
-    // A volume that somebody has mounted by hand to inspect it must not be taken over. If the peer is dead, the volume
-    // cannot belong to another node.
+    // Modify the volume early only if the peer is down, so that no other node can own it. Otherwise somebody may have
+    // mounted it by hand just to inspect it.
     let alone = o.peer_node == Asked::Answer(PeerNode::Down);
     let early = |step: &Step| match step {
         Step::AskPeer | Step::AskPacemaker | Step::RememberEpoch(_) | Step::StopServices => true,

@@ -27,10 +27,9 @@ pub(super) fn warn(o: &Observation, decision: &mut Decision) {
     }
 }
 
-/// Blocks a node that is about to become a voter, or a spare for the first time, if its peer answers and runs with a
-/// configuration that differs in a critical key. Each node would act on its own idea of the nodes' roles and of the
-/// device. `peer_is_no_voter` deals with a peer that does not answer. Services that already run are not stopped because
-/// of a difference.
+/// Blocks if the peer answers and its configuration differs in a critical key: the nodes could disagree about their
+/// roles or the device. Called before this node becomes the voter, or a spare for the first time. Running services are
+/// never stopped for a difference. `peer_is_no_voter` handles a peer that does not answer.
 pub(super) fn check(o: &Observation) -> Option<Decision> {
     let answers = match &o.peer_report {
         Asked::Answer(_) => true,

@@ -4,11 +4,10 @@ use super::{Decision, State, Step, Target, stop_if_needed, suspended_io};
 use crate::observation::{LinkTarget, Mount, Observation, Request};
 
 pub(super) fn plan(o: &Observation) -> Decision {
-    // I4: k8s-dqlite is killed here and does not hand its role over, so the peer's spare may run on.
+    // The peer's spare may keep running: k8s-dqlite gets SIGKILL here, so it cannot hand its role over (invariant I4).
     let mut steps: Vec<Step> = stop_if_needed(o).into_iter().collect();
     if suspended_io::is_suspended(o) && o.mount == Mount::ReadWrite {
-        // A suspended volume cannot be read, so that the identities cannot be copied from it, and it cannot be
-        // unmounted.
+        // While I/O is suspended, this node can neither copy its identity files from the volume nor unmount it.
         let why = "the volume has to be released, but its I/O is suspended";
         return if steps.is_empty() {
             Decision::wait(State::Draining, why)
@@ -21,7 +20,7 @@ pub(super) fn plan(o: &Observation) -> Decision {
     }
     for (database, directories) in &o.databases {
         if directories.leads == LinkTarget::ToVolume {
-            // Certificates may have been renewed on the volume since this node became the voter.
+            // `Leave` also copies the identity files from the volume, since certificates may have been renewed there.
             steps.push(if o.mount == Mount::ReadWrite {
                 Step::Leave(*database)
             } else {
@@ -41,9 +40,9 @@ pub(super) fn plan(o: &Observation) -> Decision {
     Decision::act(State::Draining, steps, reason)
 }
 
-/// Leaves the volume without writing to this node's own disk, which refuses writes. Nothing runs on the volume, and the
-/// remaining steps are not essential: a link that still leads onto the volume leads into an empty, immutable directory
-/// after the unmount, and a remaining token opens no gate while no failover unit holds the role.
+/// Releases the volume when this node's own disk is not writable. The databases are stopped, so the remaining steps can
+/// be skipped safely. After the unmount, a leftover link points into an empty, immutable directory. A leftover token
+/// lets no service start unless the failover unit holds the role.
 fn leave_without_disk(o: &Observation, why: &str) -> Decision {
     let warning = format!(
         "{why}. The k8s services are stopped, so the volume is released anyway; until this node's own disk can be \

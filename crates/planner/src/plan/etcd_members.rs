@@ -68,8 +68,8 @@ pub(super) fn remove_own(o: &Observation) -> Option<Decision> {
     })
 }
 
-/// Blocks a takeover by a node whose own member may still be in etcd. The member on the volume would wait for it for
-/// ever, because a node runs only one etcd.
+/// Blocks a takeover while this node's own member may still be in etcd's member list. The member on the volume would
+/// need it for quorum and wait forever, because a node runs only one etcd.
 pub(super) fn check_takeover(o: &Observation) -> Option<Decision> {
     o.has_own_member().then(|| Decision::blocked(
         "this node's own member of etcd is not known to be removed, and the member on the volume may need it for a quorum",

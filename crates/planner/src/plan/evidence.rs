@@ -173,8 +173,8 @@ fn judge_peer(
             vec![Step::AskPeer],
             suspicion,
         ))),
-        // The peer has just stopped its databases, and so is alive. The peer is asked again in the next round, rather
-        // than at once after each refusal.
+        // The peer has just confirmed stopping its databases, so it is alive. Wait for the retry timer rather than
+        // asking again in a tight loop.
         (_, None) if o.peer_stopped => Err(Box::new(Decision::wait(
             State::PrimaryPrep,
             format!("{suspicion}, and {peer}, which has stopped its databases, does not answer now"),
@@ -199,18 +199,18 @@ fn judge_peer(
 fn expected_here(o: &Observation, epoch: &Epoch, database: Database) -> bool {
     match epoch.expected_voter(database) {
         Some(node) => node == o.node,
-        // An older record does not name the voter of a pending database. That voter is the node that does not own this
-        // epoch.
+        // Records from older versions do not name the voter of a database that awaits recovery. Assume the previous
+        // owner: the node that does not own this epoch.
         None => epoch.owner != o.node,
     }
 }
 
-/// Whether the peer's own log may have entries of this epoch that the volume lacks. The recovery of a database in an
-/// epoch has adopted everything that was written before it.
+/// Whether the peer's own log may have entries that the volume lacks. Logs from epochs before the database's last
+/// recovery are ignored, because that recovery adopted their entries.
 fn may_have_more(report: &Report, epoch: &Epoch, database: Database, end: &End) -> bool {
     let since = match epoch.phase(database) {
         Phase::Done => epoch.epoch,
-        // The previous epoch has not recovered the database either, and the record does not say which epoch did.
+        // The epoch of the last recovery is unknown, so consider logs of any epoch.
         Phase::Pending if epoch.carries.contains_key(&database) => 0,
         Phase::Pending => epoch.epoch.saturating_sub(1),
     };

@@ -37,8 +37,8 @@ pub(super) fn plan(o: &Observation, config: &Config) -> Option<Decision> {
     }
     let is_empty =
         |d: &Directories| d.leads == LinkTarget::Directory && d.original == Contents::NoMember;
-    // k8sd does not start without the token. If one of the databases were still in place, the token would let that
-    // start as well.
+    // Continue only if both databases are gone. k8sd needs the token to start, and the token would also let a leftover
+    // database start.
     if !is_empty(k8sd) || !(is_empty(datastore) || datastore.leads == LinkTarget::Nowhere) {
         return None;
     }

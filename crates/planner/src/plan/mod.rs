@@ -116,15 +116,15 @@ fn leads_onto_volume(o: &Observation) -> bool {
         .any(|d| d.leads == LinkTarget::ToVolume)
 }
 
-/// The step that stops the services, if a service that writes a database runs or may start, or if an API server with
-/// outdated data may run.
+/// The step that stops the services, if a service that writes a database runs or may start, or if an API server with a
+/// stale cache may run.
 fn stop_if_needed(o: &Observation) -> Option<Step> {
     (o.services.may_write() || o.token || has_outdated_api_server(o)).then_some(Step::StopServices)
 }
 
-/// Whether an API server may run here that has served from the volume, although another node owns the volume by now.
-/// The data in its cache may have been discarded since. This happens only if the agent did not run when this node left
-/// the volume, since it stops the API server otherwise. A node that is leaving the volume does not wait for that.
+/// Whether an API server may still be running from when this node was the voter, although this node no longer owns the
+/// volume. Its cache may contain data that has since been discarded. This happens only if the agent was down when the
+/// node left the volume. Always false during a release, which must not wait for the API server.
 fn has_outdated_api_server(o: &Observation) -> bool {
     let mine = matches!(&o.epoch, Known::Present(epoch) if epoch.owner == o.node);
     o.services == Services::Others

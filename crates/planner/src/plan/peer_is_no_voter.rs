@@ -97,8 +97,8 @@ fn without_report(o: &Observation, config: &Config, epoch: &Epoch) -> Verdict {
 fn online_and_silent(o: &Observation, config: &Config, epoch: &Epoch, why: &str) -> Verdict {
     let peer = &o.peer;
     if epoch.owner == o.node && epoch.is_complete() && voter_by_raft(o) {
-        // Pacemaker and DRBD prevent a second primary as long as the peer is a member of the cluster, and raft would
-        // name a voter that runs off the volume.
+        // While the peer is a cluster member, Pacemaker and DRBD prevent a second primary. If the peer had become a
+        // voter on its own disk, the raft configuration would show it.
         return Verdict::Safe(format!(
             "raft names this node as the only voter, and {peer} is in the cluster, although its agent \
              does not answer ({why})"
@@ -135,7 +135,8 @@ fn online_and_silent(o: &Observation, config: &Config, epoch: &Epoch, why: &str)
     ))
 }
 
-/// Whether raft names this node as the only voter of dqlite's databases on the volume. etcd never runs off the volume.
+/// Whether raft names this node as the only voter of dqlite's databases on the volume. etcd needs no check, because it
+/// runs only on the volume.
 fn voter_by_raft(o: &Observation) -> bool {
     o.databases
         .iter()
@@ -164,7 +165,8 @@ fn by_policy(o: &Observation, config: &Config, why: &str) -> Verdict {
             o.peer
         ),
     );
-    // Pacemaker fences the peer only after this start has ended, and then starts the voter again.
+    // Fail the start at once to avoid a deadlock: Pacemaker fences the peer only after this start ends. It then starts
+    // the voter again.
     let fences = config.fencing.mode == FencingMode::Stonith;
     let waits_for_itself = fences && o.starting && o.peer_node == Asked::Answer(PeerNode::Lost);
     not(if waits_for_itself {

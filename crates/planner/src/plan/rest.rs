@@ -1,6 +1,5 @@
 //! The snap's services other than the datastore. The agent warns of those that do not run, and starts them again with
-//! growing pauses. No node gives up the voter or the spare because of them. This includes k8sd, without which writes
-//! are still accepted.
+//! backoff. Their failure never changes a node's role. That includes k8sd: the datastore accepts writes without it.
 
 use super::{Decision, State, Step, evidence, spare};
 use crate::observation::{Asked, Mount, Observation, Request, Services};
@@ -36,12 +35,13 @@ pub(super) fn plan(o: &Observation, decision: &mut Decision) {
     }
 }
 
-/// Whether k8sd may be among the services to start. Each service's gate repeats this check against the kernel's state.
+/// Whether it is safe to start the missing services, which may include k8sd and thus a database. Each service's gate
+/// repeats this check against the kernel's state.
 pub(super) fn may_start(o: &Observation, decision: &Decision) -> bool {
     match o.request {
         Request::Hold => decision.state == State::PrimaryRunning,
-        // A spare's services start under the same conditions as the first time. A database that has become a voter off
-        // the volume is left as it is.
+        // Apply the same conditions as for a spare's first start. Start nothing if a handover has made a database on
+        // this node's own disk a voter.
         Request::None => {
             let known = matches!(&o.peer_report, Asked::Answer(report) if report.voter
                 && (report.epoch == o.journal.highest_epoch

@@ -38,7 +38,7 @@ pub(super) fn plan(o: &Observation, config: &Config) -> Decision {
             "nothing may be written where the volume will be mounted",
         );
     }
-    // I2: after a crash of the voter, the links still lead to the mount point, where nothing is mounted any more.
+    // After a crash of the voter, the links still point into the empty mount point, which invariant I2 forbids.
     let dangling: Vec<Step> = o
         .databases
         .iter()
@@ -113,8 +113,8 @@ fn follow_voter(o: &Observation, config: &Config, report: &Report) -> Decision {
     become_spare(o, config, report.epoch)
 }
 
-/// Whether the epoch of the peer's voter is implausible to this node, but DRBD has both copies equal. The volume here
-/// then has the same epoch as the peer's, whatever its number.
+/// Whether the peer reports an implausibly high epoch, but both copies are in sync. This node's copy then has the same
+/// epoch record as the peer's, so it cannot be stale.
 pub(super) fn is_confirmed_by_volume(o: &Observation, report: &Report) -> bool {
     !o.journal.is_plausible(report.epoch) && o.drbd.equal
 }
@@ -263,8 +263,8 @@ fn become_spare(o: &Observation, config: &Config, epoch: u64) -> Decision {
             ),
         );
     }
-    // The peer's handler removes its constraint some seconds after a resync. If the peer died before that, Pacemaker
-    // could promote no node.
+    // The spare is not ready until the peer's handler removes its constraint, some seconds after a resync. If the peer
+    // died before that, Pacemaker could promote neither node.
     match &o.promotion {
         Asked::NotYet => Decision::act(
             State::Syncing,

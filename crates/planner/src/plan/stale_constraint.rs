@@ -5,13 +5,13 @@
 //! can promote no node. So the node that the constraint allows removes it while both copies are the same, since it
 //! protects nothing then.
 //!
-//! A node that is not settled removes the constraint as well. Pacemaker may want to promote the peer because this node
-//! cannot become the voter, and the constraint would forbid that.
+//! A node that is waiting or blocked removes the constraint as well. Pacemaker may want to promote the peer because
+//! this node cannot become the voter, and the constraint would forbid that.
 
 use super::{Decision, State, Step, suspended_io};
 use crate::observation::{Asked, Observation, Promotion};
 
-/// Settles a node that has reached its role, after removing a constraint that is left over.
+/// The final decision for a node that has reached its role: remove a leftover constraint, if any, then go idle.
 pub fn settle(o: &Observation, state: State, reason: String) -> Decision {
     if !o.drbd.equal {
         // The constraint may still be needed. DRBD reports when that changes.
@@ -34,7 +34,7 @@ pub fn settle(o: &Observation, state: State, reason: String) -> Decision {
     }
 }
 
-/// Removes a constraint that is left over while this node is not settled and can only wait.
+/// Adds the removal of a leftover constraint to a decision that would otherwise only wait or block.
 pub fn remove_while_waiting(o: &Observation, decision: &mut Decision) {
     if decision.settled
         || !decision.steps.is_empty()

@@ -15,8 +15,8 @@ use crate::observation::{Asked, FencePeer, Known, Observation, PeerNode, Suspend
 
 /// The decision while the volume's I/O is suspended; `None` if it is not.
 pub(super) fn plan(o: &Observation) -> Option<Decision> {
-    // A node whose role was handed over off the volume is not the voter, whether or not its I/O is suspended. The peer
-    // must not rely on it.
+    // After a handover to the peer's own disk, this node is no longer the voter. It must not report `PrimaryRunning` to
+    // the peer then, even while I/O is suspended.
     let state = match &o.epoch {
         Known::Present(epoch) if Claim::of(o, epoch) == Claim::Running => State::PrimaryRunning,
         Known::Present(_) | Known::Absent | Known::Unreadable(_) => State::Recovering,
@@ -51,8 +51,8 @@ pub(super) fn is_suspended(o: &Observation) -> bool {
     o.drbd.suspended.is_some() || o.volume_silent
 }
 
-/// Connects DRBD again if the agent has ended between disconnecting and connecting it, or if a command has left the
-/// connecting to the agent. Whatever this node's role is by now, its copy is outdated until then.
+/// Reconnects DRBD if the agent exited between a disconnect and the reconnect, or if a command left the reconnect to
+/// the agent. This applies in any role, because nothing is replicated until then.
 pub(super) fn finish_reconnect(o: &Observation, state: State) -> Option<Decision> {
     (o.drbd.alone && o.own_disconnect && o.split_brain.is_none()).then(|| {
         Decision::act(
@@ -86,8 +86,8 @@ fn check_usable_copy(o: &Observation) -> Option<Decision> {
     Some(blocked.only_here())
 }
 
-/// Whether fence-peer could not confirm that this node may go on, and the peer is neither down nor in the cluster for
-/// Pacemaker. While Pacemaker is being asked again, its last answer counts as unchanged.
+/// Whether I/O is still suspended after an inconclusive fence-peer call, and the peer seems to be joining the cluster
+/// (`PeerNode::Unknown`). A pending Pacemaker query counts too, so that asking again does not reset the start timeout.
 pub(super) fn awaits_joining_peer(o: &Observation) -> bool {
     o.drbd.suspended == Some(Suspended::Fencing)
         && o.fence_peer == FencePeer::Idle
@@ -155,8 +155,8 @@ fn await_fence_peer(o: &Observation, state: State) -> Decision {
     }
 }
 
-/// Waits for the fencing of a lost peer. Pacemaker does it as soon as nothing else is in progress. The start of the
-/// voter would keep it waiting, so fence-peer is called then to have the peer fenced.
+/// Waits for Pacemaker to fence a lost peer. Pacemaker does not fence while the voter is starting, so in that case this
+/// triggers fence-peer, which requests the fencing itself.
 fn peer_not_fenced(o: &Observation, state: State, unanswered: &str) -> Decision {
     let peer = &o.peer;
     let reason = format!("{unanswered}: {peer} has not been fenced");

@@ -1,4 +1,4 @@
-//! Plans for a node from which Pacemaker requests the voter, up to a confirmed voter.
+//! Plans the steps from Pacemaker's request for the voter role until the voter is confirmed to work.
 
 use two_node_ha_config::Config;
 
@@ -45,7 +45,8 @@ pub(super) fn plan(o: &Observation, config: &Config) -> Decision {
                  system, or move the role to the other node; see two-node-ha-runbook(7), \
                  \"The volume is mounted read-only\"",
             )
-            // A datastore whose write was refused continues with a gap in its log once it can write again.
+            // Fail at once instead of waiting: if the volume became writable again, a datastore whose write had failed
+            // would continue with a gap in its log.
             .only_here();
         }
         Mount::Foreign(what) => {
@@ -96,7 +97,8 @@ pub(super) fn plan(o: &Observation, config: &Config) -> Decision {
     }
 }
 
-/// Blocks if the peer has reported a newer epoch that was implausible, and that no volume has confirmed or refuted.
+/// Blocks if the peer reported an implausibly high epoch, above the volume's, and the copies have not been in sync
+/// since. This node's copy may be stale.
 fn check_unproven_epoch(o: &Observation, epoch: u64) -> Option<Decision> {
     let said = o.unproven_epoch.filter(|said| *said > epoch)?;
     let blocked = Decision::blocked(
@@ -373,8 +375,8 @@ fn take_over(o: &Observation, config: &Config, epoch: &Epoch, reason: String) ->
     }
 }
 
-/// Returns why the peer cannot be a voter, and why another log is to be adopted, if one continues the volume's. The
-/// error is the decision to carry out before a voter may start here.
+/// Checks whether a voter may start here. `Ok` contains the reason why the peer cannot be a voter and, if a newer log
+/// must be adopted, the reason for that. `Err` contains the decision to carry out instead.
 fn may_start(
     o: &Observation,
     config: &Config,
@@ -397,7 +399,7 @@ fn may_start(
 /// Points the state directories' links at the volume, takes the steps of a takeover, if there are any, and starts the
 /// voter.
 fn start(o: &Observation, epoch: &Epoch, mut steps: Vec<Step>, reason: String) -> Decision {
-    // I1: no database runs while a link changes, so a running spare is stopped before the first step.
+    // Stop a running spare first: no database may run while its link changes (invariant I1).
     let links = flips(o, epoch);
     if steps.is_empty() && links.is_empty() {
         if o.services != Services::Running || !o.token {
@@ -430,8 +432,8 @@ fn flips(o: &Observation, epoch: &Epoch) -> Vec<Step> {
             continue;
         }
         if d.leads == LinkTarget::Directory {
-            // The initial set-up has not ended. The voter's identity is on the volume. The other node's is in the
-            // directory that the link is about to replace.
+            // The initial set-up is unfinished, so save this node's identity files before a link replaces the
+            // directory. The epoch's owner has them on the volume; the other node has them in this directory.
             match (&d.spare, epoch.owner == o.node) {
                 // A crash has interrupted the copy of the identity, which is made again.
                 (Contents::Missing | Contents::Trap(_), true) => {
@@ -498,7 +500,8 @@ fn recoveries(o: &Observation, config: &Config, epoch: &Epoch) -> Result<Vec<Ste
                      state directory is not usable\"",
                 );
             }
-            // A spare's own files may be unusable, since only its identity is needed.
+            // Only an unusable original directory blocks the takeover. From a spare directory, only the identity files
+            // are needed.
             Contents::Trap(why) if d.leads == LinkTarget::Directory => {
                 return blocked(
                     format!("this node's own directory of {database} is not usable: {why}"),

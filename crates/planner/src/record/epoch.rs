@@ -30,12 +30,12 @@ pub struct Epoch {
     pub owner: String,
     /// The progress of each database's recovery in this epoch.
     pub databases: BTreeMap<Database, Phase>,
-    /// The owner of the previous epoch, whose identity a pending database still carries. This is the same node if it
-    /// has begun a new epoch to adopt a log that its peer had written.
+    /// The owner of the previous epoch, whose member identity a database keeps until it is recovered. Equals `owner` if
+    /// that node began a new epoch to adopt its peer's log.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub from: Option<String>,
-    /// The node whose identity a database carries, for each database that was still pending when this epoch began: the
-    /// previous owner had not recovered it.
+    /// For each database whose recovery was left unfinished or has to be repeated: the node whose member identity it
+    /// currently has. Takes precedence over `from`.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub carries: BTreeMap<Database, String>,
     /// The end of each log when the voter was last confirmed to work. The volume's log never ends before it.
@@ -44,16 +44,15 @@ pub struct Epoch {
     /// The entries that were written off the volume, and that this epoch has adopted.
     #[serde(default, rename = "astray", skip_serializing_if = "BTreeMap::is_empty")]
     pub stray: BTreeMap<Database, StrayEntries>,
-    /// The last entries that any epoch has adopted from a node's log, set once the database was recovered. The volume
-    /// has these entries, but the node's log may still be on its disk until that node rejoins. By then the volume's log
-    /// may no longer reach back far enough to be compared with it.
+    /// The stray entries most recently adopted, in this or an earlier epoch; set after the recovery. Their source log
+    /// may stay on its node's disk until that node rejoins. This field shows that the log was adopted, even after the
+    /// volume's log is truncated too far for a comparison.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub taken: BTreeMap<Database, StrayEntries>,
 }
 
 impl Versioned for Epoch {
-    /// Fields were added without raising the version, since the first program that knew this record can read the new
-    /// form.
+    /// Still 1: fields have been added, but every earlier release can read the current format.
     const VERSION: u32 = 1;
 }
 
@@ -133,8 +132,8 @@ impl Epoch {
         self.carries.insert(database, self.owner.clone());
     }
 
-    /// The node that raft's configuration on the volume should name as the only voter of `database`. A handover that
-    /// this record does not know of changes that.
+    /// The node that raft's configuration on the volume should name as the only voter of `database`. After a handover,
+    /// raft may name a different node.
     #[must_use]
     pub fn expected_voter(&self, database: Database) -> Option<&str> {
         match self.phase(database) {

@@ -108,9 +108,9 @@ impl From<Form> for Journal {
 }
 
 impl Versioned for Journal {
-    /// Version 2 stores the step in progress as a [`Step`], version 1 as a sentence. A journal without a step in
-    /// progress has the form of version 1 and says so, so that the older program can read it. That program refuses a
-    /// journal with a step, and asks for an upgrade. For a downgrade, stop the agent while it is settled.
+    /// Version 2 stores the step in progress as a [`Step`], version 1 as a sentence. A journal with no step in progress
+    /// is still written as version 1, so that older releases can read it; they refuse version 2. Before a downgrade,
+    /// stop the agent while it is idle.
     const VERSION: u32 = 2;
 }
 

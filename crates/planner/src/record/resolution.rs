@@ -8,21 +8,22 @@ use two_node_ha_versioned::Versioned;
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Resolution {
     pub(crate) format: u32,
-    /// Identifies this resolution among all that there have ever been. The command that begins a resolution chooses the
-    /// mark, which is the same on both nodes. A request has the mark of the resolution that the command has read on the
-    /// node. The mark is empty if an older version has begun the resolution, or if there was none.
+    /// The unique id of this resolution, chosen by the command that begins it and shared by both nodes. Each step
+    /// request carries the id that the command last read from the node. Empty if the node had no resolution, or an
+    /// older version began it.
     #[serde(default, skip_serializing_if = "String::is_empty")]
     pub mark: String,
-    /// In a request to begin a resolution: the mark of the resolution that it replaces. This field is not stored.
+    /// In a request to begin a resolution: the id (`mark`) of the resolution that it replaces. This field is not
+    /// stored.
     #[serde(default, skip_serializing_if = "String::is_empty")]
     pub over: String,
     /// The node whose data is kept.
     pub winner: String,
     /// The node whose data is discarded.
     pub loser: String,
-    /// Whether the operator has agreed to discard the data without a copy.
+    /// Whether the operator has agreed to discard the data without a protected copy.
     pub without_copy: bool,
-    /// On the loser: the copy of its data.
+    /// On the loser: the protected copy of its data.
     #[serde(default)]
     pub copy: Option<CopyMade>,
     /// On the loser: the generation whose data is discarded, set just before DRBD discards it.
@@ -30,7 +31,7 @@ pub struct Resolution {
     pub discarding: Option<u64>,
 }
 
-/// The copy of the loser's data.
+/// The protected copy of the loser's data.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct CopyMade {
     /// The name of the copy in `two-node-ha copies list`.
@@ -38,14 +39,13 @@ pub struct CopyMade {
     /// DRBD's current generation identifier when the copy was made. If it has changed, the node has written to its data
     /// since. If not, `writes` shows whether it has.
     pub generation: u64,
-    /// The position of the writes to the data when the copy was made.
+    /// The boot and DRBD's write counter at the time of the protected copy, used to detect later writes.
     #[serde(default)]
     pub writes: Option<String>,
 }
 
 impl Versioned for Resolution {
-    /// Fields were added without raising the version, since the first program that knew this record can read the new
-    /// form.
+    /// Still 1: fields have been added, but every earlier release can read the current format.
     const VERSION: u32 = 1;
 }
 
@@ -65,14 +65,14 @@ impl Resolution {
         }
     }
 
-    /// Sets the resolution's mark.
+    /// Sets the resolution's unique id.
     #[must_use]
     pub fn marked(mut self, mark: &str) -> Self {
         mark.clone_into(&mut self.mark);
         self
     }
 
-    /// A request to begin this resolution in place of the one with this mark, which is empty if there was none.
+    /// Sets the id of the resolution that this one replaces; empty if there is none.
     #[must_use]
     pub fn over(mut self, mark: &str) -> Self {
         mark.clone_into(&mut self.over);

@@ -1,4 +1,4 @@
-//! `trust.json` on each node: whether the two copies of the volume are the same whenever DRBD says so.
+//! `trust.json` on each node: records any doubt that the two copies are identical when DRBD reports them in sync.
 
 use serde::{Deserialize, Serialize};
 use two_node_ha_versioned::Versioned;
@@ -10,7 +10,7 @@ pub struct Trust {
     /// Why the copies may differ, if there is a reason.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub doubt: Option<Doubt>,
-    /// The mark of the last doubt that was settled. A report of that doubt is ignored.
+    /// The id (`mark`) of the last resolved doubt, so that it is ignored if the peer still reports it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub settled: Option<u64>,
     /// The last online verification that has finished.
@@ -26,8 +26,8 @@ pub struct Doubt {
     /// The node whose copy may be wrong; `None` if that is not known.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub copy: Option<String>,
-    /// How much a verification has found to differ, in KiB. `None` if there was none yet: DRBD has not resumed a
-    /// resync.
+    /// How much an online verification found to differ, in KiB. `None` if the doubt comes from a resync that DRBD did
+    /// not resume, and no verification has run since.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub found_kib: Option<u64>,
     /// Whether a verification has raised the doubt. Both nodes then know of it without a report.
@@ -60,11 +60,12 @@ impl Versioned for Trust {
 }
 
 impl Trust {
-    /// Records that DRBD has not resumed an interrupted resync towards `copy`. Returns the mark of the new doubt, or
-    /// `None` if there is such a doubt already.
+    /// Records that DRBD has not resumed an interrupted resync towards `copy`. Returns the id (`mark`) of the new
+    /// doubt, or `None` if there is such a doubt already.
     pub fn note_skipped_resync(&mut self, copy: &str, mark: u64) -> Option<u64> {
         let fresh = self.doubt.as_ref().is_none_or(|doubt| {
-            // A resync removes the differences that a verification has found, but not those of a skipped resync.
+            // Replace a doubt whose differences a verification has located: the next resync would clear that doubt
+            // without repairing what the skipped resync left.
             doubt.found_kib.is_some()
         });
         fresh.then(|| {
@@ -78,7 +79,7 @@ impl Trust {
         })
     }
 
-    /// Records that DRBD has resumed the interrupted resync that raised the doubt with this mark.
+    /// Clears the doubt whose id is `mark`, because DRBD has resumed the interrupted resync after all.
     pub fn note_resumed_resync(&mut self, mark: u64) {
         if self.doubt.as_ref().is_some_and(|doubt| doubt.mark == mark) {
             self.settle();
@@ -86,7 +87,7 @@ impl Trust {
     }
 
     /// Records that an online verification has finished, and how much is out of sync after it. `secondary` is the node
-    /// that replicates the other's writes, if one does: its copy is the wrong one.
+    /// that replicates the primary, if any; its copy is assumed to be the wrong one.
     pub fn note_verification(
         &mut self,
         out_of_sync_kib: Option<u64>,

@@ -1,9 +1,9 @@
 //! Whether a node accepts a step of a resolution, decided by its own state.
 //!
 //! The command has compared both sides ([`plan`](super::plan)) before it asks for a step. That may be a while ago, and
-//! the request may be late, repeated, or from another command. So the node checks whether the plan could name this step
-//! for the node's current state. This check omits what only the other side or a program can show: the generations,
-//! Pacemaker's constraint, and writes since the copy was made. The command checks those, and so does the guard right
+//! the request may be late, repeated, or from another command. So the node checks whether the step is still valid in
+//! its current state. It skips what would need the peer or an external tool: DRBD's generation identifiers, Pacemaker's
+//! constraint, and writes since the protected copy was made. The command checks those, and so does the guard right
 //! before the step's effect.
 
 use super::plan::Step;
@@ -58,7 +58,7 @@ pub fn may_take(
         Step::Disconnect => may_disconnect(here, asked),
         Step::Copy => {
             let noted = require_idle_loser(here, asked)?;
-            // Whether the copy has the current data is checked again before anything is discarded.
+            // An existing protected copy is enough here. It is checked for staleness before anything is discarded.
             Ok(match noted.copy {
                 Some(_) => Admission::Taken,
                 None => Admission::Due,
@@ -229,8 +229,8 @@ fn may_forget(here: LocalState<'_>, asked: &Resolution, epoch: u64) -> Result<Ad
             o.drbd.summary
         ));
     }
-    // The epochs that a spare remembers keep it from taking over an older volume, and its link may be down for other
-    // reasons than a split brain.
+    // Require the loser to be idle and StandAlone. A spare's link may be down without any split brain, and its
+    // remembered epochs are what keeps it from taking over a stale volume.
     if noted.loser == o.node {
         require_idle_loser(here, asked)?;
     }
@@ -287,7 +287,7 @@ fn require_loser<'a>(here: LocalState<'a>, asked: &Resolution) -> Result<&'a Res
     Ok(noted)
 }
 
-/// Checks that the volume is neither mounted nor held here.
+/// Checks that the volume is not mounted here, and that the failover unit is inactive.
 fn require_unused(o: &Observation) -> Result<(), String> {
     if o.mount != Mount::None || o.request != Request::None || o.failover_unit {
         return Err(format!("the volume is still in use on {}", o.node));
@@ -295,7 +295,8 @@ fn require_unused(o: &Observation) -> Result<(), String> {
     Ok(())
 }
 
-/// The recorded resolution, if this node gives its data up, nothing writes to it, and nothing is about to.
+/// Returns the recorded resolution if this node is the loser and its data cannot change: the volume is unused,
+/// secondary and StandAlone.
 fn require_idle_loser<'a>(
     here: LocalState<'a>,
     asked: &Resolution,

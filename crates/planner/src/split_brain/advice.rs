@@ -1,6 +1,6 @@
 //! Advice on which node's data to keep, with the reasons; or why there is none.
 //!
-//! Only certain facts count: one side has lost its data, has written nothing to the databases, or has every entry of
+//! Only conclusive facts count: one side has lost its data, has written nothing to the databases, or has every entry of
 //! the other side. The length of a log does not show whose writes are worth more. The length is displayed, but not
 //! considered.
 

@@ -2,7 +2,7 @@
 //!
 //! The plan is made anew after every step from fresh sides, so a crash at any point and a start on either node need no
 //! special treatment. The loser's [`Resolution`](crate::record::Resolution) records what the sides do not show: the
-//! copy with its generation, and that DRBD was ordered to discard.
+//! protected copy with its generation, and that DRBD was ordered to discard.
 //!
 //! The order, and why:
 //!
@@ -10,7 +10,7 @@
 //! 2. A constraint of our own keeps Pacemaker from promoting the loser. Pacemaker then takes the volume away from the
 //!    loser in its usual order (failover unit, file system, promotion), as in a planned move. DRBD stays up there. A
 //!    stand-by would stop DRBD itself, and a maintenance mode would leave the services running.
-//! 3. The loser disconnects, so that nothing changes its data any more. Then the copy is made.
+//! 3. The loser disconnects, so that nothing changes its data any more. Then the protected copy is made.
 //! 4. Both nodes forget the epochs that exist on the loser only. Otherwise the winner's volume would count as the older
 //!    copy, and the agents would block.
 //! 5. The loser connects with `--discard-my-data`, and the winner connects. DRBD overwrites the loser's data.
@@ -26,7 +26,7 @@ use crate::record::Resolution;
 /// The operator's options for a resolution.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Order {
-    /// Whether the loser's data may be given up without a copy.
+    /// Whether the loser's data may be given up without a protected copy.
     pub without_copy: bool,
 }
 
@@ -53,7 +53,7 @@ pub enum Step {
     Demote,
     /// Disconnect DRBD.
     Disconnect,
-    /// Make a copy of this node's data.
+    /// Make a protected copy of this node's data.
     Copy,
     /// Forget the epochs above this one.
     Forget(u64),
@@ -69,8 +69,8 @@ pub enum Step {
 }
 
 impl Step {
-    /// Whether the step ends early, and can be taken again, if the node is to get the role back. Such a step may take
-    /// long, or wait for a program that does not answer, and leaves nothing half done.
+    /// Whether a change of Pacemaker's request may interrupt the step, which is then retried. Such steps can be slow or
+    /// hang on an external program, and leave nothing half done.
     #[must_use]
     pub fn gives_way(&self) -> bool {
         match self {
@@ -164,8 +164,8 @@ pub fn next(winner: &Side, loser: &Side, order: &Order) -> Next {
     let Some(noted) = noted.filter(|noted| covers(noted, order)) else {
         return Next::Take(On::Loser, Step::Begin);
     };
-    // If the winner kept an older resolution, it would accept delayed requests for that resolution. A resolution
-    // without a mark is from an older version, which has no marks.
+    // Both nodes must record the same resolution id (`mark`), or the winner would accept delayed requests for an older
+    // resolution. Older versions leave the id empty.
     let same = |own: &Resolution| own.mark == noted.mark || own.mark.is_empty();
     if !winner.noted().is_some_and(same) {
         return Next::Take(On::Winner, Step::Begin);
@@ -180,8 +180,8 @@ pub fn next(winner: &Side, loser: &Side, order: &Order) -> Next {
     }
 }
 
-/// The resolution that a request for a step carries, made from the same sides as the step. The node compares it with
-/// what it has recorded by then. `fresh` returns the mark of a new resolution.
+/// Builds the resolution to send with a step, from the same sides that the step was planned on. The receiving node
+/// compares it with its own record to reject stale requests. `fresh` generates the id of a new resolution.
 #[must_use]
 pub fn asked(
     winner: &Side,
@@ -194,7 +194,7 @@ pub fn asked(
     let resolution = Resolution::new(&winner.node, &loser.node, order.without_copy);
     match (step, on) {
         (Step::Begin, On::Loser) => resolution.marked(&fresh()).over(&seen(loser)),
-        // The loser records the resolution first, and both nodes have the same mark.
+        // The loser records the resolution first, and the winner reuses its id.
         (Step::Begin, On::Winner) => {
             let loser_has = loser.noted().filter(|noted| noted.winner == winner.node);
             let mark = loser_has.map_or_else(fresh, |noted| noted.mark.clone());

@@ -26,8 +26,8 @@ pub struct Side {
     pub summary: String,
     /// The generation identifiers, or why they are not known.
     pub generation: Result<Generation, String>,
-    /// The position of the last write to the copy: the boot, and how much DRBD has written since the disk was attached.
-    /// DRBD creates no new generation for further writes of a node that is alone already.
+    /// A value that changes with every write: the boot, and DRBD's write counter since the disk was attached. The
+    /// generation identifiers are not enough, because further writes on a disconnected node do not change them.
     pub writes: Option<String>,
     /// The file system at the mount point.
     pub mount: Mount,
@@ -128,7 +128,7 @@ impl Side {
 }
 
 impl Side {
-    /// The databases of the cluster that these sides belong to, also those of which a side reports nothing.
+    /// All databases of the cluster, including those missing from a side's report.
     pub fn databases(sides: &[&Self]) -> impl Iterator<Item = Database> + use<> {
         let mut named = sides.iter().flat_map(|side| side.logs.keys());
         let datastore = named.find(|database| **database != Database::K8sd);
