@@ -1,4 +1,4 @@
-//! `two-node-ha apply`: the differences between the system and the configuration.
+//! `two-node-ha apply`: brings this node and the cluster in line with the configuration.
 
 use std::fmt::Write as _;
 use std::process::ExitCode;
@@ -45,7 +45,7 @@ pub struct Args {
     selection: Selection,
 }
 
-/// How long the volume may take to come up after the first load of the resources.
+/// Timeout for the voter to start after the resources are first loaded into Pacemaker.
 const FIRST: Duration = Duration::from_secs(15 * 60);
 /// How long Pacemaker may take to form the cluster after its start.
 const JOIN: Duration = Duration::from_secs(90);
@@ -58,7 +58,7 @@ pub fn run(args: &Args) -> ExitCode {
     }
 }
 
-/// Whether nothing is left to do.
+/// Runs `apply`. Returns `true` if no change remains pending.
 fn go(args: &Args) -> Result<bool, Failure> {
     let paths = Paths::from_env();
     let chosen = choose(&args.selection, &paths)?;
@@ -89,27 +89,27 @@ fn go(args: &Args) -> Result<bool, Failure> {
     Ok(work.left.is_empty())
 }
 
-/// The differences.
+/// What has to change for the system to match the configuration.
 struct Work {
     files: Vec<(Wanted, State)>,
-    /// The agent runs with another configuration than the file's.
+    /// The configuration file has changed since the agent accepted it.
     agent: bool,
     /// The forwarder runs with the addresses of an earlier configuration.
     forwarder: bool,
     /// Both nodes are in the cluster.
     joined: bool,
-    /// The configuration for the cluster.
+    /// The desired Pacemaker configuration, as CIB XML.
     xml: String,
-    /// The change of the cluster.
+    /// What to load into Pacemaker, if anything.
     cluster: Option<Load>,
     /// The changes that are not made, with their reasons.
     left: Vec<String>,
 }
 
 enum Load {
-    /// The resources, for the first time.
+    /// Create the resources, which Pacemaker does not have yet.
     First,
-    /// A change of resources that it has.
+    /// Update the existing resources.
     Change(Change),
 }
 
@@ -126,7 +126,7 @@ impl Work {
         let accepted = std::fs::read(paths.accepted()).ok();
         let mut work = Self {
             files,
-            // A file that was named on the command line is not the agent's.
+            // `bytes` is empty with `--config FILE`. The agent does not read that file, so it needs no restart.
             agent: !bytes.is_empty() && accepted.as_ref().is_some_and(|accepted| accepted != bytes),
             forwarder: !bytes.is_empty() && forwarder::is_outdated(&site.runner, paths, config),
             joined: true,
@@ -158,7 +158,7 @@ impl Work {
         Ok(work)
     }
 
-    /// Plans a change of the cluster as a whole, or leaves all of it.
+    /// Plans the Pacemaker change. If any part of it cannot be made, skips all of it and records why.
     fn change(&mut self, change: Change, interrupt: bool) {
         let disturbing: Vec<_> = change.drifts.iter().filter(|d| d.restarts).collect();
         if !disturbing.is_empty() && !interrupt {
@@ -283,7 +283,8 @@ impl Work {
     }
 }
 
-/// Gives Pacemaker its resources for the first time, on the node whose databases are to go on.
+/// Loads the resources into Pacemaker for the first time. Must run on the current voter, whose databases move onto the
+/// volume.
 fn first(xml: &str, site: &Site) -> Result<(), Failure> {
     let (here, peer) = (&site.me.name, &site.peer.name);
     let (seen, _) = site.agent().plan()?;
@@ -311,7 +312,7 @@ fn first(xml: &str, site: &Site) -> Result<(), Failure> {
     Ok(())
 }
 
-/// What to do before a resource of an earlier configuration can be taken away.
+/// Tells the operator how to get rid of a constraint that blocks the removal of an obsolete resource.
 fn held(
     Blocker {
         constraint,

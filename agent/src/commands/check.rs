@@ -96,7 +96,7 @@ pub fn run(args: &Args) -> ExitCode {
         Some(config) if args.node.is_none() => lacking(config, &paths),
         Some(_) | None => Vec::new(),
     };
-    // The agent rejects even a valid file if it no longer names the datastore of the accepted configuration.
+    // The agent rejects even a valid file if it selects a different datastore than the last accepted configuration.
     if installed && result.is_ok() {
         let selection = super::Selection {
             config: None,

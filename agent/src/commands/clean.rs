@@ -74,7 +74,7 @@ fn replaced(paths: &Paths, config: &Config) -> Result<Vec<PathBuf>, String> {
         .map(|database| link::kept_name(&paths.state_directory(config, database)))
         .collect();
     all.extend(first_days(paths, config)?);
-    // A link may lead to a database that is in use.
+    // Skip symlinks, which may point to a database that is in use.
     all.retain(|kept| fs::symlink_metadata(kept).is_ok_and(|meta| meta.is_dir()));
     all.extend(directories(&paths.quarantine(), |_| true)?);
     all.extend(directories(&paths.spares(), raft_repair::is_aside)?);
@@ -90,7 +90,7 @@ fn directories(below: &Path, wanted: impl Fn(&str) -> bool) -> Result<Vec<PathBu
     for entry in entries {
         let entry = entry.map_err(|error| of(below, &error))?;
         let name = entry.file_name();
-        // A link may lead to a database that is in use.
+        // Skip symlinks, which may point to a database that is in use.
         let directory = entry.file_type().is_ok_and(|kind| kind.is_dir());
         if directory && wanted(&name.to_string_lossy()) {
             found.push(entry.path());

@@ -1,4 +1,4 @@
-//! `two-node-ha completions SHELL`: for the package.
+//! `two-node-ha completions SHELL`: generates the shell completions that the package installs.
 
 use std::process::ExitCode;
 

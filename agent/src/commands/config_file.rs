@@ -1,4 +1,4 @@
-//! Reading the configuration, once for all commands.
+//! Configuration loading, shared by all commands.
 
 use std::io::{self, IsTerminal as _};
 use std::path::{Path, PathBuf};
@@ -86,7 +86,7 @@ pub fn read(file: &Path, host: Host<'_>) -> Result<Parsed, Refused> {
     parse_with_warnings(text, &name, host).map_err(Refused::Invalid)
 }
 
-/// This node and its peer, by the configuration that [`load`] finds.
+/// Loads the configuration with [`load`], and identifies this node and its peer in it.
 pub fn site(selection: &Selection) -> Result<Site, Failure> {
     let paths = Paths::from_env();
     let config = load(selection, &paths)?;
@@ -114,9 +114,9 @@ pub fn load(selection: &Selection, paths: &Paths) -> Result<Config, Failure> {
 /// Why no configuration can be used.
 #[derive(Debug)]
 pub struct Unusable {
-    /// The diagnostics with the lines of the file, each line ended by a newline.
+    /// The full diagnostics, which quote lines of the file. Ends with a newline.
     whole: String,
-    /// The error without the lines of the file.
+    /// The diagnostics without the quoted lines, which may contain secrets.
     public: String,
     /// Whether permission was denied: only root may read the file.
     denied: bool,
@@ -154,7 +154,7 @@ impl From<Refused> for Unusable {
     }
 }
 
-/// The configuration that this node uses. A file that was named on the command line has no fallback.
+/// Loads the installed configuration, falling back to the last accepted one. `--config FILE` has no fallback.
 pub fn choose(selection: &Selection, paths: &Paths) -> Result<ChosenConfig, Unusable> {
     let identity;
     let host = match &selection.node {

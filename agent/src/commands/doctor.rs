@@ -88,7 +88,7 @@ fn found(args: &Args) -> Result<Vec<Finding>, Failure> {
     Ok(all)
 }
 
-/// The width of the terminal. A file or a pipe gets one line for each finding, and one for each remedy.
+/// The width at which to wrap the output. Output to a file or a pipe is not wrapped.
 fn width() -> usize {
     let size = terminal_size::terminal_size_of(stdout());
     size.map_or(usize::MAX, |(width, _)| usize::from(width.0).max(60))

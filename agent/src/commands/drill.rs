@@ -44,7 +44,7 @@ pub struct Args {
     selection: Selection,
 }
 
-/// The time for fencing: a management controller is slow, and each device is tried more than once.
+/// Timeout for fencing. It is long because BMCs are slow and each device is retried.
 const FENCING: Duration = Duration::from_secs(120);
 
 pub fn run(command: &Command) -> ExitCode {

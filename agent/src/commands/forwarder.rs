@@ -12,7 +12,7 @@ use crate::forwarder::control::{self, Mode};
 use crate::forwarder::{self, Settings};
 use crate::logging;
 
-/// The API server has one connection for each kind of resource: about a hundred, and one for each custom one.
+/// The API server opens one connection per resource type: about a hundred, plus one per custom resource type.
 const MOST_CONNECTIONS: usize = 2048;
 
 #[derive(Debug, clap::Subcommand)]

@@ -25,8 +25,8 @@ pub struct Args {
     etcd: Option<PathBuf>,
 }
 
-/// Exit 0 lets the service start. Exit 1 makes systemd skip it (systemd.service(5), `ExecCondition=`), also if the
-/// answer cannot be found.
+/// Exit 0 lets the service start. Exit 1 makes systemd skip it (systemd.service(5), `ExecCondition=`). An error in the
+/// check itself also exits with 1.
 pub fn run(args: &Args) -> ExitCode {
     let paths = Paths::from_env();
     let view = gate::observe(&paths, args.database.as_deref(), args.minor);
@@ -37,7 +37,8 @@ pub fn run(args: &Args) -> ExitCode {
                 None => view.judge(),
                 Some((state, file)) => {
                     gate::judge_etcd(&view, &paths.at(state), &Arguments::read(&paths.at(file))?)?;
-                    // A forwarder in trouble must not keep etcd from starting.
+                    // Ask the forwarder to free etcd's port. Only log a failure, which must not keep etcd from
+                    // starting.
                     if let Err(why) = control::send(&paths.forwarder_socket(), Mode::GiveWay) {
                         errln!("{why}");
                     }

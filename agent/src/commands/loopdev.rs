@@ -32,7 +32,7 @@ enum Command {
         #[arg(long, value_name = "NAME")]
         symlink_name: Option<String>,
         /// Bypass the page cache where the file system can
-        // Without the action a bool is a flag to clap, and takes no value.
+        // Without `ArgAction::Set`, clap treats a bool as a flag that takes no value.
         #[arg(
             long,
             value_name = "yes|no",
@@ -77,7 +77,7 @@ pub fn run(args: &Args) -> ExitCode {
     }
 }
 
-/// How often the progress of filling is printed.
+/// Interval between progress messages while the backing file is filled with zeros.
 const EVERY: Duration = Duration::from_secs(10);
 
 /// Prints the progress of filling a file with zeros: the journal then explains why the boot takes long.

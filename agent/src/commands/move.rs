@@ -33,7 +33,7 @@ pub struct Args {
 const LIFETIME: &str = "PT15M";
 /// How long a command of Pacemaker's may take.
 const COMMAND: Duration = Duration::from_secs(60);
-/// How long the agent may report no change before it is asked again.
+/// Polling interval, used while the agent signals no status change.
 const QUIET: Duration = Duration::from_secs(5);
 
 pub fn run(args: &Args) -> ExitCode {
@@ -124,7 +124,7 @@ fn crm(runner: &System, arguments: &[&str]) -> Result<(), String> {
 struct There {
     arrived: bool,
     words: String,
-    /// Why the target would refuse the role because of the two configurations.
+    /// The error to report if the nodes' configurations differ so much that the target would refuse the role.
     configured_apart: Option<String>,
     /// Why the target would refuse the role because of its copy of the volume.
     doubted: Option<String>,

@@ -154,8 +154,8 @@ fn read(from: impl Read, name: &str) -> Result<String, String> {
     Ok(text)
 }
 
-/// Needs neither the configuration nor the agent: systemd runs it after each end of the agent, and the package before
-/// its removal.
+/// Removes the routing rules that block the peer's database ports. This must work without the configuration or the
+/// agent: it runs whenever the agent has exited, and before the package is removed.
 fn open_ports() -> Result<(), String> {
     let changed = peer_ports::open(&System::new()).map_err(|why| {
         format!(
@@ -173,8 +173,8 @@ fn open_ports() -> Result<(), String> {
     Ok(())
 }
 
-/// Carries bytes between standard input and output and the agent, and interprets none of them:
-/// this runs with the rights of an account that may do nothing else.
+/// Relays bytes between stdin/stdout and the agent's socket without parsing them. It runs as the ssh forced command of
+/// an account that may do nothing else.
 fn serve() -> Result<(), String> {
     let path = Paths::from_env().peer_socket();
     let mut socket = UnixStream::connect(&path)

@@ -67,7 +67,7 @@ fn decide(args: &Args) -> Result<(Observation, Decision), Failure> {
         std::fs::read(file).map_err(|error| format!("reading {}: {error}", file.display()))?;
     let observation = saved(file, &text)?;
     let mut selection = args.selection.clone();
-    // The decision is for the node that was observed, on whichever machine this is typed.
+    // Default to the node on which the observation was saved, not the host that runs this command.
     selection
         .node
         .get_or_insert_with(|| observation.node.clone());

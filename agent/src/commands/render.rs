@@ -1,4 +1,4 @@
-//! `two-node-ha render COMPONENT`: the configuration of another program, made from the one configuration.
+//! `two-node-ha render COMPONENT`: generates another program's configuration from `two-node-ha.toml`.
 
 use std::fs::{self, File};
 use std::io;
@@ -160,8 +160,8 @@ fn rendered(args: &Args) -> Result<String, Failure> {
     Ok(text)
 }
 
-/// The warning for a secret, `what`, that goes to a file which others can read: a shell creates the file of a
-/// redirection by its umask.
+/// Returns a warning if `out` is a file that other users can access, as after `> FILE` with a typical umask. `what`
+/// names the secret in the output.
 fn exposed(out: impl AsFd, what: &str) -> Option<String> {
     let file = File::from(out.as_fd().try_clone_to_owned().ok()?);
     let meta = file.metadata().ok()?;

@@ -40,7 +40,7 @@ pub struct Args {
 const FORMAT: u32 = 1;
 /// How long the reading of a journal may take: it may have gigabytes, on a busy disk.
 const READING: Duration = Duration::from_secs(120);
-/// The limit for the records around a takeover, in bytes.
+/// Maximum size of journalctl's output, in bytes.
 const LONGEST: usize = 128 << 20;
 /// The seconds before and after a takeover from which records are read.
 const AROUND: f64 = 1800.0;
@@ -105,7 +105,7 @@ fn takeovers(journals: &[Journal], since: Option<&str>) -> Result<Vec<Takeover>,
     }
     let mut takeovers: Vec<Takeover> = Vec::new();
     for anchor in &begun {
-        // One takeover may take several tries.
+        // A retried takeover logs several start records. Skip those that fall within the previous takeover.
         let over = |last: &Takeover| {
             last.node == anchor.node && anchor.at <= last.began() + last.seconds()
         };
@@ -116,7 +116,7 @@ fn takeovers(journals: &[Journal], since: Option<&str>) -> Result<Vec<Takeover>,
     Ok(takeovers)
 }
 
-/// The arguments for the records that mark a takeover, which the journal finds by its index.
+/// The journalctl arguments that select the start record of each takeover. They match on indexed fields, which is fast.
 fn begun(since: Option<&str>) -> Vec<String> {
     let mut arguments = ANCHOR.map(str::to_owned).to_vec();
     arguments.extend(since.map(|when| format!("--since={when}")));

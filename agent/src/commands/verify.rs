@@ -92,7 +92,7 @@ impl Found {
 /// Why a comparison was not made, or has ended early.
 struct Stopped {
     why: Failure,
-    /// Whether the comparison may be possible later. A refusal of DRBD's own program is final.
+    /// Whether a later retry may succeed. False only if `drbdadm verify` itself failed.
     passes: bool,
 }
 
@@ -117,7 +117,7 @@ fn drbd(site: &Site) -> Result<Resource, String> {
     })
 }
 
-/// The agent's status once the agent has settled, or its last status if it does not settle in time.
+/// Waits until the agent has no steps left to take, and returns its status. On a timeout, returns the current status.
 fn settled(site: &Site) -> Result<Status, Failure> {
     let deadline = wait::deadline(OBSERVED);
     let settled = wait::until(deadline, LOOK_AT_AGENT, || {
@@ -130,8 +130,8 @@ fn settled(site: &Site) -> Result<Status, Failure> {
     settled.map_or_else(|| site.agent().status(), Ok)
 }
 
-/// The scheduled run: waits until a comparison is possible. The timers of both nodes call this: the node with the
-/// volume compares.
+/// The timer's run, which retries until a comparison is possible. The timer fires on both nodes, but only the DRBD
+/// primary compares.
 fn when_possible(site: &Site) -> Result<Found, Failure> {
     let mut printed = Printed::default();
     let found = wait::until(wait::deadline(PATIENCE), NEXT_TRY, || {
@@ -172,7 +172,7 @@ fn compare(site: &Site) -> Result<Found, Stopped> {
     let began = Instant::now();
     let size: u64 = resource.volumes.iter().filter_map(|v| v.size_kib).sum();
     show_progress(site, "comparing", size, |resource| resource.verifying())?;
-    // The result is the one that the agent has recorded.
+    // Wait for the agent to record the result of this comparison.
     let recorded = wait::until(wait::deadline(OBSERVED), LOOK_AT_AGENT, || {
         let now = site.agent().status()?.trust.verified;
         Ok::<_, Failure>(now.filter(|now| Some(now) != before.trust.verified.as_ref()))
@@ -217,7 +217,7 @@ fn result(site: &Site, differ: Option<u64>, size: u64, took: Duration) -> Found 
     }
 }
 
-/// Copies what differs to the peer. DRBD does that when it connects, and at no other time.
+/// Copies the differing blocks to the peer by reconnecting DRBD, which resyncs them only when it connects.
 fn mend(site: &Site) -> Result<Found, Failure> {
     let (name, peer) = (&site.config.volume.resource, &site.peer.name);
     let status = settled(site)?;

@@ -14,7 +14,7 @@ use crate::datastore::etcd::members::url_address;
 use crate::datastore::etcd::snap;
 use crate::datastore::etcd::version::Skew;
 
-/// etcd keeps five files of its log, writes a sixth and allocates a seventh, of 64 MB each.
+/// Room for etcd's write-ahead log: five retained files, the current one and a preallocated one, of 64 MB each.
 const SMALLEST_VOLUME: u64 = 512 << 20;
 
 const VERSION: &str = "etcd version";

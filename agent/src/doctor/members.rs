@@ -8,8 +8,8 @@ use crate::quorum::started_alone;
 
 const CHECK: &str = "cluster";
 
-/// The remedy for a node on which Pacemaker does not run. The voter that Pacemaker had started may still run there: a
-/// Corosync that starts alone has no quorum, and Pacemaker then stops the voter.
+/// The remedy for a node on which Pacemaker is not running. It says to wait for the peer, because a voter may still be
+/// running here, and a Pacemaker that starts without quorum would stop it.
 pub const START: &str = "once the other node is on: systemctl start corosync pacemaker. Alone, Pacemaker would \
                          stop a voter that runs here; `journalctl -u corosync -u pacemaker` says why they ended";
 

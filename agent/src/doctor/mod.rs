@@ -1,7 +1,7 @@
-//! The checks of a node, before the initial set-up and at any time after it.
+//! Health checks of a node, which work both before and after the initial set-up.
 //!
-//! A check changes nothing. It has a result, and a remedy for a problem. A check that cannot be made has the reason as
-//! its result.
+//! Checks are read-only. Each returns a finding, with a remedy if there is a problem. A check that cannot run reports
+//! why.
 
 mod cluster;
 mod etcd;
@@ -27,7 +27,7 @@ use two_node_ha_protocol::control::Status;
 pub enum Grade {
     /// No problem.
     Good,
-    /// The node works, and will have a problem one day; or the check could not be made.
+    /// The node works but is at risk, or the check could not run.
     Warning,
     /// The node does not work, or a failover would not.
     Bad,
@@ -76,7 +76,7 @@ pub struct Node<'a> {
     pub paths: &'a Paths,
     /// Runs programs on the node.
     pub runner: &'a dyn Runner,
-    /// The settings that are valid, and unsafe.
+    /// Warnings about settings that are valid but unsafe.
     pub unsafe_choices: &'a [String],
     /// The status from its agent, or the reason why there is none.
     pub agent: &'a Result<Box<Status>, String>,
@@ -112,7 +112,8 @@ pub fn preflight(config: &Config, paths: &Paths, runner: &dyn Runner) -> Vec<Str
     .collect()
 }
 
-/// The checks of files that `init` makes: they fail before `init` has run, and nobody should make these files by hand.
+/// The checks of files that `init` creates. They are hidden until the set-up has begun: they would fail, and prompt the
+/// operator to create the files by hand.
 const BY_INIT: [&str; 4] = [
     "written files",
     "corosync key",
@@ -144,7 +145,7 @@ pub fn examine(node: &Node<'_>) -> Vec<Finding> {
     all
 }
 
-/// Whether `init`, `apply` or an administrator has made a file from the configuration.
+/// Whether the set-up has begun: the agent has accepted a configuration, or DRBD's resource file exists.
 pub fn is_begun(config: &Config, paths: &Paths) -> bool {
     let resource = crate::setup::file::resource(config, None).path;
     paths.accepted().exists() || paths.at(&resource).exists()

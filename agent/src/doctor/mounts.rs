@@ -1,4 +1,4 @@
-//! Mounts of the volume beside its mount point.
+//! Checks for additional mounts of the volume.
 
 use super::{Finding, Node};
 use crate::release::SecondMount;

@@ -52,7 +52,7 @@ fn files(config: &Config) -> Vec<File<'_>> {
     let alert = config.hooks.alert_command.as_deref();
     all.extend(alert.map(|path| file("hooks.alert_command", path, false)));
     if let Backing::File { path, .. } = &config.volume.backing {
-        // Another check covers the backing file's permissions.
+        // Check only write access here. The `backing file` check covers read access.
         all.push(file("volume.backing_file", path, false));
     }
     for device in &config.fencing.devices {
@@ -90,8 +90,8 @@ fn found(check: &'static str, file: &File<'_>, path: &Path) -> Option<Finding> {
     }
 }
 
-/// Whether DRBD accepts every peer that connects. A secret that cannot be used is reported with the files that contain
-/// it.
+/// Warns if DRBD has no shared secret, and so accepts any host. An unreadable or invalid secret is left to the
+/// `written files` check.
 fn drbd(node: &Node<'_>) -> Option<Finding> {
     const CHECK: &str = "drbd secret";
     match secret::wanted(node.config, node.paths).ok()? {

@@ -126,7 +126,7 @@ fn backing_file(node: &Node<'_>) -> Option<Finding> {
     })
 }
 
-/// The fence devices of the peer, asked as Pacemaker asks them.
+/// Queries the peer's fence devices the way Pacemaker does.
 fn fencing(node: &Node<'_>) -> Vec<Finding> {
     let fencing = &node.config.fencing;
     if fencing.mode != FencingMode::Stonith {
@@ -162,7 +162,7 @@ fn answers(node: &Node<'_>, device: &FenceDevice, answer: &Answer, runs: bool) -
         _ => format!("{name} ({agent} of {})", device.node),
     };
     match answer {
-        // A device stays off after a fencing in which another device has failed.
+        // With redundant power supplies, one outlet can be left off by a fencing that failed on another outlet.
         Answer::Off if runs => Finding::warning(
             FENCE_DEVICE,
             format!("{name} is off, and the node is powered through its other devices"),

@@ -6,7 +6,8 @@ use std::path::Path;
 use super::{Finding, Node};
 use crate::k8s::revision;
 
-/// The configuration for needrestart. dpkg keeps a file that an administrator has changed or removed.
+/// The packaged file that stops needrestart from restarting the cluster's services. It needs checking because dpkg does
+/// not restore a conffile that an administrator has edited or deleted.
 const EXCEPTION: &str = "/etc/needrestart/conf.d/two-node-ha.conf";
 
 pub(super) fn examine(node: &Node<'_>) -> Vec<Finding> {

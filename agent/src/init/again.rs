@@ -6,8 +6,8 @@ use super::plan::{InitStep, Plan, secret_step, two_secrets, whose_secret};
 use super::{Cluster, NodeState};
 use crate::setup::file;
 
-/// Plans a secret for DRBD, which older clusters lack. `None`: there is one, or Pacemaker is about to move the
-/// databases.
+/// Plans adding a DRBD shared secret, which clusters set up by older versions lack. Returns `None` if both nodes use
+/// one already, or if the first start is still in progress.
 pub(super) fn plan(nodes: [&NodeState; 2], config: &Config) -> Result<Option<Plan>, String> {
     let loaded = nodes.iter().any(|node| node.cluster == Cluster::Loaded);
     match nodes.map(|node| node.moved) {

@@ -21,7 +21,7 @@ pub struct BackingDevice {
     pub size: u64,
     /// DRBD's metadata at its end.
     pub drbd: Option<Generation>,
-    /// The content beside that metadata.
+    /// What the device holds apart from DRBD's metadata.
     pub content: Content,
 }
 
@@ -70,7 +70,7 @@ impl BackingDevice {
     }
 }
 
-/// DRBD's metadata, and the end of the data before it.
+/// Returns DRBD's metadata, if any, and the offset at which the data area ends.
 fn metadata(file: &File, size: u64) -> io::Result<(Option<Generation>, u64)> {
     let Some(offset) = Generation::offset(size) else {
         return Ok((None, size));

@@ -31,7 +31,8 @@ pub fn with_datastore(
     Ok((toml, config))
 }
 
-/// Compares this node's file with `toml`. A file that only lacks the datastore counts as missing, and is replaced.
+/// Compares this node's configuration file with `toml`. If it differs only in lacking `k8s.datastore`, it is reported
+/// as `Missing` so that `install` overwrites it.
 pub(super) fn compare(paths: &Paths, toml: &str) -> Result<Configuration, String> {
     let completed = |bytes: &[u8]| add_datastore(std::str::from_utf8(bytes).ok()?, Database::Etcd);
     match fs::read(paths.config()) {

@@ -22,7 +22,8 @@ pub use transfer::{NodeInterface, carry_out};
 
 use crate::peer::keys::KeyExchange;
 
-/// Plans for two nodes; `None` where they are set up. The error has every obstacle, each with its remedy.
+/// Plans the set-up of both nodes. Returns `None` if nothing is left to do. The error lists every obstacle with its
+/// remedy.
 pub fn plan(
     nodes: [&NodeState; 2],
     config: &Config,
@@ -39,7 +40,7 @@ pub fn plan(
 /// A request from the node where `init` was typed, on the standard input of `init-node`.
 #[derive(Debug, Serialize, Deserialize)]
 pub struct Ask {
-    /// The version of the program that asks, which both nodes must have.
+    /// The sender's two-node-ha version. The receiver must run the same one.
     pub version: String,
     /// The configuration, which the node may not have yet.
     pub toml: String,
@@ -70,7 +71,7 @@ pub enum Task {
     },
     /// Connect DRBD.
     Up,
-    /// Write DRBD's file, and have the running DRBD apply it.
+    /// Write DRBD's resource file, and run `drbdadm adjust`.
     Adjust,
     /// Report the state of DRBD.
     Replication,
@@ -134,7 +135,7 @@ pub struct NodeState {
     pub files: Vec<String>,
     /// Whether this node is the voter of both databases; `None` if that is not known.
     pub voter: Option<bool>,
-    /// Whether its databases have left the directories of the snap: then the node is set up.
+    /// Whether a state directory has been replaced by a link, which means that the node is set up.
     pub moved: bool,
     /// The state of Pacemaker.
     pub cluster: Cluster,
@@ -147,7 +148,7 @@ pub struct NodeState {
     pub key: Option<String>,
     /// A digest of DRBD's shared secret.
     pub secret: Option<String>,
-    /// Whether DRBD's file has that secret.
+    /// Whether DRBD's resource file contains the shared secret.
     pub asks: bool,
 }
 

@@ -28,7 +28,7 @@ const COMMAND: Duration = Duration::from_secs(120);
 /// Timeout for `create-md` to write its bitmap, and for `mkfs` to write its tables.
 const WRITES: Duration = Duration::from_secs(20 * 60);
 const COROSYNC_KEY: &str = "/etc/corosync/authkey";
-/// The bytes at the beginning of a device in which every format has its signature.
+/// How many bytes to zero at the start of a device to wipe its format signatures.
 const BEGINNING: usize = 1 << 20;
 
 /// Carries a task out.
@@ -90,7 +90,7 @@ impl Node<'_> {
             Task::Backing { overwrite } => {
                 return self.make_backing(*overwrite).map(Answer::Backing);
             }
-            // DRBD's file may have changed since the connection.
+            // The resource is already up, but its resource file may have changed since.
             Task::Up if self.drbd()?.is_some() => self.run("drbdadm", &["adjust", resource])?,
             Task::Up => self.run("drbdadm", &["up", resource])?,
             Task::Adjust => self.adjust()?,
@@ -164,7 +164,7 @@ impl Node<'_> {
         })
     }
 
-    /// Whether DRBD's file has the secret. `apply` compares the rest of the file.
+    /// Whether DRBD's resource file contains this secret. Other differences in the file are left to `apply`.
     fn asks_for(&self, secret: &str) -> bool {
         let file = self.paths.at(&file::resource(self.config, None).path);
         let text = fs::read_to_string(file).unwrap_or_default();
@@ -190,7 +190,7 @@ impl Node<'_> {
         let point = self.paths.mount_point(self.config);
         fs::create_dir_all(&point)
             .map_err(|error| format!("creating {}: {error}", point.display()))?;
-        // The generator makes the units of the configuration.
+        // Reload systemd, so that the generator creates the units from the new configuration.
         self.run("systemctl", &["daemon-reload"])
     }
 
@@ -207,7 +207,7 @@ impl Node<'_> {
         Ok(secret)
     }
 
-    /// A resource that is down reads the file at its next start.
+    /// Updates DRBD's resource file, and applies it if the resource is up. Otherwise DRBD reads it at the next start.
     fn adjust(&self) -> Result<(), String> {
         let secret = secret::wanted(self.config, self.paths)?;
         let file = file::resource(self.config, secret.as_deref());
@@ -226,7 +226,7 @@ impl Node<'_> {
         if let Some(key) = key {
             atomic::replace_with_mode(&path, key, 0o400).map_err(failed)?;
         } else if !path.exists() {
-            // The file gets its name once it is complete.
+            // Write to a temporary name first, so that an interruption leaves no partial key.
             let part = part(&path);
             remove_file_if_there(&part).map_err(failed)?;
             self.run(
@@ -333,7 +333,7 @@ impl Node<'_> {
                  `wipefs --all {name}`, `drbdadm secondary {}`",
                 volume.fstype, volume.resource, volume.resource
             )),
-            // Discarded blocks would become holes in the backing file.
+            // Disable discard (`-K`, `nodiscard`), which would punch holes in the backing file.
             Some(Content::Zero | Content::Blank) if volume.fstype == "xfs" => {
                 self.run("mkfs.xfs", &["-q", "-K", &name])
             }

@@ -31,7 +31,7 @@ impl FromStr for Overwrite {
     }
 }
 
-/// A step that both nodes take, or one for both.
+/// A step of the set-up. Each one covers both nodes.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum InitStep {
     /// The secret that the two DRBDs share.
@@ -63,14 +63,14 @@ pub struct Plan {
     pub secret: usize,
     /// Whether the backing file or device of each node is overwritten.
     pub overwrite: [bool; 2],
-    /// Whether the cluster has yet to be formed, or was formed with another configuration.
+    /// Whether Corosync and Pacemaker need a restart: the cluster is not formed yet, or its files or key will change.
     pub cluster: bool,
     /// The steps in their order, each in words.
     pub steps: Vec<(InitStep, Vec<String>)>,
 }
 
 impl Plan {
-    /// Whether both nodes run already.
+    /// Whether both nodes are already set up, so that the plan only adds DRBD's secret.
     pub fn is_set_up(&self) -> bool {
         self.steps.iter().any(|(step, _)| *step == InitStep::Adjust)
     }
@@ -132,7 +132,7 @@ pub(super) fn whose_secret(nodes: [&NodeState; 2]) -> usize {
     usize::from(nodes[0].secret.is_none() && nodes[1].secret.is_some())
 }
 
-/// The obstacle if each node has a secret of its own.
+/// Returns an error message if the nodes have different DRBD secrets.
 pub(super) fn two_secrets(nodes: [&NodeState; 2], config: &Config) -> Option<String> {
     let all = nodes.iter().all(|node| node.secret.is_some());
     (all && nodes[0].secret != nodes[1].secret).then(|| {
@@ -228,7 +228,7 @@ fn volume_is_made(nodes: [&NodeState; 2], voter: usize, config: &Config) -> bool
     let current = |generation: &two_node_ha_copies::Generation| {
         generation.consistent && generation.up_to_date && !generation.just_created
     };
-    // The lowest bit says that the node was primary.
+    // Ignore the lowest bit of the generation UUID, which only records whether the node was primary.
     let data = |text: &str| u64::from_str_radix(text, 16).map(|id| id >> 1);
     let content = nodes[voter]
         .backing

@@ -1,4 +1,4 @@
-//! The interfaces to this node, and to the peer over an ssh login for `init` alone.
+//! Runs the tasks of `init` locally, or on the peer over the operator's ssh login.
 
 use std::io;
 use std::process::{Command, Stdio};
@@ -13,7 +13,7 @@ use crate::login::Login;
 use crate::output::each_line;
 use crate::systemd::JOB;
 
-/// Timeout for any task. The peer has a timeout for each command of a task, the longest of which is [`JOB`].
+/// Timeout for a task on the peer. It exceeds [`JOB`], the longest timeout that the peer applies to a single command.
 const TASK: Duration = JOB.saturating_add(Duration::from_secs(3600));
 /// The command that gives Pacemaker its resources, on the node with the databases.
 const APPLY: [&str; 3] = ["two-node-ha", "apply", "--yes"];

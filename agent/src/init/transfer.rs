@@ -25,7 +25,8 @@ pub struct Nodes<'a> {
     pause: Duration,
 }
 
-/// Takes every step, and says what it does. After a failure a new plan has the steps that are left.
+/// Runs the plan's steps, and reports progress through `say`. After a failure, planning again yields the remaining
+/// steps.
 pub fn carry_out(
     plan: &Plan,
     names: [&str; 2],
@@ -145,7 +146,7 @@ impl Nodes<'_> {
         self.ask(plan.voter, &Task::Equal { nothing_to_copy })?;
         self.ask(plan.voter, &Task::FileSystem)?;
         self.wait(plan.voter, "to copy the volume", None, |is| is.equal, say)?;
-        // One node after the other: two that disconnect at once refuse each other.
+        // Take DRBD down on one node at a time: if both disconnect at once, each rejects the other's state change.
         self.ask(1 - plan.voter, &Task::Down)?;
         self.ask(plan.voter, &Task::Down).map(drop)
     }

@@ -55,7 +55,8 @@ fn collect(dir: &Path, files: &mut HashSet<(u64, u64)>) -> io::Result<()> {
     Ok(())
 }
 
-/// One of the files that a process uses. A process that cannot be inspected belongs to another user, or is ending.
+/// Returns one of `files` that the process has open, mapped, or as its working directory. Returns `None` if the process
+/// cannot be inspected, because it belongs to another user or is exiting.
 fn used_by(process: &Path, files: &HashSet<(u64, u64)>) -> Option<String> {
     let open = fs::read_dir(process.join("fd")).ok()?.flatten();
     let mapped = fs::read_dir(process.join("map_files")).ok();

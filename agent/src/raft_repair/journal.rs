@@ -16,7 +16,7 @@ use two_node_ha_versioned::Versioned;
 
 use super::Error;
 
-/// The version of the record. A program does not touch a newer record, nor its directory.
+/// The format version of a repair's `journal.json`. A repair recorded in a newer format is left untouched.
 const VERSION: u32 = 1;
 const FILE: &str = "journal.json";
 const MARK: &str = ".repair-";
@@ -59,12 +59,12 @@ pub struct Journal {
     pub directory: PathBuf,
     /// The original directory.
     pub original: Inode,
-    /// The repaired copy, from just before the exchange on.
+    /// The inode of the repaired copy. Set just before the exchange.
     pub other: Option<Inode>,
     pub phase: Phase,
-    /// The steps, for later readers.
+    /// The repair steps, recorded for information only.
     steps: Vec<Planned>,
-    /// The sources of the steps.
+    /// The other state directories from which the repair could take entries or snapshots.
     sources: Vec<PathBuf>,
     /// The entries that are lost.
     lost: Option<IndexRange>,
@@ -140,7 +140,7 @@ pub fn all(dir: &Path) -> Result<Vec<(PathBuf, Option<Journal>)>, Error> {
     Ok(found)
 }
 
-/// Creates a folder beside a directory that only its owner can read.
+/// Creates the repair's folder, `NAME.repair-DATE`, beside `dir` with mode 0700.
 pub fn new_aside(dir: &Path) -> Result<PathBuf, Error> {
     let (parent, name) = split(dir);
     let now = SystemTime::now().duration_since(UNIX_EPOCH);
@@ -168,9 +168,9 @@ fn split(dir: &Path) -> (&Path, String) {
     (dir.parent().unwrap_or(Path::new("/")), name.into_owned())
 }
 
-/// A time as `20261124T203015Z`: sorted as text, and fit for a name.
+/// Formats a time as `20261124T203015Z`, which sorts chronologically and is safe in a file name.
 fn date(seconds: u64) -> String {
-    // 2026-11-24 20:30:15 UTC
+    // `format_time` returns `2026-11-24 20:30:15 UTC`.
     let text = format_time(time(seconds)).replace(['-', ':'], "");
     text.replacen(' ', "T", 1).replace(" UTC", "Z")
 }

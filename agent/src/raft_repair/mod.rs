@@ -118,18 +118,18 @@ impl Repaired {
     }
 }
 
-/// The remains of an interrupted call.
+/// What the clean-up found of an interrupted repair.
 #[derive(Debug)]
 pub enum Leftover {
-    /// The call had changed nothing. Its unfinished copy is deleted.
+    /// The repair had changed nothing. Its unfinished copy was deleted.
     Cleared(PathBuf),
-    /// The call had finished the repair, and not recorded that.
+    /// The repair had completed, but had not recorded that yet.
     Finished(PathBuf),
 }
 
 const STATE: &str = "state";
 
-/// Resolves the links to a directory, and checks that it can be exchanged for another one.
+/// Resolves symlinks in `dir`. Fails for a mount point, which a rename cannot replace.
 pub fn place(dir: &Path) -> Result<PathBuf, Error> {
     let real = dir.canonicalize().map_err(io("find", dir))?;
     let own = fs::metadata(&real).map_err(io("look at", &real))?;
@@ -143,7 +143,7 @@ pub fn place(dir: &Path) -> Result<PathBuf, Error> {
     Ok(real)
 }
 
-/// The lock of a repair. Without it another repair could delete the files of this one as remains.
+/// Held during a repair. Without it, a concurrent repair could mistake this one's files for leftovers and delete them.
 #[derive(Debug)]
 pub struct Lock {
     _held: Flock<File>,
@@ -194,9 +194,11 @@ pub fn clear_up(dir: &Path) -> Result<Vec<Leftover>, Error> {
     Ok(leftovers)
 }
 
-/// Carries a plan out, under the directory's [`lock`]. `progress` is called with the bytes copied so far; `interrupt`
-/// ends the copying early, and then nothing is changed. After an error the directory is as it was; if the exchange has
-/// happened already, the next call finishes the repair.
+/// Carries out a plan. The caller holds the directory's [`lock`]. `progress` receives the bytes copied so far, and
+/// `interrupt` cancels the copying.
+///
+/// An error or a cancellation before the exchange leaves the directory unchanged. After a later error the repaired copy
+/// is in place, and the next [`clear_up`] records that.
 pub fn repair(
     dir: &Path,
     plan: &Plan,
@@ -212,7 +214,7 @@ pub fn repair(
     journal.write(&aside)?;
     let copy = aside.join(STATE);
     let result = match build(dir, &copy, plan, (interrupt, progress)) {
-        // The plan does not know of changes that were made meanwhile.
+        // The directory changed during the repair, so the plan and the copy are stale.
         _ if fingerprint(dir)? != before => Err(Error::Changed(dir.to_owned())),
         result => result.and_then(|()| not_in_use(dir)),
     };
@@ -250,7 +252,7 @@ fn build(
     .map_err(io("repair", copy))?;
     applied?;
     let report = assess(&plan.scope.of(scan(copy)?));
-    // The comparison leaves out the names of files that are not dqlite's, because those include sockets.
+    // Do not compare the whole report: its list of non-dqlite files may include sockets, which the copy lacks.
     if report.verdict == Verdict::Sound
         && (report.last_index, report.last_term) == (plan.after.last_index, plan.after.last_term)
         && report.segments == plan.after.segments

@@ -14,10 +14,10 @@ const STOP: Duration = Duration::from_secs(10 * 60);
 /// Interval for polling a resource that is stopping.
 const BETWEEN: Duration = Duration::from_secs(1);
 
-/// Makes a change that was shown before. After an error the cluster's configuration is as it was.
+/// Applies the change that the operator was shown. On an error, the cluster's configuration is left unchanged.
 ///
-/// Resources that hold the volume or the voter under an old name are stopped first, on both nodes. Pacemaker does not
-/// know that the new resource replaces the old one, and would mount two file systems on one mount point.
+/// If the volume's or the voter's resource is being renamed, the old resource is first stopped on both nodes. Pacemaker
+/// does not know that the new one replaces it, and would mount two file systems on one mount point.
 pub fn make(
     runner: &dyn Runner,
     config: &Config,
@@ -40,7 +40,7 @@ pub fn make(
         .and_then(|()| compared(runner, wanted))
         .and_then(|change| patch(runner, &bans.lifted(&change.patch)));
     if made.is_err() {
-        // If this fails, the constraints still expire.
+        // Lift the bans. If that fails too, they expire by themselves.
         let _ = patch(runner, &bans.lifted(NOTHING));
     }
     made
@@ -71,7 +71,7 @@ impl Bans {
         Self { xml, ids }
     }
 
-    /// The patch, with the removal of these constraints. A constraint that is gone already is no error.
+    /// Adds operations to `patch` that delete these bans. Deleting a ban that is already gone is not an error.
     fn lifted(&self, patch: &str) -> String {
         let lift = |id: &String| {
             format!(
@@ -111,7 +111,7 @@ fn patch(runner: &dyn Runner, patch: &str) -> Result<(), String> {
     if output.exit == Exit::Code(0) {
         return Ok(());
     }
-    // Pacemaker prints the whole configuration before the reason, with the passwords.
+    // Report only the line with the reason: cibadmin also prints the whole configuration, including passwords.
     let said = String::from_utf8_lossy(&output.stderr);
     let why = said.lines().find(|line| line.starts_with("Call failed"));
     Err(format!(

@@ -14,7 +14,7 @@ use crate::wait;
 /// How long a command of Pacemaker's may take.
 pub(super) const COMMAND: Duration = Duration::from_secs(60);
 
-/// The cluster's configuration, compared with the configuration of this project.
+/// How Pacemaker's live configuration compares with `two-node-ha.toml`.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum ClusterState {
     /// The cluster is unreachable, for this reason.
@@ -27,8 +27,8 @@ pub enum ClusterState {
     Drift(Change),
 }
 
-/// The state of the cluster after all pending nodes have joined. `waits` is called once, with the reason, if that takes
-/// time.
+/// Waits until the cluster has formed or `within` has passed, and returns its state. If it has to wait, it calls
+/// `waits` once with the reason.
 pub fn settled(
     runner: &dyn Runner,
     config: &Config,
@@ -65,7 +65,7 @@ pub fn wanted(config: &Config, paths: &Paths) -> String {
 pub fn state(runner: &dyn Runner, config: &Config, wanted: &str) -> ClusterState {
     let status = match query::status(runner) {
         Ok(status) => status,
-        // The tools of Pacemaker wait for the DC during an election, on a slow machine for longer than their time-out.
+        // Pacemaker's tools block during a DC election, which on a slow machine can outlast the timeout.
         Err(error @ query::Error::Call(Unanswered::Deadline { .. })) => {
             return ClusterState::Forming(describe_error(&error));
         }
@@ -94,7 +94,8 @@ pub fn state(runner: &dyn Runner, config: &Config, wanted: &str) -> ClusterState
         |drift: &Drift| drift.owner.as_deref() == file_system && drift.is_whole() && !drift.surplus;
     match compared(runner, wanted) {
         Err(why) => ClusterState::Away(why),
-        // A renamed resource still exists under its old name.
+        // A missing file system resource means a new cluster, unless it is being renamed: then `stops` has the old
+        // name.
         Ok(change) if change.stops.is_empty() && change.drifts.iter().any(is_missing) => {
             ClusterState::New
         }
@@ -120,10 +121,11 @@ pub fn load(runner: &dyn Runner, xml: &str) -> Result<(), String> {
     succeed(runner, &call).map(drop)
 }
 
-/// The first configuration, which keeps the volume away from the peer of `node`, because the data is on `node`. Both
-/// are one change: Pacemaker promotes DRBD on either node as soon as it knows of it. A preference for `node` is not
-/// enough: if DRBD on `node` is slower to report that it can be promoted, the peer is promoted and mounts the volume.
-/// The constraint is that of `crm_resource --ban`, which `--clear` removes, and which expires.
+/// Adds a temporary ban to the initial CIB XML that keeps the volume off the peer, because the data is on `node`.
+///
+/// The ban must be loaded together with the resources, since Pacemaker promotes DRBD as soon as it is configured. A
+/// mere preference for `node` is not enough: the peer would be promoted if it reported its promotion score first. The
+/// ban has the same form as one from `crm_resource --ban`, so `--clear` removes it.
 pub fn first_on(xml: &str, config: &Config, node: &str, until: SystemTime) -> String {
     let resource = &config.pacemaker.fs_resource;
     let others = config.nodes.iter().filter(|other| other.name != node);

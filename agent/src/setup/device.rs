@@ -5,7 +5,7 @@ use std::time::Duration;
 use two_node_ha_command::{Call, Exit, Runner, describe_error};
 use two_node_ha_config::FenceDevice;
 
-/// A management controller takes seconds to answer.
+/// Timeout for a fence agent. A BMC can take several seconds to answer.
 const CONTROLLER: Duration = Duration::from_secs(30);
 
 /// The power state that a fence device reports, or the reason why there is none.
@@ -45,8 +45,8 @@ pub fn ask(runner: &dyn Runner, device: &FenceDevice) -> Answer {
     }
 }
 
-/// The parameters that Pacemaker passes to the agent (lib/fencing/st_actions.c, `make_args`): the node, its outlet
-/// under the name that the agent has for it, and the parameters that are not Pacemaker's own.
+/// Builds the fence agent's input as Pacemaker does (`make_args` in lib/fencing/st_actions.c): the node name, its
+/// outlet (usually as `port` or `plug`), and all parameters except `pcmk_*`.
 fn options(device: &FenceDevice, metadata: &str) -> String {
     let (node, params) = (&device.node, &device.params);
     let action = params.get("pcmk_status_action");

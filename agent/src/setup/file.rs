@@ -26,7 +26,7 @@ pub struct Wanted {
     pub first: Option<String>,
 }
 
-/// The state of such a file.
+/// How the file on disk compares with a [`Wanted`] file.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum State {
     /// The file is right.
@@ -55,7 +55,7 @@ pub fn resource(config: &Config, secret: Option<&str>) -> Wanted {
             None => 0o644,
         },
         text: rendered::drbd(config, None, secret),
-        // A node that asks for a secret would refuse a peer that does not know it yet.
+        // Both nodes need the file first: a node that requires a secret rejects a peer that does not have it yet.
         effect: format!(
             "drbdadm adjust {resource}    # once both nodes have the same file; `drbdadm -d adjust {resource}` \
              previews what it does"
@@ -192,8 +192,8 @@ fn is_ours(content: &[u8]) -> bool {
     content.starts_with(b"# Written by `two-node-ha ")
 }
 
-/// Removes the value of `shared-secret`, which ends with its statement: a quoted string may contain anything, and may
-/// begin on the next line.
+/// Redacts each `shared-secret` value up to the end of its statement. Redacting by line would not do: the quoted value
+/// may contain any character, and may begin on the next line.
 fn without_secret(text: &str) -> String {
     const WORD: &str = "shared-secret";
     let mut shown = String::new();
@@ -207,7 +207,7 @@ fn without_secret(text: &str) -> String {
     shown + rest
 }
 
-/// The end of a statement: its `;` is outside of quotes.
+/// Returns the offset of the first `;` outside quotes, or the length of the text if there is none.
 fn value_end(text: &str) -> usize {
     let (mut quoted, mut escaped) = (false, false);
     let ends = |c: char| {

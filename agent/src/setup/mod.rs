@@ -1,4 +1,5 @@
-//! The files and resources for other programs, and their differences to the configuration.
+//! Generates the files and resources of DRBD, Corosync, Pacemaker and multipathd, and compares them with what is
+//! installed.
 
 pub mod change;
 pub mod cluster;

@@ -1,4 +1,4 @@
-//! Renders files for the DRBD and the resource agents of this machine.
+//! Adapts the generated configuration to the installed versions of DRBD and the resource agents.
 
 pub mod secret;
 
@@ -29,7 +29,7 @@ pub fn unmounting(paths: &Paths) -> Unmounting {
     }
 }
 
-/// The generation of the loaded module, or of the one that would be loaded.
+/// The version (8.4 or 9) of the DRBD module that is loaded, or that would be loaded.
 fn running_drbd() -> Option<Generation> {
     let proc = fs::read_to_string(Path::new("/proc/drbd")).ok();
     proc.as_deref().and_then(from_proc).or_else(|| {

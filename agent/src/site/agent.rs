@@ -1,4 +1,4 @@
-//! Questions to the agent of this node.
+//! The client for this node's agent.
 
 use std::sync::mpsc::{Receiver, channel};
 use std::thread;
@@ -18,7 +18,7 @@ use crate::failure::Failure;
 /// Delay between attempts to connect to an unreachable agent.
 const RECONNECT: Duration = Duration::from_secs(1);
 
-/// The agent of this node. Each question has a connection of its own.
+/// A client for this node's agent. Each call opens its own connection.
 #[derive(Debug, Clone, Copy)]
 pub struct Agent<'a> {
     paths: &'a Paths,

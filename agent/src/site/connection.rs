@@ -58,7 +58,7 @@ impl Connection {
             .lines
             .read_line(&mut line)
             .map_err(|error| match error.kind() {
-                // The kernel calls a time-out "Resource temporarily unavailable".
+                // A read timeout arrives as EAGAIN, whose text ("Resource temporarily unavailable") would mislead.
                 ErrorKind::WouldBlock => {
                     "the agent is running but does not answer; see `journalctl -u two-node-ha-k8s`"
                         .into()

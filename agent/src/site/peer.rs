@@ -1,4 +1,4 @@
-//! Questions to the peer's agent.
+//! The client for the peer's agent.
 
 use std::time::Duration;
 
@@ -13,12 +13,12 @@ use two_node_ha_protocol::peer::{Request, Response, VERSION};
 
 use crate::peer::client::{Client, Error, Peer as _};
 
-/// Why there is no answer to a question.
+/// Why a call to the peer's agent failed.
 #[derive(Debug, thiserror::Error)]
 pub enum NoAnswer {
     #[error("{peer} answers: {reason}")]
     Refused { peer: String, reason: String },
-    /// The answer belongs to another question.
+    /// The response has the wrong type for this call.
     #[error("{peer} answered with {response}")]
     Unexpected { peer: String, response: String },
     #[error(transparent)]

@@ -28,15 +28,15 @@ pub fn forget_failures(runner: &dyn Runner, config: &Config) -> Result<(), Strin
     succeed(runner, &call).map(drop)
 }
 
-/// Makes Pacemaker ask DRBD for the state of its copy, which it does by itself twice a minute. Not to be used while the
-/// volume is in use: Pacemaker forgets the state of the resource for a moment.
+/// Makes Pacemaker probe DRBD now instead of at its next monitor, which runs twice a minute. Do not call this while the
+/// volume is in use: Pacemaker briefly forgets the state of the resource.
 pub fn look_again(runner: &dyn Runner, config: &Config) -> Result<(), String> {
     let drbd = &config.pacemaker.drbd_resource;
     let call = Call::new("crm_resource", COMMAND).args(["--refresh", "--resource", drbd]);
     succeed(runner, &call).map(drop)
 }
 
-/// Waits until Pacemaker has started DRBD, which it does once there is quorum. A volume has no disk at first.
+/// Waits until Pacemaker has started DRBD, which needs quorum, and until DRBD has attached its disk.
 pub fn drbd_is_up(
     runner: &dyn Runner,
     config: &Config,
@@ -60,14 +60,15 @@ pub fn drbd_is_up(
     }
 }
 
-/// Makes DRBD treat this node's copy as the newest, and leaves the promotion to Pacemaker.
+/// Makes DRBD treat this node's copy as the newest, and leaves the final promotion to Pacemaker.
 ///
-/// A fence-peer handler leaves a constraint that lets this node alone be promoted if the node goes on without its peer.
-/// With this constraint in place the handler accepts a copy that is only `Consistent`, and DRBD promotes the copy as
-/// after any loss of its peer: with one new generation, whose ancestor both copies have, so that the peer's copy is
-/// resynchronised when the peer returns. `primary --force` alone begins two generations on 8.4.11, and forgets the
-/// ancestor: the copies would then be unrelated. The generation, and the mark that the peer's copy is outdated, outlast
-/// the return to secondary and a power cut.
+/// This first places the constraint that the fence-peer handler would place after losing the peer. With that
+/// constraint, the handler lets DRBD promote a copy that is only `Consistent`. The promotion starts one new data
+/// generation and remembers the previous one, which both copies share, so the peer is resynchronised when it returns.
+/// The new generation and DRBD's "peer is outdated" flag survive the demotion and a power cut.
+///
+/// Using only `primary --force` would not work: on 8.4.11 it starts two generations and forgets the shared one, so DRBD
+/// would consider the copies unrelated.
 pub fn take_copy(
     runner: &dyn Runner,
     config: &Config,
@@ -124,7 +125,7 @@ fn go_on_with(
         .map_err(|error| describe_error(&error))
 }
 
-/// Repeats a command that fails: Pacemaker's monitor may have DRBD's lock, and udev the device open, for a moment.
+/// Retries a failing command: Pacemaker's monitor may briefly hold DRBD's lock, or udev may have the device open.
 fn patiently(runner: &dyn Runner, call: &Call) -> Result<(), String> {
     let mut why = String::new();
     let done = wait::until(wait::deadline(COMMAND), BETWEEN, || {

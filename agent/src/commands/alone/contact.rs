@@ -10,8 +10,8 @@ const COMMAND: Duration = Duration::from_secs(20);
 /// Matches the kernel messages of DRBD 8.4 and 9 about changes of the connection state.
 const CHANGES: &str = r"drbd.* conn\( \S+ -> (Connected|Timeout|BrokenPipe|NetworkFailure|ProtocolError|TearDown|Disconnecting) \)";
 
-/// The time until which DRBD has replicated writes between the nodes: the loss of the link, or of this node's power.
-/// The time is a little early rather than late: journald has lost what it had not written by then.
+/// Returns when DRBD stopped replicating, because the link failed or this node lost power. The result may be slightly
+/// too early: journald loses its unflushed entries in a power cut.
 pub fn last(runner: &dyn Runner) -> Option<SystemTime> {
     let newest = entry(
         runner,

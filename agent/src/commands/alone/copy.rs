@@ -1,8 +1,8 @@
-//! The state of this node's copy of the volume while the peer cannot be asked.
+//! The state of this node's copy of the volume while the peer is unreachable.
 //!
-//! DRBD keeps flags in its metadata, from which its kernel module derives the disk's state at the next start. Without
-//! the peer the state remains: `Consistent` is a complete copy, and the peer's copy may be newer. Pacemaker does not
-//! promote such a copy, and `drbdadm primary` needs `--force`.
+//! At start-up DRBD derives the disk state from flags in its metadata, and keeps that state until it reaches the peer.
+//! `Consistent` means that this copy is complete but the peer's may be newer. Pacemaker does not promote such a copy,
+//! and `drbdadm primary` needs `--force`.
 
 use std::time::Duration;
 
@@ -26,7 +26,7 @@ pub enum Freshness {
     None,
 }
 
-/// A copy, as far as this node knows it.
+/// What this node knows about its own copy of the volume.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Copy {
     pub worth: Freshness,

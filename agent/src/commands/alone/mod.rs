@@ -46,7 +46,7 @@ pub struct Args {
     selection: Selection,
 }
 
-/// A machine in the same rack answers a connection within this time.
+/// Timeout for the TCP probe of the peer. It is ample for a machine in the same rack.
 const KNOCK: Duration = Duration::from_secs(2);
 
 pub fn run(args: &Args) -> ExitCode {
@@ -139,8 +139,8 @@ fn agree(args: &Args, seen: &Seen) -> Result<(), String> {
     typed(&question, here)
 }
 
-/// Takes the steps that are left, and returns whether the copy was known to be older. The state of the copy may be
-/// unknown until DRBD is up: the person is asked then.
+/// Runs the remaining steps, and returns whether this node's copy was known to be older than the peer's. The copy's
+/// state may be unknown until DRBD is up, so `agreed` can ask the operator for consent at that point.
 fn go_on(
     runner: &dyn Runner,
     config: &Config,
@@ -203,8 +203,8 @@ fn sign_of_life(picture: &PairStatus, peer: &str) -> Option<&'static str> {
     }
 }
 
-/// Whether the peer's machine accepts or refuses a TCP connection. Uses the ssh port, because this node's own routing
-/// rules never block that port.
+/// Probes the peer's machine over TCP; a refused connection also proves that it is alive. Uses the ssh port, because
+/// the agent's routing rules may block the peer's database ports but never this one.
 fn answers(site: &Site) -> Option<&'static str> {
     let address = SocketAddr::new(site.peer.address, site.config.peer.ssh_port);
     let answered = match TcpStream::connect_timeout(&address, KNOCK) {

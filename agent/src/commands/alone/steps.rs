@@ -29,9 +29,11 @@ pub enum AloneStep {
     TakeCopy,
 }
 
-/// The steps that are left, in a working order: Pacemaker does not fence a node that it knows to be off once there is
-/// quorum, and it starts DRBD only with quorum. The error says why this node's copy is not used. `given_up` is whether
-/// the person has named the peer as the node whose writes may be lost.
+/// Returns the remaining steps in order, or the reason why this node's copy cannot be used.
+///
+/// The peer is confirmed off first, because Pacemaker would otherwise fence it on gaining quorum. Quorum comes next,
+/// because Pacemaker needs it to start DRBD. `given_up` means that the operator passed `--give-up`, and so accepts the
+/// loss of the peer's writes.
 pub fn left(seen: &Seen, given_up: bool) -> Result<Vec<AloneStep>, String> {
     let Seen { here, peer, .. } = seen;
     let mut steps = vec![AloneStep::Confirm];

@@ -1,7 +1,7 @@
-//! `two-node-ha copies restore --both`: restores a copy here, and resynchronises the peer from it.
+//! `two-node-ha copies restore --both`: restores a protected copy here, and resynchronises the peer from it.
 //!
-//! The steps are those that `restore` prints and two-node-ha-copies(8) explains. The number of finished steps is kept
-//! below `/run`: after a reboot of this node Pacemaker has had DRBD up meanwhile, and all steps are due again.
+//! This automates the steps that `restore` prints and two-node-ha-copies(8) explains. Progress is stored in `/run` so
+//! that a reboot discards it: Pacemaker starts DRBD at boot, after which all steps must be repeated.
 
 use std::path::Path;
 use std::time::Duration;
@@ -30,7 +30,8 @@ enum RestoreStep {
     Stop,
     /// Restore the copy as this node's data.
     Restore,
-    /// Save the peer's data in a copy on the peer, because a disk with new meta-data counts as never used.
+    /// Make a protected copy on the peer. None would be made automatically before the resync, because a disk with fresh
+    /// metadata counts as empty.
     KeepOther,
     /// Reset the peer's DRBD meta-data, so that its data no longer counts as newer.
     Forget,
@@ -71,7 +72,7 @@ impl RestoreStep {
         }
     }
 
-    /// Whether the step fails if Pacemaker has started meanwhile, as after a reboot of the peer.
+    /// Whether the step needs Pacemaker stopped. A resumed restore stops it again first, in case the peer has rebooted.
     fn needs_all_down(self) -> bool {
         matches!(
             self,
@@ -83,7 +84,7 @@ impl RestoreStep {
 const QUICK: Duration = Duration::from_secs(60);
 /// Polling interval for short waits.
 const SOON: Duration = Duration::from_millis(200);
-/// Timeout for a copy, which is read and written as a whole.
+/// Timeout for making a protected copy, which may read and write the whole volume.
 const SLOW: Duration = Duration::from_secs(24 * 3600);
 /// Timeout for DRBD to connect to the peer.
 const CONNECTS: Duration = Duration::from_secs(120);
@@ -108,7 +109,7 @@ pub fn run(
         forced: !restore::is_a_source(&copy.record),
     };
     let done = site.paths.run().join(format!("restore-{name}"));
-    // A cluster that was started since may have overwritten what was restored.
+    // If Pacemaker was started after an interrupted restore, DRBD may have overwritten the restored data.
     let overtaken = work
         .here(&["systemctl", "is-active", "pacemaker"], QUICK)
         .is_ok();
@@ -267,8 +268,8 @@ impl Work<'_> {
         .map(drop)
     }
 
-    /// Begins a new epoch on the volume: the restored databases are older than both nodes remember, and a new epoch
-    /// says that they are to be used.
+    /// Begins a new epoch on the volume. The restored epoch is older than the one in the nodes' journals, so the agents
+    /// would otherwise refuse to start the databases.
     fn epoch(&self) -> Result<(), Failure> {
         let Site { paths, config, .. } = self.site;
         let own = Journal::read(&paths.journal()).map_err(|error| error.to_string())?;
@@ -304,7 +305,7 @@ impl Work<'_> {
         self.here(&start, JOB)?;
         self.there(&start, JOB)?;
         until_both(self.site, STARTS, PairStatus::is_well)?;
-        // The API servers may hold newer objects in their memory than the datastore has now.
+        // Restart the API servers, whose caches may hold objects that are newer than the restored datastore.
         let server = [
             "systemctl",
             "try-restart",
@@ -340,7 +341,7 @@ fn direction(resource: &Resource) -> Direction {
     }
 }
 
-/// Gives the volume an epoch that no node has seen. Its databases are still to be taken over.
+/// Sets the volume's epoch to `highest + 1`, and marks every database as awaiting a takeover.
 fn begin_epoch(record: &Path, highest: u64) -> Result<(), String> {
     let epoch = Epoch::read(record).map_err(|error| error.to_string())?;
     let mut epoch = epoch.ok_or_else(|| {

@@ -59,7 +59,7 @@ pub fn run(site: &Site, name: Option<&str>, yes: bool) -> Result<String, Failure
     Ok(text)
 }
 
-/// Refuses a copy that is mounted or open. (LVM itself refuses a snapshot.)
+/// Fails if the protected copy is mounted or open. LVM snapshots are skipped, because LVM does this check itself.
 fn in_use(site: &Site, copies: &Copies, name: &str) -> Result<(), Failure> {
     let Ok(copy) = copies.get(name) else {
         return Ok(());

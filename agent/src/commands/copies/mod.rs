@@ -94,7 +94,7 @@ pub enum Command {
     },
 }
 
-/// The copies of this node's data. Nothing is read yet.
+/// Returns a handle to this node's protected copies, without reading them.
 fn copies(site: &Site) -> Copies {
     Copies::open(&site.config, site.paths.root())
 }

@@ -53,8 +53,9 @@ fn prepare(dir: &Path) -> Result<(), String> {
     }
 }
 
-/// The mount uses a loop device for an image, which the kernel detaches at the unmount. The journal is not replayed, so
-/// that nothing is written. Two XFS file systems with the same UUID may be mounted at once.
+/// Builds the read-only mount command. `noload` and `norecovery` skip the file system's journal replay, which would
+/// write. `nouuid` lets XFS mount the copy although the live volume has the same UUID. An image file gets a loop
+/// device, which the kernel detaches on unmount.
 fn call(copy: &Copy, fstype: &str, dir: &Path) -> Call {
     let mut options = vec!["ro", HARMLESS];
     match fstype {

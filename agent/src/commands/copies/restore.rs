@@ -1,11 +1,12 @@
 //! `two-node-ha copies restore`
 //!
-//! DRBD compares the generation identifiers in the meta-data when the restored data meets the peer's
-//! (`drbd_uuid_compare`, `drbd_sync_handshake`, drbd_receiver.c). The restored identifiers are older: without further
-//! steps the restored side becomes the target again. If the common ancestor has left the history, which has two places
-//! on 8.4, DRBD takes both sides for unrelated and drops the connection, and `invalidate` on the peer does not help:
-//! unrelated data is detected first. New meta-data on the peer helps on 8.4 and 9: a side with a new identifier becomes
-//! the target of a full sync from any side with data. DRBD's manual describes the same after the replacement of a disk.
+//! On connecting, DRBD compares the generation identifiers of both sides (`drbd_uuid_compare` and `drbd_sync_handshake`
+//! in drbd_receiver.c). The restored identifiers are older, so a resync would overwrite the restored data. If the
+//! common ancestor has dropped out of the history (two entries on 8.4), DRBD instead reports unrelated data and
+//! disconnects. `invalidate` on the peer does not help, because DRBD checks for unrelated data first.
+//!
+//! Recreating the peer's metadata works on both 8.4 and 9: a side with fresh metadata receives a full sync from any
+//! side that has data. DRBD's manual uses the same procedure for a replaced disk.
 
 use two_node_ha_command::describe_error;
 use two_node_ha_copies::{Copy, CopyReason, Limits, Record, Restored, Target, holders};
@@ -103,8 +104,8 @@ pub fn put_back(site: &Site, copy: &Copy, yes: bool, keep: bool) -> Result<Strin
     Ok(done(copy, kept.as_ref(), restored))
 }
 
-/// Whether DRBD accepts the restored data as current by itself. A copy from before a resync is outdated. If the peer
-/// has never had data, 8.4 synchronises from an outdated copy, and 9 leaves both Outdated.
+/// Whether DRBD will sync from the restored data without `primary --force`. A copy taken before a resync is `Outdated`.
+/// DRBD 8.4 syncs a blank peer from such a copy, but DRBD 9 leaves both sides `Outdated`.
 pub fn is_a_source(record: &Record) -> bool {
     let generation = record.generation.as_ref();
     record.consistent == Some(true) && generation.is_some_and(|generation| generation.up_to_date)

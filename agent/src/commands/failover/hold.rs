@@ -1,18 +1,17 @@
-//! The decisions of the failover unit's process, from the messages that it receives and the time. This module has no
-//! socket and no clock.
+//! The state machine of the failover unit's process. It does no I/O; the caller passes in messages and the time.
 //!
-//! The agent is asked to leave the volume, because it does so cleanly. The stop does not depend on it: an agent that
-//! hangs, fails at each step or sends nonsense delays the stop by [`SILENT`] or, if it reports progress, by
-//! [`RELEASE`]. The volume is then released without it.
+//! On a stop, the process first asks the agent to release the volume, because the agent does so cleanly. If the agent
+//! hangs or misbehaves, the process releases the volume itself: after [`SILENT`] without a progress report, or after
+//! [`RELEASE`] in total.
 
 use std::time::{Duration, Instant};
 
 use two_node_ha_config::times;
 use two_node_ha_protocol::control::Response;
 
-/// How long an agent may be away before a working voter counts as lost. A voter needs no agent to go on, and giving it
-/// up interrupts the datastore: this time is longer than the start time-out of the agent's unit. On a busy node a
-/// restart has taken 16 s.
+/// How long the agent may be unreachable before the unit of a working voter fails. The voter keeps running without the
+/// agent, whereas failing the unit interrupts the datastore, so this exceeds the start timeout of the agent's unit. An
+/// agent restart has taken 16 s on a busy node.
 pub const AGENT_GRACE: Duration = Duration::from_secs(120);
 /// Grace period for an absent agent during a start. Only the agent can make this node the voter, and the datastore is
 /// down until then.
@@ -42,11 +41,11 @@ pub enum Message {
 /// An action for the process.
 #[derive(Debug, PartialEq, Eq)]
 pub enum Action {
-    /// Connect, with that request.
+    /// Connect to the agent, and send this request.
     Connect(Wanted),
     /// Send the release on the open connection.
     Release,
-    /// The role is given up: from here on no database may start.
+    /// Drop the lock on the voter role, so that no database can start any more.
     GiveUp,
     /// Report progress to systemd.
     Progress(String),
@@ -116,7 +115,7 @@ impl Hold {
             Message::Stop if self.stopping.is_some() => Vec::new(),
             Message::Stop => {
                 self.stopping = Some((now, now));
-                // The time before the stop does not count.
+                // If the agent is already unreachable, restart its grace period now.
                 self.away_since = self.away_since.map(|_| now);
                 let mut then = vec![Action::GiveUp];
                 if self.connected {
@@ -131,8 +130,9 @@ impl Hold {
                         self.away_since = None;
                         Vec::new()
                     }
-                    // The stop may have arrived while the process was connecting to request the hold. An agent that
-                    // accepts every connection and answers none counts as away.
+                    // The stop may have arrived while the process was connecting to request the hold, so send the
+                    // release. Keep `away_since`: an agent that accepts connections but never answers must still time
+                    // out.
                     Some(_) => vec![Action::Release],
                 }
             }

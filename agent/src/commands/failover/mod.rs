@@ -58,8 +58,8 @@ pub fn run(args: &Args) -> ExitCode {
             "--config and --node change nothing here: only the agent reads a configuration"
         );
     }
-    // The signals are blocked before the first thread starts: a thread that is ended by a signal would leave the unit
-    // failed with a database still running.
+    // Block the signals before spawning any thread, so that all threads inherit the mask. Otherwise a signal could kill
+    // the process, and leave the unit failed with a database still running.
     let mut signals = SigSet::empty();
     for signal in [Signal::SIGTERM, Signal::SIGINT, Signal::SIGHUP] {
         signals.add(signal);
@@ -73,8 +73,8 @@ pub fn run(args: &Args) -> ExitCode {
     } else {
         match holder::take(&paths) {
             Ok(Ok(held)) => Some(hold(&paths, held, signals)),
-            // The databases here belong to the other process, which also releases the volume. If systemd has started
-            // this process, `ExecStopPost=` does so before the unit is failed.
+            // Another process holds the role, so leave the databases and the release to it. If systemd started this
+            // process, `ExecStopPost=` still releases the volume before the unit fails.
             Ok(Err(other)) => {
                 tracing::error!(
                     "{other} holds the voter's role on this node; this one has changed nothing. Only Pacemaker \
@@ -99,8 +99,8 @@ pub fn run(args: &Args) -> ExitCode {
         EarlierRelease::Unknown
     };
     release::run(&paths, before, &say);
-    // The last status remains after the end of the unit: the resource agent shows it in crm_mon, and `systemctl status`
-    // prints it. A reason is not replaced by the result of `ExecStopPost=`, which finds the volume free already.
+    // systemd keeps the last `STATUS=` after the unit ends, and crm_mon and `systemctl status` show it. The
+    // `ExecStopPost=` run (`None`) sets no status here, so that it does not overwrite the reason for a failure.
     match end {
         Some(End::Failed(reason)) => {
             say.status(reason);
@@ -193,7 +193,7 @@ fn follow(
     }
 }
 
-/// Connects and reads in a thread: an agent that is stopped accepts no connection.
+/// Connects to the agent and reads its answers in a separate thread, because both can block if the agent is frozen.
 fn connect(paths: &Paths, wanted: Wanted, send: &Sender<Received>) {
     let (paths, sender) = (paths.clone(), send.clone());
     let request = match wanted {
@@ -237,7 +237,7 @@ fn connect(paths: &Paths, wanted: Wanted, send: &Sender<Received>) {
 fn release_on(writer: Option<&mut UnixStream>) {
     let Some(stream) = writer else { return };
     let _ = stream.set_write_timeout(Some(SEND));
-    // A connection that broke is opened again, with the release as its request.
+    // Ignore a write error: after a broken connection the process reconnects and requests the release again.
     let _ = stream.write_all(b"{\"request\":\"release\"}\n");
 }
 

@@ -33,15 +33,16 @@ pub struct Args {
     selection: Selection,
 }
 
-/// How long each source may take. The collector has more sources, and asks again soon.
+/// Timeout for each source (agent, DRBD, Pacemaker). It is short so that one slow source does not delay the metrics of
+/// the others; the next run retries it soon.
 const PATIENCE: Duration = Duration::from_secs(3);
-/// The time for killing a program that has not ended.
+/// Extra time for killing a program that has timed out.
 const MARGIN: Duration = Duration::from_millis(500);
 
 pub fn run(args: &Args) -> ExitCode {
     let paths = Paths::from_env();
-    // While the file in /etc cannot be used, the agent counts that among its warnings. To say it here as well
-    // would fill the journal, twice a minute.
+    // Unlike `load`, `choose` does not warn about a broken file in /etc. This command runs twice a minute, so the
+    // warning would flood the journal, and the agent reports it already.
     let config = match choose(&args.selection, &paths) {
         Ok(chosen) => chosen.config,
         Err(unusable) => return failed(unusable.for_standard_error()),
@@ -100,12 +101,12 @@ fn look<'a>(config: &'a Config, paths: &Paths) -> Seen<'a> {
     }
 }
 
-/// Asks in a thread, which ends with this process if no answer comes.
+/// Runs a query in a detached thread, so that a hung query cannot keep the process from exiting.
 fn ask<T: Send + 'static>(
     question: impl FnOnce() -> Option<T> + Send + 'static,
 ) -> Receiver<Option<T>> {
     let (send, answer) = mpsc::channel();
-    // Without a thread there is no answer.
+    // If the thread cannot be spawned, the source counts as not answering.
     let _ = std::thread::Builder::new().spawn(move || send.send(question()));
     answer
 }

@@ -1,8 +1,8 @@
-//! A node's state as text for Prometheus.
+//! Formats a node's state for Prometheus.
 //!
-//! The text is valid in OpenMetrics and in the older format of Prometheus, which is the only format of the node
-//! exporter's textfile collector. It has gauges alone: the older format refuses a file with one of OpenMetrics' other
-//! types for a state or a version. `# EOF` is a comment in the older format.
+//! The output is valid both as OpenMetrics and in the older Prometheus text format, the only one that the node
+//! exporter's textfile collector reads. All metrics are gauges, because the older format rejects OpenMetrics'
+//! `stateset` and `info` types. It treats `# EOF` as a comment.
 
 use std::fmt::{Display, Write as _};
 
@@ -19,11 +19,11 @@ pub struct Seen<'a> {
     pub version: &'a str,
     /// The names of nodes and resources.
     pub config: &'a Config,
-    /// When, in seconds since 1970.
+    /// The time of collection, in Unix seconds.
     pub at: u64,
     /// What the agent says.
     pub agent: Option<Status>,
-    /// The resource of the volume.
+    /// The state of the volume's DRBD resource.
     pub drbd: Option<Resource>,
     /// What Pacemaker says.
     pub pacemaker: Option<Cluster>,
@@ -240,11 +240,11 @@ fn bytes(kib: u64) -> u64 {
     kib.saturating_mul(1024)
 }
 
-/// The text in the making.
+/// The output buffer.
 struct Text(String);
 
 impl Text {
-    /// A metric without a label; nothing where it is not known.
+    /// Writes a gauge without labels, or nothing if the value is unknown.
     fn value(&mut self, name: &str, help: &str, value: Option<impl Display>) {
         if let Some(value) = value {
             self.head(name, help);
@@ -257,7 +257,7 @@ impl Text {
         self.value(name, help, is.map(u8::from));
     }
 
-    /// One sample for each value of a label, which needs no escapes.
+    /// Writes a gauge with one sample per label value. The values are written unescaped.
     fn family<const N: usize>(
         &mut self,
         name: &str,

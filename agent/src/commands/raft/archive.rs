@@ -13,7 +13,7 @@ use super::survey::{Limits, Survey, survey};
 const PLACE: &str = "/var/tmp";
 /// Bytes that must stay free on that file system.
 const SPARE: u64 = 256 << 20;
-/// A datastore has some gigabytes at most, in some dozen files.
+/// Generous limits: a real datastore is at most a few gigabytes in a few dozen files.
 const LIMITS: Limits = Limits {
     members: 20_000,
     bytes: 16 << 30,

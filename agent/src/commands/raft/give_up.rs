@@ -100,8 +100,9 @@ fn go(args: &Args) -> Result<bool, Failure> {
     Ok(true)
 }
 
-/// The agent's task, if it works on the databases: it may be about to take the log that is to be given up. An agent
-/// that is blocked, that waits for Pacemaker, or that does not run has no task.
+/// Describes what the agent is doing, if it is working on the databases: it might be about to adopt the very log that
+/// the operator wants to discard. Returns `None` if the agent is idle (blocked, or waiting for Pacemaker) or not
+/// running.
 fn at_work(paths: &Paths) -> Option<String> {
     let status = Agent::new(paths).status().ok()?;
     let working = match status.state {
@@ -177,7 +178,8 @@ fn put_aside(paths: &Paths, database: Database, raft: &Path) -> io::Result<()> {
     )
 }
 
-/// Puts the fetched log of the peer aside. The empty directory in its place says that the peer has no more entries.
+/// Moves the log fetched from the peer aside, and leaves an empty directory. The agent takes that to mean that the peer
+/// has no stray entries.
 fn call_complete(fetched: &Path) -> io::Result<()> {
     if fetched.is_dir() {
         let since = std::time::UNIX_EPOCH

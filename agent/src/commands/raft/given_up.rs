@@ -1,7 +1,7 @@
-//! Records in `epoch.json` that the end of a log on the volume was given up.
+//! Updates `epoch.json` after an operator has discarded the tail of a log on the volume.
 //!
-//! `epoch.json` has the last index of each log with which a voter has worked. No node starts on a log that ends before
-//! that index, because entries are missing. If an operator gives them up, the index has to follow.
+//! `epoch.json` records where each log ended when the voter was last confirmed to work. No node starts on a shorter
+//! log, because entries are missing. The recorded index must therefore be lowered when the loss is intentional.
 
 use std::path::Path;
 
@@ -14,7 +14,8 @@ use two_node_ha_planner::record::Epoch;
 
 use crate::store::Record;
 
-/// Lowers the index for the log of this directory to `end`, if the log is on the volume and had more entries.
+/// Lowers the confirmed position in `epoch.json` to `end`. Does nothing unless `directory` holds a log on the volume
+/// and the recorded index is higher.
 pub(super) fn note(
     paths: &Paths,
     config: &Config,

@@ -160,7 +160,7 @@ fn at_least(lost: IndexRange) -> String {
     format!("at least {lost}")
 }
 
-/// The hint that tells how to accept an offered repair.
+/// The hint printed after an offered repair: one that relies on an assumption, and so needs `--offered`.
 const OFFER: &str = "`raft repair --offered` assumes this, and loses nothing if it is true";
 
 /// The problems and notes of a report, a line each.

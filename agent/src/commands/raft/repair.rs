@@ -189,7 +189,7 @@ fn go(
             index: plan.after.last_index,
         };
         let paths = Paths::from_env();
-        // A machine that is neither node has no volume.
+        // Without a configuration for this host, there is no volume and no `epoch.json` to update.
         if let Ok(chosen) = choose(&Selection::default(), &paths) {
             if let Err(why) = given_up::note(&paths, &chosen.config, &dir, end) {
                 errln!("error: {why}");

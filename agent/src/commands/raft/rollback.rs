@@ -26,7 +26,8 @@ pub struct Args {
     json: bool,
 }
 
-/// Always allows a loss: a rollback gives entries up. The plan names them, and `--yes` accepts that.
+/// Runs `raft rollback`. It needs no `--allow-loss`, because discarding entries is its purpose: the plan lists them,
+/// and `--yes` confirms.
 pub fn run(args: &Args) -> ExitCode {
     let order = Order {
         dir: &args.dir,

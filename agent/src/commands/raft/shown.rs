@@ -1,4 +1,4 @@
-//! Texts out of a directory or an archive, escaped for a terminal and for programs.
+//! Escapes untrusted text from a state directory or an archive before it is printed.
 //!
 //! The names of files, databases and members may contain anything. A terminal would execute escape sequences in them,
 //! and a line break would forge a line of the output.

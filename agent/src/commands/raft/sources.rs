@@ -35,7 +35,7 @@ impl Found {
     }
 }
 
-/// Opens a path. An archive may have several state directories, as those of k8s have.
+/// Opens all state directories at the given paths. One archive may contain several, as those made by k8s do.
 pub fn open(given: &[PathBuf]) -> Result<Vec<Found>, ScanError> {
     let mut all = Vec::new();
     for path in given {
@@ -93,7 +93,7 @@ fn all_in(path: &Path) -> Result<Vec<Found>, ScanError> {
     let unpacked = Rc::new(unpack(path).map_err(error)?);
     let mut dirs = Vec::new();
     state_directories(unpacked.path(), 0, &mut dirs).map_err(error)?;
-    // A directory without a log counts only if there is no other.
+    // Ignore directories without a raft log, unless none has one.
     let has_any_log = dirs.iter().any(|(_, has_log)| *has_log);
     dirs.retain(|(_, has_log)| *has_log || !has_any_log);
     if dirs.is_empty() {
@@ -121,7 +121,7 @@ fn all_in(path: &Path) -> Result<Vec<Found>, ScanError> {
 /// The state directories in an archive, and whether each has a log. A directory with a damaged YAML file counts as one
 /// with a log.
 fn state_directories(dir: &Path, depth: u32, found: &mut Vec<(PathBuf, bool)>) -> io::Result<()> {
-    /// k8sd's own archive has three levels.
+    /// Recursion limit, far above the three levels of an archive made by k8sd.
     const DEEPEST: u32 = 32;
     if depth > DEEPEST {
         return Err(io::Error::other(

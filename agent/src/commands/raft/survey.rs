@@ -26,7 +26,7 @@ pub struct Survey {
 }
 
 const BLOCK: u64 = 512;
-/// The limit for a name or a record: a path has 4096 bytes at most.
+/// Maximum size of a GNU long name or a pax record. This is generous: a path has at most 4096 bytes.
 const RECORD: u64 = 64 << 10;
 
 /// Reads an archive to its end.
@@ -111,7 +111,7 @@ fn block(archive: &mut impl Read, block: &mut [u8]) -> io::Result<bool> {
     Ok(true)
 }
 
-/// The checksum of a header, whose own field counts as blanks.
+/// Computes a tar header's checksum, treating the checksum field itself as spaces.
 fn sum(header: &[u8]) -> u32 {
     let each = header.iter().enumerate().map(|(at, byte)| match at {
         148..156 => u32::from(b' '),
@@ -164,7 +164,7 @@ fn understood(record: &[u8]) -> io::Result<()> {
     Ok(())
 }
 
-/// The size of a file with holes. The list of its holes is read, too.
+/// Returns the unpacked size of a GNU sparse file, and consumes its extension headers.
 fn sparse(archive: &mut impl Read, header: &Header) -> io::Result<u64> {
     let wrong = || refused("a sparse file in it is invalid: it is damaged");
     let gnu = header.as_gnu().ok_or_else(wrong)?;

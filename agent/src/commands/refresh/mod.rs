@@ -53,9 +53,9 @@ pub struct Args {
 }
 
 const QUICK: Duration = Duration::from_secs(60);
-/// The limit for a refresh, which begins with a download.
+/// Timeout for `snap refresh`, including the download.
 const DOWNLOAD: Duration = Duration::from_secs(3600);
-/// Between two looks at the processes.
+/// Interval for polling which revision the services run.
 const BETWEEN: Duration = Duration::from_secs(1);
 
 pub fn run(args: &Args) -> ExitCode {
@@ -215,7 +215,8 @@ fn here(args: &Args) -> Result<(), Failure> {
     let question = "The snap of this node is refreshed, and its API server restarted. Continue?";
     confirmed(args.yes, question, "nothing was done")?;
     let said = succeed(&site.runner, &Call::new("snap", DOWNLOAD).args(refresh));
-    // Also after a failure: snapd would refresh by itself from a channel that is new to it.
+    // Disable automatic refreshes even if this one failed: snapd might otherwise refresh from the new channel by
+    // itself.
     let hold = Call::new("snap", QUICK).args(["refresh", "--hold", snap]);
     let held = succeed(&site.runner, &hold);
     out!("{}", String::from_utf8_lossy(&said?.stdout));

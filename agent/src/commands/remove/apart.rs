@@ -11,22 +11,22 @@ use two_node_ha_node::Paths;
 
 use crate::setup::rendered::secret;
 
-/// The directory of Pacemaker's resources. Pacemaker does not read a copy in a directory below it.
+/// Pacemaker's CIB directory. Pacemaker ignores subdirectories, so the backup can go into one.
 const CIB: &str = "/var/lib/pacemaker/cib";
 /// Name prefix of the backup directory. A timestamp follows.
 const BEFORE: &str = "before";
 
-/// Puts Pacemaker's resources, the configuration and the state of this node aside, in this order: while there is a
-/// configuration, the snap's services are held back. The result is the paths that an administrator may need.
+/// Moves the CIB, the configuration and this node's state to timestamped backups, and returns their paths. The order
+/// matters: the snap's services stay gated as long as a configuration exists.
 pub fn put(paths: &Paths) -> Result<Vec<PathBuf>, String> {
     forget_the_peer(paths)?;
     let cib = paths.at(Path::new(CIB));
     let resources =
         resources(&cib).map_err(|error| format!("putting {} aside: {error}", cib.display()))?;
-    // These files have the passwords of the fence devices.
+    // Report the CIB backup to the operator, because it contains the passwords of the fence devices.
     let mut kept = Vec::from_iter(resources);
-    // The state of the node includes the accepted configuration. The secret of DRBD is the last file: the next call
-    // looks for it as long as there is a configuration.
+    // `paths.state()` includes the last accepted configuration. Move DRBD's secret last: if this is interrupted while
+    // either configuration still exists, the next `remove` needs the secret.
     for path in [paths.config(), paths.state(), secret(paths)] {
         let to = dated(&path);
         match rename(&path, &to) {
@@ -38,7 +38,8 @@ pub fn put(paths: &Paths) -> Result<Vec<PathBuf>, String> {
     Ok(kept)
 }
 
-/// The secret that `init` has made. A file that the configuration names belongs to the operator, and stays.
+/// The path of the DRBD secret that `init` generates. A custom `shared_secret_file` belongs to the operator, and is
+/// left alone.
 pub fn secret(paths: &Paths) -> PathBuf {
     paths.at(Path::new(secret::PATH))
 }
@@ -100,7 +101,7 @@ pub fn dated(path: &Path) -> PathBuf {
     with(path, &format!("-{}", now.map_or(0, |now| now.as_secs())))
 }
 
-/// Lists the paths that consist of this name and a Unix time, the oldest first.
+/// Lists the siblings of `path` that have a timestamp suffix (`NAME-1795636861`), oldest first.
 pub fn kept(path: &Path) -> Result<Vec<PathBuf>, String> {
     let (Some(parent), Some(name)) = (path.parent(), path.file_name()) else {
         return Ok(Vec::new());

@@ -37,16 +37,16 @@ pub fn have_moved(paths: &Paths, config: &Config) -> bool {
     config.k8s.databases().any(has)
 }
 
-/// The databases from before the initial set-up that were put aside: by [`settle`], or on a node that has joined the
-/// cluster again, where the place beside the link was needed for the next one.
+/// Lists the timestamped backups of the snap's original databases (`NAME.before-two-node-ha-TIME`). A backup gets its
+/// timestamp from [`settle`], or when the node rejoins the cluster and a newer backup needs the plain name.
 pub fn first_days(paths: &Paths, config: &Config) -> Result<Vec<PathBuf>, String> {
     let of = |database| kept(&link::kept_name(&paths.state_directory(config, database)));
     let all: Result<Vec<_>, String> = config.k8s.databases().map(of).collect();
     all.map(|all| all.concat())
 }
 
-/// Copies each database to a directory that then replaces the link. A copy from before a crash that has not replaced
-/// the link is made again: the cluster may have gone on meanwhile.
+/// Replaces each state directory's symlink with a real copy of the database. A copy left by an interrupted run is made
+/// again, because the cluster may have written to the database since.
 pub fn settle(
     paths: &Paths,
     config: &Config,
@@ -58,7 +58,8 @@ pub fn settle(
         let copy = copy_of(&place);
         if links::leads(paths, config, database) != LinkTarget::Directory {
             let from = from(database);
-            // A link that the peer has left on the volume would replace the database with any directory of this node.
+            // Do not follow a symlink: the peer could have planted one on the volume, pointing to any directory of this
+            // node.
             if beneath::is_link(&from) {
                 return Err(format!(
                     "{} was not replaced: {} is a link, not a database",
@@ -81,7 +82,7 @@ pub fn settle(
     Ok(())
 }
 
-/// Removes the mark that declares this member etcd's only one. etcd may have a second member by now, which the next
+/// Deletes the marker file that says this is etcd's only member. etcd may have a second member by now, which the next
 /// `init` has to remove.
 pub fn unmark(paths: &Paths, config: &Config) -> Result<(), String> {
     if config.k8s.datastore() != Database::Etcd {
@@ -94,7 +95,7 @@ pub fn unmark(paths: &Paths, config: &Config) -> Result<(), String> {
         .map_err(|error| format!("removing {}: {error}", mark.display()))
 }
 
-/// The copy is beside the state directory, on the same file system.
+/// The staging path for a database. It is a sibling of the state directory, so that it can be renamed into place.
 pub(super) fn copy_of(place: &Path) -> PathBuf {
     with(place, ".without-two-node-ha")
 }

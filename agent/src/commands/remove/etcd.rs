@@ -24,7 +24,7 @@ const CATCH_UP: Duration = Duration::from_secs(600);
 pub(super) fn has_to_join(site: &Site) -> bool {
     let Site { paths, config, .. } = site;
     let state = paths.state_directory(config, Database::Etcd);
-    // The placeholder stays until the removal has ended.
+    // The placeholder exists until `remove` finishes, so it identifies a former spare even on a resumed run.
     let was_spare = paths.spare(Database::Etcd).exists()
         || links::leads(paths, config, Database::Etcd) != LinkTarget::Directory;
     config.k8s.datastore() == Database::Etcd
@@ -35,8 +35,8 @@ pub(super) fn has_to_join(site: &Site) -> bool {
         }
 }
 
-/// Refuses a node whose first start was interrupted. etcd's data may already be on the volume, and the peer may have
-/// continued from that copy. `voter` is the operator's statement that the peer has not.
+/// Fails if this node's first start was interrupted: etcd's data may already be on the volume, and the peer may have
+/// continued from there. `voter` (`--voter`) overrides this, unless the peer's etcd answers.
 pub(super) fn require_no_copy(site: &Site, voter: bool) -> Result<(), String> {
     let state = site.paths.state_directory(&site.config, Database::Etcd);
     let is_copied = site.config.k8s.datastore() == Database::Etcd
@@ -51,14 +51,15 @@ pub(super) fn require_no_copy(site: &Site, voter: bool) -> Result<(), String> {
     ))
 }
 
-/// Refuses before anything is stopped, if the voter's etcd could not accept a member.
+/// Checks that the voter's etcd answers, because this node has to join it. Called before anything is stopped.
 pub(super) fn require_voter(site: &Site) -> Result<(), String> {
     voter(site).status().map(drop).map_err(|why| format!(
         "nothing was done: this node gets its data from the etcd on {}, which does not answer: {why}. See \
          `two-node-ha status`", site.peer.name))
 }
 
-/// Joins as `k8s join-cluster` does: as a learner, which no write waits for, until it has all data.
+/// Joins the voter's etcd as `k8s join-cluster` does: first as a learner, so that writes do not wait for this node,
+/// then as a full member once it has caught up.
 pub(super) fn join(site: &Site) -> Result<(), String> {
     let Site { paths, config, .. } = site;
     let voter = voter(site);
@@ -76,8 +77,8 @@ pub(super) fn join(site: &Site) -> Result<(), String> {
         let name = snap::argument(paths, config, "name")?;
         let urls = snap::peer_urls(paths, config)?;
         let initial = retry(COMMAND, || members::add_learner(&voter, &name, &urls))?;
-        // I6: change the arguments first. The founding member's arguments would bootstrap a new cluster in the empty
-        // directory.
+        // Change the arguments before creating the empty directory: with the founding member's arguments, etcd would
+        // bootstrap a new cluster in it (invariant I6).
         let file = snap::arguments_file(paths, config);
         let mut arguments = Arguments::read(&file)?;
         arguments.set("initial-cluster", &initial);

@@ -75,7 +75,8 @@ fn go(args: &Args) -> Result<(), Failure> {
     let Site { paths, config, .. } = &site;
     let this = &site.me.name;
     let part = match begun(paths)? {
-        // A removal was begun and given up. This node has been the voter since: its spare databases are old.
+        // An earlier `remove` began while this node was the spare, and was abandoned. The node has since become the
+        // voter, so its spare directories are stale: determine the role again.
         Some(Part::Spare) if databases::are_on_the_volume(paths, config) => {
             part(&site.peer.name, &picture_of(&site))?
         }
@@ -137,7 +138,7 @@ fn go(args: &Args) -> Result<(), Failure> {
     Ok(())
 }
 
-/// The role with which an earlier removal was begun.
+/// The role that an earlier, unfinished `remove` recorded for this node.
 fn begun(paths: &Paths) -> Result<Option<Part>, String> {
     let file = paths.removal();
     match std::fs::read_to_string(&file) {
@@ -191,7 +192,8 @@ struct Work<'a> {
 }
 
 impl Work<'_> {
-    /// Stops Pacemaker first: it makes the agent end a voter as a failover does, without a handover.
+    /// Stops the cluster, DRBD, the agent and the snap's services. Pacemaker goes first, so that the agent stops a
+    /// voter as in a failover, without a handover.
     fn stop(&self) -> Result<(), String> {
         outln!("stopping Pacemaker and Corosync");
         let off = ["disable", "--now", "pacemaker.service", "corosync.service"];
@@ -230,8 +232,9 @@ impl Work<'_> {
         Ok(units)
     }
 
-    /// Reads the backing device directly, because DRBD is down and would have to be told that the peer is down, too.
-    /// The device is read-only, so that the kernel refuses a file system that was not unmounted cleanly.
+    /// Copies the databases off the volume. This mounts the backing device directly, because DRBD is down and could
+    /// only be promoted after being told that the peer is down too. The device is read-only, so the kernel refuses a
+    /// file system that was not unmounted cleanly.
     fn take_off_the_volume(&self, this: &str) -> Result<(), String> {
         if databases::are_plain(self.paths, self.config) {
             return Ok(());
@@ -315,7 +318,7 @@ impl Volume {
 }
 
 impl Drop for Volume {
-    /// A mount or a loop device that cannot be removed disappears at the next reboot.
+    /// Ignores errors: a leftover mount or loop device disappears at the next reboot.
     fn drop(&mut self) {
         let _ = succeed(
             &System::new(),
@@ -326,7 +329,7 @@ impl Drop for Volume {
     }
 }
 
-/// The files that are not needed any more, and the commands that remove the rest.
+/// The closing message: which files the operator can delete, and the commands that finish the clean-up.
 fn left(config: &Config, kept: &[PathBuf]) -> String {
     let kept: String = kept
         .iter()

@@ -81,7 +81,7 @@ fn go(args: &Args) -> Result<(), Failure> {
         systemctl(&["stop", "two-node-ha-loop@*.service"], COMMAND)?;
     }
     let of = |path: &Path, error: std::io::Error| format!("deleting {}: {error}", path.display());
-    // The configurations are deleted last: the next call finds the rest by them.
+    // Delete the configurations last: after an interruption, the next `purge` needs them to find the other files.
     for path in &remembered {
         match path.is_dir() {
             true => tree::remove_if_there(path),

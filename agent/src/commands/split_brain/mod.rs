@@ -34,7 +34,7 @@ pub fn run(command: &Command) -> ExitCode {
     result.unwrap_or_else(failed)
 }
 
-/// How long a side may take to be described, its databases' logs included.
+/// Timeout for the peer to report its side of the split brain, including reading its raft logs.
 const SIDE: Duration = Duration::from_secs(60);
 
 /// The peer as one side of the split brain.

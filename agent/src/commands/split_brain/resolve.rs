@@ -44,10 +44,10 @@ const STEP: Duration = Duration::from_secs(120);
 const COPY: Duration = Duration::from_secs(24 * 3600);
 /// Interval for polling both nodes during a wait.
 const PAUSE: Duration = Duration::from_secs(1);
-/// How often a node may fail to answer in a row.
+/// The number of consecutive failed polls that is tolerated.
 const PATIENCE: u32 = 15;
 
-/// Generates the identifying mark of a new resolution.
+/// Generates a unique ID for a new split-brain resolution.
 fn mark() -> String {
     let unique = (SystemTime::now(), std::process::id());
     format!("{:016x}", RandomState::new().hash_one(unique))
@@ -78,7 +78,7 @@ pub fn run(args: &Args) -> Result<ExitCode, Failure> {
 }
 
 impl Task {
-    /// The sides of the winner and of the loser.
+    /// Queries both nodes. Returns the state of the node whose data is kept, then that of the other.
     fn look(&self) -> Result<(Side, Side), Failure> {
         let here = self.site.agent().side(false)?;
         let there = peer_side(&self.site, false)?;

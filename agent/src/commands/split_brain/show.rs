@@ -35,7 +35,7 @@ struct Shown<'a> {
     sides: Vec<&'a Side>,
     /// Why the peer's side is missing.
     silent: Option<&'a str>,
-    /// Whether the peer's side comes from the recorded evidence instead of a live query.
+    /// Whether the peer's side is the one recorded when the split brain was detected, because the live query failed.
     earlier: bool,
     comparison: Option<&'a SideComparison>,
 }
@@ -51,7 +51,7 @@ pub fn run(args: &Args) -> Result<ExitCode, Failure> {
     };
     let comparison = there.as_ref().map(|there| advise(&here, there));
     let code = code(comparison.as_ref(), silent.is_some());
-    // The checksums of all entries are thousands of numbers that no reader can use.
+    // Omit the per-entry checksums from the output: there are thousands, and only the comparison above needs them.
     for side in there.iter_mut().chain([&mut here]) {
         for log in side.logs.values_mut() {
             if let Log::Read(prints) = log {

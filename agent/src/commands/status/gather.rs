@@ -1,4 +1,4 @@
-//! Questions to both agents, Pacemaker and DRBD at once, each with a limit.
+//! Queries both agents, Pacemaker and DRBD concurrently, each with a timeout.
 
 use std::thread;
 use std::time::{Duration, Instant};
@@ -16,19 +16,19 @@ use crate::observe::live;
 use crate::peer::client::Error;
 use crate::site::{NoAnswer, Site};
 
-/// DRBD's kernel module answers at once, or not at all.
+/// Timeout for a DRBD query. It is short because the kernel module either answers at once or hangs.
 const KERNEL: Duration = Duration::from_millis(2500);
-/// The limit where a command decides by the picture: a busy node is not to be taken for a silent one.
+/// Query timeout for commands that act on the status. It is long so that a busy node is not mistaken for a dead one.
 const DECISION: Duration = Duration::from_secs(15);
-/// Between the two looks at DRBD that tell how fast a resync is.
+/// Interval between the two DRBD samples from which the resync speed is computed.
 const APART: Duration = Duration::from_secs(1);
 
-/// Both nodes, for a command that decides by it.
+/// Gathers the status of both nodes with the long timeout, for a command that acts on the result.
 pub fn picture_of(site: &Site) -> PairStatus {
     picture(site, DECISION)
 }
 
-/// Both nodes, as far as they answer within that time.
+/// Gathers the status of both nodes from the answers that arrive in time.
 pub fn picture(site: &Site, within: Duration) -> PairStatus {
     let Site { paths, config, .. } = site;
     let (own, theirs, cluster, resync) = thread::scope(|scope| {
@@ -69,14 +69,14 @@ pub fn picture(site: &Site, within: Duration) -> PairStatus {
             seen: None,
         },
     ];
-    // In the order of the configuration, which is the same on both screens.
+    // Use the order of the configuration, so that the columns are the same on both nodes.
     if config.nodes[0].name == site.peer.name {
         nodes.reverse();
     }
     PairStatus::new(config, nodes, cluster, resync)
 }
 
-/// Whether no agent has ever run on this node: it keeps the configuration and the journal that it starts with.
+/// Whether the agent has never run on this node. Its first start leaves an accepted configuration and a journal.
 pub fn never_set_up(paths: &Paths) -> bool {
     !paths.accepted().exists() && !paths.journal().exists()
 }
@@ -87,7 +87,7 @@ fn ask_peer(site: &Site, within: Duration) -> Result<Status, Silence> {
     let began = Instant::now();
     let peer = site.peer_agent();
     peer.status(within).map_err(|why| match why {
-        // An agent of an older version has a report, but no status for its peer.
+        // An older agent does not know the `Status` request, so fall back to the shorter `Report`.
         NoAnswer::Refused { reason, .. } if reason.contains("this is no request") => {
             let left = within.saturating_sub(began.elapsed());
             Silence::Older(peer.report(left).ok().map(Box::new))
@@ -96,7 +96,7 @@ fn ask_peer(site: &Site, within: Duration) -> Result<Status, Silence> {
         NoAnswer::Unexpected { response, .. } => {
             format!("its agent answered with {response}").into()
         }
-        // A command that decides by it has waited long enough to call the agent silent.
+        // After a short timeout the agent may just be busy. After the full `DECISION` timeout it counts as unreachable.
         NoAnswer::Failed(Error::Slow { .. }) if within < DECISION => Silence::NotYet(format!(
             "its agent has not answered within {:.1} s",
             within.as_secs_f32()
@@ -105,7 +105,7 @@ fn ask_peer(site: &Site, within: Duration) -> Result<Status, Silence> {
     })
 }
 
-/// How far a resync is, and how fast: DRBD 8.4 and 9 both tell what is left.
+/// Measures a running resync by sampling the out-of-sync amount twice. Both DRBD 8.4 and 9 report that amount.
 fn resync(system: &System, name: &str) -> Option<Resync> {
     let look = || -> Option<Resource> {
         let state = drbd::now_within(system, KERNEL).ok()?;

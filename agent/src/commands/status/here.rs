@@ -15,7 +15,7 @@ use crate::failure::Failure;
 use crate::output;
 use crate::site::Agent;
 
-/// Prints the agent's status. Exit 0 when settled, 3 when blocked, 4 on the way, 1 when there is no agent.
+/// Prints the agent's status. Exit 0 when settled, 3 when blocked, 4 in transition, 1 when there is no agent.
 pub fn show(json: bool, watch: bool, paths: &Paths) -> Result<ExitCode, Failure> {
     let mut statuses = Agent::new(paths).statuses(watch)?;
     let mut looked = false;
@@ -37,7 +37,7 @@ pub fn show(json: bool, watch: bool, paths: &Paths) -> Result<ExitCode, Failure>
     }
 }
 
-/// Whether the volume is where it should be.
+/// Describes what is mounted on the volume's mount point.
 pub fn mounted(mount: &Mount) -> &'static str {
     match mount {
         Mount::None => "not mounted here",

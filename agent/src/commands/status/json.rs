@@ -87,14 +87,14 @@ pub fn of(picture: &PairStatus) -> Value {
     Value::Object(all)
 }
 
-/// The fields of version 1 with their values of then; null if the agent here does not answer.
+/// Builds the fields of JSON version 1, keeping its names and values. All are null if the local agent does not answer.
 fn of_this_node(status: Option<&Status>) -> Map<String, Value> {
     let mut told = json!(status);
-    // `suspended` was called `frozen`.
+    // Also emit `suspended` under its old name, `frozen`.
     if let Some(suspended) = told.pointer("/drbd/suspended").cloned() {
         told["drbd"]["frozen"] = suspended;
     }
-    // Version 1 had no value for services that run without the datastore.
+    // Version 1 did not distinguish `others` from `partly`.
     if told["services"] == "others" {
         told["services"] = json!("partly");
     }

@@ -53,7 +53,7 @@ pub struct Args {
 }
 
 impl Args {
-    /// The time for the questions. The rest is for the start and the end of the command.
+    /// The query timeout: `--within`, less half a second for the command's own start-up and output.
     fn patience(&self) -> Duration {
         Duration::from_secs(self.within).saturating_sub(Duration::from_millis(500))
     }
@@ -108,7 +108,7 @@ fn text(as_json: bool, picture: &PairStatus) -> Result<String, Failure> {
     }
 }
 
-/// Draws the screen of a terminal anew at each look. A file or a pipe gets each change.
+/// Implements `--watch`. A terminal is redrawn after each poll; a file or a pipe gets output only when it has changed.
 fn watch(args: &Args, site: &Site, mut picture: PairStatus) -> Result<PairStatus, Failure> {
     const CLEAR: &str = "\x1b[H\x1b[J";
     let changes = changes(&site.paths);
@@ -127,7 +127,7 @@ fn watch(args: &Args, site: &Site, mut picture: PairStatus) -> Result<PairStatus
             return Ok(picture);
         }
         shown = text;
-        // Several changes at once need one look.
+        // Coalesce a burst of changes into one poll.
         let _ = changes.recv_timeout(patience(&picture));
         while changes.try_recv().is_ok() {}
         picture = gather::picture(site, args.patience());

@@ -1,4 +1,4 @@
-//! The state of both nodes and of their cluster, and the outlook from it.
+//! The state of both nodes and of the cluster, and whether the pair would survive a node failure.
 
 use two_node_ha_config::Config;
 use two_node_ha_drbd::Resource;
@@ -26,11 +26,11 @@ pub struct Node {
     pub here: bool,
     /// The status from its agent, or the reason for its silence.
     pub status: Result<Status, Silence>,
-    /// DRBD and the mount point, if this is the node here and its agent does not answer.
+    /// The DRBD and mount state, read directly. Set only for the local node, when its agent does not answer.
     pub seen: Option<(Drbd, Option<Mount>)>,
 }
 
-/// The progress of a resync or a comparison.
+/// The progress of a resync.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Resync {
     /// What is left, in KiB.
@@ -67,7 +67,7 @@ pub struct PairStatus {
     /// The status from Pacemaker, or the reason why there is none.
     pub cluster: Result<pacemaker::Status, String>,
     pub resync: Option<Resync>,
-    /// The primitive with which Pacemaker gives the voter's role.
+    /// The ID of the Pacemaker primitive for the voter role.
     pub role: String,
     /// The problems, the worst first.
     pub problems: Vec<Problem>,
@@ -84,17 +84,17 @@ pub struct Problem {
     pub remedy: Option<String>,
 }
 
-/// The worst first.
+/// The severity of a problem. The most severe sorts first.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Urgency {
-    /// Nothing goes on without a person.
+    /// An operator has to intervene.
     Blocked,
     Warning,
     /// The condition passes by itself.
     Busy,
 }
 
-/// The outlook for the next failure of a node.
+/// Whether the pair would survive a node failure now.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Outlook {
     /// One is the voter, and the other can take over.
@@ -108,7 +108,7 @@ pub enum Outlook {
 }
 
 impl Outlook {
-    /// For programs.
+    /// The name in the JSON output.
     pub fn name(self) -> &'static str {
         match self {
             Self::Well => "well",
@@ -144,8 +144,8 @@ impl PairStatus {
             .find(|node| node.state() == Some(State::PrimaryRunning))
     }
 
-    /// The state of a node that has not answered yet. The node is busy, and not gone, while DRBD is connected to it and
-    /// Pacemaker has it online: DRBD knows whether it has the volume.
+    /// Infers the state of a peer whose agent timed out from its DRBD role. Returns `None` unless the peer is merely
+    /// busy: DRBD is connected to it, and Pacemaker does not list it as offline.
     fn busy_as(&self, node: &Node) -> Option<State> {
         let Err(Silence::NotYet(_)) = &node.status else {
             return None;
@@ -173,7 +173,7 @@ impl PairStatus {
         &self.nodes[usize::from(self.nodes[0].here)]
     }
 
-    /// The other node than the one of that name.
+    /// The peer of the named node.
     pub fn other(&self, name: &str) -> &Node {
         &self.nodes[usize::from(self.nodes[0].name == name)]
     }
@@ -253,7 +253,7 @@ impl PairStatus {
         let given = self.cluster.as_ref().ok();
         let given = given.and_then(|cluster| cluster.active_on(&self.role));
         let silent = |node: &&Node| node.status.as_ref().is_err_and(|why| !why.answers());
-        // A voter goes on without its agent.
+        // A node whose agent does not answer may still be the voter: the databases keep running without the agent.
         let words = match (given, self.nodes.iter().find(silent)) {
             _ if self.not_set_up().is_some() => {
                 "two-node-ha has not been set up here yet.".to_owned()
@@ -309,7 +309,7 @@ impl PairStatus {
         }
     }
 
-    /// Why a node without a status is not ready: by its report, or by what the agent here knows of it.
+    /// Like `unready`, for a node that sent no status. Uses an older agent's short report, or the local view of DRBD.
     fn unready_by_others(&self, node: &Node, silence: &Silence) -> Option<&'static str> {
         let Some(state) = silence.state().or_else(|| self.busy_as(node)) else {
             return Some(match silence {
@@ -332,7 +332,7 @@ impl PairStatus {
         }
     }
 
-    /// The node here, where nothing was set up yet.
+    /// Returns the local node if it has not been set up yet.
     fn not_set_up(&self) -> Option<&Node> {
         let new = |node: &&Node| matches!(node.status, Err(Silence::NotSetUp));
         self.nodes.iter().find(new)
@@ -346,7 +346,7 @@ impl PairStatus {
     fn find_problems(&self, config: &Config) -> Vec<Problem> {
         let mut problems: Vec<Problem> = Vec::new();
         if let Some(node) = self.not_set_up() {
-            // Every other problem is a consequence.
+            // Report only the missing set-up, because all other problems follow from it.
             return node.problems(false);
         }
         for node in &self.nodes {
@@ -380,7 +380,7 @@ impl PairStatus {
                     .into_iter()
                     .map(|found| warning(format!("cluster: {}", found.found), found.remedy)),
             ),
-            // A Pacemaker that does not answer in time runs.
+            // Suggest starting Pacemaker only if it is stopped, not if the query merely timed out.
             Err(why) => {
                 let stopped = why.contains("not running");
                 all.push(warning(why.clone(), stopped.then(|| START.into())));
@@ -398,7 +398,7 @@ impl PairStatus {
             State::PrimaryRunning => "has the volume",
             _ => "has a copy of the volume",
         };
-        // A voter asks its peer only if something depends on the answer.
+        // `peer_state` may not name a state, because a voter queries its peer only when a decision needs the answer.
         let heard = self.here().map(|here| here.peer_state.as_str());
         let heard = heard
             .filter(|words| {
@@ -458,7 +458,7 @@ impl Node {
             }
             Err(_) if away && !self.here => return Vec::new(),
             Err(why) => {
-                // The message about the agent here has its remedy already.
+                // The error about the local agent already includes a remedy.
                 let remedy = (!self.here).then(|| "there: systemctl status two-node-ha-k8s".into());
                 return vec![one(Urgency::Warning, why.to_string(), remedy)];
             }

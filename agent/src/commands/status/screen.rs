@@ -64,7 +64,7 @@ pub fn screen(picture: &PairStatus, look: Look, now: SystemTime) -> String {
     text
 }
 
-/// A line for each thing, a column for each node.
+/// Formats a table with one row per property and one column per node.
 fn table(picture: &PairStatus, look: Look) -> String {
     let names = picture.nodes.each_ref().map(|node| match node.here {
         true => format!("{} (here)", node.name),
@@ -154,7 +154,7 @@ fn volume(node: &Node) -> String {
         (Err(_), Some((drbd, mount))) => (drbd, mount.as_ref()),
         (Err(_), None) => return "-".into(),
     };
-    // The rest is about the link, and the same for both nodes.
+    // Keep only the role and disk state. The rest of the summary describes the connection, which both nodes share.
     let own = drbd.summary.split(',').next().unwrap_or_default();
     match mount {
         None | Some(Mount::None) => own.to_owned(),
@@ -229,7 +229,7 @@ fn copies(picture: &PairStatus, status: &Status, now: SystemTime) -> String {
         (true, false) => "NOT IN SYNC YET",
         (false, _) => "NOT CONNECTED: writes reach only one node",
     };
-    // Each node knows only the comparisons that it has observed.
+    // A node may have missed a DRBD verify run, so use the newest result from either node.
     let told = picture
         .nodes
         .iter()
@@ -280,7 +280,7 @@ const GREEN: &str = "32";
 const YELLOW: &str = "33";
 
 impl Look {
-    /// A sequence of ECMA-48 (select graphic rendition).
+    /// Wraps the text in ANSI colour codes (ECMA-48 SGR), if colour is enabled.
     fn painted(self, words: &str, colour: &str) -> String {
         match self.colour {
             true => format!("\x1b[{colour}m{words}\x1b[m"),

@@ -14,12 +14,13 @@ pub enum Silence {
     NotSetUp,
     /// The answer has not come in time. The node is busy if DRBD and Pacemaker still see it.
     NotYet(String),
-    /// The agent is of an older version, and has a report only. `None`: there was no time to ask for it.
+    /// The agent is too old to send a status, and offers only the shorter [`Report`]. `None` if fetching that failed
+    /// too.
     Older(Option<Box<Report>>),
 }
 
 impl Silence {
-    /// The state from that report.
+    /// The node's state, if an older agent has reported it.
     pub fn state(&self) -> Option<State> {
         match self {
             Self::Older(Some(report)) => Some(report.state),
@@ -27,7 +28,7 @@ impl Silence {
         }
     }
 
-    /// The epoch from that report.
+    /// The node's epoch, if an older agent has reported it.
     pub fn epoch(&self) -> Option<u64> {
         match self {
             Self::Older(Some(report)) => Some(report.epoch),

@@ -1,4 +1,4 @@
-//! Pictures of a pair, for tests.
+//! `PairStatus` fixtures for tests.
 
 use std::time::Duration;
 

@@ -1,4 +1,4 @@
-//! The answer to each action of the resource agent, from the state of the unit. This module has no bus and no clock.
+//! Implements the OCF actions in terms of the failover unit's state. All I/O goes through the `Unit` trait.
 
 use super::unit::{Ended, State, Unit};
 use crate::act::FAILOVER_UNIT;
@@ -68,8 +68,8 @@ pub fn stop(unit: &dyn Unit) -> Answer {
         // A failed unit is off, too: systemd reports the failure only after `ExecStopPost=`, which ends when the volume
         // is free. A unit that does not exist has no process.
         (_, Ok(State::Inactive | State::NotThere)) => Answer::good(),
-        // Pacemaker and the journal have the reason of the failure. Without the reset the node counts as degraded for
-        // as long as the peer has the role.
+        // Reset the failed state, or systemd would report this node as degraded for as long as the peer is the voter.
+        // Pacemaker and systemd's journal still have the reason for the failure.
         (_, Ok(State::Failed)) => {
             unit.reset_failed();
             Answer::good()
@@ -88,7 +88,7 @@ pub fn monitor(unit: &dyn Unit, probe: bool) -> Answer {
                 unit.pause();
                 continue;
             }
-            // A probe expects this answer, and needs no reason.
+            // "Not running" is a normal result for a probe, so give no exit reason.
             Ok(State::Inactive | State::Failed | State::NotThere) if probe => Answer {
                 code: Code::NotRunning,
                 reason: None,

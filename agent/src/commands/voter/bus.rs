@@ -1,4 +1,4 @@
-//! Controls the failover unit over D-Bus, with one connection, one job, and one thread for connecting.
+//! Controls the failover unit over a single, blocking D-Bus connection.
 
 use std::sync::mpsc::channel;
 use std::thread;
@@ -20,7 +20,7 @@ const CONNECT: Duration = Duration::from_secs(5);
 /// How long systemd may take to answer: it answers nobody during a reload.
 const ANSWER: Duration = Duration::from_secs(25);
 
-/// The reasons of a failure.
+/// Why a D-Bus call failed.
 #[derive(Debug)]
 pub enum Error {
     /// systemd has refused.
@@ -39,7 +39,7 @@ impl Bus {
     /// Connects to the system bus.
     pub fn connect() -> Result<Self, String> {
         let (send, connected) = channel();
-        // A daemon that hangs accepts the connection and never answers.
+        // Connect in a thread to enforce a timeout: a hung D-Bus daemon accepts the connection but never answers.
         let connecting = thread::Builder::new().spawn(move || {
             let built = connection::Builder::system()
                 .map(|builder| builder.method_timeout(ANSWER))
@@ -78,7 +78,7 @@ impl Bus {
     /// Calls `method` of the manager for the unit, and waits for the job that this creates.
     pub fn job(&self, method: &'static str) -> Result<Ended, Error> {
         self.manager("Subscribe", &())?;
-        // Subscribed before the job is created: it may end before its name is known here.
+        // Listen for `JobRemoved` before creating the job, which may finish before the call returns its path.
         let rule = MatchRule::builder()
             .msg_type(zbus::message::Type::Signal)
             .sender(SYSTEMD)

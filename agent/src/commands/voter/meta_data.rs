@@ -6,7 +6,7 @@ usage: voter start | stop | monitor | validate-all | meta-data
 The resource agent ocf:two-node-ha:voter; Pacemaker runs it. See ocf_two-node-ha_voter(7).
 ";
 
-/// The meta-data, with the shortest time-outs that make sense. `two-node-ha render pacemaker` writes those of the
+/// The OCF meta-data. Its timeouts are the advised minimums; `two-node-ha render pacemaker` sets the real ones from the
 /// configuration.
 pub fn xml() -> String {
     format!(

@@ -67,7 +67,7 @@ fn print(text: &str) -> ExitCode {
     }
 }
 
-/// The reason in the form of an attribute in the CIB and of one line in crm_mon.
+/// Flattens and truncates an exit reason, so that it fits a CIB attribute and one line of crm_mon.
 fn one_line(reason: &str) -> String {
     const MOST: usize = 400;
     let mut line: String = reason

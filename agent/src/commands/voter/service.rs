@@ -1,5 +1,5 @@
-//! The unit that holds the role, over D-Bus, or through systemctl(1) if the bus does not answer: a stop must not depend
-//! on the bus, and systemctl has a socket of its own to systemd.
+//! Controls the failover unit over D-Bus, falling back to systemctl(1). A stop must work without the bus, and systemctl
+//! reaches systemd through a private socket.
 
 use std::time::Duration;
 
@@ -25,8 +25,8 @@ impl Service {
         Self { bus }
     }
 
-    /// Asks over the bus, and through systemctl if the bus fails before or during the request. A second request has no
-    /// effect: it joins the running job.
+    /// Tries D-Bus, and falls back to systemctl if the bus fails before or during the call. Repeating a start or stop
+    /// is safe: systemd merges it into the running job.
     fn ask<T>(
         &self,
         over_bus: impl Fn(&Bus) -> Result<T, bus::Error>,

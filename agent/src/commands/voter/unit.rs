@@ -1,4 +1,4 @@
-//! The requests to the unit that holds the role, and its answers.
+//! The interface through which the resource agent controls the failover unit.
 
 use std::fmt;
 

@@ -20,7 +20,7 @@ pub fn path(config: &Config) -> &Path {
     named.unwrap_or(Path::new(PATH))
 }
 
-/// The secret for DRBD. A node that was set up before `init` made secrets has none.
+/// The shared secret to configure. `None` on a node that was set up by an older version, which generated none.
 pub fn wanted(config: &Config, paths: &Paths) -> Result<Option<String>, String> {
     match (there(config, paths)?, &config.drbd.shared_secret_file) {
         (None, Some(named)) => Err(format!(
@@ -45,8 +45,7 @@ pub fn risk(config: &Config) -> String {
     )
 }
 
-/// The message for a node without a secret, with the remedy. `None`: there is a secret, or its file cannot be used or
-/// read.
+/// Returns a warning with a remedy if the secret file does not exist. An unreadable or invalid file gives `None`.
 pub fn lacking(config: &Config, paths: &Paths) -> Option<String> {
     there(config, paths).ok()?.is_none().then(|| {
         let named = wanted(config, paths).err();
@@ -54,7 +53,7 @@ pub fn lacking(config: &Config, paths: &Paths) -> Option<String> {
     })
 }
 
-/// The first line of the file, which only its owner may use; `None` without a file.
+/// Reads the secret from the first line of its file; `None` if there is no file. Fails if other users can access it.
 pub fn there(config: &Config, paths: &Paths) -> Result<Option<String>, String> {
     let file = path(config);
     let name = file.display();
@@ -103,8 +102,7 @@ pub fn write(config: &Config, paths: &Paths, secret: &str) -> Result<(), String>
         .map_err(|error| failed(&error.to_string()))
 }
 
-/// Whether the fence devices have parameters that may be secret. Every parameter counts that is not known to be
-/// harmless.
+/// Whether any fence device has a parameter that may be secret, meaning any that is not on the allowlist below.
 pub fn is_told_to_devices(config: &Config) -> bool {
     const HARMLESS: [&str; 12] = [
         "ip", "ipaddr", "ipport", "username", "login", "port", "plug", "lanplus", "ssl", "method",
