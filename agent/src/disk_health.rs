@@ -1,6 +1,5 @@
-//! Finds file systems that accept no changes, among those that this project writes to. This is done after a step has
-//! failed: systemd only says that a service failed, and a program of the snap may say anything, but a full or read-only
-//! disk is something that an administrator can mend.
+//! Checks whether a file system that this project writes to is full or read-only. The result is appended to the error
+//! of a failed step: the messages of systemd and the snap rarely name this cause, which an administrator can fix.
 
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
@@ -9,7 +8,7 @@ use two_node_ha_config::Config;
 use two_node_ha_disk::space::{Fault, check};
 use two_node_ha_node::Paths;
 
-/// A file system that accepts no changes.
+/// A file system that is full, out of inodes or read-only.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct DiskTrouble {
     /// The directory on it to which this project writes.
@@ -43,7 +42,7 @@ impl std::fmt::Display for DiskTrouble {
     }
 }
 
-/// Finds every file system that accepts no changes, each once. The volume is checked only if it is `mounted` here.
+/// Lists each full or read-only file system once. The volume is checked only if it is `mounted` here.
 fn find_troubles(paths: &Paths, config: &Config, mounted: bool) -> Vec<DiskTrouble> {
     let point = paths.mount_point(config);
     let parent = |path: &Path| path.parent().unwrap_or(Path::new("/")).to_path_buf();
@@ -73,7 +72,7 @@ fn find_troubles(paths: &Paths, config: &Config, mounted: bool) -> Vec<DiskTroub
     all
 }
 
-/// Adds every file system that accepts no changes to `why`, the reason of a failure.
+/// Appends a note about each full or read-only file system to the error message `why`.
 pub fn add_to(why: String, paths: &Paths, config: &Config, mounted: bool) -> String {
     let all = find_troubles(paths, config, mounted).into_iter();
     all.fold(why, |why, trouble| format!("{why}; {trouble}"))

@@ -4,7 +4,7 @@
 pub const FAILURE: u8 = 1;
 /// `status`, `plan`: the agent is blocked and a person has to look.
 pub const BLOCKED: u8 = 3;
-/// `status`, `plan`: the agent has not settled yet.
+/// `status`, `plan`: the agent has not reached a steady state yet.
 pub const UNSETTLED: u8 = 4;
 /// `split-brain show`: there is a split brain.
 pub const SPLIT: u8 = 3;

@@ -1,10 +1,10 @@
-//! Checks whether a service that writes a database may start. systemd itself runs this check at the very start of the
-//! service (`ExecCondition=` in the gate), after every program that could have been paused meanwhile.
+//! Checks whether a service that writes a database may start. systemd runs this check immediately before the service
+//! (`ExecCondition=` in the gate), so the result is current even if the program that requested the start had stalled.
 //!
-//! The token says what the agent wanted when it made it. Since then the agent may have been paused, the role taken
-//! away, and the volume mounted on the other node. So the gate asks the kernel: where the state directory leads,
-//! whether the volume is mounted here, and whether the failover unit's process holds the role. It needs no
-//! configuration: the generator has put all that it needs into the arguments.
+//! The token alone may be stale: since creating it, the agent may have stalled while the role and the volume moved to
+//! the peer. So the gate asks the kernel where the state directory points, whether the volume is mounted here, and
+//! whether the failover unit's process holds the role. It reads no configuration: the systemd generator passes
+//! everything as arguments.
 
 use std::io;
 use std::path::{Path, PathBuf};
@@ -83,7 +83,7 @@ fn leads(
     }
     let below = to.strip_prefix(paths.root()).unwrap_or(&to);
     let below = Path::new("/").join(below);
-    // The innermost mount counts, and of several at one place the last, which is on top.
+    // Pick the longest matching mount point. Among stacked mounts, the last one listed is on top.
     let mount = all
         .iter()
         .filter(|mounted| below.starts_with(&mounted.point))
@@ -133,14 +133,14 @@ pub fn judge_etcd(gate: &GateState, state: &Path, arguments: &Arguments) -> Resu
     if gate.leads == Some(StateDirTarget::Volume) {
         gate.judge()?;
         let directory = state.canonicalize().unwrap_or_else(|_| state.to_path_buf());
-        // I6, also for a restart by systemd.
+        // etcd would bootstrap a new cluster on an empty directory (invariant I6). This check also covers `Restart=`.
         return match directory::contents(&directory) {
             Contents::Database => Ok(()),
             found => Err(format!("the volume has no database of etcd ({found:?})")),
         };
     }
-    // Raft itself keeps a node's own member safe, and the peer's member cannot write without it. The same holds for a
-    // member that joins: its arguments found no cluster.
+    // Two kinds of member may start off the volume. A node's own member is protected by raft, and the peer's member
+    // needs it for quorum. The same goes for a joining member, whose arguments keep it from bootstrapping a cluster.
     let joins = arguments.get("initial-cluster-state") == Some("existing")
         && matches!(
             link::inspect(state),

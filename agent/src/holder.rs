@@ -1,6 +1,6 @@
-//! Shows which process holds the voter's role for Pacemaker: the failover unit's main process, from its start until it
-//! ends or is asked to stop. That process holds a lock, which the kernel releases when the process is gone, in whatever
-//! way. A paused program with outdated knowledge cannot hold the role by mistake.
+//! A file lock that shows whether this node has the voter's role. The failover unit's main process holds it until it
+//! exits or is asked to stop. The kernel releases the lock however the process dies, so it cannot go stale, unlike what
+//! a stalled program remembers.
 
 use std::io;
 

@@ -1,11 +1,11 @@
-//! Where the state directories of the databases lead.
+//! Resolves the symlinks that replace the databases' state directories.
 
 use two_node_ha_config::{Config, Database};
 use two_node_ha_disk::link;
 use two_node_ha_node::Paths;
 use two_node_ha_planner::observation::LinkTarget;
 
-/// Where a state directory leads.
+/// Classifies a database's state directory by its link target.
 pub fn leads(paths: &Paths, config: &Config, database: Database) -> LinkTarget {
     match link::inspect(&paths.state_directory(config, database)) {
         Ok(link::PathKind::Missing) => LinkTarget::Nowhere,
@@ -20,8 +20,8 @@ pub fn leads(paths: &Paths, config: &Config, database: Database) -> LinkTarget {
     }
 }
 
-/// Whether the forwarder takes the datastore's place on this node: on a spare with etcd, also once `k8s remove-node`
-/// has deleted both links.
+/// Whether the forwarder stands in for etcd on this node. It does on a spare, even after `k8s remove-node` has deleted
+/// the links of both state directories.
 pub fn forwards(paths: &Paths, config: &Config) -> bool {
     config.k8s.datastore() == Database::Etcd
         && match leads(paths, config, Database::Etcd) {

@@ -47,9 +47,9 @@ impl fmt::Display for LockOwner {
 
 /// Takes the lock on the file `path` in `/run/two-node-ha`, or returns the process that has it.
 ///
-/// A process that was killed while one of its threads waits for a disk, such as a suspended DRBD device, keeps its
-/// files open until the disk answers, but does nothing any more. Its lock is passed over, because the process that
-/// takes its place may be the one that makes the disk answer.
+/// A killed process keeps its lock while one of its threads is stuck in disk I/O, for example on a suspended DRBD
+/// device. Such a lock is broken by replacing the file: the old process will never run again, and its successor may be
+/// needed to resume the I/O.
 pub fn take(paths: &Paths, path: &Path) -> io::Result<Result<Lock, LockOwner>> {
     let _turn = acquire_turn(path)?;
     let file = open(path)?;
@@ -83,7 +83,7 @@ pub fn is_held(path: &Path) -> io::Result<bool> {
     Ok(lock.l_type != libc::F_UNLCK as libc::c_short)
 }
 
-/// Lets one process at a time acquire a lock, from opening the file to writing its PID there.
+/// Locks the parent directory, so that opening the lock file, locking it and writing the PID happen atomically.
 fn acquire_turn(path: &Path) -> io::Result<File> {
     let directory = File::open(path.parent().unwrap_or(Path::new("/")))?;
     let since = Instant::now();

@@ -13,7 +13,7 @@ use crate::output::each_line;
 
 /// Name prefix of a connection's control socket. The PID follows.
 const SOCKET: &str = "ssh-";
-/// The line that the peer prints before its answer.
+/// A marker line that separates the output of the peer's login scripts from that of our command.
 const GREETING: &str = "two-node-ha-login";
 /// The limit for the output of a login script, in bytes.
 const LONGEST: u64 = 1 << 20;
@@ -77,7 +77,7 @@ impl Login {
         };
         if greeted.is_none() {
             drop(login);
-            // The message of ssh comes first, with the reason.
+            // Let ssh's own error, which has the reason, be printed before ours.
             let _ = complaining.join();
             return Err(format!(
                 "`ssh {destination}` does not log in. Only this command needs the login, as root or as a user who \
@@ -117,7 +117,7 @@ impl Drop for Login {
     fn drop(&mut self) {
         drop(self.master.stdin.take());
         close(&self.socket, &self.destination);
-        // The connection may not have had a socket yet.
+        // `close` has no effect if ssh has not created its control socket yet.
         let _ = self.master.kill();
         let _ = self.master.wait();
     }

@@ -47,7 +47,7 @@ pub fn out(words: fmt::Arguments<'_>) -> bool {
     let mut out = io::stdout().lock();
     let written = say(&mut out, words).and_then(|()| out.flush());
     let Err(error) = written else { return true };
-    // A reader that has closed the pipe has read enough.
+    // A broken pipe is not a failure: the reader, such as `head`, wants no more.
     if error.kind() != io::ErrorKind::BrokenPipe {
         let mut lost = LOST.lock().unwrap_or_else(PoisonError::into_inner);
         lost.get_or_insert(error);
@@ -67,11 +67,11 @@ fn say(to: &mut (impl Write + IsTerminal), words: fmt::Arguments<'_>) -> io::Res
     }
 }
 
-/// The escape sequences of this program within a text: colours.
+/// The colour sequences that this program emits. They are allowed anywhere in a text.
 const PAINT: [&str; 5] = ["\x1b[m", "\x1b[1m", "\x1b[1;31m", "\x1b[32m", "\x1b[33m"];
-/// The escape sequences before a text, which draw the screen or the line again.
+/// Sequences allowed only at the start of a text: clear the screen, or return to the start of the line.
 const BEFORE: [&str; 2] = ["\x1b[H\x1b[J", "\r"];
-/// The escape sequence behind a text, which ends a line that is drawn again.
+/// The sequence allowed only at the end of a text: erase the rest of the line and return to its start.
 const BEHIND: &str = "\x1b[K\r";
 
 fn for_terminal(text: &str) -> String {
@@ -96,8 +96,8 @@ fn for_terminal(text: &str) -> String {
     shown + behind
 }
 
-/// A value as one line of JSON for programs. An object has the version of its form in the field `format`. Characters
-/// that a terminal would execute are escaped: JSON by itself escapes only those below U+0020.
+/// Serialises a value as one line of JSON. By convention, objects carry their schema version in `format`. All control
+/// characters are escaped to protect terminals; JSON itself requires that only below U+0020.
 pub fn json(value: &impl Serialize) -> Result<String, Failure> {
     let text = serde_json::to_string(value).map_err(not_json)?;
     Ok(escaped(&text) + "\n")

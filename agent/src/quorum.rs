@@ -14,8 +14,8 @@ const WAITS_KEY: &str = "runtime.votequorum.wait_for_all_status";
 const CANCEL_KEY: &str = "quorum.cancel_wait_for_all";
 const TIMEOUT: Duration = Duration::from_secs(15);
 
-/// Whether Pacemaker has no quorum because this node has started alone. One vote is enough once both nodes have been
-/// there. So if there is no quorum and the other node is missing, Corosync still waits for it.
+/// Whether Pacemaker lacks quorum because this node started alone. With `two_node: 1`, losing the peer later does not
+/// cost quorum, so no quorum plus an offline node implies `wait_for_all`.
 pub fn started_alone(status: &Status) -> bool {
     status.with_quorum == Some(false) && status.nodes.iter().any(|node| !node.online)
 }
@@ -32,8 +32,7 @@ pub fn waits_for_both(runner: &dyn Runner) -> Result<bool, String> {
     }
 }
 
-/// Ends Corosync's wait for the other node. That node may be up and write: the caller must have made sure that it is
-/// not.
+/// Cancels `wait_for_all`. The caller must have made sure that the peer is down, or both nodes could write.
 pub fn cancel_wait_for_all(runner: &dyn Runner) -> Result<(), String> {
     let call = Call::new("corosync-cmapctl", TIMEOUT).args(["-s", CANCEL_KEY, "u8", "1"]);
     succeed(runner, &call).map(drop)

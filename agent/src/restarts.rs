@@ -1,8 +1,8 @@
-//! Finds services that systemd starts again and again.
+//! Detects services that are in a restart loop.
 //!
-//! Such a service is always observed as running or starting, because it ends between two observations. systemd gives a
-//! service up only if it ends five times in ten seconds. A service that takes half a minute to fail never does, and on
-//! a busy node none does. Only the restart count reveals the loop.
+//! Such a service looks running or starting in every observation. systemd marks it as failed only after five starts in
+//! ten seconds, a rate that is never reached if the service fails slowly or the node is busy. Only the restart count
+//! reveals the loop.
 
 use std::collections::HashMap;
 use std::time::{Duration, Instant};

@@ -26,7 +26,7 @@ pub struct Site {
 }
 
 impl Site {
-    /// Fails where the configuration was read for no node in particular.
+    /// Fails if the configuration does not identify this host as one of the two nodes.
     pub fn new(paths: Paths, config: Config) -> Result<Self, String> {
         let nodes = config.this_node().zip(config.peer_node());
         let (me, peer) = nodes.ok_or("this host is neither of the two nodes")?;

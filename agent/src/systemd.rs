@@ -44,7 +44,7 @@ pub enum Error {
         /// systemd's result (org.freedesktop.systemd1(5), JobRemoved).
         result: String,
     },
-    /// The units are not wanted any more. Their jobs go on.
+    /// The wait was cancelled. The jobs keep running in systemd.
     #[error("{action} {unit} was cancelled")]
     Interrupted {
         action: &'static str,
@@ -111,7 +111,7 @@ pub enum UnitState {
     Changing,
 }
 
-/// Events from the thread of the signals.
+/// Events from the thread that receives D-Bus signals.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum BusEvent<'a> {
     /// A watched unit has changed.
@@ -126,9 +126,9 @@ pub trait Units: std::fmt::Debug {
     /// The state of each unit, in one call.
     fn states(&self, units: &[String]) -> Result<HashMap<String, UnitState>, Error>;
 
-    /// Starts the units with one job each, and waits for all of them, unless `interrupt` is set. `alive` is called at
-    /// an interval. If `within` is zero the jobs are only requested, and [`Error::Slow`] is to be ignored. An error is
-    /// that of the first job that failed or was too slow; the others were started all the same.
+    /// Queues a start job for each unit and waits for all of them, or until `interrupt` is set. Calls `alive`
+    /// periodically. With a zero `within` it does not wait, and the caller should ignore [`Error::Slow`]. Returns the
+    /// first failure or timeout; one failure does not keep the other units from starting.
     fn start(
         &self,
         units: &[String],
@@ -208,9 +208,9 @@ impl Systemd {
         for unit in watched {
             let path = manager.load_unit(unit).map_err(setup)?;
             names.insert(path.to_string(), unit.clone());
-            // systemd keeps the unit in memory while this connection lasts. Otherwise it drops a unit that is off and
-            // that nothing refers to, like the failover unit on a spare. Each observation would load that unit anew,
-            // systemd would send a burst of signals for it, and those would cause the next observation.
+            // Keep the unit loaded while this connection lasts. systemd otherwise unloads an inactive, unreferenced
+            // unit, such as the failover unit on a spare. That would cause a loop: each observation reloads the unit,
+            // and the resulting signals trigger the next observation.
             if let Err(error) = manager.ref_unit(unit) {
                 tracing::warn!(unit, %error, "systemd does not keep the unit in memory");
             }
@@ -459,7 +459,7 @@ fn run_jobs(
     failed.map_or(Ok(()), Err)
 }
 
-/// How often systemd has restarted a service by itself, if the change of a unit tells it.
+/// Extracts a service's `NRestarts` from a `PropertiesChanged` signal, if present.
 fn restarted(message: &Message) -> Option<u32> {
     let body = message.body();
     let (interface, changed, _) = body

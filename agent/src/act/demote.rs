@@ -11,7 +11,7 @@ use crate::observe::live;
 
 const PACEMAKER: Duration = Duration::from_secs(60);
 
-/// How long this node is kept from being promoted again, unless `crm_resource --clear` ends that.
+/// Lifetime of the ban on promoting this node (ISO 8601). `crm_resource --clear` lifts the ban earlier.
 const BAN: &str = "PT1H";
 
 impl Actor {

@@ -1,11 +1,10 @@
 //! Disconnects and connects DRBD, so that it calls its fence-peer handler again.
 //!
-//! DRBD calls the handler whenever a connection ends, and also when it is told to give up a lost connection that it
-//! still waits for. So disconnecting changes nothing while no peer is connected, and connecting restores the state from
-//! before.
+//! DRBD calls the handler whenever a connection ends, and also on `drbdadm disconnect` while it waits for a lost peer.
+//! With no peer connected, the disconnect interrupts no replication, and `drbdadm connect` undoes it.
 //!
-//! If the agent ended between the two commands, DRBD would stay disconnected, and the copies would diverge. So a file
-//! marks a disconnect by the agent until DRBD is connected again.
+//! If the agent died between the two commands, DRBD would stay disconnected, and the copies would diverge. So until
+//! DRBD is reconnected, a marker file (the mark) records that it was the agent that disconnected it.
 //!
 //! - The mark is not in the journal, which records only the last step: other steps may follow before DRBD is connected.
 //! - The mark is in `/run`: a boot starts DRBD's connection anew, and a later disconnect is not the agent's.
@@ -25,10 +24,10 @@ use two_node_ha_planner::observation::{Drbd, Known, Role, Suspended};
 use super::{Actor, Error, Outcome};
 use crate::observe::live;
 
-/// The step does not wait for a handler that is running: the planner repeats it.
+/// Timeout for the handlers' lock. It is short because the planner retries the step if a handler is running.
 const LOCK: Duration = Duration::from_millis(500);
 
-/// The time limit of drbdadm, which waits for the kernel's threads of the connection.
+/// Timeout of drbdadm, which waits for the connection's kernel threads.
 const CHANGE: Duration = Duration::from_secs(20);
 
 impl Actor {
@@ -43,14 +42,15 @@ impl Actor {
         resync_marked(&*self.runner, &self.paths, &self.config)
     }
 
-    /// Removes the mark after an observation has shown DRBD connecting. The worker does one job at a time, so no
-    /// disconnect of the agent can have begun since.
+    /// Removes the file that records a disconnect by the agent, once an observation has shown DRBD connecting. This
+    /// cannot race with a new disconnect, because the worker runs one job at a time.
     pub fn forget_own_disconnect(&self) {
         remove_mark(&self.paths);
     }
 }
 
-/// Executes the step. If it fails after the disconnect, the mark stays until DRBD is connected.
+/// Disconnects and reconnects DRBD, or only reconnects it if an earlier attempt left it disconnected. After a failure
+/// in between, the marker file stays until DRBD is reconnected.
 fn call_handler_again(runner: &dyn Runner, paths: &Paths, config: &Config) -> Result<(), Error> {
     // The lock is released at once, because the handler that DRBD is about to call needs it.
     drop(lock::take(&paths.run(), &config.volume.resource, LOCK).map_err(Error::guard)?);
@@ -74,7 +74,7 @@ fn reconnect(runner: &dyn Runner, paths: &Paths, config: &Config) -> Result<(), 
     Ok(())
 }
 
-/// DRBD copies the blocks that a verification has marked only when it connects to its peer the next time.
+/// Resyncs the blocks that an online verification found out of sync. DRBD does that only on a reconnect.
 fn resync_marked(runner: &dyn Runner, paths: &Paths, config: &Config) -> Result<(), Error> {
     let drbd = live::drbd(runner, config);
     // From a secondary the blocks would be copied in the wrong direction, and a running resync copies them anyway.
@@ -119,8 +119,8 @@ fn require_own_disconnect(paths: &Paths, drbd: &Drbd) -> Result<(), Error> {
     Ok(())
 }
 
-/// Marks the disconnect as the agent's. If `/run` cannot be written to, the step goes on: all writes are suspended for
-/// certain, and a crash within the next moment is unlikely.
+/// Creates the file that records a disconnect by the agent. A failure is only logged: aborting would leave all writes
+/// suspended, whereas the file matters only in the unlikely case of a crash before the reconnect.
 fn set_mark(paths: &Paths) {
     let path = paths.own_disconnect();
     if let Err(error) = disk::atomic::replace(&path, b"") {

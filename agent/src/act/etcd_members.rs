@@ -24,8 +24,8 @@ impl Actor {
         Ok(Outcome::Done)
     }
 
-    /// Removes the spare's member, and then leaves `mark` in this node's data directory. A crash in between leaves a
-    /// working cluster of one, and the step is taken again.
+    /// Removes the spare's etcd member, then creates the marker file `mark` in this node's data directory. A crash in
+    /// between leaves a working one-member cluster, and the step is retried.
     pub(super) fn reduce_members(
         &self,
         mark: Mark,

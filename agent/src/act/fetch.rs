@@ -63,8 +63,9 @@ impl Actor {
         Ok(Outcome::Done)
     }
 
-    /// Copies the peer's logs onto the volume, where they are replicated and can be compared. The peer has stopped its
-    /// databases, and does not start one whose log names it as a voter before this node has recovered.
+    /// Copies the peer's raft logs onto the volume, where they are replicated and can be compared. The logs cannot grow
+    /// meanwhile: the peer has stopped its databases, and keeps any in which it is a voter stopped until this node's
+    /// recovery is done.
     pub(super) fn fetch_logs(&self, progress: &mut Progress<'_>) -> Result<Outcome, Error> {
         let _pin = self.context().pin_volume()?;
         for database in self.config.k8s.dqlite_databases() {

@@ -13,8 +13,8 @@ use crate::observe::live;
 use crate::store::Record;
 
 impl Actor {
-    /// Copies both databases of the voter onto the volume. Only the record at the end declares the copies valid, so
-    /// both are copied in one step, and a crash before the record restarts it.
+    /// Copies both databases of the voter onto the volume. They count as valid only once `epoch.json` is written at the
+    /// end, so one step copies both, and starts over after a crash.
     pub(super) fn move_onto_volume(
         &mut self,
         progress: &mut Progress<'_>,
@@ -39,7 +39,7 @@ impl Actor {
         for database in self.config.k8s.databases() {
             let from = self.paths.state_directory(&self.config, database);
             let to = self.paths.on_volume(&self.config, database);
-            // A copy of an interrupted set-up may be older than the database. It is set aside.
+            // A directory left by an interrupted set-up may be stale, so move it aside.
             if to.exists() {
                 let name = format!("unrecorded-{database}");
                 set_aside(&to, &private, &name).map_err(Error::io("setting aside", &to))?;
@@ -57,8 +57,8 @@ impl Actor {
                 "{database} was copied onto the volume and read back"
             );
         }
-        // Pinning again detects a volume that was remounted read-only in the meantime. The first pin keeps the volume
-        // mounted.
+        // Check again, in case the volume was remounted read-only during the copy. It cannot have been unmounted: the
+        // first `_pin` holds its root directory open.
         let _pin = self.context().pin_volume()?;
         Epoch::first(&self.node.name, self.config.k8s.databases())
             .write(&self.paths.epoch(&self.config))?;
@@ -82,8 +82,8 @@ impl Actor {
         let from = self.paths.state_directory(&self.config, database);
         let seen = live::directories(&self.paths, &self.config, database, false);
         if seen.spare == Contents::Former {
-            // This node has joined the cluster again. Its former spare directory is useless now, and so is the
-            // directory kept from the initial set-up, whose name is needed for the current one.
+            // This node has left and rejoined the cluster, so its old spare directory is obsolete. So is the backup of
+            // its old state directory, which is moved aside below to free the name for the new backup.
             self.journal.spare_epoch.remove(&database);
             if to.is_dir() {
                 self.context().quarantine(&to, database)?;

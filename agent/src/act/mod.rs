@@ -3,7 +3,8 @@
 //! Each step is idempotent and is recorded in the journal before it begins. Its guard is checked again right before the
 //! effect, because the node may have changed since the observation.
 //!
-//! This process may also be paused between a guard and its effect. Each guard in `effect` says why that does no harm.
+//! This process may also stall (SIGSTOP, swapping) between a guard and its effect. Each guard in `effect` explains why
+//! that race is harmless.
 
 mod demote;
 mod drbd_reconnect;
@@ -88,7 +89,8 @@ impl Actor {
         }
     }
 
-    /// Executes one step. The daemon itself asks the peer and Pacemaker, and reports to Pacemaker.
+    /// Executes one step. Steps that only query the peer or Pacemaker, or report a release, are no-ops here: the
+    /// daemon's loop handles them.
     pub fn take(&mut self, step: &Step, progress: &mut Progress<'_>) -> Result<Outcome, Error> {
         self.journal.note(Some(step));
         match self.write_journal() {
@@ -98,9 +100,9 @@ impl Actor {
             noted => noted?,
         }
         let result = self.execute(step, progress);
-        // A step that failed half-way stays in the journal. A step that its guard refused never began. The journal's
-        // file is written when the next step begins, or by `write_journal` if none follows. A power cut before that is
-        // the same as one right before the end of this step.
+        // A step that failed half-way stays in the journal; one that its guard refused never began. The entry is
+        // cleared in memory only, and reaches the disk with the next step or the next `write_journal`. A power cut
+        // before that looks like one just before the end of this step.
         let is_over = match &result {
             Ok(_) => true,
             Err(error) => error.kind == FailureKind::Guard,
@@ -177,7 +179,8 @@ impl Actor {
         Err(Error::peer(format!("{} refuses: {reason}", self.peer.name)))
     }
 
-    /// I2: makes the mount point an empty directory that nothing can be written into.
+    /// Creates the mount point and makes it immutable, so that nothing is written there while the volume is not mounted
+    /// (invariant I2).
     fn protect_mount_point(&self) -> Result<Outcome, Error> {
         let path = self.paths.mount_point(&self.config);
         match disk::effects::make_directory(&path, 0o755) {
@@ -188,8 +191,8 @@ impl Actor {
             Err(error) if error.kind() == io::ErrorKind::AlreadyExists => {}
             Err(error) => return Err(Error::io("creating the mount point", &path)(error)),
         }
-        // I3: the flag must not be set on the volume's own root directory. This descriptor keeps referring to the mount
-        // point even if the volume is mounted over it later.
+        // Open first, then check (invariant I3), so that the immutable flag never lands on the volume's root directory:
+        // the descriptor refers to the underlying directory even if the volume is mounted over it later.
         let directory = File::open(&path).map_err(Error::io("opening", &path))?;
         self.context().require_nothing_mounted()?;
         disk::immutable::set_on(&directory, &path, true)
@@ -197,8 +200,8 @@ impl Actor {
         Ok(Outcome::Done)
     }
 
-    /// Leaves the volume even if renewed certificates cannot be copied from it: the spare directory still has the old
-    /// ones.
+    /// Saves any renewed certificates from the volume, then points the state directory to the spare directory. A
+    /// failure to copy them is only logged, because the spare directory still has the old ones.
     fn leave(&self, database: Database) -> Result<Outcome, Error> {
         match self.keep_identity(database) {
             Ok(_) => {}
@@ -250,7 +253,7 @@ impl Actor {
         self.next_epoch(&now)
     }
 
-    /// Begins the next epoch of this node, whose databases go on from stray entries.
+    /// Begins a new epoch without a change of owner, so that the databases can be recovered from stray entries.
     fn renew_epoch(&mut self, epoch: u64) -> Result<Outcome, Error> {
         self.context().require_services_stopped()?;
         let _pin = self.context().pin_volume()?;
@@ -281,7 +284,7 @@ impl Actor {
         Ok(Outcome::Done)
     }
 
-    /// Makes one database on the volume this node's own, and records it as done.
+    /// Makes this node the only voter of one database on the volume, and records that in `epoch.json`.
     fn recover(&self, database: Database, progress: &mut Progress<'_>) -> Result<Outcome, Error> {
         self.context().require_services_stopped()?;
         let _pin = self.context().pin_volume()?;
@@ -307,7 +310,7 @@ impl Actor {
         progress("waiting for the voter to answer");
         let datastore = engine(self.config.k8s.datastore());
         if !datastore.loads(self.context(), &*self.datastore, progress)? {
-            // The planner decides anew, by the changed record.
+            // `epoch.json` now calls for another recovery, which the planner schedules next.
             return Ok(Outcome::Done);
         }
         let within = self.config.k8s.ready_timeout;

@@ -28,11 +28,11 @@ const NO_WAIT: Duration = Duration::ZERO;
 impl Actor {
     /// Removes the token, kills the datastore and stops the other services that write a database.
     ///
-    /// The remaining services do not disturb a change of the databases. On a spare they keep running: everything that
-    /// its API server has served came from the voter, whose volume this node is about to mount, and the API server
-    /// finds the datastore's socket again by its path, some ten seconds sooner than a new API server would. Until then
-    /// it answers with errors. A service that fails meanwhile cannot start again without the token, and is started with
-    /// the datastore.
+    /// The remaining services do not get in the way of a change to the databases. On a spare they keep running. Their
+    /// caches stay valid, because all their data came from the volume that this node is about to mount. A running API
+    /// server returns errors until it reconnects to the datastore, but is back about ten seconds sooner than a
+    /// restarted one. A service that fails meanwhile cannot restart without the token, and is started with the
+    /// datastore.
     ///
     /// A node that leaves the volume stops the remaining services as well: its last writes may be discarded after a
     /// split brain, and a controller that still has them in its cache would delete objects that are wanted. The step
@@ -44,9 +44,9 @@ impl Actor {
         // killed.
         let taken =
             disk::remove_file_if_there(&token).map_err(Error::io("removing the token", &token));
-        // I4: on SIGTERM k8s-dqlite would hand the voter's role over to the spare, whose disk is not replicated.
-        // SIGKILL is as safe as a power cut, which dqlite is made for. Without the token `Restart=` does not start it
-        // again.
+        // On SIGTERM k8s-dqlite would hand the voter's role over to the spare, whose disk is not replicated (invariant
+        // I4). SIGKILL is no worse than a power cut, which dqlite is designed to survive. Without the token, `Restart=`
+        // cannot bring it back.
         self.systemd.kill(&self.config.k8s.datastore_unit());
         let runs = |state| match state {
             UnitState::NotThere | UnitState::Stopped | UnitState::Failed => false,
@@ -85,8 +85,8 @@ impl Actor {
         }
         let mut others = self.units_where(self.other_units(), runs)?;
         others.reverse();
-        // systemd starts the datastore only after the old API server has ended, which waits up to 5 s for its watches.
-        // The datastore is gone, so a kill loses nothing.
+        // Kill the API server: a graceful stop waits up to 5 s for its watches, and delays the datastore's next start.
+        // Nothing is lost, because the datastore is already down.
         let api_server = self.config.k8s.distribution.api_server;
         self.systemd.kill(&self.config.k8s.unit(api_server));
         if databases.is_empty() {
@@ -109,7 +109,7 @@ impl Actor {
         if self.is_no_member() {
             return self.start_k8sd_to_join();
         }
-        // The pins keep the volume mounted until the datastore has started.
+        // Each `Pin` is an open directory on the volume, which prevents an unmount until the datastore has started.
         let mut pins = Vec::new();
         for database in self.config.k8s.databases() {
             pins.extend(self.require_startable(database)?);
@@ -120,7 +120,7 @@ impl Actor {
             .map_err(Error::io("creating the token", &token))?;
         let datastore = vec![match links::forwards(&self.paths, &self.config) {
             true => {
-                // The unit of etcd does the same when etcd has ended, but a kill of that unit may end that command, too.
+                // etcd's unit also sends this when etcd exits, but killing the unit may kill the sender too.
                 if let Err(why) = control::send(&self.paths.forwarder_socket(), Mode::Listen) {
                     tracing::warn!("{why}");
                 }
@@ -143,8 +143,8 @@ impl Actor {
         Ok(Outcome::Done)
     }
 
-    /// Lets the forwarder hold the clients of the datastore's socket until the datastore listens. A failure only delays
-    /// the API server. The caller has pinned the volume if the state directory leads there.
+    /// Redirects the datastore's socket to the forwarder, which keeps clients waiting until the datastore listens. A
+    /// failure only delays the API server. If the socket is on the volume, the caller must keep the volume mounted.
     pub(super) fn hold_clients(&self) {
         let store = &self.config.k8s.distribution.datastore;
         let holding = self.paths.holding_socket();
@@ -155,7 +155,7 @@ impl Actor {
             .paths
             .state_directory(&self.config, store.database)
             .join(name);
-        // A running datastore would lose its socket for good.
+        // Never replace the socket of a running datastore: it would not create the socket again.
         if self.context().require_services_stopped().is_err() {
             return;
         }
@@ -167,7 +167,8 @@ impl Actor {
         }
     }
 
-    /// Whether `k8s remove-node` has removed both databases. If one were left, the token would let it start.
+    /// Whether `k8s remove-node` has removed both databases. Both must be gone, because the caller then creates the
+    /// token, which would let a remaining database start.
     fn is_no_member(&self) -> bool {
         let (paths, config) = (&self.paths, &self.config);
         let is_empty = |database| match links::leads(paths, config, database) {
@@ -181,7 +182,7 @@ impl Actor {
         config.k8s.databases().all(is_empty)
     }
 
-    /// Starts only k8sd, on a node that is in no cluster. k8sd founds none by itself.
+    /// Starts only k8sd, so that this node can join a cluster. k8sd never bootstraps a cluster by itself.
     fn start_k8sd_to_join(&self) -> Result<Outcome, Error> {
         if self.context().pin_volume().is_ok() {
             return Err(Error::guard(
@@ -250,8 +251,8 @@ impl Actor {
         Ok(Outcome::Done)
     }
 
-    /// The units that write no database and run from an old revision, in the order of their start. There are none on
-    /// the voter's node, where a restart would interrupt the service.
+    /// The units to restart after a snap refresh, in start order: those that run from an old revision and write no
+    /// database. Always empty on the voter, where a restart would cause an outage.
     fn outdated_others(&self) -> Result<Vec<String>, Error> {
         let leads = links::leads(&self.paths, &self.config, self.config.k8s.datastore());
         let outdated = self.systemd.snap(&self.config, false).outdated;
@@ -280,11 +281,11 @@ impl Actor {
         all.filter(|unit| !writers.contains(unit)).collect()
     }
 
-    /// I2 and I6: the state directory leads to the right database.
+    /// Checks that the state directory links to an existing database that fits this node's role (invariants I2, I6).
     ///
-    /// A pause before the start, or before the token is created, is harmless: each database's gate checks the same
-    /// again when systemd starts it (`crate::gate`). The volume is pinned until the datastore has started. For k8sd,
-    /// whose start is not waited for, the gate alone has to do.
+    /// The result may be stale by the time the service starts. That is safe, because the gate repeats the check at the
+    /// start (`crate::gate`). The returned `Pin` also keeps the volume mounted until the datastore has started. Nothing
+    /// waits for k8sd's start, so k8sd relies on the gate alone.
     fn require_startable(&self, database: Database) -> Result<Option<Pin>, Error> {
         let found = live::directories(&self.paths, &self.config, database, true);
         let (holds, pin) = match &found.leads {
@@ -326,8 +327,8 @@ impl Actor {
         }
     }
 
-    /// I7: both databases have to be taken over. Once a database has run, the copy from before the takeover is older
-    /// than its data, and must not be put back.
+    /// Checks that both databases are recovered before either starts (invariant I7). Resuming an unfinished takeover
+    /// may restore the backup made before it, which would lose the writes of a database that had already run.
     fn require_taken_over(&self) -> Result<(), Error> {
         match self.context().read_epoch() {
             Known::Present(epoch) if epoch.is_complete() && epoch.owner == self.node.name => Ok(()),
@@ -352,8 +353,8 @@ impl Actor {
     }
 }
 
-/// Starts the datastore and requests the start of the rest. Only the datastore decides about the role: k8sd and the
-/// other services may be slow or fail here as they may on the peer.
+/// Starts the datastore and waits for it, then queues start jobs for the rest. Only the datastore's failure justifies a
+/// failover: k8sd and the other services could just as well be slow or fail on the peer.
 fn start_all(
     systemd: &dyn Units,
     (datastore, rest): (&[String], &[String]),

@@ -17,8 +17,8 @@ const LOCK: Duration = Duration::from_secs(5);
 const CHANGE: Duration = Duration::from_secs(5);
 
 impl Actor {
-    /// Every failure counts as a refusal of the guard: it says nothing about the voter on this node, and the planner
-    /// decides anew.
+    /// Reports every error as a guard refusal, so that the planner just plans again: failing to remove a constraint
+    /// does not mean that the voter is unhealthy.
     pub(super) fn remove_constraint(&self, id: &str) -> Result<Outcome, Error> {
         remove(
             &*self.runner,
@@ -32,12 +32,12 @@ impl Actor {
     }
 }
 
-/// I3: checks again that both copies are the same, while the handlers' lock is held. A handler that is called meanwhile
-/// waits for the lock, and then sees the result.
+/// Removes the constraint after rechecking, under the handlers' lock, that both copies are in sync (invariant I3). A
+/// handler that is called meanwhile waits for the lock, and then sees the result.
 ///
-/// The lock is not enough: a handler waits for it only for a limited time, and this process may be paused for longer
-/// between any two lines. Two things protect a constraint: the order of these lines, and the deletion only matching the
-/// mark that was read first (see [`fence`]). A handler that relies on the constraint again gives it a new mark.
+/// The lock is not enough, because a handler's wait for it times out if this process stalls. So the removal is a
+/// compare-and-delete (see [`fence`]): a handler that needs the constraint again writes a new random ID into it, and
+/// the deletion matches only the ID read here. For that to work, the constraint must be read before DRBD's state.
 fn remove(
     runner: &dyn Runner,
     run: &Path,

@@ -1,4 +1,4 @@
-//! The configuration that the agent runs with. It is accepted once an agent runs with it.
+//! Saves the configuration that the agent has started with as the *accepted* one, the last known good fallback.
 
 use std::path::Path;
 
@@ -27,7 +27,8 @@ enum ConfigFile {
 }
 
 impl ConfigSource {
-    /// Logs how the file in `/etc` differs, if it cannot be used.
+    /// Determines where the configuration came from. After a fallback, logs how the unusable file in `/etc` differs
+    /// from the accepted one.
     pub(super) fn of(chosen: &ChosenConfig) -> Self {
         let file = match &chosen.fallback {
             Some(fallback) => {
@@ -37,7 +38,7 @@ impl ConfigSource {
                 }
                 ConfigFile::Accepted(fallback.warning())
             }
-            // An empty file is never valid. The bytes of a file named on the command line are not passed on.
+            // `bytes` is left empty for a file named on the command line. A valid file in `/etc` is never empty.
             None if chosen.bytes.is_empty() => ConfigFile::CommandLine,
             None => ConfigFile::Etc(chosen.bytes.clone()),
         };
@@ -48,8 +49,8 @@ impl ConfigSource {
         }
     }
 
-    /// Keeps the configuration as the accepted one, and which node this host is. Returns the warning to show from now
-    /// on. A disk that cannot store them does not keep the agent from running.
+    /// Saves the configuration as the last known good one, along with this host's node name. Returns the warning to
+    /// show in the status, if any. A write error becomes such a warning, and does not stop the agent.
     pub(super) fn accept(self, paths: &Paths) -> Option<String> {
         let trouble = match self.file {
             ConfigFile::CommandLine => return None,
@@ -93,7 +94,7 @@ fn remember(paths: &Paths, node: &str) -> Option<String> {
     ))
 }
 
-/// The remedy for a disk that accepts no changes.
+/// Advice for a full or read-only file system.
 const ROOM: &str = "Free some space or make the file system writable, then `systemctl restart two-node-ha-k8s`; see \
                     two-node-ha-runbook(7), \"A file system is full\"";
 

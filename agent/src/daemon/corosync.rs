@@ -20,15 +20,15 @@ use crate::holder;
 /// The units of both, in the order in which they start.
 pub(super) const UNITS: [&str; 2] = ["corosync.service", "pacemaker.service"];
 
-/// How long a unit has to be down before it is started, and the pause between two attempts. A node that was in the
-/// cluster has been fenced by then.
+/// How long a unit must be down before it is started, and the retry interval. This leaves the peer time to fence a node
+/// that has dropped out of the cluster.
 const GRACE: Duration = Duration::from_secs(60);
 
 /// Timeout of systemctl.
 const COMMAND: Duration = Duration::from_secs(30);
 
-/// Starts the thread. The units' changes arrive through `changes`, which must be subscribed to by then; the thread ends
-/// with that channel. While both units run, only a change wakes it.
+/// Starts the monitor thread. `changes` must already be subscribed to the units' state changes; the thread exits when
+/// that channel closes. It does not poll while both units run.
 pub(super) fn start(paths: &Paths, peer: &str, changes: Receiver<()>) -> Result<(), String> {
     let (paths, peer) = (paths.clone(), peer.to_owned());
     thread::Builder::new()
@@ -112,7 +112,7 @@ impl UnitChecks {
     }
 }
 
-/// The units that neither run nor were stopped by an administrator. A unit that is starting counts as down.
+/// The units that are `failed` or `activating`. An `inactive` unit was stopped on purpose, and is left alone.
 fn down(runner: &dyn Runner) -> Vec<&'static str> {
     let asks = Call::new("systemctl", COMMAND)
         .args(["show", "--property=ActiveState", "--value"])

@@ -1,9 +1,9 @@
-//! Reads the datastore of a confirmed voter at an interval, and checks less often whether the watches of k8s-dqlite are
-//! alive, on a voter and on a spare.
+//! Periodic health checks of the datastore. On a working voter, a key is read at an interval. On both nodes, a less
+//! frequent check verifies that k8s-dqlite's watches (etcd's Watch API) still deliver events.
 //!
-//! A thread of its own does this. The machine decides what an answer means, and says before each read which answers it
-//! wants ([`ReportedAnswers`]). Other answers are not passed on: a datastore that keeps answering wakes only this
-//! thread, once per interval, and nothing wakes while no datastore runs here.
+//! The checks run on their own thread. The planner's machine interprets the results, and selects which ones it wants
+//! ([`ReportedAnswers`]). The rest are dropped, so a healthy datastore never wakes the main loop. The thread sleeps
+//! while no datastore runs here.
 
 use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
@@ -18,7 +18,7 @@ struct State {
     mode: Mode,
     /// When the next read is due.
     due: Instant,
-    /// How many voters have been confirmed on this node.
+    /// Incremented each time this node becomes a working voter.
     voter: u64,
 }
 
@@ -40,7 +40,7 @@ pub(super) struct DatastoreMonitor {
 /// A read that is due.
 struct Due {
     round: u64,
-    /// Number of the voter whose datastore is read; `None` on a spare.
+    /// The value of `State::voter` at this read; `None` on a spare.
     voter: Option<u64>,
 }
 
@@ -61,9 +61,9 @@ impl DatastoreMonitor {
         }
     }
 
-    /// Starts the thread. `send_input` gets the answers that the machine wants. `on_success` is called after a
-    /// successful read of a voter if the machine does not want its answer. It gets the voter's number: how many have
-    /// been confirmed here. An interval of zero disables the reads.
+    /// Starts the thread. Results that the machine wants go to `send_input`. Any other successful read on the voter
+    /// calls `on_success`, with a count of how often this node has become the voter. A zero interval disables the
+    /// reads.
     pub(super) fn start(
         &self,
         datastore: Box<dyn Datastore + Send>,
@@ -102,7 +102,7 @@ impl DatastoreMonitor {
                             side_services.check(&*datastore, voter);
                         }
                     }
-                    // Without an answer of the datastore, its watches have nothing to report.
+                    // Check the watches only if the read succeeded: they cannot work without the datastore.
                     let alive = answer.ok().and_then(|()| watches.check(&*datastore));
                     if let Some(answer) = alive.filter(|a| a.is_err() || inner.wants_alive(round)) {
                         send_input(Input::WatchesAnswered { round, answer });
@@ -118,7 +118,7 @@ impl DatastoreMonitor {
         let mut state = self.inner.lock();
         match (state.mode, mode) {
             (Mode::None | Mode::Spare { .. }, Mode::Running { .. } | Mode::Excused) => {
-                // The voter was confirmed a moment ago.
+                // The datastore has just passed its start-up check, so the first read can wait.
                 state.due = Instant::now() + self.interval;
                 state.voter += 1;
             }
@@ -133,7 +133,7 @@ impl DatastoreMonitor {
         self.inner.changed.notify_all();
     }
 
-    /// The round of a read that starts now; `None` while nothing is read.
+    /// The sequence number that a read starting now would carry; `None` while the voter's reads are off.
     #[cfg(test)]
     pub(super) fn round(&self) -> Option<u64> {
         match self.inner.lock().mode {
@@ -149,7 +149,7 @@ impl Inner {
         self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Sleeps until a read is due. There is no timer while no running datastore has to answer.
+    /// Sleeps until a read is due, without a timeout while the checks are off.
     fn wait_until_due(&self, interval: Duration, watches_interval: Duration) -> Due {
         let mut state = self.lock();
         loop {
@@ -174,8 +174,8 @@ impl Inner {
         }
     }
 
-    /// Whether to tell the loop that the watches checked in `read_round` are alive. The loop wants that only while it
-    /// suspects them.
+    /// Whether to report a successful watch check to the loop: only if the loop suspects that the watches are dead, and
+    /// the check's sequence number, `read_round`, is still current.
     fn wants_alive(&self, read_round: u64) -> bool {
         match self.lock().mode {
             Mode::None | Mode::Excused => false,
@@ -185,10 +185,10 @@ impl Inner {
         }
     }
 
-    /// Whether the loop wants to know the answer of a read that started in the round `read_round`.
+    /// Whether to report this result to the loop. It is stale unless its sequence number, `read_round`, is current.
     fn wants_answer(&self, read_round: u64, answer: &Result<(), String>) -> bool {
         match self.lock().mode {
-            // The answer is outdated.
+            // The mode changed during the read, so the result is stale.
             Mode::None | Mode::Excused | Mode::Spare { .. } => false,
             Mode::Running {
                 round, reported, ..
@@ -205,11 +205,11 @@ impl Inner {
 
 /// Interval between two checks of the watches of k8s-dqlite.
 const WATCHES: Duration = Duration::from_secs(60);
-/// The interval after [`UNREPORTED`] checks in a row without a result: that version of k8s-dqlite does not report on
-/// its watches.
+/// The longer interval used after [`UNREPORTED`] inconclusive checks in a row, which suggest that this version of
+/// k8s-dqlite does not support the check.
 const WATCHES_UNREPORTED: Duration = Duration::from_secs(3600);
 const UNREPORTED: u32 = 3;
-/// k8s-dqlite allows 20 s for the query that feeds its watches. The check waits for a query that takes as long.
+/// Timeout of a watch check. It exceeds the 20 s that k8s-dqlite allows the query that feeds its watches.
 const QUERY: Duration = Duration::from_secs(25);
 /// Time for three runs of the watch query at its normal speed.
 const TURNS: Duration = Duration::from_secs(3);
@@ -262,7 +262,7 @@ impl WatchChecks {
     }
 }
 
-/// The first check, which does not wait, usually succeeds.
+/// Whether the watches deliver events. Tries without waiting first, which usually succeeds.
 fn are_alive(datastore: &dyn Datastore) -> Result<bool, String> {
     if datastore.watches(Duration::ZERO)? || datastore.watches(QUERY)? {
         return Ok(true);
@@ -273,8 +273,8 @@ fn are_alive(datastore: &dyn Datastore) -> Result<bool, String> {
     datastore.watches(TURNS)
 }
 
-/// Checks whether k8sd and the API server beside a confirmed voter answer. Nothing depends on the result. They are
-/// asked until both have answered, each time after twice as many reads as before. A late answer is logged once.
+/// Probes k8sd and the API server on a new voter, only to log one warning if they are slow to come up. The probes back
+/// off exponentially (after datastore read 1, 2, 4, …) and stop once both have answered.
 #[derive(Debug, Default)]
 struct SideServices {
     voter: u64,
@@ -289,10 +289,10 @@ const K8SD: Duration = Duration::from_secs(2);
 /// Timeout for the API server. It is asked with kubectl, which alone takes 1.5 s of a small machine's processor, and
 /// more under load.
 const API: Duration = Duration::from_secs(10);
-/// The number of reads since the voter was confirmed after which k8sd is late.
+/// After this many datastore reads on a new voter, a k8sd that does not answer causes a warning.
 const LATE: u32 = 8;
-/// The number of reads after which the API server is asked, and is late without an answer. It needs a minute and more
-/// to start. It is not asked earlier, because kubectl would slow that start down on a small machine.
+/// The API server is first probed after this many datastore reads. It takes a minute or more to start, and running
+/// kubectl earlier would slow that down on a small machine.
 const API_LATE: u32 = 16;
 
 impl SideServices {

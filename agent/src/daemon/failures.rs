@@ -4,8 +4,8 @@
 //! `pacemaker.failure_timeout`. That is right while the other node can have the role. But a node that is a good spare
 //! again has recovered, and if the voter dies there is no other node left.
 //!
-//! Nothing is cleared while there is a constraint that somebody has set by hand, also by `two-node-ha move`: Pacemaker
-//! would bring the role back at once, and take it from a working voter each time it fails here.
+//! Nothing is cleared while a manual location constraint exists, including one from `two-node-ha move`. Otherwise
+//! Pacemaker would loop: take the role from the working voter, fail here, and move it back.
 
 use std::time::Duration;
 
@@ -17,8 +17,9 @@ use crate::act::FAILOVER_UNIT;
 /// Timeout of Pacemaker's commands.
 const COMMAND: Duration = Duration::from_secs(30);
 
-/// Clears the failed state of the failover unit. Pacemaker does that when it stops a resource. A Pacemaker that was
-/// restarted since finds nothing to stop, and a good spare would keep a failed unit.
+/// Clears the failed state of the failover unit. Pacemaker normally does that when it stops the resource. But if
+/// Pacemaker was restarted after the failure, it sees nothing to stop, and the unit would stay failed on a healthy
+/// spare.
 pub(super) fn reset_unit(runner: &dyn Runner) -> Result<(), String> {
     let reset = Call::new("systemctl", COMMAND).args(["reset-failed", FAILOVER_UNIT]);
     succeed(runner, &reset).map(drop)

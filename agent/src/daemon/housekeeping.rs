@@ -32,7 +32,7 @@ pub(super) struct Housekeeping {
     config: Arc<Config>,
     node: String,
     segments: BTreeMap<Database, StaleSegments>,
-    /// Number of the last voter on this node that was found to have no leftover move constraint.
+    /// The value of `voter` (see `run`) for which the cleanup of move constraints last succeeded.
     without_move: Option<u64>,
 }
 
@@ -47,7 +47,7 @@ impl Housekeeping {
         }
     }
 
-    /// Runs all tasks. `voter` numbers the voters that were confirmed on this node.
+    /// Runs all tasks. `voter` counts how often this node has become the voter.
     pub(super) fn run(&mut self, voter: u64, volume: &VolumeAccess) {
         let Some(permit) = volume.permit() else {
             return;
@@ -69,8 +69,8 @@ impl Housekeeping {
         }
     }
 
-    /// Moves segments that dqlite left behind out of its way. They appear after the volume has refused changes for a
-    /// while, and dqlite would take them for the end of the log at its next start.
+    /// Moves stale segments out of raft's directory. dqlite leaves them behind when writes to the volume fail for a
+    /// while, and would mistake them for the end of the log at its next start.
     fn set_aside_leftover_segments(&mut self, database: Database) -> Result<(), String> {
         let raft = raft_directory(database, &self.paths.on_volume(&self.config, database));
         let seen = self.segments.entry(database).or_default();
@@ -105,7 +105,7 @@ fn names(all: &[StaleSegment]) -> String {
     names.join(", ")
 }
 
-/// Moves the segments with entries from `raft` to `kept`, which loses its former content, and removes the unused ones.
+/// Empties `kept`, moves the segments that contain entries there from `raft`, and deletes the empty segments.
 fn set_aside(raft: &Path, all: &[StaleSegment], kept: &Path) -> io::Result<()> {
     tree::remove_if_there(kept)?;
     disk::private_directory(kept)?;
@@ -119,9 +119,9 @@ fn set_aside(raft: &Path, all: &[StaleSegment], kept: &Path) -> io::Result<()> {
     disk::sync_directory(raft)
 }
 
-/// Removes the constraint of a planned move. `two-node-ha move` waits for the move and removes it itself, unless the
-/// node that it runs on has lost its power. Then the constraint would steer failovers until it expires, although the
-/// role has arrived. A constraint without an expiry was set on purpose, and stays.
+/// Removes the constraint of a completed `two-node-ha move`. The command normally does that itself, but cannot if its
+/// node loses power, and the leftover would steer failovers until it expires. A constraint without an expiry was set on
+/// purpose, and stays.
 fn end_move(runner: &dyn Runner, config: &Config, node: &str) -> Result<(), String> {
     let resource = &config.pacemaker.fs_resource;
     let left = query::manual_constraints(runner).map_err(|error| describe_error(&error))?;

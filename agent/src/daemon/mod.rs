@@ -2,8 +2,8 @@
 //!
 //! Each source of messages is a thread that blocks on its own descriptor and sends into one channel. The loop below
 //! passes the messages to the planner's machine and carries out the machine's actions: observations and steps on one
-//! worker thread, everything else at once. So the loop still receives, answers and publishes while a step runs. A
-//! settled agent has no timer but systemd's watchdog and, on the voter, the interval at which its datastore is read.
+//! worker thread, everything else inline. So the loop stays responsive while a step runs. An idle agent wakes only for
+//! systemd's watchdog and for periodic checks, such as those of the datastore.
 
 mod configuration;
 mod corosync;
@@ -152,14 +152,14 @@ struct Daemon {
     /// Reads the voter's datastore at an interval.
     datastore_monitor: DatastoreMonitor,
     reporting: Reporting,
-    /// Replies that callers wait for, by the machine's ticket.
+    /// Reply channels of waiting callers, keyed by the ID that the machine returns with its answer.
     replies: BTreeMap<Ticket, Sender<Result<(), String>>>,
     /// Events of DRBD's handlers that are not dealt with yet.
     handler_events: BTreeMap<Ticket, Pending>,
     last_ticket: Ticket,
     /// Epoch of the last takeover that was recorded in the history.
     recorded_takeover: Option<u64>,
-    /// Whether this node was a good spare at the last publication.
+    /// Whether the last published status showed this node as a running spare with nothing left to do.
     was_spare: bool,
     /// Set when the loop has to end: the agent's result.
     result: Option<Result<(), String>>,
@@ -222,7 +222,7 @@ pub fn run(chosen: ChosenConfig, paths: Paths) -> Result<(), String> {
     sources::watch_mounts(sender.clone())?;
     let drbd_process = sources::watch_drbd(&config.volume.resource, sender.clone())?;
     sources::watch_hooks(&paths, sender.clone())?;
-    // The configuration is accepted only here, where an agent runs with it.
+    // Save the configuration as the last known good one only now that the agent has started with it.
     let trouble = config_source.accept(&paths);
     let names = (&node, &peer);
     let questions = QuestionThreads::new(&config, client.clone(), &shared, names, sender.clone());
@@ -310,7 +310,7 @@ impl Daemon {
     /// Runs the loop. It ends only between two jobs: systemd kills an agent whose job takes too long.
     fn run_loop(&mut self) {
         let mut ready = false;
-        // The previous agent may have ended before it completed the evidence.
+        // The previous agent may have exited before it added both nodes' states to a split-brain evidence file.
         self.questions.complete_evidence();
         self.turn();
         while self.result.is_none() || self.busy {
@@ -350,7 +350,7 @@ impl Daemon {
         true
     }
 
-    /// Handles a burst of messages within one turn.
+    /// Handles all queued messages without blocking.
     fn drain_messages(&mut self) {
         while let Ok(message) = self.messages.try_recv() {
             self.handle(message);

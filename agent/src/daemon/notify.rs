@@ -43,7 +43,7 @@ impl Notify {
         send(&[NotifyState::Ready]);
     }
 
-    /// Resets the watchdog: the loop turns, or a long step makes progress.
+    /// Resets the watchdog. Called on each iteration of the idle loop, and whenever a long step makes progress.
     pub fn alive(&self) {
         #[cfg(test)]
         self.alive_count.set(self.alive_count.get() + 1);

@@ -43,7 +43,8 @@ impl Observer {
             Ok(mount) => mount,
             Err(error) => Mount::Foreign(format!("unknown: {error}")),
         };
-        // The forwarder also runs while the services are stopped, to keep the API server waiting.
+        // The forwarder stands in for the datastore only while the token exists. It keeps running when the services are
+        // stopped, and must not make them look started.
         let token = paths.token().exists();
         let forwards = token && links::forwards(paths, config);
         let systemd = units::observe(&*actor.systemd, config, FAILOVER_UNIT, forwards);

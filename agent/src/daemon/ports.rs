@@ -88,9 +88,9 @@ fn spawn(
     })
 }
 
-/// Applies the state that was requested last. The ports are open at the beginning and at the end. Opening them is
-/// retried until it succeeds, because the peer needs them. Refusing them is not retried at once: a failure only costs
-/// time. Refused ports are refused again at an interval, which changes nothing while the rules are there.
+/// Applies the most recently requested state, and opens the ports at start and exit. A failure to open them is retried
+/// with backoff, because the peer must be reachable. A failure to block them only slows a takeover, so it waits for the
+/// next periodic check, which restores any missing rules.
 fn apply_requests(
     wanted: &Receiver<PeerPorts>,
     intervals: Intervals,

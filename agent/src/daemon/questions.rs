@@ -1,5 +1,5 @@
-//! Questions to the peer and to Pacemaker. Their answers take time, so threads ask them, and the answers come back as
-//! messages. The loop stays responsive to Pacemaker.
+//! Queries to the peer and to Pacemaker. They can be slow, so each runs on its own thread and returns its result as a
+//! message. The loop stays responsive to Pacemaker.
 
 use std::sync::Arc;
 use std::sync::mpsc::Sender;
@@ -17,21 +17,21 @@ use super::{Message, failures, takeover_history};
 use crate::observe::{evidence, live};
 use crate::peer::client::{Client, Peer};
 
-/// Added to ssh's connect timeout: a guest that is busy booting answers slowly.
+/// Added to ssh's connect timeout, because a peer that is still booting answers slowly.
 const ANSWER_MARGIN: Duration = Duration::from_secs(15);
 
-/// Asks questions without waiting for the answers.
+/// Starts queries and other background work without blocking.
 pub(super) trait Questions {
     /// Asks the peer for its report. The answer arrives as [`Input::PeerAnswered`].
     fn ask_peer(&self);
     /// Asks Pacemaker for the peer's state. The answer arrives as [`Input::PacemakerAnswered`].
     fn ask_pacemaker(&self);
-    /// Asks Pacemaker whether both nodes may be promoted. The answer arrives as [`Input::PromotionAnswered`], with
-    /// the number of this round.
+    /// Asks Pacemaker whether both nodes may be promoted. The answer arrives as [`Input::PromotionAnswered`] and echoes
+    /// `round`, so that a stale answer can be ignored.
     fn ask_promotion(&self, round: u64);
     /// Tells the peer that something changed here. The peer asks for a report when it needs one.
     fn wake_peer(&self);
-    /// Adds what both agents observe to the evidence of a split brain, in the background.
+    /// Adds both nodes' states to the split-brain evidence file that a handler wrote, in the background.
     fn complete_evidence(&self);
     /// Reconstructs the timeline of the successful takeover of `epoch` and records it, in the background.
     fn record_takeover(&self, epoch: u64);
@@ -39,7 +39,7 @@ pub(super) trait Questions {
     fn clear_failures(&self);
 }
 
-/// Asks each question on a thread of its own.
+/// Runs each query on its own thread.
 pub(super) struct QuestionThreads {
     client: Client,
     shared: Arc<Shared>,
@@ -78,8 +78,8 @@ impl QuestionThreads {
     }
 }
 
-/// Whether the peer's answer shows that it still lacks this node's configuration. A settled voter sends no requests, so
-/// the configuration has to be pushed to it. An older agent would not understand the request, and does not get it.
+/// Whether this node's configuration must be pushed to the peer, which compares it with its own. An idle voter never
+/// polls, so it would not fetch it. False for an older agent (empty `report.config`), which does not support the push.
 pub(super) fn lacks_configuration(answer: &Response, facts: &Facts) -> bool {
     match answer {
         Response::Report(report) => {

@@ -8,7 +8,8 @@ use two_node_ha_protocol::control::Status;
 /// Logs each state and each warning once.
 #[derive(Debug, Default)]
 pub(super) struct Reporting {
-    /// The warnings that were logged. A warning is removed when the node has settled without it.
+    /// The warnings already logged. One is forgotten when the node reaches a steady state in which it no longer
+    /// applies.
     logged: Vec<String>,
     state: Option<State>,
 }
@@ -23,7 +24,7 @@ impl Reporting {
         }
     }
 
-    /// Logs each warning once, until the node has settled without it. The end of a warning is logged, too.
+    /// Logs new warnings. Once the node is in a steady state, also logs that earlier warnings have cleared.
     fn log_warnings(&mut self, decision: &Decision) {
         if decision.settled {
             let before = self.logged.len();

@@ -25,9 +25,8 @@ use crate::store::Record;
 
 /// The group whose members may forward the peer's requests.
 const PEER_GROUP: &str = "two-node-ha";
-/// Limit of the peer's connections. Its agent has a handful open at once: a report, a wake-up, the steps of a
-/// resolution, of which the copy takes hours. Each connection is a thread with 8 MiB of address space here, and may
-/// buffer a line of 1 MiB.
+/// Limit on concurrent connections from the peer. It needs only a few: for a report, a wake-up and a split-brain step,
+/// which can take hours. Each connection costs a thread with 8 MiB of address space, and up to 1 MiB of buffer.
 const MAX_PEER_CONNECTIONS: usize = 16;
 /// Limit of the connections by root on this node. Each `status --watch` stays connected, and the failover unit must
 /// always get a slot, so the limit is far above what anybody has open.

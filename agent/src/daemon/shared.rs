@@ -118,7 +118,7 @@ impl Shared {
         self.request_and_hold().0
     }
 
-    /// Like [`Self::request`], with the number of that hold.
+    /// Like [`Self::request`], but also returns the ID of the failover unit's connection.
     pub fn request_and_hold(&self) -> (Request, Option<u64>) {
         match &self.lock().hold {
             None => (Request::None, None),
@@ -230,20 +230,21 @@ impl Shared {
         self.lock().last.clone()
     }
 
-    /// The report for the peer, which relies on it.
+    /// The last published report of this node's state, on which the peer bases its decisions.
     pub fn report(&self) -> Option<Report> {
         self.lock().report.clone()
     }
 
-    /// Withdraws this node's claim to be the voter. Between a change and the next turn nothing may be promised to the
-    /// peer.
+    /// Stops reporting this node as the voter, so that the peer cannot act on a stale claim before the loop publishes
+    /// its next report.
     pub fn retract_voter(&self) {
         if let Some(report) = &mut self.lock().report {
             report.voter = false;
         }
     }
 
-    /// Reports the databases as stopped before the next turn does: the peer may ask for their logs at once.
+    /// Marks the databases as stopped without waiting for the loop's next report: the peer may ask for their logs at
+    /// once.
     pub fn mark_databases_stopped(&self) {
         if let Some(report) = &mut self.lock().report {
             report.datastore_running = false;
@@ -294,7 +295,7 @@ impl Shared {
         if report.voter || report.wants_voter {
             return Err(format!("{node} is {} itself", report.state));
         }
-        // A running database may write more than what is sent.
+        // A running database could append entries after its files were sent.
         if report.datastore_running || self.paths.token().exists() {
             return Err(format!("{database} on {node} is not stopped"));
         }

@@ -19,8 +19,8 @@ use two_node_ha_planner::machine::{FollowUp, Input};
 
 use super::Message;
 
-/// Pause between two attempts to read DRBD's events. They cannot be read while DRBD's module is not loaded: during the
-/// boot and the set-up, never on a settled node.
+/// Retry interval for `drbdsetup events2`. It fails while DRBD's module is not loaded, which happens only during boot
+/// and set-up.
 const DRBD_RETRY: Duration = Duration::from_secs(3);
 
 fn spawn(name: &str, work: impl FnOnce() + Send + 'static) -> Result<(), String> {
@@ -46,7 +46,7 @@ pub fn watch_signals(messages: Sender<Message>) -> Result<(), String> {
     })
 }
 
-/// Watches mounts and unmounts: at each, the kernel marks `mountinfo` as urgent to read (proc(5)).
+/// Watches for mounts and unmounts, which the kernel signals with `POLLPRI` on `mountinfo` (proc(5)).
 pub fn watch_mounts(messages: Sender<Message>) -> Result<(), String> {
     let list = std::fs::File::open("/proc/self/mountinfo")
         .map_err(|error| format!("opening /proc/self/mountinfo: {error}"))?;
@@ -110,8 +110,8 @@ fn is_suspended(event: &DrbdEvent, resource: &str) -> bool {
     }
 }
 
-/// The messages to the loop that a line causes: news of the two copies, if there are any, and then a reason to observe
-/// the node.
+/// Converts a line of `drbdsetup events2` into messages: any changes in the copies' sync state, followed by one message
+/// that triggers an observation.
 fn messages_for(line: &str, resource: &str, copies: &mut CopyTracker) -> Vec<Message> {
     let Ok(event) = DrbdEvent::parse(line) else {
         return vec![reason_to_observe(line)];
@@ -125,8 +125,8 @@ fn messages_for(line: &str, resource: &str, copies: &mut CopyTracker) -> Vec<Mes
     news.chain([reason]).collect()
 }
 
-/// Watches DRBD's own event stream. Each line is a reason to observe the node. Only the order of the lines reveals that
-/// a copy may lack writes; no state that can be read later does.
+/// Follows `drbdsetup events2`; each line triggers an observation. Polling would not do: a skipped resync, which may
+/// leave a copy without some writes, shows only in the sequence of events.
 pub fn watch_drbd(resource: &str, messages: Sender<Message>) -> Result<DrbdProcess, String> {
     let program = DrbdProcess::default();
     let running = program.clone();
@@ -200,7 +200,8 @@ pub(super) fn watch_hooks(paths: &Paths, messages: Sender<Message>) -> Result<()
     })
 }
 
-/// Reads the events that the loop has not received yet. The files of events that it has not dealt with are still there.
+/// Reads the event files that are not in `delivered`. A file stays until the loop has handled it, and must not be
+/// delivered twice.
 fn new_events(directory: &Path, delivered: &mut BTreeSet<PathBuf>) -> Vec<Pending> {
     let taken = match two_node_ha_events::take_all(directory) {
         Ok(taken) => taken,
@@ -248,7 +249,7 @@ fn new_events(directory: &Path, delivered: &mut BTreeSet<PathBuf>) -> Vec<Pendin
     new
 }
 
-/// The request that a handler's event makes to the agent.
+/// What the agent has to do about a handler's event.
 pub(super) fn wants(event: &two_node_ha_events::Event) -> FollowUp {
     if event.handler.is_of_a_split_brain() {
         FollowUp::Evidence

@@ -13,7 +13,7 @@ use super::Message;
 use super::shared::Shared;
 use crate::observe::split_brain::{self as sides, Logs, NodeContext};
 
-/// Timeout of a step, with all that it has to wait for. The command gives up a little later.
+/// Timeout of a step, including its time in the queue. The calling command's own timeout is slightly longer.
 const STEP_TIMEOUT: Duration = Duration::from_secs(110);
 /// Timeout of the copy, which reads the whole volume.
 const COPY_TIMEOUT: Duration = Duration::from_secs(24 * 3600);
@@ -36,8 +36,8 @@ impl Shared {
 
     /// This node as one side of a split brain. Fails only while the agent has just started.
     pub(super) fn side(&self, logs: bool) -> Result<Side, String> {
-        // A role that ended without a release may leave the volume mounted, without a hold. Then the logs are read
-        // anew.
+        // Cancel the read of the logs if a release begins or the current hold ends. Having no hold to begin with does
+        // not cancel it: the volume may still be mounted after the role ended without a release.
         let (_, hold) = self.request_and_hold();
         let left =
             || self.volume.is_leaving() || hold.is_some() && self.request_and_hold().1 != hold;

@@ -1,7 +1,7 @@
 //! Keeps `trust.json`: whether the two copies of the volume are equal, by what DRBD's events and the peer report.
 //!
-//! The record belongs to the worker, like the journal: an observation after an event includes what the event has
-//! changed.
+//! Only the worker thread accesses the record, as with the journal. So an observation queued after an event always sees
+//! that event's effect.
 
 use std::time::{Duration, SystemTime};
 
@@ -22,7 +22,7 @@ const REQUEST_TIMEOUT: Duration = Duration::from_secs(110);
 #[derive(Debug)]
 pub(super) struct CopyTrust {
     trust: Trust,
-    /// Mark of the doubt that a skipped resync raised during the current connection.
+    /// ID of the doubt that a skipped resync raised during the current DRBD connection.
     skipped: Option<u64>,
 }
 
@@ -167,7 +167,7 @@ fn node_name(config: &Config, side: CopySide) -> &str {
     node.map_or("", |node| &node.name)
 }
 
-/// Microseconds since 1970.
+/// The ID for a new doubt: microseconds since the Unix epoch.
 fn mark(now: SystemTime) -> u64 {
     let since = now
         .duration_since(SystemTime::UNIX_EPOCH)

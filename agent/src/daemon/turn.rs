@@ -66,8 +66,8 @@ impl Daemon {
         match action {
             Action::Observe => self.start_job(Job::Observe),
             Action::Execute(task) => {
-                // An interrupt of the previous task does not apply to this one. If a hold has ended since the
-                // observation, its message is still queued, and sets the interrupt again.
+                // Clear the previous task's interrupt. No interrupt for this task is lost: if the hold has ended since
+                // the observation, that message is still queued and sets the flag again.
                 self.interrupt.set(false);
                 self.start_job(Job::Execute(task));
             }

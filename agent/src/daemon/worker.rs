@@ -39,7 +39,7 @@ pub(super) enum Job {
     Execute(Task),
     /// Note in the journal which epoch and owner the mounted volume has.
     NoteVolume(VolumeOwner),
-    /// Remove the mark of this agent's own DRBD disconnect.
+    /// Remove the file which records that the agent itself disconnected DRBD.
     ForgetOwnDisconnect,
     /// Record what DRBD's events said about the two copies, and when.
     RecordCopyNews(CopyEvent, SystemTime),
@@ -221,7 +221,7 @@ impl Worker {
         match task {
             Task::Take(step) => self.execute_step(step, progress),
             Task::StopForPeer => {
-                // The step's own progress texts would name a step that nobody on this node asked for.
+                // Replace the step's progress texts, so that the status shows that the peer asked for this stop.
                 let stopped = self.actor.take(&Step::StopServices, &mut |_| {
                     progress("stopping for the peer")
                 });
@@ -368,7 +368,7 @@ impl Worker {
             .map_err(|error| error.to_string())
     }
 
-    /// Describes a failure of which only the text is known. Its kind tells whether it was interrupted.
+    /// Builds a failure from a plain error message. It counts as an interruption if the interrupt flag is set.
     fn other_failure(&self, what: &str, error: String) -> Failure {
         Failure {
             kind: if self.actor.interrupt.is_set() {
@@ -382,7 +382,7 @@ impl Worker {
         }
     }
 
-    /// Describes a failed step: its kind, its reason, and any file system that accepts no changes.
+    /// Describes a failed step: its kind, its reason, and any full or read-only file system.
     fn step_failure(&self, what: &str, error: &Error) -> Failure {
         let (paths, config) = (&self.actor.paths, &self.actor.config);
         let mounted = matches!(

@@ -10,10 +10,10 @@ use two_node_ha_config::{Database, Distribution};
 use super::probe::{Datastore, PATIENCE};
 use crate::effect::{Cause, FailureKind};
 
-/// The interval between two rounds of questions while the voter starts.
+/// Polling interval while the voter starts.
 const INTERVAL: Duration = Duration::from_millis(300);
 
-/// What a voter lacks.
+/// Why the voter cannot be confirmed as working.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum Missing {
     #[error("the datastore does not answer a read: {0}")]
@@ -74,14 +74,14 @@ pub fn confirm(
     Ok(())
 }
 
-/// The time limit of one question. The last questions get a second, or they could not be answered.
+/// Timeout of one probe: at least a second, so that a probe just before the deadline can still succeed.
 fn time_limit(deadline: Instant) -> Duration {
     let left = deadline.saturating_duration_since(Instant::now());
     left.clamp(Duration::from_secs(1), PATIENCE)
 }
 
-/// What is missing first, in the order in which a voter starts. The logs are read last: they are large, and say nothing
-/// while the datastore does not answer.
+/// Returns the first check that fails. The raft logs are checked last: they are large, and prove nothing until the
+/// datastore answers.
 fn missing(
     datastore: &dyn Datastore,
     distribution: &Distribution,

@@ -17,7 +17,8 @@ pub trait Engine {
     /// The contents of a directory on which the database may be started.
     fn contents(&self, directory: &Path) -> Contents;
 
-    /// The contents of a state directory that is not a link yet, and whether this node is the only voter by them.
+    /// Inspects a state directory that is not a link yet. Returns its contents, and whether they name this node as the
+    /// only voter.
     fn original(&self, state: &Path) -> (Contents, Option<bool>);
 
     /// Whether a state directory that is not a link yet belongs to a member that has to be removed from its cluster first.
@@ -28,7 +29,7 @@ pub trait Engine {
     /// The contents of the spare directory. `original` is the state directory, if that is not a link.
     fn spare(&self, spare: &Path, original: Option<&Path>) -> Contents;
 
-    /// Adds what the log in the spare directory shows.
+    /// Reads the raft log in the spare directory, and stores the findings in `found`.
     fn read_spare_log(
         &self,
         _paths: &Paths,
@@ -58,8 +59,8 @@ pub trait Engine {
         progress: &mut Progress<'_>,
     ) -> Result<(), Error>;
 
-    /// Prepares the database on the volume to run with this node as its only voter. The volume is pinned, the services
-    /// are stopped, and this node owns the epoch.
+    /// Prepares the database on the volume to run with this node as its only voter. The caller keeps the volume
+    /// mounted, and has checked that the services are stopped and that this node owns the epoch.
     fn take_over(
         &self,
         context: StepContext<'_>,
@@ -67,15 +68,16 @@ pub trait Engine {
         progress: &mut Progress<'_>,
     ) -> Result<(), Error>;
 
-    /// Removes what the takeover has left, once the record has the database as done.
+    /// Cleans up after a takeover, once `epoch.json` lists the database as recovered.
     fn end_takeover(&self, _context: StepContext<'_>, _epoch: &Epoch) -> Result<(), Error> {
         Ok(())
     }
 
-    /// Restores files that a crash has torn, right before the manager's service starts.
+    /// Repairs files that a crash left half-written. Called right before the cluster manager (k8sd) starts.
     fn prepare_start(&self, _context: StepContext<'_>) {}
 
-    /// Whether the datastore that was just started can load its data. If not, the record asks for another takeover.
+    /// Whether the datastore that was just started can load its data. If not, updates `epoch.json` so that the recovery
+    /// is repeated.
     fn loads(
         &self,
         _context: StepContext<'_>,

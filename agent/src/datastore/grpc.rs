@@ -1,10 +1,10 @@
 //! Calls of etcd's API, which k8s-dqlite speaks too, and the read of one key. A gRPC call is one POST over
 //! HTTP/2, with a length before each message and the status in the trailers.
 //!
-//! k8s-dqlite refuses whatever the API server does not use (pkg/limited/server.go): sort orders, bounds on revisions,
-//! requests for keys only, and serializable reads. So every read that it answers went through the leader. A read of a
-//! single key has no end of the range, and versions 1.1 to 1.8 accept it with any limit. k8s-dqlite itself creates this
-//! key for such checks. The read succeeds whether or not the key exists.
+//! k8s-dqlite rejects features that the API server does not use (pkg/limited/server.go): sort orders, bounds on
+//! revisions, keys-only requests and serializable reads. So every read that it answers went through the leader. A
+//! single-key read omits `range_end`, and versions 1.1 to 1.8 accept it with any `limit`. The key is
+//! `/registry/health`, which k8s-dqlite creates for health checks. The read succeeds even if the key is missing.
 
 use std::path::Path;
 use std::time::Duration;
@@ -122,7 +122,7 @@ pub(super) fn request(path: &str, within: Duration) -> Result<Request<()>, Strin
         .uri(format!("http://localhost{path}"))
         .header("content-type", "application/grpc")
         .header("te", "trailers")
-        // With this the server gives up as well, so that unanswered questions do not pile up in it.
+        // Pass the timeout to the server, so that abandoned calls do not pile up there.
         .header(
             "grpc-timeout",
             format!("{}m", within.as_millis().clamp(1, 99_999_999)),
@@ -145,7 +145,7 @@ async fn check_answer<R: Message + Default>(answer: Response<RecvStream>) -> Res
     if head.status != StatusCode::OK {
         return Err(format!("it answered with HTTP {}", head.status));
     }
-    // An error without a message may be in the headers, without any trailers.
+    // An error response without a body may carry its status in the headers (gRPC's "Trailers-Only").
     let early = read_status(&head.headers)?;
     if let Some(Err(why)) = early {
         return Err(why);

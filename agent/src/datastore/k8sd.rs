@@ -12,7 +12,7 @@ use super::socket;
 /// The largest answer that is accepted, in bytes.
 const LARGEST: u64 = 1 << 16;
 
-/// By HTTP/1.0 the answer comes in one piece and ends with the connection.
+/// With HTTP/1.0 the response is not chunked, and ends when the connection closes.
 const REQUEST: &[u8] = b"GET /core/1.0 HTTP/1.0\r\nHost: control.socket\r\n\r\n";
 
 #[derive(Deserialize)]
@@ -57,7 +57,7 @@ fn check_answer(answer: &str) -> Result<(), String> {
         Ok(Answer {
             metadata: Some(Server { ready: Some(false) }),
         }) => Err("its database is not open yet".into()),
-        // An older k8sd does not report this. It answers, and that is enough.
+        // An older k8sd has no `ready` field, so any answer from it counts as ready.
         Ok(_) => Ok(()),
         Err(error) => Err(format!("its answer cannot be read: {error}")),
     }

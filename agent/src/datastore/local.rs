@@ -1,4 +1,4 @@
-//! Sends the questions of [`Datastore`] to the real services.
+//! Implements [`Datastore`] against the real services on this node.
 
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -50,7 +50,7 @@ impl Local {
             .paths
             .state_directory(&self.config, database)
             .join(socket);
-        // The forwarder would keep the question waiting.
+        // A symlink points to the forwarder, where the call would hang until the datastore listens. Fail fast instead.
         match socket.is_symlink() {
             true => Err(format!(
                 "{database} does not listen on {} yet",

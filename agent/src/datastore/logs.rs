@@ -10,7 +10,7 @@ use std::path::{Path, PathBuf};
 use two_node_ha_dqlite::{self as dqlite, LogTail, Position, Relation, TailCache, Verdict};
 use two_node_ha_planner::observation::{End, Log, LogRelation, Voters};
 
-/// The log of a database on the volume, and how the logs beside it relate to it.
+/// A database's raft log on the volume, and how the logs from the nodes' own disks compare with it.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct ComparedLogs {
     pub log: Log,
@@ -65,16 +65,17 @@ impl LogReader {
         let own = self.relation((volume, &log), (own, &of_own), |voters| voters.here);
         let fetched = fetched.map(|peer| {
             let of_peer = self.log(peer, me);
-            // From this node, the peer is elsewhere.
+            // `Voters` is relative to this node, so the peer's vote shows as `elsewhere`.
             self.relation((volume, &log), (peer, &of_peer), |voters| voters.elsewhere)
         });
         ComparedLogs { log, own, fetched }
     }
 
-    /// How the log in `other` relates to the volume's. They are compared byte by byte only if `other` could have more
-    /// entries: if it reaches further, or names its own node as a voter, which `itself` tells. Any other log has taken
-    /// no write that the volume lacks. A spare that was made anew from a bundle has the log of an earlier epoch, whose
-    /// beginning may already be gone from the volume's log.
+    /// How the log in `other` relates to the volume's. `itself` tests whether the node that owns `other` is a voter.
+    ///
+    /// The logs are compared byte by byte only if `other` has a higher last index or names its owner as a voter.
+    /// Otherwise it cannot contain a write that the volume lacks, and a comparison could mislead: a spare rebuilt from
+    /// a bundle has an old log, whose first entries the volume may have compacted away.
     fn relation(
         &mut self,
         volume: (&Path, &Log),
@@ -83,8 +84,8 @@ impl LogReader {
     ) -> LogRelation {
         let end = match other.1 {
             Log::None => return LogRelation::Within,
-            // Damage to a spare's own files loses nothing, unless the volume names that node as a voter. (A node that
-            // it names as the only voter has written the volume itself.)
+            // An unreadable log matters only if the volume names its owner as a voter, because only a voter accepts
+            // writes. The exception is this node as the sole voter: its writes went to the volume.
             Log::Unreadable(why) => {
                 return match volume.1.end() {
                     Some(end) if itself(&end.voters) && !end.voters.only_here() => {

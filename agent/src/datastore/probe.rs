@@ -2,15 +2,14 @@
 //!
 //! `k8s status` is of no use for this: it connects to each member of the cluster in turn, for up to 30 s each, and
 //! takes the roles from a table that only heartbeats update. After the sudden death of a peer it names the voter only
-//! after a minute, or never, although every write succeeds. The questions here go to one socket on this node or to
-//! files on it, and have a time limit.
+//! after a minute, or never, although every write succeeds. The probes here use only a local socket or local files, and
+//! have a timeout.
 
 use std::time::Duration;
 
 use two_node_ha_config::{Database, Node};
 
-/// The time limit of one question. An answer takes a tenth of a second. A disk that is busy with a resync makes it
-/// slower, but not by this much.
+/// Timeout of one probe. A probe normally takes 0.1 s, and stays below this limit even during a resync.
 pub const PATIENCE: Duration = Duration::from_secs(5);
 
 /// The interface to the databases, which tests replace. Each error is a sentence without its full stop that fits after
@@ -39,8 +38,8 @@ pub trait Datastore: std::fmt::Debug {
         Ok(())
     }
 
-    /// Whether the watches of k8s-dqlite receive what is written; `false` if they have received nothing for that long.
-    /// Test doubles need not implement this.
+    /// Whether k8s-dqlite's watches deliver events; `false` if nothing arrives before the timeout. Test doubles need
+    /// not implement this.
     fn watches(&self, _within: Duration) -> Result<bool, String> {
         Err("nobody was asked".into())
     }

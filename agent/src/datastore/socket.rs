@@ -1,9 +1,9 @@
-//! One question over a socket, with a time limit.
+//! A single call over a socket, with a timeout.
 
 use std::time::Duration;
 
-/// Runs one question until its end or its time limit. Its runtime exists only for this call, on this thread, so nothing
-/// of it is left afterwards.
+/// Blocks until the future completes or times out. It runs on a temporary single-threaded tokio runtime, so no task or
+/// thread outlives the call.
 pub(super) fn ask<T>(
     within: Duration,
     question: impl Future<Output = Result<T, String>>,
@@ -17,7 +17,7 @@ pub(super) fn ask<T>(
     answer.unwrap_or_else(|_| Err(format!("nothing within {:.1} s", within.as_secs_f64())))
 }
 
-/// Connects to a Unix socket. A full queue is refused at once: the server has not accepted a connection for long.
+/// Connects to a Unix socket. Fails at once if the listen backlog is full, which means that the server is stuck.
 pub(super) async fn connect(socket: &std::path::Path) -> Result<tokio::net::UnixStream, String> {
     tokio::net::UnixStream::connect(socket)
         .await

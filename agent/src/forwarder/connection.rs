@@ -1,4 +1,4 @@
-//! One client's connection: held until etcd accepts one, then copied in both directions.
+//! Proxies one client's connection to etcd. The client is kept waiting until etcd is reachable.
 
 use std::io;
 use std::net::SocketAddr;
@@ -11,15 +11,15 @@ use tokio::net::TcpStream;
 use tokio::sync::{Mutex, watch};
 use tokio::time::{sleep, timeout};
 
-/// How long a client is held. gRPC's clients give up after 20 s, and connect again.
+/// How long a client is kept waiting. This exceeds the 20 s after which gRPC clients give up and reconnect.
 pub(super) const HOLD: Duration = Duration::from_secs(60);
-/// How much is read from a held client. It is read at all to notice a client that gives up.
+/// How much is buffered from a waiting client. The forwarder reads only to notice when the client disconnects.
 const HELD_BYTES: u64 = 8 << 10;
-/// The limit of one attempt to connect, and the pause after a failed one.
+/// Timeout of one connection attempt; `REDIAL` is the delay before a retry.
 const DIAL: Duration = Duration::from_secs(1);
 pub(super) const REDIAL: Duration = Duration::from_millis(50);
-/// A connection ends if etcd's node acknowledges nothing for this long. Its client then connects again, and is held
-/// before the takeover has ended. The API server's own keepalive takes 40 s.
+/// A connection is dropped if etcd's node sends no TCP ACK for this long, so that the client has reconnected and is
+/// waiting by the end of the takeover. The API server's own keepalive would take 40 s.
 const SILENCE: Duration = Duration::from_secs(4);
 
 /// Where connections go.
@@ -95,7 +95,7 @@ impl Route {
     }
 }
 
-/// Collects a held client's first bytes, and ends if the client closes its connection.
+/// Buffers a waiting client's first bytes in `early`. Returns if the client disconnects before the buffer is full.
 pub(super) async fn until_closed(
     client: &mut (impl AsyncRead + Unpin),
     early: &mut Vec<u8>,

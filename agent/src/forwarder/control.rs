@@ -1,5 +1,5 @@
-//! The forwarder's control socket. A request is one byte, and the forwarder sends it back once it has acted on it. An
-//! upgrade does not restart the forwarder, so these bytes keep their meaning.
+//! The forwarder's control socket. A command is one byte, which the forwarder echoes once it has acted on it. The byte
+//! values must never change, because the old forwarder keeps running after an upgrade.
 
 use std::io::{self, Read, Write};
 use std::os::unix::net::UnixStream;
@@ -50,7 +50,7 @@ pub fn send(socket: &Path, mode: Mode) -> Result<(), String> {
     stream.set_read_timeout(Some(PATIENCE)).map_err(failed)?;
     stream.write_all(&[mode as u8]).map_err(failed)?;
     match stream.read_exact(&mut [0]) {
-        // The connection is still open, so the process still exists.
+        // The read timed out. The connection is still open, so the forwarder is alive and its PID has not been reused.
         Err(error) if error.kind() == io::ErrorKind::WouldBlock => {
             let pid = getsockopt(&stream, PeerCredentials)
                 .map_err(|error| failed(error.into()))?

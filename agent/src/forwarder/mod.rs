@@ -1,13 +1,13 @@
-//! The forwarder, which has the port of etcd's clients on 127.0.0.1 while etcd does not run on this node.
+//! The forwarder, which listens on etcd's client port on 127.0.0.1 while etcd does not run on this node.
 //!
-//! The snap's API server knows only that address. After a refused connection it waits longer each time, and so comes
-//! back many seconds after etcd. The forwarder accepts its connections, and holds them until the voter's etcd answers.
-//! TLS passes through untouched.
+//! The snap's API server knows only that address. It backs off after each refused connection, and so would recover many
+//! seconds later than etcd. The forwarder accepts its connections, and keeps them waiting until the voter's etcd
+//! answers. TLS passes through untouched.
 //!
 //! The forwarder is a process of its own, and knows nothing of roles. The unit of etcd sets its mode, right before etcd
 //! starts and after it has ended, and so does the agent when it starts a spare.
 //!
-//! [`socket`] holds the clients of k8s-dqlite in the same way.
+//! [`socket`] does the same for the clients of k8s-dqlite.
 
 mod connection;
 pub mod control;
@@ -30,7 +30,7 @@ use control::Mode;
 /// The interval between two attempts to get a port that is in use. It is also the delay of the first one: a forwarder
 /// that starts beside a starting etcd should not take the port from it.
 const REBIND: Duration = Duration::from_secs(1);
-/// How long clients have to connect again, after their connections to the peer were ended.
+/// How long the port stays open after the connections to the peer were closed, so that their clients can reconnect.
 const RECONNECT: Duration = Duration::from_millis(100);
 /// How long a request on the control socket may take to arrive.
 const REQUEST: Duration = Duration::from_secs(1);
@@ -44,7 +44,7 @@ pub struct Settings {
     pub peer: SocketAddr,
     /// The control socket.
     pub socket: PathBuf,
-    /// Further connections are closed at once.
+    /// Connections beyond this limit are closed at once.
     pub most_connections: usize,
 }
 
@@ -53,7 +53,7 @@ pub fn run(settings: &Settings) -> Result<(), String> {
     block_on(&settings.socket, serve(settings))
 }
 
-/// Holds the clients of k8s-dqlite's socket, until the process is killed.
+/// Runs the forwarder for k8s-dqlite's socket until the process is killed.
 pub fn run_for_socket(holding: &Path, datastore: &Path, most: usize) -> Result<(), String> {
     block_on(holding, socket::serve(holding, datastore, most))
 }
@@ -97,7 +97,7 @@ struct Forwarder<'a> {
     listener: Option<TcpListener>,
     route: Arc<Route>,
     connections: JoinSet<io::Result<()>>,
-    /// Whether the present trouble with the port or with the limit was logged.
+    /// Whether the current bind failure or connection overflow has been logged.
     complained: bool,
 }
 
@@ -116,7 +116,8 @@ impl Forwarder<'_> {
         match (self.mode, &self.listener) {
             (Mode::Listen, None) => self.bind().await,
             (Mode::GiveWay, Some(_)) => {
-                // Connections in the listener's queue would be reset, so they are accepted in any case.
+                // Closing the listener resets the connections in its backlog, so accept them first, even if `linger` is
+                // zero.
                 let linger = if was_forwarding {
                     RECONNECT
                 } else {
@@ -189,7 +190,7 @@ impl Forwarder<'_> {
     }
 
     fn open_connections(&mut self) -> usize {
-        // A client sees the error of its own connection.
+        // Reap finished connections. Their errors are dropped, because the affected client has seen them.
         while self.connections.try_join_next().is_some() {}
         self.connections.len()
     }

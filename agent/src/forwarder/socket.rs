@@ -67,7 +67,7 @@ async fn dial(datastore: &Mutex<PathBuf>) -> UnixStream {
     let socket = datastore.lock().await;
     let mut waited = false;
     loop {
-        // The link would lead back to the forwarder.
+        // Connect only to a real socket: until the datastore listens, the path is a symlink to this forwarder.
         if socket
             .symlink_metadata()
             .is_ok_and(|found| found.file_type().is_socket())

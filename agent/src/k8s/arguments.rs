@@ -17,7 +17,7 @@ impl Arguments {
         }
     }
 
-    /// The value of an argument. Of several the last one counts, as for the service.
+    /// The value of an argument. If it is repeated, the last value wins, as it does for the service.
     pub fn get(&self, name: &str) -> Option<&str> {
         self.0.lines().rev().find_map(|line| value(line, name))
     }

@@ -15,7 +15,8 @@ const GROUPS: [&str; 3] = [
     "/sys/fs/cgroup/systemd/system.slice",
 ];
 
-/// The parent process of a container outlives containerd, so that the container does, too. It may be of any revision.
+/// Shims are ignored: they survive a restart of containerd to keep their containers alive, so they may run from any
+/// revision.
 const SHIM: &str = "containerd-shim";
 
 /// The snap's current revision. There is none while snapd replaces it.

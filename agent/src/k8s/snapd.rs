@@ -1,7 +1,8 @@
 //! Asks snapd over its socket whether it is refreshing the snap.
 //!
-//! Only snapd's list of changes covers the whole time from the first service that it stops to the last one that it
-//! starts again. The inhibition lock, the missing units and the missing `current` come after the stops.
+//! Only snapd's list of changes covers the whole refresh, from the first service stop to the last start. The other
+//! signs (snapd's inhibition lock, missing units, a missing `current` link) appear only after the services have
+//! stopped.
 
 use std::io::{Read as _, Write as _};
 use std::os::unix::net::UnixStream;
@@ -16,7 +17,7 @@ const SOCKET: &str = "/run/snapd.socket";
 /// The time limit of an answer. snapd answers in a few milliseconds, and a takeover must not wait for one that does
 /// not.
 const ANSWER_LIMIT: Duration = Duration::from_millis(500);
-/// How long a snapd that did not answer is not asked again.
+/// How long to skip queries to snapd after one has failed.
 const RETRY_AFTER: Duration = Duration::from_secs(30);
 /// A refresh counts as stuck if none of its tasks has ended for this many seconds. One task may stop eight services
 /// that take 30 s each.
@@ -27,7 +28,7 @@ const LONGEST: u64 = 16 << 20;
 /// The interface to snapd.
 #[derive(Debug, Default)]
 pub struct Snapd {
-    /// When snapd did not answer.
+    /// When the last query failed, if it did.
     silent: Mutex<Option<Instant>>,
 }
 
@@ -84,14 +85,14 @@ fn ask(socket: &Path) -> std::io::Result<Vec<u8>> {
     let mut stream = UnixStream::connect(socket)?;
     stream.set_read_timeout(Some(ANSWER_LIMIT))?;
     stream.set_write_timeout(Some(ANSWER_LIMIT))?;
-    // By HTTP/1.0 the answer comes in one piece and ends with the connection.
+    // With HTTP/1.0 the response is not chunked, and ends when the connection closes.
     stream.write_all(b"GET /v2/changes?select=in-progress HTTP/1.0\r\nHost: localhost\r\n\r\n")?;
     let mut answer = Vec::new();
     stream.take(LONGEST).read_to_end(&mut answer)?;
     Ok(answer)
 }
 
-/// Whether an answer that came at this time shows a refresh.
+/// Whether snapd's HTTP response shows a refresh of `snap` in progress. `now` is the Unix time.
 fn is_refreshing(answer: &[u8], snap: &str, now: i64) -> bool {
     let head = answer.windows(4).position(|four| four == b"\r\n\r\n");
     let body = head.map_or(&answer[..0], |end| &answer[end + 4..]);

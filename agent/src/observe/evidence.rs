@@ -1,5 +1,5 @@
-//! Completes the evidence of a split brain: adds what both agents observe to what a handler has recorded, and notes the
-//! end of a split brain that was not ended by `two-node-ha split-brain resolve`.
+//! Updates the evidence files that a handler writes when DRBD detects a split brain. Adds both nodes' states, and marks
+//! a file as resolved if the split brain ended without `two-node-ha split-brain resolve`.
 
 use std::path::Path;
 use std::sync::{Mutex, PoisonError};
@@ -70,7 +70,7 @@ pub fn complete(directory: &Path, own: impl Fn() -> Result<Side, String>, client
         } else {
             Vec::new()
         };
-        // A resolution may have ended while the peer was asked. Its note is kept.
+        // `update` rereads the file, which preserves a `resolved` note written while the peer was being queried.
         match two_node_ha_evidence::update(&path, |evidence| {
             evidence.sides = Some(AgentValue::Known(sides));
             evidence.problems.extend(problem.clone());
@@ -107,11 +107,11 @@ fn note_ends(runner: &dyn Runner, paths: &Paths, resource: &str) -> bool {
     if open.is_empty() {
         return true;
     }
-    // A resolution notes at its end whose data was kept, and where the other data is.
+    // Leave this to the resolution in progress, which also records whose data was kept and where the backup is.
     if live::resolution(paths) != Known::Absent {
         return false;
     }
-    // DRBD is asked after the evidence was read, so that none of the evidence is newer than the connection.
+    // Query DRBD after reading the evidence. In the other order, a split brain in between would be marked as ended.
     let agreed = |resource: &Resource| {
         resource.peer_connected() && (resource.all_uptodate() || resource.resyncing())
     };

@@ -24,7 +24,7 @@ use crate::links;
 use crate::store::Record;
 use crate::systemd::UnitState;
 
-/// The state of the DRBD resource. A resource that is not up and a DRBD that does not answer are observations, too.
+/// The state of the DRBD resource. If it is down or the query fails, the role is `Unknown` and `summary` says why.
 pub fn drbd(runner: &dyn Runner, config: &Config) -> Drbd {
     drbd_of(drbd::query::now(runner), config)
 }
@@ -95,7 +95,7 @@ fn summarise(resource: &drbd::Resource) -> Drbd {
         equal: resource.all_uptodate() && !resource.resyncing(),
         peer_role: peer.map_or(Role::Unknown, |peer| role(&peer.role)),
         suspended,
-        // DRBD 8.4 may leave out a connection that it does not try to make.
+        // DRBD 8.4 may omit a StandAlone connection from its output.
         alone: peer.is_none_or(|peer| peer.connection == drbd::ConnectionState::StandAlone),
         seeking: peer.is_some_and(|peer| tries_to_connect(&peer.connection)),
         summary,
@@ -150,7 +150,7 @@ pub fn mount_point(paths: &Paths, config: &Config, mount: &Mount) -> MountPoint 
     match empty {
         Err(_) => MountPoint::Missing,
         Ok(false) => MountPoint::HoldsFiles,
-        // A file system without such flags cannot be protected. Asking for it again and again would change nothing.
+        // A file system without the immutable flag counts as protected. Otherwise the planner would retry forever.
         Ok(true) => match immutable::get(&path) {
             Ok(Some(false)) => MountPoint::Open,
             Ok(Some(true) | None) | Err(_) => MountPoint::Protected,
@@ -279,7 +279,7 @@ pub fn services(config: &Config, states: &HashMap<String, UnitState>) -> Service
     }
 }
 
-/// The names of the services beside the datastore.
+/// The names of all services except the datastore.
 pub fn beside_the_datastore(config: &Config) -> impl Iterator<Item = &String> {
     let all = config.k8s.services.iter();
     let datastore = config.k8s.distribution.datastore.service;
@@ -287,8 +287,8 @@ pub fn beside_the_datastore(config: &Config) -> impl Iterator<Item = &String> {
         .filter(move |service| *service != datastore)
 }
 
-/// The names of the services beside the datastore that should run while it does, and do not. A service that writes no
-/// database and stopped without an error was stopped on purpose, and stays so.
+/// The services, other than the datastore, that should be running but are not. A cleanly stopped service counts only if
+/// it writes a database; any other is assumed to have been stopped on purpose.
 pub fn down(config: &Config, states: &HashMap<String, UnitState>) -> BTreeSet<String> {
     let k8s = &config.k8s;
     beside_the_datastore(config)
@@ -317,8 +317,8 @@ pub fn peer_node(runner: &dyn Runner, peer: &str) -> Result<PeerNode, String> {
         pacemaker::PeerMembership::Online => PeerNode::Online,
         pacemaker::PeerMembership::CleanOffline => PeerNode::Down,
         pacemaker::PeerMembership::UncleanOffline => PeerNode::Lost,
-        // Pacemaker admits a pending node only once its current actions have ended, and one of them may be the start
-        // that asks this.
+        // Waiting for a pending peer could deadlock: Pacemaker lets it join only after the running actions have ended,
+        // and one of those may be the very start that is waiting for this answer.
         pacemaker::PeerMembership::Pending if counts_as_down(runner, peer) => PeerNode::Down,
         pacemaker::PeerMembership::Pending | pacemaker::PeerMembership::Unknown => {
             PeerNode::Unknown
@@ -326,7 +326,7 @@ pub fn peer_node(runner: &dyn Runner, peer: &str) -> Result<PeerNode, String> {
     })
 }
 
-/// Whether a peer that is joining was fenced or had left in good order, and runs nothing of DRBD yet.
+/// Whether a rejoining peer can still be treated as down: it was fenced or left cleanly, and has not started DRBD yet.
 fn counts_as_down(runner: &dyn Runner, peer: &str) -> bool {
     use two_node_ha_pacemaker::{fence, query};
     fence::counts_as_down(runner, peer, query::DEADLINE).unwrap_or_else(|why| {

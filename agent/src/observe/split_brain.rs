@@ -27,8 +27,8 @@ use shared_work::SharedWork;
 
 /// Timeout of a program.
 const TIMEOUT: Duration = Duration::from_secs(15);
-/// How many entries of a log are sent as checksums: those of both databases must fit into one line of the peer's
-/// protocol. dqlite keeps at least 8192 entries behind a snapshot.
+/// How many entry checksums are sent per raft log. Those of both databases must fit into one line of the peer protocol.
+/// For comparison, dqlite retains at least 8192 entries after taking a snapshot.
 const MAX_ENTRIES: usize = 16_384;
 /// Exit code of `cibadmin` while Pacemaker does not run (`CRM_EX_DISCONNECT`).
 const NOT_CONNECTED: i32 = 102;
@@ -132,7 +132,7 @@ fn resource(runner: &dyn Runner, config: &Config) -> (Role, Disk, Link, String) 
             | drbd::DiskState::Unrecognised(_) => Disk::None,
         });
     let link = match found.peers.first().map(|peer| &peer.connection) {
-        // DRBD 8.4 forgets a connection that was cut on purpose.
+        // DRBD 8.4 lists no connection after `drbdadm disconnect`.
         None | Some(drbd::ConnectionState::StandAlone) => Link::StandAlone,
         Some(drbd::ConnectionState::Connected) if found.resyncing() => Link::Resyncing,
         Some(drbd::ConnectionState::Connected) => Link::Connected,
@@ -194,7 +194,7 @@ fn databases(
     role: Role,
     left: &IsCancelled<'_>,
 ) -> BTreeMap<Database, Log> {
-    /// The peer may ask as often as it likes: requests at the same time share one read.
+    /// Concurrent callers share one read, so that frequent queries from the peer do not multiply the I/O.
     static READER: SharedWork<PathBuf, BTreeMap<Database, Log>> = SharedWork::new();
     let databases = here.config.k8s.databases();
     if *mount == Mount::ReadWrite && role == Role::Primary {

@@ -1,7 +1,7 @@
 //! Reads the volume without waiting for it forever.
 //!
-//! A read of a volume whose I/O is suspended does not return until that is over, and no signal interrupts it. Operators
-//! ask the agent about exactly such a volume. So a thread reads it, and the agent goes on without the result.
+//! A read of a suspended volume blocks uninterruptibly until I/O resumes, and that is just when operators need the
+//! agent to respond. So the read runs on its own thread, and the agent stops waiting for it after a timeout.
 
 use std::collections::BTreeMap;
 use std::sync::mpsc::{Receiver, RecvTimeoutError, TryRecvError, sync_channel};
@@ -16,8 +16,7 @@ use crate::datastore::logs::ComparedLogs;
 /// Timeout of a read. A few small files take milliseconds, and a busy disk takes longer, but not this long.
 pub const PATIENCE: Duration = Duration::from_secs(5);
 
-/// How long after the role's end Pacemaker may take to unmount the volume: its own timeout for that, and some time to
-/// begin.
+/// How long after a release Pacemaker may take to unmount the volume: its stop timeout plus a scheduling margin.
 pub const UNMOUNT_GRACE: Duration = Duration::from_secs(150);
 
 /// The content of the mounted volume.
@@ -56,7 +55,7 @@ impl VolumeView {
 #[derive(Debug, Default)]
 pub struct VolumeReader {
     last: Option<VolumeView>,
-    /// When Pacemaker's last request was observed, or the last link of a database to the volume.
+    /// When the volume was last seen in use: the failover unit was connected, or a state directory linked to it.
     last_use: Option<Instant>,
     /// A read that has not returned yet.
     pending: Option<Receiver<VolumeView>>,
@@ -69,8 +68,8 @@ impl VolumeReader {
         VolumeView::nothing()
     }
 
-    /// The last view of a volume that this node has just left. Pacemaker is about to unmount it, and kills every
-    /// process on it, even one that only reads. `leads` says whether a link of a database still leads there.
+    /// Returns the cached view if this node has just released the volume. Reading it now could get the agent killed by
+    /// Pacemaker's unmount. `leads` says whether a state directory still links to the volume.
     pub fn view_after_leaving(
         &mut self,
         request: Request,
@@ -82,15 +81,15 @@ impl VolumeReader {
             return None;
         }
         let last_use = self.last_use?;
-        // If it stays mounted after all, its content may be changed by hand.
+        // The cache expires, because an operator may change a volume that stays mounted.
         if now.duration_since(last_use) >= UNMOUNT_GRACE || self.pending.is_some() {
             return None;
         }
         self.last.clone()
     }
 
-    /// Returns what `read` returns, and `false`. If the volume does not answer in time, returns the last view and
-    /// `true`. A volume that is known to be `suspended` is not read.
+    /// Runs `read` with a timeout. Returns the view, and whether the volume is unresponsive, in which case the view is
+    /// the cached one. A `suspended` volume counts as unresponsive without being read.
     pub fn read(
         &mut self,
         suspended: bool,
@@ -98,7 +97,7 @@ impl VolumeReader {
         read: impl FnOnce() -> VolumeView + Send + 'static,
     ) -> (VolumeView, bool) {
         if let Some(receiver) = &self.pending {
-            // The result of that read may mix the states before and after.
+            // Discard the result of a read that timed out: it may mix data from before and after the stall.
             if receiver.try_recv() != Err(TryRecvError::Empty) {
                 self.pending = None;
             }

@@ -1,5 +1,5 @@
-//! Admits the threads beside the worker to the volume. Once this node has reported the volume as free, every process on
-//! it is killed, by the failover unit or by Pacemaker's unmount, and that would be the whole agent.
+//! Keeps threads other than the worker off the volume during a release. Once the volume is reported as free, the
+//! failover unit or Pacemaker's unmount kills every process that uses it, so one open file would kill the whole agent.
 
 use std::sync::{Condvar, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};

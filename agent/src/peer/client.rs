@@ -128,8 +128,8 @@ impl Client {
         for option in &config.peer.ssh_options {
             arguments.extend(["-o".into(), option.clone()]);
         }
-        // The peer accepts this node's key only from the addresses in the configuration. An address in
-        // `peer.ssh_options` comes before this one, and is used instead.
+        // Bind to the configured address, because the peer accepts this node's key only from such addresses. A
+        // `BindAddress` in `peer.ssh_options` overrides this one, since ssh uses the first value given.
         if let Some(node) = config.this_node() {
             arguments.extend(["-o".into(), format!("BindAddress={}", node.address)]);
         }
@@ -175,7 +175,7 @@ impl Client {
         let mut line = serde_json::to_string(request).map_err(|error| ssh(error.to_string()))?;
         line.push('\n');
         if let Some(mut stdin) = child.0.stdin.take() {
-            // ssh's standard error explains a broken pipe better.
+            // Ignore a broken pipe: ssh has exited, and its standard error has the reason.
             let _ = stdin.write_all(line.as_bytes());
         }
         let (send, received) = channel();
@@ -183,8 +183,8 @@ impl Client {
         let (stdout, stderr) = (child.0.stdout.take(), child.0.stderr.take());
         std::thread::spawn(move || {
             let answer = stdout.map_or(Ok(None), |stdout| read_answer(&host, stdout, rest));
-            // ssh may keep its standard error open for as long as it likes. It is read on this thread, too, so that the
-            // request ends in time.
+            // Read standard error on this thread too: ssh may keep it open indefinitely, and the caller must be able to
+            // time out.
             let _ = send.send(answer.map(|answer| answer.ok_or_else(|| complaint(stderr))));
         });
         let deadline = Instant::now() + within;
@@ -381,7 +381,7 @@ fn complaint(stderr: Option<impl Read>) -> Option<String> {
     let mut text = String::new();
     let _ = stderr?.take(LONGEST_LINE).read_to_string(&mut text);
     let line = text.lines().rfind(|line| !line.trim().is_empty());
-    // ssh passes on what the other machine has printed.
+    // Escape the line, because it may be untrusted output from the peer.
     line.map(|line| printable(line.trim()).into_owned())
 }
 

@@ -1,5 +1,5 @@
-//! `two-node-ha peer setup`: exchanges each node's key for the one forced command, and pins the other's host keys. It
-//! needs no sudo, no shell and no key of root's own.
+//! `two-node-ha peer setup`: authorises the peer's ssh key for a single forced command, and stores the peer's host keys
+//! in `known_hosts`. The resulting channel needs no sudo, no shell and none of root's keys.
 
 use std::fmt::Write as _;
 use std::fs::{Permissions, set_permissions};
@@ -145,7 +145,7 @@ pub fn sources(config: &Config, peer: &Node) -> Vec<IpAddr> {
     }
     let mut all = vec![peer.address, peer.drbd_address];
     all.extend(&peer.corosync_addresses);
-    // The kernel reports addresses in this form for a dual-stack socket.
+    // Convert IPv4-mapped addresses (`::ffff:10.0.0.1`) to plain IPv4, the form that `from=` is matched against.
     for address in &mut all {
         *address = address.to_canonical();
     }
@@ -154,8 +154,8 @@ pub fn sources(config: &Config, peer: &Node) -> Vec<IpAddr> {
     all
 }
 
-/// Installs what the peer printed: its key, for the forced command and only from these addresses if there are any, and
-/// its host keys, pinned.
+/// Installs the peer's exported keys. Its host keys go into `known_hosts`. Its public key goes into `authorized_keys`,
+/// restricted to the forced command and, unless `from` is empty, to those source addresses.
 pub fn import(paths: &Paths, peer: &str, from: &[IpAddr], text: &str) -> Result<(), Error> {
     // The text is from the other machine, and the parser's error quotes it.
     let exchange = KeyExchange::from_json(text.as_bytes())
@@ -216,8 +216,8 @@ pub fn import(paths: &Paths, peer: &str, from: &[IpAddr], text: &str) -> Result<
     atomic::replace_with_mode(&path, line.as_bytes(), 0o644).map_err(io("writing", &path))
 }
 
-/// Sets the mode of a directory that was just made. The account may read it, and nobody else may if the account has a
-/// group of its own, as the package makes it.
+/// Makes a new directory readable by the ssh account: through the group that the package creates, or world-readable if
+/// that group is missing.
 fn let_account_read(directory: &Path) -> io::Result<()> {
     let group = Group::from_name(GROUP).ok().flatten();
     let mode = match group {
@@ -230,7 +230,7 @@ fn let_account_read(directory: &Path) -> io::Result<()> {
     set_permissions(directory, Permissions::from_mode(mode))
 }
 
-/// Removes the permission of others to write to a directory. Below such a directory, sshd rightly trusts no key.
+/// Removes group and world write permission from a directory. sshd ignores `authorized_keys` otherwise (`StrictModes`).
 fn deny_writing_to_others(directory: &Path) -> io::Result<()> {
     let Ok(there) = std::fs::metadata(directory) else {
         return Ok(());

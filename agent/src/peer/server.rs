@@ -21,8 +21,8 @@ pub struct OfferedFile {
     pub database: Database,
     /// The name under which it is sent.
     pub name: String,
-    /// The directory that it is in. No link below it is followed: a node that had the volume before may have put one
-    /// there that leads to any file of this node.
+    /// The base directory. Symlinks below it are not followed: while the peer had the volume, it could have planted one
+    /// that points to any file on this node.
     pub root: PathBuf,
     /// The file's path below `root`.
     pub relative_path: PathBuf,
@@ -34,7 +34,7 @@ pub trait Agent {
     fn answer(&self, request: Request) -> Response;
     /// The files of the bundle of `epoch`, if this node has it and is its voter. An error says why not.
     fn bundle(&self, epoch: u64) -> Result<Vec<OfferedFile>, String>;
-    /// The stray entries that became the base of the epoch of the mounted volume.
+    /// The stray entries that the recovery of the current epoch brought onto the volume.
     fn stray_entries(&self) -> BTreeMap<Database, StrayEntries>;
     /// Raft's files of a database that is stopped here. An error says why there are none.
     fn log(&self, database: Database) -> Result<Vec<OfferedFile>, String>;
@@ -97,8 +97,8 @@ fn respond(out: &mut impl Write, response: &Response) -> io::Result<()> {
     out.write_all(b"\n")
 }
 
-/// How many zeros are sent after the data of an open segment. dqlite accepts a segment that ends with a batch, or with
-/// room for the header of another one, and refuses what lies between.
+/// How many zero bytes are sent after the data of an open segment. dqlite rejects padding that is shorter than a batch
+/// header.
 const ZEROS: u64 = 4096;
 
 /// How much of a file is sent. dqlite allocates three open segments of 8 MiB in advance. The part without data is left
@@ -111,7 +111,7 @@ fn length(name: &str, file: &File) -> io::Result<u64> {
     Ok(length.min(SparseReader::end_of_data(file)?.saturating_add(ZEROS)))
 }
 
-/// Opens the files of a bundle and measures them.
+/// Opens the files of a bundle, and computes their lengths and SHA-256 digests.
 fn open(bundle: Vec<OfferedFile>) -> Result<Vec<(BundleFile, File)>, String> {
     bundle
         .into_iter()

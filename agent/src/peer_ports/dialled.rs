@@ -9,12 +9,11 @@ use two_node_ha_node::Paths;
 use two_node_ha_node::database::raft_directory;
 use two_node_ha_planner::Database;
 
-/// The peer's address of each database. The databases dial what `cluster.yaml` says, so it is the address of the member
-/// that is not this node. If that is not certain, it is the peer's address and the port from the configuration.
+/// The peer's address for each database. It is taken from `cluster.yaml`, which is what the databases dial. If that
+/// file does not identify the peer, the configured address and port are used.
 ///
-/// Only this node's own disk is read. The peer is dead, so the volume's I/O may be suspended at this very moment, and
-/// every reader with it. In the middle of a takeover, the identity on the volume is the peer's, so that "not this node"
-/// would mean this one.
+/// Only this node's own disk is read, for two reasons. With the peer dead, the volume may be suspended, and a read
+/// would hang. And during a takeover the volume still has the peer's identity, so the two nodes would be mixed up.
 pub fn dialled(config: &Config, paths: &Paths, node: &Node, peer: &Node) -> BTreeSet<SocketAddr> {
     let by = |database: Database| {
         of_peer(&members(paths, database), &own(paths, database, node), peer)
@@ -23,7 +22,7 @@ pub fn dialled(config: &Config, paths: &Paths, node: &Node, peer: &Node) -> BTre
     config.k8s.dqlite_databases().map(by).collect()
 }
 
-/// The members of a database whose addresses are numeric.
+/// The members' addresses from `cluster.yaml`. Host names are skipped.
 fn members(paths: &Paths, database: Database) -> Vec<SocketAddr> {
     let directory = raft_directory(database, &paths.spare(database));
     let read = read_cluster(&directory).ok().flatten();
@@ -53,8 +52,8 @@ fn own(paths: &Paths, database: Database, node: &Node) -> BTreeSet<IpAddr> {
         .collect()
 }
 
-/// The one member that is not this node, if that is certain: this node is among the members, or the other one has the
-/// peer's address.
+/// The peer's address among `members`: the only one that is not in `own`. As it could be an unknown address of this
+/// node, it is accepted only if this node is listed too, or if it matches the peer's configured address.
 fn of_peer(members: &[SocketAddr], own: &BTreeSet<IpAddr>, peer: &Node) -> Option<SocketAddr> {
     let (mine, others): (Vec<_>, Vec<SocketAddr>) = members
         .iter()

@@ -1,12 +1,12 @@
-//! Refuses connections to the databases' ports on a dead peer, at once and on this node.
+//! Makes this node's connections to a dead peer's database ports fail immediately.
 //!
 //! k8sd and k8s-dqlite dial every member of the cluster. If the packets to a dead member are dropped, each call waits
 //! until its timeout: a recovery takes 14.6 s instead of 2.7 s, and `k8s status` never returns. A routing rule on this
 //! node answers such a call with "network is unreachable" before a packet is sent.
 //!
-//! The rules are few and marked as this project's ([`PROTOCOL`]). The mark is enough to remove them, without a
-//! configuration and without a record of what was added. They end with the boot, as all rules do, or earlier if
-//! systemd-networkd removes them. So a caller that needs them asks for them again at an interval.
+//! The rules are tagged with this project's routing protocol number ([`PROTOCOL`]), so they can be removed without a
+//! configuration or any saved state. They do not survive a reboot, and systemd-networkd may remove them earlier, so the
+//! caller reapplies them periodically.
 
 mod dialled;
 #[cfg(test)]
@@ -22,9 +22,8 @@ use two_node_ha_command::{Call, Runner, succeed};
 pub use dialled::dialled;
 use rules::{Family, Listed};
 
-/// The mark of this project's rules, in rtnetlink's `rtm_protocol`. The kernel's list
-/// (`include/uapi/linux/rtnetlink.h`) and iproute2's (`/etc/iproute2/rt_protos`) leave this number free. 147 is also
-/// DRBD's block major number.
+/// The `protocol` value (rtnetlink's `rtm_protocol`) that identifies this project's rules. It is unassigned in both
+/// `include/uapi/linux/rtnetlink.h` and `/etc/iproute2/rt_protos`. 147 is also DRBD's block major number.
 pub const PROTOCOL: u8 = 147;
 
 /// The priority of the rules. They precede all rules that route packets, such as those of a multi-homed node. The first
@@ -79,8 +78,8 @@ fn set_rules(
         return Ok(());
     }
     for rule in &ours {
-        // A rule is removed by number and mark: the kernel takes the first one that has both. There are as many calls
-        // as rules with the mark, so that no other rule is removed.
+        // Each call deletes the first rule with this priority and our `protocol` value, so other programs' rules never
+        // match.
         succeed(
             runner,
             &ip(family).args([
@@ -94,9 +93,8 @@ fn set_rules(
         )?;
         changed.removed += 1;
     }
-    // A kernel before Linux 4.17 ignores unknown attributes of a rule, including the mark and the port. The rule would
-    // cut the whole peer off, and could not be told from others. A kernel that knows the mark also knows the port, and
-    // shows the mark of its own rules.
+    // Linux before 4.17 silently ignores `protocol` and `dport`, so our rule would block all traffic to the peer, and
+    // could not be identified for removal. Newer kernels show a `protocol` on their built-in rules.
     if !wanted.is_empty() && listed.iter().all(|rule| rule.protocol.is_none()) {
         return Err(
             "the routing rules of this kernel know no protocol and port (Linux 4.17 does)".into(),
@@ -109,9 +107,9 @@ fn set_rules(
     Ok(())
 }
 
-/// The rules of a family. There are none if the kernel does not have the family, or no rules.
+/// Lists the rules of an address family. Empty if the kernel lacks that family or policy routing.
 fn list(runner: &dyn Runner, family: Family) -> Result<Vec<Listed>, String> {
-    // `-details` shows the marks of the kernel's own rules.
+    // `-details` shows the `protocol` field of the kernel's built-in rules too.
     let call = ip(family).args(["-json", "-details", "rule", "show"]);
     match runner.run(&call) {
         Ok(output) if output.success() => rules::read(&output.stdout)

@@ -56,7 +56,7 @@ impl Number {
 #[derive(Debug, Clone, PartialEq, Eq, Deserialize)]
 pub(super) struct Listed {
     pub(super) priority: u32,
-    /// The mark of the program that added the rule. Absent if the kernel does not store marks.
+    /// Identifies the program that added the rule. Absent before Linux 4.17.
     pub(super) protocol: Option<Number>,
     src: Option<String>,
     dst: Option<String>,
@@ -70,7 +70,7 @@ pub(super) struct Listed {
 }
 
 impl Listed {
-    /// Whether the rule has this project's mark.
+    /// Whether this project added the rule.
     pub(super) fn is_ours(&self) -> bool {
         self.protocol
             .as_ref()

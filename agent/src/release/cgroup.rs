@@ -61,7 +61,7 @@ fn kill(proc: &Path, group: &Path) -> Vec<String> {
             }
             let mut said = String::new();
             if !at_once {
-                // The list is read again once the process is pinned: its PID may have been reused.
+                // Recheck membership once `kill_if` has opened a pidfd, in case the PID was reused.
                 if let Err(error) = kill_if(pid, || members(&group).contains(&pid)) {
                     said = format!(", which cannot be killed: {error}");
                 }

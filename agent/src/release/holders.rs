@@ -1,8 +1,7 @@
-//! Finds the processes that are on the volume or write a database.
+//! Finds the holders: processes that use the volume or write a database.
 //!
-//! A process that cannot be examined is ending, and holds nothing. The volume is recognised by its device number in the
-//! gates and in the kernel's list of mounts. The files of a process are recognised by their path, or by their device,
-//! which is read without going to the disk.
+//! A process that cannot be examined is exiting, and is ignored. The volume's device number comes from the gates and
+//! from `mountinfo`. Open files are matched by path or by device number, neither of which needs disk I/O.
 
 use std::collections::BTreeSet;
 use std::ffi::OsStr;
@@ -65,7 +64,7 @@ impl fmt::Display for Holder {
     }
 }
 
-/// Devices, mount points and databases that no process may hold.
+/// Devices, mount points and database directories that no process may be using after a release.
 struct Guarded {
     devices: BTreeSet<Device>,
     points: Vec<PathBuf>,
@@ -215,7 +214,8 @@ fn examine(proc: &Path, process: Process, guarded: &Guarded) -> Option<Holder> {
             uninterruptible: stat.contains(") D "),
         })
     };
-    // The agent reads a database's files, and writes them while no database runs.
+    // The agent itself reads database files, and writes them while no database runs, so it is not classed as a
+    // `Writer`.
     let (kind, thing) = match holds {
         Some(Holds::Database(path)) if of_dqlite => (HolderKind::Writer, path),
         Some(Holds::Writes(path)) if of_dqlite || !agent => (HolderKind::Writer, path),
@@ -237,7 +237,7 @@ fn examine(proc: &Path, process: Process, guarded: &Guarded) -> Option<Holder> {
         {
             (HolderKind::Other, path)
         }
-        // The process reads on this node's own disk, which is not unmounted.
+        // The file is on this node's own disk and no database is writing it, so it does not block the release.
         Some(Holds::Writes(_) | Holds::Database(_)) | None => return None,
     };
     found(kind, format!("has {}", thing.display()))

@@ -1,5 +1,5 @@
-//! Logs and notifies systemd from a thread of its own. A journal on a full or broken disk stops reading, which blocks
-//! its senders, and a release must never block.
+//! Logs and notifies systemd from a separate thread. On a full or broken disk, journald stops reading and blocks its
+//! clients, and a release must never block.
 
 use std::sync::mpsc::{Sender, channel};
 use std::thread::{self, JoinHandle};

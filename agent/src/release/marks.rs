@@ -10,9 +10,9 @@ use two_node_ha_node::Paths;
 
 /// The generator's drop-in in `NAME.service.d`.
 const DROP_IN: &str = "50-two-node-ha.conf";
-/// This project's section in the drop-in; systemd ignores sections that begin with `X-`. The section has no version:
-/// nothing may prevent a release from completing, and the generator of the installed package writes it anew at every
-/// reload of systemd. So a line may be added to it, and none may ever change its meaning.
+/// This project's section in the drop-in; systemd ignores sections that begin with `X-`. It has no format version,
+/// because a mismatch must never block a release, and the installed generator rewrites it at every `daemon-reload`
+/// anyway. Keys may be added, but must never change their meaning.
 const SECTION: &str = "[X-TwoNodeHA]";
 
 /// The units that write a database.
@@ -20,7 +20,7 @@ const SECTION: &str = "[X-TwoNodeHA]";
 pub enum Units {
     /// The units that the gates name.
     Gated(BTreeSet<String>),
-    /// There are no gates, or they name no unit. The names are those that every release of the snap has.
+    /// The fallback if no gate names a unit: match the snap's standard service names.
     Default,
 }
 
@@ -89,7 +89,7 @@ pub fn minor(paths: &Paths) -> Option<u32> {
         .find_map(|(_, text)| minor_of_gate(text))
 }
 
-/// The minor number that a gate passes to its check at the start of the service.
+/// Parses `--minor N` from a gate's `ExecCondition=` line.
 fn minor_of_gate(gate: &str) -> Option<u32> {
     let question = gate
         .lines()
@@ -121,7 +121,8 @@ fn drop_ins(paths: &Paths) -> Vec<(String, String)> {
     found
 }
 
-/// Reads the mark in a drop-in. `None` if its service writes no database.
+/// Parses a drop-in's `[X-TwoNodeHA]` section. Returns `None` if the service writes no database, and otherwise its
+/// optional state directory.
 fn mark(text: &str) -> Option<Option<PathBuf>> {
     let mut ours = false;
     let (mut writes, mut state) = (false, None);

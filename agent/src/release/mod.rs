@@ -1,11 +1,12 @@
-//! Releases the volume (invariant I11): makes this node safe to unmount, and depends on nothing for it.
+//! Releases the volume: makes it safe to unmount, however broken the rest of the node is (invariant I11).
 //!
-//! A release works without configuration, journal, agent, D-Bus, free block and writable disk. It removes the token and
-//! kills every process that writes a database. It uses SIGKILL, because k8s-dqlite hands its role over when it is asked
-//! to stop. [`run`] returns only once two scans of `/proc` in a row have found no process on the volume, and no mount
-//! but Pacemaker's keeps it ([`private_mounts`], [`second_mounts`]). Until then the failover unit is *deactivating*:
-//! Pacemaker waits, its own timeout ends the wait, and the node is fenced. The unit must never be *failed* before that,
-//! because Pacemaker takes that for stopped.
+//! A release needs no configuration, journal, agent, D-Bus, free space or writable disk. It removes the token and kills
+//! every process that writes a database. It uses SIGKILL, because on SIGTERM k8s-dqlite hands its role over.
+//!
+//! [`run`] returns only once two consecutive scans of `/proc` find no process using the volume, and no mount of it
+//! except Pacemaker's ([`private_mounts`], [`second_mounts`]). Until then the failover unit stays *deactivating*; if
+//! Pacemaker's stop times out, the node is fenced. The unit must not become *failed* earlier, because Pacemaker treats
+//! that as stopped.
 //!
 //! A release waits neither for a log line to be written nor for a scan that hangs: see [`log_thread`] and
 //! [`ProcScanner`].
@@ -54,14 +55,14 @@ struct Patience {
     between: Duration,
     /// Time after which a scan counts as hung.
     scan: Duration,
-    /// Interval for repeating the report of an unchanged obstacle.
+    /// How often to log again that the same processes or mounts still block the release.
     again: Duration,
 }
 
 const PATIENCE: Patience = Patience {
     agent: Duration::from_secs(3),
     other: Duration::from_secs(5),
-    // systemd may have checked a gate, and may be about to start that gate's program.
+    // Long enough for a service that has just passed its gate to show up in the next scan.
     between: Duration::from_millis(200),
     scan: Duration::from_secs(5),
     again: Duration::from_secs(10),
@@ -77,8 +78,8 @@ pub enum EarlierRelease {
 }
 
 impl EarlierRelease {
-    /// Reads what systemd tells `ExecStopPost=` about the unit's main process (systemd.exec(5)). A process that
-    /// panicked, was killed, or never ran has not exited with 0.
+    /// Reads the main process's exit status from the environment of `ExecStopPost=` (systemd.exec(5)). Only status 0
+    /// proves a completed release: it rules out a panic, a kill, and a process that never ran.
     pub fn as_systemd_tells() -> Self {
         let read = |name: &str| std::env::var(name).ok();
         Self::of(read("EXIT_CODE").as_deref(), read("EXIT_STATUS").as_deref())
@@ -124,8 +125,8 @@ fn release_volume(
                     obstacles.end_holder(one, patience, log);
                 }
                 busy.extend(seen.holders.iter().map(|one| one.to_string()));
-                // Nothing is unmounted beneath a database that still runs (I1), and an unmount fails while a file is
-                // open.
+                // Unmount only once all processes are gone: never under a running database (invariant I1), and any open
+                // file would make the unmount fail.
                 if busy.is_empty() {
                     for private in &seen.private {
                         busy.push(obstacles.unmount(private, &seen.volumes, patience, log));
@@ -140,7 +141,7 @@ fn release_volume(
         if busy.is_empty() {
             clean += 1;
             if clean == before.scans() {
-                // The end is reported only if the volume was reported as not free.
+                // Update the unit's status only to replace an earlier "not free yet".
                 if obstacles.reported.is_some() {
                     log.status("the volume is free".into());
                 }
@@ -155,8 +156,8 @@ fn release_volume(
     }
 }
 
-/// Removes the token, so that nothing is started again. A `/run` that cannot be changed is logged and stops nothing:
-/// the gate of each database checks more than the token.
+/// Removes the token, so that no service restarts. A failure is only logged: the databases' gates also check that this
+/// node holds the role.
 fn remove_token(paths: &Paths, log: &LogThread, obstacles: &mut Obstacles) {
     let token = paths.token();
     match std::fs::remove_file(&token) {
@@ -196,9 +197,9 @@ struct Unmount {
 }
 
 impl Obstacles {
-    /// Unmounts the volume in another mount namespace, whose processes go on. If that fails they are killed, after the
-    /// time that every process on the volume gets: otherwise the node would be fenced, with all that runs on it.
-    /// Returns what was in the way.
+    /// Unmounts the volume in another mount namespace, and leaves its processes running. If that still fails after the
+    /// grace period, kills them, which does less harm than having the whole node fenced. Returns a description of the
+    /// mount for the status.
     fn unmount(
         &mut self,
         private: &PrivateMount,
@@ -248,8 +249,8 @@ impl Obstacles {
         format!("{private}, where it cannot be unmounted: {why}")
     }
 
-    /// Unmounts the second mount of the volume on the host. If that fails there is no process left to kill. The reason
-    /// is reported until the mount is gone or the node is fenced.
+    /// Unmounts additional mounts of the volume on the host, such as bind mounts. Killing processes cannot remove
+    /// these, so a failure is just reported until the mount is gone or the node is fenced.
     fn unmount_second(
         &mut self,
         second: &SecondMount,
@@ -355,7 +356,7 @@ impl ProcScanner {
 
     fn scan(&mut self, patience: Duration) -> Result<Findings, String> {
         if let Some(receiver) = &self.pending {
-            // The result of a late scan is outdated.
+            // Discard the stale result of a scan that timed out.
             match receiver.try_recv() {
                 Err(TryRecvError::Empty) => {
                     return Err("the scan of /proc is blocked by a hung process".into());
@@ -370,7 +371,7 @@ impl ProcScanner {
             let _ = sender.send(holders::scan(&paths, major));
         };
         if let Err(error) = thread::Builder::new().name("proc".into()).spawn(scan) {
-            // There is no memory or process left for a thread, so this one scans.
+            // No thread could be spawned (out of memory or PIDs), so scan on the current one.
             let found = holders::scan(&self.paths, major);
             return found.map_err(|why| format!("{why}, without a thread ({error})"));
         }

@@ -2,14 +2,13 @@
 //! copy of every mount that was there when it started, and containerd makes these copies private. The host's unmount
 //! does not reach them, and DRBD cannot be demoted while there is one.
 //!
-//! A thread enters the namespace and unmounts the copy there; the processes in the namespace go on. The unmount is not
-//! lazy: a lazy one succeeds while files are open and takes the mount out of every list, and the device stays in use by
-//! something that can no longer be found. An ordinary unmount succeeds only if it frees the device. It is done once no
-//! process has anything open on the volume, and before Pacemaker unmounts the volume on the host, because nothing of
-//! this project runs between that and DRBD's demotion.
+//! A thread enters the namespace and unmounts the volume there; the namespace's processes keep running. A lazy unmount
+//! would not do: it succeeds despite open files, and leaves the device busy through a mount that is no longer listed
+//! anywhere. The unmount happens once no process uses the volume. It must precede Pacemaker's unmount on the host,
+//! because no code of this project runs between that and DRBD's demotion.
 //!
-//! Services for which systemd makes a namespace, and pods that ask for mounts from the host, have copies that go with
-//! the host's unmount. These are left alone.
+//! Mounts to which the host's unmount propagates are left alone: those of sandboxed systemd services, and of pods with
+//! mount propagation from the host.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
@@ -43,7 +42,8 @@ impl Namespaces {
         }
     }
 
-    /// The namespaces that keep a volume that the host unmounts. `host` is the host's `mountinfo`.
+    /// The namespaces in which the volume would stay mounted after the host's unmount. `host` is the host's
+    /// `mountinfo`.
     pub fn keeping(self, proc: &Path, host: &str, volumes: &BTreeSet<Device>) -> Vec<PrivateMount> {
         // Pacemaker unmounts the host's own mounts. If the host's namespace is not known, none is entered.
         let Ok(hosts) = fs::read_link(proc.join("1/ns/mnt")) else {
@@ -114,7 +114,7 @@ impl PrivateMount {
     /// Unmounts the volume there, and returns in how many places. Waits no longer than `patience`.
     pub fn unmount(&self, volumes: &BTreeSet<Device>, patience: Duration) -> Result<usize, Failed> {
         let (private, volumes) = (self.clone(), volumes.clone());
-        // The thread ends in the other namespace, and never comes back from there.
+        // `within` uses a throwaway thread, so there is no need to switch back to the original namespace.
         within(patience, move || private.enter_and_unmount(&volumes))
     }
 
@@ -157,8 +157,7 @@ impl PrivateMount {
 
 /// Where the volume stays mounted in a namespace after the host has unmounted it.
 fn stay(list: &str, host: &[Mount<'_>], volumes: &BTreeSet<Device>) -> Vec<String> {
-    // Hundreds of containers have thousands of mounts, and hardly ever this one, so the list is searched before it is
-    // parsed.
+    // Fast path: a substring search avoids parsing thousands of container mounts, which rarely include the volume.
     let named = |(major, minor): &Device| list.contains(&format!(" {major}:{minor} "));
     if !volumes.iter().any(named) {
         return Vec::new();

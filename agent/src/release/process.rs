@@ -35,8 +35,8 @@ pub fn has_ended(proc: &Path, pid: i32) -> bool {
     state_and_start(&stat).is_some_and(|(state, _)| matches!(state, "Z" | "X"))
 }
 
-/// Sends SIGKILL to a process if `still` confirms that it is the right one. `still` is called while the process is
-/// pinned, so that its PID cannot be reused.
+/// Sends SIGKILL if `still` confirms that `pid` is the intended process. A pidfd is opened before that check, so that
+/// the signal cannot hit a later process with the same PID.
 pub fn kill_if(pid: i32, still: impl FnOnce() -> bool) -> io::Result<()> {
     use rustix::io::Errno;
     let Some(target) = Pid::from_raw(pid) else {

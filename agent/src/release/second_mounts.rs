@@ -21,7 +21,7 @@ use crate::mounts::DRBD_MAJOR;
 /// The entry of the runbook.
 pub const SEE: &str = "see two-node-ha-runbook(7), \"The volume is mounted a second time\"";
 
-/// The places where the volume is mounted beside its own mount point.
+/// The volume's mounts on the host other than Pacemaker's.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct SecondMount {
     /// The mount points, for messages.
@@ -47,8 +47,8 @@ impl SecondMount {
         })
     }
 
-    /// Finds the second mounts in the host's `mountinfo`. `own` recognises the volume's own mount point. Without a
-    /// match, the first mount of the whole volume counts as the own mount.
+    /// Finds the additional mounts in the host's `mountinfo`. `own` recognises Pacemaker's mount point. If none
+    /// matches, the first mount of the file system's root is assumed to be Pacemaker's.
     pub fn find(
         list: &str,
         volumes: &BTreeSet<Device>,

@@ -1,4 +1,4 @@
-//! Unmounts file systems: which mounts an unmount takes along, in which order they can go, and without waiting forever.
+//! Helpers for unmounting: mount propagation, the order of nested mounts, and a timeout.
 
 use std::io;
 use std::path::{Path, PathBuf};
@@ -54,8 +54,8 @@ impl<'a> Mount<'a> {
         Some((parent, Path::new(parent.root).join(below)))
     }
 
-    /// Whether this is `other`, or is mounted on it, directly or on a mount there. `all` has both. Their mount points do
-    /// not tell: `other` may cover older mounts, and no path leads to those any more.
+    /// Whether this mount is `other` or one of its descendants in `all`. Follows parent IDs instead of comparing paths,
+    /// because an older mount that `other` hides also has a path below it.
     pub fn is_on(&self, other: &Mount<'_>, all: &[Mount<'_>]) -> bool {
         let mut mount: &Mount<'_> = self;
         while mount.id != other.id {

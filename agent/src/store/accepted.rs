@@ -1,4 +1,4 @@
-//! The accepted configuration: a byte-for-byte copy of the file that a running agent has taken last.
+//! The accepted (last known good) configuration: an exact copy of the last file that an agent started with.
 //!
 //! Agent, commands, handlers and generator use this copy while the file in `/etc` cannot be used
 //! (`two_node_ha_config::choose`).

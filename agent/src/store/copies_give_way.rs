@@ -1,8 +1,8 @@
-//! Removes copies from before takeovers when the volume fills up.
+//! Deletes the database backups made before takeovers when the volume fills up.
 //!
-//! A new copy needs no space: it consists of hard links to the database's files. But raft removes a segment after some
-//! thousand entries, and from then on only the copy holds it, until the copy is as large as the database. Three such
-//! copies fill a volume that was made for one database, and the datastore stops.
+//! A new backup takes no space, because it consists of hard links to the database's files. But as raft deletes old
+//! segments, the backup keeps them allocated, until it is as large as the database. Three such backups fill a volume
+//! that was sized for one database, and the datastore stops.
 
 use std::io;
 
@@ -12,13 +12,13 @@ use two_node_ha_node::Paths;
 
 use super::takeover_copy;
 
-/// The share of the volume that has to stay free, as a divisor. A snapshot is written completely while two older ones
-/// still exist.
+/// At least 1/`PART` of the volume should stay free, because raft writes a new snapshot while two older ones still
+/// exist.
 const PART: u64 = 4;
 
-/// Removes the oldest copies while less than a quarter of the volume is free. The newest copy stays, and so does one
-/// that an interrupted takeover needs. Must only be called while the datastore answers, because a copy may have what a
-/// damaged database lacks. A failure is only logged.
+/// Deletes the oldest backups while less than a quarter of the volume is free. Keeps the newest, and any that an
+/// interrupted takeover needs. Call this only while the datastore is healthy, because a backup may be needed to repair
+/// it. A failure is only logged.
 pub fn give_way(paths: &Paths, config: &Config) {
     let volume = paths.mount_point(config);
     if let Err(error) = while_little(paths, config, || space::free_and_total(&volume)) {
@@ -54,7 +54,7 @@ fn while_little(
             free >> 20,
             whole >> 20
         );
-        // Renamed first, because a directory under its final name counts as complete.
+        // Rename first, so that a crash cannot leave a half-deleted backup that looks complete.
         let going = tree::staging_name(&copy);
         disk::rename(&copy, &going)?;
         tree::remove_if_there(&going)?;

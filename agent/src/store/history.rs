@@ -32,7 +32,7 @@ impl Versioned for LastTakeover {
 
 impl Record for LastTakeover {}
 
-/// The last drill of each kind that was started from this node.
+/// The last fencing test (`two-node-ha drill`) of each kind and target that was started from this node.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Drills {
     format: u32,

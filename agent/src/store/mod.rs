@@ -81,7 +81,7 @@ pub enum Error {
 
 /// Reads a record; `None` if there is no file.
 fn read<T: Versioned>(path: &Path) -> Result<Option<T>, Error> {
-    // The peer may have written the record on the volume, so links in it are not followed.
+    // Do not follow a symlink: on the volume, the peer could have planted it.
     let (directory, name) = (path.parent(), path.file_name().unwrap_or_default());
     let directory = directory.unwrap_or(Path::new("/"));
     let text = match beneath::read(directory, Path::new(name), beneath::SMALL) {

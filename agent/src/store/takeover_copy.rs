@@ -1,5 +1,5 @@
-//! The copies from before takeovers: `before-epoch-N` in this project's directory on the volume has each database as it
-//! was before the owner of epoch N changed it.
+//! Database backups made before takeovers. `before-epoch-N`, in this project's directory on the volume, has each
+//! database as it was before the owner of epoch N changed it.
 
 use std::io;
 use std::path::{Path, PathBuf};
@@ -10,10 +10,10 @@ use two_node_ha_planner::Database;
 
 const PREFIX: &str = "before-epoch-";
 
-/// The extension of a [`mark`].
+/// The extension of the file that marks a takeover in progress ([`mark`]).
 const UNDER_WAY: &str = "under-way";
 
-/// The directory with the copies from before this epoch.
+/// The directory with the backups made before this epoch.
 pub fn directory(paths: &Paths, config: &Config, epoch: u64) -> PathBuf {
     paths
         .private_on_volume(config)
@@ -39,7 +39,7 @@ pub fn all(paths: &Paths, config: &Config) -> io::Result<Vec<(u64, PathBuf)>> {
     Ok(all)
 }
 
-/// The copy of one database.
+/// The backup of one database.
 pub fn copy(paths: &Paths, config: &Config, epoch: u64, database: Database) -> PathBuf {
     directory(paths, config, epoch).join(database.name())
 }
@@ -50,10 +50,11 @@ pub fn mark(paths: &Paths, config: &Config, epoch: u64, database: Database) -> P
     directory(paths, config, epoch).join(format!("{database}.{UNDER_WAY}"))
 }
 
-/// The copy of `database` if its takeover was interrupted. Then the copy is valid, and not the half-changed database.
+/// The backup of `database`, if its takeover was interrupted. The backup is then authoritative, because the database
+/// may be half-modified.
 ///
-/// Only the mark shows this. Raft's term does not: an only voter makes itself the leader in the term that it finds
-/// (start.c, `maybeSelfElect`), so a database may have run for weeks and still be of the copy's term.
+/// Only the marker file reveals an interruption. Comparing raft terms would not: a sole voter elects itself without
+/// incrementing the term (start.c, `maybeSelfElect`), so a database can run for weeks in the backup's term.
 pub fn interrupted(
     paths: &Paths,
     config: &Config,
@@ -64,7 +65,7 @@ pub fn interrupted(
     (mark(paths, config, epoch, database).exists() && copy.is_dir()).then_some(copy)
 }
 
-/// Whether this directory has the copy of a database whose takeover was interrupted.
+/// Whether this directory has the backup of a database whose takeover was interrupted.
 pub fn is_needed(directory: &Path) -> io::Result<bool> {
     for entry in std::fs::read_dir(directory)? {
         if entry?

@@ -6,8 +6,8 @@ use two_node_ha_config::times;
 
 /// The longest wait for a stop, because a unit may allow itself an infinite time.
 const LONGEST_STOP: Duration = Duration::from_secs(900);
-/// Timeout of a `systemctl` that starts or stops a unit. systemd ends the job itself, by the timeouts of the unit and
-/// of those that it needs, and `systemctl` reports the result.
+/// Timeout of `systemctl start` or `stop`. It is practically unlimited, because systemd already enforces the timeouts
+/// of the unit and its dependencies.
 pub const JOB: Duration = Duration::from_secs(24 * 3600);
 /// Margin for systemd's own overhead.
 const MARGIN: Duration = Duration::from_secs(10);
@@ -18,8 +18,8 @@ pub const RESTART_OF_THE_AGENT: Duration = times::AGENT_STOP
     .saturating_add(AGENT_START)
     .saturating_add(MARGIN);
 
-/// How long to wait for a stop: no shorter than the units may take. They get their timeout once more after they were
-/// killed (systemd.service(5), TimeoutStopSec=).
+/// How long to wait for a stop, at least `within`. The longest of `timeouts` (in microseconds) is doubled, because
+/// systemd waits for `TimeoutStopSec=` after SIGTERM and again after SIGKILL (systemd.service(5)).
 pub(super) fn stop_limit(within: Duration, timeouts: impl IntoIterator<Item = u64>) -> Duration {
     // The stop is only requested, and not waited for.
     if within.is_zero() {

@@ -1,4 +1,4 @@
-//! The copy that is made of the loser's data before it is discarded.
+//! Backs up the data of the split-brain victim before it is discarded.
 
 use std::path::PathBuf;
 use std::sync::Arc;

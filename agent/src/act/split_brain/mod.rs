@@ -1,8 +1,8 @@
 //! Executes single steps of a split brain's resolution on this node.
 //!
-//! The machine has decided that the step is due. Each step is idempotent, and checks again right before it gives
-//! anything up: both what the machine does not observe, such as the generation of the data, and what may have changed
-//! since.
+//! The planner's machine decides when a step is due. Each step is idempotent, and rechecks its preconditions right
+//! before anything destructive. That covers state that has changed since the decision, and state that the machine does
+//! not see, such as DRBD's generation UUID.
 
 pub mod copy;
 #[cfg(test)]
@@ -58,13 +58,14 @@ impl Executor<'_> {
     }
 
     fn observe(&self) -> Side {
-        // This runs on the worker, so no release can end meanwhile.
+        // A dummy that always grants access is safe here: a release needs the worker thread, which is running this
+        // code.
         let access = VolumeAccess::default();
         sides::side(self.here, self.runner, self.held, Logs::Unread, &access)
     }
 
-    /// Executes a step. The agent itself executes [`Step::Forget`]. The error says in words what prevented the step,
-    /// and what to do.
+    /// Executes any step except [`Step::Forget`], which the worker handles. The error tells the operator what prevented
+    /// the step, and what to do.
     pub fn take(
         &self,
         step: &Step,
@@ -163,7 +164,7 @@ impl Executor<'_> {
         }
     }
 
-    /// Checks that this node gives up its data, and that the volume is neither mounted nor held here.
+    /// Checks that this node is the split-brain victim, and has neither the volume mounted nor the voter's role.
     fn require_unused(&self, side: &Side, noted: &Resolution) -> Result<(), String> {
         if noted.loser != self.here.node {
             return Err(format!("the data of {} is to be kept", self.here.node));
@@ -174,7 +175,7 @@ impl Executor<'_> {
         Ok(())
     }
 
-    /// Checks that this node gives up its data, and that nothing writes to it or is about to.
+    /// Checks that this node is the split-brain victim, and that nothing writes to its copy or is about to.
     fn require_quiet_loser(&self, side: &Side, asked: &Resolution) -> Result<Resolution, String> {
         let noted = self.recorded(side, asked)?;
         if noted.loser != self.here.node {
@@ -251,9 +252,8 @@ impl Executor<'_> {
         self.drbdadm(&["connect", "--discard-my-data"])
     }
 
-    /// Ends the resolution, and has Pacemaker retry the resources that failed while the volume was taken away and the
-    /// role moved. Without that, a node on which DRBD has failed too often would stay without it, and the volume
-    /// without its replica.
+    /// Ends the resolution, and clears the resource failures that it caused in Pacemaker. Otherwise Pacemaker would not
+    /// start DRBD on a node whose fail count is too high, and the volume would stay unreplicated.
     fn finish(&self, side: &Side, asked: &Resolution) -> Result<(), String> {
         if side.noted().is_some() {
             self.recorded(side, asked)?;
@@ -298,7 +298,8 @@ impl Executor<'_> {
         self.pacemaker("cibadmin", words)
     }
 
-    /// Runs a Pacemaker tool, whose change is atomic. The tool may be slow because Pacemaker is waiting for this node.
+    /// Runs a Pacemaker tool. The call is interruptible, because Pacemaker may itself be waiting for this node. An
+    /// interrupt is safe, because the tool's change is atomic.
     fn pacemaker<'s>(
         &self,
         program: &str,

@@ -13,7 +13,7 @@ pub(super) fn is_running(paths: &Paths) -> bool {
         .any(|line| forms_a_cluster(&line))
 }
 
-/// Checks a command line from `/proc`. `snap run` becomes the program itself, and keeps its arguments.
+/// Checks a command line from `/proc`. `snap run` needs no special case: it execs `k8s` with the same arguments.
 fn forms_a_cluster(line: &[u8]) -> bool {
     let mut words = line.split(|byte| *byte == 0);
     let program = words.next().unwrap_or_default();

@@ -4,7 +4,8 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Mutex, PoisonError};
 use std::time::Instant;
 
-/// Does the work for one caller at a time. Callers that had asked before it began get its result, too.
+/// Runs an expensive computation for one caller at a time. Callers that were already waiting when a run began share its
+/// result.
 pub struct SharedWork<K, T> {
     last: Mutex<Option<Done<K, T>>>,
     waiting: AtomicUsize,
