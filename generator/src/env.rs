@@ -15,8 +15,8 @@ pub enum Skip {
 /// The command line and the environment.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Env {
-    /// The directory whose units override `/usr` and are overridden by `/etc`. The generator uses only this one of the
-    /// three, so that an administrator's own unit or mask overrides ours.
+    /// The generator's normal-priority output directory, which overrides `/usr` but not `/etc`. The early and late
+    /// directories are unused, so an administrator's own unit or mask overrides ours.
     pub normal: PathBuf,
     /// `TWO_NODE_HA_ROOT`: the root of all files that are read, for tests; default `/`.
     pub root: PathBuf,
@@ -55,8 +55,8 @@ impl Env {
         })
     }
 
-    /// Why this run has nothing to do, by systemd's variables. systemd before 251 has none; there, a file marks the
-    /// initial RAM disk.
+    /// Detects a user manager or the initrd from systemd's environment variables. systemd before 251 does not set them;
+    /// there, `/etc/initrd-release` identifies the initrd.
     pub fn skip(&self, var: impl Fn(&str) -> Option<OsString>) -> Option<Skip> {
         if var("SYSTEMD_SCOPE").is_some_and(|scope| scope == "user") {
             return Some(Skip::UserScope);

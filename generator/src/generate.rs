@@ -51,7 +51,7 @@ pub fn valid(config: &Config, origin: Origin<'_>) -> Result<Output, InvalidValue
     Ok(output)
 }
 
-/// Sets the environment variable that the services need.
+/// Passes `TWO_NODE_HA_NODE` on to the service, if it is set.
 fn environment(unit: &mut Unit, origin: Origin<'_>) -> Result<(), InvalidValue> {
     if let Some(node) = origin.node {
         let assignment = argument("TWO_NODE_HA_NODE", &format!("TWO_NODE_HA_NODE={node}"))?;
@@ -87,8 +87,8 @@ pub fn default_gates(origin: Origin<'_>) -> Tree {
     gates
 }
 
-/// Generates the files for an invalid configuration. The units show the error, and keep the datastore, the agent and a
-/// DRBD without Pacemaker from starting. Cannot fail.
+/// Generates the files for an invalid configuration. The units show the error, and keep the datastore, the agent and
+/// drbd-utils' own units from starting. Cannot fail.
 pub fn invalid(problem: &Problem, salvage: &Salvage, origin: Origin<'_>) -> Output {
     let mut output = Output::default();
     gates::write(

@@ -1,4 +1,4 @@
-//! Messages to the kernel's log, the only log that keeps them while generators run.
+//! Logs to `/dev/kmsg`, because journald may not be running yet when generators run.
 
 use std::fs::OpenOptions;
 use std::io::Write as _;
@@ -10,7 +10,7 @@ pub struct KernLog {
 }
 
 impl KernLog {
-    /// `kmsg` is `/dev/kmsg`, below the root.
+    /// `kmsg` is the path of `/dev/kmsg`, or of a substitute in tests.
     pub fn new(kmsg: &Path) -> Self {
         Self {
             kmsg: kmsg.to_owned(),
@@ -21,7 +21,7 @@ impl KernLog {
     /// priority in front (`devkmsg_write` in its printk.c). Without a `/dev/kmsg` that can be written, the error goes
     /// to standard error.
     ///
-    /// The file is opened for each message, since there are none unless something is wrong.
+    /// Opening the file for each message is cheap enough, since a normal run logs nothing.
     pub fn error(&self, message: &str) {
         let mut file = OpenOptions::new().append(true).open(&self.kmsg).ok();
         for line in message.lines().filter(|line| !line.is_empty()) {

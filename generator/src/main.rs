@@ -1,9 +1,9 @@
 //! The systemd generator: it turns the configuration file into the units of this boot.
 //!
 //! systemd runs the generator at boot and at every daemon-reload, before it loads units, and waits for it. So it starts
-//! no other process and uses no D-Bus: every request to systemd waits meanwhile, a failover's too. A running voter
-//! loses the units that the generator leaves out. So while the file cannot be used, the units are those of the
-//! configuration that was accepted last.
+//! no other process and uses no D-Bus: every request to systemd waits meanwhile, a failover's too. A reload discards
+//! all generated units, even on a running voter, so if the file is unusable, they are regenerated from the last
+//! accepted configuration.
 
 mod env;
 mod escape;
@@ -52,8 +52,8 @@ fn main() -> ExitCode {
     }
 }
 
-/// The tree for the configuration that was found, or that of an invalid configuration if a value cannot be written into
-/// a unit.
+/// Generates the units for `source`. Treats a configuration as invalid if one of its values cannot be written into a
+/// unit.
 fn output(env: &Env, source: Source, log: &KernLog) -> Output {
     match source {
         Source::None => Output::default(),
@@ -120,8 +120,8 @@ fn write_default_gates(env: &Env, log: &KernLog) -> Option<Tree> {
     }
 }
 
-/// Writes the gates first: if the space suffices for nothing else, the gates exist. Files that were written before the
-/// configuration was read are not written again.
+/// Writes the gates first, so that they exist even if the file system then fills up. Skips gates that are identical to
+/// the default ones already written (`before`).
 fn write(env: &Env, output: &Output, before: Option<Tree>) -> Result<(), WriteError> {
     let Output { gates, units } = output;
     write::remove_stale(&env.normal, &[gates, units])?;

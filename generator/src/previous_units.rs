@@ -1,8 +1,8 @@
-//! The units of the previous package, on a running system.
+//! Loads the generated units that were saved before a package upgrade.
 //!
-//! An upgrade may bring a generator that does not understand the configuration, to a node where no agent has accepted
-//! one yet. systemd has emptied the generator's directory by then, so the package's preinst has saved the old units.
-//! The saved units stay in use until the next boot.
+//! They are the last resort if the new generator rejects the configuration and there is no accepted one. systemd
+//! empties the output directory before each run, so the package's preinst saves the old units. They remain available
+//! until the next boot.
 
 use std::fs;
 use std::io;

@@ -63,8 +63,8 @@ impl Salvage {
     pub fn read(text: &str) -> Self {
         let mut salvage = Self::default();
         salvage.take(text);
-        // The parser skips whatever follows a line that is not `key = value`. Without the invalid lines it finds the
-        // rest. Both ways are used, since each may find names that the other does not.
+        // Parse again with the invalid lines blanked, because the parser skips what follows a syntax error. Each pass
+        // may find names that the other misses.
         salvage.take(&readable(text));
         salvage
     }

@@ -39,7 +39,8 @@ pub fn is_configured(env: &Env) -> bool {
         .any(|path| env.rooted(path).symlink_metadata().is_ok())
 }
 
-/// Reads the configuration and determines which of its nodes this host is. `log` gets the line that every status shows.
+/// Reads the configuration and determines which of its nodes this host is. Logs a warning if the host was renamed, or
+/// if fencing would power off the wrong node.
 pub fn find(env: &Env, log: &KernLog) -> Source {
     let present = read(&env.rooted(PATH), PATH);
     let identity;

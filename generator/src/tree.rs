@@ -25,7 +25,6 @@ impl Tree {
         self.0.insert(path, Entry::File { content });
     }
 
-    /// Adds a symbolic link.
     pub fn symlink(&mut self, path: String, target: String) {
         self.0.insert(path, Entry::Symlink { target });
     }
@@ -35,7 +34,6 @@ impl Tree {
         self.0.insert(path, entry);
     }
 
-    /// Whether the tree has that path.
     pub fn contains(&self, path: &str) -> bool {
         self.0.contains_key(path)
     }

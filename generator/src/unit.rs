@@ -21,8 +21,8 @@ pub fn is_name(name: &str) -> bool {
             .all(|b| b.is_ascii_alphanumeric() || b"-_".contains(&b))
 }
 
-/// A value that no unit file can have, or a name that is too long for a unit. The text becomes part of a unit itself,
-/// so it names the key and never the value.
+/// A value that no unit file can have, or a name that is too long for a unit. The message ends up in a world-readable
+/// unit, so it names the key and never the value.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct InvalidValue(pub String);
 
@@ -39,8 +39,8 @@ pub struct Unit {
 }
 
 impl Unit {
-    /// Begins a file with the header, the `[Unit]` section and `SourcePath=`. With it, systemd warns the administrator
-    /// if the configuration was changed and not read again.
+    /// Begins a file with the header, the `[Unit]` section and `SourcePath=`. The latter makes systemd warn if the
+    /// configuration has changed since the last daemon-reload.
     pub fn new(source: &str, why: &str) -> Self {
         let mut text = String::with_capacity(1024);
         text.push_str(HEADER);

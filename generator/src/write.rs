@@ -1,5 +1,5 @@
-//! Writes a finished tree. All files are staged in a directory beside their places, and then renamed, so that systemd
-//! loads a whole file or none.
+//! Writes a finished tree. Files are written to a staging directory and then renamed into place, so that systemd never
+//! loads a partial file.
 
 use std::ffi::OsStr;
 use std::fmt;
@@ -11,7 +11,7 @@ use std::path::{Component, Path, PathBuf};
 use crate::tree::{Entry, Tree};
 use crate::unit::{DROP_IN, HEADER};
 
-/// The directory for staged files, whose name systemd does not load.
+/// The staging directory. systemd ignores it because of the leading dot.
 const STAGE: &str = ".two-node-ha-generator";
 
 /// An operation that failed, with its path.
@@ -52,8 +52,8 @@ pub fn write(dir: &Path, tree: &Tree) -> Result<(), WriteError> {
     result
 }
 
-/// Writes `tree` over existing files. If anything fails, each old file stays or has been replaced already: either is
-/// better than none.
+/// Writes `tree` over existing files. Unlike `write`, it removes nothing on failure: an old or a new gate is better
+/// than none.
 pub fn replace(dir: &Path, tree: &Tree) -> Result<(), WriteError> {
     place(dir, tree, &mut Vec::new())
 }
@@ -72,7 +72,7 @@ fn place(dir: &Path, tree: &Tree, placed: &mut Vec<PathBuf>) -> Result<(), Write
     result
 }
 
-/// A path has one or two plain names: `UNIT`, `UNIT.d/DROP-IN`, `UNIT.wants/UNIT`.
+/// Accepts only relative paths of one or two plain components: `UNIT`, `UNIT.d/DROP-IN`, `UNIT.wants/UNIT`.
 fn check(path: &str) -> io::Result<()> {
     let components: Vec<Component<'_>> = Path::new(path).components().collect();
     let plain = matches!(
@@ -199,7 +199,7 @@ pub fn remove_stale(dir: &Path, trees: &[&Tree]) -> Result<(), WriteError> {
             fs::remove_file(file).map_err(at("remove the stale", file))?;
         }
         if kind.is_dir() && !stale.is_empty() {
-            // The directory is only removed if it is empty; others may have files in it.
+            // This fails harmlessly if other generators still have files in the directory.
             let _ = fs::remove_dir(&path);
         }
     }

@@ -1,5 +1,5 @@
 //! Runs other programs (`drbdsetup`, `crm_mon` and the like) with a deadline. Programs without one, such as ssh and
-//! `drbdsetup events2`, are started where their output is read.
+//! `drbdsetup events2`, are spawned directly by the modules that read their output.
 //!
 //! A program call is a plain value ([`Call`]), and so is its result ([`Output`]). The trait [`Runner`] connects them,
 //! so that tests can check every decision made on an output without the program. [`System`] runs real programs;

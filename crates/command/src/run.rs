@@ -123,8 +123,8 @@ impl Running {
                 tv_nsec: left.subsec_nanos().into(),
             };
             let [ended, out, err] = wait(&pidfd, &stdout, &stderr, &timeout).map_err(io_error)?;
-            // The child's end is checked before the pipes are read, so that they contain everything the child wrote.
-            // Grandchildren that keep the pipes open are not waited for.
+            // `wait` saw the child's exit before this read, so the pipes already contain all its output. Do not wait
+            // for end of file: a grandchild may keep the pipes open.
             if out || ended {
                 stdout.drain(call.output_limit).map_err(io_error)?;
             }

@@ -2,8 +2,8 @@
 //!
 //! *Accepted* means that the configuration is valid for this host, and that a running agent uses it. The agent then
 //! keeps the file's bytes at [`ACCEPTED`](crate::ACCEPTED). A typo must not stop running services: if a voter's
-//! configuration vanished, Pacemaker would stop the voter in the middle of its writes. So everything that acts on a
-//! node chooses its configuration here, and reports the choice clearly.
+//! configuration vanished, Pacemaker would stop the voter in the middle of its writes. So every program gets its
+//! configuration from this module, and reports any fallback.
 
 use std::fmt;
 use std::time::SystemTime;
@@ -109,8 +109,8 @@ pub struct Fallback {
     pub accepted: String,
     /// When the configuration was accepted, if the file system reports a modification time.
     pub since: Option<SystemTime>,
-    /// The lines in which the file in `/etc` differs from the accepted one, without secrets; empty if there is nothing
-    /// to compare.
+    /// The lines in which the file in `/etc` differs from the accepted one, without secrets; empty if the file in
+    /// `/etc` is missing or unreadable.
     pub difference: Vec<String>,
     /// The differences in a form that is safe for unit files and the journal: only line numbers and known keys.
     pub changed: Vec<String>,
@@ -208,7 +208,8 @@ impl fmt::Display for NoUsableConfig {
     }
 }
 
-/// Chooses the configuration. `accepted` is only read if the present file cannot be used, or names no datastore.
+/// Returns the configuration in `present` (the file in `/etc`), or falls back to the last accepted one. Calls
+/// `accepted` only if `present` is unusable or does not set `k8s.datastore`.
 ///
 /// # Errors
 ///
@@ -238,14 +239,15 @@ pub fn choose(
     fall_back(present, broken, &accepted(), host)
 }
 
-/// Refuses a file that has lost its `k8s.datastore`. `init` adds that key, and a configuration management tool may
-/// overwrite the file. Falling back to the default would remove the gate of the running datastore.
+/// Returns an error if the file omits `k8s.datastore` although the accepted configuration uses a non-default datastore.
+/// This happens when a configuration management tool overwrites the key that `init` added. Using the default would
+/// remove the gate of the running datastore.
 fn lost_datastore(
     present: &ConfigFile,
     config: &Config,
     accepted: &ConfigFile,
 ) -> Option<ConfigError> {
-    // The generator runs at every reload, and does not parse the same bytes twice.
+    // Fast path, since the generator runs at every daemon-reload: identical files name the same datastore.
     if let (FileContent::Read { bytes, .. }, FileContent::Read { bytes: before, .. }) =
         (&present.content, &accepted.content)
     {

@@ -1,9 +1,8 @@
 //! The comparison of the two nodes' configurations.
 //!
-//! The file has to be the same on both nodes, and only the agents can compare: each sends its [`facts`] to the other at
-//! every contact. The facts cross the network and appear in `two-node-ha plan --json`, so they contain no secrets. For
-//! a fence device's parameters and ssh's options they have only the names, since even a digest would reveal a short
-//! password.
+//! The file must be identical on both nodes. To check that, the agents exchange a flattened form of it ([`facts`]) at
+//! every contact. The facts cross the network and appear in `two-node-ha plan --json`, so they contain no secrets. The
+//! values of fence device parameters and ssh options are omitted, since even a hash would reveal a short password.
 
 use std::collections::BTreeMap;
 use std::fmt::{Debug, Display};
@@ -33,7 +32,7 @@ pub struct Difference {
     pub matters: bool,
 }
 
-/// All values of a configuration that are compared: everything except which of the two nodes this is.
+/// Flattens a configuration into key-value pairs for comparison. Omits only which of the two nodes is the local one.
 #[must_use]
 pub fn facts(config: &Config) -> Facts {
     let mut facts = Collected(Facts::new());
@@ -79,7 +78,6 @@ fn matters(key: &str) -> bool {
     }
 }
 
-/// Collects the facts.
 struct Collected(Facts);
 
 impl Collected {
@@ -96,7 +94,7 @@ impl Collected {
         self.put(key, some_or_none(words.join(", ")));
     }
 
-    /// The variant of an enum, in the spelling of the file.
+    /// Adds an enum variant in kebab-case, as the TOML file spells it.
     fn choice(&mut self, key: &str, value: impl Debug) {
         let mut words = String::new();
         for c in format!("{value:?}").chars() {

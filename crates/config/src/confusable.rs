@@ -4,14 +4,14 @@
 /// A look-alike or invisible character.
 pub(crate) struct Confusable {
     pub(crate) character: char,
-    /// The character's name.
+    /// A description for the error message, such as "a typographic quotation mark".
     pub(crate) name: &'static str,
     /// The character to type instead.
     pub(crate) help: &'static str,
 }
 
-/// Finds the first confusable character of a line, and its position. Ignores characters in comments, and characters in
-/// quoted strings unless they replace the closing quote.
+/// Finds the first confusable character of a line, and its position. Ignores characters in comments, and in properly
+/// closed strings; in an unclosed string, one may have been meant as the closing quote.
 pub(crate) fn first(line: &str) -> Option<(usize, Confusable)> {
     let mut within = None;
     // The first confusable character in the most recently opened string.

@@ -21,17 +21,17 @@ impl Database {
     /// them it has.
     pub const ALL: [Self; 3] = [Self::K8sd, Self::K8sDqlite, Self::Etcd];
 
-    /// The databases that dqlite keeps.
+    /// The dqlite-based databases.
     pub const DQLITE: [Self; 2] = [Self::K8sd, Self::K8sDqlite];
 
-    /// Whether dqlite keeps the database.
+    /// Whether the database is dqlite-based.
     #[must_use]
     pub fn is_dqlite(self) -> bool {
         Self::DQLITE.contains(&self)
     }
 
-    /// The database's name in records and messages, and that of its directories on the volume and below the spare
-    /// directories. The database's service may have another name.
+    /// The database's name in records and messages. It also names the database's directory on the volume and its spare
+    /// directory. The service may have a different name.
     #[must_use]
     pub fn name(self) -> &'static str {
         match self {

@@ -45,8 +45,8 @@ pub struct Diagnostic {
     pub key: Option<String>,
     /// How to correct the mistake.
     pub help: Option<String>,
-    /// The part of the line that is shown: keys, and the values of this schema's keys that have no secret
-    /// ([`Key::is_public`](crate::Key::is_public)). Not part of the JSON.
+    /// The offending line with possible secrets redacted: only keys and public values
+    /// ([`Key::is_public`](crate::Key::is_public)) remain. Omitted from the JSON.
     #[serde(skip)]
     pub source: String,
     /// The characters of `source` that are underlined; none if the line could not be parsed.
@@ -55,7 +55,7 @@ pub struct Diagnostic {
     /// A fixed version of the message that never quotes the file.
     #[serde(skip)]
     public: &'static str,
-    /// The bytes concerned.
+    /// The byte range of the offending text in the file.
     #[serde(skip)]
     span: Range<usize>,
     /// Whether the line could be parsed.
@@ -93,7 +93,7 @@ impl Diagnostic {
         self
     }
 
-    /// Shows only the key of the line.
+    /// Marks the line as unparsable. Only its key is then displayed, because the rest may be a secret.
     pub(crate) fn not_understood(mut self) -> Self {
         self.understood = false;
         self
@@ -256,9 +256,9 @@ fn underline(source: &str, mark: &Range<usize>) -> String {
     out
 }
 
-/// The number of columns that a terminal gives a character: 0 for combining marks, 2 for the wide scripts. This has the
-/// blocks of Unicode's East Asian Width that matter in names and comments, and not the full table: a wrong answer only
-/// shifts a caret.
+/// The number of columns that a terminal gives a character: 0 for combining marks, 2 for the wide scripts. This covers
+/// only the blocks of Unicode's East Asian Width that matter in names and comments, and not the full table: a wrong
+/// answer only shifts a caret.
 fn columns(c: char) -> usize {
     match u32::from(c) {
         0x0300..=0x036f | 0x200b..=0x200f | 0x20d0..=0x20ff | 0xfe00..=0xfe0f => 0,

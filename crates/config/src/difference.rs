@@ -1,8 +1,8 @@
-//! The lines in which two versions of the file differ, in a form that everybody may read.
+//! A line diff of two versions of the configuration file, with secrets redacted.
 //!
-//! The file itself may be readable for root alone. So a line is only shown in full if it certainly has no secret: a
-//! header, or a public key of this schema with a plain value. Of every other line at most the key is shown. A unit and
-//! the journal get no value at all, and only keys of this schema.
+//! The file may be readable only by root, so the diff shows a line in full only if it cannot contain a secret: a table
+//! header, or a known public key with a simple value. Other lines are reduced to their key or hidden. The diff for unit
+//! files and systemd's journal has no values and no unknown keys.
 
 use crate::keys::{KEYS, Key};
 use crate::source::{is_header, is_header_of_ours, key_of};
@@ -19,7 +19,7 @@ pub(crate) enum Audience {
 /// Maximum number of lines shown. A longer diff only means that the whole file was replaced.
 const MAX_LINES: usize = 40;
 
-/// Maximum number of lines that are aligned one by one: the work grows with the product of both lengths.
+/// Maximum number of lines for the quadratic diff algorithm. A longer changed region is shown as entirely replaced.
 const MAX_ALIGNED_LINES: usize = 400;
 
 /// Each deleted line as `- 12 | line`, each new one as `+ 12 | line`.
@@ -99,7 +99,7 @@ fn changes(old: &[&str], new: &[&str]) -> Vec<Change> {
     out
 }
 
-/// The part of a line that its readers may see.
+/// Redacts a line for the given audience.
 fn shown(line: &str, readers: Audience) -> String {
     let text = line.trim();
     if text.is_empty() {
@@ -108,7 +108,7 @@ fn shown(line: &str, readers: Audience) -> String {
     if is_header(text) && (readers == Audience::Terminal || is_header_of_ours(text)) {
         return text.to_owned();
     }
-    // The rest of a comment may be an old password, and a line without a key may be part of one that spans lines.
+    // A comment may contain an old password, and a line without a key may be part of a multi-line password.
     if text.starts_with('#') {
         return "# …".to_owned();
     }
@@ -124,8 +124,8 @@ fn shown(line: &str, readers: Audience) -> String {
     }
 }
 
-/// Whether the text is a single value and nothing else: a string that ends where it should, a number, a boolean, or a
-/// list of these. A comment after the value could be anything.
+/// Whether the text is exactly one simple value: a string without escapes, a number, a boolean, or a list of these. A
+/// trailing comment disqualifies it, because the comment could contain a secret.
 fn is_plain(value: &str) -> bool {
     let one = |item: &str| {
         let item = item.trim();
@@ -156,7 +156,7 @@ fn is_ours(key: &str) -> bool {
     name == key && KEYS.iter().any(|k| k.name() == name) || crate::keys::key(key).is_some()
 }
 
-/// Whether any table of the schema has a key of this name whose value is safe to display.
+/// Whether the schema has a key of this name, and its value is safe to display in every table that has such a key.
 fn is_value_public(key: &str) -> bool {
     let name = key.rsplit('.').next().unwrap_or(key);
     let mut ours = KEYS.iter().filter(|k| k.name() == name).peekable();

@@ -10,7 +10,7 @@ use crate::database::Database;
 pub struct Distribution {
     /// The name of the snap.
     pub snap: &'static str,
-    /// The supported tracks, by the second number of 1.N.
+    /// The supported snap tracks, as Kubernetes minor versions: `31..=35` means 1.31 to 1.35.
     pub tracks: RangeInclusive<u32>,
     /// The suffix after `1.N` in the name of a stable channel.
     channel_suffix: &'static str,
@@ -20,7 +20,7 @@ pub struct Distribution {
     pub api_server: &'static str,
     /// The database that the API servers write to.
     pub datastore: Store,
-    /// The database of the service that forms the cluster, if that service has one.
+    /// The database of the cluster manager (k8sd), if the distribution has one.
     pub manager: Option<Store>,
 }
 
@@ -33,9 +33,9 @@ pub struct Store {
     pub service: &'static str,
     /// The usual state directory, below `/var/snap/SNAP`.
     pub directory: &'static str,
-    /// The key with the state directory.
+    /// The configuration key that sets the state directory.
     pub directory_key: &'static str,
-    /// The key with the port that the other node connects to.
+    /// The configuration key that sets the port to which the peer connects.
     pub port_key: &'static str,
     /// The socket in the state directory on which the service answers, if it has one.
     pub socket: Option<&'static str>,
@@ -78,7 +78,7 @@ impl Distribution {
         manager: Some(K8SD),
     };
 
-    /// Canonical Kubernetes with the etcd that the snap manages. All of these tracks have etcd 3.6. A single etcd 3.7
+    /// Canonical Kubernetes with the etcd that the snap manages. Only tracks with etcd 3.6 are listed: a sole etcd 3.7
     /// member upgrades the database's version within seconds, and a node with 3.6 could not take it over any more.
     pub const K8S_ETCD: &Self = &Self {
         snap: "k8s",
@@ -117,8 +117,8 @@ impl Distribution {
             .unwrap_or(Self::K8S_DQLITE)
     }
 
-    /// The databases in the order of their recovery. The manager's checks are the stricter ones, so a refusal comes
-    /// before anything of the datastore was changed.
+    /// The databases in recovery order. The cluster manager (k8sd) comes first because its checks are stricter: if they
+    /// fail, the datastore is still untouched.
     pub fn stores(&self) -> impl DoubleEndedIterator<Item = &Store> + Clone {
         self.manager.iter().chain([&self.datastore])
     }

@@ -38,7 +38,7 @@ pub enum FileContent {
 }
 
 /// Reads the file at `path`; `name` is its name in messages. A boot, a failover or DRBD's kernel module waits for the
-/// result, so a FIFO, a device or a file without an end is not read.
+/// result, so FIFOs, devices and oversized files are rejected.
 #[must_use]
 pub fn read(path: &Path, name: &str) -> ConfigFile {
     let content = match content(path) {
@@ -69,8 +69,8 @@ pub(crate) fn others_may_read(path: &Path) -> bool {
 }
 
 fn content(path: &Path) -> io::Result<(Vec<u8>, Option<SystemTime>)> {
-    // The checks apply to the file that was opened, since the name could lead elsewhere by then. The file is opened
-    // without waiting: a FIFO without a writer would block, and so may a device.
+    // Open first and check the descriptor, so that the path cannot be swapped in between. `NONBLOCK` is needed because
+    // opening a FIFO without a writer blocks, and so may opening a device.
     let flags = OFlags::RDONLY | OFlags::CLOEXEC | OFlags::NONBLOCK | OFlags::NOCTTY;
     let file = File::from(rustix::fs::open(path, flags, Mode::empty())?);
     let meta = file.metadata()?;

@@ -1,4 +1,5 @@
-//! Syntax of other formats that TOML does not have. Only lines that are not TOML are checked for it.
+//! Explains TOML syntax errors that come from other formats, such as YAML's `key: value`, `//` comments or git's
+//! conflict markers. Applied only to lines that failed to parse.
 
 use crate::source::key_of;
 
@@ -17,7 +18,7 @@ fn slip(what: &'static str, help: impl Into<String>) -> ForeignSyntax {
     }
 }
 
-/// Whether the whole text is JSON, in which each line would be an error.
+/// Whether the file looks like JSON, so that one error can be reported instead of one per line.
 pub(crate) fn is_json(text: &str) -> bool {
     text.trim_start_matches('\u{feff}')
         .trim_start()
@@ -33,7 +34,7 @@ pub(crate) fn json() -> ForeignSyntax {
     )
 }
 
-/// The foreign syntax of one line.
+/// Checks an unparsable line for a conflict marker, `key: value`, a non-TOML comment or a quoting mistake.
 pub(crate) fn of(line: &str) -> Option<ForeignSyntax> {
     let text = line.trim();
     let marker = ["<<<<<<<", "|||||||", "=======", ">>>>>>>"]
@@ -60,7 +61,7 @@ fn before_colon(line: &str) -> Option<&str> {
     (key_of(line.trim_start_matches('"')) == Some(key)).then_some(key)
 }
 
-/// A comment, a backslash or a quote that TOML reads in another way.
+/// Finds a `//`, `/*` or `;` comment, an invalid backslash escape, or an unescaped quote inside a string.
 fn in_strings(line: &str) -> Option<ForeignSyntax> {
     let backslash = || {
         slip(

@@ -1,5 +1,5 @@
-//! Determines which of the two nodes this host is, once an agent has run on it. A host that an administrator, or
-//! cloud-init, renames stays the same node. Agent, commands, hooks and generator all use this module.
+//! Determines which of the two nodes this host is. Once an agent has run here, the host remains that node even if an
+//! administrator or cloud-init renames it. Agent, commands, hooks and generator all use this module.
 
 use crate::file::{ConfigFile, FileContent};
 use crate::schema::{Config, Host, Node};
@@ -28,7 +28,7 @@ impl Identity {
         }
     }
 
-    /// The host for which a configuration is read here.
+    /// The [`Host`] to pass to the parser so that it finds the local node.
     #[must_use]
     pub fn host(&self) -> Host<'_> {
         match &self.node {
@@ -51,7 +51,7 @@ pub(crate) fn remedy(node: &Node, hostname: &str) -> String {
     )
 }
 
-/// A warning with its remedy, if this host runs as a node with another host name.
+/// A warning with its remedy, if the current host name differs from the one configured for this node.
 pub(crate) fn renamed(config: &Config, host: Host<'_>) -> Option<String> {
     let Host::Known { hostname, .. } = host else {
         return None;

@@ -9,14 +9,13 @@ use crate::reader::Reader;
 use crate::schema::Host;
 use crate::source::{Source, VisibleLine};
 
-/// The text of a configuration, line by line, without possible secrets. The result contains the keys, and the values of
-/// this schema's keys that have no secret ([`Key::is_public`](crate::Key::is_public)). Other values and comments become
-/// `…`, and so does everything but the keys if the text is not TOML.
+/// Redacts a configuration line by line. Keys and public values ([`Key::is_public`](crate::Key::is_public)) remain;
+/// other values and comments become `…`. If the text is not valid TOML, all values are redacted.
 #[must_use]
 pub fn without_secrets(text: &str) -> String {
     let (table, errors) = DeTable::parse_recoverable(text);
     let mut reader = Reader::new(Source::new(text), Vec::new(), BTreeSet::new());
-    // The reader marks what may be shown; whether the values are valid does not matter here.
+    // Called only for its side effect: it marks the spans that are safe to show. Validation errors are ignored.
     build(&mut reader, table.get_ref(), Host::Any);
     let source = reader.source;
     let mut out = String::new();

@@ -1,4 +1,4 @@
-//! Rules for single strings.
+//! Validators for string values: names, paths, addresses and options.
 
 use std::net::IpAddr;
 
@@ -177,7 +177,7 @@ pub(crate) fn fence_param(text: &str) -> Result<(), Fault> {
     }
 }
 
-/// A snap's name; a parallel installation has its key after `_`.
+/// Validates a snap name. `_` is allowed for snapd's parallel installs (`NAME_KEY`).
 pub(crate) fn snap(text: &str) -> Result<(), Fault> {
     all(text, |c| {
         c.is_ascii_lowercase() || c.is_ascii_digit() || matches!(c, '-' | '_')
@@ -293,7 +293,7 @@ pub(crate) fn path(text: &str) -> Result<(), Fault> {
     Ok(())
 }
 
-/// An address that a node can have.
+/// Parses a node's IP address. Rejects loopback, link-local, multicast and other addresses that the peer cannot use.
 pub(crate) fn address(text: &str) -> Result<IpAddr, Fault> {
     let fault = |why: &str| Fault::from(format!("`{text}` {why}"));
     let Ok(address) = text.parse::<IpAddr>() else {
@@ -321,7 +321,7 @@ pub(crate) fn address(text: &str) -> Result<IpAddr, Fault> {
     Ok(address)
 }
 
-/// A name below `/dev` that udev can create: systemd's udev replaces all other characters.
+/// Validates the path of a symlink below `/dev`. Allows only characters that udev leaves unchanged.
 pub(crate) fn dev_symlink(text: &str) -> Result<(), Fault> {
     let Some(name) = text.strip_prefix("/dev/") else {
         return Err(format!("`{text}` is not below /dev").into());
@@ -414,7 +414,7 @@ pub(crate) fn backing_file(text: &str) -> Result<(), Fault> {
     fits_a_unit(text, "two-node-ha-loop@", ".service")
 }
 
-/// A file for the node exporter's textfile collector, which ignores all other names.
+/// Requires the suffix `.prom`: the node exporter's textfile collector ignores all other files.
 pub(crate) fn textfile(text: &str) -> Result<(), Fault> {
     if text.ends_with(".prom") {
         return Ok(());
@@ -425,8 +425,8 @@ pub(crate) fn textfile(text: &str) -> Result<(), Fault> {
     )
 }
 
-/// Checks that the escaped path fits into a systemd unit name. A unit's name has at most 255 characters, and each
-/// character of the path that is neither a letter, a digit nor one of `:_.` takes four of them.
+/// Checks that the escaped path fits into a systemd unit name. A unit's name has at most 255 characters, and systemd
+/// escapes each byte other than letters, digits and `/:_.` as the four characters `\xNN`.
 fn fits_a_unit(path: &str, before: &str, after: &str) -> Result<(), Fault> {
     const MOST: usize = 255;
     let escaped: usize = path
@@ -450,13 +450,13 @@ fn fits_a_unit(path: &str, before: &str, after: &str) -> Result<(), Fault> {
     .help("move it to a shorter path, or one without such characters as `-`, each of which takes four"))
 }
 
-/// Whether `path` is `dir` or inside it. Both are in their shortest form.
+/// Whether `path` is `dir` or inside it. Both must be normalised.
 pub(crate) fn within(path: &str, dir: &str) -> bool {
     path.strip_prefix(dir)
         .is_some_and(|rest| rest.is_empty() || rest.starts_with('/'))
 }
 
-/// `Option=value` for `ssh -o`, if it does not weaken the check of the peer's host key.
+/// Validates an `Option=value` for `ssh -o`. Rejects options that weaken host key checking or allow prompts.
 pub(crate) fn ssh_option(text: &str) -> Result<(), Fault> {
     if let Some(option) = text.strip_prefix('-') {
         let option = option.strip_prefix('o').unwrap_or(option).trim_start();

@@ -1,4 +1,4 @@
-//! Turns text into a [`Config`]: one function for each table, then the rules between values.
+//! Parses text into a [`Config`]: reads each table, then validates across keys.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::{IpAddr, Ipv4Addr};
@@ -240,7 +240,7 @@ fn mount_options(fstype: &str) -> Vec<String> {
 fn drbd(r: &mut Reader<'_>, s: &Section<'_>) -> Drbd {
     // The range of c-max-rate in drbd.conf(5): 250 KiB/s to 4 GiB/s.
     let resync_max_rate = r.size(s, "resync_max_rate", 250 << 10, 4 << 30);
-    // DRBD treats 0 as no rate, and would not slow the resync down at all.
+    // The minimum is above 0, because DRBD takes `c-min-rate 0` to mean that the resync is never throttled.
     let rate = r.size(s, "resync_min_rate", 1 << 10, 4 << 30);
     let given = r.given("drbd.resync_min_rate", 0);
     let resync_min_rate = match (rate.unwrap_or_default(), resync_max_rate) {
@@ -292,7 +292,7 @@ fn corosync(r: &mut Reader<'_>, s: &Section<'_>) -> Corosync {
         transport,
         port: r.port(s, "port").unwrap_or_default(),
         token,
-        // The default follows cman's rule for two-node clusters.
+        // The default is the formula that Red Hat's former cluster manager, cman, used for two nodes.
         consensus: consensus.unwrap_or_else(|| {
             (token / 5).clamp(Duration::from_millis(200), Duration::from_secs(2))
         }),
@@ -461,7 +461,7 @@ fn hooks(r: &mut Reader<'_>, s: &Section<'_>, backing: &Backing) -> Hooks {
         copy_dir: r
             .path(s, "copy_dir", names::anything)
             .unwrap_or_else(|| match backing {
-                // Only the backing file's own file system can clone the file.
+                // Default to the backing file's directory, because reflinks work only within one file system.
                 Backing::File { path, .. } => path.with_file_name(".two-node-ha-copies"),
                 Backing::Device(_) => COPIES.into(),
             }),

@@ -1,4 +1,4 @@
-//! The paths of this project that a configuration must not use for anything else.
+//! Reserved paths. Validation keeps configured directories from overlapping them.
 
 /// The configuration file.
 pub const PATH: &str = "/etc/two-node-ha.toml";
@@ -14,10 +14,10 @@ pub const ACCEPTED: &str = "/var/lib/two-node-ha/accepted.toml";
 /// because the configuration is the operator's file and is identical on both nodes.
 pub const ACCEPTED_NODE: &str = "/var/lib/two-node-ha/accepted-node";
 
-/// The default directory for copies if the backing storage is a block device rather than a file.
+/// The default directory for protected copies if the backing storage is a block device rather than a file.
 pub(crate) const COPIES: &str = "/var/lib/two-node-ha/copies";
 
-/// The home of the account whose only right is to connect the peer with the agent.
+/// The home directory of the restricted ssh account through which the peer reaches this node's agent.
 pub const PEER_HOME: &str = "/var/lib/two-node-ha-peer";
 
 #[cfg(test)]

@@ -11,8 +11,9 @@ use crate::source::Source;
 /// The password in the example file.
 const PLACEHOLDER: &str = "change me";
 
-/// The passwords of fence devices in the file at `path`, if other users than root may read it; `name` is the file's
-/// name in messages. A file that cannot be read, or is not valid, has none: [`parse`](crate::parse) reports that.
+/// Reports the fence device passwords in the file at `path` if its group or other users can read it. `name` is the
+/// file's name in messages. Returns `None` for an unreadable file or invalid TOML, which are reported elsewhere (see
+/// [`parse`](crate::parse)).
 #[must_use]
 pub fn readable_passwords(path: &Path, name: &str) -> Option<Diagnostics> {
     if !file::others_may_read(path) {

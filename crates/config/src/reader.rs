@@ -1,8 +1,8 @@
 //! Reads typed values from the parsed TOML. Every getter reports an error and continues, so that one run finds all
 //! errors of a file.
 //!
-//! A getter returns `None` if there is no usable value: the key is missing and has no default, or its value was
-//! reported. The caller may then use any value in its place, because a file with an error never becomes a `Config`.
+//! A getter returns `None` if there is no usable value: the key is missing and has no default, or its value is invalid.
+//! The caller may then use any value in its place, because a file with an error never becomes a `Config`.
 
 mod tables;
 mod values;
@@ -52,12 +52,12 @@ impl Fault {
         self
     }
 
-    /// Removes the value, which may be a secret.
+    /// Redacts `value`, which may be a secret, from the message and the help text.
     fn without(mut self, value: &str) -> Self {
         if !value.is_empty() {
             self.message = self.message.replace(value, "…");
         }
-        // The help may have the value in another spelling, so it is removed if it shares a word with the value.
+        // The help may quote a corrected form of the value, so drop the help if it shares any word with the value.
         let words = value.split(|c: char| !c.is_ascii_alphanumeric());
         let help = self.help.take();
         self.help = help.filter(|help| !words.filter(|w| !w.is_empty()).any(|w| help.contains(w)));
@@ -78,7 +78,7 @@ pub(crate) struct Section<'t> {
     span: Range<usize>,
 }
 
-/// A key that the file has, or should have.
+/// Where a key's value is in the file, and whether the value is valid.
 struct Place {
     path: &'static str,
     index: usize,
@@ -95,7 +95,7 @@ pub(crate) struct Reader<'s> {
     /// The lines with syntax errors. Further errors about these lines, or about keys that they may contain, are
     /// suppressed.
     broken: BTreeSet<usize>,
-    /// The tables and keys that an unknown name was probably meant to be. These names are not reported as missing.
+    /// Names suggested as "did you mean" for a typo. They are not additionally reported as missing.
     misspelt: BTreeSet<&'static str>,
 }
 
@@ -111,13 +111,13 @@ impl<'s> Reader<'s> {
         }
     }
 
-    /// Whether every line is TOML. Only then does the absence of a key mean anything.
+    /// Whether the file has no syntax errors. Otherwise a key that seems missing may be on an unparsable line.
     pub(crate) fn is_all_toml(&self) -> bool {
         self.broken.is_empty()
     }
 
-    /// Whether the absence of this key is an error. The absence is not reported if a line of its table cannot be read,
-    /// or was probably meant to have the key.
+    /// Whether to report this key as missing. False if the file has a syntax error, or a probable misspelling of the
+    /// key or its table.
     pub(crate) fn absence_is_error(&self, key: &str) -> bool {
         let table = key.rsplit_once('.').map_or(key, |(table, _)| table);
         self.is_all_toml() && !self.misspelt.contains(key) && !self.misspelt.contains(table)
@@ -149,8 +149,8 @@ impl<'s> Reader<'s> {
         self.found.push(d.with(key, fault.help));
     }
 
-    /// Reports an error at the value of `path` in the `index`-th table of its name, or at the table's header if the
-    /// value is a default.
+    /// Reports an error at the value of the key `path`, or at its table's header if the key is unset. `index` selects
+    /// the item in an array of tables such as `[[node]]`.
     pub(crate) fn error_at(&mut self, path: &'static str, index: usize, fault: impl Into<Fault>) {
         let span = self.span(path, index);
         self.report(Severity::Error, span, Some(path.to_owned()), fault.into());
@@ -175,7 +175,7 @@ impl<'s> Reader<'s> {
             .any(|p| p.path == path && p.index == index && p.span.is_some())
     }
 
-    /// Marks a key as one without a usable value, so that no rule applies to it.
+    /// Marks a key as invalid or missing, so that cross-key rules skip it.
     pub(crate) fn mark_unusable(&mut self, path: &'static str, index: usize) {
         let place = self
             .places
@@ -211,7 +211,7 @@ impl<'s> Reader<'s> {
             .unwrap_or_else(|| self.source.end())
     }
 
-    /// The line of a value, from 1, for a message about another value.
+    /// The 1-based line number of a value, for cross-references such as "remove this line or line 7".
     pub(crate) fn line(&self, path: &'static str, index: usize) -> usize {
         self.source.line_of(self.span(path, index).start) + 1
     }
@@ -231,7 +231,7 @@ fn header(name: &str) -> String {
     }
 }
 
-/// The type of a value, for "found …". Only the source line shows the value itself, which may be a secret.
+/// The value's type for error messages ("found a string"). They never quote the value, which may be a secret.
 fn article(value: &DeValue<'_>) -> &'static str {
     match value {
         DeValue::String(_) => "a string",

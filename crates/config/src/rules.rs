@@ -92,7 +92,7 @@ pub(crate) fn backing(r: &mut Reader<'_>) {
     }
 }
 
-/// Checks names that must differ.
+/// Checks that node names, host names, node ids and Pacemaker resource names are unique.
 fn names(r: &mut Reader<'_>, c: &Config) {
     let [a, b] = &c.nodes;
     if a.name == b.name && r.usable(&["node.name"]) {
@@ -289,8 +289,8 @@ fn resync_rates(r: &mut Reader<'_>, c: &Config) {
     }
 }
 
-/// After `call-pri-lost-after-sb`, DRBD continues as if the handler had taken this node down. A handler that returns
-/// would leave both nodes disconnected, each with its own data.
+/// Requires `on_pri_lost_after_sb = "reboot"` with the policy `call-pri-lost-after-sb`. DRBD assumes that the handler
+/// takes this node down; a handler that returns would leave both nodes disconnected, each with its own data.
 fn losses(r: &mut Reader<'_>, c: &Config) {
     let policies = [
         ("drbd.after_sb_1pri", c.drbd.after_sb_1pri),

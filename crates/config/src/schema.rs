@@ -11,7 +11,7 @@ use std::time::Duration;
 use crate::database::Database;
 use crate::distribution::Distribution;
 
-/// The host for which the file is read.
+/// Tells the parser how to find the local node among the two configured ones.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Host<'a> {
     /// No host in particular: [`Config::this`] is `None`.
@@ -191,7 +191,7 @@ pub struct Drbd {
 pub enum Transport {
     /// Encrypted and authenticated; up to two links. The default.
     Knet,
-    /// Clear text without authentication, as in the guide; `doctor` complains.
+    /// Clear text without authentication, as in Canonical's two-node HA guide; `two-node-ha doctor` reports it.
     Udpu,
 }
 
@@ -213,7 +213,7 @@ pub struct Corosync {
     pub consensus: Duration,
 }
 
-/// `[pacemaker]`: names and times of the resources. Defaults are the guide's names.
+/// `[pacemaker]`: resource names and timeouts. The default names are those of Canonical's two-node HA guide.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Pacemaker {
     /// Default `drbd_res`.
@@ -230,8 +230,8 @@ pub struct Pacemaker {
     pub monitor_unpromoted: Duration,
     /// Time-out of DRBD's promote; above every handler's deadline. Default 90 s.
     pub promote_timeout: Duration,
-    /// Time-out of the failover unit's start: above `peer.silent_timeout`, twice
-    /// [`RECOVERY`](crate::times::RECOVERY) and `k8s.ready_timeout` together. Default 8 min.
+    /// Start timeout of the failover unit. Exceeds `peer.silent_timeout` + 2 × [`RECOVERY`](crate::times::RECOVERY) +
+    /// `k8s.ready_timeout`. Default 8 min.
     pub failover_start_timeout: Duration,
     /// Time-out of the failover unit's stop: the clean demotion. Default 90 s.
     pub failover_stop_timeout: Duration,
@@ -239,7 +239,7 @@ pub struct Pacemaker {
     pub migration_threshold: u32,
     /// `failure-timeout` of the failover unit. Default 10 min.
     pub failure_timeout: Duration,
-    /// `stop` (default) or `ignore` (the guide's; `doctor` complains).
+    /// `stop` (default) or `ignore`. Canonical's two-node HA guide uses `ignore`, which `two-node-ha doctor` reports.
     pub no_quorum_policy: String,
 }
 
@@ -269,7 +269,7 @@ pub struct FenceDevice {
     /// The fencing level. All devices of a level must succeed, such as the outlets of two power supplies. The next
     /// level is tried if one of them fails. 1 to 9, default 1.
     pub level: u32,
-    /// `pcmk_delay_base`: a head start for one node if both would fence each other at once. Default 0.
+    /// `pcmk_delay_base`: delays the fencing of this device's node, so that this node wins a fence race. Default 0.
     pub delay: Duration,
 }
 
@@ -330,7 +330,7 @@ pub struct K8s {
 /// `[peer]`: the ssh channel between the agents.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Peer {
-    /// Account on the peer whose only right is the forced command. Default `two-node-ha`.
+    /// The ssh account on the peer, restricted to a forced command that connects to its agent. Default `two-node-ha`.
     pub ssh_user: String,
     /// Default 22.
     pub ssh_port: u16,
@@ -338,8 +338,8 @@ pub struct Peer {
     pub ssh_options: Vec<String>,
     /// Default 5 s.
     pub connect_timeout: Duration,
-    /// How long a node that is to be the voter waits for a silent agent of a peer that is in the cluster, before it has
-    /// the peer fenced. Default 60 s.
+    /// How long a takeover waits for the peer's agent to respond while the peer is still a cluster member. After that
+    /// the peer is fenced. Default 60 s.
     pub silent_timeout: Duration,
 }
 
@@ -352,7 +352,7 @@ pub enum LogLevel {
     Warn,
     /// Warnings, plus every decision and step. The default.
     Info,
-    /// Everything, including observations (the script's `DEBUG`).
+    /// Everything, including observations. Corresponds to `DEBUG` in `two-node-ha.sh`, which this project replaces.
     Debug,
 }
 
@@ -365,8 +365,8 @@ pub struct Agent {
     pub watchdog: Duration,
     /// How often the datastore of a running voter is read, to check that it answers. Default 10 s, 0 turns it off.
     pub health_interval: Duration,
-    /// How many quarantined and replaced databases are kept for each database, and how many copies from before a
-    /// takeover on the volume. Default 3.
+    /// How many backups to keep of each database. Applies both to the quarantine and to the pre-takeover backups on the
+    /// volume. Default 3.
     pub keep_backups: u32,
     /// The policy for losslessly repairable damage that a takeover finds on the volume. Default automatic.
     pub repair: RepairPolicy,
@@ -406,30 +406,31 @@ pub enum LossAction {
 pub struct Hooks {
     /// Deadline of fence-peer; below `pacemaker.promote_timeout`. Default 60 s.
     pub fence_peer_deadline: Duration,
-    /// Deadline of the resync handlers; far below DRBD's 42 s. Default 20 s.
+    /// Timeout of the resync handlers. Must be below the 42 s after which DRBD drops the connection. Default 20 s.
     pub resync_deadline: Duration,
-    /// Default proceed.
+    /// Whether a resync may start if no protected copy could be made. Default proceed.
     pub no_copy: NoCopyPolicy,
-    /// How many copies of the data from before a resync are kept; 0 makes none. Default 1.
+    /// How many protected copies from before a resync are kept; 0 disables them. Default 1.
     pub copies: u32,
-    /// The directory for copies. Default: `.two-node-ha-copies` beside the backing file, so that the file can be
-    /// cloned; `/var/lib/two-node-ha/copies` with a backing device.
+    /// The directory for protected copies. Default: `.two-node-ha-copies` beside the backing file, so that the file can
+    /// be cloned; `/var/lib/two-node-ha/copies` with a backing device.
     pub copy_dir: PathBuf,
     /// A command run on split brain, with the resource's name as its argument. Default: none.
     pub alert_command: Option<PathBuf>,
     /// A node attribute of Pacemaker that is set to the handler's name on split brain. Default: none.
     pub alert_attribute: Option<String>,
-    /// Default none.
+    /// The action when this node's backing device fails. Default none.
     pub on_local_io_error: LossAction,
-    /// Default none.
+    /// The action when DRBD chooses the peer's data over this primary's. Default none.
     pub on_pri_lost: LossAction,
-    /// Default none; `reboot` where an `after_sb` policy is `call-pri-lost-after-sb`.
+    /// The action when this primary loses an automatic split-brain resolution. Default none; must be set to `reboot` if
+    /// an `after_sb` policy is `call-pri-lost-after-sb`.
     pub on_pri_lost_after_sb: LossAction,
-    /// Default none.
+    /// The action when this primary has no access to up-to-date data. Default none.
     pub on_pri_on_incon_degr: LossAction,
-    /// Default none.
+    /// The action when an online verification finds differences. Default none.
     pub on_out_of_sync: LossAction,
-    /// Default none. DRBD 9 only.
+    /// The action when DRBD 9 loses its own quorum. Default none.
     pub on_quorum_lost: LossAction,
 }
 
@@ -440,14 +441,13 @@ pub struct Metrics {
     pub textfile: Option<PathBuf>,
 }
 
-/// Names the units of the snap's services.
 impl K8s {
-    /// The databases that move with the role, in the order of their recovery.
+    /// The databases that fail over, in the order of their recovery.
     pub fn databases(&self) -> impl Iterator<Item = Database> + Clone + use<> {
         self.distribution.stores().map(|store| store.database)
     }
 
-    /// The databases that dqlite keeps. Only these have logs to compare, to fetch and to repair.
+    /// The dqlite-based databases. Only these have logs to compare, to fetch and to repair.
     pub fn dqlite_databases(&self) -> impl Iterator<Item = Database> + Clone + use<> {
         self.databases().filter(|database| database.is_dqlite())
     }

@@ -1,4 +1,4 @@
-//! The text of the file, with the lines and columns of its bytes.
+//! Maps byte offsets in the file to lines and columns, and redacts lines for display.
 
 use std::cell::OnceCell;
 use std::ops::Range;
@@ -11,8 +11,8 @@ use crate::keys::{KEYS, TABLES};
 /// The placeholder for redacted text.
 const HIDDEN: char = '…';
 
-/// Maximum length of a displayed line, in bytes. A longer line is unreadable, and could be repeated for each of its
-/// keys.
+/// Maximum length of a displayed line, in bytes. A longer line is unreadable, and would be printed once for every error
+/// in it.
 const MAX_SHOWN_BYTES: usize = 512;
 
 pub(crate) struct Source<'a> {
@@ -20,9 +20,9 @@ pub(crate) struct Source<'a> {
     /// Byte offset of each line's first byte. Computed lazily for the first diagnostic, so a valid file never pays for
     /// it.
     starts: OnceCell<Vec<usize>>,
-    /// Bytes that may be shown: keys, and the values of this schema's keys that have no secret.
+    /// Byte ranges that are safe to display: keys and public values.
     open: Vec<Range<usize>>,
-    /// Bytes of all other values.
+    /// Byte ranges of values that may be secrets.
     hidden: Vec<Range<usize>>,
 }
 
@@ -33,7 +33,7 @@ pub(crate) struct Place {
     pub(crate) width: usize,
 }
 
-/// The part of a line that people may see.
+/// A line with possible secrets redacted.
 pub(crate) struct VisibleLine {
     pub(crate) text: String,
     /// The characters of `text` that the span covers; none if the line could not be parsed.
@@ -41,7 +41,7 @@ pub(crate) struct VisibleLine {
 }
 
 impl VisibleLine {
-    /// The key of a line that could not be parsed, if it has one.
+    /// Redacts a line down to its key (`key …`). A known table header stays whole; any other line becomes `…`.
     pub(crate) fn key_alone(line: &str) -> Self {
         let text = match key_of(line) {
             _ if is_header_of_ours(line.trim()) => line.trim().to_owned(),
@@ -72,7 +72,7 @@ impl<'a> Source<'a> {
         self.hidden.push(span);
     }
 
-    /// Shows the value of a public key. A table in its place is not part of this schema, and is hidden.
+    /// Marks the value of a public key as safe to display. A table is unexpected here, so its values are hidden.
     pub(crate) fn show_value(&mut self, value: &Spanned<DeValue<'_>>) {
         match value.get_ref() {
             DeValue::Array(items) => items.iter().for_each(|item| self.show_value(item)),
@@ -127,7 +127,7 @@ impl<'a> Source<'a> {
         end..end
     }
 
-    /// The position of `span`. If the span covers several lines, it ends with the first.
+    /// The position of `span`. If the span covers several lines, it is clipped to the first.
     pub(crate) fn place(&self, span: Range<usize>) -> Place {
         let mut start = span.start.min(self.text.len());
         while !self.text.is_char_boundary(start) {
@@ -147,7 +147,7 @@ impl<'a> Source<'a> {
         }
     }
 
-    /// The line in which `span` begins, in a form that everybody who sees the terminal may read.
+    /// The line in which `span` begins, redacted for display on a terminal.
     ///
     /// The line shows keys, the syntax of TOML, and the values of this schema's keys that have no secret
     /// ([`Key::is_public`](crate::Key::is_public)). Everything else becomes `…`: other values, comments (which may have
@@ -188,7 +188,7 @@ impl<'a> Source<'a> {
                 count - 1
             } else {
                 let end = secret.map_or(line.end, |s| s.end);
-                // The `#` shows that there is a comment, which is no secret.
+                // Keep the `#`, so that the reader can tell that the redacted text is a comment.
                 let comment = c == '#' && secret.is_none() && gap.is_none();
                 if comment {
                     out.push_str("# ");
@@ -248,8 +248,8 @@ pub(crate) fn is_name(text: &str) -> bool {
             .all(|b| b.is_ascii_alphanumeric() || b"._-".contains(&b))
 }
 
-/// The key of a line, if the text cannot be a secret: the key is known, or a value follows it. (`QUJD==` is Base64
-/// rather than a key.)
+/// The key at the start of a line. A bare word could be part of a secret, so it counts only if it is a known key or a
+/// value follows it. (`QUJD==` is Base64 rather than a key.)
 pub(crate) fn key_of(line: &str) -> Option<&str> {
     let line = line.trim_start();
     let end = line.find(|c: char| !(c.is_ascii_alphanumeric() || "._-".contains(c)));

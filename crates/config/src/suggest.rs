@@ -24,7 +24,7 @@ fn normal(word: &str) -> Vec<char> {
         .collect()
 }
 
-/// The edit distance. Two swapped neighbours count once, as the most common mistake of all.
+/// The edit distance. Swapping two adjacent letters, the most common typo, counts as one edit.
 fn distance(a: &[char], b: &[char]) -> usize {
     let mut before: Vec<usize> = Vec::new();
     let mut last: Vec<usize> = (0..=b.len()).collect();

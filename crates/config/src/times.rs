@@ -1,7 +1,7 @@
 //! Fixed durations of the phases of stopping and starting the voter.
 //!
 //! Pacemaker's time-outs of the failover unit have to be longer than what they wait for. Otherwise Pacemaker would
-//! fence a node for a normal stop, or give up a normal start. The rest of the durations are keys of the file.
+//! fence a node for a normal stop, or give up a normal start. The other phases have configurable durations.
 
 use std::time::Duration;
 
@@ -11,11 +11,11 @@ pub const AGENT_SILENT: Duration = Duration::from_secs(20);
 /// Maximum time for the agent to release the volume, even if it still reports progress.
 pub const AGENT_RELEASE: Duration = Duration::from_secs(45);
 
-/// How long a stop waits for an agent that does not run: it may be restarting.
+/// How long the failover unit, when it stops, waits for an absent agent, which may be restarting.
 pub const AGENT_GONE_AT_STOP: Duration = Duration::from_secs(5);
 
-/// The duration of a release without the agent. Writers are killed at once, all other processes on the volume after a
-/// grace of 5 s, and two checks in a row must find no process.
+/// The time budget for a release without the agent. Such a release kills the databases at once and other users of the
+/// volume after 5 s, then waits until two consecutive scans find no process.
 pub const WAY_DOWN: Duration = Duration::from_secs(15);
 
 /// The share of Pacemaker's start time-out budgeted for recovering one database; a recovery is not aborted after it. A

@@ -155,7 +155,7 @@ pub fn format_size(bytes: u64) -> String {
     }
 }
 
-/// The time since `then`, in seconds since 1970: `3 days ago`.
+/// Formats the age of the Unix time `then`, such as `3 days ago`.
 #[must_use]
 pub fn format_ago(then: u64, now: SystemTime) -> String {
     let now = now.duration_since(UNIX_EPOCH).unwrap_or_default();

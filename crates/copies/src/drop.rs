@@ -1,4 +1,4 @@
-//! Removing copies, and the remains of interrupted operations.
+//! Removes protected copies, and the leftovers of interrupted operations.
 
 use std::time::Duration;
 
@@ -17,8 +17,8 @@ impl Copies {
         match self.get(name) {
             Ok(copy) => self.remove(&copy, lvm::DEADLINE),
             Err(Error::Damaged { .. }) => {
-                // An inactive snapshot has no device, but still takes space. Removing a snapshot that no longer exists
-                // fails.
+                // An inactive LVM snapshot has no device node but still takes space, so always try to remove it. Ignore
+                // a failure: the snapshot may be gone already.
                 let record = read_record(&self.record_path(name)).ok();
                 if let Some(snapshot) = record.and_then(|record| record.snapshot) {
                     let _ = self.remove_snapshot(name, &snapshot, lvm::DEADLINE);
@@ -43,7 +43,7 @@ impl Copies {
         self.exceeding(self.keep, self.keep > 0)
     }
 
-    /// The copies that a new one with this record replaces. Their space may be used for the new one.
+    /// The old protected copies that `new` makes obsolete. They may be deleted early to make room for it.
     pub(crate) fn replaced_by(&self, new: &Record) -> Result<Vec<Copy>, Error> {
         if new.why != CopyReason::BeforeResync {
             return Ok(Vec::new());
@@ -52,8 +52,8 @@ impl Copies {
         self.exceeding(others, others > 0 || new.consistent == Some(false))
     }
 
-    /// The copies from before a resync that exceed the newest `keep`. With `keep_consistent`, the newest copy of
-    /// consistent data is never among them, even if many copies of half-synchronised data are newer.
+    /// All pre-resync copies except the newest `keep`. With `keep_consistent`, also spares the newest consistent one,
+    /// however many copies of half-synchronised data are newer.
     fn exceeding(&self, keep: u32, keep_consistent: bool) -> Result<Vec<Copy>, Error> {
         let mut copies = self.list()?.copies;
         copies.retain(|copy| copy.record.why == CopyReason::BeforeResync);
@@ -80,7 +80,7 @@ impl Copies {
             sync()?;
             let snapshot = copy.record.snapshot.as_deref().unwrap_or_default();
             if let Err(error) = self.remove_snapshot(&copy.name, snapshot, deadline) {
-                // The snapshot may be in use. Then the copy stays listed.
+                // The snapshot may be in use. Restore the record, so that the copy is listed again.
                 effects::rename(&parts, &record).map_err(io_error("rename", &parts))?;
                 return Err(error);
             }
@@ -96,7 +96,8 @@ impl Copies {
     /// Removes the remains of interrupted operations. The caller holds the lock, so no other process is using them.
     pub(crate) fn clear(&self, deadline: Duration) -> Result<(), Error> {
         for path in self.list()?.leftovers {
-            // Temporary files of `atomic` need not be parsed: a `.json.part` file has the same information.
+            // A `.json.part` record may name a leftover LVM snapshot. The temporary files of `atomic::replace` add no
+            // such information, and are just deleted.
             let name = path.file_name().and_then(|name| name.to_str());
             if let Some(name) = name.and_then(|name| name.strip_suffix(".json.part")) {
                 let snapshot = read_record(&path).ok().and_then(|record| record.snapshot);
@@ -111,7 +112,8 @@ impl Copies {
         Ok(())
     }
 
-    /// Removes the snapshot of a copy. Refuses any other volume, even if the record names one.
+    /// Removes a copy's LVM snapshot. Refuses a logical volume that is not named after the copy, so that a bad record
+    /// cannot delete unrelated data.
     pub(crate) fn remove_snapshot(
         &self,
         name: &str,

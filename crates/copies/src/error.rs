@@ -1,4 +1,4 @@
-//! Errors of the operations on copies.
+//! Errors of the operations on protected copies.
 
 use std::io;
 use std::path::{Path, PathBuf};

@@ -54,7 +54,7 @@ pub use resync::{Cleanup, LocalDisk, Protection};
 pub use sparse::Digest;
 pub use store::{Copy, Listing};
 
-/// The copies of one resource on this node.
+/// The protected copies of one resource on this node.
 pub struct Copies {
     /// The resource's name.
     resource: String,
@@ -70,7 +70,7 @@ pub struct Copies {
 }
 
 impl Copies {
-    /// The copies of the configured resource. Accesses no file yet. Tests use another `root` than `/`.
+    /// The protected copies of the configured resource. Accesses no file yet. Tests use another `root` than `/`.
     #[must_use]
     pub fn open(config: &Config, root: &Path) -> Self {
         let backing = config.volume.backing.path();

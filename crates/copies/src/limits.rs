@@ -24,8 +24,8 @@ impl Limits {
             .map(|until| until.saturating_duration_since(from))
     }
 
-    /// Time limit for another program: a share of the remaining time, so that a program that hangs leaves enough time
-    /// for another method.
+    /// Timeout for an LVM command: a share of the remaining time, so that a program that hangs leaves enough time for
+    /// another method.
     pub(crate) fn of_program(&self, share: Share) -> Duration {
         let left = self.left(Instant::now());
         let part = left.map(|left| match share {

@@ -47,7 +47,7 @@ impl Copies {
         progress: &mut dyn Progress,
     ) -> Result<Copy, Refused> {
         let _lock = self.lock(limits.until)?;
-        // Remains that cannot be removed only take up space.
+        // Ignore a failed cleanup: leftovers only waste space.
         let _ = self.clear(limits.of_program(Share::Quarter));
         self.make_locked(why, &DrbdState::default(), limits, progress)
     }
@@ -153,8 +153,8 @@ impl Copies {
                 _ => failed("clone the backing file to")(error),
             });
         }
-        // The clone itself takes no space, but each block of the backing file that changes from now on does. If the
-        // space ran out, DRBD would get the write error.
+        // A reflink takes no space at first, but every later write to the backing file allocates a new block. Check
+        // that all blocks would fit, or DRBD could get a write error.
         if let Err(refused) = self.ensure_space(source.allocated.min(source.size), record, limits) {
             disk::remove_file_if_there(&path).map_err(failed("remove"))?;
             return Err(MethodError::Failed(refused));
@@ -258,8 +258,8 @@ impl Copies {
             // After a power cut the record must not have its final name without the image.
             disk::sync_directory(&self.dir).map_err(io_error("sync", &self.dir))?;
         }
-        // The record may already exist under its temporary name, where it is the only trace of a snapshot. So it is
-        // replaced there first, and then renamed.
+        // For an LVM snapshot, the `.part` record already exists and is the only reference to the snapshot. Update it
+        // atomically and then rename it, so that a crash always leaves one record.
         let path = self.record_path(name);
         let parts = part(&path);
         let content = serde_json::to_vec(record).unwrap_or_default();

@@ -25,10 +25,10 @@ const UP_TO_DATE: u32 = 1 << 4;
 /// `UUID_JUST_CREATED`
 const JUST_CREATED: u64 = 4;
 
-/// The data generation, in DRBD's own terms.
+/// DRBD's generation identifiers (UUIDs) and disk flags, from its on-disk metadata.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Generation {
-    /// DRBD's generation, `8.4` or `9`.
+    /// The DRBD version of the metadata format: `8.4` or `9`.
     pub drbd: String,
     /// The current identifier in hexadecimal, as DRBD prints it.
     pub current: String,

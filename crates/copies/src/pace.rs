@@ -1,13 +1,13 @@
 //! Estimates whether a copy will be complete in time.
 //!
-//! The primary's writes wait while a copy is made. So a copy that cannot succeed is cancelled before its deadline.
+//! The primary's writes wait while a copy is made. So a copy that is projected to miss its deadline is cancelled early.
 
 use std::time::Duration;
 
 /// Share of the allowed time before the first estimate, because the first reads are not representative.
 const TOO_EARLY: f64 = 0.1;
-/// Up to this share of the allowed time, the estimate may be twice the allowed time: data is often followed by zeros,
-/// which are copied faster.
+/// Until this fraction of the time limit has elapsed, tolerate an estimate of up to twice the limit: data is often
+/// followed by zeros, which are copied faster.
 const HALF: f64 = 0.5;
 
 /// The measurements so far.

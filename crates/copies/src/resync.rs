@@ -1,8 +1,8 @@
 //! Copies before a resync onto this node, and cleaning up after it.
 //!
-//! DRBD 8.4 calls the handler in `drbd_start_resync` (drbd_worker.c), from the receiver, in the state WFSyncUUID. At
-//! that moment no application may write, nothing has been overwritten, and the disk is Outdated, or Inconsistent if it
-//! was so before (`sanitize_state`, drbd_state.c). DRBD 9 does the same.
+//! DRBD 8.4 calls `before-resync-target` in `drbd_start_resync` (drbd_worker.c), from the receiver, in the state
+//! WFSyncUUID. At that moment no application may write, nothing has been overwritten, and the disk is Outdated, or
+//! Inconsistent if it was so before (`sanitize_state`, drbd_state.c). DRBD 9 does the same.
 
 use std::time::{Duration, Instant};
 
@@ -18,7 +18,7 @@ use crate::source::Source;
 use crate::store::{Copy, Unfinished};
 use crate::{Copies, Generation};
 
-/// Time limit for querying DRBD; the copy needs the remaining time.
+/// Timeout for querying DRBD's state. It is short, to leave most of the handler's time for making the protected copy.
 const ASKING: Duration = Duration::from_secs(3);
 
 /// The state of this node's disk, as DRBD reports it.
@@ -75,7 +75,7 @@ pub enum Protection {
     Made(Box<Copy>),
     /// An existing copy was kept instead of a new one. Contains the reason.
     Kept(Box<Copy>, &'static str),
-    /// The data is not worth a copy. Contains the reason.
+    /// No protected copy is needed, for example because the disk was never used. Contains the reason.
     Needless(&'static str),
     /// There should be a copy, but none could be made.
     None(Refused),
@@ -101,12 +101,13 @@ const BEFORE: &str = "a resync that was allowed to start is not known to have fi
                       kept";
 
 impl Copies {
-    /// Protects this node's data, which is about to be overwritten, by a copy.
+    /// Makes a protected copy of this node's data before a resync overwrites it.
     ///
     /// DRBD calls the handler again if the connection was lost and has returned before the resync was complete. Then
     /// the data is a mixture of both nodes', and the copy from before the first call is kept.
     ///
-    /// The beginning of the resync is recorded, unless the result is [`Protection::None`] and `refuse` is set.
+    /// Also records that a resync has started, unless the caller will refuse it: that is, if `refuse` is set and the
+    /// result is [`Protection::None`].
     pub fn before_resync(
         &self,
         local_disk: &LocalDisk,
@@ -127,8 +128,8 @@ impl Copies {
             Protection::Needless(_) | Protection::None(_) => None,
         };
         let same = unfinished.is_some_and(|unfinished| unfinished.copy.as_deref() == copy);
-        // If recording fails, the next call finds Inconsistent data and copies that. The newest copy of consistent data
-        // is kept anyway.
+        // A failure is tolerable: the next call would needlessly copy Inconsistent data, but pruning always spares the
+        // newest consistent copy.
         if !same {
             let _ = self.set_unfinished(copy);
         }
@@ -152,12 +153,14 @@ impl Copies {
             }
             (Some(false), Some(_), None) => return Protection::Needless(HALF),
             (None, Some(_), Some(copy)) => return Protection::Kept(copy.into(), BEFORE),
-            // The data is consistent, so the resync either has ended without a call of the handler, or has never begun.
+            // The recorded resync either never began, or ended without `after-resync-target` being called. If the data
+            // is unchanged, the earlier copy is still good.
             (Some(true), Some(_), Some(copy)) if self.is_unchanged(&copy) => {
                 return Protection::Kept(copy.into(), SAME);
             }
             (Some(false), None, _) if self.never_used() => return Protection::Needless(NEVER_USED),
-            // The data is Inconsistent without a recorded resync: after `invalidate`, perhaps on the wrong node.
+            // Otherwise make a new copy, even of Inconsistent data: somebody may have run `drbdadm invalidate` on the
+            // wrong node.
             _ => {}
         }
         let state = DrbdState {
@@ -195,8 +198,8 @@ impl Copies {
         Ok(Cleanup::Done(dropped, problems))
     }
 
-    /// Whether a copy still equals the current data. The identifiers on the disk must be unchanged, because any change
-    /// to an outdated secondary's data also changes them.
+    /// Whether a protected copy still matches the backing data. Comparing DRBD's UUIDs is enough, because they change
+    /// whenever an Outdated secondary's data does.
     fn is_unchanged(&self, copy: &Copy) -> bool {
         let Some(then) = &copy.record.generation else {
             return false;

@@ -30,9 +30,9 @@ pub struct Source {
 }
 
 impl Source {
-    /// Opens the backing data. A block device is read with direct I/O, because DRBD writes below its page cache, which
-    /// may be outdated. A file is read through the page cache, which is always current, even if the loop device
-    /// bypasses it.
+    /// Opens the backing data. A block device is read with direct I/O, because DRBD bypasses the device's page cache,
+    /// which may therefore be stale. A file is read through the page cache, which is always current, even if the loop
+    /// device bypasses it.
     pub fn open(path: &Path) -> Result<Self, Error> {
         let meta = path.metadata().map_err(io_error("look at", path))?;
         let device = meta.file_type().is_block_device();
@@ -106,7 +106,8 @@ impl Source {
     /// Whether the file consists only of a hole followed by DRBD's internal metadata. `None` if that is unknown, as for
     /// a device, which has no holes.
     pub fn is_blank(&self) -> Option<bool> {
-        // Metadata larger than an eighth of the whole means a damaged block. Then everything counts as data.
+        // A metadata size above an eighth of the file is implausible, so the block is corrupt. Return "unknown" rather
+        // than mistake data for metadata.
         let size = self.metadata(Generation::size)?;
         let size = Some(size).filter(|size| *size <= self.size / 8)?;
         let end = Generation::offset(self.size)? + BLOCK;

@@ -187,7 +187,7 @@ fn write_data(target: &File, bytes: &[u8], offset: u64) -> io::Result<u64> {
     Ok(written)
 }
 
-/// The two most recently written parts of the file.
+/// Tracks the last two written ranges, so that writeback of one overlaps with copying the next.
 #[derive(Debug, Default)]
 struct Window {
     /// Bytes written since the last flush.

@@ -1,4 +1,4 @@
-//! The directory of the copies: file names and contents.
+//! The directory of the protected copies: file names and contents.
 
 use std::fs;
 use std::io;
@@ -22,7 +22,7 @@ const PART: &str = ".part";
 /// Length of a time in a name, such as `20261124T200000Z`.
 const TIME: usize = 16;
 
-/// A complete copy.
+/// A complete protected copy.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Copy {
     /// The copy's name for the commands: `RESOURCE-TIME`.
@@ -39,7 +39,7 @@ pub struct Copy {
 /// A resync that has started and whose end has not been observed.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Unfinished {
-    /// [`VERSION`], as in a [`Record`]. The file's existence means an unfinished resync, whatever its format.
+    /// The format version, [`VERSION`]. It is not checked: the file's mere existence marks an unfinished resync.
     pub format: u32,
     /// When the resync was allowed to begin, in seconds since 1970.
     pub since: u64,

@@ -84,8 +84,8 @@ pub fn create_like(path: &Path, content: &[u8], neighbour: &Metadata) -> io::Res
     Ok(true)
 }
 
-/// Removes temporary files that a dead process left in `directory`. `abandoned` decides by a file's final name whether
-/// no process is still writing it.
+/// Removes temporary files that a dead process left in `directory`. `abandoned` receives each file's intended final
+/// name, and returns true if the file is safe to remove.
 pub fn clear_unfinished(directory: &Path, abandoned: impl Fn(&str) -> bool) -> io::Result<()> {
     let entries = match std::fs::read_dir(directory) {
         Ok(entries) => entries,

@@ -87,7 +87,7 @@ fn beneath(root: &File, below: &Path) -> nix::Result<OwnedFd> {
     openat2(root.as_fd(), below, how)
 }
 
-/// Replaces openat2: opens one directory after the other, and refuses symbolic links.
+/// Fallback for openat2: opens one directory after the other, and refuses symbolic links.
 fn step_by_step(root: &File, below: &Path) -> nix::Result<OwnedFd> {
     let flags = OFlag::O_PATH | OFlag::O_CLOEXEC | OFlag::O_NOFOLLOW;
     let mut at: Option<OwnedFd> = None;

@@ -1,4 +1,4 @@
-//! Changes of a disk, as values.
+//! Describes file system operations, so that tests can intercept them and simulate power cuts.
 
 use std::fs::File;
 use std::path::Path;
@@ -29,7 +29,7 @@ pub enum Change<'a> {
 }
 
 /// Prefix of temporary files; the file's final name and a random suffix follow. A crash leaves such files behind.
-/// dqlite ignores them, and so does a copy of a node's identity.
+/// dqlite ignores them, and they are skipped when a node's identity files are copied.
 pub const TEMPORARY_PREFIX: &str = "tmp-";
 
 /// The final name that a temporary file was created for; `None` for any other file.

@@ -1,4 +1,4 @@
-//! The primitive changes of the disk. All others are made of these.
+//! Primitive file system operations, on which the rest of this crate is built.
 //!
 //! Each function makes one change, so that tests can cut the power before any of them (`power`). In a release build
 //! each function is just the system call, and returns its error.

@@ -1,5 +1,5 @@
-//! The immutable flag of the mount point (invariant I2). While nothing is mounted there, the flag keeps everybody from
-//! writing files that the next mount would hide.
+//! The immutable flag of the mount point (invariant I2 in ARCHITECTURE.md). While nothing is mounted there, the flag
+//! keeps everybody from writing files that the next mount would hide.
 
 use std::fs::File;
 use std::io;

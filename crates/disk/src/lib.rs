@@ -1,8 +1,8 @@
-//! All changes of the disk. Each function leaves either the old or the new state, also after a crash, and the new state
-//! is durable when the function returns.
+//! Crash-safe file system operations. Each function leaves either the old or the new state, also after a crash, and the
+//! new state is durable when the function returns.
 //!
-//! [`effects`] has the primitive changes; all other functions use those. The feature `power`, which only tests enable,
-//! can cut the [`power`] before each of them.
+//! All functions are built on the primitives in [`effects`]. The test-only feature [`power`] can simulate a power cut
+//! before each primitive.
 
 pub mod access;
 pub mod atomic;
@@ -59,8 +59,8 @@ pub fn rename_new(from: &Path, to: &Path) -> io::Result<()> {
 
 fn sync_sides(from: &Path, to: &Path) -> io::Result<()> {
     let (from, to) = (from.parent(), to.parent());
-    // One parent directory is synced only once: each flush waits for the disk, and on a replicated volume for the
-    // peer's disk too.
+    // If both paths have the same parent, sync it only once: each flush waits for the disk, and on a replicated volume
+    // for the peer's disk too.
     let sides = [from, to.filter(|to| Some(*to) != from)];
     sides
         .into_iter()

@@ -1,4 +1,4 @@
-//! The state directories as symbolic links (invariant I2), switched by one atomic rename.
+//! Switches the symlink of a state directory with one atomic rename (invariant I2 in ARCHITECTURE.md).
 
 use std::fs;
 use std::io;

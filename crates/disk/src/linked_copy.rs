@@ -105,7 +105,7 @@ fn copy(from: &Path, to: &Path) -> io::Result<u64> {
     })
 }
 
-/// Copies a range, and leaves its zero blocks as holes: an open segment is 8 MiB, mostly unused.
+/// Copies a range, and leaves its zero blocks as holes: an open dqlite log segment is 8 MiB, mostly unused.
 fn copy_range(source: &File, mut target: &File, start: u64, end: u64) -> io::Result<u64> {
     let mut reader = source;
     reader.seek(SeekFrom::Start(start))?;

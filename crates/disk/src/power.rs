@@ -1,10 +1,10 @@
 //! Failpoints for tests: the power of a simulated node can be cut before any change of the disk.
 //!
-//! A test installs a [`Supply`] for its own thread; without one, changes are made normally. After the cut the node that
-//! it hit cannot change anything. With [`Loss::Unsynced`] the cut also takes back changes that were never made durable,
-//! as POSIX allows: a changed name is durable once one of its directories is synced, and a file's content once the file
-//! is synced. Unsynced files are truncated to half their length. The power is cut only before changes where the cut
-//! leaves a state of the disk that no other cut leaves.
+//! A test installs a [`Supply`] for its own thread; without one, operations run normally. After a cut, all operations
+//! of the affected node fail. With [`Loss::Unsynced`] the cut also rolls back unsynced changes, as POSIX allows: a
+//! directory entry is durable once one of its directories is synced, and a file's content once the file is synced.
+//! Unsynced files are truncated to half their length. Cut points that would only reproduce another cut's disk state are
+//! skipped.
 
 use std::cell::RefCell;
 use std::collections::BTreeSet;
@@ -17,7 +17,7 @@ use std::rc::Rc;
 use crate::change::{Change, TEMPORARY_PREFIX};
 use crate::fault::Fault;
 
-/// Which changes a power cut takes back.
+/// Which changes a power cut rolls back.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Loss {
     /// All changes stay.
@@ -33,7 +33,7 @@ pub type Watch = dyn Fn(usize, &Change<'_>);
 /// refuse the change, as a full disk does.
 pub type Hook = dyn Fn(usize, &Change<'_>) -> io::Result<()>;
 
-/// Returns the device and the fault of the file system of a node's directory.
+/// A fake statvfs: given a node and a directory, returns the device number and any fault, such as a full disk.
 pub type SpaceReport = dyn Fn(usize, &Path) -> (u64, Option<Fault>);
 
 /// The simulated power supply of a test's nodes.
@@ -63,7 +63,7 @@ pub struct Supply {
 enum NameChange {
     Renamed(PathBuf, PathBuf, Previous),
     Exchanged(PathBuf, PathBuf),
-    /// The inode makes sure that no other file of that name is removed.
+    /// A created path and its inode. The undo checks the inode, so that it never removes a later file of the same name.
     Made(PathBuf, u64),
     Removed(PathBuf, Previous),
 }
@@ -107,7 +107,7 @@ pub fn plug_in(undo_directory: &Path, loss: Loss, watch: Rc<Watch>, flags: BTree
     SUPPLY.with(|slot| *slot.borrow_mut() = Some(supply));
 }
 
-/// Removes this thread's power supply: later changes belong to no node.
+/// Removes this thread's power supply: later operations run without simulation.
 pub fn unplug() {
     SUPPLY.with(|slot| *slot.borrow_mut() = None);
 }
@@ -251,7 +251,8 @@ impl Supply {
         true
     }
 
-    /// Whether a cut before this change leaves a state of the disk that no other cut leaves.
+    /// Whether a power cut before this change is worth simulating. False if another cut point gives the same disk
+    /// state.
     fn is_cut_point(&self, change: &Change<'_>) -> bool {
         match change {
             // A cut before a sync is equivalent to a cut before the next change or, if unsynced changes are lost, to an

@@ -11,8 +11,8 @@ pub use crate::fault::Fault;
 /// Bytes that raft allocates when it starts: two segments of 8 MiB (libraft, uv_prepare.c).
 const RAFT_START: u64 = 16 << 20;
 
-/// The device number of a directory's file system, and its fault. For a missing directory, the nearest existing parent
-/// counts.
+/// The device number of a directory's file system, and the reason why it accepts no writes, if any. For a missing
+/// directory, the nearest existing parent counts.
 pub fn check(directory: &Path) -> io::Result<(u64, Option<Fault>)> {
     #[cfg(any(test, feature = "power"))]
     if let Some(said) = crate::power::space(directory) {
@@ -48,10 +48,9 @@ pub fn free_and_total(directory: &Path) -> io::Result<(u64, u64)> {
     Ok((bytes(stat.blocks_available()), bytes(stat.blocks())))
 }
 
-/// How many bytes received from elsewhere may be written to a directory's file system: the free space without what raft
-/// allocates when it starts. The result is never less than that allocation, because a node without a large database
-/// receives no more, and a full file system reports its own error. For a missing directory, the nearest existing parent
-/// counts.
+/// The size limit for data received into `directory`: the free space minus the 16 MiB that raft needs to start. The
+/// limit is at least 16 MiB, so small databases always pass, and a full disk fails with its own error. If the directory
+/// is missing, its nearest existing ancestor is used.
 pub fn free_for_received_data(directory: &Path) -> io::Result<u64> {
     let there = directory.ancestors().find(|path| path.exists());
     let (free, _) = free_and_total(there.unwrap_or(Path::new("/")))?;

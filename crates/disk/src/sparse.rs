@@ -92,7 +92,7 @@ impl Read for SparseReader {
 
 impl Seek for SparseReader {
     fn seek(&mut self, to: SeekFrom) -> io::Result<u64> {
-        // The file's own position is not used otherwise.
+        // Only `SeekFrom::End` moves the descriptor's offset, which is harmless because reads use `read_at`.
         let position = match to {
             SeekFrom::Start(position) => position,
             SeekFrom::Current(by) => {
@@ -130,7 +130,7 @@ pub(crate) fn data_ranges(file: &File, length: u64) -> io::Result<Vec<(u64, u64)
 
 /// Asks the kernel to read only the requested ranges.
 fn disable_readahead(file: &File) {
-    // A failure costs only time.
+    // Ignore a failure: the hint affects only performance.
     let _ = posix_fadvise(file, 0, 0, PosixFadviseAdvice::POSIX_FADV_RANDOM);
 }
 

@@ -19,8 +19,8 @@ pub struct Copied {
     pub bytes: u64,
 }
 
-/// Copies the directory `from` to `to`, which must not exist. The copy is durable, and is made beside its place,
-/// compared byte by byte, and only then renamed. The remains of an interrupted call are removed first.
+/// Copies the directory `from` to `to`, which must not exist. The copy is written to a temporary sibling of `to`,
+/// synced, verified byte by byte, and only then renamed. The remains of an interrupted call are removed first.
 ///
 /// Sockets are left out, because they belong to processes. `progress` receives the number of copied bytes. Raising
 /// `interrupt` ends the copy and removes it.

@@ -1,4 +1,4 @@
-//! The verdict on a state directory, computed without I/O from a [`Scan`].
+//! Decides from a [`Scan`], without I/O, whether a state directory is intact, repairable, or has lost entries.
 
 use crate::configuration::Server;
 use crate::index_range::IndexRange;
@@ -179,7 +179,8 @@ fn check_snapshots(
             continue;
         }
         let index = snapshot.name.index;
-        // An older snapshot (or none) and the log contain the same entries.
+        // Dropping this snapshot loses nothing if the log, replayed from an older snapshot or from the start, reaches
+        // its index.
         let lossless = log.last_index >= index;
         let remedy = match (lossless, log.base) {
             (true, Some(base)) => format!(
@@ -238,8 +239,9 @@ fn check_term(metadata: Option<Metadata>, log: &Log<'_>, problems: &mut Vec<Prob
     }
 }
 
-/// Checks for a term without any log. A bootstrap node with a term has always had a log, unless it was made a spare
-/// ([`crate::prepare_spare`]), which its `info.yaml` shows. dqlite starts in both cases, and waits for a leader.
+/// Checks for metadata with a term but no log. On the node that bootstrapped the cluster this means data loss, unless
+/// `info.yaml` shows that it was made a spare ([`crate::prepare_spare`]). Either way dqlite would start and wait for a
+/// leader.
 fn check_missing_log(
     scan: &Scan,
     metadata: Option<Metadata>,
@@ -378,7 +380,7 @@ fn check_identity(
     if let Some(trap) = directory.as_ref().and_then(identity_trap) {
         let has_data = directory.as_ref().is_some_and(crate::Directory::has_data);
         match &trap {
-            // LXD and direct users of libdqlite keep the identity elsewhere.
+            // Only a note: LXD and direct users of libdqlite have no `info.yaml` or `cluster.yaml`.
             StartHazard::NoIdentity => notes.push(Note {
                 file: None,
                 detail:
@@ -386,7 +388,7 @@ fn check_identity(
                          consider itself the founder here"
                         .to_owned(),
             }),
-            // The data exists, and only the term is missing.
+            // If the directory has data, only the term is missing, and new metadata repairs that without loss.
             StartHazard::EmptyBootstrap { .. } | StartHazard::NoMetadata => {
                 let remedy = has_data.then(|| raise_term(log));
                 let remedy = remedy.into_iter().collect();
@@ -395,7 +397,8 @@ fn check_identity(
             StartHazard::NoCluster => wrong(None, trap.to_string(), true, rebuild_cluster(configuration)),
             StartHazard::NoInfo => wrong(None, trap.to_string(), true, rebuild_info(configuration)),
             StartHazard::BootstrapJoins { .. } | StartHazard::JoinsAgain => {
-                // A node that raft does not know has crashed while it was joining.
+                // Remove the `join` marker only if raft lists this node. Otherwise the node crashed before it had
+                // joined.
                 let joined = scan.info.as_ref().and_then(|info| info.as_ref().ok());
                 let joined = joined.is_some_and(|info| is_member(configuration, info.id));
                 let remedy = joined.then(|| RepairStep::leave_out("join"));

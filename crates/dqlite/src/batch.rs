@@ -9,7 +9,7 @@ use crate::configuration::decode_configuration;
 use crate::crc::{Crc, crc32};
 use crate::entry::{Change, EntryType};
 
-/// Maximum number of entries that dqlite accepts in a batch: 8 MiB in pieces of four words.
+/// Maximum number of entries that dqlite accepts in a batch: 8 MiB divided by 32 bytes per entry.
 pub const MOST_ENTRIES: u64 = 8 * 1024 * 1024 / 32;
 /// Size of both checksums and the number of entries, in bytes.
 pub(crate) const PREAMBLE: u64 = 16;
@@ -202,7 +202,8 @@ fn read_data<R: Read + Seek>(
     let end = window.position() + len;
     let mut crc = Crc::new();
     let mut change = None;
-    // Data without configurations is checksummed in one pass, as most batches have none.
+    // Only configuration entries need decoding, and most batches have none. `pending` adds up the bytes of the other
+    // entries, to checksum them in one go.
     let mut pending = 0;
     for (number, (term, kind, entry)) in (before..).zip(rows(table)) {
         let entry = u64::from(entry);
@@ -299,7 +300,7 @@ impl<R: Read + Seek> Window<R> {
     /// Returns some more bytes, at most `most`; none at the end of the file.
     pub fn read_some(&mut self, most: u64) -> io::Result<&[u8]> {
         if self.start == self.end {
-            // Bytes beyond the original size are ignored, because that size decides what is missing.
+            // Ignore bytes appended since the file was opened: the truncation checks use the size from that moment.
             let room = self.size.saturating_sub(self.behind);
             let room = usize::try_from(room)
                 .unwrap_or(PIECE)

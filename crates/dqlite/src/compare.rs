@@ -20,10 +20,10 @@ use crate::scan::scan;
 use crate::scan_error::{ScanError, io_error};
 use crate::snapshot;
 
-/// How often a comparison is repeated if a directory changes meanwhile.
+/// Maximum number of attempts if a directory changes during the comparison.
 const ATTEMPTS: u32 = 10;
 
-/// One of the two directories.
+/// A summary of one of the two compared logs.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Side {
     /// The directory's verdict. Of a damaged directory, only the entries that can be kept are compared.
@@ -181,7 +181,7 @@ pub(crate) fn compare_reports(
     };
     let connected = divergence.is_some()
         || same.is_some()
-        // An empty log cannot contain anything different.
+        // An empty log is a prefix of every log.
         || lasts.contains(&0)
         || match (at(of_a), at(of_b)) {
             (Some(one), Some(other)) if one == other => same_snapshot([a, b], [of_a, of_b], one)?,

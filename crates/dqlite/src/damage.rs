@@ -12,8 +12,8 @@ use crate::bytes::Bytes;
 use crate::crc::{Crc, FlippedBit, flipped_bit};
 use crate::entry::EntryType;
 
-/// The smallest unit that a disk writes atomically. Sectors that a write did not reach still contain the zeros that
-/// were allocated ahead.
+/// The smallest unit that a disk writes atomically. Sectors that a write did not reach still contain their preallocated
+/// zeros.
 const SECTOR: u64 = 512;
 /// Maximum number of bytes that are checksummed in search of batches after a bad one.
 const SEARCH_LIMIT: u64 = 256 * 1024 * 1024;
@@ -51,7 +51,7 @@ pub enum DamageKind {
 }
 
 impl Damage {
-    /// The damage of a segment that contains only the format word.
+    /// The damage of a segment that contains only its 8-byte format version and no batch.
     pub(crate) fn without_batches(at: u64) -> Self {
         Self {
             at,
@@ -128,7 +128,7 @@ pub(crate) fn examine<R: Read + Seek>(
             if entries.is_some() {
                 DamageKind::FlippedBit
             } else {
-                // The zeros may lie within the header itself.
+                // Examine at least the whole header: a torn write may have left its end zeroed.
                 let header_end = match fault {
                     BatchFault::Header { len, .. } => at + 8 + len,
                     BatchFault::NoEntries
@@ -165,12 +165,12 @@ fn flipped_byte(bit: FlippedBit, checksum: u64, end: u64) -> u64 {
     }
 }
 
-/// Classifies the batch from `at` to `end`, whose checksum is wrong. The batch is torn if its part in any sector
-/// contains only zeros, however short that part is. If a single flipped bit would explain the checksum too, the batch
-/// is torn only if that bit lies within the zeros.
+/// Classifies the batch from `at` to `end`, whose checksum is wrong. Splits it at sector boundaries: an all-zero piece,
+/// however short, indicates a torn write. `flipped` is the offset of a single bit flip that would also explain the
+/// checksum; if it is given, the zero piece must contain it.
 ///
-/// A batch with several flipped bits also counts as torn if one of its parts consists of zeros anyway. The two cases
-/// cannot be distinguished, dqlite drops both, and the end of the log is torn after every second power cut.
+/// A batch with several flipped bits is mistaken for torn if one piece legitimately consists of zeros. That is
+/// accepted: the cases are indistinguishable, dqlite drops both, and about half of all power cuts leave a torn write.
 fn classify<R: Read + Seek>(
     window: &mut Window<R>,
     at: u64,
@@ -202,7 +202,8 @@ fn classify<R: Read + Seek>(
     Ok(otherwise)
 }
 
-/// Finds the entry count that makes the header's checksum correct and differs from the written count in one bit.
+/// Tests for a single bit flip in the batch's entry count. Returns the original count if one matches the header's
+/// checksum.
 fn flipped_count<R: Read + Seek>(window: &mut Window<R>, at: u64) -> io::Result<Option<u64>> {
     let mut preamble = [0; PREAMBLE as usize];
     window.seek(at)?;

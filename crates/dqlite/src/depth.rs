@@ -17,9 +17,9 @@ pub(crate) enum Depth {
     /// Everything except the snapshots' data files, which are assumed to be sound. This can still be much data, because
     /// dqlite keeps thousands of entries that the snapshot covers.
     Log,
-    /// The entries after the newest snapshot, whose data file is assumed to be sound, and always the last closed
-    /// segment: if that one is damaged, dqlite moves it away together with everything after it
-    /// (`uvRecoverFromCorruptSegment`). Earlier closed segments are read without their data, except for configurations.
+    /// Only the end of the log: the segments after the newest snapshot, whose data file is assumed intact. The last
+    /// closed segment is always read in full, because if it is corrupt, dqlite discards it and everything after it
+    /// (`uvRecoverFromCorruptSegment`). In earlier closed segments, only headers and configurations are read.
     Tail,
 }
 
@@ -65,7 +65,7 @@ impl Cache {
     pub fn restrict_listing(&mut self, listing: &mut FileVersions, depth: Depth) {
         let newest = complete_snapshots(listing).into_iter().max();
         let Some(newest) = newest else { return };
-        // Entries in open segments follow the newest closed segment, wherever that ends.
+        // Always keep the newest closed segment: its last index determines the indexes in the open segments.
         let newest_closed = newest_closed(listing);
         listing.retain(|file, _| match FileKind::of(file) {
             FileKind::Snapshot(name) | FileKind::Meta(name) => name == newest,
@@ -73,7 +73,7 @@ impl Cache {
                 depth == Depth::Log
                     || last > newest.index
                     || Some(last) == newest_closed
-                    // dqlite never writes such a name.
+                    // Keep a segment with an inverted range, so that it is reported as misnamed.
                     || last < first
             }
             FileKind::Yaml
@@ -85,14 +85,14 @@ impl Cache {
         self.skip_data(listing, newest);
     }
 
-    /// Removes the results of missing files and of outdated versions.
+    /// Evicts the entries of files that were deleted or have changed.
     pub fn forget_missing(&mut self, listing: &FileVersions) {
         self.0
             .retain(|(file, version), _| listing.get(file) == Some(&Some(*version)));
     }
 }
 
-/// The snapshots that have both files and data.
+/// The snapshots that have a meta file and a non-empty data file.
 pub(crate) fn complete_snapshots(listing: &FileVersions) -> Vec<SnapshotName> {
     let has_data = |name: &SnapshotName| {
         let data = listing.get(&name.to_string()).copied().flatten();

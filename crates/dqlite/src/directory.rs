@@ -24,7 +24,7 @@ pub struct Directory {
     /// Whether `metadata1` and `metadata2` contain a raft term. Files that are short, of another format or of term 0 do
     /// not count: dqlite deletes a short one, and bootstraps in spite of term 0.
     pub metadata: [bool; 2],
-    /// Number of snapshots with both files and data.
+    /// Number of snapshots with a meta file and a non-empty data file.
     pub snapshots: usize,
     /// Number of closed segments.
     pub segments: usize,

@@ -65,8 +65,8 @@ pub(crate) fn loaded_segments(report: &Report) -> Vec<PlacedSegment> {
     parts
 }
 
-/// All segments with sound entries at a known position: the loaded ones, and closed ones with as many entries as their
-/// names say, including those that are damaged now. There may be gaps between them.
+/// All segments whose intact entries have known indexes; there may be gaps between them. Besides the loaded segments,
+/// this includes any closed one whose entry count, damaged entries included, matches the range in its name.
 pub(crate) fn placed_segments(scan: &Scan, report: &Report) -> Vec<PlacedSegment> {
     let mut parts = loaded_segments(report);
     for closed in scan.closed.iter().filter(|closed| closed.first > 0) {
@@ -103,7 +103,7 @@ pub(crate) fn last_contiguous(parts: &[PlacedSegment], first: u64) -> Option<u64
     last
 }
 
-/// The range of indexes of segments without gaps.
+/// The index range that these contiguous segments cover.
 pub(crate) fn covered_range(parts: &[PlacedSegment]) -> Option<IndexRange> {
     Some(IndexRange {
         first: parts.first()?.first,
@@ -187,7 +187,7 @@ impl Entries {
     }
 }
 
-/// Turns an error in a file that was sound when it was scanned into [`ScanError::Unsettled`].
+/// Maps a missing or corrupt file to [`ScanError::Unsettled`]: it was intact during the scan, so it has changed since.
 fn or_unsettled(path: &Path, error: io::Error) -> ScanError {
     match error.kind() {
         io::ErrorKind::NotFound | io::ErrorKind::InvalidData => {

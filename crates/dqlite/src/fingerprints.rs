@@ -15,7 +15,7 @@ use crate::parallel::{IsCancelled, cancelled};
 use crate::scan::scan_log;
 use crate::scan_error::{ScanError, io_error};
 
-/// How often a directory is read again if it changes meanwhile.
+/// Maximum number of attempts if the directory changes while it is read.
 const ATTEMPTS: u32 = 10;
 
 /// Checksums of a log's last entries.
@@ -119,8 +119,8 @@ pub fn compare_fingerprints(a: &Fingerprints, b: &Fingerprints) -> FingerprintCo
     let first = a.first.max(b.first);
     let last = a.last_index.min(b.last_index);
     let differs = (first..=last).find(|index| at(a, *index) != at(b, *index));
-    // If the first common entry differs, the logs have diverged there or earlier. If it is equal, all entries before it
-    // are equal too.
+    // The logs are comparable if their checksummed ranges overlap, or one log is empty. If the first overlapping entry
+    // matches, all earlier ones are taken to match; otherwise the logs diverged there or earlier.
     let connected = first <= last || last == 0 || a.last_index == 0 || b.last_index == 0;
     let shared = differs.map_or(last, |index| index.saturating_sub(1));
     let beyond = |of: &Fingerprints| {

@@ -2,7 +2,7 @@
 //! all its data, and if not, why. libdqlite is not used, because its loader truncates and renames files while it reads.
 //!
 //! [`scan`] reads a directory, and [`assess`] makes a [`Report`] with a [`Verdict`] of it. [`Directory`] is a quick
-//! inventory without the log. [`identity_trap`] finds directories on which dqlite would found a new, empty cluster
+//! inventory without the log. [`identity_trap`] finds directories on which dqlite would bootstrap a new, empty cluster
 //! under the old one's name. [`repair`] repairs a copy of a directory, and [`recovery`] makes a node the only voter.
 //!
 //! All versions of dqlite up to 1.18 write the supported format, which is format 1.

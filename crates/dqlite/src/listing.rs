@@ -9,7 +9,7 @@ use std::path::Path;
 use crate::name::FileKind;
 use crate::scan_error::{ScanError, io_error};
 
-/// Maximum number of files that are opened before the first is read. A process may have 1024 open files by default.
+/// Maximum number of files to open up front, safely below the default limit of 1024 descriptors.
 const MOST_OPEN: usize = 800;
 /// Identifies one version of a file.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]

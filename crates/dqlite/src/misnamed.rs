@@ -11,8 +11,9 @@ use crate::report::{Problem, ProblemKind};
 use crate::scan::{ClosedSegment, Scan};
 use crate::segment::SegmentEnd;
 
-/// Corrects the ranges of such segments, and returns their problems with the remedies. Segments stay as they are if
-/// another segment claims their additional entries, because it is unknown which of the two is right.
+/// Corrects the ranges of closed segments whose entry count contradicts their names, and returns their problems with
+/// the remedies. Segments stay as they are if another segment claims their additional entries, because it is unknown
+/// which of the two is right.
 pub(crate) fn correct_names(scan: &Scan) -> (Cow<'_, Scan>, Vec<Problem>) {
     let mut named = Cow::Borrowed(scan);
     let mut problems = Vec::new();
@@ -29,12 +30,14 @@ pub(crate) fn correct_names(scan: &Scan) -> (Cow<'_, Scan>, Vec<Problem>) {
                         && last_claimed(other) >= Some(segment.first)
                         && !is_another_spelling(other, segment)
                 });
-                // Correcting the name would shift the indexes of the entries in open segments.
+                // Extending the last closed segment would renumber the entries in open segments. So require a later
+                // closed segment, or empty open ones.
                 let followed = others().any(|other| other.first > last);
                 let unused = scan.open.iter().all(|open| open.content.is_unused());
                 (!claimed && (followed || unused)).then_some(last)
             }
-            // The next segment must begin directly after this one's content, and within the range of this one's name.
+            // The name claims too many entries. Shorten the range only if another segment starts right after this one's
+            // actual last entry.
             Some(last) if last < segment.last => others()
                 .any(|next| {
                     Some(next.first) == last.checked_add(1)
@@ -49,7 +52,7 @@ pub(crate) fn correct_names(scan: &Scan) -> (Cow<'_, Scan>, Vec<Problem>) {
         let to = closed_name(segment.first, segment.content.entries);
         let mut remedy = Vec::new();
         if let Some(other) = others().find(|other| other.file == to) {
-            // A segment of the same range with fewer sound entries has nothing that this one lacks.
+            // The correct name is taken. Replace that file only if it has fewer intact entries.
             if other.content.entries >= segment.content.entries {
                 continue;
             }
@@ -82,7 +85,7 @@ fn last_claimed(segment: &ClosedSegment) -> Option<u64> {
     }
 }
 
-/// Whether `other` is an equal segment whose name is spelled differently than dqlite would.
+/// Whether `other` is a duplicate of `segment` with less zero padding in its name, such as `1-5`.
 fn is_another_spelling(other: &ClosedSegment, segment: &ClosedSegment) -> bool {
     (other.first, other.last) == (segment.first, segment.last)
         && other.content == segment.content

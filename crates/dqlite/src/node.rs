@@ -4,8 +4,8 @@ use std::fmt;
 
 use serde::{Deserialize, Serialize};
 
-/// Id of the node that founds a cluster (`dqlite.BootstrapID` in go-dqlite). A node that starts with this id in a
-/// directory without raft state founds a new cluster.
+/// Id of the node that bootstraps a cluster, its *founder* (`dqlite.BootstrapID` in go-dqlite). Started in a directory
+/// without raft state, this node creates a new cluster.
 pub const BOOTSTRAP_ID: u64 = 0x2dc1_7185_8c31_55be;
 
 /// The role of a member, with the numbers of the YAML files. dqlite's binary files use other numbers, where a voter is
@@ -72,8 +72,7 @@ pub struct NodeInfo {
     pub id: u64,
     /// The address as `host:port`, with IPv6 as `[address]:port`.
     pub address: String,
-    /// The member's role. In `info.yaml` the role of a voter is not reliable: a joining node already has it while it is
-    /// a spare.
+    /// The member's role. Unreliable in `info.yaml`, which says "voter" even for a joining node that is still a spare.
     pub role: Role,
 }
 
@@ -84,7 +83,7 @@ impl NodeInfo {
         split_address(&self.address)
     }
 
-    /// Whether the node founds a cluster if it starts in an empty directory.
+    /// Whether the node bootstraps a new cluster if it starts in an empty directory.
     #[must_use]
     pub fn is_bootstrap(&self) -> bool {
         matches!(self.id, BOOTSTRAP_ID | 1)

@@ -10,7 +10,7 @@ use crate::name::FileKind;
 use crate::segment::{Segment, read_headers, read_segment};
 use crate::snapshot::{Data, DataFault, read_data};
 
-/// Maximum number of readers. More of them would only wait for memory.
+/// Maximum number of reader threads. Beyond this, memory bandwidth is the bottleneck.
 const MOST_READERS: usize = 4;
 /// Minimum size in bytes for which additional readers pay off.
 const WORTHWHILE: u64 = 4 << 20;
@@ -22,7 +22,7 @@ pub(crate) struct Job {
     pub name: FileKind,
     pub version: Version,
     pub source: File,
-    /// Whether the data of a segment's entries is assumed to be sound.
+    /// Whether to read only a segment's headers and configurations, without verifying the other data.
     pub headers: bool,
 }
 

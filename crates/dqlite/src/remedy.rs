@@ -1,7 +1,7 @@
-//! Remedies of problems: changes of a directory, by file names.
+//! Repair steps: the file operations that fix a problem in a state directory.
 //!
-//! A remedy is determined together with its problem, and is applied to a copy (see [`crate::repair`]). No step deletes
-//! data: files that are left out of the copy still exist in the original.
+//! A remedy is determined together with its problem, and is applied to a scratch copy of the directory (see
+//! [`crate::repair`]). No step deletes data: files that are left out of the copy still exist in the original.
 
 use serde::{Deserialize, Serialize};
 
@@ -50,14 +50,14 @@ pub enum RepairStep {
     },
     /// Adds closed segments with entries from another directory.
     Entries {
-        /// Index of the directory among the sources.
+        /// The source directory, as an index into the repair plan's `sources`.
         source: usize,
         /// The entries to copy.
         range: IndexRange,
     },
     /// Adds both files of a snapshot from another directory.
     Snapshot {
-        /// Index of the directory among the sources.
+        /// The source directory, as an index into the repair plan's `sources`.
         source: usize,
         /// Name of the snapshot's data file.
         file: String,
@@ -75,7 +75,7 @@ pub struct Missing {
     pub at_least: bool,
 }
 
-/// A remedy without loss that rests on circumstantial evidence, so that the administrator has to choose it.
+/// A repair that is probably lossless but cannot be proven correct, so the administrator must opt in.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Offer {
     /// The steps of the remedy.

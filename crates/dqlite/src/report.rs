@@ -34,7 +34,7 @@ pub enum ProblemKind {
     /// Entries between the snapshot and the segments are missing: "closed segment … is past last
     /// snapshot …".
     Gap,
-    /// A closed segment has a name that does not match its content, which belongs elsewhere.
+    /// The index range in a closed segment's name is invalid or does not match its content.
     Misnamed,
     /// A segment is damaged.
     Damaged,
@@ -73,7 +73,7 @@ pub struct Problem {
     /// Entries from another directory that would solve the problem without loss.
     #[serde(skip_serializing_if = "Option::is_none", default)]
     pub missing: Option<Missing>,
-    /// A remedy without loss that rests on circumstantial evidence.
+    /// A probably lossless but unproven repair, to which the administrator must opt in.
     #[serde(skip_serializing_if = "Option::is_none", default)]
     pub offer: Option<Offer>,
 }
@@ -190,7 +190,7 @@ pub struct SegmentReport {
     pub last_term: Option<u64>,
     /// The file's size in bytes.
     pub size: u64,
-    /// Size of the format and the valid batches, in bytes.
+    /// Size of the 8-byte format version and the valid batches, in bytes.
     pub used: u64,
     /// Whether dqlite would load the segment, possibly after a repair.
     pub loaded: bool,

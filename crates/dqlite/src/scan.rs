@@ -1,11 +1,9 @@
 //! Reads everything in a state directory that dqlite reads, without changing it.
 //!
-//! A running node is not disturbed: no lock is taken. The node appends to one open segment, renames it when it is full,
-//! writes snapshots, and deletes what they cover. Therefore all files are opened first, between two listings that must
-//! be equal, and are then read through the open descriptors, whatever happens to their names. Open segments are read
-//! from the newest to the oldest: if the newer one had an entry, the older one was already complete. Damage in an open
-//! segment counts only if a second read finds it again, because the first read may have seen a write in progress, with
-//! its beginning still missing.
+//! No lock is taken, so a running dqlite may append to, rename and delete files during the scan. To get a consistent
+//! view, the scan opens all files between two directory listings, retries unless the listings match, and then reads
+//! through the descriptors. It reads open segments newest first: if a newer one has an entry, the older one is already
+//! complete. Damage in an open segment must show up in two reads, because one read may race with a write.
 
 use std::cmp::Reverse;
 use std::collections::{BTreeSet, HashMap};
@@ -28,7 +26,7 @@ use crate::segment::{Segment, SegmentEnd, read_segment};
 use crate::snapshot::{Data, DataFault, Meta, MetaFault, read_meta};
 use crate::yaml::{ReadError, read_cluster, read_info};
 
-/// Pause before the second attempt. The pause grows with each further attempt.
+/// Backoff before rescanning a directory that changed during the scan. It grows linearly with each retry.
 const PAUSE: Duration = Duration::from_millis(10);
 
 /// A closed segment.
@@ -171,7 +169,7 @@ pub fn scan_loaded(dir: &Path, is_cancelled: &IsCancelled<'_>) -> Result<Scan, S
     scan_by(dir, &mut Cache::default(), Depth::Loaded, &readers)
 }
 
-/// Reads like [`scan_loaded`], but with a single reader, because the node is loading the directory at the same time.
+/// Like [`scan_loaded`], but single-threaded, so as not to compete with a dqlite that is loading the same directory.
 pub fn scan_beside(dir: &Path, is_cancelled: &IsCancelled<'_>) -> Result<Scan, ScanError> {
     let readers = Readers {
         most: 1,

@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 
 use thiserror::Error;
 
-/// How often a directory is read before it counts as changing too fast.
+/// Maximum number of scan attempts while the directory keeps changing.
 pub(crate) const ATTEMPTS: u32 = 20;
 
 /// Why a directory could not be read.

@@ -22,7 +22,7 @@ pub struct TermDecrease {
 }
 
 /// The terms of a segment's entries. CHANGE entries with term 1 are ignored in `first`, `highest` and `decrease`,
-/// because a recovery appends them regardless of the log's term.
+/// because libdqlite's recovery appends them regardless of the log's term.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct Terms {
     /// Term of the first entry.
@@ -31,7 +31,7 @@ pub struct Terms {
     pub highest: Option<u64>,
     /// The first entry with a lower term than an earlier one.
     pub decrease: Option<TermDecrease>,
-    /// Term of the last entry, including those that are ignored above.
+    /// Term of the last entry, even if it is a CHANGE entry with term 1.
     pub last: Option<u64>,
 }
 
@@ -54,11 +54,11 @@ impl Terms {
 pub enum SegmentEnd {
     /// Nothing: the file ends with the batch.
     Whole,
-    /// Only zeros. This is normal for an open segment, which is allocated ahead.
+    /// Only zeros. This is normal for an open segment, which is preallocated.
     Zeros,
     /// The file is empty.
     Empty,
-    /// The file is shorter than the word with the format.
+    /// The file is shorter than its leading 8-byte format version.
     Short,
     /// The file has another format, or format 0 without being all zeros.
     Format {
@@ -76,7 +76,7 @@ pub enum SegmentEnd {
 pub struct Segment {
     /// The file's size in bytes.
     pub size: u64,
-    /// Size of the format and the valid batches, in bytes.
+    /// Size of the 8-byte format version and the valid batches, in bytes.
     pub used: u64,
     /// Number of valid batches before the first unreadable one.
     pub batches: u64,
@@ -116,8 +116,8 @@ impl Segment {
         matches!(damage.fault, BatchFault::Short { .. }) && self.size == self.used
     }
 
-    /// Whether the segment has no trace of an entry, not even of an interrupted write. Damage in the part that was
-    /// allocated ahead does not matter.
+    /// Whether the segment has no trace of an entry, not even of an interrupted write. Damage in the preallocated space
+    /// does not matter.
     pub(crate) fn is_blank(&self) -> bool {
         self.entries == 0
             && match &self.end {
@@ -137,7 +137,7 @@ impl Segment {
         }
     }
 
-    /// Whether the segment was prepared and never used, also in dqlite's view.
+    /// Whether the segment is empty or contains only preallocated zeros, so that dqlite treats it as unused.
     #[must_use]
     pub fn is_unused(&self) -> bool {
         self.entries == 0 && matches!(self.end, SegmentEnd::Empty | SegmentEnd::Zeros)
@@ -226,7 +226,7 @@ fn find_end<R: Read + Seek>(
     used: u64,
     fault: BatchFault,
 ) -> io::Result<SegmentEnd> {
-    // A file that was cut off within its zeros may be too short for a batch.
+    // `Short` can be harmless too: the trailing zeros may be fewer than a batch header needs.
     let may_be_zeros = matches!(fault, BatchFault::NoEntries | BatchFault::Short { .. });
     if may_be_zeros && damage::only_zeros(window, used)? {
         return Ok(SegmentEnd::Zeros);

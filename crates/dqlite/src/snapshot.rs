@@ -83,7 +83,7 @@ pub fn decode_meta(content: &[u8]) -> Result<Meta, MetaFault> {
     let mut crc = Crc::new();
     crc.update(&content[16..META_HEADER]);
     crc.update(configuration);
-    // dqlite compares only the lower half of the word.
+    // The checksum field has 64 bits, but dqlite compares only the low 32.
     if u64::from(crc.value()) != checksum & u64::from(u32::MAX) {
         return Err(MetaFault::Checksum);
     }
@@ -171,7 +171,8 @@ pub fn read_data<R: BufRead>(mut source: R) -> io::Result<Result<Data, DataFault
     }));
     let databases = content.read_databases().and_then(|databases| {
         if databases.is_ok() {
-            // The checksum is at the end of the frame, so all of it is read. A short frame ends without an error there.
+            // Read to the end of the frame to verify its checksum. The decoder does not report a truncated frame here;
+            // `ErrorRecorder` detects that.
             content.skip(u64::MAX)?;
         }
         Ok(databases)

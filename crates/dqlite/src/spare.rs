@@ -7,14 +7,13 @@ use two_node_ha_disk::atomic;
 
 use crate::metadata::Metadata;
 
-/// Writes the metadata with which a node waits for its leader. `dir` must contain the node's identity and none of
-/// raft's files.
+/// Writes raft metadata with term 1, so that dqlite waits for a leader instead of bootstrapping a cluster. `dir` must
+/// contain the node's identity files and none of raft's files.
 ///
-/// A spare has no log: raft sends it entries only once it becomes a stand-by or a voter, and then all of them. In an
-/// empty directory any node waits for its leader, except the founder, which would found a new cluster: dqlite
-/// bootstraps it at each start, and only a term in the metadata prevents that (`uvBootstrap` in `uv.c` returns
-/// `RAFT_CANTBOOTSTRAP`, which `maybeBootstrap` in `server.c` accepts). The leader's term is always higher than this
-/// one, or equal to it while this node has not voted in it.
+/// A spare has no log: raft sends it entries only once it becomes a stand-by or a voter. Without a log, the node with
+/// the bootstrap id would create a new cluster. dqlite tries that at each start, and only a term in the metadata
+/// prevents it (`uvBootstrap` in `uv.c` returns `RAFT_CANTBOOTSTRAP`, which `maybeBootstrap` in `server.c` accepts).
+/// Term 1 without a vote is safe, because no leader has a lower term.
 ///
 /// # Errors
 /// After an error there is either no metadata or a complete file.

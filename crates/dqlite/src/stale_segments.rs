@@ -34,12 +34,11 @@ pub struct StaleSegments {
 }
 
 impl StaleSegments {
-    /// Finds the stale segments that are no longer needed. Nothing is returned until the newest snapshot and the closed
-    /// segments after it contain everything that was written later. The returned segments must be gone before dqlite
-    /// starts again.
+    /// Returns the stale segments, but only once the newest snapshot and the closed segments after it form a gapless
+    /// log without them. The caller must remove them before dqlite restarts.
     ///
-    /// The search compares two calls: a segment is stale if it has not changed while one with a higher number was
-    /// closed.
+    /// Detection takes at least two calls: a segment is stale if it stayed unchanged between them although a
+    /// higher-numbered one was closed.
     pub fn find(&mut self, dir: &Path) -> Result<Vec<StaleSegment>, ScanError> {
         let listing = list(dir)?;
         let open = open_segments(&listing);

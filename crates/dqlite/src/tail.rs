@@ -64,7 +64,7 @@ fn of(scan: &Scan, report: &Report) -> LogTail {
     }
     match report.verdict {
         Verdict::Sound => {}
-        // Problems without loss do not affect the log.
+        // Ignore problems that can be repaired without loss: they do not change where the log ends.
         Verdict::Repairable | Verdict::Lossy(_) | Verdict::NotDqlite => {
             if let Some(problem) = report.problems.iter().find(|p| !p.lossless) {
                 let file = problem.file.as_deref().unwrap_or("the log");

@@ -7,20 +7,21 @@ use crate::directory::Directory;
 /// Why dqlite must not be started on a directory: it would do harm or fail.
 #[derive(Debug, Clone, PartialEq, Eq, Error)]
 pub enum StartHazard {
-    /// The directory has no identity. go-dqlite would create one with the bootstrap id, and found a new, empty cluster.
+    /// The directory has no identity. go-dqlite would create one with the bootstrap id, and create a new, empty
+    /// cluster.
     #[error(
         "there is neither info.yaml nor cluster.yaml: dqlite would found a new, empty cluster \
          here"
     )]
     NoIdentity,
-    /// The directory has a founder's identity, but no raft state. dqlite would found a new, empty cluster with one
+    /// The directory has the bootstrap node's id, but no raft state. dqlite would create a new, empty cluster with one
     /// voter, and overwrite `cluster.yaml`.
     #[error(
         "info.yaml has the founder's id {id} but there is no raft state: dqlite would found a \
          new, empty cluster under the old one's name"
     )]
     EmptyBootstrap {
-        /// The founder's id.
+        /// The bootstrap node's id.
         id: u64,
     },
     /// The directory has segments or snapshots, but no metadata with a term.
@@ -35,10 +36,10 @@ pub enum StartHazard {
     /// The directory has `cluster.yaml`, but no `info.yaml`. go-dqlite refuses to start.
     #[error("there is cluster.yaml but no info.yaml: dqlite refuses to start")]
     NoInfo,
-    /// A founder has the marker of an unfinished join. go-dqlite refuses to start.
+    /// The bootstrap node has a `join` file, which marks an unfinished join. go-dqlite refuses to start.
     #[error("there is a leftover `join` beside the founder's id {id}: dqlite refuses to start")]
     BootstrapJoins {
-        /// The founder's id.
+        /// The bootstrap node's id.
         id: u64,
     },
     /// The directory has raft state and the marker of an unfinished join. dqlite would join a cluster again that it may

@@ -150,8 +150,8 @@ pub fn format_cluster(nodes: &[NodeInfo]) -> String {
     lines.collect()
 }
 
-/// Quotes an address as yaml.v2 does: one that begins with a bracket would otherwise be a list, and one that looks like
-/// a number to base 60 a number. [`split_address`] has excluded all other special cases.
+/// Quotes an address as yaml.v2 does. Unquoted, `[::1]:9000` would parse as a list and `10:30` as a base-60 number.
+/// [`split_address`] has excluded all other special cases.
 fn scalar(address: &str) -> String {
     let digits = |part: &str| !part.is_empty() && part.bytes().all(|b| b.is_ascii_digit());
     match address.split_once(':') {

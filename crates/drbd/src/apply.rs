@@ -51,9 +51,9 @@ impl State {
         let applied = match event {
             Event::Exists(target, new) | Event::Create(target, new) => self.upsert(target, new),
             Event::Change(target, new) => {
-                // drbdsetup prints all fields of an object that it sees for the first time, even in a `change` event.
-                // 8.4 does so for the peer device of a connection that has just been destroyed. An incomplete change of
-                // an object that is unknown here means that an event was lost.
+                // A `change` of an unknown object is valid if it has all fields: drbdsetup prints them for any object
+                // that is new to it (8.4 does so for the peer device of a just-destroyed connection). A partial
+                // `change` of an unknown object means that an earlier event was lost.
                 if self.knows(target) || is_whole(target, new) {
                     self.upsert(target, new)
                 } else {
@@ -238,7 +238,7 @@ fn peer_entry<'a>(resource: &'a mut Resource, key: &Key) -> (&'a mut Peer, bool)
         &mut resource.peers,
         |peer| is_peer(peer, key),
         || Peer {
-            // 8.4 omits its constant name while the connection has no addresses.
+            // DRBD 8.4 always calls its connection "peer", but omits the name while the connection has no addresses.
             name: key.conn_name.clone().unwrap_or_else(|| "peer".to_owned()),
             node_id: key.peer_node_id.unwrap_or_default(),
             ..Peer::default()
@@ -246,8 +246,8 @@ fn peer_entry<'a>(resource: &'a mut Resource, key: &Key) -> (&'a mut Peer, bool)
     )
 }
 
-/// Compares the node ids, by which DRBD 9 identifies a peer (a connection can be renamed) and which are constant in
-/// 8.4; without an id, the names.
+/// Whether `key` refers to this peer. Prefers the node id, because DRBD 9 can rename a connection (in 8.4 the id is
+/// constant), and falls back to the name.
 fn is_peer(peer: &Peer, key: &Key) -> bool {
     match (key.peer_node_id, &key.conn_name) {
         (Some(id), _) => peer.node_id == id,

@@ -1,9 +1,8 @@
 //! Follows a live `drbdsetup events2` stream to track whether the two copies are identical.
 //!
-//! DRBD calls two copies equal once both are UpToDate. Only the events before that show that they may differ: DRBD
-//! 9.2.18 forgets a resync whose end the target has seen and the source has not. The link comes back, both copies are
-//! UpToDate, nothing is out of sync, and the writes in between are on one side only. DRBD does not report this; an
-//! online verification finds it.
+//! Two UpToDate copies can still differ, and only the event history shows it. If the link drops after the target has
+//! seen a resync end but before the source has, DRBD 9.2.18 forgets the resync. After reconnecting it reports nothing
+//! out of sync, although the writes made in between are on one node only. An online verification finds the difference.
 
 use crate::{Applied, ConnectionState, DiskState, Event, ReplicationState, Resource, State};
 
@@ -22,7 +21,7 @@ pub enum CopyEvent {
     /// A resync was interrupted, and DRBD reports the copies as equal without another resync. This copy may lack the
     /// writes made since then.
     Skipped(CopySide),
-    /// The interrupted resync continues after all, over the same connection.
+    /// A resync that was reported as `Skipped` has resumed on the same connection: a false alarm.
     GoesOn,
     /// A resync has ended.
     Resynced,
@@ -32,7 +31,7 @@ pub enum CopyEvent {
     VerifyBroken,
 }
 
-/// The state of one volume of the peer.
+/// The replication state of one volume, simplified.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Phase {
     /// The nodes are not connected, or have not negotiated yet.
@@ -60,7 +59,7 @@ pub struct CopyTracker {
 #[derive(Debug, Clone, Copy)]
 struct TrackedVolume {
     phase: Phase,
-    /// The copy of a resync whose end has not been seen.
+    /// The target of a resync that has started and has not been seen to finish.
     unfinished: Option<CopySide>,
     /// Whether DRBD skipped the unfinished resync on the current connection.
     skipped: bool,
@@ -78,7 +77,8 @@ impl CopyTracker {
         }
     }
 
-    /// Processes the next event. After events were lost, reports no change that depends on them.
+    /// Processes the next event and returns the resulting changes. Lost events reset the tracking of unfinished
+    /// resyncs.
     pub fn observe(&mut self, event: &Event) -> Vec<CopyEvent> {
         let applied = self.state.apply(event);
         if applied == Applied::MustReread {
@@ -102,7 +102,8 @@ impl CopyTracker {
             news.extend(tracked.change_to(phase));
             next.push((volume, tracked));
         }
-        // A volume that is not reported is disconnected: 8.4 removes a connection that it ends.
+        // Treat a volume that has vanished from the state as disconnected: DRBD 8.4 reports a closed connection as
+        // destroyed.
         for (volume, tracked) in &self.phases {
             if next.iter().all(|(number, _)| number != volume) {
                 let mut tracked = *tracked;

@@ -63,7 +63,7 @@ pub enum Event {
 }
 
 /// How a handler ended. The kernel reports the result of `call_usermodehelper`: a wait status, or a negative error
-/// number, printed without its sign.
+/// number, printed as an unsigned 32-bit integer.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum HelperStatus {
     /// The handler exited with this code.
@@ -102,7 +102,7 @@ pub enum Target {
     Path(Key),
 }
 
-/// The names of an object.
+/// The fields of an event that identify its object.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Key {
     /// `name:`, the resource's name.
@@ -158,8 +158,9 @@ pub struct Snapshot {
     pub resync_suspended: Option<Option<String>>,
     /// `done:`, in percent.
     pub resync_done: Option<f32>,
-    /// `out-of-sync:`, in KiB. The inner `None` means that the module does not report the amount, which is not 0: that
-    /// would read as "in sync". drbdsetup omits the statistics of a peer device that are 0.
+    /// `out-of-sync:`, in KiB. `Some(None)` means that the kernel module reports the amount as unknown, which must not
+    /// be mistaken for 0 ("in sync"). If the line has statistics but not this field, the amount is 0: drbdsetup omits
+    /// zeros.
     pub out_of_sync_kib: Option<Option<u64>>,
     /// `established:`
     pub established: Option<bool>,
@@ -188,7 +189,7 @@ pub(crate) fn shorten(line: &str) -> String {
 
 fn parse(line: &str) -> Result<Event, &'static str> {
     let mut words = line.split_ascii_whitespace().peekable();
-    // 2024-01-31T12:00:00.000000+01:00
+    // Skip a leading timestamp, such as 2024-01-31T12:00:00.000000+01:00.
     if words
         .peek()
         .is_some_and(|word| word.starts_with(|c: char| c.is_ascii_digit()))
@@ -200,7 +201,7 @@ fn parse(line: &str) -> Result<Event, &'static str> {
     if action == "-" {
         let count = words.next().and_then(|n| n.parse::<i64>().ok());
         return match (object, count) {
-            // A negative number is the sequence number after its overflow: events were lost in any case.
+            // The count is negative if the sequence number has wrapped around. Events were lost either way.
             ("skipped", Some(n)) => Ok(Event::Skipped(n.unsigned_abs())),
             _ => Ok(Event::Unrecognised(line.to_owned())),
         };
@@ -249,7 +250,7 @@ fn parse(line: &str) -> Result<Event, &'static str> {
             Target::Device(key)
         }
         "connection" | "peer-device" | "path" => {
-            // 8.4 prints constants for both; 9 always has both.
+            // Both DRBD versions identify the peer by `peer-node-id` and `conn-name`; in 8.4 they are constants.
             if key.peer_node_id.is_none() && key.conn_name.is_none() {
                 return Err("no peer");
             }
@@ -318,7 +319,7 @@ impl<'a> Fields<'a> {
         }
     }
 
-    /// DRBD 9 prints `unknown` for a module that does not report the flag.
+    /// Parses a `yes`/`no` field. Anything else is `None`: DRBD 9 prints `unknown` if the kernel module lacks the flag.
     fn flag(&self, name: &str) -> Option<bool> {
         match self.get(name) {
             Some("yes") => Some(true),

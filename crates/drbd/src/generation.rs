@@ -1,10 +1,10 @@
-//! The generation of the DRBD module that the kernel runs.
+//! The version of the loaded DRBD module. "Generation" here means 8.4 or 9, not a data generation.
 
 use std::fmt;
 
 use serde::{Deserialize, Serialize};
 
-/// A generation of DRBD.
+/// A major version of DRBD: 8.4 or 9.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub enum Generation {
     /// The DRBD of mainline kernels: 8.4 and older.

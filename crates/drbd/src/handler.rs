@@ -1,22 +1,22 @@
-//! DRBD's handlers by name, and the decisions of this project's handlers: the strings that hooks, agent, evidence,
-//! configuration and tests share.
+//! The names of DRBD's handlers and of their outcomes, shared by hooks, agent, evidence, configuration and tests.
 
 use crate::string_enum::string_enum;
 
 string_enum! {
     /// The handler that was called.
     Handler {
-        /// Called before this node's data is overwritten; blocks the receiver. A code above 0 refuses the resync.
+        /// Called before this node's data is overwritten; blocks DRBD's receiver thread. An exit code above 0 refuses
+        /// the resync.
         BeforeResyncTarget = "before-resync-target",
-        /// Called before the peer's data is overwritten. A code above 0 drops the connection.
+        /// Called before the peer's data is overwritten. An exit code above 0 drops the connection.
         BeforeResyncSource = "before-resync-source",
-        /// Called after this node's data was overwritten, also if that failed. The answer is ignored.
+        /// Called after this node's data was overwritten, also if that failed. The exit code is ignored.
         AfterResyncTarget = "after-resync-target",
         /// Each side has changes that the other side lacks, and DRBD could not resolve it.
         SplitBrain = "split-brain",
         /// A split brain was detected, and DRBD may still resolve it by its policies.
         InitialSplitBrain = "initial-split-brain",
-        /// A primary lost its peer. I/O is suspended until the answer.
+        /// A primary lost its peer. I/O is suspended until the handler exits.
         FencePeer = "fence-peer",
         /// The peer is up to date again.
         UnfencePeer = "unfence-peer",
@@ -55,7 +55,7 @@ impl Handler {
 }
 
 string_enum! {
-    /// The decision of a handler, as one word for programs. The reason beside it is for people.
+    /// The outcome of a handler call as a machine-readable keyword. A human-readable reason is recorded with it.
     #[derive(Default)]
     Decision {
         // Decisions of any handler.
@@ -67,7 +67,7 @@ string_enum! {
         /// The handler had an internal error and returned its fallback exit code.
         Bug = "bug",
 
-        // Decisions after DRBD reports a loss.
+        // Decisions after DRBD reports a failure, such as a lost disk or lost quorum.
         /// The agent has to ask Pacemaker to move the primary away from this node.
         Demote = "demote",
         /// This node is being reset.
@@ -76,13 +76,13 @@ string_enum! {
         // Decisions before a resync.
         /// The resync may begin.
         Proceed = "proceed",
-        /// The resync may begin; a copy of the data that it overwrites was made.
+        /// The resync may begin; a protected copy of the data that it overwrites was made.
         Copied = "copied",
-        /// The resync may begin; a copy of the data that it overwrites exists already.
+        /// The resync may begin; a protected copy of the data that it overwrites exists already.
         CopyKept = "copy-kept",
-        /// The resync may begin; the data that it overwrites is not worth a copy.
+        /// The resync may begin; the data that it overwrites needs no protected copy.
         NoCopyNeeded = "no-copy-needed",
-        /// The resync may begin, without a copy that should exist.
+        /// The resync may begin, although no protected copy was made of the data that it overwrites.
         NoCopy = "no-copy",
         /// The resync may not begin.
         Refuse = "refuse",
@@ -100,7 +100,7 @@ string_enum! {
         Inconsistent = "inconsistent",
 
         // Decisions by which fence-peer gives DRBD no guarantee about the peer.
-        /// The link is back.
+        /// The replication link is back, so fencing is unnecessary.
         NotNeeded = "not-needed",
         /// The fencing policy allows no guarantee about the peer.
         Policy = "policy",
@@ -118,9 +118,9 @@ string_enum! {
         NoClone = "no-clone",
         /// Pacemaker has no node of that name.
         NoNode = "no-node",
-        /// A constraint forbids this node.
+        /// An existing constraint bans this node from promotion.
         Rejected = "rejected",
-        /// A constraint forbids neither node.
+        /// A constraint exists, but bans neither node from promotion.
         Loose = "loose",
         /// The peer's state could not be determined in time.
         Undecided = "undecided",

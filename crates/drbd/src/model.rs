@@ -49,7 +49,7 @@ pub struct Volume {
     pub minor: u32,
     /// State of its disk on this node.
     pub disk: DiskState,
-    /// Size in KiB. With statistics only.
+    /// Size in KiB. Reported only with `--statistics`.
     pub size_kib: Option<u64>,
     /// The backing device. DRBD 9 only; `None` also if there is none.
     pub backing_dev: Option<String>,
@@ -72,7 +72,7 @@ pub struct Peer {
     pub connection: ConnectionState,
     /// The peer's role.
     pub role: Role,
-    /// Whether the link is congested. With statistics only.
+    /// Whether the link is congested. Reported only with `--statistics`.
     pub congested: Option<bool>,
     /// The peer's volumes.
     pub volumes: Vec<PeerVolume>,
@@ -140,7 +140,7 @@ impl State {
                 let Some(minor) = proc.minor(volume.minor) else {
                     continue;
                 };
-                // Only 8.4 prints these lines, and it has one peer.
+                // Only DRBD 8.4 lists minors in `/proc/drbd`, and it has a single peer.
                 let Some(peer) = resource.peers.first_mut() else {
                     continue;
                 };

@@ -96,7 +96,7 @@ fn parse_minor(minor: u32, rest: &str) -> Option<ProcMinor> {
     let (role, peer_role) = pair(words.next()?, "ro:")?;
     let (disk, peer_disk) = pair(words.next()?, "ds:")?;
     let (connection, replication) = split_state(cs);
-    // After the protocol (`A`, `B`, `C`, or blanks when not connected).
+    // The flags follow the one-letter protocol column, which is blank while disconnected.
     let flags = words
         .find(|word| word.len() > 1)
         .unwrap_or_default()
@@ -119,7 +119,7 @@ fn pair<'a>(word: &'a str, prefix: &str) -> Option<(&'a str, &'a str)> {
     word.strip_prefix(prefix)?.split_once('/')
 }
 
-/// 8.4 has one state for both: from `Connected` upwards it is a state of the replication.
+/// Splits DRBD 8.4's combined `cs:` field. A replication state such as `SyncSource` implies `Connected`.
 fn split_state(cs: &str) -> (ConnectionState, ReplicationState) {
     match ConnectionState::parse(cs) {
         ConnectionState::Connected => (ConnectionState::Connected, ReplicationState::Established),

@@ -1,8 +1,9 @@
 //! The interface to the running DRBD.
 //!
 //! This module calls `drbdsetup events2 --now` and reads `/proc/drbd`. Both are safe everywhere: they take neither
-//! DRBD's global netlink lock nor a device lock, so they respond inside a handler too, while the kernel holds the
-//! resource. `role`, `cstate`, `dstate` and everything that changes state take these locks, and are not used here.
+//! DRBD's global netlink lock nor a device lock, so they respond inside a handler too, while the kernel has the
+//! resource locked. `role`, `cstate`, `dstate` and everything that changes state take these locks, and are not used
+//! here.
 
 use std::path::Path;
 use std::time::Duration;
@@ -15,8 +16,7 @@ use crate::{
     parse_events2, parse_proc_drbd,
 };
 
-/// The time limit of [`now`]. On a busy machine, starting a process alone takes a tenth of a second; a call that
-/// exceeds this limit will not respond at all.
+/// The timeout of [`now`]. Even a busy machine starts a process in about 0.1 s, so a call that takes this long is hung.
 pub const DEADLINE: Duration = Duration::from_secs(10);
 
 const SYS_VERSION: &str = "/sys/module/drbd/version";
@@ -99,7 +99,7 @@ pub fn generation(runner: &dyn Runner) -> Option<Generation> {
     version(runner).map(|version| version.generation())
 }
 
-/// Queries the state repeatedly, without a process if nothing has changed.
+/// Caches DRBD's state, so that repeated queries need not spawn `drbdsetup`.
 ///
 /// On 8.4, `/proc/drbd` has every state of a minor that `drbdsetup` reports. While the file is unchanged, the last
 /// output of `drbdsetup` is still valid. On 9 the file has no states, and `drbdsetup` is called each time.
@@ -119,7 +119,7 @@ impl CachedQuery {
         }
         self.last = None;
         let state = now(runner)?;
-        // A state that changed meanwhile is not stored: `drbdsetup` may have seen the old or the new one.
+        // Cache the result only if `/proc/drbd` is unchanged. Otherwise `drbdsetup` may have seen either state.
         if let Some(before) = before.filter(|before| stable_proc(runner).as_ref() == Some(before)) {
             self.last = Some((before, state.clone()));
         }
@@ -127,12 +127,12 @@ impl CachedQuery {
     }
 }
 
-/// The content of `/proc/drbd` without its counters. `None` if the state contains more than the file: the reasons of a
-/// suspension, or a value that changes without a change of state, such as the progress of a resync.
+/// The cache key: `/proc/drbd` without its counters. `None` if the state can change without changing this key, as the
+/// reasons for an I/O suspension or the progress of a resync can.
 fn stable_proc(runner: &dyn Runner) -> Option<ProcDrbd> {
     let text = runner.read(Path::new(PROC_DRBD)).ok()?;
     let mut proc = parse_proc_drbd(&String::from_utf8_lossy(&text));
-    // A resource without a minor is not in the file.
+    // The file shows no state under DRBD 9, nor for a resource without a minor.
     if proc.version.as_ref()?.generation() != Generation::V84 || proc.minors.is_empty() {
         return None;
     }

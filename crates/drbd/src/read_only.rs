@@ -1,4 +1,4 @@
-//! Runs programs inside a handler, while the kernel waits for the answer and holds the resource.
+//! A command runner for handlers. It rejects DRBD commands that could deadlock while the kernel waits for the handler.
 
 use std::ffi::OsStr;
 use std::io;
@@ -10,9 +10,9 @@ use two_node_ha_command::{Call, Error, Output, Runner, System};
 /// `drbdsetup events2 --now` and `drbdsetup status`.
 ///
 /// All other calls wait for a lock that the kernel may hold until the handler has answered, or for the very thread that
-/// called the handler. A state change inside fence-peer or inside a worker's handler never ends, and `role`, `cstate`
-/// and `dstate` block every other user of generic netlink meanwhile. drbdadm reads its configuration again and calls
-/// drbdsetup; drbdmeta needs the device for itself.
+/// called the handler. A state change inside fence-peer or inside a handler called by DRBD's worker thread deadlocks,
+/// and `role`, `cstate` and `dstate` block every other user of generic netlink meanwhile. drbdadm reads its
+/// configuration again and calls drbdsetup; drbdmeta needs the device for itself.
 #[derive(Debug, Clone)]
 pub struct ReadOnly(System);
 

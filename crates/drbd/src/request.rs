@@ -1,5 +1,5 @@
-//! The request to a handler, typed: the arguments and the environment that the kernel (`usermode_helper`) and drbdadm
-//! of DRBD 8.4 and 9 pass.
+//! Parses a handler invocation: the arguments and environment passed by the kernel (`usermode_helper`) and by drbdadm,
+//! for DRBD 8.4 and 9.
 //!
 //! Parsing cannot fail: a handler must answer whatever it was passed. Invalid values are left out, and listed in
 //! [`HandlerRequest::problems`].
@@ -14,12 +14,13 @@ use crate::Handler;
 /// Maximum size of a variable's value in bytes, far above any of DRBD's.
 const VALUE_LIMIT: usize = 4096;
 
-/// A typed request.
+/// The parsed arguments and environment of a handler invocation.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct HandlerRequest {
     /// The handler that was called.
     pub handler: Handler,
-    /// DRBD's resource. 8.4's kernel names it to (un)fence handlers only; the others get a minor.
+    /// The DRBD resource. The 8.4 kernel module passes it only to `fence-peer` and `unfence-peer`; other handlers get a
+    /// minor.
     pub resource: Option<String>,
     /// The volumes concerned.
     pub volumes: Vec<Volume>,
@@ -58,7 +59,7 @@ pub struct Peer {
 }
 
 impl Peer {
-    /// The best name that is known.
+    /// A name for messages: the host name, else the address, else the node id.
     pub fn name(&self) -> Option<String> {
         self.names
             .first()
@@ -68,7 +69,8 @@ impl Peer {
     }
 }
 
-/// The handler's name and its argument. The name is that of the program, else the first argument.
+/// Extracts the handler's name and its argument. The name is taken from `argv[0]` if that is a known handler, otherwise
+/// from `argv[1]`.
 pub fn command(args: &[OsString]) -> (Option<String>, Option<String>) {
     let text = |arg: &OsString| arg.to_string_lossy().into_owned();
     let own = args
@@ -103,7 +105,7 @@ pub fn is_of_drbd(env: &BTreeMap<String, String>) -> bool {
     env.keys().any(|key| key.starts_with("DRBD_"))
 }
 
-/// Whether the variable is kept in the record.
+/// Whether this is one of DRBD's variables, which are kept in [`HandlerRequest::env`].
 fn is_kept(key: &str) -> bool {
     key.starts_with("DRBD_") || key.starts_with("UP_TO_DATE_NODES")
 }
@@ -192,7 +194,8 @@ impl HandlerRequest {
             .map(|index| Volume {
                 number: numbers.get(index).copied(),
                 minor: minors.get(index).copied(),
-                // A path with a blank gives one entry too many. Then no path can be assigned to a volume.
+                // A path with a space splits into extra words. If the counts differ, paths cannot be matched to
+                // volumes, so leave them unset.
                 backing: backing
                     .get(index)
                     .filter(|disk| backing.len() == count && **disk != "none")
@@ -224,8 +227,8 @@ impl HandlerRequest {
         volumes
     }
 
-    /// The peer's names: `DRBD_PEERS`, or the older `DRBD_PEER`, of 8.4's drbdadm; `DRBD_NODE_ID_n` of 9's, with the
-    /// peer's node id n.
+    /// The peer's host names. drbdadm 8.4 sets `DRBD_PEERS` or the older `DRBD_PEER`; drbdadm 9 sets `DRBD_NODE_ID_n`,
+    /// where n is the peer's node id.
     fn peer_names(&self) -> Vec<String> {
         let by_id = self
             .get("DRBD_PEER_NODE_ID")
@@ -288,7 +291,7 @@ impl HandlerRequest {
             .strip_prefix('[')
             .and_then(|v| v.strip_suffix(']'))
             .unwrap_or(&value);
-        // The standard library parses no zone, as in fe80::1%eth0.
+        // Strip the IPv6 zone (fe80::1%eth0), which the standard library cannot parse.
         let address = bare.split('%').next().and_then(|bare| bare.parse().ok());
         if address.is_none() {
             self.problems

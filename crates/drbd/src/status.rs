@@ -1,5 +1,5 @@
-//! `drbdsetup status --verbose [--statistics]` of either generation, the form in which people and the lab keep a node's
-//! state. 8.4 has no `--json`.
+//! Parses `drbdsetup status --verbose [--statistics]` of DRBD 8.4 and 9. Operators and the lab save a node's state in
+//! this format; 8.4 has no `--json`.
 //!
 //! The fields are those of `events2`; the indentation shows which object they belong to:
 //!
@@ -19,8 +19,8 @@ use crate::{Applied, State};
 
 /// Reads the output of `drbdsetup status --verbose`, with or without `--statistics`.
 ///
-/// The text does not show whether a whole resource is missing at its end. [`crate::query`] uses `events2`, which marks
-/// its end.
+/// Output that is truncated between two resources looks complete. [`crate::query`] therefore uses `events2`, which has
+/// an end marker.
 ///
 /// # Errors
 ///

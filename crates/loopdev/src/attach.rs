@@ -118,7 +118,8 @@ pub fn attach(
         None => Link::None,
         Some((link, _)) => {
             if existing {
-                // udev handled the attachment long ago, perhaps without this name, and has to run the rule again.
+                // The device was already attached, perhaps before this symlink was configured. Make udev rerun its
+                // rule.
                 trigger_uevent(host, &device);
             }
             link::ensure(host, &link, &device.device)?
@@ -169,7 +170,8 @@ fn open_backing(path: &Path) -> Result<File, Error> {
 
 /// Locks the file against other processes of this project, so that it is never attached twice.
 ///
-/// The lock needs its own file descriptor: the kernel keeps the attached one open, and its lock would stay.
+/// The lock needs a separate descriptor: the loop driver keeps the attached one open, so a lock on that would outlive
+/// this process.
 pub(crate) fn lock(path: &Path) -> Result<Flock<File>, Error> {
     const STEP: Duration = Duration::from_millis(50);
     let steps = LOCK_SECONDS * 1000 / 50;
@@ -229,7 +231,7 @@ fn find(
     Ok(found)
 }
 
-/// Changes a device that is already attached to what was requested.
+/// Reuses an attached loop device: cancels a pending lazy detach, and enables direct I/O if requested.
 fn adopt(
     host: &Host,
     mut found: Device,
@@ -238,7 +240,8 @@ fn adopt(
 ) -> Result<Device, Error> {
     let opened = found.open()?;
     if found.autoclear {
-        // The device was detached while it was in use, so that it would disappear as soon as it is closed.
+        // Somebody detached the device while it was in use, which set autoclear. Clear the flag, or the device would
+        // vanish on its last close.
         let mut info =
             sys::get_status(&opened).map_err(failed("read the status of", &found.device))?;
         info.flags &= !sys::AUTOCLEAR;

@@ -74,7 +74,7 @@ fn detach_one(host: &Host, device: &Device) -> Result<(), Error> {
         }
         other => other.map_err(failed("open", path))?,
     };
-    // The udev rule must no longer find the name when the event of the detachment arrives.
+    // Remove the name file first, or the udev rule would recreate the symlink on the detach event.
     map::remove(host, &device.backing_file)?;
     if let Some(name) = &device.link {
         link::remove(host, name, path)?;

@@ -25,7 +25,7 @@ pub enum Link {
     OursUdevLate,
 }
 
-/// Time limit for udev to handle one event. At boot it has hundreds of others to handle.
+/// Time limit for udev to handle one event. It is generous, because hundreds of events are queued at boot.
 const UDEV_TIME: Duration = Duration::from_secs(10);
 
 /// The path of a stable name below `/dev`.
@@ -55,8 +55,8 @@ fn leads_to(link: &Path, device: &Path) -> bool {
     rdev(link).is_some_and(|rdev_| Some(rdev_) == rdev(device))
 }
 
-/// Refuses a stable name that is neither free nor a link. An old link is replaced, but a device node or a file was
-/// created by somebody else.
+/// Fails if the symlink's path is taken by somebody else's file or device node. An old symlink may be replaced, and a
+/// node for `device` itself is accepted.
 pub(crate) fn check_free(link: &Path, device: Option<&Path>) -> Result<(), Error> {
     match link.symlink_metadata() {
         Err(e) if e.kind() == io::ErrorKind::NotFound => Ok(()),

@@ -1,10 +1,10 @@
 //! Stable names for the udev rule: one small file for each backing file.
 //!
 //! The udev rule is static and identifies a loop device by `ATTR{loop/backing_file}`, but the name comes from the
-//! configuration. So the name is written to a file at the backing file's own path below `/run/two-node-ha/loop/`, which
-//! the rule imports. This way no program is started for the many other loop devices of a system with snaps, and a
-//! device number that is reused for another file finds no name. The file is written before the device is attached, so
-//! that the first event already finds it.
+//! configuration. So the rule imports the name from a file: `/run/two-node-ha/loop/opt/disk` for the backing file
+//! `/opt/disk`. This way no program is started for the many other loop devices of a system with snaps, and a device
+//! number that is reused for another file finds no name. The file is written before the device is attached, so that the
+//! first event already finds it.
 
 use std::fs::{self, DirBuilder};
 use std::os::unix::ffi::OsStrExt as _;

@@ -14,12 +14,12 @@ pub fn raft_directory(database: Database, state: &Path) -> PathBuf {
 }
 
 /// The files that identify this node, relative to the state directory. They differ between the nodes, and are replaced
-/// when the directory is given to the other node. `cluster.crt` and `cluster.key` belong to the cluster, and the volume
-/// has the newest ones.
+/// when the directory is given to the other node. `cluster.crt` and `cluster.key` are not listed: both nodes share
+/// them, and the volume has the newest ones.
 #[must_use]
 pub fn identity_files(database: Database) -> &'static [&'static str] {
     match database {
-        // The member's identity moves with its data.
+        // etcd has a single member, whose identity moves between the nodes with the volume.
         Database::Etcd => &[],
         Database::K8sDqlite => &["info.yaml"],
         Database::K8sd => &[
@@ -31,9 +31,9 @@ pub fn identity_files(database: Database) -> &'static [&'static str] {
     }
 }
 
-/// A file beside raft's files of either database: a number that k8sd derives from its node's zone label. If k8sd finds
-/// another number than its own node's, it writes its own and restarts the database to apply it. So this file is
-/// replaced with the identity, too. A node without zones may not have it.
+/// The file with dqlite's failure domain, a number that k8sd derives from the node's zone label; it may be absent
+/// without zones. It is replaced together with the identity files, because k8sd would otherwise correct the number and
+/// restart the database.
 pub const FAILURE_DOMAIN: &str = "failure-domain";
 
 /// The directory below k8sd's state directory that has the certificates of the cluster's members, one file for each.

@@ -1,5 +1,5 @@
-//! All paths of this project on a node. The crate `config` has those that a configuration must not use for anything
-//! else.
+//! The paths that this project uses on a node. Those needed to validate a configuration are defined in the crate
+//! `config`.
 
 pub mod database;
 mod paths;
@@ -8,7 +8,8 @@ pub use paths::{
     EVENTS, EVIDENCE, FORWARDER_UNIT, JOURNAL, PEER_LOG, Paths, ROOT_VARIABLE, RUN, TOKEN,
 };
 
-/// The arguments of `two-node-ha forwarder` on this node; `None` if they depend on a node that is not known.
+/// The arguments of `two-node-ha forwarder` on this node; `None` if they need the nodes' addresses (etcd) and the local
+/// node is unknown.
 #[must_use]
 pub fn forwarder_arguments(config: &two_node_ha_config::Config) -> Option<Vec<String>> {
     let store = &config.k8s.distribution.datastore;

@@ -25,10 +25,10 @@ pub const RUN: &str = "/run/two-node-ha";
 /// The token, without which no gated service of the snap starts.
 pub const TOKEN: &str = "/run/two-node-ha/k8s.allowed";
 
-/// The unit that has the port of etcd's clients while etcd does not run on this node.
+/// The forwarder's unit. It accepts the API server's connections while the datastore does not listen on this node.
 pub const FORWARDER_UNIT: &str = "two-node-ha-forwarder.service";
 
-/// The beginning of the names of directories with fetched logs; a node's name follows.
+/// Prefix of the directories with raft logs fetched from the peer: `peer-log-NODE`.
 pub const PEER_LOG: &str = "peer-log-";
 
 /// The paths on this node.
@@ -50,7 +50,7 @@ impl Paths {
         Self { root }
     }
 
-    /// `path`, an absolute path of the node, below the root.
+    /// Prefixes the absolute `path` with the root directory.
     #[must_use]
     pub fn at(&self, path: &Path) -> PathBuf {
         if self.root == Path::new("/") {
@@ -65,8 +65,8 @@ impl Paths {
         &self.root
     }
 
-    /// The role, voter or spare, that this node had when `two-node-ha remove` began. The file exists until the removal
-    /// has ended.
+    /// The file that records whether this node was voter or spare when `two-node-ha remove` began. It exists until the
+    /// removal has finished.
     #[must_use]
     pub fn removal(&self) -> PathBuf {
         self.state().join("removal")
@@ -138,7 +138,7 @@ impl Paths {
         self.state().join("takeover.json")
     }
 
-    /// The record of the last drills that were started from this node.
+    /// The record of the last failover drills that were started from this node.
     #[must_use]
     pub fn drills(&self) -> PathBuf {
         self.state().join("drills.json")
@@ -162,7 +162,7 @@ impl Paths {
         self.state().join("split-brain.json")
     }
 
-    /// The ssh identity towards the peer, and the peer's pinned host keys.
+    /// The directory with this node's ssh key and the peer's known host keys.
     #[must_use]
     pub fn peer_keys(&self) -> PathBuf {
         self.state().join("peer")
@@ -180,7 +180,7 @@ impl Paths {
         self.at(Path::new(TOKEN))
     }
 
-    /// The lock that the failover unit's process holds together with the voter's role. The file has the process id.
+    /// The lock file that the failover unit's process holds while it claims the voter role. Contains its process id.
     #[must_use]
     pub fn holder(&self) -> PathBuf {
         self.run().join("holder")
@@ -192,8 +192,8 @@ impl Paths {
         self.run().join("agent.lock")
     }
 
-    /// Exists while the agent has disconnected DRBD, which it connects again at once. The file is below `/run`, because
-    /// a connection's state does not survive a boot either.
+    /// A marker file that exists while the agent has briefly disconnected DRBD and still has to reconnect it. It is in
+    /// `/run`, because DRBD's connection state does not survive a reboot either.
     #[must_use]
     pub fn own_disconnect(&self) -> PathBuf {
         self.run().join("drbd.disconnected")
@@ -217,13 +217,13 @@ impl Paths {
         self.at(Path::new("/run/two-node-ha-forwarder/control.sock"))
     }
 
-    /// The socket on which the forwarder holds the clients of a k8s-dqlite that has not started yet.
+    /// The socket on which the forwarder keeps clients waiting until k8s-dqlite has started.
     #[must_use]
     pub fn holding_socket(&self) -> PathBuf {
         self.at(Path::new("/run/two-node-ha-forwarder/clients.sock"))
     }
 
-    /// The agent's socket for the peer's forced command.
+    /// The agent's socket for the peer, which reaches it through an ssh forced command.
     #[must_use]
     pub fn peer_socket(&self) -> PathBuf {
         self.run().join("peer.sock")
@@ -260,8 +260,8 @@ impl Paths {
             .join(format!("bundle-{epoch}"))
     }
 
-    /// The log of a database from the time when `peer` stopped its databases for this node, which is about to be the
-    /// voter.
+    /// The directory for a raft log that this node fetches from `peer` during a takeover, after `peer` has stopped its
+    /// databases.
     #[must_use]
     pub fn peer_log(&self, config: &Config, peer: &str, database: Database) -> PathBuf {
         let directory = self

@@ -42,8 +42,8 @@ pub fn render(c: &Config) -> String {
         }
         Transport::Udpu => out += "    transport: udpu\n",
     }
-    // This setting applies to the whole cluster, and Corosync then refuses an address of the other family. Without it
-    // Corosync tries both families, and all addresses are numeric.
+    // `ip_version` applies to all links, so omit it if they mix IPv4 and IPv6. Corosync then tries both families, which
+    // is unambiguous because all addresses are numeric.
     if let Some(family) = one_family(c) {
         out += &format!("    ip_version: ipv{family}\n");
     }

@@ -8,8 +8,8 @@ use two_node_ha_drbd::Handler;
 
 use super::header;
 
-/// The grammar that drbdadm needs. It follows the kernel module: under an 8.4 kernel the same drbdadm runs
-/// `drbdadm-84`, which refuses `node-id`; under a 9 it refuses `fencing` in the section where 8.4 has it.
+/// The configuration syntax, which must match the kernel module. With DRBD 8.4, drbdadm runs `drbdadm-84`, which
+/// rejects `node-id`. With DRBD 9, it rejects `fencing` in the `disk` section.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Generation {
     /// 8.4, in every mainline kernel.
@@ -21,19 +21,19 @@ pub enum Generation {
 /// The handlers of fencing, which DRBD never calls under `fencing dont-care`.
 const FENCING: [Handler; 2] = [Handler::FencePeer, Handler::UnfencePeer];
 
-/// The handlers of a resync. The first and the third decide whether it may begin.
+/// The resync handlers. The two `before-resync-*` handlers can veto a resync.
 const RESYNC: [Handler; 3] = [
     Handler::BeforeResyncTarget,
     Handler::AfterResyncTarget,
     Handler::BeforeResyncSource,
 ];
 
-/// The amount of data that a resync has under way at a time. With DRBD's own 50 KiB it waits for each answer of the
-/// other disk; with 256 KiB it takes 0.6 of the time (`make bench-lab ORDER=resync`). The database's writes wait behind
-/// no more than this, even if the network or a disk is slow.
+/// `c-fill-target`: the amount of resync data in flight. With DRBD's default of 50 KiB a resync waits for each
+/// acknowledgement; 256 KiB cuts its duration by 40 % (`make bench-lab ORDER=resync`). It also limits how much resync
+/// data can queue ahead of a database write on a slow network or disk.
 const FILL_TARGET: &str = "256k";
 
-/// The handlers that only observe: DRBD ignores their answers.
+/// The notification handlers, whose exit codes DRBD ignores.
 const OBSERVED: [Handler; 7] = [
     Handler::SplitBrain,
     Handler::InitialSplitBrain,
@@ -44,7 +44,7 @@ const OBSERVED: [Handler; 7] = [
     Handler::PriLostAfterSb,
 ];
 
-/// The same for handlers that only DRBD 9 has.
+/// The notification handlers that only DRBD 9 has.
 const OBSERVED_9: [Handler; 2] = [Handler::QuorumLost, Handler::Disconnected];
 
 const HOOK: &str = "/usr/sbin/two-node-ha-hook";
@@ -140,9 +140,10 @@ fn net(out: &mut String, c: &Config, generation: Generation, secret: Option<&str
     );
 }
 
-/// `ping-timeout`, in tenths of a second, between DRBD's default and its maximum. DRBD pings a peer that was silent for
-/// one to two `ping-int`. So it gives a dead peer up within a second of Corosync, and before Pacemaker promotes. With
-/// DRBD's defaults that takes 10 to 20 s, and a voter's writes wait as long for a dead spare.
+/// `ping-timeout` in tenths of a second: Corosync's token timeout minus 1 s, clamped between DRBD's default and
+/// maximum. DRBD pings after 1 to 2 s of silence, so it detects a dead peer within a second of Corosync, and before
+/// Pacemaker promotes. With DRBD's defaults, detection takes 10 to 20 s, and a dead spare stalls the voter's writes
+/// that long.
 fn ping_timeout(token: Duration) -> u128 {
     (token.as_millis().saturating_sub(1000) / 100).clamp(5, 300)
 }
@@ -158,7 +159,7 @@ fn policy(policy: AfterSb) -> &'static str {
 }
 
 fn disk(out: &mut String, c: &Config, generation: Generation) {
-    // DRBD detaches after the handler all the same. With `detach` it would not call the handler.
+    // `call-local-io-error` runs the handler and then detaches the disk; `detach` would skip the handler.
     *out += "\n    disk {\n        on-io-error call-local-io-error;\n";
     if generation == Generation::V84 {
         *out += &format!("        {}\n", fencing(c));
@@ -175,8 +176,8 @@ fn disk(out: &mut String, c: &Config, generation: Generation) {
 fn handlers(out: &mut String, c: &Config, generation: Generation) {
     *out += "\n    handlers {\n";
     if c.fencing.mode != FencingMode::None {
-        // drbd-utils' own scripts would work as well. But under Pacemaker 2.1.7 and later, the scripts of some releases
-        // wait for their whole time-out, and writes are suspended meanwhile.
+        // Use our own fencing handlers instead of drbd-utils' scripts. With Pacemaker 2.1.7 and later, some releases of
+        // those scripts always run into their timeout, and writes are suspended meanwhile.
         for name in FENCING {
             *out += &format!("        {name} \"{HOOK} {name}\";\n");
         }

@@ -3,7 +3,8 @@
 /// A file for `/etc/multipath/conf.d`.
 #[must_use]
 pub fn render() -> String {
-    // The guide's "^drbd*" also matches "drb" and every name that begins with it.
+    // The pattern is stricter than the "^drbd*" in Canonical's two-node HA guide, which matches every name that begins
+    // with "drb".
     super::header(
         "multipath",
         "/etc/multipath/conf.d/two-node-ha.conf; then `systemctl reload multipathd`.",

@@ -13,7 +13,7 @@ const ROW: f64 = 22.0;
 const LEFT: f64 = 120.0;
 const RIGHT: f64 = 640.0;
 
-/// Colours that can be distinguished without red and green (Okabe and Ito), and are dark enough for white paper.
+/// A colour-blind-safe palette (Okabe and Ito), dark enough for a white background.
 const fn colour(who: Component) -> &'static str {
     match who {
         Component::Corosync => "#cc79a7",
@@ -25,8 +25,8 @@ const fn colour(who: Component) -> &'static str {
     }
 }
 
-/// Draws a bar for each moment, as long as the wait for it. `began` is the time of the beginning in the reader's time
-/// zone.
+/// Draws one bar per milestone, spanning the time since the previous one. `began` is the takeover's start time,
+/// formatted in the reader's time zone.
 #[must_use]
 pub fn picture(takeover: &Takeover, began: &str) -> String {
     let rows = takeover.moments.len() as f64 * ROW;
@@ -103,7 +103,7 @@ fn step(seconds: f64) -> f64 {
     step
 }
 
-/// The text for the content of an element.
+/// Escapes text for XML.
 fn escaped(text: &str) -> String {
     text.replace('&', "&amp;")
         .replace('<', "&lt;")

@@ -1,13 +1,13 @@
-//! A record of the journal, from the output of `journalctl -o json`.
+//! A record of systemd's journal, from the output of `journalctl -o json`.
 
 use serde_json::Value;
 
 use crate::senders::is_sender;
 
-/// The fields that are read, for `--output-fields=`. Every record also has its times, its boot and its cursor.
+/// The fields to request with `--output-fields=`. journalctl always adds the timestamps, the boot id and the cursor.
 pub const FIELDS: &str = "MESSAGE,SYSLOG_IDENTIFIER,_HOSTNAME,_TRANSPORT,_SYSTEMD_UNIT,_SOURCE_REALTIME_TIMESTAMP,TWO_NODE_HA_STEP,TWO_NODE_HA_EPOCH,TWO_NODE_HA_FROM";
 
-/// A record of the journal.
+/// A record of systemd's journal.
 #[derive(Debug, Clone, Default, PartialEq)]
 pub struct Record {
     /// Seconds since 1970, by the clock of the node.
@@ -20,16 +20,15 @@ pub struct Record {
     pub message: String,
     /// The agent's step that the record is about, as in `Rejoin(3)`; empty if it is about none.
     pub step: String,
-    /// The epoch that begins with it.
+    /// The new epoch, if this record announces one.
     pub epoch: Option<u64>,
     /// The previous owner of the databases.
     pub from: String,
-    /// Whether the sender is the program that it claims to be, by the fields that journald sets. The sender chooses all
-    /// other fields, and any user can send records.
+    /// Whether journald's trusted fields confirm the sender named in `by`. Any user can forge the other fields.
     pub genuine: bool,
-    /// The boot of the node.
+    /// The node's boot id.
     pub boot: String,
-    /// Seconds since that boot, by a clock that cannot be set.
+    /// Seconds since boot, by the monotonic clock.
     pub uptime: f64,
 }
 
@@ -39,12 +38,13 @@ impl Record {
     pub fn read(line: &str) -> Option<Self> {
         let value: Value = serde_json::from_str(line).ok()?;
         let field = |name: &str| value.get(name).map(words).unwrap_or_default();
-        // This is the time at which the record was sent, and not the time at which journald wrote it.
+        // Prefer the time at which the record was sent to the time at which journald wrote it.
         let time = Some(field("_SOURCE_REALTIME_TIMESTAMP")).filter(|time| !time.is_empty());
         let written = || field("__REALTIME_TIMESTAMP");
         let micros: f64 = time.unwrap_or_else(written).parse().ok()?;
         let by = field("SYSLOG_IDENTIFIER");
-        // The monotonic time is that of writing, so the delay is subtracted from it.
+        // journald takes the monotonic timestamp when it writes the record. Subtract its delay to get the time of
+        // sending.
         let late = written().parse().map_or(0.0, |at: f64| at - micros);
         let uptime = field("__MONOTONIC_TIMESTAMP").parse().ok();
         Some(Self {

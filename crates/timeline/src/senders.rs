@@ -1,7 +1,7 @@
-//! The programs whose records are used, and the fields that prove the sender: only those that journald sets.
+//! The programs whose log records the timeline uses, and a check against forged records.
 
 /// The programs whose records are used, each with its unit. journald sets `_SYSTEMD_UNIT` by the sender's control
-/// group, while the sender chooses `SYSLOG_IDENTIFIER`.
+/// group, whereas the sender can forge `SYSLOG_IDENTIFIER`.
 const SENDERS: [(&str, &str); 8] = [
     ("corosync", "corosync.service"),
     ("pacemaker-controld", "pacemaker.service"),

@@ -1,4 +1,4 @@
-//! The journal messages that are signs of a takeover.
+//! Recognises the log messages that mark the milestones of a takeover.
 
 use serde::Serialize;
 
@@ -18,9 +18,9 @@ pub enum Component {
     FileSystem,
     /// The agent, with the databases.
     TwoNodeHa,
-    /// The datastore of the Kubernetes API server.
+    /// The Kubernetes datastore, if it is k8s-dqlite.
     K8sDqlite,
-    /// The other datastore of the Kubernetes API server.
+    /// The Kubernetes datastore, if it is etcd.
     Etcd,
 }
 
@@ -55,24 +55,24 @@ pub struct Milestone {
     pub meaning: Meaning,
 }
 
-/// The meaning of a moment for a takeover.
+/// How a milestone helps to find the start and the end of a takeover.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Meaning {
-    /// The first of these may be the beginning.
+    /// A possible trigger, such as a lost link. The earliest one starts the takeover.
     Begins,
-    /// This may be the beginning, too, if it happens on another node than the one that takes over.
+    /// A node unmounts or demotes the volume. Counts as a trigger only on the peer of the node that takes over.
     GivesUp,
-    /// The takeover continues.
+    /// An intermediate step.
     Within,
-    /// From now on the node has the volume.
+    /// The node became DRBD primary.
     Promoted,
-    /// The cluster is healthy: whatever began before has ended.
+    /// The cluster is healthy, so earlier triggers do not belong to a later takeover.
     Well,
     /// The voter is running, and the takeover has ended.
     Works,
 }
 
-/// A message with all of these texts, from the program with this identifier.
+/// A pattern for a milestone: matches a message from the syslog identifier `by` that contains all of `words`.
 struct Sign {
     by: &'static str,
     words: &'static [&'static str],
@@ -98,7 +98,7 @@ const fn sign(
 }
 
 /// Messages of Corosync 3, Pacemaker 2.1 and 3, DRBD 8.4 and 9, Linux, systemd, and k8s-dqlite 1.1 to 1.8. If a program
-/// changes its messages, the list has a gap, but there is no error. The first sign that matches counts.
+/// rewords a message, the timeline silently omits that milestone. The first matching pattern wins.
 #[rustfmt::skip]
 static SIGNS: [Sign; 26] = {
     use Meaning::{Begins, GivesUp, Promoted, Well, Within, Works};
@@ -113,7 +113,7 @@ static SIGNS: [Sign; 26] = {
         sign("pacemaker-fenced", &["Operation '", "targeting", ": OK"], Pacemaker, "the peer is fenced", Within),
         sign("pacemaker-fenced", &["Operation '", " targeting ", " by "], Pacemaker, "fencing the peer has failed", Begins),
         sign("pacemaker-controld", &["Requesting local execution of promote operation"], Pacemaker, "DRBD is to be promoted", Within),
-        // The state also changes for a comparison of the copies, but the peer is known then.
+        // Also require `-> Unknown`: an online verification leaves `Connected` too, but the peer's role stays known.
         sign("kernel", &["drbd", "conn( Connected -> ", " -> Unknown )"], Drbd, "the connection to the peer is lost", Begins),
         sign("kernel", &["drbd", "peer( Primary -> Secondary )"], Drbd, "the peer has given the volume up", Begins),
         sign("kernel", &["drbd", "role( Primary -> Secondary )"], Drbd, "demoted", GivesUp),
@@ -135,7 +135,7 @@ static SIGNS: [Sign; 26] = {
 };
 
 impl Milestone {
-    /// The moment that a record shows, if any.
+    /// The milestone that a record reports, if any.
     #[must_use]
     pub fn of(record: &Record) -> Option<Self> {
         let moment = |who, what: &str, meaning| Self {
@@ -145,9 +145,9 @@ impl Milestone {
             what: what.to_owned(),
             meaning,
         };
-        // The agent logs each of its steps at its beginning, with a text for people.
+        // The agent logs a readable message at the start of each step. Use it as the milestone's text.
         if !record.step.is_empty() {
-            // A spare learns an epoch from a running voter.
+            // A spare learns the epoch only from a running voter, so this step shows that the cluster is healthy.
             let meaning = if record.step.starts_with("RememberEpoch") {
                 Meaning::Well
             } else {

@@ -1,18 +1,18 @@
-//! Selects the moments that belong to one takeover.
+//! Selects the milestones that belong to one takeover.
 
 use serde_json::{Value, json};
 
 use crate::signs::Meaning;
 use crate::{Milestone, Record};
 
-/// Matches for journalctl, which select the record with which a node takes over the databases. Every takeover has
-/// exactly one such record. journald confirms that the agent has sent it.
+/// journalctl matches for the *anchor*: the `BeginEpoch` record that the agent logs exactly once per takeover. The
+/// match on the unit excludes forged records.
 pub const ANCHOR: [&str; 2] = [
     "TWO_NODE_HA_STEP=BeginEpoch",
     "_SYSTEMD_UNIT=two-node-ha-k8s.service",
 ];
 
-/// The longest time without a record within a takeover: Pacemaker's longest time-out.
+/// The longest gap between two milestones of one takeover, in seconds. It covers Pacemaker's longest default timeout.
 const SILENCE: f64 = 600.0;
 
 /// A takeover, finished or not.
@@ -26,15 +26,15 @@ pub struct Takeover {
     pub epoch: Option<u64>,
     /// Whether the voter is running.
     pub works: bool,
-    /// The moments in the order of their time; at least one.
+    /// The milestones in chronological order; at least one.
     pub moments: Vec<Milestone>,
-    /// Whether some times are from another node or another boot. Those are wall-clock times, which may differ and be
-    /// set.
+    /// Whether some milestones come from another node or boot. Their times rely on wall clocks, which may be skewed or
+    /// stepped.
     pub wall: bool,
 }
 
-/// The genuine records. Those of the anchor's boot get their times from the monotonic clock: a wall clock that is set
-/// during the takeover would make it longer or shorter.
+/// Drops forged records, and recomputes the times of those from the same boot as `anchor` from the monotonic clock, so
+/// that a wall-clock jump cannot distort the takeover's duration.
 fn steady(anchor: &Record, records: &[Record]) -> Vec<Record> {
     let genuine = records.iter().filter(|record| record.genuine);
     let steady = |record: &Record| {
@@ -51,8 +51,8 @@ fn is_of_boot(anchor: &Record, record: &Record) -> bool {
     record.node == anchor.node && record.boot == anchor.boot && !record.boot.is_empty()
 }
 
-/// Reconstructs the takeover of this record, which [`ANCHOR`] selects. `records` are those of the time around it, from
-/// one node or from both, in any order.
+/// Reconstructs the takeover around `anchor`, a record that matches [`ANCHOR`]. `records` are the surrounding records
+/// from one or both nodes, in any order.
 #[must_use]
 pub fn rebuild(anchor: &Record, records: &[Record]) -> Takeover {
     let records = steady(anchor, records);
@@ -64,8 +64,8 @@ pub fn rebuild(anchor: &Record, records: &[Record]) -> Takeover {
         .iter()
         .position(|moment| own(moment) && moment.meaning == Meaning::Works);
     let end = last.map_or(moments.len(), |last| middle + last + 1);
-    // Moments before the cluster was last healthy do not belong to the takeover. A fenced peer may be back before its
-    // databases are taken over, so only a healthy moment before the promotion counts.
+    // The takeover starts after the cluster was last healthy. Look for that point only before the promotion, because a
+    // fenced peer may rejoin while the takeover is still running.
     let promoted = moments[..middle]
         .iter()
         .rposition(|moment| own(moment) && moment.meaning == Meaning::Promoted)
@@ -130,7 +130,7 @@ impl Takeover {
             .map_or(0.0, |moment| moment.at - self.began())
     }
 
-    /// Each moment, with the seconds since the beginning and the seconds since the previous moment.
+    /// Each milestone, with the seconds since the start and since the previous milestone.
     pub fn waits(&self) -> impl Iterator<Item = (&Milestone, f64, f64)> {
         let began = self.began();
         let mut before = began;
@@ -141,7 +141,7 @@ impl Takeover {
         })
     }
 
-    /// Whether a wait is long enough to be marked: a tenth of the whole.
+    /// Whether to highlight a wait: true if it took at least a tenth of the takeover.
     #[must_use]
     pub(crate) fn is_long(&self, waited: f64) -> bool {
         waited > 0.0 && waited >= self.seconds() / 10.0
@@ -166,12 +166,12 @@ impl Takeover {
         }
     }
 
-    /// Whether both nodes have moments in it.
+    /// Whether any milestone comes from the peer.
     pub(crate) fn of_both(&self) -> bool {
         self.moments.iter().any(|moment| moment.node != self.node)
     }
 
-    /// The takeover for programs: times in seconds, `began` since 1970.
+    /// The takeover as JSON. Durations are in seconds, and `began` is a Unix time.
     #[must_use]
     pub fn json(&self) -> Value {
         let thousandth = |seconds: f64| (seconds * 1e3).round() / 1e3;

@@ -1,11 +1,11 @@
-//! A takeover for a terminal.
+//! Formats a takeover as plain text.
 
 use std::fmt::Write as _;
 
 use crate::Takeover;
 
-/// The title, and a line for each moment: seconds since the beginning, seconds since the previous moment, the component
-/// and the event. `began` is the time of the beginning in the reader's time zone.
+/// The title, and a line for each milestone: seconds since the start, seconds since the previous milestone, the
+/// component and the event. `began` is the time of the beginning in the reader's time zone.
 #[must_use]
 pub fn text(takeover: &Takeover, began: &str) -> String {
     let both = takeover.of_both();

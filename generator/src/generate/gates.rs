@@ -1,4 +1,5 @@
-//! A drop-in for every service of the snap, so that none starts before the node's role is settled.
+//! A drop-in for every service of the snap, so that none starts before the agent has made this node the voter or the
+//! spare.
 //!
 //! `systemctl disable` is not sufficient: k8sd starts and enables services by itself, and `snap start k8s` starts every
 //! service, disabled ones too. A drop-in with a condition works whoever starts the service, and survives a refresh of
@@ -12,8 +13,8 @@ use crate::salvage::Salvage;
 use crate::tree::Tree;
 use crate::unit::{DROP_IN, InvalidValue, Unit, argument, is_name, value};
 
-/// The section that `two-node-ha failover --release` reads: it names the services to kill, whatever has become of the
-/// configuration. systemd ignores sections that begin with `X-`.
+/// The section that `two-node-ha failover --release` reads: it marks the services to kill, so that a release works even
+/// with a broken or missing configuration. systemd ignores sections that begin with `X-`.
 const RELEASE_SECTION: &str = "X-TwoNodeHA";
 
 /// The gated services, with names and paths that were checked.
@@ -22,7 +23,8 @@ pub struct Services<'a> {
     snap: &'a str,
     all: Vec<&'a str>,
     datastore: Vec<&'a str>,
-    /// State directories by service, each as an argument and as a value.
+    /// For each database: its service, its state directory escaped as a command argument, and the same escaped as a
+    /// setting's value.
     directories: Vec<(&'static str, String, String)>,
     /// The minor of the volume's device, if it is known.
     minor: Option<u32>,
@@ -72,7 +74,7 @@ impl<'a> Services<'a> {
         })
     }
 
-    /// The services of an invalid file: the default ones, and those that can be read in it.
+    /// The services to gate if the configuration is invalid: the defaults, plus any that could still be parsed from it.
     pub fn salvaged(salvage: &'a Salvage) -> Self {
         Self {
             distribution: salvage.distribution,
@@ -108,8 +110,8 @@ fn gate(service: &str, datastore: bool, services: &Services<'_>, origin: Origin<
     );
     let is_killed = service == services.distribution.datastore.service;
     let etcd_arguments = services.etcd_arguments.as_ref().filter(|_| is_killed);
-    // A node's own member of etcd runs without the token, because the other member cannot write without it. The gate's
-    // command requires the token for every other start.
+    // etcd gets no condition on the token. Until the initial set-up, each node runs its own member, and both are needed
+    // for quorum. The `ExecCondition=` below allows that case and requires the token otherwise.
     if etcd_arguments.is_none() {
         unit.set("ConditionPathExists", TOKEN);
     }
@@ -119,7 +121,7 @@ fn gate(service: &str, datastore: bool, services: &Services<'_>, origin: Origin<
         );
         unit.set("After", "two-node-ha-k8s.service pacemaker.service");
     } else {
-        // The service is not ordered to stop after Pacemaker: Pacemaker's stop, and with it the failover, would wait
+        // No `After=pacemaker.service` here: at shutdown, Pacemaker's stop, and thus the failover, would have to wait
         // for all of these services.
         unit.set("After", "two-node-ha-k8s.service");
     }

@@ -44,7 +44,7 @@ impl Problem {
         Self::new(ConfigError::Unusable(why))
     }
 
-    /// The whole problem for a person. Everybody can read a unit, so the report has no text of the file.
+    /// The full error report. It never quotes the configuration, because it goes into a world-readable unit file.
     pub fn report(&self) -> String {
         let note = self.accepted.as_ref().map_or_else(String::new, |why| {
             format!("note: nor can the configuration that was accepted last be used: {why}\n")
@@ -78,8 +78,8 @@ pub fn write(tree: &mut Tree, problem: &Problem, salvage: &Salvage, origin: Orig
     let report = format!("{}\n{THEN_START}\n", problem.report());
     failing_unit(tree, what, &report, origin);
 
-    // The agent is not enabled, but the failover unit wants it. An agent that runs already is not affected: a
-    // half-edited file must not undo a failover.
+    // The agent is not enabled, but the failover unit could still pull it in, so make it require the failing unit. A
+    // running agent is unaffected: a half-edited file must not undo a failover.
     let mut agent = Unit::new(
         origin.source,
         "No agent while the configuration is invalid.",
@@ -88,12 +88,12 @@ pub fn write(tree: &mut Tree, problem: &Problem, salvage: &Salvage, origin: Orig
     agent.set("After", CONFIG_ERROR);
     tree.file(format!("{}.d/{DROP_IN}", k8s::AGENT), agent.finish());
 
-    // Salvaged names are short enough, so this does not fail. If it did, a missing mask would do less harm than a
-    // missing error unit.
+    // `masks` fails only for an overlong resource name, which `Salvage` rejects. Even then, the error unit would matter
+    // more than the masks.
     let _ = volume::masks(tree, &salvage.resource);
 }
 
-/// Writes the failing unit beside the units of the accepted configuration, with which the agent runs.
+/// Adds the unit that reports the error, for a node that keeps running on the last accepted configuration.
 pub fn write_beside(tree: &mut Tree, fallback: &Fallback, origin: Origin<'_>) {
     let mut report = format!(
         "{}\nNothing that runs is changed: this node continues with {}\n({}).\n\n",
@@ -122,7 +122,7 @@ pub fn write_beside(tree: &mut Tree, fallback: &Fallback, origin: Origin<'_>) {
     failing_unit(tree, "the last accepted one is used", &report, origin);
 }
 
-/// Writes the failing unit beside the units from before an upgrade, with which an agent of that version runs.
+/// Adds the unit that reports the error, for a node that keeps running the agent and units from before an upgrade.
 pub fn write_beside_previous(tree: &mut Tree, problem: &Problem, origin: Origin<'_>) {
     let report = format!(
         "{}\n\
@@ -134,8 +134,8 @@ pub fn write_beside_previous(tree: &mut Tree, problem: &Problem, origin: Origin<
     failing_unit(tree, "running services are unchanged", &report, origin);
 }
 
-/// Writes the unit whose failure shows the error. The text is in the unit itself, as the standard input of `cat`:
-/// showing it needs neither the invalid file nor any program of ours, and it is the error of this very boot.
+/// Writes a unit that prints the error and fails. The text is embedded as the standard input of `cat`, so the unit
+/// needs neither the configuration nor our programs, and shows exactly the error that the generator saw.
 fn failing_unit(tree: &mut Tree, what: &str, report: &str, origin: Origin<'_>) {
     let mut unit = Unit::new(
         origin.source,
@@ -175,7 +175,7 @@ fn input_text(text: &str) -> Vec<String> {
     let mut lines: Vec<String> = Vec::new();
     for line in text.lines() {
         if line.is_empty() {
-            // An empty assignment would delete all lines before it.
+            // An empty `StandardInputText=` would reset the text, so append the blank line to the previous one.
             if let Some(last) = lines.last_mut() {
                 last.push_str("\\n");
             }

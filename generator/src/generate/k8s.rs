@@ -14,7 +14,7 @@ pub const AGENT: &str = "two-node-ha-k8s.service";
 const FAILOVER: &str = "two-node-ha-k8s-failover.service";
 
 /// Writes the drop-ins of both units, and enables the agent. Fails if a node name cannot be written into a unit file,
-/// or if the backing file has no unit.
+/// or if the backing file's path gives no valid unit name.
 pub fn write(tree: &mut Tree, config: &Config, origin: Origin<'_>) -> Result<(), InvalidValue> {
     tree.symlink(
         format!("multi-user.target.wants/{AGENT}"),
@@ -67,8 +67,8 @@ pub fn write(tree: &mut Tree, config: &Config, origin: Origin<'_>) -> Result<(),
     Ok(())
 }
 
-/// A time-out that ends before `outer` does: a twentieth less, but at least a second and at most ten. Pacemaker spends
-/// part of its own time-out on a daemon-reload and on queries to systemd.
+/// A timeout that expires shortly before Pacemaker's timeout `outer`. The margin is 5 %, clamped to between 1 and 10 s,
+/// and leaves time for the calls to systemd that also count against `outer`.
 fn within(outer: Duration) -> Duration {
     let margin = (outer / 20).clamp(Duration::from_secs(1), Duration::from_secs(10));
     outer.saturating_sub(margin).max(outer / 2)

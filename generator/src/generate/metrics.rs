@@ -9,8 +9,8 @@ use crate::unit::{DROP_IN, InvalidValue, Unit, argument};
 const TIMER: &str = "two-node-ha-metrics.timer";
 const SERVICE: &str = "two-node-ha-metrics.service";
 
-/// The timer, if the configuration names a file. The agent's unit starts it, like the verification timer. The timer
-/// keeps running when the agent ends, since the metrics have to report that.
+/// The metrics timer, if `metrics.textfile` is set. The agent's unit pulls it in. It keeps running when the agent
+/// stops, so that the metrics can report the agent as down.
 pub fn timer(config: &Config) -> Option<&'static str> {
     config.metrics.textfile.as_ref().map(|_| TIMER)
 }

@@ -1,4 +1,4 @@
-//! The units that Pacemaker depends on: the loop device or the disk, and the DRBD units that must not run beside it.
+//! Orders Pacemaker after the loop device or backing disk, and masks the DRBD units that would compete with Pacemaker.
 
 use std::path::Path;
 

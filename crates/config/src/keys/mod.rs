@@ -9,7 +9,7 @@ pub use table::KEYS;
 /// The type of a key's value.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Kind {
-    /// A string with its own rules.
+    /// A string, validated by a check specific to the key.
     Text,
     /// One of these strings.
     Choice(&'static [&'static str]),
@@ -63,16 +63,17 @@ pub struct Key {
     pub required: bool,
     /// The default as TOML; `None` if there is none, or if it follows from other values ([`Key::derived`]).
     pub default: Option<&'static str>,
-    /// The source of a default that follows from other values, in words.
+    /// Describes a computed default for the manual, such as "the node's address".
     pub derived: Option<&'static str>,
     /// An example value as TOML: the default, if there is one.
     pub example: &'static str,
-    /// The purpose of the key, in a sentence or two. Text in backticks is typed as it is written.
+    /// The purpose of the key, in a sentence or two. Backticks mark literal text.
     pub doc: &'static str,
     /// The rest of the manual's text, which follows `doc`. An empty line separates paragraphs; if there are several,
     /// `doc` forms a separate paragraph.
     pub more: &'static str,
-    /// The setting of `two-node-ha.sh` or the value in the guide that this key replaces.
+    /// The equivalent setting in Canonical's two-node HA guide or its script `two-node-ha.sh`, which this project
+    /// replaces.
     pub script: Option<&'static str>,
     /// The position of the last dot in `path`. Computed at compile time to save work at boot.
     dot: usize,
@@ -141,7 +142,7 @@ impl Key {
         self
     }
 
-    /// The key is off by default.
+    /// Sets the example value of an optional key that has no default.
     const fn optional(mut self, example: &'static str) -> Self {
         self.example = example;
         self

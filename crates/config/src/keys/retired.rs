@@ -4,7 +4,7 @@
 pub(crate) struct Retired {
     /// Table and key, as [`Key::path`](super::Key::path).
     path: &'static str,
-    /// The replacement, as a clause.
+    /// Why the key is no longer needed. Printed after "remove the line: ".
     pub(crate) became: &'static str,
 }
 

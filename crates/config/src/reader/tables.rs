@@ -1,4 +1,4 @@
-//! Opens tables, and reports what is unknown in them.
+//! Looks up TOML tables, and reports unknown tables and keys.
 
 use toml::Spanned;
 use toml::de::{DeTable, DeValue};
@@ -105,7 +105,7 @@ impl Reader<'_> {
                     Some(name.to_owned()),
                     fault(other),
                 );
-                // The keys of the table are checked anyway.
+                // If the user wrote `[name]` instead of `[[name]]`, still validate its keys.
                 if other.is_table() {
                     vec![self.open(value, name, 0)]
                 } else {
@@ -177,7 +177,8 @@ impl Reader<'_> {
         section
     }
 
-    /// A hint for an unknown key that belongs to another table or to `two-node-ha.sh`.
+    /// A hint for an unknown key that belongs in another table, or is a variable of `two-node-ha.sh`, the script that
+    /// this project replaces.
     fn elsewhere(&self, text: &str, table: &str) -> Option<String> {
         let keys = || TABLES.iter().flat_map(|t| keys_of(t.name));
         if let Some(key) = keys().find(|k| k.name() == text && k.table() != table) {

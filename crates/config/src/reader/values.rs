@@ -91,7 +91,7 @@ impl Reader<'_> {
                 if fault.help.is_none() {
                     fault.help = Some(format!("for example, {name} = {}", key.example));
                 }
-                // A default that cannot be converted is a mistake in the table, which the tests find.
+                // Only a default has no span. An invalid default is a bug in `KEYS`, which the tests catch.
                 let span = span.unwrap_or_else(|| s.span.clone());
                 self.reject(s, key, span, fault);
                 None
@@ -282,7 +282,8 @@ impl Reader<'_> {
         self.array(s, name, names::address)
     }
 
-    /// A table of strings, numbers and booleans, all as strings. None of them is ever shown.
+    /// Reads a fence device's parameters and converts each value to a string. Errors never quote the values, which may
+    /// be passwords.
     pub(crate) fn params(
         &mut self,
         s: &Section<'_>,

@@ -7,8 +7,8 @@ use crate::places::PATH;
 use crate::reader::{Fault, Reader};
 use crate::schema::{Config, FenceDevice, FencingMode};
 
-/// Agents that use the management controller of one machine, and power off that machine whatever their other parameters
-/// are. Many other agents use one address for several machines: a power strip, a hypervisor.
+/// Fence agents that talk to a BMC, whose address identifies the target machine. Many other agents reach several
+/// machines through one address, such as that of a power strip or a hypervisor.
 const OF_ONE_MACHINE: [&str; 12] = [
     "fence_amt",
     "fence_amt_ws",
@@ -145,8 +145,8 @@ pub(crate) fn warnings(r: &mut Reader<'_>, c: &Config) {
     }
 }
 
-/// Whether Pacemaker could find an agent of that name among the installed ones: the name is no path, and no program
-/// would take it for an option. Agents of cluster-glue have names such as `external/ipmi`.
+/// Whether this is a well-formed fence agent name, rather than a path or something that looks like an option. Allows
+/// cluster-glue's prefix, as in `external/ipmi`.
 fn is_name(agent: &str) -> bool {
     let word = |word: &str| {
         word.starts_with(|c: char| c.is_ascii_alphanumeric())
@@ -160,9 +160,10 @@ fn is_name(agent: &str) -> bool {
 /// The machine or outlet that a device powers off, as far as its parameters show it.
 #[derive(Debug, PartialEq, Eq)]
 enum Switched {
-    /// The machine of a management controller: its address and port, and which of several machines it is.
+    /// A machine behind a BMC, identified by the parameters `ip`, `ipport`, `systems_uri` and `target`.
     Machine([Option<String>; 4]),
-    /// An outlet or a virtual machine: the agent, the outlet, and all parameters that identify its place.
+    /// An outlet or a virtual machine, identified by the fence agent, the plug, and the parameters that locate the
+    /// power strip or hypervisor.
     Outlet(String, String, BTreeMap<String, String>),
 }
 
@@ -199,7 +200,7 @@ fn address(text: &str) -> String {
     ip.unwrap_or_else(|_| text.to_ascii_lowercase())
 }
 
-/// Whether a parameter can identify the outlet, and not only the login, the method or a time-out.
+/// Whether a parameter may locate the power strip or hypervisor, unlike credentials, methods and timeouts.
 fn is_place(name: &str) -> bool {
     const OTHERS: [&str; 18] = [
         "action",
@@ -229,8 +230,8 @@ fn is_place(name: &str) -> bool {
 }
 
 impl FenceDevice {
-    /// The outlet or machine that Pacemaker names to the agent: the one in `params`, else the node's entry in
-    /// `pcmk_host_map`, else the node's name (pacemaker, lib/fencing/st_actions.c, `make_args`).
+    /// The outlet or machine name that Pacemaker passes to the fence agent: the one in `params`, else the node's entry
+    /// in `pcmk_host_map`, else the node's name (pacemaker, lib/fencing/st_actions.c, `make_args`).
     #[must_use]
     pub fn plug(&self) -> &str {
         let named = ["port", "plug"]

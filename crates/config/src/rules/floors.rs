@@ -1,5 +1,5 @@
-//! Minimum time-outs. A time-out shorter than the operations that it covers is raised with a warning, because earlier
-//! releases had lower minimums and their files must stay valid.
+//! Minimum timeouts. A timeout that is too short for the operations that it covers is raised with a warning. It is not
+//! an error, because files written for the lower minimums of earlier releases must stay valid.
 
 use std::time::Duration;
 
@@ -28,7 +28,7 @@ pub(crate) fn raise(r: &mut Reader<'_>, c: &mut Config) {
     );
 }
 
-/// A part of a time-out's minimum: the value of a key, or a fixed time.
+/// One term of the sum that makes up a minimum timeout: a configured or a fixed duration.
 struct Part {
     name: &'static str,
     key: bool,
@@ -74,8 +74,8 @@ fn stop_budget() -> Vec<Part> {
     ]
 }
 
-/// Raises the time-out of the key `path` above the sum of its parts. The warning points at the first of these keys that
-/// the file has.
+/// Raises the timeout of the key `path` above the sum of `parts` if necessary, with a warning. The warning points at
+/// `path` or, if that is unset, at the first part that the file sets.
 fn floor(r: &mut Reader<'_>, path: &'static str, time: &mut Duration, parts: &[Part], why: &str) {
     let sum: Duration = parts.iter().map(|part| part.takes).sum();
     let keys = parts.iter().filter(|part| part.key).map(|part| part.name);

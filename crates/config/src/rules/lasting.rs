@@ -3,7 +3,7 @@
 use crate::reader::{Fault, Reader};
 use crate::schema::{Backing, Config};
 
-/// Warns of values that are allowed but unsafe.
+/// Warns about an unstable device name such as `/dev/sdb`, and about an unsupported snap track.
 pub(crate) fn warnings(r: &mut Reader<'_>, c: &Config) {
     if let Backing::Device(path) = &c.volume.backing {
         let path = path.to_str().unwrap_or_default();

@@ -18,7 +18,7 @@ pub(crate) fn check(r: &mut Reader<'_>, c: &Config) {
     ports(r, c);
 }
 
-/// Warns of values that are allowed but seldom intended.
+/// Warns if only one node has a separate `drbd_address`.
 pub(crate) fn warnings(r: &mut Reader<'_>, c: &Config) {
     let path = "node.drbd_address";
     // A `drbd_address` that repeats the address is treated as unset.
@@ -39,7 +39,7 @@ pub(crate) fn warnings(r: &mut Reader<'_>, c: &Config) {
     }
 }
 
-/// Every address of a node, with the key that gives it. A default repeats `address`, and is left out.
+/// Every address of a node with its key. Skips unset keys, which default to `address`.
 fn all(r: &Reader<'_>, c: &Config, i: usize) -> Vec<(&'static str, IpAddr)> {
     let node = &c.nodes[i];
     let mut all = vec![("node.address", node.address)];
@@ -75,7 +75,7 @@ fn families(r: &mut Reader<'_>, c: &Config) {
         ends(|n| n.drbd_address),
     );
     let [one, two] = c.nodes.each_ref().map(|n| &n.corosync_addresses);
-    // If the numbers of links differ, that is reported instead: it is not known which ends belong together.
+    // Links can be paired only if both nodes have the same number of them. `links` reports a mismatch.
     if one.len() == two.len() {
         for (link, (one, two)) in one.iter().zip(two).enumerate() {
             let what = format!("link {link} of `node.corosync_addresses`");
@@ -102,7 +102,7 @@ fn family(r: &mut Reader<'_>, path: &'static str, what: &str, ends: [IpAddr; 2])
     r.error_at(path, at, fault);
 }
 
-/// Checks the number of links: one, and a second one for a second network.
+/// Checks that a node has one or two Corosync links.
 pub(crate) fn link_count(r: &mut Reader<'_>, node: usize, count: usize) {
     if !(1..=2).contains(&count) {
         let fault = format!("Corosync has one link or two here, not {count}");

@@ -70,7 +70,7 @@ pub(crate) fn check(r: &mut Reader<'_>, c: &Config) {
     copies(r, c, &states);
 }
 
-/// Checks that the directory of the copies has no other use.
+/// Checks that `hooks.copy_dir` is separate from the volume, the backing file, the databases and the agent's state.
 fn copies(r: &mut Reader<'_>, c: &Config, databases: &[(&'static str, &str)]) {
     const KEY: &str = "hooks.copy_dir";
     if !r.given(KEY, 0) || !r.usable(&[KEY]) {

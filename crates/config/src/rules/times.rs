@@ -10,10 +10,10 @@ use crate::units::{format_duration, format_size};
 /// write for this long, and a peer does not answer while its resync handler runs.
 const DRBD_KO: Duration = Duration::from_secs(42);
 
-/// The minimum time for a hung agent to respond before systemd kills it.
+/// The shortest allowed watchdog timeout, after which systemd kills an unresponsive agent.
 const MIN_WATCHDOG: Duration = Duration::from_secs(10);
 
-/// The minimum interval between two reads of the datastore, which has other work.
+/// The shortest allowed health check interval, which limits the load on the datastore.
 const MIN_HEALTH: Duration = Duration::from_secs(1);
 
 /// The minimum size for mkfs.xfs since xfsprogs 5.19.

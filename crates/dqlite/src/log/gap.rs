@@ -9,9 +9,9 @@ use crate::scan::{ClosedSegment, Scan};
 use crate::segment::SegmentEnd;
 
 impl<'a> Log<'a> {
-    /// Removes closed segments whose entries are all in another closed segment, because with both of them neither
-    /// follows its predecessor. If one range exists under two names and both segments are sound, the name that dqlite
-    /// would write stays. Returns each removed segment with the file that has its entries.
+    /// Drops each closed segment whose entries are all in another one, since the overlap would break the contiguous
+    /// sequence. Of two intact segments with the same range, keeps the one with dqlite's zero-padded name. Returns each
+    /// dropped segment with the file that has its entries.
     pub(super) fn remove_duplicates(
         parts: &mut Candidates<'a>,
     ) -> Vec<(&'a ClosedSegment, &'a str)> {
@@ -53,7 +53,7 @@ impl<'a> Log<'a> {
                     remedy,
                 );
             } else {
-                // According to its name, the segment contained more entries.
+                // The range in the duplicate's name extends past the end of the log, so those entries are lost.
                 let lost = IndexRange {
                     first: self.last_index.saturating_add(1),
                     last,
@@ -85,7 +85,7 @@ impl<'a> Log<'a> {
             .last()
             .filter(|_| connected)
             .map_or(covered, |last| last.last.max(covered))
-            // The name of an older segment may reach into the newest ones.
+            // Clamp, because the range in an older segment's name may overlap `newest`.
             .min(first.first - 1);
 
         if newest.len() == 1 && connected && self.is_misnamed(last, kept, prefix, parts) {
@@ -93,8 +93,8 @@ impl<'a> Log<'a> {
                 file: last.file.clone(),
                 to: next_open_name(scan),
             }];
-            // Open segments continue after the last closed one. If that ends before the snapshot, dqlite would give
-            // this segment's entries indexes that the snapshot covers.
+            // dqlite numbers an open segment's entries from the end of the last closed segment. If that ends before the
+            // snapshot's index, the reopened segment would get indexes that are too low, so drop the older ones.
             let ends_before = older.last().is_some_and(|before| before.last < covered);
             if ends_before {
                 let covered = older
@@ -164,7 +164,8 @@ impl<'a> Log<'a> {
                 find_offer(behind(before_it.last), highest, newest, parts)
             })
         });
-        // An open segment that fills the gap predates the newest closed segment.
+        // Count the open segments' entries as lost too, unless one of them seems to fill the gap: that one is older
+        // than the newest closed segment.
         let open = match &offer {
             Some(_) => 0,
             None => parts.open_entries(),
@@ -231,7 +232,7 @@ impl<'a> Log<'a> {
             && content.entries != entries_by_name(segment)
             && kept.saturating_add(content.entries) < segment.first
             && content.terms.first >= before
-            // Entries in open segments could belong before or after this one, and it is unknown which.
+            // Require empty open segments: their entries could belong either before or after this segment.
             && parts.open_is_unused()
     }
 
@@ -302,8 +303,8 @@ impl<'a> Log<'a> {
     }
 }
 
-/// Whether `holder` is valid for dqlite and contains every entry detectable in `other`. Of two equal segments, the one
-/// with the name that dqlite would write counts.
+/// Whether `holder` is intact and contains every entry detectable in `other`. If both are intact and have the same
+/// range, the one with the longer, zero-padded name wins.
 fn contains_all_of(holder: &ClosedSegment, other: &ClosedSegment) -> bool {
     let sound = |segment: &ClosedSegment| {
         segment.content.is_whole() && segment.content.entries == entries_by_name(segment)
@@ -320,10 +321,10 @@ fn contains_all_of(holder: &ClosedSegment, other: &ClosedSegment) -> bool {
     !same || !sound(other) || holder.file.len() >= other.file.len()
 }
 
-/// Finds an open segment that may fill the gap. The segment must contain exactly as many entries as are missing, be the
-/// only one of that length, and be the first with any entries, because dqlite closes segments in the order of their
-/// numbers. Entries contain no index, so a matching count is the only evidence for a candidate, and only the terms can
-/// rule it out.
+/// Looks for an open segment that may contain the missing entries, and proposes closing it into the gap. Only the first
+/// non-empty one qualifies, because dqlite closes segments in order. Its entry count must equal the gap's size, and no
+/// other open segment's may. This is no proof, as entries store no index; only terms that do not fit can rule the
+/// segment out.
 fn find_offer(
     missing: IndexRange,
     before: Option<u64>,
@@ -357,7 +358,7 @@ fn find_offer(
     })
 }
 
-/// A name for an open segment after all existing ones, which are unused.
+/// The next free `open-N` name. The caller has checked that all existing open segments are empty.
 fn next_open_name(scan: &Scan) -> String {
     let highest = scan.open.iter().map(|open| open.counter).max();
     format!("open-{}", highest.unwrap_or(0).saturating_add(1))

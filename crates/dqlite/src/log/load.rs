@@ -38,8 +38,8 @@ impl<'a> Log<'a> {
                             fault_of(segment)
                         ),
                         true,
-                        // Segments outside the contiguous run are left out too, because otherwise the open segments
-                        // would follow one of them.
+                        // Also drop older segments before a gap, or dqlite would number the open segments' entries from
+                        // the end of one of those.
                         parts
                             .closed
                             .iter()
@@ -67,7 +67,7 @@ impl<'a> Log<'a> {
                     true,
                     vec![RepairStep::cut(&segment.file, content.used)],
                 ),
-                // No entry in the segments has an index beyond the snapshot's.
+                // The snapshot covers every entry in the segments, so dropping them all loses nothing.
                 Fitness::Damaged { .. } if traced_to <= covered && all_counted => {
                     self.problem(
                         ProblemKind::Damaged,
@@ -307,7 +307,8 @@ fn fitness(
             Fitness::TooLong
         };
     }
-    // Without the last closed segment, the open ones would directly follow the snapshot.
+    // A damaged segment that the snapshot covers can be dropped, unless that would renumber the open segments' entries:
+    // without a closed segment, they start right after the snapshot.
     if segment.last <= covered && (!is_last || segment.last == covered || parts.open_is_unused()) {
         return Fitness::Superfluous;
     }

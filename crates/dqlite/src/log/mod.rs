@@ -62,9 +62,9 @@ fn count_traced(open: &[(&str, &Segment)]) -> u64 {
     each.fold(0, u64::saturating_add)
 }
 
-/// Whether dqlite has skipped numbers after this segment because its file system took no writes. Each attempt uses up a
-/// segment that was prepared and stays empty, and then a number for which no file is created (`uv_prepare.c`). The next
-/// written segment still follows this one, and dqlite loads it that way.
+/// Whether the gap in the `open-N` numbers after this segment is harmless. While the file system rejects writes, each
+/// attempt by dqlite wastes one preallocated segment, which stays empty, and one number, which gets no file
+/// (`uv_prepare.c`). The next written segment still continues this one, and dqlite loads it that way.
 ///
 /// If other segments have been closed since, this segment is stale instead. Only the modification times of the files
 /// distinguish the two cases.
@@ -74,7 +74,7 @@ fn has_skipped_numbers(scan: &Scan, segment: &OpenSegment) -> bool {
     next.is_some_and(|next| next.content.is_blank()) && scan.newest.contains(&segment.counter)
 }
 
-/// The contiguous segments up to the last one.
+/// The longest suffix of `closed` without a gap in its indexes.
 fn contiguous_run<'a, 'b>(closed: &'b [&'a ClosedSegment]) -> &'b [&'a ClosedSegment] {
     let mut start = closed.len().saturating_sub(1);
     while start > 0 && closed[start - 1].last.checked_add(1) == Some(closed[start].first) {
@@ -88,9 +88,9 @@ fn entries_by_name(segment: &ClosedSegment) -> u64 {
     (segment.last - segment.first).saturating_add(1)
 }
 
-/// The highest index that an entry of this segment can have had. That is the last index in its name, unless no file can
-/// hold that many entries: dqlite begins another segment after 8 MiB (`UV__MAX_SEGMENT_SIZE` in `uv.h`) unless one
-/// batch is larger, and each entry takes 16 bytes and its data.
+/// An upper bound for the segment's last index: the one in its name, capped by the number of entries that fit into a
+/// file. Each entry takes at least 16 bytes, and a segment has 8 MiB (`UV__MAX_SEGMENT_SIZE` in `uv.h`) unless a single
+/// batch is larger.
 fn last_possible(segment: &ClosedSegment) -> u64 {
     const SEGMENT: u64 = 8 << 20;
     const ENTRY: u64 = 16;
@@ -182,8 +182,8 @@ impl<'a> Log<'a> {
         behind.iter().copied().map(RepairStep::leave_out).collect()
     }
 
-    /// Steps that end the log in a segment, after its first entries, which begin at index `first`. An open segment
-    /// stays open.
+    /// Repair steps that truncate `file` to `entries` entries (`size` bytes) and drop all later segments. `first` is
+    /// the index of its first entry. An open segment stays open.
     fn end_log_at(
         &self,
         file: &str,
@@ -240,7 +240,7 @@ impl<'a> Log<'a> {
         );
         let lost = IndexRange {
             first,
-            // At least one entry is missing.
+            // The loss is the `entries` after the gap, plus at least one entry in the gap.
             last: first.saturating_add(entries),
         };
         let problem = Problem::new(ProblemKind::Order, Some(file), detail, false);
@@ -252,10 +252,10 @@ impl<'a> Log<'a> {
         );
     }
 
-    /// Offers to leave out stale segments. After a refused write, as on a volume that is read-only for a while, dqlite
-    /// continues in another segment (`uvAliveSegmentWriteCb` in `uv_append.c`). If dqlite cannot rename the previous
-    /// segment, that segment stays open permanently. The stale entries precede everything that was closed since, but
-    /// the next start of dqlite takes them for the newest.
+    /// Proposes an opt-in repair that drops the open segments up to `before` as stale. After a failed write, as on a
+    /// volume that is read-only for a while, dqlite continues in another segment (`uvAliveSegmentWriteCb` in
+    /// `uv_append.c`). If dqlite cannot rename the previous segment, that segment stays open permanently. The stale
+    /// entries precede everything that was closed since, but the next start of dqlite takes them for the newest.
     fn offer_stale_segments(&self, before: &str, file: &str) -> Offer {
         let open = self.order.iter().filter(|other| other.starts_with("open-"));
         let up_to = open.clone().position(|other| *other == before);
@@ -321,7 +321,7 @@ impl<'a> Log<'a> {
         self.loaded.push((file, first));
     }
 
-    /// Removes all loaded segments from the log, because they have to be moved away.
+    /// Forgets the segments loaded so far: the snapshot covers them, and the repair will drop them.
     fn drop_loaded(&mut self, up_to: u64) {
         debug_assert!(up_to <= self.covered());
         self.loaded.clear();

@@ -1,4 +1,4 @@
-//! Applies the plan of a recovery. dqlite could start with the complete log after each step.
+//! Applies a recovery plan. It is crash-safe: after every step, dqlite can start with the complete log.
 
 use std::fs::{self, File, Metadata};
 use std::io;
@@ -18,7 +18,7 @@ use crate::metadata::FORMAT;
 use crate::remedy::closed_name;
 use crate::report::Position;
 
-/// Lock file of a running node since dqlite 1.16.5, which `raft_recover` locks as well.
+/// The file that a running dqlite (1.16.5 and later) and `raft_recover` lock.
 const LOCK_FILE: &str = "dqlite-lock";
 
 /// Statistics of a recovery.
@@ -67,8 +67,8 @@ pub enum ApplyError {
     Changed(PathBuf),
 }
 
-/// Applies a plan with these members. No other process may use the directory. dqlite's lock reveals a running node, but
-/// not one of an older version, nor one that starts meanwhile.
+/// Applies a plan and makes `configuration` the raft membership. The caller must ensure that nothing else uses the
+/// directory: dqlite's lock detects neither a dqlite before 1.16.5 nor one that starts meanwhile.
 pub fn apply(plan: &Plan, configuration: &[Server]) -> Result<RecoveryStats, ApplyError> {
     let dir = plan.directory.as_path();
     let content = segment(plan.term, &encode_members(configuration)?);
@@ -101,7 +101,7 @@ pub fn apply(plan: &Plan, configuration: &[Server]) -> Result<RecoveryStats, App
         remove_file_if_there(&path).map_err(doing("remove the leftover", &path))?;
     }
     if plan.is_done(configuration) {
-        // After an interrupted recovery, the last segment's name may exist without being durable.
+        // An interrupted recovery may have created the last segment without syncing the directory.
         effects::sync_directory(dir).map_err(doing("sync", dir))?;
         return Ok(applied);
     }

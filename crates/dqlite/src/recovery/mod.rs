@@ -1,5 +1,5 @@
-//! Makes a node the only voter of a directory whose voters are gone. This is raft's part of `k8sd cluster-recover`, and
-//! works in place.
+//! Forces a new raft configuration in which this node is the only voter, after the old voters are lost. This does the
+//! raft part of `k8sd cluster-recover`, in place.
 //!
 //! [`Plan::of`] only reads. [`apply`] does what `raft_recover` of libdqlite does (`uvRecover` in `uv.c`,
 //! `uvSegmentLoadOpen` and `uvSegmentCreateClosedWithConfiguration` in `uv_segment.c`, equal in 1.11 and 1.18). Every

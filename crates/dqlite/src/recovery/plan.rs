@@ -19,8 +19,8 @@ use crate::scan_error::ScanError;
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Closing {
     /// The segment is cut off after its last valid batch and renamed to a closed one. The removed part consists of
-    /// zeros that were allocated ahead, or of an interrupted write, which was never acknowledged and which dqlite drops
-    /// when it starts.
+    /// preallocated zeros, or of an interrupted write, which was never acknowledged and which dqlite drops when it
+    /// starts.
     Close {
         /// The open segment's name.
         file: String,
@@ -53,16 +53,15 @@ pub struct Plan {
     pub last: Position,
     /// Term of the entry that will be added: the highest term in the log and its snapshot.
     ///
-    /// This is the last entry's term, unless a recovery by libdqlite has added that entry: its entries always have term
-    /// 1 (`uvWriteClosedSegment`). A snapshot that is taken exactly there is named `snapshot-1-N`, sorts below all
-    /// older ones, and is deleted as the oldest, while the segments that it covers are trimmed. Then dqlite does not
-    /// start: "closed segment … is past last snapshot …". Another entry with the log's own term prevents this.
+    /// libdqlite's own recovery always writes term 1 (`uvWriteClosedSegment`), so the last entry's term is not always
+    /// the highest. Term 1 is dangerous: a snapshot taken at that entry is named `snapshot-1-N`, sorts first, and is
+    /// deleted as the oldest, yet the segments that it covers are still trimmed. dqlite then fails with "closed segment
+    /// … is past last snapshot …". Appending an entry with the highest term prevents this.
     ///
-    /// The term is never above the one in the metadata, but may be below it. A sole voter becomes leader in the
-    /// metadata's existing term (`convertToCandidate` goes straight to `convertToLeader`), so an entry with a higher
-    /// term would be followed by entries with a lower one. Metadata with a lower term than the log is an older copy or
-    /// damaged, and then there is no plan. Metadata with a higher term is valid: an election has raised it and no entry
-    /// followed, or only a CHANGE entry by libdqlite.
+    /// The term must not exceed the metadata's. A sole voter becomes leader without incrementing its term
+    /// (`convertToCandidate` goes straight to `convertToLeader`), so terms in the log would decrease. Planning
+    /// therefore fails if the metadata is behind the log, which means that it is stale or corrupt. The metadata may be
+    /// ahead: an election raised its term, and at most a CHANGE entry by libdqlite followed.
     pub term: u64,
     /// The current members according to raft.
     pub configuration: Vec<Server>,
@@ -128,8 +127,8 @@ impl Plan {
         let read = |depth| scan_with(directory, &mut Cache::default(), depth);
         let scan = read(Depth::Tail)?;
         let report = assess(&scan);
-        // Either an election has raised the metadata's term, or the log's highest term is only in segments that the
-        // snapshot covers (see `term`). The whole log shows which case applies.
+        // If the metadata's term is higher than the tail's, read the whole log. Either an election raised the term, or
+        // the highest term occurs only in older segments that were skipped (see `Plan::term`).
         let in_metadata = report.metadata.map_or(0, |metadata| metadata.term);
         if term(&scan, &report) < in_metadata {
             return Self::of_scan(directory, &read(Depth::Log)?);
@@ -188,8 +187,8 @@ impl Plan {
     }
 }
 
-/// The worst problem for which dqlite would refuse to start or lose entries. Problems of the node's identity are not
-/// raft's, and are left to the caller.
+/// The worst problem for which dqlite would refuse to start or lose entries. Ignores `info.yaml`, `cluster.yaml` and
+/// `join`, which the caller handles.
 fn worst_problem(report: &Report) -> Option<&Problem> {
     let mut problems: Vec<_> = report
         .problems

@@ -4,14 +4,14 @@
 //! [`apply`] applies the steps to a copy. The caller makes the copy, and gives it the original's name once it has been
 //! verified, so the original is never modified.
 //!
-//! Steps without loss come first, then those that restore missing data from other directories, and at last those that
-//! lose something.
+//! Lossless steps are tried first, then restoring missing data from other directories, and only then steps that lose
+//! entries.
 //!
 //! One kind of damage comes from a volume that was read-only for a while. dqlite then leaves open segments behind, and
 //! takes them for the newest at its next start, although later entries have been closed since. Such a segment contains
-//! no trace of its age. So leaving it out is only offered ([`RepairTrust::Offered`], `raft repair --offered`), and loses
-//! nothing. While the agent runs, it moves these segments away as soon as a snapshot covers them
-//! ([`crate::StaleSegments`]).
+//! no trace of its age. Dropping a stale one loses nothing, but staleness cannot be proven, so this repair is opt-in
+//! ([`RepairTrust::Offered`], `raft repair --offered`). While the agent runs, it moves these segments away as soon as a
+//! snapshot covers them ([`crate::StaleSegments`]).
 
 mod apply;
 mod encode;

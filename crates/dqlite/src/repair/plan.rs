@@ -36,7 +36,7 @@ pub struct Plan {
     pub steps: Vec<Planned>,
     /// The problems in the order in which they are solved. Some appear only after others have been solved.
     pub problems: Vec<Problem>,
-    /// The entries that the repair loses; there may have been more.
+    /// The entries that the repair loses. This is a lower bound: damage may hide further entries.
     pub lost: Option<IndexRange>,
     /// The other directories that were examined.
     pub sources: Vec<Source>,
@@ -124,7 +124,7 @@ impl Plan {
         Self::trusting(RepairTrust::Shown, scope, dir, sources)
     }
 
-    /// Plans a repair with the given evidence, like [`Self::of`].
+    /// Like [`Self::of_part`]; `trust` decides whether unproven repairs are allowed.
     pub fn trusting(
         trust: RepairTrust,
         scope: Scope,
@@ -168,7 +168,7 @@ impl Plan {
         mut simulation: Simulation<'_>,
         mut given_up: Option<u64>,
     ) -> Result<Self, PlanError> {
-        // Each step removes or corrects a file, and a log has no more problems than files.
+        // Guard against an endless loop. Each step fixes or removes a file, so a few steps per file are enough.
         let scan = &simulation.scan;
         let files = scan.closed.len() + scan.open.len() + scan.snapshots.len();
         let most = self.steps.len() + 4 * files + 32;
@@ -278,7 +278,7 @@ impl Plan {
         }))
     }
 
-    /// Restores the missing entries from the first source that has them and fits.
+    /// Restores the missing entries from the first source that has them and reduces the loss.
     fn restore_entries<'a>(
         &self,
         simulation: &Simulation<'a>,

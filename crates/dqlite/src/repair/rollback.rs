@@ -36,8 +36,8 @@ impl Plan {
         if plan.before.verdict == Verdict::Sound && steps.is_empty() && last == to.index {
             return Ok(plan);
         }
-        // All segments are left out. Entries in open ones would get the indexes after the snapshot's, and older closed
-        // ones are useless without their successors.
+        // Drop all segments. dqlite would renumber the open ones to follow the snapshot, and older closed ones are
+        // useless without their successors.
         let closed = scanned.closed.iter().map(|s| &s.file);
         let segments = closed.chain(scanned.open.iter().map(|s| &s.file));
         steps.extend(segments.map(RepairStep::leave_out));

@@ -20,7 +20,7 @@ pub(super) struct Simulation<'a> {
     dir: &'a Path,
     /// The scan of the simulated directory.
     pub scan: Scan,
-    /// The current file names of renamed files.
+    /// Maps the simulated name of each renamed file to its real name on disk.
     on_disk: HashMap<String, String>,
 }
 

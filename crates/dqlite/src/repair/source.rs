@@ -1,4 +1,4 @@
-//! Other directories that may have the missing data: the one below the mount point, the peer's, or a backup.
+//! Other directories that may have the missing data: one hidden under the mounted volume, the peer's, or a backup.
 
 use std::path::{Path, PathBuf};
 
@@ -52,7 +52,7 @@ impl Source {
     ) -> Result<Self, ScanError> {
         let scanned = scan(dir)?;
         let report = assess(&scanned);
-        // This includes segments that dqlite would not load, because without its snapshot it loads none.
+        // Also use segments that dqlite would not load: a source that has lost its snapshot would otherwise offer none.
         let parts = placed_segments(&scanned, &report);
         let log = compare_logs(
             damaged,
@@ -74,8 +74,8 @@ impl Source {
         Entries::new(&self.dir, self.parts.clone(), index)
     }
 
-    /// The part of a missing range that the source has: the whole range, or, if the range is a minimum, everything from
-    /// its first index on.
+    /// The range to copy from this source; `None` unless it has the same log and all of `missing`. With `at_least`, the
+    /// range extends to the source's last contiguous entry.
     pub(super) fn find_entries(&self, missing: IndexRange, at_least: bool) -> Option<IndexRange> {
         let (SourceLog::Same { .. }, Some(reach)) =
             (self.log, last_contiguous(&self.parts, missing.first))

@@ -7,7 +7,7 @@
 
 use super::{Constraint, FENCE, Model, Operation, Pair, Resource, time};
 
-// The command has short options, since a comment in XML must not have `--`.
+// The `cibadmin` example uses short options, because an XML comment must not contain `--`.
 const HEADER: &str = "\
 <!--
   Written by `two-node-ha render pacemaker` from /etc/two-node-ha.toml. To be applied on one node,

@@ -18,7 +18,7 @@ pub fn render(m: &Model) -> Result<String, String> {
             ));
         }
     }
-    // crmsh turns comments into XML comments, which must not have `--`.
+    // The header omits `--format`: crmsh turns comments into XML comments, which must not contain `--`.
     let mut out = super::super::header(
         "pacemaker",
         "a file for `crm configure load update FILE` on one node.",

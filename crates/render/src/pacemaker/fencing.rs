@@ -1,8 +1,8 @@
-//! The fence devices, and the levels of those that have to switch a node off together.
+//! Fence devices and the fencing topology, which groups devices that must power a node off together.
 //!
-//! Without levels, the first device that succeeds ends a fencing. If a server has two power supplies, only one outlet
-//! would be off, and the server would count as fenced while it runs. Within one `fencing-level`, Pacemaker switches off
-//! all devices before it switches on the first (Pacemaker Explained, "Remapping Reboots").
+//! Without levels, Pacemaker stops at the first device that succeeds. If a server has two power supplies, only one
+//! outlet would be off, and the server would count as fenced while it runs. Within one `fencing-level`, Pacemaker
+//! switches off all devices before it switches on the first (Pacemaker Explained, "Remapping Reboots").
 
 use std::time::Duration;
 
@@ -13,8 +13,8 @@ use super::{
     Resource, failure_limits, monitor, operation, pair, time,
 };
 
-/// The voter's priority in Pacemaker's comparison of two nodes. No other resource of ours has one, so any number would
-/// do.
+/// The voter resource's `priority`, for `priority-fencing-delay`. None of our other resources has one, so any positive
+/// value would do.
 pub(super) const PRIORITY: &str = "10";
 
 /// The devices of a node in the order in which Pacemaker uses them.
@@ -25,8 +25,8 @@ fn in_order<'a>(c: &'a Config, node: &str) -> Vec<&'a FenceDevice> {
     devices
 }
 
-/// The levels of each node with more than one device. A node with one device needs none and gets none, so that its
-/// cluster stays as it is.
+/// The fencing levels of each node with several devices. A node with one device needs none, and omitting them leaves
+/// the CIB of existing clusters unchanged.
 pub(super) fn levels(c: &Config) -> Vec<FencingLevel> {
     let mut all = Vec::new();
     for node in &c.nodes {
@@ -48,9 +48,9 @@ pub(super) fn levels(c: &Config) -> Vec<FencingLevel> {
     all
 }
 
-/// How long this device waits before it switches its node off. The delay is the node's head start. Pacemaker uses the
-/// devices of a level one after the other, and would wait once for each that has a delay, so only the first device has
-/// it.
+/// The device's `pcmk_delay_base`, which lets its target node win a fence race. Pacemaker runs a level's devices in
+/// sequence and their delays would add up, so the first device gets the longest configured delay and the others get
+/// none.
 fn delay(c: &Config, device: &FenceDevice) -> Duration {
     let devices = in_order(c, &device.node);
     match devices.first() {
@@ -71,7 +71,7 @@ pub(super) fn devices(c: &Config) -> impl Iterator<Item = Resource> {
         params.push(pair("pcmk_host_list", device.node.as_str()));
         let delay = delay(c, device);
         if !delay.is_zero() {
-            // The delay names its target: with a plain time, some versions log an empty mapping at each fencing.
+            // Use the form `NODE:TIME`: with a bare time, some Pacemaker versions log an empty mapping at each fencing.
             let delay = format!("{}:{}", device.node, time(delay));
             params.push(pair("pcmk_delay_base", delay));
         }
@@ -85,8 +85,8 @@ pub(super) fn devices(c: &Config) -> impl Iterator<Item = Resource> {
                 operation("start", FENCE_START),
                 monitor(FENCE_MONITOR_INTERVAL, FENCE_MONITOR, None),
             ],
-            // Each failed start aborts the running transition. A device that did not answer caused one every few
-            // seconds, and DRBD was never started on a node that came back.
+            // Limit the retries, because each failed start aborts Pacemaker's transition. An unreachable device would
+            // do that every few seconds, and keep DRBD from ever starting on a rejoining node.
             meta: failure_limits(c, c.pacemaker.failure_timeout),
         }
     })

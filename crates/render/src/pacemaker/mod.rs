@@ -1,16 +1,16 @@
 //! The cluster's resources and constraints: one model, which is written in three formats.
 //!
-//! The differences from the guide, with their reasons:
+//! It differs from Canonical's two-node HA guide (see `docs/from-the-guide.md`) as follows:
 //! - `clone … promotable=true` and the role `Promoted` are used, which Pacemaker 2.1 and 3.0 both have; 3.0 has dropped
 //!   `master`.
-//! - The failover unit is placed *with* the file system, and the file system with the promoted DRBD. The guide had it
-//!   the other way round, so that one failed start moved the primary away. The identifiers are the guide's, so that
-//!   applying this to a cluster that was set up by the guide reverses its constraint.
-//! - All resources have monitors, and time-outs from the configuration: an operation without one has 20 s.
-//! - A resource agent of ours starts the role. For a `systemd:` resource, Pacemaker would reload systemd before each
-//!   start and stop, and systemd answers no request meanwhile.
-//! - One failed start is not fatal; `migration-threshold` sets the number that is.
-//! - The file system's agent sends no process a signal to end: k8s-dqlite hands its role over when it gets one.
+//! - The failover unit is colocated with the file system, and the file system with the promoted DRBD. The guide has it
+//!   the other way round, so one failed start moves the primary away. The constraint ids match the guide's, so applying
+//!   this model to such a cluster overwrites the old constraint.
+//! - All resources have monitors and explicit timeouts, since Pacemaker's default is only 20 s.
+//! - `ocf:two-node-ha:voter` starts the failover unit. For a `systemd:` resource, Pacemaker would run a daemon-reload
+//!   before each start and stop, during which systemd is unresponsive.
+//! - A failed start is retried on the same node until `migration-threshold` is reached.
+//! - `ocf:heartbeat:Filesystem` never sends SIGTERM, which would make k8s-dqlite hand its role over.
 
 pub mod cib;
 pub mod crm;
@@ -26,45 +26,43 @@ use two_node_ha_config::{Config, FencingMode};
 /// The role of the instance that is DRBD's primary.
 const PROMOTED: &str = "Promoted";
 
-/// The time-outs that LINBIT's agent recommends (`crm_resource --show-metadata`), for which the configuration has no
-/// key.
+/// The timeouts that `ocf:linbit:drbd` recommends (`crm_resource --show-metadata`). They are not configurable.
 const DRBD_START: Duration = Duration::from_secs(240);
 const DRBD_STOP: Duration = Duration::from_secs(100);
 const DRBD_DEMOTE: Duration = Duration::from_secs(90);
 const DRBD_NOTIFY: Duration = Duration::from_secs(90);
-/// After this time, DRBD's failures are forgotten.
+/// The upper limit for the DRBD resource's `failure-timeout`, after which Pacemaker clears its fail count.
 const DRBD_FAILURE_TIMEOUT: Duration = Duration::from_secs(120);
-/// The time-out for mounting and unmounting. The agent recommends 60 s, but on a busy node an unmount has taken 55 s,
-/// and the node is fenced if a stop exceeds its time-out.
+/// The time-out for mounting and unmounting. `ocf:heartbeat:Filesystem` recommends 60 s, but on a busy node an unmount
+/// has taken 55 s, and the node is fenced if a stop exceeds its time-out.
 const FS_START: Duration = Duration::from_secs(120);
-/// The time-out of all monitors, longer than the agents recommend. A monitor that exceeds its time-out counts as a
-/// failure, for which Pacemaker stops the voter, the volume and DRBD and starts them again. On a node that is merely
-/// busy, where LINBIT's agent has taken more than the recommended 30 s, that interruption would be useless. Failures
-/// that a monitor reports are not delayed by this; only a monitor that hangs is noticed later.
+/// The timeout of the DRBD, file system and voter monitors. It is generous, because on a busy node `ocf:linbit:drbd`
+/// has exceeded its recommended 30 s, and a timeout makes Pacemaker restart the voter, the file system and DRBD. The
+/// only cost is that a hung monitor is noticed later; reported failures are not delayed.
 const MONITOR: Duration = Duration::from_secs(120);
 const FS_MONITOR_INTERVAL: Duration = Duration::from_secs(20);
 const UNIT_MONITOR_INTERVAL: Duration = Duration::from_secs(15);
-/// Pacemaker slows down if a node is busy. With a load above 1.6 per processor (0.96 with one processor), which is
-/// "high" by its default of 80%, that node runs one action at a time, and in a cluster of two nodes the whole cluster
-/// does (pacemaker, controld_throttle.c). A node of Kubernetes often is that busy, and the survivor of a failover even
-/// more so; the monitors that follow the mount then run before the start of the voter. This value is a load of 20 per
-/// processor.
+/// `load-threshold`, raised so that Pacemaker throttles only at a load of 20 per CPU. With the default of 80%, a load
+/// above 1.6 per CPU (0.96 with one CPU) limits a two-node cluster to one action at a time (controld_throttle.c).
+/// Kubernetes nodes are often that busy, especially during a failover, and the voter's start would then queue behind
+/// monitor operations.
 const LOAD_THRESHOLD: &str = "1000%";
-/// The default is twice the number of processors. With one or two processors, the same monitors would run first.
+/// `node-action-limit`. With the default, twice the CPU count, the voter's start would queue behind monitor operations
+/// on a node with one or two CPUs.
 const NODE_ACTION_LIMIT: &str = "8";
-/// Each monitor connects to a management controller, which is slow and tolerates few connections.
+/// Fence devices get a long interval and long timeouts, because BMCs are slow and accept few connections.
 const FENCE_MONITOR_INTERVAL: Duration = Duration::from_secs(60);
 const FENCE_MONITOR: Duration = Duration::from_secs(60);
 const FENCE_START: Duration = Duration::from_secs(60);
 
-/// The options of `ocf:heartbeat:Filesystem` for the processes that it finds on the volume when it unmounts it. The
-/// failover unit has ended all of them by then.
+/// How to keep `ocf:heartbeat:Filesystem` from sending SIGTERM, which would cause a handover, to processes that still
+/// use the volume at unmount. Normally the failover unit has already ended them.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Unmounting {
-    /// resource-agents 4.13 and later: `term_signals` sets the signals that the agent sends first.
+    /// resource-agents 4.13 and later: set `term_signals=KILL`.
     Signals,
-    /// Older versions always send SIGTERM first. So they must not send any signal, and they try to unmount until the
-    /// time-out of the stop.
+    /// Older versions always send SIGTERM first, so disable signals altogether. The resource agent then retries the
+    /// unmount until the stop times out.
     NoSignals,
 }
 
@@ -98,7 +96,7 @@ pub struct Resource {
     pub class: &'static str,
     /// The provider of an `ocf` agent.
     pub provider: Option<&'static str>,
-    /// The agent.
+    /// The resource agent or fence agent.
     pub agent: String,
     /// Instance attributes.
     pub params: Vec<Pair>,
@@ -185,7 +183,7 @@ fn pair(name: &str, value: impl Into<String>) -> Pair {
     (name.to_owned(), value.into())
 }
 
-/// The time in whole seconds if possible, which every version of every shell can read.
+/// Formats a duration, in whole seconds if possible: all versions of crmsh and pcs can parse those.
 fn time(d: Duration) -> String {
     if d.subsec_millis() == 0 {
         format!("{}s", d.as_secs())
@@ -212,8 +210,8 @@ fn monitor(interval: Duration, timeout: Duration, role: Option<&'static str>) ->
     }
 }
 
-/// A resource that cannot be stopped may still write, and only fencing ends that. Without fencing, no other instance
-/// may be started.
+/// The stop operation. A resource that fails to stop may still be writing, so Pacemaker fences the node or, without
+/// fencing, blocks the resource from starting elsewhere.
 fn stop(c: &Config, timeout: Duration) -> Operation {
     Operation {
         on_fail: Some(match c.fencing.mode {
@@ -294,9 +292,8 @@ pub fn model(c: &Config, unmounting: Unmounting) -> Model {
     }
 }
 
-/// Whether the voter's node gets a head start: Pacemaker delays the fencing of the node whose resources have the higher
-/// priority. Only the voter has a priority, since DRBD runs on both nodes, and the file system is always on the
-/// voter's.
+/// Whether to set `priority-fencing-delay`, which lets the node with the higher resource priority win a fence race.
+/// Only the voter resource needs a priority: DRBD runs on both nodes, and the file system is always on the voter's.
 fn voter_has_a_head_start(c: &Config) -> bool {
     c.fencing.mode == FencingMode::Stonith && !c.fencing.voter_head_start.is_zero()
 }
@@ -352,7 +349,7 @@ fn file_system(c: &Config, unmounting: Unmounting) -> Resource {
     }
     match unmounting {
         Unmounting::Signals => params.push(pair("term_signals", "KILL")),
-        // Without `fast_stop` = no, the agent gives up after six seconds.
+        // Without `fast_stop` = no, the resource agent gives up unmounting after six seconds.
         Unmounting::NoSignals => {
             params.extend([pair("force_unmount", "false"), pair("fast_stop", "no")]);
         }
@@ -375,7 +372,7 @@ fn file_system(c: &Config, unmounting: Unmounting) -> Resource {
 fn failover(c: &Config) -> Resource {
     let p = &c.pacemaker;
     let mut meta = failure_limits(c, c.pacemaker.failure_timeout);
-    // The role does not move back to a node that returns, because each move is an interruption.
+    // Do not fail back to a node that rejoins, because each move interrupts the service.
     meta.push(pair("resource-stickiness", "100"));
     if voter_has_a_head_start(c) {
         meta.push(pair("priority", fencing::PRIORITY));
