@@ -5,6 +5,7 @@
 //! files and systemd's journal has no values and no unknown keys.
 
 use crate::keys::{KEYS, Key};
+use crate::readable_passwords::is_password;
 use crate::source::{is_header, is_header_of_ours, key_of};
 
 /// The audience of the diff, which determines how much is redacted.
@@ -160,7 +161,8 @@ fn is_ours(key: &str) -> bool {
 fn is_value_public(key: &str) -> bool {
     let name = key.rsplit('.').next().unwrap_or(key);
     let mut ours = KEYS.iter().filter(|k| k.name() == name).peekable();
-    ours.peek().is_some() && ours.all(Key::is_public)
+    // `token` is a time in `[corosync]`, and a secret among a fence device's parameters.
+    !is_password(name) && ours.peek().is_some() && ours.all(Key::is_public)
 }
 
 #[cfg(test)]
@@ -200,6 +202,7 @@ mod tests {
             "[fencing.device.params] # correct horse",
             "[correct horse]",
             "snmp_community = \"correct horse\"",
+            "token = \"correct horse\"",
             "login = \"correct horse\"",
             "port = 7788 # correct horse",
             "name = \"haone\" # correct horse",

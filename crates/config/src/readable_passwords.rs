@@ -60,7 +60,7 @@ pub fn readable_passwords(path: &Path, name: &str) -> Option<Diagnostics> {
 }
 
 /// Whether this parameter of a fence agent is a password. `password_script` names a program, and is no secret.
-fn is_password(param: &str) -> bool {
+pub(crate) fn is_password(param: &str) -> bool {
     ["passw", "secret", "token"]
         .iter()
         .any(|word| param.contains(word))
