@@ -156,7 +156,7 @@ async fn check_answer<R: Message + Default>(answer: Response<RecvStream>) -> Res
         let _ = body.flow_control().release_capacity(chunk.len());
         message.extend_from_slice(&chunk);
         if message.len() > LARGEST {
-            return Err("its answer is incomplete".into());
+            return Err(format!("its answer is longer than {LARGEST} bytes"));
         }
     }
     let trailers = body.trailers().await.map_err(describe)?.unwrap_or_default();
