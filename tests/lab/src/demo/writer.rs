@@ -22,6 +22,11 @@ const WRITE_LIMIT: Duration = Duration::from_secs(4);
 /// the failover that they are there to watch, and from the lab in the next lane.
 const PACE: Duration = Duration::from_millis(40);
 
+/// The pause once [`EAGER`] more writes than anybody waited for are acknowledged. A scenario that waits for minutes would
+/// otherwise spend half of a processor on them.
+const SLOW_PACE: Duration = Duration::from_millis(400);
+const EAGER: usize = 150;
+
 /// After a refused write: the node is not serving, and asking it in a tight loop would only take
 /// time from its recovery.
 const PAUSE: Duration = Duration::from_millis(100);
@@ -48,6 +53,8 @@ struct Shared {
     stop: AtomicBool,
     next: AtomicU64,
     in_flight: AtomicUsize,
+    /// The highest count of writes that somebody has waited for.
+    awaited: AtomicUsize,
     acks: Mutex<Vec<Ack>>,
     last_refusal: Mutex<String>,
 }
@@ -141,6 +148,7 @@ impl Writer {
     /// # Errors
     /// When they do not come in time; says what the last refusal was.
     pub fn wait_count(&self, count: usize, limit: Duration) -> Result<()> {
+        self.shared.awaited.fetch_max(count, Ordering::SeqCst);
         wait::until(&format!("{count} acknowledged writes"), limit, || {
             let now = self.count();
             Ok(if now >= count {
@@ -226,7 +234,9 @@ fn write(shared: &Shared, prefix: &str, mut nodes: [Node; 2], pace: Duration) {
                     acked: SystemTime::now(),
                     by: node,
                 });
-                std::thread::sleep(pace);
+                let slows = pace == PACE
+                    && shared.acks().len() > shared.awaited.load(Ordering::SeqCst) + EAGER;
+                std::thread::sleep(if slows { SLOW_PACE } else { pace });
             }
             Err(error) => {
                 *shared
