@@ -111,7 +111,7 @@ fn moved_head_start(lab: &Lab, node: Node) -> Result<()> {
         Ok(())
     };
     delays("haone:1s")?;
-    let whole = lab.read(node, CONFIG)?.context("no configuration")?;
+    let whole = super::fencing::last_in_configuration(lab, node)?;
     let without = whole.replacen(DELAY, "", 1);
     ensure!(without != whole, "the lab's configuration has no {DELAY}");
     // The device of hatwo is the last table of the file.

@@ -70,10 +70,7 @@ pub fn instead(
     fencing: &str,
     run: impl FnOnce(&mut Stage) -> Result<()>,
 ) -> Result<()> {
-    let configuration = stage
-        .lab
-        .read(Node::One, "/etc/two-node-ha.toml")?
-        .context("haone has no configuration")?;
+    let configuration = last_in_configuration(&stage.lab, Node::One)?;
     let (start, _) = configuration
         .split_once("[fencing]")
         .context("the lab's configuration has no [fencing]")?;
@@ -83,6 +80,17 @@ pub fn instead(
     result?;
     restored?;
     stage.settle()
+}
+
+/// A node's configuration, reordered so that it ends with the fence devices. `init` appends a table for etcd.
+pub fn last_in_configuration(lab: &Lab, node: Node) -> Result<String> {
+    let text = lab
+        .read(node, "/etc/two-node-ha.toml")?
+        .with_context(|| format!("{node} has no configuration"))?;
+    Ok(match text.split_once("\n[k8s]") {
+        Some((before, table)) => format!("[k8s]{table}{before}"),
+        None => text,
+    })
 }
 
 /// The same configuration on both nodes, for the agents, DRBD and Pacemaker.

@@ -113,9 +113,12 @@ fn all_run_from(lab: &Lab, node: Node, revision: &str) -> Result<()> {
     let what = format!("every service on {node} to run from {revision}");
     wait::until(&what, SETTLE, || {
         let said = lab.sh(node, programs, COMMAND)?;
-        let new = |line: &&str| line.contains(&from);
+        let forwards = agent::status(lab, node)?.is_spare();
+        let new = |line: &&str| {
+            line.contains(&from) || forwards && *line == "snap.k8s.etcd.service does not run"
+        };
         let all = said.lines().all(|line| new(&line) || line.ends_with(IDLE));
-        // k8sd, k8s-dqlite and the API server.
+        // k8sd, the datastore and the API server.
         Ok(match all && said.lines().filter(new).count() >= 3 {
             true => Seen::Ready(()),
             false => Seen::NotYet(said),

@@ -24,10 +24,7 @@ const APPLY: Duration = Duration::from_secs(300);
 const FENCING: Duration = Duration::from_secs(180);
 
 fn run(stage: &mut Stage) -> Result<()> {
-    let usual = stage
-        .lab
-        .read(Node::One, CONFIG)?
-        .context("haone has no configuration")?;
+    let usual = fencing::last_in_configuration(&stage.lab, Node::One)?;
     let (start, _) = usual
         .split_once("[[fencing.device]]")
         .context("the lab's configuration has no fence device")?;
