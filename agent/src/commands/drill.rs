@@ -1,5 +1,6 @@
 //! `two-node-ha drill`: tests fencing and failover while an administrator watches.
 
+use std::cell::RefCell;
 use std::process::ExitCode;
 use std::time::{Duration, Instant};
 
@@ -159,20 +160,38 @@ fn hold(site: &Site, kind: Kind, node: &str, within: Duration) -> Result<String,
     outln!("{node} is fenced after {:.1} s", fenced.as_secs_f64());
     let mut text = String::new();
     if kind == Kind::Failover {
-        until_both(site, within, PairStatus::is_voter_here)?;
+        let result = RefCell::new(None);
+        until_both(site, within, |picture| {
+            result.replace(takeover(picture));
+            result.borrow().is_some()
+        })?;
+        result.take().transpose()?;
         text = format!(
             "took over after {:.1} s (`two-node-ha timeline`); ",
             began.elapsed().as_secs_f64()
         );
     }
-    // For a moment the status may still show the state from before the fencing.
-    until_both(site, within, |picture| !picture.is_well())?;
-    until_both(site, within, PairStatus::is_well)?;
+    until_both(site, within, is_back)?;
     Ok(format!(
         "passed: {node} was fenced after {:.1} s; {text}it was the spare again after {} s",
         fenced.as_secs_f64(),
         began.elapsed().as_secs()
     ))
+}
+
+/// Whether this node has taken over from the fenced voter; `None` while there is no voter.
+fn takeover(picture: &PairStatus) -> Option<Result<(), String>> {
+    let voter = picture.voter()?;
+    Some(voter.here.then_some(()).ok_or_else(|| format!(
+        "{0} was fenced, but had booted before this node took over, and is the voter again: the takeover is not tested. \
+         `stonith_admin --fence {0}` switches it off instead; switch it on when `two-node-ha status` shows the voter here",
+        voter.name
+    )))
+}
+
+/// Whether the fenced peer is the spare again. Only its own answer counts: DRBD may not have noticed the fencing yet.
+fn is_back(picture: &PairStatus) -> bool {
+    picture.peer().state().is_some() && picture.is_well()
 }
 
 #[cfg(test)]
@@ -225,5 +244,21 @@ mod tests {
         let why = devices_answer(&config, &runner(1), "beta").unwrap_err();
         assert!(why.contains("fence_beta-2 does not say"), "{why}");
         assert_eq!(devices_answer(&config, &runner(1), "alpha"), Ok(Vec::new()));
+    }
+
+    #[test]
+    fn a_voter_that_boots_faster_than_the_takeover_ends_the_drill() {
+        use crate::commands::status::situations as pair;
+        assert!(
+            takeover(&pair::healthy())
+                .unwrap()
+                .unwrap_err()
+                .contains("the takeover is not tested")
+        );
+        assert_eq!(takeover(&pair::on("haone", pair::healthy())), Some(Ok(())));
+        assert!(is_back(&pair::healthy()));
+        let mut fenced = pair::healthy();
+        pair::silent(&mut fenced, "haone");
+        assert_eq!((takeover(&fenced), is_back(&fenced)), (None, false));
     }
 }

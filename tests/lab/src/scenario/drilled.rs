@@ -16,7 +16,6 @@ pub const SCENARIO: Scenario = Scenario {
 
 fn run(stage: &mut Stage) -> Result<()> {
     let voter = agent::voter(&stage.lab, SETTLE)?;
-    stage.lab.auto_boot(true)?;
     let held = hold(stage, voter);
     stage.lab.auto_boot(false)?;
     held?;
@@ -43,7 +42,17 @@ fn hold(stage: &mut Stage, voter: Node) -> Result<()> {
     );
     for (from, kind) in [(voter, "fencing"), (spare, "failover")] {
         crate::progress::step(&format!("two-node-ha drill {kind}, on {from}"), || {
-            let said = lab.run(from, &["two-node-ha", "drill", kind, "--yes"], SETTLE * 2)?;
+            // A lab's node boots within seconds. It stays off until the takeover, like a server during its self-test.
+            lab.auto_boot(from == voter)?;
+            let said = std::thread::scope(|scope| {
+                if from == spare {
+                    scope.spawn(|| {
+                        agent::wait_for(lab, spare, "the voter", SETTLE, agent::Status::is_voter)?;
+                        super::switch_on(lab, voter)
+                    });
+                }
+                lab.run(from, &["two-node-ha", "drill", kind, "--yes"], SETTLE * 2)
+            })?;
             ensure!(said.contains("passed: "), "the drill said {said}");
             eprintln!("{}", said.lines().last().unwrap_or_default());
             Ok(())
