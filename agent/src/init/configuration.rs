@@ -1,4 +1,4 @@
-//! The configuration that `init` puts on both nodes: the administrator's file, with the datastore that was found.
+//! The configuration that `init` puts on both nodes: the administrator's file, with `k8s.datastore` filled in.
 
 use std::os::unix::fs::MetadataExt;
 use std::{fs, io};

@@ -20,7 +20,7 @@ pub fn directory(paths: &Paths, config: &Config, epoch: u64) -> PathBuf {
         .join(format!("{PREFIX}{epoch}"))
 }
 
-/// All such directories, the oldest first.
+/// The backup directory of each takeover, with its epoch, the oldest first.
 pub fn all(paths: &Paths, config: &Config) -> io::Result<Vec<(u64, PathBuf)>> {
     let entries = match std::fs::read_dir(paths.private_on_volume(config)) {
         Ok(entries) => entries,

@@ -269,7 +269,7 @@ fn down(s: &Situation<'_>, view: &View, disks: &Disks, mine: bool, has_newest_da
         )
     };
     if s.subject.mode == FencingMode::Constraint {
-        // Under resource-only, DRBD treats 7 as an error.
+        // Under `fencing resource-only`, DRBD treats exit code 7 (fenced) as an error. Answer 4 (outdated).
         return excluded("");
     }
     match &s.done.fenced {

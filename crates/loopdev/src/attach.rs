@@ -58,7 +58,7 @@ const SECTOR: u64 = 512;
 /// takes as long as the disk needs for the whole file. `progress` receives the bytes written so far and their total.
 ///
 /// # Errors
-/// After an error the file is attached only if it was before, or if only the stable name has failed.
+/// The file stays attached if it already was, or if the symlink to its device could not be created.
 pub fn attach(
     host: &Host,
     request: &AttachRequest,

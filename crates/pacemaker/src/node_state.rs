@@ -66,7 +66,7 @@ pub enum Join {
     Pending,
     /// Not in the cluster.
     Down,
-    /// Refused.
+    /// The DC has refused the node's join.
     Banned,
     /// Absent, or a value that this crate does not know.
     Unrecognised,

@@ -58,8 +58,7 @@ impl Executor<'_> {
     }
 
     fn observe(&self) -> Side {
-        // A dummy that always grants access is safe here: a release needs the worker thread, which is running this
-        // code.
+        // Access is always granted: only the worker reports the volume as free, and it is running this code.
         let access = VolumeAccess::default();
         sides::side(self.here, self.runner, self.held, Logs::Unread, &access)
     }

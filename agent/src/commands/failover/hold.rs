@@ -130,9 +130,8 @@ impl Hold {
                         self.away_since = None;
                         Vec::new()
                     }
-                    // The stop may have arrived while the process was connecting to request the hold, so send the
-                    // release. Keep `away_since`: an agent that accepts connections but never answers must still time
-                    // out.
+                    // The new connection may still have asked for a hold, so a release has to follow. The timer for a
+                    // missing agent keeps running: an agent that accepts connections but never answers must time out.
                     Some(_) => vec![Action::Release],
                 }
             }
