@@ -214,7 +214,8 @@ fn here(args: &Args) -> Result<(), Failure> {
     }
     let question = "The snap of this node is refreshed, and its API server restarted. Continue?";
     confirmed(args.yes, question, "nothing was done")?;
-    let said = succeed(&site.runner, &Call::new("snap", DOWNLOAD).args(refresh));
+    let call = Call::new("snap", DOWNLOAD).args(refresh);
+    let said = when_snapd_is_free(QUICK, || succeed(&site.runner, &call));
     // Disable automatic refreshes even if this one failed: snapd might otherwise refresh from the new channel by
     // itself.
     let hold = Call::new("snap", QUICK).args(["refresh", "--hold", snap]);
@@ -259,6 +260,23 @@ fn all_new(site: &Site, within: Duration) -> Result<(), Failure> {
     Ok(())
 }
 
+/// Repeats a command that snapd refuses because it is busy with the snap. On a node that has just become the spare,
+/// k8sd is still starting the services through snapd.
+fn when_snapd_is_free<T>(
+    within: Duration,
+    mut command: impl FnMut() -> Result<T, String>,
+) -> Result<T, String> {
+    let mut refusal = String::new();
+    let done = wait::until(wait::deadline(within), BETWEEN, || match command() {
+        Err(why) if why.contains("change in progress") => {
+            refusal = why;
+            Ok(None)
+        }
+        result => result.map(Some),
+    })?;
+    done.ok_or(refusal)
+}
+
 #[cfg(test)]
 mod tests {
     use super::super::status::situations::{healthy, on, resyncing};
@@ -285,5 +303,17 @@ mod tests {
             .iter_mut()
             .for_each(|node| node.status = Err("silent".into()));
         assert!(may_be_stopped(&nobody).is_err());
+    }
+
+    #[test]
+    fn only_a_refresh_that_snapd_is_too_busy_for_is_repeated() {
+        let busy = r#"error: snap "k8s" has "service-control" change in progress"#;
+        let after = |first: &str, within| {
+            let mut answers = [Err(first.to_owned()), Ok(())].into_iter();
+            when_snapd_is_free(within, || answers.next().unwrap())
+        };
+        assert_eq!(after(busy, QUICK), Ok(()));
+        assert_eq!(after(busy, Duration::ZERO), Err(busy.into()));
+        assert_eq!(after("no space", QUICK), Err("no space".into()));
     }
 }
