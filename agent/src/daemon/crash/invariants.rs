@@ -92,7 +92,9 @@ fn check_not_running(node: &Node, path: &Path) {
 
 /// The copy exists before anything of a pending database changes.
 fn check_copy(node: &Node, path: &Path) {
-    if !path.starts_with(node.paths.mount_point(&node.config)) {
+    // The socket, or the link in its place, holds no data.
+    if !path.starts_with(node.paths.mount_point(&node.config)) || path.ends_with("k8s-dqlite.sock")
+    {
         return;
     }
     let Ok(Some(epoch)) = Epoch::read(&node.paths.epoch(&node.config)) else {

@@ -119,7 +119,7 @@ mod tests {
             )
         };
         assert_eq!(get(&config, "3.6.13"), None);
-        config.k8s.distribution = &Distribution::K8S_ETCD;
+        config.k8s.distribution = Distribution::K8S_ETCD;
         assert_eq!(get(&config, "3.6.13").unwrap(), "3.6.13");
         assert_eq!(get(&config, "3.7.1").unwrap(), "3.6.13");
         std::fs::rename(&program, root.path().join("old")).unwrap();
