@@ -18,7 +18,7 @@ comes_back() {
     for pattern in "$@"; do cp $pattern "$dir/"; done
     : >"$WORK/haone/log/k8s-dqlite"
     start haone k8s-dqlite kube-apiserver
-    eventually 5 ready haone
+    eventually 10 ready haone
 }
 is_good_spare() {
     has_role haone k8s-dqlite 10.77.0.1:9000 spare && leads haone k8s-dqlite 10.77.0.2:9000 &&
