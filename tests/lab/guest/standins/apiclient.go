@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"io"
+	"net"
 	"net/http"
 	"strings"
 )
@@ -12,21 +13,31 @@ const localAPI = "http://127.0.0.1:" + apiServerPort
 
 // fetchAPI reads from the API server on this node.
 func fetchAPI(ctx context.Context, path string) (string, error) {
-	return callAPI(ctx, http.MethodGet, path, "")
+	return callAPI(ctx, http.DefaultClient, http.MethodGet, localAPI+path, "")
 }
 
 // putAPI writes through the API server on this node.
 func putAPI(ctx context.Context, path, value string) error {
-	_, err := callAPI(ctx, http.MethodPut, path, value)
+	_, err := callAPI(ctx, http.DefaultClient, http.MethodPut, localAPI+path, value)
 	return err
 }
 
-func callAPI(ctx context.Context, method, path, body string) (string, error) {
-	request, err := http.NewRequestWithContext(ctx, method, localAPI+path, strings.NewReader(body))
+// fetchMembers asks the k8s-dqlite on this socket for its cluster, as JSON.
+func fetchMembers(ctx context.Context, socket string) (string, error) {
+	dial := func(ctx context.Context, _, _ string) (net.Conn, error) {
+		return new(net.Dialer).DialContext(ctx, "unix", socket)
+	}
+	client := &http.Client{Transport: &http.Transport{DialContext: dial, DisableKeepAlives: true}}
+	return callAPI(ctx, client, http.MethodGet, "http://k8s-dqlite/cluster", "")
+}
+
+func callAPI(ctx context.Context, client *http.Client, method, url, body string) (string, error) {
+	request, err := http.NewRequestWithContext(ctx, method, url, strings.NewReader(body))
 	if err != nil {
 		return "", err
 	}
-	response, err := http.DefaultClient.Do(request)
+	path := request.URL.Path
+	response, err := client.Do(request)
 	if err != nil {
 		return "", err
 	}

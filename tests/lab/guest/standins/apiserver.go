@@ -3,15 +3,10 @@ package main
 import (
 	"context"
 	"flag"
-	"fmt"
-	"io"
 	"log"
 	"net"
 	"net/http"
-	"net/http/httputil"
-	"os"
 	"os/signal"
-	"strings"
 	"syscall"
 	"time"
 )
@@ -27,18 +22,6 @@ const (
 // datastoreFlags say how the API server reaches its datastore.
 type datastoreFlags struct{ servers, ca, cert, key string }
 
-// runAPIServer is kube-apiserver on k8s-dqlite: it passes requests on over the local socket. It starts without a datastore
-// and says that it is not ready, and looks for one that is gone with growing pauses.
-func runAPIServer(args []string) int {
-	return serveAPI(args, func(flags datastoreFlags) (http.Handler, error) {
-		socket, ok := strings.CutPrefix(flags.servers, "unix://")
-		if !ok {
-			return nil, fmt.Errorf("--etcd-servers=%s: only unix:// is stood in for", flags.servers)
-		}
-		return apiHandler(socket), nil
-	})
-}
-
 // serveAPI is kube-apiserver. Like the original it takes a while from its start to its first answer, and does not end
 // within the 5 s that systemd gives it. Unlike it, it speaks plain HTTP, and only the few paths of the lab.
 func serveAPI(args []string, connect func(datastoreFlags) (http.Handler, error)) int {
@@ -48,7 +31,7 @@ func serveAPI(args []string, connect func(datastoreFlags) (http.Handler, error))
 	bind := set.String("bind-address", "", "address to listen on; all when empty")
 	port := set.String("secure-port", apiServerPort, "port to listen on")
 	var datastore datastoreFlags
-	set.StringVar(&datastore.servers, "etcd-servers", "unix://"+k8sDqliteStateDir+"/k8s-dqlite.sock", "where the datastore listens")
+	set.StringVar(&datastore.servers, "etcd-servers", localK8sDqlite, "where the datastore listens")
 	set.StringVar(&datastore.ca, "etcd-cafile", "", "etcd's CA")
 	set.StringVar(&datastore.cert, "etcd-certfile", "", "the client certificate for etcd")
 	set.StringVar(&datastore.key, "etcd-keyfile", "", "its key")
@@ -83,32 +66,4 @@ func serveAPI(args []string, connect func(datastoreFlags) (http.Handler, error))
 	go server.Shutdown(context.Background())
 	time.Sleep(watchesEnd)
 	return 0
-}
-
-func apiHandler(socket string) http.Handler {
-	datastore := reconnect{dial: func(ctx context.Context) (net.Conn, error) {
-		dialer := net.Dialer{Timeout: time.Second}
-		return dialer.DialContext(ctx, "unix", socket)
-	}}
-	transport := &http.Transport{
-		DialContext:         func(ctx context.Context, _, _ string) (net.Conn, error) { return datastore.connect(ctx) },
-		MaxIdleConnsPerHost: 16,
-		// Longer than any limit of k8s-dqlite, so that its own, more telling answer comes first.
-		ResponseHeaderTimeout: listLimit + time.Second,
-	}
-	return &httputil.ReverseProxy{
-		Director: func(r *http.Request) {
-			r.URL.Scheme, r.URL.Host = "http", "k8s-dqlite"
-		},
-		Transport: transport,
-		ErrorLog:  log.New(io.Discard, "", 0),
-		ErrorHandler: func(w http.ResponseWriter, _ *http.Request, err error) {
-			// Also when the datastore died with the request in hand: nothing is acknowledged.
-			code := http.StatusServiceUnavailable
-			if os.IsTimeout(err) {
-				code = http.StatusGatewayTimeout
-			}
-			http.Error(w, "datastore: "+err.Error(), code)
-		},
-	}
 }

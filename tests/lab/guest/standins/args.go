@@ -52,15 +52,21 @@ func etcdArgs(name, address string, others []string) map[string]string {
 	}
 }
 
-// apiServerArgs are those of an API server on etcd.
+// localDatastore is how this node's API server reaches its datastore.
+func localDatastore() datastoreFlags {
+	if !onEtcd {
+		return datastoreFlags{servers: localK8sDqlite}
+	}
+	const client = pkiDir + "/apiserver-etcd-client"
+	return datastoreFlags{servers: localEtcd, ca: etcdPKIDir + "/ca.crt", cert: client + ".crt", key: client + ".key"}
+}
+
+// apiServerArgs are those of an API server that needs certificates: a real one, or one on etcd.
 func apiServerArgs(address string) map[string]string {
-	args := map[string]string{
-		"advertise-address": address,
-		"etcd-cafile":       etcdPKIDir + "/ca.crt",
-		"etcd-certfile":     pkiDir + "/apiserver-etcd-client.crt",
-		"etcd-keyfile":      pkiDir + "/apiserver-etcd-client.key",
-		"etcd-servers":      localEtcd,
-		"secure-port":       apiServerPort,
+	datastore := localDatastore()
+	args := map[string]string{"advertise-address": address, "etcd-servers": datastore.servers, "secure-port": apiServerPort}
+	if onEtcd {
+		args["etcd-cafile"], args["etcd-certfile"], args["etcd-keyfile"] = datastore.ca, datastore.cert, datastore.key
 	}
 	if hasRealAPIServer() {
 		maps.Copy(args, map[string]string{

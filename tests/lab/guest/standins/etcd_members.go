@@ -19,10 +19,6 @@ const labEtcdUsage = `usage: lab-etcd status ENDPOINTS
        lab-etcd join ENDPOINTS NAME ADDRESS
        lab-etcd remove ENDPOINTS NAME`
 
-func programs() map[string]program {
-	return map[string]program{"lab-etcd": runLabEtcd, "kube-apiserver": runEtcdAPIServer, "lab-kv": runLabKV}
-}
-
 // runLabEtcd does to etcd's members what k8sd does. The caller sets the time limit.
 func runLabEtcd(args []string) int {
 	if err := manageMembers(context.Background(), args); err != nil {

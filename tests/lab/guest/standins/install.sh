@@ -35,20 +35,23 @@ link() {
     ln -f "$bin/k8s" "$1" 2>/dev/null || install -m 0755 "$program" "$1"
 }
 install -m 0755 "$k8sd" "$bin/k8sd"
-for name in containerd kube-apiserver kubelet kube-controller-manager kube-proxy kube-scheduler kubectl; do
+for name in containerd kubelet kube-controller-manager kube-proxy kube-scheduler kubectl; do
     link "$bin/$name"
 done
 link "$root/usr/bin/snap"
 link "$root/snap/bin/k8s"
 link "$root/usr/sbin/lab-cluster"
+# The programs that speak etcd's API are one binary. Its name lab-etcd tells the others that the datastore is etcd.
+grpc=$root/usr/sbin/lab-fill
+install -m 0755 "$1/lab-etcd" "$grpc"
+ln -f "$grpc" "$bin/kube-apiserver"
 if [ -n "$etcd" ]; then
     datastore=etcd
     install -m 0755 "$etcd/etcd" "$bin/"
-    install -m 0755 "$1/lab-etcd" "$root/usr/sbin/"
-    ln -f "$root/usr/sbin/lab-etcd" "$bin/kube-apiserver"
+    ln -f "$grpc" "$root/usr/sbin/lab-etcd"
 else
     datastore=k8s-dqlite
-    link "$bin/k8s-dqlite"
+    ln -f "$grpc" "$bin/k8s-dqlite"
 fi
 
 # As after `snap refresh --hold k8s`: nothing is refreshed in a scenario that is about something else.
@@ -106,7 +109,7 @@ ln -sfn /etc/systemd/system/snap.k8s.k8sd.service \
 
 if [ -n "$kubernetes" ]; then
     install -m 0755 "$kubernetes/kube-apiserver" "$kubernetes/kubectl" "$bin/"
-    ln -f "$root/usr/sbin/lab-etcd" "$root/usr/sbin/lab-kv"
+    ln -f "$grpc" "$root/usr/sbin/lab-kv"
     printf '%s\n' '[Unit]' "Description=The lab's keys as ConfigMaps" '[Service]' ExecStart=/usr/sbin/lab-kv Restart=always \
         >"$root/etc/systemd/system/lab-kv.service"
     ln -sfn ../lab-kv.service "$root/etc/systemd/system/multi-user.target.wants/"

@@ -74,8 +74,8 @@ func serveK8sd(stateDir string, logLevel int) error {
 		ExtensionsSchema: schemaExtensions,
 		ExtensionServers: k8sdServers(),
 		Hooks: &state.Hooks{
-			PostBootstrap: onFormed(foundEtcd),
-			PostJoin:      onFormed(joinEtcd),
+			PostBootstrap: onFormed(foundPKI, foundEtcd),
+			PostJoin:      onFormed(joinPKI, joinEtcd),
 			PreRemove:     onPreRemove,
 			OnStart:       onStart,
 		},
@@ -91,10 +91,15 @@ var schemaExtensions = []dbschema.Update{
 }
 
 // onFormed has a new member serve. Its zone is as old as the node: nothing is started again for it.
-func onFormed(setUpEtcd func(context.Context, state.State) error) func(context.Context, state.State, map[string]string) error {
+func onFormed(setUpPKI, setUpEtcd func(context.Context, state.State) error) func(context.Context, state.State, map[string]string) error {
 	return func(ctx context.Context, s state.State, _ map[string]string) error {
 		if _, err := setFailureDomain(k8sdDatabaseDir, failureDomain(s.Name())); err != nil {
 			return err
+		}
+		if onEtcd || hasRealAPIServer() {
+			if err := setUpPKI(ctx, s); err != nil {
+				return err
+			}
 		}
 		if onEtcd {
 			if err := setUpEtcd(ctx, s); err != nil {

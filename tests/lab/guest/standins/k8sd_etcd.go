@@ -5,7 +5,6 @@ package main
 import (
 	"context"
 	"database/sql"
-	"encoding/json"
 	"fmt"
 	"net"
 	"os"
@@ -16,23 +15,8 @@ import (
 )
 
 // foundEtcd sets up the first member. Its arguments say `new` for ever.
-func foundEtcd(ctx context.Context, s state.State) error {
-	pki, err := newSharedPKI()
-	if err != nil {
-		return err
-	}
-	text, err := json.Marshal(pki)
-	if err != nil {
-		return err
-	}
-	err = s.Database().Transaction(ctx, func(ctx context.Context, tx *sql.Tx) error {
-		_, err := tx.ExecContext(ctx, `INSERT INTO cluster_configs (key, value) VALUES ('pki', ?)`, string(text))
-		return err
-	})
-	if err != nil {
-		return fmt.Errorf("keep the certificates: %w", err)
-	}
-	if err := prepareEtcd(s, pki); err != nil {
+func foundEtcd(_ context.Context, s state.State) error {
+	if err := prepareEtcd(); err != nil {
 		return err
 	}
 	return writeServiceArgs("etcd", etcdArgs(s.Name(), s.Address().Hostname(), nil))
@@ -40,18 +24,7 @@ func foundEtcd(ctx context.Context, s state.State) error {
 
 // joinEtcd makes this node a voting member.
 func joinEtcd(ctx context.Context, s state.State) error {
-	var pki sharedPKI
-	err := s.Database().Transaction(ctx, func(ctx context.Context, tx *sql.Tx) error {
-		var text string
-		if err := tx.QueryRowContext(ctx, `SELECT value FROM cluster_configs WHERE key = 'pki'`).Scan(&text); err != nil {
-			return err
-		}
-		return json.Unmarshal([]byte(text), &pki)
-	})
-	if err != nil {
-		return fmt.Errorf("read the certificates: %w", err)
-	}
-	if err := prepareEtcd(s, pki); err != nil {
+	if err := prepareEtcd(); err != nil {
 		return err
 	}
 	endpoints, err := etcdEndpoints(ctx, s, s.Name())
@@ -61,12 +34,9 @@ func joinEtcd(ctx context.Context, s state.State) error {
 	return runCommand(ctx, labEtcd, "join", endpoints, s.Name(), s.Address().Hostname())
 }
 
-// prepareEtcd writes this node's files. Like the original it then wants etcd's ports free on every address.
-func prepareEtcd(s state.State, pki sharedPKI) error {
+// prepareEtcd makes etcd's directory. Like the original it then wants etcd's ports free on every address.
+func prepareEtcd() error {
 	if err := os.MkdirAll(etcdDir, 0o700); err != nil {
-		return err
-	}
-	if err := pki.write(pkiDir, s.Name(), s.Address().Hostname()); err != nil {
 		return err
 	}
 	for service, port := range map[string]string{"etcd": etcdClientPort, "etcd-peer": etcdPeerPort} {
@@ -76,7 +46,7 @@ func prepareEtcd(s state.State, pki sharedPKI) error {
 		}
 		listener.Close()
 	}
-	return writeServiceArgs("kube-apiserver", apiServerArgs(s.Address().Hostname()))
+	return nil
 }
 
 func removeFromEtcd(ctx context.Context, s state.State, name string) error {

@@ -1,13 +1,13 @@
+//go:build etcd
+
 package main
 
 import (
 	"context"
 	"errors"
-	"flag"
 	"fmt"
 	"log"
 	"net"
-	"net/http"
 	"os"
 	"os/signal"
 	"strings"
@@ -19,44 +19,6 @@ import (
 
 // shutdownLimit is how long k8s-dqlite gives its handover, as the original does.
 const shutdownLimit = 30 * time.Second
-
-type k8sDqliteFlags struct {
-	storageDir string
-	listen     string
-	tls        bool
-	logLevel   string
-	lowStorage string
-}
-
-func parseK8sDqliteFlags(args []string) (k8sDqliteFlags, error) {
-	var o k8sDqliteFlags
-	set := flag.NewFlagSet("k8s-dqlite", flag.ContinueOnError)
-	set.StringVar(&o.storageDir, "storage-dir", "/var/tmp/k8s-dqlite", "directory with the dqlite datastore")
-	set.StringVar(&o.listen, "listen", "tcp://127.0.0.1:12379", "endpoint of the key-value front")
-	set.BoolVar(&o.tls, "enable-tls", true, "mutual TLS by cluster.crt and cluster.key")
-	set.StringVar(&o.logLevel, "log-level", "info", "log level")
-	set.StringVar(&o.lowStorage, "low-available-storage-action", "none", "only none is stood in for")
-	// Accepted, because the snap passes them; without effect here.
-	set.Bool("debug", false, "ignored")
-	set.Bool("metrics", false, "ignored")
-	set.String("metrics-listen", "", "ignored")
-	set.Bool("otel", false, "ignored")
-	set.String("otel-listen", "", "ignored")
-	set.Uint("tls-client-session-cache-size", 0, "ignored")
-	set.String("min-tls-version", "tls12", "ignored")
-	set.Duration("watch-storage-available-size-interval", 5*time.Second, "ignored")
-	set.Uint64("watch-storage-available-size-min-bytes", 10<<20, "ignored")
-	set.Int("datastore-max-idle-connections", 5, "ignored")
-	set.Int("datastore-max-open-connections", 5, "ignored")
-	set.Duration("datastore-connection-max-lifetime", time.Minute, "ignored")
-	if err := set.Parse(args); err != nil {
-		return o, err
-	}
-	if o.lowStorage != "none" {
-		return o, fmt.Errorf("--low-available-storage-action=%s is not stood in for: only none", o.lowStorage)
-	}
-	return o, nil
-}
 
 // runK8sDqlite is k8s-dqlite: the Kubernetes datastore's node of the dqlite cluster, with its key-value front.
 func runK8sDqlite(args []string) int {
@@ -95,14 +57,14 @@ func serveK8sDqlite(stop context.Context, flags k8sDqliteFlags) error {
 		}
 		return errors.Join(err, closeApp(node))
 	}
-	store.watches = feedWatches(stop, store.newest, watchPause, watchLimit)
-	server := &http.Server{Handler: store.handler(), ReadHeaderTimeout: 10 * time.Second, Protocols: frontProtocols()}
+	store.watches = feedWatches(stop, store.changes, watchPause, watchLimit)
+	server := newSocketServer(store)
 	listener, err := listenFront(flags.listen)
 	if err != nil {
 		return errors.Join(err, closeApp(node))
 	}
 	failed := make(chan error, 1)
-	go func() { failed <- server.Serve(listener) }()
+	go func() { failed <- server.serve(listener) }()
 	log.Printf("started k8s-dqlite server on %s", flags.listen)
 
 	select {
@@ -110,7 +72,7 @@ func serveK8sDqlite(stop context.Context, flags k8sDqliteFlags) error {
 		return errors.Join(fmt.Errorf("serve %s: %w", flags.listen, err), closeApp(node))
 	case <-stop.Done():
 	}
-	server.Close()
+	server.close()
 	store.close()
 
 	ctx, cancel := context.WithTimeout(context.Background(), shutdownLimit)
@@ -152,14 +114,6 @@ func startStore(stop context.Context, node *app.App) (*store, error) {
 		case <-time.After(time.Second):
 		}
 	}
-}
-
-// frontProtocols is HTTP/1 for the stand-ins among themselves, and HTTP/2 in the clear for etcd's API.
-func frontProtocols() *http.Protocols {
-	protocols := new(http.Protocols)
-	protocols.SetHTTP1(true)
-	protocols.SetUnencryptedHTTP2(true)
-	return protocols
 }
 
 // listenFront listens on unix:///PATH or tcp://HOST:PORT. A socket left by a killed predecessor is removed.

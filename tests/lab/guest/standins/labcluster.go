@@ -245,10 +245,9 @@ func writeNode(address string, token joinToken) error {
 
 // writeArgs writes the arguments file of each service, but for those that k8sd's hooks write.
 func writeArgs(address string) error {
-	socket := "unix://" + k8sDqliteStateDir + "/k8s-dqlite.sock"
 	lines := map[string]string{
-		"k8s-dqlite":     "--listen=" + socket + "\n--storage-dir=" + k8sDqliteStateDir + "\n",
-		"kube-apiserver": "--advertise-address=" + address + "\n--etcd-servers=" + socket + "\n--secure-port=" + apiServerPort + "\n",
+		"k8s-dqlite":     "--listen=" + localK8sDqlite + "\n--storage-dir=" + k8sDqliteStateDir + "\n",
+		"kube-apiserver": "--advertise-address=" + address + "\n--etcd-servers=" + localK8sDqlite + "\n--secure-port=" + apiServerPort + "\n",
 		"k8sd":           "--port=" + k8sdPort + "\n--state-dir=" + k8sdStateDir + "\n",
 	}
 	for _, service := range allServices {
@@ -306,7 +305,7 @@ func serving(ctx context.Context, members int) error {
 // datastoreMembers asks where this node's API server does.
 func datastoreMembers(ctx context.Context) (string, error) {
 	if !onEtcd {
-		return fetchAPI(ctx, "/cluster")
+		return fetchMembers(ctx, k8sDqliteSocket)
 	}
 	ctx, cancel := context.WithTimeout(ctx, connectLimit/2)
 	defer cancel()

@@ -1,7 +1,7 @@
 // Command standins is every program of the k8s snap that the lab cannot install, over real dqlite.
 //
 // One binary, called by the name it is linked under, keeps an image small and the page cache of a node shared. With the
-// build tag k8sd it is k8sd alone, over the real microcluster, and with the tag etcd the clients of etcd.
+// build tag k8sd it is k8sd alone, over the real microcluster, and with the tag etcd whatever speaks etcd's API.
 // What is real and what is pretended is told in README.md.
 package main
 

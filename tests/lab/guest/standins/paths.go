@@ -10,6 +10,8 @@ const (
 	snapArgs          = snapCommon + "/args"
 	snapBin           = snapRoot + "/current/bin"
 	k8sDqliteStateDir = snapCommon + "/var/lib/k8s-dqlite"
+	k8sDqliteSocket   = k8sDqliteStateDir + "/k8s-dqlite.sock"
+	localK8sDqlite    = "unix://" + k8sDqliteSocket
 	k8sdStateDir      = snapCommon + "/var/lib/k8sd/state"
 )
 

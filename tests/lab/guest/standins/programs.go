@@ -2,12 +2,10 @@
 
 package main
 
-// programs is everything but k8sd and the clients of etcd, which are binaries of their own: what they are made of would
-// burden each start of the others.
+// programs is everything but k8sd and what speaks etcd's API, which are binaries of their own: what they are made of
+// would burden each start of the others.
 func programs() map[string]program {
 	return map[string]program{
-		"k8s-dqlite":              runK8sDqlite,
-		"kube-apiserver":          runAPIServer,
 		"k8s":                     runK8s,
 		"kubectl":                 runKubectl,
 		"snap":                    runSnap,

@@ -6,6 +6,7 @@
 # RUNTIME_TREE is a Debian trixie tree with the packages of ../packages, OUT_DIR holds what ../build-go.sh made. Two nodes,
 # haone and hatwo, get a network namespace and an overlay of the tree each. All of it lives in namespaces of this
 # script's own and ends with it: no process, mount or interface stays. Needs root, curl, and iproute2.
+# SELFTEST_KUBERNETES=DIR, with the real kube-apiserver and kubectl, adds the case that needs them.
 # The last line is `N passed, N failed`; lines that begin with `measured` are numbers for README.md, never a verdict.
 set -u
 

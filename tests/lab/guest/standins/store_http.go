@@ -22,13 +22,10 @@ const (
 	nodePrefix = "/registry/minions/"
 )
 
-// handler is the datastore's front on its socket. The original speaks etcd's protocol there, and so does this for a read
-// of one key and for how far the watches are; for the rest the contract kept is that an answer of success means committed, and that everything else
-// leaves the outcome open.
+// handler is the plain HTTP on the datastore's socket, which the original does not have. An answer of success means
+// committed, and everything else leaves the outcome open.
 func (s *store) handler() http.Handler {
 	mux := front{s}.routes()
-	mux.HandleFunc("POST "+rangePath, serveRange(s.find))
-	mux.HandleFunc("POST "+watchPath, s.watches.serve)
 	mux.HandleFunc("DELETE /watches", s.watches.stop)
 	mux.HandleFunc("GET /cluster", s.cluster)
 	return mux

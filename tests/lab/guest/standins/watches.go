@@ -1,17 +1,14 @@
 package main
 
 import (
-	"bytes"
 	"context"
 	"errors"
 	"log"
 	"net/http"
+	"slices"
 	"sync"
 	"time"
 )
-
-// watchPath is the stream of etcd's watches, of which the question how far they are is stood in for.
-const watchPath = "/etcdserverpb.Watch/Watch"
 
 const (
 	// watchPause is how often the original looks for new rows where nobody tells of one.
@@ -20,39 +17,68 @@ const (
 	watchLimit = 20 * time.Second
 )
 
-// progressRequest is a WatchRequest that asks how far the watches are: field 3, with nothing in it.
-var progressRequest = []byte{3<<3 | 2, 0}
-
 // watches feeds every stream of watches. Like the original's (k8s-dqlite 1.8, pkg/backend/internal/backend/watcher.go),
 // its loop ends for good where one look takes too long, and everything else goes on.
+//
+// The loop reads only names, and marks the watches that they concern. Each stream reads its own events.
 type watches struct {
-	end context.CancelFunc
+	end  context.CancelFunc
+	look bell
 
-	mu       sync.Mutex
-	turns    int
-	revision int64
+	mu          sync.Mutex // also guards the subscribers' fields, and watch.behind
+	subscribers map[*subscriber]bool
 }
 
-// feedWatches starts the loop, which asks newest for the datastore's revision.
-func feedWatches(ctx context.Context, newest func(context.Context) (int64, error), pause, limit time.Duration) *watches {
+// subscriber is one stream.
+type subscriber struct {
+	wake     bell
+	revision int64 // of the loop's last turn; 0 if there was none since the stream began
+	watches  map[int64]*watch
+}
+
+type watch struct {
+	id             int64
+	names          span
+	before, notify bool  // whether it wants previous values; its progress at an interval
+	sent           int64 // the revision up to which it needs no events
+	behind         bool  // there may be events after that
+}
+
+// bell wakes a goroutine, and never blocks the one that rings.
+type bell chan struct{}
+
+func (b bell) ring() {
+	select {
+	case b <- struct{}{}:
+	default:
+	}
+}
+
+// changesAfter is store.changes.
+type changesAfter func(context.Context, int64) ([]record, error)
+
+// feedWatches starts the loop.
+func feedWatches(ctx context.Context, changes changesAfter, pause, limit time.Duration) *watches {
 	ctx, end := context.WithCancel(ctx)
-	w := &watches{end: end}
-	go w.feed(ctx, newest, pause, limit)
+	w := &watches{end: end, look: make(bell, 1), subscribers: map[*subscriber]bool{}}
+	go w.feed(ctx, changes, pause, limit)
 	return w
 }
 
-func (w *watches) feed(ctx context.Context, newest func(context.Context) (int64, error), pause, limit time.Duration) {
+func (w *watches) feed(ctx context.Context, changes changesAfter, pause, limit time.Duration) {
 	ticker := time.NewTicker(pause)
 	defer ticker.Stop()
+	var revision int64
 	for {
 		select {
 		case <-ctx.Done():
 			log.Print("the watches are told nothing any more")
 			return
 		case <-ticker.C:
+		case <-w.look:
 		}
 		look, cancel := context.WithTimeout(ctx, limit)
-		revision, err := newest(look)
+		rows, err := changes(look, revision)
 		cancel()
 		if errors.Is(err, context.DeadlineExceeded) || errors.Is(err, context.Canceled) {
 			log.Printf("the watches are told nothing any more: %v", err)
@@ -61,47 +87,58 @@ func (w *watches) feed(ctx context.Context, newest func(context.Context) (int64,
 		if err != nil {
 			continue
 		}
-		w.mu.Lock()
-		// The original has rows of its own from its first start on.
-		w.turns, w.revision = w.turns+1, max(revision, 1)
-		w.mu.Unlock()
+		if len(rows) > 0 {
+			revision = rows[len(rows)-1].id
+		}
+		w.tell(revision, rows)
 	}
 }
 
-// since returns the revision that a stream was told which began after so many turns, and how many there were.
-func (w *watches) since(turns int) (int64, int) {
+func (w *watches) tell(revision int64, rows []record) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	if w.turns > turns {
-		return w.revision, w.turns
+	for s := range w.subscribers {
+		s.revision = revision
+		for _, one := range s.watches {
+			if one.behind || slices.ContainsFunc(rows, func(r record) bool { return one.names.contains(r.name) }) {
+				one.behind = true
+				s.wake.ring()
+			}
+		}
 	}
-	return 0, w.turns
 }
 
-// serve answers on one stream how far its watches are, for as long as it is asked.
-func (w *watches) serve(out http.ResponseWriter, r *http.Request) {
-	out.Header().Set("Content-Type", "application/grpc")
-	_, began := w.since(0)
-	for {
-		message, err := readFrame(r.Body)
-		if err != nil {
-			grpcOutcome(out, nil)
-			return
-		}
-		if !bytes.Equal(message, progressRequest) {
-			grpcOutcome(out, errors.New("only the progress of watches is stood in for"))
-			return
-		}
-		revision, _ := w.since(began)
-		// Of no watch in particular.
-		answer := number(field(nil, 1, number(nil, 3, revision)), 2, -1)
-		if _, err := out.Write(frame(answer)); err != nil {
-			return
-		}
-		if err := http.NewResponseController(out).Flush(); err != nil {
-			return
+// written has the loop look at once if somebody watches this name.
+func (w *watches) written(name string) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	for s := range w.subscribers {
+		for _, one := range s.watches {
+			if one.names.contains(name) {
+				w.look.ring()
+				return
+			}
 		}
 	}
+}
+
+func (w *watches) locked(change func()) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	change()
+}
+
+// due returns a stream's revision, and those of its watches that may lack events up to it. Their marks are cleared.
+func (w *watches) due(s *subscriber) (revision int64, behind []*watch) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	for _, one := range s.watches {
+		if one.behind && one.sent <= s.revision && s.revision > 0 {
+			one.behind = false
+			behind = append(behind, one)
+		}
+	}
+	return s.revision, behind
 }
 
 // stop ends the loop, as a look that takes too long does.

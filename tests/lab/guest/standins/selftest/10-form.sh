@@ -50,7 +50,7 @@ server() { # NODE: what its k8sd says of itself.
 says() { "${@:2}" | grep -q "$1"; }
 for node in haone hatwo; do
     check "$node's k8s-dqlite answers a read of one key as etcd does" answers $node
-    check "and nothing that the original refuses" says '^grpc-message: serializable%20is%20unsupported$' range $node '\070\001'
+    check "and nothing that the original refuses" says '^grpc-message: serializable is unsupported$' range $node '\070\001'
     check "$node's k8sd says that its database is open" says '"ready":true' server $node
     check "$node's API server is ready by kubectl" \
         test "$(on $node /snap/k8s/current/bin/kubectl --request-timeout=3s get --raw=/readyz)" = ok

@@ -72,7 +72,7 @@ fresh_node() {
     rm -rf --one-file-system "$base"
     mkdir -p "$base/upper" "$base/work" "$base/root" "$base/log"
     mount -t overlay overlay -o "lowerdir=$TREE,upperdir=$base/upper,workdir=$base/work" "$base/root"
-    "$HERE/install.sh" "$OUT" "$base/root"
+    "$HERE/install.sh" "$OUT" "$base/root" "" "${KUBERNETES:-}"
     mkdir -p "$base/root/usr/local/bin" "$base/root/mnt/drbd0"
     cat >"$base/root/usr/local/bin/systemctl" <<'FAKE'
 #!/bin/sh
@@ -80,6 +80,10 @@ echo "$*" >>/systemctl.log
 if [ "$1" = show ]; then cat /systemctl.show; fi
 FAKE
     chmod +x "$base/root/usr/local/bin/systemctl"
+    if [ -n "${KUBERNETES:-}" ]; then
+        EXEC=exec on $node lab-kv >>"$base/log/lab-kv" 2>&1 &
+        pids[$node.lab-kv]=$!
+    fi
 }
 
 root() { echo "$WORK/$1/root"; }
@@ -126,7 +130,7 @@ stop() {
 }
 
 # power_cut NODE: everything of it dies at once.
-power_cut() { stop KILL "$1" kube-apiserver k8s-dqlite k8sd; }
+power_cut() { stop KILL "$1" kube-apiserver k8s-dqlite k8sd lab-kv; }
 
 stop_all() {
     power_cut haone

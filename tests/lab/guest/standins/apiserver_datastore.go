@@ -16,36 +16,55 @@ import (
 	"google.golang.org/grpc"
 )
 
-func runEtcdAPIServer(args []string) int { return serveAPI(args, connectEtcd) }
+func runAPIServer(args []string) int { return serveAPI(args, connectDatastore) }
 
-// connectEtcd sets the client up as the real API server does (k8s.io/apiserver, storagebackend/factory/etcd3.go), with
-// gRPC's own back-off. So an API server that finds no etcd within 20 s of its start ends.
-func connectEtcd(flags datastoreFlags) (http.Handler, error) {
-	secure, err := transport.TLSInfo{CertFile: flags.cert, KeyFile: flags.key, TrustedCAFile: flags.ca}.ClientConfig()
-	if err != nil {
-		return nil, err
-	}
-	etcd, err := clientv3.New(clientv3.Config{
-		Endpoints:            strings.Split(flags.servers, ","),
-		TLS:                  secure,
-		DialTimeout:          20 * time.Second,
-		DialKeepAliveTime:    30 * time.Second,
-		DialKeepAliveTimeout: 10 * time.Second,
-		DialOptions:          []grpc.DialOption{grpc.WithBlock()},
-		Logger:               zap.NewNop(),
-	})
+func connectDatastore(flags datastoreFlags) (http.Handler, error) {
+	etcd, err := datastoreClient(flags)
 	if err != nil {
 		return nil, fmt.Errorf("error creating storage factory: %w", err)
 	}
-	go keepWatching(etcd)
-	return front{etcdKeys{etcd}}.routes(), nil
+	mux := front{etcdKeys{etcd}}.routes()
+	watched := "/registry/"
+	if socket, ok := strings.CutPrefix(flags.servers, "unix://"); ok {
+		mux.HandleFunc("GET /cluster", func(w http.ResponseWriter, r *http.Request) {
+			if text, err := fetchMembers(r.Context(), socket); err != nil {
+				refuse(w, err)
+			} else {
+				fmt.Fprint(w, text)
+			}
+		})
+		// An event costs k8s-dqlite two queries, which the nodes cannot spare for each write.
+		watched = nodePrefix
+	}
+	go keepWatching(etcd, watched)
+	return mux, nil
+}
+
+// datastoreClient is set up as the real API server's (k8s.io/apiserver, storagebackend/factory/etcd3.go), with gRPC's
+// own back-off. It fails if it finds no etcd within 20 s. For k8s-dqlite's socket it does not wait.
+func datastoreClient(flags datastoreFlags) (*clientv3.Client, error) {
+	config := clientv3.Config{
+		Endpoints:            strings.Split(flags.servers, ","),
+		DialTimeout:          20 * time.Second,
+		DialKeepAliveTime:    30 * time.Second,
+		DialKeepAliveTimeout: 10 * time.Second,
+		Logger:               zap.NewNop(),
+	}
+	if !strings.HasPrefix(flags.servers, "unix://") {
+		secure, err := transport.TLSInfo{CertFile: flags.cert, KeyFile: flags.key, TrustedCAFile: flags.ca}.ClientConfig()
+		if err != nil {
+			return nil, err
+		}
+		config.TLS, config.DialOptions = secure, []grpc.DialOption{grpc.WithBlock()}
+	}
+	return clientv3.New(config)
 }
 
 // keepWatching holds a watch as the real caches do. gRPC sends keepalives only on a connection with a stream.
-func keepWatching(etcd *clientv3.Client) {
+func keepWatching(etcd *clientv3.Client, prefix string) {
 	ctx := clientv3.WithRequireLeader(context.Background())
 	for {
-		for answer := range etcd.Watch(ctx, "/registry/", clientv3.WithPrefix(), clientv3.WithProgressNotify()) {
+		for answer := range etcd.Watch(ctx, prefix, clientv3.WithPrefix(), clientv3.WithProgressNotify()) {
 			if err := answer.Err(); err != nil {
 				log.Printf("watch: %v", err)
 			}
@@ -54,7 +73,7 @@ func keepWatching(etcd *clientv3.Client) {
 	}
 }
 
-// etcdKeys are keys in etcd; a row's id is its revision. Nothing is compacted.
+// etcdKeys are keys behind etcd's API; a row's id is its revision. Nothing is compacted.
 type etcdKeys struct{ etcd *clientv3.Client }
 
 func (k etcdKeys) put(ctx context.Context, name string, value []byte) (int64, error) {

@@ -1,0 +1,14 @@
+//go:build etcd
+
+package main
+
+// programs are those that speak etcd's API, and lab-kv.
+func programs() map[string]program {
+	return map[string]program{
+		"k8s-dqlite":     runK8sDqlite,
+		"kube-apiserver": runAPIServer,
+		"lab-etcd":       runLabEtcd,
+		"lab-fill":       runLabFill,
+		"lab-kv":         runLabKV,
+	}
+}
