@@ -10,7 +10,7 @@ use crate::{
     agent, artefacts, bench, campaign, control, demo, ending, form, host, image, interrupt, lanes,
     launch, logs, progress, released, scenario, shell, soak, supervisor, trouble, up,
 };
-use anyhow::{Context, Result, ensure};
+use anyhow::{Context, Result};
 use clap::{Args, Parser, Subcommand};
 use std::io::{Read as _, Write as _};
 use std::path::{Path, PathBuf};
@@ -205,12 +205,15 @@ struct UpArgs {
     /// The datastore of Kubernetes
     #[arg(long, value_enum, default_value_t, value_name = "NAME")]
     datastore: Datastore,
-    /// kube-apiserver and kubectl [default: real in the demo on etcd, else stand-in]
+    /// kube-apiserver and kubectl [default: real in the demo on etcd and in `bench datastores`, else stand-in]
     #[arg(long, value_enum, value_name = "KIND")]
     api_server: Option<ApiServer>,
     /// Memory of each node in MiB [default: 768, with a real API server 1536]
     #[arg(long, value_name = "MIB")]
     memory: Option<u32>,
+    /// Corosync's token [default: product in `bench datastores`, else lab]
+    #[arg(long, value_enum, value_name = "WHOSE", conflicts_with = "bare")]
+    token: Option<form::Token>,
 }
 
 #[derive(Args)]
@@ -298,7 +301,14 @@ pub fn main() -> Result<i32> {
             lanes::main(&places, &plan, length, keep)
         }
         Command::Soak { up: args, wish } => soak::run(&places, &plan(&places, &args)?, &wish),
-        Command::Bench { up: args, order } => {
+        Command::Bench {
+            up: mut args,
+            order,
+        } => {
+            if order.compares_datastores() {
+                args.api_server.get_or_insert(ApiServer::Real);
+                args.token.get_or_insert(form::Token::Product);
+            }
             bench::run(&places, plan(&places, &args)?, &order).map(|()| 0)
         }
         Command::Upgrade { up: args, from } => {
@@ -449,7 +459,7 @@ fn plan(places: &Places, args: &UpArgs) -> Result<up::Plan> {
     } else {
         Some(package(places, args)?)
     };
-    let snap = snap(places, args)?;
+    let snap = snap(places, args);
     Ok(up::Plan {
         snap,
         suite: args.suite,
@@ -459,27 +469,24 @@ fn plan(places: &Places, args: &UpArgs) -> Result<up::Plan> {
         }),
         package,
         room: form::Room::usual(snap.datastore),
+        token: args.token.unwrap_or_default(),
     })
 }
 
 /// The snap that was asked for, with the stand-in if the real API server cannot be installed.
-fn snap(places: &Places, args: &UpArgs) -> Result<Snap> {
+fn snap(places: &Places, args: &UpArgs) -> Snap {
     let datastore = args.datastore;
     let mut api_server = args.api_server.unwrap_or_default();
     if api_server == ApiServer::Real {
-        ensure!(
-            datastore == Datastore::Etcd,
-            "--api-server real needs --datastore etcd"
-        );
         if let Err(why) = image::kubernetes(places) {
             eprintln!("the nodes get the stand-in for kube-apiserver: {why:#}");
             api_server = ApiServer::StandIn;
         }
     }
-    Ok(Snap {
+    Snap {
         datastore,
         api_server,
-    })
+    }
 }
 
 /// The package asked for, or the newest one built.

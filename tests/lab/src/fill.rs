@@ -3,23 +3,15 @@
 use crate::agent;
 use crate::client::Lab;
 use crate::cluster::Node;
-use crate::demo::http;
+use crate::progress;
 use crate::scenario::{COMMAND, SETTLE};
 use crate::snap::Datastore;
 use crate::wait::{self, Seen};
-use crate::{net, progress};
-use anyhow::{Context, Result, bail, ensure};
-use std::sync::atomic::{AtomicU64, Ordering};
-use std::time::{Duration, Instant};
+use anyhow::{Context, Result, ensure};
+use std::time::Duration;
 
-/// Values written at a time.
-const STREAMS: u64 = 4;
-
-/// Bytes of a value: some thousand of them make 100 MB, of which dqlite has then taken two snapshots.
-const VALUE: usize = 96 * 1024;
-
-/// The time-out of one write while both processors are busy.
-const WRITE_LIMIT: Duration = Duration::from_secs(4);
+/// Bytes of a value. Large ones fill fastest: dqlite writes the whole database anew every 512 entries.
+const MB: u32 = 1_000_000;
 
 /// The time-out for filling: enough for 500 MB on a busy host.
 const LIMIT: Duration = Duration::from_secs(1800);
@@ -29,28 +21,22 @@ const RAFT: &str = "/mnt/drbd0/k8s-dqlite";
 /// Tracks the amount written so far.
 #[derive(Debug, Default)]
 pub struct Filler {
-    written: u64,
+    written: u32,
 }
 
 impl Filler {
     /// Writes until there are so many MB, and dqlite has them in a snapshot.
     pub fn fill(&mut self, lab: &Lab, mb: u32) -> Result<()> {
-        let wanted = u64::from(mb) * 1_000_000;
         let voter = agent::voter(lab, SETTLE)?;
-        let supervisor = lab.status()?.supervisor;
         progress::step(&format!("filling the datastore up to {mb} MB"), || {
-            let size = VALUE as u64;
-            let count = wanted.saturating_sub(self.written).div_ceil(size);
-            write(supervisor, voter, VALUE, count)?;
-            self.written += count * size;
-            Ok(())
+            write(lab, voter, MB, mb.saturating_sub(self.written))
         })?;
+        self.written = self.written.max(mb);
         if lab.datastore() == Datastore::Etcd {
-            // Every value is in its database file, since nothing is compacted.
             return Ok(());
         }
-        // lz4 cannot compress random letters, but compresses the rest of a page.
-        let enough = wanted / 10 * 8;
+        // lz4 cannot compress random bytes, but compresses the rest of a page.
+        let enough = u64::from(mb) * u64::from(MB) / 10 * 8;
         wait::until("a snapshot of it", LIMIT, || {
             let size = newest_snapshot(lab, voter)?;
             if size >= enough {
@@ -58,65 +44,24 @@ impl Filler {
                 return Ok(Seen::Ready(()));
             }
             // dqlite takes a snapshot after a fixed number of entries of any size.
-            write(supervisor, voter, 16, 64)?;
+            write(lab, voter, 16, 64)?;
             Ok(Seen::NotYet(format!("the newest has {size} bytes")))
         })
     }
 }
 
-/// Writes `count` values, several at a time. The keys are few, so that the datastore grows and listings stay small.
-fn write(supervisor: u32, voter: Node, size: usize, count: u64) -> Result<()> {
-    let next = AtomicU64::new(0);
-    let until = Instant::now() + LIMIT;
-    std::thread::scope(|scope| {
-        let streams: Vec<_> = (0..STREAMS)
-            .map(|stream| {
-                let next = &next;
-                scope.spawn(move || -> Result<()> {
-                    net::enter(supervisor)?;
-                    while next.fetch_add(1, Ordering::SeqCst) < count {
-                        put(voter, stream, size, until)?;
-                    }
-                    Ok(())
-                })
-            })
-            .collect();
-        streams.into_iter().try_for_each(|stream| {
-            let written = stream.join();
-            written.unwrap_or_else(|_| bail!("a stream of values panicked"))
-        })
-    })
+/// The size of the database in MB, as the datastore reports it.
+pub fn size(lab: &Lab, voter: Node) -> Result<f64> {
+    Ok(write(lab, voter, 0, 0)? as f64 / f64::from(MB))
 }
 
-/// Writes one value, and retries after a refusal.
-fn put(voter: Node, stream: u64, size: usize, until: Instant) -> Result<()> {
-    let value = letters(size);
-    let path = format!("/kv/filler-{stream}");
-    loop {
-        match http::request(voter, "PUT", &path, &value, WRITE_LIMIT) {
-            Ok(_) => return Ok(()),
-            Err(error) if Instant::now() > until => {
-                return Err(error).context("fill the datastore");
-            }
-            Err(_) => std::thread::sleep(Duration::from_millis(200)),
-        }
-    }
-}
-
-/// Random letters and digits, so that snapshots and tarballs do not compress trivially.
-fn letters(size: usize) -> String {
-    use std::hash::{BuildHasher, Hasher};
-    const LETTERS: &[u8; 64] = b"ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789-_";
-    let seed = std::collections::hash_map::RandomState::new();
-    // xorshift64, which stays at zero if it begins there.
-    let mut state = seed.build_hasher().finish() | 1;
-    let letter = |_| {
-        state ^= state << 13;
-        state ^= state >> 7;
-        state ^= state << 17;
-        char::from(LETTERS[(state >> 58) as usize])
-    };
-    (0..size).map(letter).collect()
+/// Adds `count` keys on the node itself, past the API server. Returns the bytes of the database.
+fn write(lab: &Lab, voter: Node, bytes: u32, count: u32) -> Result<u64> {
+    let (bytes, count) = (format!("--bytes={bytes}"), format!("--count={count}"));
+    let said = lab.run(voter, &["lab-fill", &bytes, &count], LIMIT)?;
+    said.trim()
+        .parse()
+        .with_context(|| format!("the size of the database: {said:?}"))
 }
 
 /// Bytes of raft's newest snapshot on the volume.
@@ -136,17 +81,4 @@ fn newest_snapshot(lab: &Lab, voter: Node) -> Result<u64> {
         "the size of a snapshot: {size:?}"
     );
     Ok(size.parse()?)
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn values_are_of_the_size_asked_for_and_differ_and_the_api_server_takes_them() {
-        let (one, other) = (letters(1000), letters(1000));
-        assert_eq!(one.len(), 1000);
-        assert_ne!(one, other);
-        assert!(one.bytes().all(|b| b.is_ascii_graphic()));
-    }
 }

@@ -10,6 +10,12 @@ pub use two_node_ha_timeline::Record;
 
 /// The events that the lab recognizes in a record.
 pub trait Said {
+    /// Corosync has formed a membership without the peer.
+    fn peer_left(&self) -> bool;
+    /// The fence agent has answered with success.
+    fn fenced(&self) -> bool;
+    /// DRBD has become primary.
+    fn promoted(&self) -> bool;
     /// A database on DRBD's volume can be reached from here on.
     fn mounted(&self) -> bool;
     /// The datastore's process has begun.
@@ -22,7 +28,27 @@ pub trait Said {
     fn datastore_listens(&self) -> bool;
 }
 
+fn says(record: &Record, by: &str, words: &[&str]) -> bool {
+    record.by == by && words.iter().all(|word| record.message.contains(word))
+}
+
 impl Said for Record {
+    fn peer_left(&self) -> bool {
+        says(self, "corosync", &["membership", "Members left"])
+    }
+
+    fn fenced(&self) -> bool {
+        says(
+            self,
+            "pacemaker-fenced",
+            &["Operation '", " targeting ", " returned 0"],
+        )
+    }
+
+    fn promoted(&self) -> bool {
+        says(self, "kernel", &["drbd", "role( Secondary -> Primary )"])
+    }
+
     fn mounted(&self) -> bool {
         self.by == "kernel"
             && self.message.contains("(drbd")

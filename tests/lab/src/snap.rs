@@ -64,7 +64,7 @@ pub enum ApiServer {
     /// The lab's own.
     #[default]
     StandIn,
-    /// Those of Kubernetes; needs etcd, and micromamba, mamba or conda.
+    /// Those of Kubernetes; needs micromamba, mamba or conda.
     Real,
 }
 

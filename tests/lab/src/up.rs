@@ -31,6 +31,8 @@ pub struct Plan {
     pub package: Option<PathBuf>,
     /// Room for the databases.
     pub room: form::Room,
+    /// Corosync's token.
+    pub token: form::Token,
 }
 
 impl Plan {

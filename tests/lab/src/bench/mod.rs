@@ -1,9 +1,13 @@
-//! Benchmarks on a running cluster: our fence handlers against drbd-utils', a resync against slower settings, and
-//! takeovers.
+//! Benchmarks on a running cluster: our fence handlers against drbd-utils', a resync against slower settings,
+//! takeovers, and one datastore against the other.
 //!
 //! No time is asserted. A run fails only when something is lost or missing.
 
+mod comparison;
+mod datastores;
 mod handlers;
+mod latency;
+mod phases;
 mod resync;
 mod sampler;
 mod starts;
@@ -12,14 +16,15 @@ mod takeover;
 
 use crate::places::Places;
 use crate::scenario::{Length, Stage};
+use crate::snap::Datastore;
 use crate::{artefacts, image, up};
-use anyhow::Result;
+use anyhow::{Result, ensure};
 use clap::ValueEnum;
 
 /// What is measured, and with how much in the database.
 #[derive(Debug, clap::Args)]
 pub struct Order {
-    /// What to measure; all without it
+    /// What to measure; without it, all but `datastores`
     #[arg(value_enum)]
     what: Vec<What>,
     /// MB in the datastore when takeovers are measured; one after the other where there are several
@@ -32,6 +37,9 @@ pub struct Order {
     /// Only these occasions of a takeover [default: all]
     #[arg(long, value_enum)]
     case: Vec<Case>,
+    /// Only this one in `datastores` [default: both]
+    #[arg(long, value_enum, value_name = "DATASTORE")]
+    only: Vec<Datastore>,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
@@ -42,6 +50,8 @@ enum What {
     Resync,
     /// From a power cut, or an order to move, to the first write
     Takeover,
+    /// A power cut and idle writes on etcd and on k8s-dqlite, in one table; only by itself
+    Datastores,
 }
 
 /// What makes the other node take over.
@@ -71,6 +81,28 @@ fn chosen<T: Clone>(asked: &[T], all: &[T]) -> Vec<T> {
 }
 
 impl Order {
+    /// Whether the order is `datastores`, which has defaults of its own.
+    #[must_use]
+    pub fn compares_datastores(&self) -> bool {
+        self.what.contains(&What::Datastores)
+    }
+
+    /// Refuses what would be ignored.
+    fn check(&self) -> Result<()> {
+        if self.compares_datastores() {
+            ensure!(
+                self.what.len() == 1 && self.case.iter().all(|case| *case == Case::Cut),
+                "`datastores` is measured by itself, and only with a power cut"
+            );
+        } else {
+            ensure!(
+                self.only.is_empty(),
+                "--only is for `datastores`; use --datastore"
+            );
+        }
+        Ok(())
+    }
+
     /// The sizes in ascending order, because the database only grows.
     fn sizes(&self) -> Vec<u32> {
         let mut sizes = chosen(&self.size, &[1, 100]);
@@ -90,7 +122,7 @@ impl Order {
     /// Sizes the nodes for the largest requested database.
     fn make_room(&self, plan: &mut up::Plan) {
         let largest = self.sizes().last().copied().unwrap_or_default();
-        if self.measures(What::Takeover) {
+        if self.measures(What::Takeover) || self.compares_datastores() {
             plan.hold(largest);
         }
     }
@@ -98,6 +130,10 @@ impl Order {
 
 /// Brings up a lab of its own, measures, and ends it.
 pub fn run(places: &Places, mut plan: up::Plan, order: &Order) -> Result<()> {
+    order.check()?;
+    if order.compares_datastores() {
+        return datastores::run(places, &plan, order);
+    }
     order.make_room(&mut plan);
     let mut stage = Stage::raise(places, &plan, Length::Smoke)?;
     let measured = measure(&mut stage, order).and_then(|()| {
@@ -148,7 +184,21 @@ mod tests {
             memory: 768,
             package: None,
             snap: crate::snap::Snap::default(),
-            room: Room::usual(crate::snap::Datastore::K8sDqlite),
+            room: Room::usual(Datastore::K8sDqlite),
+            token: crate::form::Token::Lab,
+        }
+    }
+
+    #[test]
+    fn the_datastores_are_compared_only_on_request_and_by_themselves() {
+        assert!(!order(&[]).compares_datastores());
+        assert!(order(&["datastores", "--only", "etcd"]).check().is_ok());
+        for words in [
+            ["datastores", "resync"],
+            ["datastores", "--case=move"],
+            ["takeover", "--only=etcd"],
+        ] {
+            assert!(order(&words).check().is_err(), "{words:?}");
         }
     }
 

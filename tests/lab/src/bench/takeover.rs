@@ -17,7 +17,7 @@ use std::time::{Duration, SystemTime};
 const FAILOVER: &str = "two-node-ha-k8s-failover.service";
 
 /// How long `two-node-ha timeline` may take.
-const TIMELINE: Duration = Duration::from_secs(180);
+pub const TIMELINE: Duration = Duration::from_secs(180);
 
 /// Corosync's consensus where it is not configured, as a multiple of the token.
 const USUAL_CONSENSUS: f64 = 1.2;
@@ -45,7 +45,7 @@ pub fn run(stage: &mut Stage, order: &Order) -> Result<()> {
 }
 
 /// Describes the host that ran the measurements.
-fn machine() -> String {
+pub fn machine() -> String {
     let load = std::fs::read_to_string("/proc/loadavg").unwrap_or_default();
     let load = load.split_whitespace().take(3).collect::<Vec<_>>();
     let cores = std::thread::available_parallelism().map_or(0, usize::from);
@@ -147,17 +147,22 @@ fn cut(stage: &mut Stage, voter: Node, dropped: bool) -> Result<Vec<(Measure, f6
     let peak = peak(&status.unwrap_or_default()).context("no VmHWM of the agent")?;
     found.push((Measure::Memory, peak));
 
-    // User Mode Linux sometimes dies before its first program runs. That fault is not the product's, and must not end
-    // an hour of measuring.
-    switch_on(lab, voter).or_else(|error| {
-        eprintln!("{error:#}; once more");
-        switch_on(lab, voter)
-    })?;
+    bring_back(lab, voter)?;
     agent::spare(lab, voter, SETTLE)?;
     found.extend(rejoined(lab, voter, outcome.cut)?);
     stage.acks.extend(outcome.acks);
     stage.check_writes()?;
     Ok(found)
+}
+
+/// Switches a dead node on.
+pub fn bring_back(lab: &Lab, node: Node) -> Result<()> {
+    // User Mode Linux sometimes dies before its first program runs. That fault is not the product's, and must not end
+    // an hour of measuring.
+    switch_on(lab, node).or_else(|error| {
+        eprintln!("{error:#}; once more");
+        switch_on(lab, node)
+    })
 }
 
 /// The times of one power cut, from the logs of the survivor and its datastore.
@@ -269,7 +274,7 @@ fn loading(records: &[Record], mounted: f64) -> Result<Loading> {
 }
 
 /// Seconds that Corosync waits before it believes that a node is gone.
-fn patience(configuration: &str) -> Option<f64> {
+pub fn patience(configuration: &str) -> Option<f64> {
     let value = |name: &str| {
         let mut lines = configuration.lines().map(str::trim);
         let value = lines.find_map(|line| line.strip_prefix(name)?.strip_prefix(':'))?;
@@ -286,9 +291,7 @@ fn fencing(records: &[Record], cut: f64) -> Option<f64> {
     let said = |r: &Record, words: [&str; 2]| {
         r.by == "pacemaker-fenced" && words.iter().all(|word| r.message.contains(word))
     };
-    let ended = first(records, cut, |r| {
-        said(r, ["Operation '", " targeting "]) && r.message.contains(" returned 0")
-    })?;
+    let ended = first(records, cut, Record::fenced)?;
     let ordered = records
         .iter()
         .rfind(|r| r.at <= ended && said(r, ["Requesting that ", " action targeting "]))?;

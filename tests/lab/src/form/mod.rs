@@ -3,8 +3,10 @@
 //! there.
 
 mod start;
+mod token;
 
 pub use start::{first_init, first_start};
+pub use token::Token;
 
 use crate::client::Lab;
 use crate::cluster::{NODES, Node};
@@ -67,7 +69,7 @@ pub fn disks(
 ) -> Result<[PathBuf; 2]> {
     let toml = fs::read_to_string(places.repo.join("tests/lab/two-node-ha.toml"))
         .context("read the cluster's TOML file")?;
-    let toml = with_volume(&toml, plan.room.volume)?;
+    let toml = with_volume(&plan.token.apply(&toml), plan.room.volume)?;
     let mut recipe = image::Recipe::new("formed", 1);
     recipe.add(system.as_os_str().as_encoded_bytes());
     recipe.add(toml.as_bytes());
