@@ -7,20 +7,18 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use two_node_ha_disk as disk;
-use two_node_ha_dqlite::{EntryType, Position, Role, Server, encode_batch, encode_configuration};
+use two_node_ha_dqlite::Position;
 use two_node_ha_node::database::raft_directory;
 use two_node_ha_planner::world::first_epoch;
 use two_node_ha_planner::{Database, Step, Target};
 use two_node_ha_protocol::peer::{Request, Response};
 
-use super::tests::{FOREIGN, NOTHING, Node, READ_ONLY, WRITABLE, drbd};
+use super::tests::{FOREIGN, ID, NOTHING, Node, READ_ONLY, WRITABLE, drbd, write_log};
 use super::{Actor, Error, FailureKind};
 use crate::datastore::confirm::{self, Missing};
 use crate::peer::client::{self, Peer};
+use crate::raft_repair;
 use crate::systemd::{self, UnitState};
-
-/// This node's ID in both databases.
-const ID: u64 = 7_213_556_120_004_377_911;
 
 const EACH_THAT_NEEDS_STOPPED_SERVICES: [Step; 4] = [
     Step::Flip(Database::K8sd, Target::Volume),
@@ -196,19 +194,6 @@ fn nothing_is_started_where_a_state_directory_is_no_link_of_ours_or_leads_to_no_
     assert!(why.contains("there is no database of k8sd"), "{why}");
 }
 
-/// Writes a log of one entry, by which this member is the only voter.
-fn write_log(raft: &Path, term: u64, id: u64) {
-    let voter = Server {
-        id,
-        address: "10.0.0.1:9000".into(),
-        role: Role::Voter,
-    };
-    let members = encode_configuration(&[voter]);
-    let mut segment = 1_u64.to_le_bytes().to_vec();
-    segment.extend(encode_batch(&[(term, EntryType::Change, &members)]));
-    fs::write(raft.join("0000000000000001-0000000000000001"), segment).unwrap();
-}
-
 #[test]
 fn where_the_logs_end_is_noted_in_a_complete_epoch_of_this_nodes_own_and_in_no_other() {
     let node = Node::new(WRITABLE);
@@ -284,6 +269,10 @@ fn step_errors_are_classified_as_interruption_peer_failure_or_local_failure() {
             disk::Error::Interrupted { path: path.clone() }.into(),
             FailureKind::Interruption,
         ),
+        (
+            raft_repair::Error::Copy(disk::Error::Interrupted { path: path.clone() }).into(),
+            FailureKind::Interruption,
+        ),
         (not_confirmed(Missing::Role), FailureKind::Interruption),
         (
             not_confirmed(Missing::Elsewhere(Database::K8sd)),
@@ -307,6 +296,7 @@ fn step_errors_are_classified_as_interruption_peer_failure_or_local_failure() {
         ),
     ] {
         assert_eq!(error.kind, kind, "{error}");
+        assert_eq!(error.is_interruption(), kind == FailureKind::Interruption);
     }
 }
 

@@ -8,7 +8,10 @@ use std::time::Duration;
 
 use two_node_ha_command::Interrupt;
 use two_node_ha_command::scripted::Scripted;
-use two_node_ha_dqlite::{NodeInfo, Role, write_cluster, write_info};
+use two_node_ha_dqlite::{
+    EntryType, NodeInfo, Role, Server, encode_batch, encode_configuration, write_cluster,
+    write_info,
+};
 use two_node_ha_node::Paths;
 use two_node_ha_planner::record::{Epoch, Journal};
 use two_node_ha_planner::world::first_epoch;
@@ -45,6 +48,9 @@ pub fn drbd(
         .file("/proc/drbd", "version: 8.4.11 (api:1/proto:86-101)\n")
         .answer("drbdsetup events2 --now", 0, events)
 }
+
+/// This node's ID in both databases.
+pub const ID: u64 = 7_213_556_120_004_377_911;
 
 pub const WRITABLE: &str = "40 21 147:0 / /mnt/drbd0 rw,relatime - ext4 /dev/drbd0 rw\n";
 pub const READ_ONLY: &str = "40 21 147:0 / /mnt/drbd0 ro,relatime - ext4 /dev/drbd0 rw\n";
@@ -128,7 +134,7 @@ impl Node {
                 let raft = two_node_ha_node::database::raft_directory(database, &directory);
                 fs::create_dir_all(&raft).unwrap();
                 let member = NodeInfo {
-                    id: 7_213_556_120_004_377_911,
+                    id: ID,
                     address: "10.0.0.1:9000".into(),
                     role: Role::Spare,
                 };
@@ -260,4 +266,17 @@ pub fn names(directory: &Path) -> Vec<String> {
         .collect();
     names.sort();
     names
+}
+
+/// Writes a log of one entry, by which this member is the only voter.
+pub fn write_log(raft: &Path, term: u64, id: u64) {
+    let voter = Server {
+        id,
+        address: "10.0.0.1:9000".into(),
+        role: Role::Voter,
+    };
+    let members = encode_configuration(&[voter]);
+    let mut segment = 1_u64.to_le_bytes().to_vec();
+    segment.extend(encode_batch(&[(term, EntryType::Change, &members)]));
+    fs::write(raft.join("0000000000000001-0000000000000001"), segment).unwrap();
 }

@@ -1,5 +1,8 @@
 //! Tests the questions against servers that answer correctly, wrongly, or not at all.
 
+mod etcd_client;
+mod etcd_files;
+
 use std::cell::Cell;
 use std::io::{Read, Write};
 use std::os::fd::AsRawFd;
@@ -203,7 +206,16 @@ fn an_answer_that_is_none_to_a_read_is_no_answer() {
 }
 
 /// A stream of watches that answers each request with the next of these revisions, and then no more.
-fn progress(revisions: &'static [i64]) -> Place {
+fn progress(revisions: &[i64]) -> Place {
+    let frame = |&revision| {
+        let header = Some(ResponseHeader { revision });
+        grpc::frame(&WatchResponse { header })
+    };
+    watch_stream(revisions.iter().map(frame).collect())
+}
+
+/// A stream of watches that answers each request with the next of these frames.
+fn watch_stream(frames: Vec<Bytes>) -> Place {
     raw(move |stream| {
         let runtime = tokio::runtime::Builder::new_current_thread()
             .enable_all()
@@ -215,23 +227,24 @@ fn progress(revisions: &'static [i64]) -> Place {
             let mut connection = h2::server::handshake(stream).await.unwrap();
             let (request, mut respond) = connection.accept().await.unwrap().unwrap();
             assert_eq!(request.uri().path(), "/etcdserverpb.Watch/Watch");
+            // The server must not give up before one turn and both waits for an answer are over.
+            let limit = request.headers()["grpc-timeout"].to_str().unwrap();
+            assert!(limit.trim_end_matches('m').parse::<u32>().unwrap() >= 7100);
             let mut questions = request.into_body();
             let answers = async move {
                 let mut body = None;
-                let mut revisions = revisions.iter();
+                let mut frames = frames.iter();
                 while let Some(Ok(question)) = questions.data().await {
                     let question = WatchRequest::decode(&question[5..]).unwrap();
                     assert!(question.progress.is_some());
-                    let Some(revision) = revisions.next().copied() else {
+                    let Some(answer) = frames.next() else {
                         continue;
                     };
-                    let header = Some(ResponseHeader { revision });
-                    let answer = grpc::frame(&WatchResponse { header });
                     let body = body.get_or_insert_with(|| {
                         respond.send_response(head(&[GRPC]), false).unwrap()
                     });
-                    // In two pieces.
-                    for piece in [answer.slice(..3), answer.slice(3..)] {
+                    // Split within the prefix, and within the message.
+                    for piece in [answer.slice(..3), answer.slice(3..6), answer.slice(6..)] {
                         body.send_data(piece, false).unwrap();
                     }
                 }
@@ -268,6 +281,21 @@ fn watches_are_alive_after_a_revision_and_unknown_without_a_report() {
             });
         }
     });
+}
+
+#[test]
+fn a_report_of_progress_is_refused_if_it_is_compressed_or_longer_than_a_kibibyte() {
+    for (compressed, length, accepted) in [(0, 1024_u16, true), (0, 1028, false), (1, 4, false)] {
+        // A message may repeat its field, which has four bytes here.
+        let header = Some(ResponseHeader { revision: 42 });
+        let field = WatchResponse { header }.encode_to_vec();
+        let mut frame = vec![compressed];
+        frame.extend(u32::from(length).to_be_bytes());
+        frame.extend(field.iter().cycle().take(length.into()));
+        let place = watch_stream(vec![frame.into()]);
+        let seen = watches::are_updated(&place.socket, LONG);
+        assert_eq!(seen.is_ok(), accepted, "{length} bytes: {seen:?}");
+    }
 }
 
 #[test]

@@ -57,3 +57,48 @@ pub fn entries(directory: &Path) -> Result<Vec<DirEntry>, Error> {
         .and_then(|entries| entries.collect())
         .map_err(Error::io("reading", directory))
 }
+
+#[cfg(test)]
+mod tests {
+    use std::cell::RefCell;
+    use std::rc::Rc;
+
+    use two_node_ha_disk::effects::Change;
+    use two_node_ha_disk::power::{self, Loss};
+
+    use super::*;
+
+    #[test]
+    fn an_exchange_syncs_each_parent_once() {
+        for (other, parents) in [("a/old", &["a"][..]), ("b/old", &["a", "b"])] {
+            let dir = tempfile::tempdir().unwrap();
+            let at = |name: &str| dir.path().join(name);
+            for name in ["a/new", other] {
+                std::fs::create_dir_all(at(name)).unwrap();
+            }
+            let synced = Rc::new(RefCell::new(Vec::new()));
+            let noted = Rc::clone(&synced);
+            power::plug_in(&at("undo"), Loss::Nothing, Rc::new(|_, _| ()), [].into());
+            power::before_each(Some(Rc::new(move |_, change: &Change<'_>| {
+                if let Change::SyncDirectory(path) = change {
+                    noted.borrow_mut().push(path.to_path_buf());
+                }
+                Ok(())
+            })));
+            exchange(&at("a/new"), &at(other)).unwrap();
+            power::unplug();
+            let expected: Vec<_> = parents.iter().copied().map(at).collect();
+            assert_eq!(synced.take(), expected);
+        }
+    }
+
+    #[test]
+    fn a_sync_that_fails_is_an_error_that_names_the_path() {
+        let dir = tempfile::tempdir().unwrap();
+        let missing = dir.path().join("missing");
+        for sync in [sync_directory, sync_all] {
+            let why = sync(&missing).unwrap_err().to_string();
+            assert!(why.starts_with(&format!("syncing {}", missing.display())));
+        }
+    }
+}

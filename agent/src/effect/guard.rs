@@ -59,19 +59,12 @@ impl StepContext<'_> {
 
     /// Checks the descriptor's device: the directory may have been opened just before the volume was mounted on it.
     fn require_volume_device(&self, root: &File) -> Result<(), Error> {
-        let refuse = |why: String| {
-            Err(Error::guard(format!(
-                "the opened directory is not on the volume: {why}"
-            )))
-        };
-        match nix::sys::stat::fstat(root.as_fd()) {
-            Ok(stat) if is_drbd(stat.st_dev, self.config.volume.minor) => Ok(()),
-            Ok(stat) => {
-                let (major, minor) = (libc::major(stat.st_dev), libc::minor(stat.st_dev));
-                refuse(format!("its device is {major}:{minor}"))
-            }
-            Err(error) => refuse(error.to_string()),
-        }
+        nix::sys::stat::fstat(root.as_fd())
+            .map_err(|error| error.to_string())
+            .and_then(|stat| check_drbd(stat.st_dev, self.config.volume.minor))
+            .map_err(|why| {
+                Error::guard(format!("the opened directory is not on the volume: {why}"))
+            })
     }
 
     /// Checks that nothing is mounted on the mount point.
@@ -116,8 +109,11 @@ impl StepContext<'_> {
     }
 }
 
-fn is_drbd(device: libc::dev_t, minor: u32) -> bool {
-    (libc::major(device), libc::minor(device)) == (DRBD_MAJOR, minor)
+fn check_drbd(device: libc::dev_t, minor: u32) -> Result<(), String> {
+    match (libc::major(device), libc::minor(device)) {
+        found if found == (DRBD_MAJOR, minor) => Ok(()),
+        (major, minor) => Err(format!("its device is {major}:{minor}")),
+    }
 }
 
 /// Whether the current test thread pins the volume.
@@ -129,7 +125,7 @@ mod tests {
     use std::cell::Cell;
     use std::fs::File;
 
-    use super::is_drbd;
+    use super::check_drbd;
     use crate::act::FailureKind;
     use crate::act::tests::{Node, WRITABLE};
 
@@ -196,8 +192,8 @@ mod tests {
 
     #[test]
     fn the_volume_is_known_by_drbds_major_number_and_its_own_minor_number() {
-        assert!(is_drbd(libc::makedev(147, 3), 3));
-        assert!(!is_drbd(libc::makedev(147, 0), 3));
-        assert!(!is_drbd(libc::makedev(8, 3), 3));
+        check_drbd(libc::makedev(147, 3), 3).unwrap();
+        check_drbd(libc::makedev(147, 0), 3).unwrap_err();
+        check_drbd(libc::makedev(8, 3), 3).unwrap_err();
     }
 }

@@ -368,15 +368,37 @@ mod tests {
 
     #[test]
     fn an_identity_file_that_cannot_be_read_is_not_taken_for_one_that_is_missing() {
-        let node = Node::taking_over();
-        let unreadable = node.spare(Database::K8sd).join("server.key");
-        fs::create_dir(&unreadable).unwrap();
-        let error = node
-            .actor
-            .context()
-            .install_identity(Database::K8sd, &[])
-            .unwrap_err();
-        let said = format!("reading {}", unreadable.display());
-        assert!(error.to_string().contains(&said), "{error}");
+        for name in ["server.key", "database/failure-domain"] {
+            let node = Node::taking_over();
+            let unreadable = node.spare(Database::K8sd).join(name);
+            fs::create_dir(&unreadable).unwrap();
+            let error = node
+                .actor
+                .context()
+                .install_identity(Database::K8sd, &[])
+                .unwrap_err();
+            let said = format!("reading {}", unreadable.display());
+            assert!(error.to_string().contains(&said), "{error}");
+        }
+    }
+
+    #[test]
+    fn a_kept_identity_is_still_known_after_the_spare_directory_is_lost() {
+        let node = renewed(&first_epoch("haone"));
+        let context = node.actor.context();
+        let me = context.identity(Database::K8sd).unwrap();
+        context.keep_identity(Database::K8sd).unwrap();
+        fs::remove_dir_all(node.spare(Database::K8sd)).unwrap();
+        assert_eq!(context.identity(Database::K8sd).unwrap(), me);
+    }
+
+    #[test]
+    fn a_torn_certificate_that_cannot_be_restored_does_not_replace_the_one_on_the_volume() {
+        let node = renewed(&first_epoch("haone"));
+        write(&node.spare(Database::K8sd).join("server.crt"), "");
+        let context = node.actor.context();
+        context.install_identity(Database::K8sd, &[]).unwrap();
+        let on_volume = node.volume(Database::K8sd).join("server.crt");
+        assert_eq!(fs::read_to_string(on_volume).unwrap(), "renewed");
     }
 }

@@ -178,3 +178,6 @@ pub(super) fn voter_by_raft(state: &Path, database: Database) -> Option<bool> {
         },
     }
 }
+
+#[cfg(test)]
+mod tests;

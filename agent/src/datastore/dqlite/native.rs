@@ -463,4 +463,12 @@ mod tests {
         let wanted = ["haone", "hatwo"].map(|name| (format!("{name}.yaml"), name.to_owned()));
         assert_eq!(all, BTreeMap::from(wanted));
     }
+
+    #[test]
+    fn a_trust_store_that_cannot_be_read_is_not_left_out_of_the_bundle() {
+        let node = Node::taking_over();
+        fs::write(node.volume(Database::K8sd).join(TRUST_STORE), "").unwrap();
+        let why = for_a_spare(&node.actor.paths, &node.actor.config, Database::K8sd).unwrap_err();
+        assert!(why.contains(TRUST_STORE), "{why}");
+    }
 }

@@ -246,4 +246,47 @@ mod tests {
         let private = paths.private_on_volume(config);
         assert_eq!(names(&private), ["bundle-2", "bundle-3"]);
     }
+
+    #[test]
+    fn a_private_archive_and_a_directory_with_an_archives_name_keep_their_modes() {
+        let node = Node::taking_over();
+        let file = node.volume(Database::K8sd).join("db_backup.1.tar.gz");
+        let directory = file.with_file_name("db_backup.2.tar.gz");
+        fs::write(&file, "").unwrap();
+        fs::create_dir(&directory).unwrap();
+        for (path, mode) in [(file, 0o400), (directory, 0o755)] {
+            fs::set_permissions(&path, fs::Permissions::from_mode(mode)).unwrap();
+            node.actor.context().protect_archives();
+            assert_eq!(fs::metadata(path).unwrap().mode() & 0o777, mode);
+        }
+    }
+
+    #[test]
+    fn a_recovery_tarball_is_removed_only_from_the_directory_of_k8sd() {
+        let node = Node::taking_over();
+        let context = node.actor.context();
+        for database in Database::DQLITE {
+            let tarball = node.volume(database).join("recovery_db.tar.gz");
+            fs::write(&tarball, "").unwrap();
+            context.remove_tarball_for_k8sd(database).unwrap();
+            assert_eq!(tarball.exists(), database != Database::K8sd);
+        }
+    }
+
+    #[test]
+    fn fetched_logs_stay_until_the_last_database_is_recovered() {
+        let node = Node::taking_over();
+        let context = node.actor.context();
+        let fetched = context
+            .paths
+            .peer_log(context.config, "hatwo", Database::K8sd);
+        fs::create_dir_all(&fetched).unwrap();
+        let mut epoch = node.recorded();
+        for database in Database::DQLITE {
+            assert!(fetched.exists());
+            epoch.mark_recovered(database);
+            context.end_recovery(database, &epoch).unwrap();
+        }
+        assert!(!fetched.exists());
+    }
 }

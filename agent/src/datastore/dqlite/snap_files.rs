@@ -111,7 +111,6 @@ fn values(content: &[u8]) -> Result<BTreeMap<String, String>, String> {
                 None => key = Some(value.into_owned()),
                 Some(key) => drop(values.insert(key, value.into_owned())),
             },
-            Event::Scalar(..) | Event::Alias(..) => {}
             _ => {}
         }
     }
@@ -178,6 +177,8 @@ pub(super) mod tests {
         let theirs = "servers:\n  x:\n    address: 1.2.3.4:5\n    name: y\naddress: '[fd00::1]:6400'\n\
                       name: haone\n";
         assert_eq!(daemon(theirs), expected);
+        let flat = "servers: {}\nname: haone\naddress: '[fd00::1]:6400'\n";
+        assert_eq!(daemon(flat), expected);
         for wrong in [
             "servers:\n  x:\n    address: 1.2.3.4:5\n    name: y\n",
             "name: haone\n",
@@ -200,5 +201,11 @@ pub(super) mod tests {
         ] {
             check(name, content.as_bytes()).unwrap();
         }
+    }
+
+    #[test]
+    fn a_file_is_refused_from_the_first_byte_beyond_the_limit() {
+        check("server.crt", &vec![b'x'; LARGEST]).unwrap();
+        check("server.crt", &vec![b'x'; LARGEST + 1]).unwrap_err();
     }
 }

@@ -321,6 +321,30 @@ mod tests {
             "{error}"
         );
     }
+
+    #[test]
+    fn headers_and_padding_do_not_count_against_the_room() {
+        let dir = tempfile::tempdir().unwrap();
+        let mut entries = vec![("other", tar::EntryType::Regular, 1); MOST_ENTRIES];
+        entries[MOST_ENTRIES - 1].0 = "open-1";
+        let room = MOST_ENTRIES as u64;
+        unpack_within(&bomb(dir.path(), &entries), dir.path(), room).unwrap();
+    }
+
+    #[test]
+    fn an_archive_that_ends_within_a_segment_is_refused_with_the_segments_name() {
+        let dir = tempfile::tempdir().unwrap();
+        let path = tarball(dir.path(), &[("open-1", "entries")]);
+        let whole = fs::read(&path).unwrap();
+        let file = File::create(&path).unwrap();
+        let mut cut = flate2::write::GzEncoder::new(file, flate2::Compression::fast());
+        // The header, and three bytes of the segment.
+        io::copy(&mut GzDecoder::new(&whole[..]).take(512 + 3), &mut cut).unwrap();
+        cut.finish().unwrap();
+        let why = unpack(&path, dir.path()).unwrap_err().to_string();
+        assert!(why.contains("open-1 is cut off"), "{why}");
+    }
+
     /// A peer that sends the bundle of this epoch, whichever epoch is requested.
     #[derive(Debug)]
     struct Gives {

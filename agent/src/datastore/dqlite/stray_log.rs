@@ -249,4 +249,17 @@ mod tests {
         node.actor.context().drop_fetched_logs().unwrap();
         assert_eq!(names(&private), ["bundle-2"]);
     }
+
+    #[test]
+    fn a_link_or_a_directory_with_a_segments_name_is_no_part_of_a_log() {
+        let dir = tempfile::tempdir().unwrap();
+        let segment = dir.path().join("open-1");
+        fs::write(&segment, "entries").unwrap();
+        std::os::unix::fs::symlink(&segment, dir.path().join("open-2")).unwrap();
+        fs::create_dir(dir.path().join("open-3")).unwrap();
+        assert_eq!(
+            raft_files(dir.path()).unwrap(),
+            [("open-1".into(), segment)]
+        );
+    }
 }

@@ -181,6 +181,7 @@ mod tests {
     use std::path::PathBuf;
 
     use crate::act::tests::{Node, WRITABLE, names};
+    use crate::datastore::dqlite::carry_interrupted;
     use two_node_ha_planner::world::first_epoch;
 
     #[test]
@@ -198,6 +199,7 @@ mod tests {
             "metadata1",
             "cluster.yaml",
             "1-2",
+            "0000000000002369-notes",
             "patch.global.sql",
         ] {
             assert_eq!(copy_method(name), Treatment::Copy, "{name}");
@@ -250,7 +252,7 @@ mod tests {
             copied(&node, 2, Database::K8sd, marked);
             // Of an epoch 3 that was never recorded.
             let [stale, _] = copied(&node, 3, Database::K8sDqlite, true);
-            node.actor.context().carry_interrupted(&now, 3).unwrap();
+            carry_interrupted(node.actor.context(), &now, 3).unwrap();
             assert!(!stale.exists(), "a copy older than the last owner's writes");
             let (paths, config) = (&node.actor.paths, &node.actor.config);
             let carried = takeover_copy::interrupted(paths, config, Database::K8sd, 3);
@@ -289,5 +291,15 @@ mod tests {
                 "notes.part"
             ]
         );
+    }
+
+    #[test]
+    fn a_mark_may_be_set_twice_and_one_that_cannot_be_written_is_an_error() {
+        let node = Node::new(WRITABLE);
+        let set = || node.actor.context().set_mark(Database::K8sd, 2);
+        let why = set().unwrap_err().to_string();
+        assert!(why.starts_with("writing "), "{why}");
+        copied(&node, 2, Database::K8sd, true);
+        set().unwrap();
     }
 }

@@ -418,4 +418,18 @@ mod tests {
         assert_eq!(fs::read_to_string(to.join("server.crt")).unwrap(), PEM);
         assert!(names(&to.join("truststore")).is_empty());
     }
+
+    #[test]
+    fn a_daemon_yaml_is_replaced_only_if_it_has_another_address_and_keeps_its_mode() {
+        let node = Node::new(NOTHING);
+        let path = node.spare(Database::K8sd).join(DAEMON);
+        let made = snap_files::daemon_text("haone", &me(&node).address);
+        for (found, expected) in [(text(&node), text(&node)), (WHOLE.to_owned(), made)] {
+            fs::write(&path, found).unwrap();
+            fs::set_permissions(&path, fs::Permissions::from_mode(0o640)).unwrap();
+            node.actor.context().mend_before_start(Database::K8sd);
+            assert_eq!(fs::read_to_string(&path).unwrap(), expected);
+            assert_eq!(path.metadata().unwrap().permissions().mode() & 0o777, 0o640);
+        }
+    }
 }

@@ -13,7 +13,7 @@ use two_node_ha_planner::observation::{Contents, Log};
 use two_node_ha_planner::record::Phase;
 
 use crate::act::FailureKind;
-use crate::act::tests::{Node, contents};
+use crate::act::tests::{ID, Node, contents, write_log};
 use crate::datastore::logs::LogReader;
 use crate::observe::live;
 
@@ -350,4 +350,31 @@ fn a_repairing_takeover_resumes_after_a_power_cut_at_any_point() {
         let cuts = cuts.take_while(|nth| cut(*nth, loss)).count();
         assert!(cuts > 10, "only {cuts} points");
     }
+}
+
+#[test]
+fn an_interrupt_and_a_failed_read_are_told_apart_and_neither_is_damage() {
+    let (node, state) = taking_over("1.18", "snapshots", &|_| {});
+    let context = node.actor.context();
+    let verify = || context.verify(DATABASE, Depth::Whole, &mut |_| {});
+    context.interrupt.set(true);
+    assert_eq!(verify().unwrap_err().kind, FailureKind::Interruption);
+    context.interrupt.set(false);
+    fs::remove_dir_all(&state.0).unwrap();
+    assert_eq!(verify().unwrap_err().kind, FailureKind::Disk);
+}
+
+#[test]
+fn a_report_of_loss_names_the_damaged_file_and_the_other_copies_that_have_a_log() {
+    let (node, state) = taking_over("1.18", "healthy", &closed_segment);
+    let why = verify(&node).unwrap();
+    assert!(why.contains(&state.closed()), "{why}");
+    assert!(!why.contains("may be in"), "{why}");
+    let spare = node.spare(DATABASE);
+    write_log(&spare, 1, ID);
+    let why = verify(&node).unwrap();
+    assert!(
+        why.ends_with(&format!("may be in {}", spare.display())),
+        "{why}"
+    );
 }
