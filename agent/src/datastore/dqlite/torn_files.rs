@@ -432,4 +432,13 @@ mod tests {
             assert_eq!(path.metadata().unwrap().permissions().mode() & 0o777, 0o640);
         }
     }
+
+    #[test]
+    fn a_trust_store_that_cannot_be_read_is_not_taken_for_a_missing_one() {
+        let node = Node::taking_over();
+        fs::write(node.volume(Database::K8sd).join("truststore"), "").unwrap();
+        let context = node.actor.context();
+        let error = context.mend_cluster_files(Database::K8sd).unwrap_err();
+        assert!(error.to_string().contains("truststore"), "{error}");
+    }
 }
