@@ -57,7 +57,7 @@ fn measure(stage: &mut Stage, sizes: &[u32], table: &mut Comparison) -> Result<(
     let supervisor = lab.status()?.supervisor;
     let idle = progress::step("timing writes", || latency::measure(supervisor, voter))?;
     table.idle.push((lab.datastore(), idle));
-    println!("\n{table}");
+    println!("\n{table}{}", machine());
 
     let mut filler = Filler::default();
     let mut dead = None;
@@ -112,7 +112,7 @@ fn cut(stage: &mut Stage, filled: u32, table: &mut Comparison) -> Result<Node> {
         size,
         rows: phases::rows(&records, epoch(cut), epoch(first.acked)),
     });
-    println!("\n{table}");
+    println!("\n{table}{}", machine());
     // The timeline explains the figures.
     eprint!(
         "{}",
