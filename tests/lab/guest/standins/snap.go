@@ -118,6 +118,20 @@ func chosenServices(names []string) (services []string, whole bool, err error) {
 	return services, false, nil
 }
 
+// beginChange refuses, as snapd does, to control services during a refresh and the other way round. Closing the file
+// ends the change.
+func beginChange(lock int, conflicting string) (*os.File, error) {
+	file, err := os.Open(snapRoot)
+	if err != nil {
+		return nil, err
+	}
+	if syscall.Flock(int(file.Fd()), lock|syscall.LOCK_NB) != nil {
+		file.Close()
+		return nil, fmt.Errorf("snap %q has %q change in progress", snapName, conflicting)
+	}
+	return file, nil
+}
+
 // snapControl starts, stops or restarts. One systemctl for all units: a process is dear in a guest.
 func snapControl(verb string, args []string) error {
 	var names, flags []string
@@ -132,6 +146,11 @@ func snapControl(verb string, args []string) error {
 	if err != nil {
 		return err
 	}
+	change, err := beginChange(syscall.LOCK_SH, "refresh-snap")
+	if err != nil {
+		return err
+	}
+	defer change.Close()
 	var units []string
 	for _, service := range services {
 		units = append(units, unitName(service))

@@ -13,6 +13,7 @@ import (
 	"strconv"
 	"strings"
 	"sync"
+	"syscall"
 	"time"
 )
 
@@ -103,6 +104,11 @@ func snapRefresh(args []string) error {
 		fmt.Printf("snap %q has no updates available\n", snapName)
 		return nil
 	}
+	change, err := beginChange(syscall.LOCK_EX, "service-control")
+	if err != nil {
+		return err
+	}
+	defer change.Close()
 	if err := exchange(from, to); err != nil {
 		return fmt.Errorf("refresh from %s to %s: %w", from, to, err)
 	}

@@ -26,8 +26,11 @@ fn run(stage: &mut Stage) -> Result<()> {
     // A refresh by a user who knows nothing of the agent.
     let next = offer(lab, voter)?;
     progress::step(&format!("snap refresh k8s, on {spare}"), || {
-        lab.run(spare, &["snap", "refresh", "k8s"], SETTLE)
-            .map(drop)
+        // k8sd may still be starting the services.
+        let refresh = r#"until said=$(snap refresh k8s 2>&1); do
+            case $said in *'change in progress'*) sleep 1 ;; *) echo "$said" >&2; exit 1 ;; esac
+        done"#;
+        lab.sh(spare, refresh, SETTLE).map(drop)
     })?;
     agent::spare(lab, spare, SETTLE)?;
     all_run_from(lab, spare, &next)?;
