@@ -328,9 +328,8 @@ pub fn copies_are_the_same(lab: &Lab) -> Result<()> {
         undoubted(lab, node)?;
     }
     // DRBD feels its way up to the rate that a disk can take, which is kind to a database, and takes longer
-    // than the comparison of so small a volume. SHA-256 is slow in User Mode Linux.
+    // than the comparison of so small a volume.
     let quickly = "drbdadm disk-options --c-plan-ahead=0 --resync-rate=200M r0
-        drbdadm net-options --verify-alg=crc32c r0
         two-node-ha verify
         drbdadm adjust r0";
     crate::progress::step("comparing both copies of the volume", || {
