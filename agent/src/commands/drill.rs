@@ -261,4 +261,10 @@ mod tests {
         pair::silent(&mut fenced, "haone");
         assert_eq!((takeover(&fenced), is_back(&fenced)), (None, false));
     }
+
+    #[test]
+    fn a_fenced_node_that_drbd_has_not_missed_yet_is_not_back() {
+        let picture = crate::commands::status::situations::late_spare();
+        assert!(picture.is_well() && !is_back(&picture));
+    }
 }

@@ -127,3 +127,11 @@ pub fn silent(picture: &mut PairStatus, name: &str) {
         node.status = Err("its agent does not answer".into());
     }
 }
+
+/// The spare has not answered in time, while DRBD and Pacemaker on the voter still count it as present.
+pub fn late_spare() -> PairStatus {
+    let mut picture = on("haone", healthy());
+    picture.nodes[0].status.as_mut().unwrap().drbd.peer_role = Role::Secondary;
+    picture.nodes[1].status = Err(super::silence::Silence::NotYet("late".into()));
+    picture
+}
