@@ -5,6 +5,9 @@
 //! stays `activating`. Such a node would be out of the cluster, and its voter without a spare, until an administrator
 //! intervenes.
 //!
+//! Pacemaker also gives up by itself, as when the other node tells it to shut down and it has not asked for that. systemd
+//! counts that as a success. If the other node is just rebooting, neither of them would be promoted afterwards.
+//!
 //! On the node that runs the voter the two units are not started. Resources keep running without Pacemaker. A Corosync
 //! that has just started and sees no other node has no quorum, and Pacemaker would stop the voter.
 
@@ -23,6 +26,9 @@ pub(super) const UNITS: [&str; 2] = ["corosync.service", "pacemaker.service"];
 /// How long a unit must be down before it is started, and the retry interval. This leaves the peer time to fence a node
 /// that has dropped out of the cluster.
 const GRACE: Duration = Duration::from_secs(60);
+
+/// How Pacemaker ends after a fatal error. systemd does not restart it then, because it may have left the voter running.
+const GAVE_UP: &str = "ExecMainStatus=100";
 
 /// Timeout of systemctl.
 const COMMAND: Duration = Duration::from_secs(30);
@@ -112,20 +118,26 @@ impl UnitChecks {
     }
 }
 
-/// The units that are `failed` or `activating`. An `inactive` unit was stopped on purpose, and is left alone.
+/// The units that are `failed` or `activating`, or have given up. Any other `inactive` unit was stopped on purpose, and
+/// is left alone.
 fn down(runner: &dyn Runner) -> Vec<&'static str> {
     let asks = Call::new("systemctl", COMMAND)
-        .args(["show", "--property=ActiveState", "--value"])
+        .args(["show", "--property=ActiveState,ExecMainStatus"])
         .args(UNITS);
     let Ok(answer) = succeed(runner, &asks) else {
         return Vec::new();
     };
+    let is_down = |properties: &str| {
+        let has = |wanted| properties.lines().any(|line| line == wanted);
+        has("ActiveState=failed")
+            || has("ActiveState=activating")
+            || has("ActiveState=inactive") && has(GAVE_UP)
+    };
     let answer = String::from_utf8_lossy(&answer.stdout);
-    let states = answer.lines().filter(|line| !line.is_empty());
     UNITS
         .into_iter()
-        .zip(states)
-        .filter(|(_, state)| ["failed", "activating"].contains(state))
+        .zip(answer.split("\n\n"))
+        .filter(|(_, properties)| is_down(properties))
         .map(|(unit, _)| unit)
         .collect()
 }
@@ -136,14 +148,19 @@ mod tests {
 
     use super::*;
 
-    /// The units that a check starts while both are in these states, and when the next check is due.
+    /// The units that a check starts while both are in these states, and when the next check is due. An exit code may
+    /// follow a state.
     fn look(
         checks: &mut UnitChecks,
         states: [&str; 2],
         is_voter: bool,
         now: Instant,
     ) -> (String, Option<Duration>) {
-        let runner = Scripted::new().answer("systemctl", 0, states.join("\n\n"));
+        let properties = states.map(|words| {
+            let (state, code) = words.split_once(' ').unwrap_or((words, "0"));
+            format!("ExecMainStatus={code}\nActiveState={state}\n")
+        });
+        let runner = Scripted::new().answer("systemctl", 0, properties.join("\n"));
         let next = checks.check(&runner, is_voter, "hatwo", now);
         let calls = runner.calls();
         let units = calls
@@ -167,6 +184,11 @@ mod tests {
             // An administrator has stopped them.
             (["inactive", "inactive"], ""),
             (["inactive", "inactive"], ""),
+            // Pacemaker has given up, and has taken Corosync with it.
+            (["failed", "inactive 100"], ""),
+            (["failed", "inactive 100"], both),
+            (["inactive", "inactive 100"], "pacemaker.service"),
+            (["active", "deactivating 100"], ""),
         ];
         for is_voter in [false, true] {
             let (mut checks, mut now) = (UnitChecks::default(), Instant::now());
