@@ -11,8 +11,11 @@ const POSTINST: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../packaging/debian
 /// A configuration with every default written out.
 const RELEASED: &str = include_str!("../../crates/config/tests/released/9ec99dc.toml");
 
-/// Upgrades a node with that configuration. Returns the calls of systemctl, and the output for the administrator.
-fn upgrade(etc: &str, accepted: Option<&str>) -> (String, String) {
+const SAVED_UNIT: &str = "run/two-node-ha/units-before/unit";
+
+/// Upgrades a node with that configuration. Returns the calls of systemctl, the output for the administrator, and
+/// whether the units of the previous version are still saved.
+fn upgrade(etc: &str, accepted: Option<&str>) -> (String, String, bool) {
     let root = tempfile::tempdir().unwrap();
     let at = |path: &str| root.path().join(path);
     let file = |path: &str, text: &str| {
@@ -21,6 +24,7 @@ fn upgrade(etc: &str, accepted: Option<&str>) -> (String, String) {
     };
     file("etc/two-node-ha.toml", etc);
     file("proc/sys/kernel/hostname", "haone\n");
+    file(SAVED_UNIT, "");
     if let Some(text) = accepted {
         file("var/lib/two-node-ha/accepted.toml", text);
     }
@@ -62,7 +66,11 @@ fn upgrade(etc: &str, accepted: Option<&str>) -> (String, String) {
     let calls = calls.lines().filter(|call| {
         call.starts_with("systemctl ") && !call.contains("is-active") && !call.contains(" show ")
     });
-    (calls.collect::<Vec<_>>().join("; "), said)
+    (
+        calls.collect::<Vec<_>>().join("; "),
+        said,
+        at(SAVED_UNIT).exists(),
+    )
 }
 
 const RESTARTED: &str =
@@ -70,13 +78,26 @@ const RESTARTED: &str =
 
 #[test]
 fn an_upgrade_from_the_first_release_restarts_the_agent_with_the_configuration_that_it_had() {
-    assert_eq!(upgrade(RELEASED, None), (RESTARTED.into(), String::new()));
+    assert_eq!(
+        upgrade(RELEASED, None),
+        (RESTARTED.into(), String::new(), true)
+    );
+}
+
+#[test]
+fn the_saved_units_go_once_the_new_agent_runs_with_an_accepted_configuration() {
+    assert_eq!(
+        upgrade(RELEASED, Some(RELEASED)),
+        (RESTARTED.into(), String::new(), false)
+    );
+    let (calls, _, saved) = upgrade("nonsense", Some("nonsense"));
+    assert_eq!((&*calls, saved), ("", true));
 }
 
 #[test]
 fn an_agent_that_would_not_start_after_an_upgrade_does_not_replace_the_one_that_runs() {
     let broken = RELEASED.replacen("[volume]", "[volume]\nthis is nonsense", 1);
-    let (calls, said) = upgrade(&broken, None);
+    let (calls, said, _) = upgrade(&broken, None);
     assert_eq!(calls, "", "{said}");
     assert!(said.contains("not TOML"), "{said}");
     assert!(said.contains("the agent of 0.0.9 goes on"), "{said}");
@@ -84,6 +105,6 @@ fn an_agent_that_would_not_start_after_an_upgrade_does_not_replace_the_one_that_
     assert!(!said.contains("change me"), "{said}");
 
     // The agent would start with the configuration that was accepted last.
-    let (calls, said) = upgrade(&broken, Some(RELEASED));
+    let (calls, said, _) = upgrade(&broken, Some(RELEASED));
     assert_eq!(calls, RESTARTED, "{said}");
 }
