@@ -43,6 +43,7 @@ pub fn facts(config: &Config) -> Facts {
     fencing(&mut facts, config);
     k8s(&mut facts, config);
     agents(&mut facts, config);
+    application(&mut facts, config);
     facts.0
 }
 
@@ -259,6 +260,24 @@ fn k8s(facts: &mut Collected, config: &Config) {
     facts.put("k8s.k8s_dqlite_port", k8s.k8s_dqlite_port);
     facts.put("k8s.k8sd_port", k8s.k8sd_port);
     facts.time("k8s.ready_timeout", k8s.ready_timeout);
+}
+
+fn application(facts: &mut Collected, config: &Config) {
+    facts.choice("workloads.failover", config.workloads.failover);
+    facts.time("workloads.drain_timeout", config.workloads.drain_timeout);
+    let mut addresses: Vec<_> = config.addresses.iter().collect();
+    addresses.sort_by_key(|address| address.ip);
+    let (ips, nics): (Vec<_>, Vec<_>) = addresses
+        .iter()
+        .map(|a| {
+            (
+                format!("{}/{}", a.ip, a.prefix),
+                a.nic.as_deref().unwrap_or("none"),
+            )
+        })
+        .unzip();
+    facts.list("address.ip", &ips);
+    facts.list("address.nic", &nics);
 }
 
 fn agents(facts: &mut Collected, config: &Config) {

@@ -19,6 +19,7 @@
 
 mod accepted;
 mod add_datastore;
+mod application;
 mod compare;
 mod confusable;
 mod database;
@@ -46,6 +47,7 @@ mod units;
 
 pub use accepted::{ChosenConfig, ConfigError, Fallback, NoUsableConfig, choose};
 pub use add_datastore::add_datastore;
+pub use application::{FloatingAddress, PodFailover, Workloads};
 pub use compare::{Difference, Facts, differences, facts};
 pub use database::Database;
 pub use diag::{Diagnostic, Diagnostics, Severity};

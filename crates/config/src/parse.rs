@@ -18,7 +18,7 @@ use crate::schema::{
     RepairPolicy, Schedule, Transport, Volume,
 };
 use crate::source::Source;
-use crate::{names, rules, syntax};
+use crate::{application, names, rules, syntax};
 
 /// Must be above Corosync's `join`, which is 50 ms.
 const MIN_CONSENSUS: Duration = Duration::from_millis(100);
@@ -127,6 +127,8 @@ pub(crate) fn build<'t>(
     let metrics = Metrics {
         textfile: r.path(&metrics, "textfile", names::textfile),
     };
+    let workloads = application::workloads(r, root);
+    let addresses = application::addresses(r, root);
 
     let mut config = Config {
         cluster,
@@ -142,6 +144,8 @@ pub(crate) fn build<'t>(
         agent,
         hooks,
         metrics,
+        workloads,
+        addresses,
     };
     // The cross-key rules need all values, and a line with a syntax error may hide one.
     if r.is_all_toml() {

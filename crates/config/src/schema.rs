@@ -8,6 +8,7 @@ use std::net::IpAddr;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
+use crate::application::{FloatingAddress, Workloads};
 use crate::database::Database;
 use crate::distribution::Distribution;
 
@@ -60,6 +61,10 @@ pub struct Config {
     pub hooks: Hooks,
     /// `[metrics]`
     pub metrics: Metrics,
+    /// `[workloads]`
+    pub workloads: Workloads,
+    /// The `[[address]]` tables.
+    pub addresses: Vec<FloatingAddress>,
 }
 
 /// `[cluster]`: settings shared by both nodes.

@@ -85,9 +85,12 @@ fn example() -> String {
     for table in TABLES {
         out += "\n\n";
         out += &comment(table.doc);
-        for index in 0..=usize::from(table.array) {
+        let optional = table.name == "address";
+        for index in 0..=usize::from(table.array && !optional) {
             let name = table.name;
-            out += &if table.array {
+            out += &if optional {
+                format!("## [[{name}]]\n")
+            } else if table.array {
                 format!("{}[[{name}]]\n", if index > 0 { "\n" } else { "" })
             } else {
                 format!("[{name}]\n")
@@ -181,4 +184,5 @@ fn a_key_that_is_off_by_default_is_valid_when_it_is_set() {
     assert!(c.drbd.shared_secret_file.is_some());
     assert!(c.drbd.resync_max_rate.is_some());
     assert!(c.hooks.alert_command.is_some());
+    assert_eq!(c.addresses[0].nic.as_deref(), Some("eth0"));
 }

@@ -28,6 +28,7 @@ fn base() -> Vec<Part<'static>> {
             "fencing.device",
             &[("node", "hatwo"), ("agent", "fence_ipmilan")],
         ),
+        part("address", &[("ip", "10.0.0.100/24")]),
     ]
 }
 
@@ -89,6 +90,7 @@ fn other(key: &Key) -> String {
         "corosync.transport" => return "\"udpu\"".into(),
         "corosync.consensus" => return "\"1s\"".into(),
         "drbd.after_sb_0pri" => return "\"discard-zero-changes\"".into(),
+        "address.ip" => return "\"10.0.0.101/24\"".into(),
         "metrics.textfile" => return "\"/srv/x.prom\"".into(),
         _ => {}
     }
@@ -175,6 +177,8 @@ fn every_field_of_the_schema_has_a_key_and_the_reverse() {
         .into_iter()
         .map(|f| {
             f.replace("nodes.", "node.")
+                .replace("addresses.prefix", "addresses.ip")
+                .replace("addresses.", "address.")
                 .replace("k8s.datastore_given", "k8s.datastore")
                 .replace("fencing.devices.", "fencing.device.")
                 .replace("volume.backing.path", "volume.backing_file")

@@ -55,7 +55,7 @@ impl Kind {
 /// A key of `/etc/two-node-ha.toml`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Key {
-    /// Table and key, such as `volume.mount_point`; `node` and `fencing.device` are arrays of tables.
+    /// Table and key, such as `volume.mount_point`; `node`, `fencing.device` and `address` are arrays of tables.
     pub path: &'static str,
     /// The type of the key's value.
     pub kind: Kind,
@@ -208,6 +208,14 @@ pub const TABLES: &[Table] = &[
     table("agent", "The agent itself."),
     table("hooks", "DRBD's handlers."),
     table("metrics", "Metrics for monitoring."),
+    table(
+        "workloads",
+        "The pods of a node that is off or in maintenance.",
+    ),
+    tables(
+        "address",
+        "An address that follows the voter, for clients outside the cluster. There is none by default.",
+    ),
 ];
 
 /// The key of that path.

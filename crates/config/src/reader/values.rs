@@ -75,7 +75,7 @@ impl Reader<'_> {
     }
 
     /// A string that `convert` turns into another type.
-    fn converted<T>(
+    pub(crate) fn converted<T>(
         &mut self,
         s: &Section<'_>,
         name: &str,

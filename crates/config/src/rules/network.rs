@@ -1,9 +1,10 @@
 //! Rules for addresses and ports.
 
+use std::collections::BTreeSet;
 use std::net::IpAddr;
 
 use crate::reader::{Fault, Reader};
-use crate::schema::{Config, Node};
+use crate::schema::{Config, FencingMode, Node};
 
 pub(crate) fn check(r: &mut Reader<'_>, c: &Config) {
     if r.usable(&[
@@ -16,6 +17,9 @@ pub(crate) fn check(r: &mut Reader<'_>, c: &Config) {
     }
     links(r, c);
     ports(r, c);
+    if r.usable(&["address.ip"]) {
+        floating(r, c);
+    }
 }
 
 /// Warns if only one node has a separate `drbd_address`.
@@ -60,6 +64,37 @@ fn addresses(r: &mut Reader<'_>, c: &Config) {
         if first.iter().any(|(_, a)| *a == address) {
             r.error_at(path, 1, format!("both nodes have the address {address}"));
         }
+    }
+}
+
+/// Checks that each `[[address]]` is free: Pacemaker removes it from the node that is not the voter.
+fn floating(r: &mut Reader<'_>, c: &Config) {
+    const PATH: &str = "address.ip";
+    let mut seen = BTreeSet::new();
+    for (index, address) in c.addresses.iter().enumerate() {
+        let ip = address.ip;
+        let has_it = |n: &&Node| {
+            [n.address, n.drbd_address].contains(&ip) || n.corosync_addresses.contains(&ip)
+        };
+        if let Some(node) = c.nodes.iter().find(has_it) {
+            let fault = Fault::from(format!(
+                "{ip} is an address of `{}`, which would lose it",
+                node.name
+            ))
+            .public("it is a node's own address")
+            .help("choose an address that no machine has");
+            r.error_at(PATH, index, fault);
+        } else if !seen.insert(ip) {
+            r.error_at(PATH, index, format!("{ip} is in two [[address]] tables"));
+        }
+    }
+    if !c.addresses.is_empty() && c.fencing.mode != FencingMode::Stonith {
+        let fault = Fault::from(
+            "without a fence device, both nodes can have this address after they lose contact",
+        )
+        .public("without a fence device, both nodes can have it")
+        .help("use `fencing.mode = \"stonith\"`");
+        r.warning_at(PATH, 0, fault);
     }
 }
 

@@ -259,6 +259,7 @@ pub(super) const KEYS: &[Key] = &[
         Duration,
         "How long a node may be silent until it counts as lost.",
     )
+    .more("DRBD gives a silent peer up after the same time.")
     .default("\"3s\""),
     key(
         "corosync.consensus",

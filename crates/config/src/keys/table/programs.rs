@@ -1,5 +1,5 @@
 //! The keys of the programs on the cluster: the k8s snap, the agent and its connection to the peer, DRBD's handlers,
-//! the metrics.
+//! the metrics, the application.
 
 use super::{PORT, key};
 use crate::keys::Kind::{Choice, Duration, Integer, Path, Text, Texts};
@@ -8,7 +8,7 @@ use crate::keys::{Key, Kind};
 /// The possible reactions when DRBD reports a loss, such as that of a disk or of quorum.
 const LOSS: Kind = Choice(&["none", "demote", "reboot"]);
 
-/// The tables from `k8s` to `metrics`.
+/// The tables from `k8s` to `address`.
 pub(super) const KEYS: &[Key] = &[
     // [k8s]
     key(
@@ -302,4 +302,40 @@ pub(super) const KEYS: &[Key] = &[
          See two-node-ha(8), section MONITORING.",
     )
     .optional("\"/var/lib/prometheus/node-exporter/two-node-ha.prom\""),
+    // [workloads]
+    key(
+        "workloads.failover",
+        Choice(&["fenced", "never"]),
+        "Whether the pods of a node start on the other one as soon as it is confirmed to be off.",
+    )
+    .more(
+        "A fence device confirms that, or a person with `two-node-ha alone`. With `never`, Kubernetes \
+         moves a Deployment after about six minutes, and a StatefulSet not at all. See \
+         two-node-ha(8), section WORKLOADS.",
+    )
+    .default("\"fenced\""),
+    key(
+        "workloads.drain_timeout",
+        Duration,
+        "How long `two-node-ha maintenance on NODE` waits for the node's pods to leave.",
+    )
+    .more("With `0s` the node is neither cordoned nor drained.")
+    .default("\"5min\""),
+    // [[address]]
+    key(
+        "address.ip",
+        Text,
+        "A free address in a network of both nodes, with the length of that network's prefix.",
+    )
+    .more(
+        "Pacemaker moves it right after a fencing, before the datastore is back. For kubectl, the \
+         certificates of both API servers have to name it; `two-node-ha doctor` checks that.",
+    )
+    .required("\"192.0.2.100/24\""),
+    key(
+        "address.nic",
+        Text,
+        "The interface, with the same name on both nodes. Without it, the one in that network is used.",
+    )
+    .optional("\"eth0\""),
 ];
