@@ -38,12 +38,20 @@ fn go(args: &Args) -> Result<(), Failure> {
 /// Clears constraints before failures, so that a resource is tried on the right node.
 fn forget(config: &Config, runner: &dyn Runner) -> Result<(), String> {
     let names = &config.pacemaker;
+    let addresses: Vec<_> = config
+        .addresses
+        .iter()
+        .map(|address| address.resource())
+        .collect();
     for what in ["--clear", "--cleanup"] {
         for resource in [
             &names.drbd_clone,
             &names.fs_resource,
             &names.failover_resource,
-        ] {
+        ]
+        .into_iter()
+        .chain(&addresses)
+        {
             let call = Call::new("crm_resource", COMMAND).args([what, "--resource", resource]);
             let output = runner.run(&call).map_err(|error| describe_error(&error))?;
             if output.exit == Exit::Code(NOT_CONNECTED) {

@@ -40,7 +40,7 @@ fn patched(file: &Path, change: &Change) -> Output {
 
 /// What it changed. Nothing is left to be changed afterwards, and Pacemaker finds no fault with it.
 #[track_caller]
-fn brought(file: &Path, wanted: &str) -> Change {
+pub(crate) fn brought(file: &Path, wanted: &str) -> Change {
     let of = |file: &Path| change(&fs::read_to_string(file).unwrap(), wanted).unwrap();
     let made = of(file);
     assert_eq!(made.held, []);

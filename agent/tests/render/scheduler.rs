@@ -84,7 +84,7 @@ pub(crate) fn runs(status: &str, what: &str, node: &str) -> bool {
         .any(|l| l.contains(&format!("* {what}\t")) && l.ends_with(&format!("Started {node}")))
 }
 
-fn is_voter(status: &str, node: &str) {
+pub(crate) fn is_voter(status: &str, node: &str) {
     for what in ["fs_res", "ha_k8s_failover_service"] {
         assert!(runs(status, what, node), "{what} is not on {node}:{status}");
     }

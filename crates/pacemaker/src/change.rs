@@ -5,7 +5,7 @@ use std::collections::{HashMap, HashSet};
 
 use roxmltree::{Node as Element, NodeId};
 
-use crate::drift::{Drift, of};
+use crate::drift::{Drift, carries_datastore, of};
 use crate::obsolete::{Obsolete, is_resource, key, outermost};
 use crate::parse::{Error, document};
 use crate::patch::Patch;
@@ -76,10 +76,9 @@ pub fn change(cib: &str, wanted: &str) -> Result<Change, Error> {
     for element in outermost(gone) {
         work.patch.delete(element);
     }
-    let stops = former.iter().filter(|resource| {
-        let mut all = resource.descendants();
-        all.any(|e| e.has_tag_name("primitive") && e.attribute("class") != Some("stonith"))
-    });
+    let stops = former
+        .iter()
+        .filter(|resource| resource.descendants().any(carries_datastore));
     let id = |element: &Element<'_, '_>| element.attribute("id").unwrap_or_default().to_owned();
     Ok(Change {
         stops: stops.map(|resource| id(&topmost(*resource))).collect(),

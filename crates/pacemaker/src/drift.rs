@@ -31,10 +31,7 @@ impl Drift {
 
     /// An element of the CIB that is to be deleted.
     pub(crate) fn surplus(element: Element<'_, '_>) -> Self {
-        let mut primitives = element
-            .descendants()
-            .filter(|e| e.has_tag_name("primitive"));
-        let holds = primitives.any(|e| e.attribute("class") != Some("stonith"));
+        let holds = element.descendants().any(carries_datastore);
         let found = of(element, element.attribute("value"), None, None);
         Self {
             surplus: true,
@@ -42,6 +39,13 @@ impl Drift {
             ..found
         }
     }
+}
+
+/// Whether the datastore stops when this element, a primitive, does.
+pub(crate) fn carries_datastore(element: Element<'_, '_>) -> bool {
+    element.has_tag_name("primitive")
+        && element.attribute("class") != Some("stonith")
+        && element.attribute("type") != Some("IPaddr2")
 }
 
 /// [`Drift::what`] of a whole element.
@@ -93,8 +97,7 @@ pub(crate) fn of(
         wanted: wanted.map(str::to_owned),
         surplus: false,
         restarts: exists
-            && primitive.is_some()
-            && !fencing
+            && primitive.is_some_and(carries_datastore)
             && (parameters || primitive == Some(element)),
         // Pacemaker's own parameters, such as a delay, are no secrets.
         hidden: fencing && parameters && !named("name").starts_with("pcmk_"),

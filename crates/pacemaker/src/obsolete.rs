@@ -52,9 +52,7 @@ impl<'a, 'i> Obsolete<'a, 'i> {
             if CONSTRAINTS.contains(&id) {
                 names.extend(NAMES.iter().filter_map(|name| constraint.attribute(*name)));
             }
-            // This is a fence device's constraint.
-            let device = id.strip_suffix("_elsewhere");
-            names.extend(device.filter(|device| constraint.attribute("rsc") == Some(*device)));
+            names.extend(placed_resource(constraint));
         }
         let resources = self.cib.descendants().filter(|e| is_resource(*e));
         let former = resources.filter(|resource| {
@@ -138,6 +136,7 @@ impl<'a, 'i> Obsolete<'a, 'i> {
             (_, Some("Filesystem"), "instance_attributes") => {
                 ["options", "term_signals", "force_unmount", "fast_stop"].contains(&name)
             }
+            (_, Some("IPaddr2"), "instance_attributes") => name == "nic",
             (_, Some("voter"), "meta_attributes") => name == "priority",
             _ => false,
         };
@@ -209,12 +208,16 @@ impl<'a, 'i> Obsolete<'a, 'i> {
             .filter(names)
             .chain(levels)
             .filter(|e| key(*e).is_some_and(|key| !rendered.contains(&key)))
-            .partition(|constraint| {
-                let id = constraint.attribute("id").unwrap_or_default();
-                let rsc = constraint.attribute("rsc").unwrap_or_default();
-                id == format!("{rsc}_elsewhere") || expires(*constraint)
-            })
+            .partition(|constraint| placed_resource(*constraint).is_some() || expires(*constraint))
     }
+}
+
+/// The fence device or address that a constraint of ours places.
+fn placed_resource<'a>(constraint: Element<'a, '_>) -> Option<&'a str> {
+    let resource = constraint.attribute("rsc")?;
+    let suffix = constraint.attribute("id")?.strip_prefix(resource)?;
+    let is_address = suffix == "_with_voter" && resource.starts_with("address_");
+    (suffix == "_elsewhere" || is_address).then_some(resource)
 }
 
 /// The tag and id that identify a CIB element. `None` for references such as `<resource_ref>`, whose `id` names another

@@ -128,7 +128,7 @@ fn constraint(x: &mut Xml, c: &Constraint) {
             role,
         } => {
             let mut attributes = vec![
-                ("id", *id),
+                ("id", id.as_str()),
                 ("score", "INFINITY"),
                 ("rsc", what),
                 ("with-rsc", with),

@@ -16,6 +16,7 @@ pub mod cib;
 pub mod crm;
 pub mod pcs;
 
+mod address;
 mod fencing;
 mod operations;
 
@@ -138,7 +139,7 @@ pub enum Constraint {
     /// `what` runs only where `with` does.
     Colocation {
         /// The constraint's id.
-        id: &'static str,
+        id: String,
         /// The resource that is placed.
         what: String,
         /// The resource whose node it follows.
@@ -230,13 +231,13 @@ pub fn model(c: &Config, unmounting: Unmounting) -> Model {
     let mut resources = vec![drbd(c), file_system(c, unmounting), failover(c)];
     let mut constraints = vec![
         Constraint::Colocation {
-            id: "fs_drbd_colo",
+            id: "fs_drbd_colo".into(),
             what: p.fs_resource.clone(),
             with: p.drbd_clone.clone(),
             role: Some(PROMOTED),
         },
         Constraint::Colocation {
-            id: "fs_failover_colo",
+            id: "fs_failover_colo".into(),
             what: p.failover_resource.clone(),
             with: p.fs_resource.clone(),
             role: None,
@@ -252,6 +253,10 @@ pub fn model(c: &Config, unmounting: Unmounting) -> Model {
             then: p.failover_resource.clone(),
         },
     ];
+    for floating in &c.addresses {
+        resources.push(address::resource(c, floating));
+        constraints.push(address::with_voter(c, floating));
+    }
     let mut properties = vec![
         pair("stonith-enabled", stonith.to_string()),
         pair("no-quorum-policy", p.no_quorum_policy.as_str()),
