@@ -417,21 +417,38 @@ fn newest_fencing(
     node: &str,
     limit: Duration,
 ) -> Result<Option<FenceEvent>, String> {
+    Ok(history(runner, node, limit)?.into_iter().next())
+}
+
+/// The fencings of that node: pending ones first, then the others from newest to oldest.
+///
+/// # Errors
+///
+/// A message that explains why the query failed.
+pub fn history(
+    runner: &dyn Runner,
+    node: &str,
+    limit: Duration,
+) -> Result<Vec<FenceEvent>, String> {
     // Without --verbose, stonith_admin omits fencings that failed.
     let call =
         Call::new("stonith_admin", limit).args(["--output-as=xml", "--verbose", "--history", node]);
+    // Callers recognise a fencing by its time, which must not change with the time zone.
+    let call = call.env("TZ", "UTC");
     let output = runner.run(&call).map_err(|error| error.to_string())?;
     if !output.success() {
         return Err(format!("`{call}` ended with {}", output.exit));
     }
     let text = String::from_utf8_lossy(&output.stdout);
     let tree = document(&text).map_err(|error| format!("`{call}`: {error}"))?;
-    // stonith_admin lists pending fencings first, then the others from newest to oldest.
     let all = tree
         .descendants()
         .filter(|element| element.has_tag_name("fence_event"))
         .map(fence_event)
         .collect::<Result<Vec<_>, _>>()
         .map_err(|error| format!("`{call}`: {error}"))?;
-    Ok(all.into_iter().find(|event| event.target == node))
+    Ok(all
+        .into_iter()
+        .filter(|event| event.target == node)
+        .collect())
 }

@@ -197,3 +197,18 @@ fn a_joining_node_is_down_by_its_record_or_by_fencer_and_later_cib() {
         assert_eq!(down, fenced, "{said}");
     }
 }
+
+#[test]
+fn a_node_that_has_left_cleanly_or_is_lost_or_joins_is_not_fenced() {
+    let is_fenced = |attributes, below| {
+        parse_cib(&cib(attributes, below))
+            .unwrap()
+            .is_fenced("beta")
+    };
+    let down = "in_ccm=\"0\" crmd=\"0\" join=\"down\" expected=\"down\"";
+    let lost = "in_ccm=\"0\" crmd=\"0\" join=\"down\" expected=\"member\"";
+    assert!(is_fenced(down, ""));
+    assert!(!is_fenced(down, RAN));
+    assert!(!is_fenced(lost, ""));
+    assert!(!is_fenced(BACK, ""));
+}

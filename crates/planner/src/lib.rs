@@ -17,6 +17,7 @@ mod step;
 mod tests;
 #[cfg(test)]
 mod two_nodes;
+pub mod workloads;
 #[cfg(any(test, feature = "world"))]
 pub mod world;
 

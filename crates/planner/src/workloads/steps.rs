@@ -1,0 +1,73 @@
+//! The changes in Kubernetes. Each can be repeated, and none depends on a memory of the ones before.
+
+use std::time::Duration;
+
+use two_node_ha_config::PodFailover;
+
+use super::view::{KubeNode, Lease, Pod, Taint, View};
+
+/// A leader renews its lease every 2 s. One that has lost the API for 15 s ends, and its successor on the same node
+/// would wait 30 s for it. Releasing the lease of a leader that is merely slow does no harm: its only rival is off.
+const ABANDONED: Duration = Duration::from_secs(3);
+
+/// One change in Kubernetes.
+#[derive(Debug, Clone, PartialEq, Eq, Hash)]
+pub enum WorkloadStep {
+    /// Removes our taint and annotation from the node of this name.
+    Unmark(String),
+    /// Releases a dead leader's lease. Nothing acts on the taint until there is a new leader.
+    Release(Lease),
+    /// Sets taint and annotation. Kubernetes then evicts the node's pods, and detaches their volumes without waiting.
+    Mark {
+        /// The node's name.
+        node: String,
+        /// The evidence, for the annotation.
+        fencing: String,
+    },
+    /// Deletes a terminating pod, as its kubelet would. Kubernetes itself needs up to 70 s for that.
+    Delete(Pod),
+    /// Sets `Ready` to false on a pod that stays, so that no client is sent to it.
+    SetUnready(Pod),
+}
+
+/// The voter's steps, in order. `fencing` is the answer of the [`Ledger`](super::Ledger), obtained after `view`.
+///
+/// The taint lasts only as long as the evidence: on a node that runs, it takes volumes away from their users.
+#[must_use]
+pub fn plan(view: &View, fencing: Option<&str>, policy: PodFailover) -> Vec<WorkloadStep> {
+    // After a power cut of both nodes, the marked one may be the only one to return.
+    let mut steps = Vec::from_iter(view.here.as_ref().and_then(unmark));
+    let Some(peer) = &view.peer else {
+        return steps;
+    };
+    let (Some(fencing), PodFailover::Fenced) = (fencing, policy) else {
+        steps.extend(unmark(peer));
+        return steps;
+    };
+    let dead = view
+        .leases
+        .iter()
+        .filter(|lease| lease.of_peer || lease.unchanged_for >= ABANDONED);
+    steps.extend(dead.cloned().map(WorkloadStep::Release));
+    if matches!(peer.taint, Taint::Absent | Taint::Removed) {
+        steps.push(WorkloadStep::Mark {
+            node: peer.name.clone(),
+            fencing: fencing.to_owned(),
+        });
+    }
+    for pod in view.pods.iter().filter(|pod| view.is_on_peer(pod)) {
+        match pod.terminating {
+            Some(1..) => steps.push(WorkloadStep::Delete(pod.clone())),
+            None if pod.stays && pod.ready => steps.push(WorkloadStep::SetUnready(pod.clone())),
+            Some(0) | None => {}
+        }
+    }
+    steps
+}
+
+/// The step that removes what is ours from a node, if there is anything.
+#[must_use]
+pub fn unmark(node: &KubeNode) -> Option<WorkloadStep> {
+    matches!(node.taint, Taint::Ours | Taint::Removed)
+        .then(|| WorkloadStep::Unmark(node.name.clone()))
+}

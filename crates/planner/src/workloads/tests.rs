@@ -1,0 +1,178 @@
+use std::time::Duration;
+
+use two_node_ha_config::PodFailover::{Fenced, Never};
+
+use super::WorkloadStep::{Delete, Mark, Release, SetUnready, Unmark};
+use super::*;
+
+/// A ready pod, whose controller is named by the first letter.
+pub(super) fn pod(name: &str, node: &str) -> Pod {
+    Pod {
+        namespace: "shop".into(),
+        name: name.into(),
+        uid: format!("{name} on {node}"),
+        node: node.into(),
+        controller: Controller::Replaces(name[..1].into()),
+        ready: true,
+        ..Pod::default()
+    }
+}
+
+/// As alpha sees the cluster, with this taint on beta.
+pub(super) fn view(taint: Taint, pods: &[Pod]) -> View {
+    let node = |name: &str, taint| {
+        Some(KubeNode {
+            name: name.into(),
+            taint,
+        })
+    };
+    View {
+        here: node("alpha", Taint::Absent),
+        peer: node("beta", taint),
+        pods: pods.to_vec(),
+        leases: Vec::new(),
+    }
+}
+
+fn terminating(name: &str, node: &str, grace: u64) -> Pod {
+    Pod {
+        terminating: Some(grace),
+        ..pod(name, node)
+    }
+}
+
+fn busy(taint: Taint) -> View {
+    let lease = |of_peer, seconds| Lease {
+        name: "lease".into(),
+        version: "1".into(),
+        of_peer,
+        unchanged_for: Duration::from_secs(seconds),
+    };
+    let stays = |node, ready| Pod {
+        stays: true,
+        ready,
+        ..pod("cni", node)
+    };
+    let pods = [
+        terminating("db-0", "beta", 30),
+        stays("beta", true),
+        stays("beta", false),
+        stays("alpha", true),
+        terminating("finalized", "beta", 0),
+        terminating("db-1", "alpha", 30),
+        terminating("db-2", "worker", 30),
+        pod("web", "beta"),
+    ];
+    View {
+        leases: vec![lease(true, 0), lease(false, 3), lease(false, 2)],
+        ..view(taint, &pods)
+    }
+}
+
+#[test]
+fn after_a_fencing_only_dead_leases_and_the_peers_pods_are_touched() {
+    for taint in [Taint::Absent, Taint::Removed] {
+        let view = busy(taint);
+        let steps = [
+            Release(view.leases[0].clone()),
+            Release(view.leases[1].clone()),
+            Mark {
+                node: "beta".into(),
+                fencing: "noon".into(),
+            },
+            Delete(view.pods[0].clone()),
+            SetUnready(view.pods[1].clone()),
+        ];
+        assert_eq!(plan(&view, Some("noon"), Fenced), steps);
+    }
+}
+
+#[test]
+fn without_evidence_or_with_never_only_our_own_marks_are_removed() {
+    for (fencing, policy) in [(None, Fenced), (Some("noon"), Never)] {
+        for taint in [Taint::Absent, Taint::Foreign] {
+            assert_eq!(plan(&busy(taint), fencing, policy), []);
+        }
+        for taint in [Taint::Ours, Taint::Removed] {
+            assert_eq!(plan(&busy(taint), fencing, policy), [Unmark("beta".into())]);
+        }
+    }
+}
+
+#[test]
+fn the_taint_of_somebody_else_does_not_become_ours() {
+    assert_eq!(plan(&view(Taint::Foreign, &[]), Some("noon"), Fenced), []);
+}
+
+#[test]
+fn a_voter_that_was_marked_unmarks_itself_first() {
+    let mut view = busy(Taint::Absent);
+    view.here.as_mut().unwrap().taint = Taint::Ours;
+    assert_eq!(plan(&view, Some("noon"), Fenced)[0], Unmark("alpha".into()));
+}
+
+#[test]
+fn a_pod_has_moved_once_a_new_pod_of_its_controller_is_ready() {
+    let daemon = Pod {
+        controller: Controller::OfNode,
+        ..pod("log", "beta")
+    };
+    let first = view(
+        Taint::Absent,
+        &[
+            pod("web-a", "alpha"),
+            pod("web-b", "beta"),
+            pod("db-0", "beta"),
+            daemon,
+        ],
+    );
+    let progress = Progress::begin(&first);
+    assert_eq!(
+        progress.summary(&first, false).reasons,
+        [
+            "shop/db-0: not replaced yet",
+            "shop/web-b: not replaced yet"
+        ]
+    );
+
+    let mut later = view(Taint::Ours, &[pod("web-a", "alpha"), pod("web-c", "alpha")]);
+    assert_eq!(
+        [true, false].map(|patient| progress.summary(&later, patient).waiting),
+        [1, 0]
+    );
+
+    later.pods.push(Pod {
+        ready: false,
+        reason: Some("no volume".into()),
+        ..pod("db-0", "")
+    });
+    assert_eq!(
+        progress.summary(&later, false).describe("beta"),
+        "beta is marked out of service; of its pods, 1 moved and 1 waiting (shop/db-0: no volume)"
+    );
+    let restarted = Progress::begin(&later);
+    assert_eq!(
+        restarted.summary(&later, true).reasons,
+        ["shop/db-0: no volume"]
+    );
+}
+
+#[test]
+fn a_pod_that_kubernetes_has_replaced_already_is_not_waited_for() {
+    let stateful = Pod {
+        keeps_name: true,
+        ..terminating("db-0", "beta", 30)
+    };
+    let late = view(
+        Taint::Absent,
+        &[
+            terminating("web-a", "beta", 30),
+            pod("web-b", "alpha"),
+            stateful,
+        ],
+    );
+    assert_eq!(
+        Progress::begin(&late).summary(&late, true).reasons,
+        ["shop/db-0: not replaced yet"]
+    );
+}
