@@ -20,6 +20,7 @@ mod gate;
 mod holder;
 mod init;
 mod k8s;
+mod kube;
 mod links;
 mod lock;
 mod logging;
@@ -39,6 +40,7 @@ mod site;
 mod store;
 mod systemd;
 mod wait;
+mod workloads;
 
 use std::ffi::OsString;
 use std::process::ExitCode;

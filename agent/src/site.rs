@@ -9,6 +9,7 @@ pub use connection::Connection;
 pub use peer::{NoAnswer, PeerAgent};
 
 use crate::datastore::etcd::version::Skew;
+use crate::kube::KubeClient;
 use two_node_ha_command::System;
 use two_node_ha_config::{Config, Node};
 use two_node_ha_node::Paths;
@@ -39,6 +40,11 @@ impl Site {
         })
     }
 
+    /// Returns the named node. Fails if `name` is neither of the two nodes.
+    pub fn node(&self, name: &str) -> Result<&Node, String> {
+        self.other(&self.other(name)?.name)
+    }
+
     /// Returns the peer of the named node. Fails if `name` is neither of the two nodes.
     pub fn other(&self, name: &str) -> Result<&Node, String> {
         let [first, second] = &self.config.nodes;
@@ -66,6 +72,11 @@ impl Site {
             .filter(|here| here.etcd_version.is_some())?;
         let within = self.config.peer.connect_timeout.saturating_mul(2);
         Skew::between(&here, &self.peer_agent().status(within).ok()?)
+    }
+
+    /// The API of Kubernetes.
+    pub fn kube(&self) -> Result<KubeClient, String> {
+        KubeClient::new(&self.runner, &self.config, &self.paths)
     }
 
     /// The agent of the peer, over the channel that the agents use.

@@ -169,3 +169,18 @@ tests:
         eval_time: 90m
         exp_samples:
           - { labels: '{alertname="TwoNodeHaCopiesNotCompared", instance="hatwo"}', value: 1 }
+
+  - name: pods and addresses alert only if they take longer than a takeover
+    interval: 1m
+    input_series:
+      - { series: 'two_node_ha_pods_waiting{instance="haone"}', values: "3x10" }
+      - { series: 'two_node_ha_addresses_down{instance="haone"}', values: "1x10" }
+    promql_expr_test:
+      - expr: count(ALERTS{alertstate="firing"})
+        eval_time: 1m
+        exp_samples: []
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 7m
+        exp_samples:
+          - { labels: '{alertname="TwoNodeHaPodsWaiting"}', value: 1 }
+          - { labels: '{alertname="TwoNodeHaAddressDown"}', value: 1 }

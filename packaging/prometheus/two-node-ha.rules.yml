@@ -256,3 +256,23 @@ groups:
             While a lost node cannot be fenced, its role is not taken over. With the cause removed,
             `stonith_admin --cleanup --history '*'` forgets it.
           action: stonith_admin --verbose --history '*'
+
+      - alert: TwoNodeHaPodsWaiting
+        expr: two_node_ha_pods_waiting > 0
+        for: 5m
+        labels:
+          severity: critical
+        annotations:
+          summary: "{{ $value }} pod(s) of the absent node have not moved to {{ $labels.instance }}."
+          description: Nothing confirms that the node is off, or the new pods cannot start.
+          action: two-node-ha status
+
+      - alert: TwoNodeHaAddressDown
+        expr: two_node_ha_addresses_down > 0
+        for: 2m
+        labels:
+          severity: critical
+        annotations:
+          summary: An address that follows the voter is on neither node, as {{ $labels.instance }} sees it.
+          description: Clients outside the cluster get no answer there.
+          action: crm_mon -1rf; with the cause removed, two-node-ha clear

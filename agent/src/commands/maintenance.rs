@@ -4,6 +4,7 @@ use std::process::ExitCode;
 use std::time::Duration;
 
 use two_node_ha_command::{Call, Runner, succeed};
+use two_node_ha_config::Node;
 
 use super::status::picture::{Outlook, PairStatus};
 use super::status::picture_of;
@@ -11,14 +12,16 @@ use super::until_both::until_both;
 use super::{Selection, finished, r#move, site};
 use crate::failure::Failure;
 use crate::site::Site;
+use crate::workloads::drain;
 
 /// Whether maintenance begins or ends.
 #[derive(Debug, Clone, clap::Subcommand)]
 pub enum Command {
     /// Begin maintenance of a node, so that it can be switched off, or of the whole cluster
     ///
-    /// With a node: its role is moved to the other one, and it is put on standby. Without one: Pacemaker starts,
-    /// stops and moves nothing until that is over, whatever fails.
+    /// With a node: it is cordoned and drained, its role is moved to the other one, and it is put on standby. The
+    /// drained pods lose their emptyDir volumes. Without one: Pacemaker starts, stops and moves nothing until that is
+    /// over, whatever fails.
     On(Args),
     /// End it, and wait until the other node can take over again
     Off(Args),
@@ -54,8 +57,9 @@ fn go(args: &Args, on: bool) -> Result<(), Failure> {
     match (&args.target, on) {
         (Some(node), true) => begin_of_node(&site, node, within),
         (Some(node), false) => {
-            site.other(node)?;
+            let configured = site.node(node)?;
             standby(&site.runner, node, false)?;
+            uncordon(&site, configured);
             outln!("{node} is back in service; waiting until either node can take over");
             until_both(&site, within, PairStatus::is_well)
         }
@@ -83,10 +87,16 @@ fn go(args: &Args, on: bool) -> Result<(), Failure> {
 /// Moves the role first, then puts the node on standby. Standby alone would stop the voter even if the peer cannot take
 /// over.
 fn begin_of_node(site: &Site, node: &str, within: Duration) -> Result<(), Failure> {
-    site.other(node)?;
-    if let Some(successor) = successor(&picture_of(site), node)? {
-        r#move::to(site, &successor, within)?;
-    }
+    let configured = site.node(node)?;
+    successor(&picture_of(site), node)?;
+    let undrained = drain_node(site, configured, within);
+    // The role may have moved during the drain.
+    let moved = successor(&picture_of(site), node)
+        .map_err(Failure::from)
+        .and_then(|successor| {
+            successor.map_or(Ok(()), |successor| r#move::to(site, &successor, within))
+        });
+    moved.inspect_err(|_| uncordon(site, configured))?;
     standby(&site.runner, node, true)?;
     outln!("waiting until Pacemaker has stopped everything on {node}");
     until_both(site, within, |picture| is_empty(picture, node))?;
@@ -94,7 +104,46 @@ fn begin_of_node(site: &Site, node: &str, within: Duration) -> Result<(), Failur
         "{node} may be switched off or rebooted. Until it is back nobody can take over.\n\
          After it: two-node-ha maintenance off {node}"
     );
+    if let Some(why) = undrained {
+        errln!(
+            "warning: {node} is NOT drained: {why}\nIts pods stop when it is switched off. To list them: \
+             k8s kubectl get pods -A --field-selector spec.nodeName={node}"
+        );
+    }
     Ok(())
+}
+
+/// Drains the node, and returns why pods are left on it. They do not prevent the standby, which stops no pod.
+fn drain_node(site: &Site, node: &Node, within: Duration) -> Option<String> {
+    let limit = site.config.workloads.drain_timeout;
+    if limit.is_zero() {
+        return None;
+    }
+    outln!("draining {}", node.name);
+    match site
+        .kube()
+        .and_then(|api| drain::drain(&api, node, limit.min(within)))
+    {
+        Ok(left) if left.is_empty() => None,
+        Ok(left) => Some(format!(
+            "these pods are still there\n  {}",
+            left.join("\n  ")
+        )),
+        Err(why) => Some(why),
+    }
+}
+
+fn uncordon(site: &Site, node: &Node) {
+    let name = &node.name;
+    match site.kube().and_then(|api| drain::uncordon(&api, node)) {
+        Ok(false) => {}
+        Ok(true) => outln!(
+            "{name} stays cordoned, since somebody else has cordoned it: k8s kubectl uncordon {name}"
+        ),
+        Err(why) => errln!(
+            "warning: {name} may still be cordoned: {why}. Once the API answers: two-node-ha maintenance off {name}"
+        ),
+    }
 }
 
 /// The node that the role has to be moved to first, if `node` is the voter.

@@ -218,6 +218,7 @@ pub fn run(chosen: ChosenConfig, paths: Paths) -> Result<(), String> {
         node.clone(),
         sender.clone(),
     ));
+    start_workloads(Arc::clone(&shared))?;
     serve::start(&shared, &instance_lock)?;
     sources::watch_mounts(sender.clone())?;
     let drbd_process = sources::watch_drbd(&config.volume.resource, sender.clone())?;
@@ -440,6 +441,16 @@ impl Daemon {
         self.last_ticket += 1;
         self.last_ticket
     }
+}
+
+fn start_workloads(shared: Arc<Shared>) -> Result<(), String> {
+    shared.workloads.load();
+    let run = move || crate::workloads::run(&shared.config, &shared.paths, &shared.workloads);
+    let thread = std::thread::Builder::new().name("workloads".into());
+    thread
+        .spawn(run)
+        .map(drop)
+        .map_err(|error| format!("starting the thread for the workloads: {error}"))
 }
 
 /// Removes half-written records: the previous agent may have died while it replaced one, or a hook while it wrote an

@@ -80,6 +80,7 @@ pub(super) fn publish(shared: &Shared, report: Report) {
         takeover: None,
         drills: Vec::new(),
         etcd_version: None,
+        workloads: None,
     };
     shared.publish(status, (o, decision), report);
 }
@@ -220,4 +221,16 @@ fn a_member_that_never_had_a_log_gives_none_and_one_whose_log_cannot_be_read_say
         why.starts_with(&format!("reading {}: ", raft.display())),
         "{why}"
     );
+}
+
+#[test]
+fn only_a_report_that_lets_the_peer_start_its_kubelet_spends_the_fencings() {
+    use two_node_ha_protocol::peer::{Request, VERSION};
+    let (shared, _dir) = node(&[]);
+    for (state, spends) in [(State::Recovering, false), (State::PrimaryRunning, true)] {
+        publish(&shared, report(state, 2));
+        shared.workloads.load();
+        crate::peer::server::Agent::answer(&shared, Request::Report { version: VERSION });
+        assert_eq!(shared.workloads.had_contact(), spends, "{state}");
+    }
 }

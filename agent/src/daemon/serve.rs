@@ -207,6 +207,10 @@ fn control_connection(stream: UnixStream, shared: Arc<Shared>) {
             Ok(()) => write_line(&mut out, &Response::Taken),
             Err(reason) => refuse(&mut out, reason),
         },
+        Ok(Request::CheckWorkloads) => {
+            shared.workloads.wake();
+            write_line(&mut out, &Response::Taken);
+        }
         Ok(request @ (Request::Hold | Request::Release)) => {
             let id = shared.hold(out, request == Request::Release);
             while let Ok(request) = read_request(&mut lines) {
@@ -256,7 +260,12 @@ impl server::Agent for Shared {
             ));
         };
         match request {
-            PeerRequest::Report { .. } => PeerResponse::Report(report),
+            PeerRequest::Report { .. } => {
+                if report.voter {
+                    self.workloads.contact();
+                }
+                PeerResponse::Report(report)
+            }
             PeerRequest::Status { .. } => match self.status() {
                 Some(status) => PeerResponse::Status(self.complete(status)),
                 None => refused("it has only just started".into()),

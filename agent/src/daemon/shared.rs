@@ -25,6 +25,7 @@ use crate::datastore::etcd::version::InstalledVersion;
 use crate::observe::volume_access::VolumeAccess;
 use crate::peer::server::OfferedFile;
 use crate::store::history::with_past;
+use crate::workloads::{Situation, WorkloadState};
 
 /// How long a release waits for threads that read the volume. They stop at their next file.
 const READERS_END: Duration = Duration::from_secs(2);
@@ -56,6 +57,7 @@ pub struct Shared {
     pub paths: Paths,
     pub node: Node,
     pub volume: VolumeAccess,
+    pub workloads: WorkloadState,
     etcd: InstalledVersion,
     messages: Sender<Message>,
     inner: Mutex<Inner>,
@@ -65,6 +67,7 @@ pub struct Shared {
 impl Shared {
     pub fn new(config: Arc<Config>, paths: Paths, node: Node, messages: Sender<Message>) -> Self {
         Self {
+            workloads: WorkloadState::new(paths.clone()),
             config,
             paths,
             node,
@@ -192,6 +195,10 @@ impl Shared {
 
     /// Publishes the status, the last observation and decision, and the report for the peer.
     pub fn publish(&self, status: Status, last: (Observation, Decision), report: Report) {
+        self.workloads.set_situation(Situation {
+            voter: report.voter && status.drbd.suspended.is_none(),
+            connected: status.drbd.connected,
+        });
         let mut inner = self.lock();
         if inner.status.as_ref() != Some(&status) {
             inner.status = Some(status);
@@ -207,7 +214,8 @@ impl Shared {
     }
 
     /// Adds the parts of a status that are read only when a client asks for it.
-    pub fn complete(&self, status: Status) -> Box<Status> {
+    pub fn complete(&self, mut status: Status) -> Box<Status> {
+        self.workloads.complete(&mut status);
         Box::new(Status {
             etcd_version: self.etcd.get(&System::new(), &self.paths, &self.config),
             ..with_past(status, &self.paths)

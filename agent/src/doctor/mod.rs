@@ -3,6 +3,7 @@
 //! Checks are read-only. Each returns a finding, with a remedy if there is a problem. A check that cannot run reports
 //! why.
 
+mod address;
 mod cluster;
 mod etcd;
 mod machine;
@@ -11,6 +12,7 @@ mod mounts;
 mod secrets;
 mod setup;
 mod software;
+mod workloads;
 
 pub use members::{START, troubles};
 
@@ -142,6 +144,8 @@ pub fn examine(node: &Node<'_>) -> Vec<Finding> {
     all.extend(cluster::examine(node));
     all.extend(etcd::running(node));
     all.extend(mounts::examine(node));
+    all.extend(workloads::examine(node));
+    all.extend(address::examine(node));
     all
 }
 

@@ -92,6 +92,11 @@ impl<'a> Agent<'a> {
         self.order(&Request::TrustCopy)
     }
 
+    /// Has the agent check at once whether the peer's pods may move.
+    pub fn check_workloads(&self) -> Result<(), Failure> {
+        self.order(&Request::CheckWorkloads)
+    }
+
     fn order(&self, request: &Request) -> Result<(), Failure> {
         match self.ask(request)? {
             Response::Taken => Ok(()),

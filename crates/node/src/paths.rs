@@ -174,6 +174,12 @@ impl Paths {
         self.at(Path::new(RUN))
     }
 
+    /// The fencings of the peer after which it may have started its pods again.
+    #[must_use]
+    pub fn spent_fencings(&self) -> PathBuf {
+        self.run().join("spent-fencings")
+    }
+
     /// [`TOKEN`]
     #[must_use]
     pub fn token(&self) -> PathBuf {

@@ -6,6 +6,7 @@ use two_node_ha_planner::observation::{Drbd, Mount, Observation, Request as Want
 use two_node_ha_planner::record::{Resolution, Trust};
 use two_node_ha_planner::split_brain::Side;
 use two_node_ha_planner::split_brain::plan::Step as SplitStep;
+use two_node_ha_planner::workloads::Summary;
 use two_node_ha_planner::{Decision, State};
 use two_node_ha_versioned::{Unreadable, Versioned};
 
@@ -41,6 +42,8 @@ pub enum Request {
     MendCopy,
     /// Accepts this node's copy of the volume despite any doubt, because the other copy is permanently lost.
     TrustCopy,
+    /// Has the agent check at once whether the peer's pods may move.
+    CheckWorkloads,
     /// From the failover unit: the node has to be the voter while this connection lasts.
     Hold,
     /// From the failover unit, on the same connection or a new one: the node has to release the volume.
@@ -105,7 +108,7 @@ pub enum Response {
     },
     /// The response to [`Request::Side`].
     Side(Box<Side>),
-    /// The response to [`Request::Resolve`], [`Request::MendCopy`] and [`Request::TrustCopy`]: the step is done.
+    /// The response to the other requests of commands: the step is done.
     Taken,
     /// The response to a hold: the current progress.
     Progress {
@@ -182,4 +185,7 @@ pub struct Status {
     /// The version of the etcd that is installed on this node, if etcd is the datastore.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub etcd_version: Option<String>,
+    /// On the voter: the peer's pods, if the peer is or was away.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub workloads: Option<Summary>,
 }

@@ -6,6 +6,7 @@
 mod carry_out;
 mod contact;
 mod copy;
+mod pods;
 mod steps;
 
 use std::io::ErrorKind;
@@ -28,9 +29,9 @@ use steps::{AloneStep, Seen};
 
 /// Continue without the other node, after you have made sure that it is off
 ///
-/// Use it if the other node is lost and its fence device cannot confirm that it is off: writes are then suspended, or
-/// this node does not take over. Also use it if both nodes lost power and only this one is back. It refuses if
-/// anything shows that the other node is alive, and shows what it is about to do, and the risk of each step.
+/// Use it if the other node is lost and its fence device cannot confirm that it is off: writes are then suspended, this
+/// node does not take over, or the pods do not move. Also use it if both nodes lost power and only this one is back. It
+/// refuses if anything shows that the other node is alive, and shows what it is about to do, and the risk of each step.
 #[derive(Debug, Clone, clap::Args)]
 pub struct Args {
     /// Do not ask whether the other node is off
@@ -71,8 +72,7 @@ fn go(args: &Args) -> Result<(), Failure> {
         .into());
     }
     if picture.is_voter_here() && !stands_still(&picture) {
-        outln!("this node is the voter, and writes continue: there is nothing to do");
-        return Ok(());
+        return pods::only(&site, args.yes, Duration::from_secs(args.timeout));
     }
     let Site { config, runner, .. } = &site;
     let mut seen = Seen {
@@ -89,6 +89,9 @@ fn go(args: &Args) -> Result<(), Failure> {
     );
     for (number, step) in left.iter().enumerate() {
         outln!("  {}. {}", number + 1, steps::explained(*step, &seen));
+    }
+    if let Some(consequence) = pods::consequence(&site) {
+        outln!("\n{consequence}");
     }
     outln!();
     let mut agreed = given_up;

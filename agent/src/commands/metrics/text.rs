@@ -128,6 +128,22 @@ fn agent(out: &mut Text, status: &Status) {
             ("running", status.services == Services::Running),
         ],
     );
+    let pods = status.workloads.clone().unwrap_or_default();
+    out.flag(
+        "peer_out_of_service",
+        "Whether the voter here sees the taint out-of-service on the other node.",
+        Some(pods.out_of_service),
+    );
+    out.value(
+        "pods_moved",
+        "How many pods were replaced after the other node was last fenced.",
+        Some(pods.moved),
+    );
+    out.value(
+        "pods_waiting",
+        "How many pods of the absent node have no replacement that is ready.",
+        Some(pods.waiting),
+    );
     let trust = &status.trust;
     out.flag(
         "copies_in_doubt",
@@ -202,6 +218,13 @@ fn pacemaker(out: &mut Text, cluster: &Cluster, config: &Config) {
         "pacemaker_voter_placed",
         "Whether either node has the voter's role from Pacemaker.",
         Some(cluster.active_on(role).is_some()),
+    );
+    let is_up = |id: &String| cluster.instances(id).any(|one| one.active && !one.failed);
+    let addresses = config.addresses.iter().map(|address| address.resource());
+    out.value(
+        "addresses_down",
+        "How many of the addresses that follow the voter are on neither node.",
+        Some(addresses.filter(|id| !is_up(id)).count()),
     );
     out.flag(
         "pacemaker_quorum",
@@ -305,6 +328,7 @@ mod tests {
         "doing": null, "epoch": 7, "owner": "haone", "drbd": {"role": "primary", "up_to_date": true,
         "connected": true, "peer_role": "secondary", "summary": ""}, "mount": "read-write",
         "request": "hold", "services": "running", "peer_state": "",
+        "workloads": {"out_of_service": true, "moved": 14, "waiting": 2, "reasons": []},
         "trust": {"format": 1, "verified": {"ended": 1795000000, "out_of_sync_kib": 12}}}"#;
 
     /// `drbdsetup events2 --now --statistics` in the middle of a resync.

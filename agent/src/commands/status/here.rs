@@ -120,6 +120,9 @@ fn describe(status: &Status) -> String {
         },
     );
     line("peer", &format!("{}: {}", status.peer, status.peer_state));
+    if let Some(pods) = &status.workloads {
+        line("pods", &pods.describe(&status.peer));
+    }
     text
 }
 

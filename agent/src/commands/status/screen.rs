@@ -3,7 +3,7 @@
 use std::fmt::Write as _;
 use std::time::{Duration, SystemTime};
 
-use two_node_ha_config::format_ago;
+use two_node_ha_config::{FloatingAddress, format_ago};
 use two_node_ha_pacemaker::FenceStatus;
 use two_node_ha_planner::observation::{Mount, Services};
 use two_node_ha_protocol::control::Status;
@@ -195,6 +195,20 @@ fn cluster(picture: &PairStatus, now: SystemTime) -> Vec<(&'static str, String)>
             }
         };
         lines.push(("fencing", fencing));
+        let addresses = cluster.resources.iter().filter_map(|resource| {
+            let ip = FloatingAddress::of_resource(&resource.id)?;
+            Some(
+                match resource
+                    .node
+                    .as_ref()
+                    .filter(|_| resource.active && !resource.failed)
+                {
+                    Some(node) => format!("{ip} on {node}"),
+                    None => format!("{ip} IS DOWN (`crm_mon -1rf`)"),
+                },
+            )
+        });
+        lines.extend(addresses.map(|words| ("address", words)));
     }
     let newest = told().flat_map(|status| status.takeover.iter().map(move |t| (status, t)));
     if let Some((status, takeover)) = newest.max_by_key(|(_, takeover)| takeover.began) {
@@ -211,6 +225,8 @@ fn cluster(picture: &PairStatus, now: SystemTime) -> Vec<(&'static str, String)>
             ),
         ));
     }
+    let pods = told().find_map(|status| Some(status.workloads.as_ref()?.describe(&status.peer)));
+    lines.extend(pods.map(|words| ("pods", words)));
     lines.push(("drills", drills(told(), now)));
     lines
 }

@@ -1,0 +1,174 @@
+//! Checks of the addresses that follow the voter: both API servers' certificates, and the load balancer's ranges.
+
+use std::error::Error;
+use std::net::{IpAddr, SocketAddr, TcpStream};
+use std::sync::Arc;
+use std::time::Duration;
+
+use serde::Deserialize;
+use tokio_rustls::rustls::pki_types::CertificateDer;
+use tokio_rustls::rustls::pki_types::pem::PemObject;
+use tokio_rustls::rustls::{self, CertificateError, ClientConfig, ClientConnection, RootCertStore};
+use two_node_ha_command::Call;
+
+use super::{Finding, Node};
+use crate::datastore::PATIENCE;
+use crate::kube::Credentials;
+
+const CERTIFICATE: &str = "address in TLS";
+const BALANCER: &str = "load balancer";
+
+/// The answer of `k8s get load-balancer`.
+#[derive(Default, Deserialize)]
+#[serde(default, rename_all = "kebab-case")]
+struct LoadBalancer {
+    enabled: bool,
+    l2_mode: bool,
+    cidrs: Option<Vec<String>>,
+}
+
+pub(super) fn examine(node: &Node<'_>) -> Vec<Finding> {
+    let config = node.config;
+    if config.addresses.is_empty() {
+        return Vec::new();
+    }
+    let credentials = Credentials::read(node.runner, config, node.paths);
+    let call = Call::new(&config.k8s.snap, Duration::from_secs(30));
+    let balancer = node.output(&call.args(["get", "load-balancer", "--output-format=json"]));
+    let mut all = Vec::new();
+    for ip in config.addresses.iter().map(|address| address.ip) {
+        for server in &config.nodes {
+            let credentials = credentials.as_ref().map_err(|why| why.as_str().into());
+            let named =
+                credentials.and_then(|credentials| is_named(credentials, server.address, ip));
+            all.push(certificate(&server.name, ip, named));
+        }
+        all.push(load_balancer(balancer.as_deref(), ip));
+    }
+    all
+}
+
+fn certificate(server: &str, ip: IpAddr, named: Result<bool, Box<dyn Error>>) -> Finding {
+    match named {
+        Ok(true) => Finding::good(
+            CERTIFICATE,
+            format!("the API server on {server} is valid for {ip}"),
+        ),
+        Ok(false) => Finding::warning(
+            CERTIFICATE,
+            format!(
+                "the certificate of the API server on {server} lacks {ip}, so kubectl refuses it there"
+            ),
+            format!(
+                "on {server}: `k8s refresh-certs --expires-in 1y --extra-sans {ip}`, with one more --extra-sans for each earlier one"
+            ),
+        ),
+        Err(why) => Finding::warning(
+            CERTIFICATE,
+            format!("the API server on {server} cannot be checked for {ip}: {why}"),
+            "run this again once `two-node-ha status` shows a voter and a spare",
+        ),
+    }
+}
+
+/// Whether a client that has dialled `ip` would accept the API server on `server`. No request is sent.
+fn is_named(credentials: &Credentials, server: IpAddr, ip: IpAddr) -> Result<bool, Box<dyn Error>> {
+    let port = credentials
+        .server
+        .parse::<http::Uri>()?
+        .port_u16()
+        .unwrap_or(443);
+    let mut roots = RootCertStore::empty();
+    roots.add_parsable_certificates(
+        CertificateDer::pem_slice_iter(&credentials.authority).flatten(),
+    );
+    let tls = ClientConfig::builder_with_provider(Credentials::cryptography())
+        .with_safe_default_protocol_versions()?
+        .with_root_certificates(roots)
+        .with_no_client_auth();
+    let mut stream = TcpStream::connect_timeout(&SocketAddr::new(server, port), PATIENCE)?;
+    stream.set_read_timeout(Some(PATIENCE))?;
+    let mut connection = ClientConnection::new(Arc::new(tls), ip.into())?;
+    while connection.is_handshaking() {
+        if let Err(error) = connection.complete_io(&mut stream) {
+            return match error.get_ref().and_then(|cause| cause.downcast_ref()) {
+                Some(rustls::Error::InvalidCertificate(
+                    CertificateError::NotValidForName
+                    | CertificateError::NotValidForNameContext { .. },
+                )) => Ok(false),
+                _ => Err(error.into()),
+            };
+        }
+    }
+    Ok(true)
+}
+
+fn load_balancer(answer: Option<&str>, ip: IpAddr) -> Finding {
+    let Some(balancer) = answer.and_then(|json| serde_json::from_str::<LoadBalancer>(json).ok())
+    else {
+        return Finding::warning(
+            BALANCER,
+            "its ranges cannot be read",
+            format!("make sure that `k8s get load-balancer` does not include {ip}"),
+        );
+    };
+    let range = balancer
+        .cidrs
+        .iter()
+        .flatten()
+        .find(|range| contains(range, ip) == Some(true));
+    match range.filter(|_| balancer.enabled && balancer.l2_mode) {
+        None => Finding::good(BALANCER, format!("does not announce {ip}")),
+        Some(range) => Finding::bad(
+            BALANCER,
+            format!(
+                "may give {ip} to a Service, from its range {range:?}: both nodes would answer for it"
+            ),
+            "choose another [[address]], or leave it out of `k8s set load-balancer.cidrs=…`",
+        ),
+    }
+}
+
+/// Whether `ADDRESS/PREFIX` or `FIRST-LAST` contains the address. `None` if the text is neither.
+fn contains(range: &str, ip: IpAddr) -> Option<bool> {
+    let address = |text: &str| text.trim().parse::<IpAddr>().ok();
+    if let Some((first, last)) = range.split_once('-') {
+        return Some((address(first)?..=address(last)?).contains(&ip));
+    }
+    let (network, prefix) = range.split_once('/')?;
+    let common = match (address(network)?, ip) {
+        (IpAddr::V4(a), IpAddr::V4(b)) => (a.to_bits() ^ b.to_bits()).leading_zeros(),
+        (IpAddr::V6(a), IpAddr::V6(b)) => (a.to_bits() ^ b.to_bits()).leading_zeros(),
+        _ => return Some(false),
+    };
+    Some(common >= prefix.trim().parse().ok()?)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::doctor::Grade::{Bad, Good, Warning};
+
+    #[test]
+    fn an_address_that_the_load_balancer_may_announce_is_a_fault() {
+        let ip = "192.0.2.100".parse().unwrap();
+        for (enabled, l2, range, grade) in [
+            (true, true, "192.0.2.96/29", Bad),
+            (true, true, "192.0.2.100/32", Bad),
+            (true, true, "192.0.2.90-192.0.2.100", Bad),
+            (true, true, "192.0.2.96/30", Good),
+            (true, true, "192.0.2.101-192.0.2.110", Good),
+            (true, true, "::/0", Good),
+            (true, false, "192.0.2.96/29", Good),
+            (false, true, "192.0.2.96/29", Good),
+        ] {
+            let answer = serde_json::json!({"enabled": enabled, "l2-mode": l2, "cidrs": [range]});
+            assert_eq!(
+                load_balancer(Some(&answer.to_string()), ip).grade,
+                grade,
+                "{answer}"
+            );
+        }
+        assert_eq!(load_balancer(None, ip).grade, Warning);
+    }
+}

@@ -1,0 +1,93 @@
+//! The interface to the API server.
+
+use http::Method;
+use serde::Deserialize;
+use serde::de::DeserializeOwned;
+use serde_json::Value;
+use two_node_ha_planner::printable::printable;
+
+/// Objects in one answer. It bounds the memory for a list.
+const PAGE: &str = "100";
+
+/// A failed request.
+#[derive(Debug, thiserror::Error)]
+#[error("{request}: {why}")]
+pub struct ApiError {
+    /// Method and path.
+    pub request: String,
+    /// The HTTP status, if the server has answered.
+    pub status: Option<u16>,
+    pub why: String,
+}
+
+impl ApiError {
+    pub(super) fn new(
+        method: &Method,
+        path: &str,
+        status: Option<u16>,
+        why: impl ToString,
+    ) -> Self {
+        Self {
+            request: format!("{method} {path}"),
+            status,
+            why: printable(&why.to_string()).into_owned(),
+        }
+    }
+
+    /// Whether the object has changed or gone since it was read.
+    pub fn is_outdated(&self) -> bool {
+        matches!(self.status, Some(404 | 409))
+    }
+}
+
+impl From<ApiError> for String {
+    fn from(error: ApiError) -> Self {
+        error.to_string()
+    }
+}
+
+/// Sends requests. Tests replace it.
+pub trait Api {
+    fn get(&self, path: &str, query: &[(&str, &str)]) -> Result<Vec<u8>, ApiError>;
+
+    /// The body of a `PATCH` is a strategic merge patch.
+    fn change(&self, method: Method, path: &str, body: &Value) -> Result<(), ApiError>;
+}
+
+pub(super) fn read<T: DeserializeOwned>(
+    api: &dyn Api,
+    path: &str,
+    query: &[(&str, &str)],
+) -> Result<T, ApiError> {
+    serde_json::from_slice(&api.get(path, query)?).map_err(|error| {
+        ApiError::new(
+            &Method::GET,
+            path,
+            None,
+            format!("the answer cannot be read: {error}"),
+        )
+    })
+}
+
+/// All objects of a collection.
+pub(super) fn list<T: DeserializeOwned>(api: &dyn Api, path: &str) -> Result<Vec<T>, ApiError> {
+    #[derive(Deserialize)]
+    struct Page<T> {
+        metadata: Position,
+        items: Option<Vec<T>>,
+    }
+    #[derive(Deserialize)]
+    struct Position {
+        #[serde(default, rename = "continue")]
+        next: String,
+    }
+    let (mut all, mut next) = (Vec::new(), String::new());
+    loop {
+        let page: Page<T> = read(api, path, &[("limit", PAGE), ("continue", &next)])?;
+        all.extend(page.items.unwrap_or_default());
+        next = page.metadata.next;
+        if next.is_empty() {
+            return Ok(all);
+        }
+    }
+}

@@ -1,0 +1,174 @@
+//! Requests to the API server over HTTPS.
+
+use std::time::Duration;
+
+use http::{Method, Request, Response};
+use serde_json::Value;
+use tokio_rustls::rustls::pki_types::pem::PemObject;
+use tokio_rustls::rustls::pki_types::{CertificateDer, PrivateKeyDer};
+use tokio_rustls::rustls::sign::CertifiedKey;
+use two_node_ha_command::Runner;
+use two_node_ha_config::Config;
+use two_node_ha_node::Paths;
+use ureq::tls::{Certificate, ClientCert, PrivateKey, RootCerts, TlsConfig};
+
+use super::api::{Api, ApiError};
+use super::credentials::Credentials;
+
+const TIMEOUT: Duration = Duration::from_secs(15);
+/// The largest answer, in bytes.
+const LARGEST: u64 = 64 << 20;
+
+/// A client that keeps its connection between requests.
+pub struct KubeClient {
+    agent: ureq::Agent,
+    server: String,
+}
+
+impl KubeClient {
+    /// Reads the credentials, and does not connect yet.
+    pub fn new(runner: &dyn Runner, config: &Config, paths: &Paths) -> Result<Self, String> {
+        Self::with(Credentials::read(runner, config, paths)?).ok_or_else(|| {
+            format!(
+                "the certificates or the key in {} cannot be used",
+                config.k8s.kubeconfig.display()
+            )
+        })
+    }
+
+    fn with(credentials: Credentials) -> Option<Self> {
+        let config = ureq::Agent::config_builder()
+            .tls_config(tls(&credentials)?)
+            .proxy(None)
+            .max_redirects(0)
+            .http_status_as_error(false)
+            .timeout_global(Some(TIMEOUT))
+            .user_agent("two-node-ha")
+            .accept("application/json");
+        Some(Self {
+            agent: config.build().into(),
+            server: credentials.server,
+        })
+    }
+}
+
+fn tls(credentials: &Credentials) -> Option<TlsConfig> {
+    let read = |pem| {
+        CertificateDer::pem_slice_iter(pem)
+            .collect::<Result<Vec<_>, _>>()
+            .ok()
+    };
+    let converted = |all: &[CertificateDer<'_>]| {
+        all.iter()
+            .map(|der| Certificate::from_der(der).to_owned())
+            .collect::<Vec<_>>()
+    };
+    let chain = read(&credentials.certificate)?;
+    let mut client = None;
+    if !chain.is_empty() {
+        client = Some(ClientCert::new_with_certs(
+            &converted(&chain),
+            PrivateKey::from_pem(&credentials.key).ok()?,
+        ));
+        // A key that does not fit its certificate is reported here, with the name of the file.
+        let key = PrivateKeyDer::from_pem_slice(&credentials.key).ok()?;
+        CertifiedKey::from_der(chain, key, &Credentials::cryptography()).ok()?;
+    }
+    let tls = TlsConfig::builder()
+        .unversioned_rustls_crypto_provider(Credentials::cryptography())
+        .root_certs(RootCerts::new_with_certs(&converted(&read(
+            &credentials.authority,
+        )?)))
+        .client_cert(client);
+    Some(tls.build())
+}
+
+impl Api for KubeClient {
+    fn get(&self, path: &str, query: &[(&str, &str)]) -> Result<Vec<u8>, ApiError> {
+        let request = self.agent.get(format!("{}{path}", self.server));
+        body(
+            &Method::GET,
+            path,
+            request.query_pairs(query.iter().copied()).call(),
+        )
+    }
+
+    fn change(&self, method: Method, path: &str, content: &Value) -> Result<(), ApiError> {
+        let kind = match method {
+            Method::PATCH => "application/strategic-merge-patch+json",
+            _ => "application/json",
+        };
+        let request = Request::builder()
+            .method(&method)
+            .uri(format!("{}{path}", self.server))
+            .header("content-type", kind)
+            .body(content.to_string());
+        let answer = request
+            .map_err(Into::into)
+            .and_then(|request| self.agent.run(request));
+        body(&method, path, answer).map(drop)
+    }
+}
+
+/// The body of a successful answer.
+fn body(
+    method: &Method,
+    path: &str,
+    answer: Result<Response<ureq::Body>, ureq::Error>,
+) -> Result<Vec<u8>, ApiError> {
+    let failed = |error| ApiError::new(method, path, None, error);
+    let mut answer = answer.map_err(failed)?;
+    let bytes = answer
+        .body_mut()
+        .with_config()
+        .limit(LARGEST)
+        .read_to_vec()
+        .map_err(failed)?;
+    let status = answer.status();
+    if status.is_success() {
+        return Ok(bytes);
+    }
+    let refusal: Value = serde_json::from_slice(&bytes).unwrap_or_default();
+    let why = refusal["message"]
+        .as_str()
+        .map_or_else(|| status.to_string(), str::to_owned);
+    Err(ApiError::new(method, path, Some(status.as_u16()), why))
+}
+
+#[cfg(test)]
+mod tests {
+    use std::io::{BufRead, BufReader, Write};
+    use std::net::TcpListener;
+
+    use super::*;
+
+    #[test]
+    fn a_deletion_carries_its_preconditions_and_a_refusal_stays_text() {
+        let listener = TcpListener::bind("127.0.0.1:0").unwrap();
+        let server = format!("http://{}", listener.local_addr().unwrap());
+        let served = std::thread::spawn(move || {
+            let mut stream = listener.accept().unwrap().0;
+            let mut request = Vec::new();
+            BufReader::new(&stream)
+                .read_until(b'}', &mut request)
+                .unwrap();
+            stream
+                .write_all(b"HTTP/1.0 409 Conflict\r\n\r\n{\"message\": \"other\\nuid\"}")
+                .unwrap();
+            String::from_utf8(request).unwrap()
+        });
+        let client = KubeClient::with(Credentials {
+            server,
+            authority: Vec::new(),
+            certificate: Vec::new(),
+            key: Vec::new(),
+        })
+        .unwrap();
+        let error = client
+            .change(Method::DELETE, "/pod", &serde_json::json!({"uid": "7"}))
+            .unwrap_err();
+        assert_eq!(error.to_string(), "DELETE /pod: other\\nuid");
+        assert!(error.is_outdated());
+        assert!(served.join().unwrap().ends_with(r#"{"uid":"7"}"#));
+    }
+}

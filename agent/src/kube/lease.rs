@@ -1,0 +1,54 @@
+//! The leases by which the controller manager and the scheduler elect their leaders.
+
+use http::Method;
+use serde::Deserialize;
+use serde_json::json;
+use two_node_ha_config::Node;
+use two_node_ha_planner::workloads::Lease;
+
+use super::api::{self, Api, ApiError};
+use super::metadata::Metadata;
+
+const LEASES: &str = "/apis/coordination.k8s.io/v1/namespaces/kube-system/leases";
+const LEADERS: [&str; 2] = ["kube-controller-manager", "kube-scheduler"];
+
+#[derive(Default, Deserialize)]
+#[serde(default)]
+struct LeaseObject {
+    metadata: Metadata,
+    spec: LeaseSpec,
+}
+
+#[derive(Default, Deserialize)]
+#[serde(default, rename_all = "camelCase")]
+struct LeaseSpec {
+    /// `HOSTNAME_UUID`
+    holder_identity: String,
+}
+
+/// The leases that one of the two nodes holds.
+pub fn list(api: &dyn Api, here: &Node, peer: &Node) -> Result<Vec<Lease>, ApiError> {
+    let held = |LeaseObject { metadata, spec }| {
+        let (host, _) = spec.holder_identity.rsplit_once('_')?;
+        let holds = |node: &Node| host.eq_ignore_ascii_case(&node.hostname);
+        (LEADERS.contains(&&*metadata.name) && (holds(here) || holds(peer))).then(|| Lease {
+            name: metadata.name,
+            version: metadata.resource_version,
+            of_peer: holds(peer),
+            unchanged_for: std::time::Duration::ZERO,
+        })
+    };
+    Ok(api::list(api, LEASES)?
+        .into_iter()
+        .filter_map(held)
+        .collect())
+}
+
+/// Releases a lease as client-go does when a leader resigns, unless it was renewed or taken since it was read.
+pub fn release(api: &dyn Api, lease: &Lease) -> Result<(), ApiError> {
+    let patch = json!({
+        "metadata": {"resourceVersion": lease.version},
+        "spec": {"holderIdentity": "", "leaseDurationSeconds": 1},
+    });
+    api.change(Method::PATCH, &format!("{LEASES}/{}", lease.name), &patch)
+}

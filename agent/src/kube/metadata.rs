@@ -1,0 +1,51 @@
+//! The parts that all kinds of objects have.
+
+use serde::Deserialize;
+
+#[derive(Debug, Default, Deserialize)]
+#[serde(default, rename_all = "camelCase")]
+pub(super) struct Metadata {
+    pub name: String,
+    pub namespace: String,
+    pub uid: String,
+    pub resource_version: String,
+    pub deletion_grace_period_seconds: Option<u64>,
+    pub owner_references: Vec<OwnerReference>,
+    pub annotations: OurAnnotations,
+}
+
+#[derive(Debug, Default, Deserialize)]
+#[serde(default)]
+pub(super) struct OwnerReference {
+    pub kind: String,
+    pub uid: String,
+    pub controller: bool,
+}
+
+/// The annotation of a node whose taint is ours.
+pub const MARKED: &str = "two-node-ha/out-of-service";
+/// The annotation of a node that `maintenance on` has cordoned.
+pub const CORDONED: &str = "two-node-ha/cordoned";
+
+#[derive(Debug, Default, Deserialize)]
+pub(super) struct OurAnnotations {
+    #[serde(rename = "two-node-ha/out-of-service")]
+    pub marked: Option<String>,
+    #[serde(rename = "two-node-ha/cordoned")]
+    pub cordoned: Option<String>,
+}
+
+#[derive(Debug, Default, Deserialize)]
+#[serde(default)]
+pub(super) struct Condition {
+    #[serde(rename = "type")]
+    pub kind: String,
+    pub status: String,
+    pub message: Option<String>,
+}
+
+pub(super) fn is_ready(conditions: &[Condition]) -> bool {
+    conditions
+        .iter()
+        .any(|c| c.kind == "Ready" && c.status == "True")
+}

@@ -1,0 +1,15 @@
+//! The API of Kubernetes, through the server and the credentials of `k8s.kubeconfig`.
+
+mod api;
+mod client;
+mod credentials;
+pub mod lease;
+mod metadata;
+pub mod node;
+pub mod pod;
+#[cfg(test)]
+pub mod scripted;
+
+pub use api::{Api, ApiError};
+pub use client::KubeClient;
+pub use credentials::Credentials;

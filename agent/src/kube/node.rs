@@ -1,0 +1,121 @@
+//! Node objects. Each change names the version that was read, so the server refuses it if anything has changed since.
+
+use http::Method;
+use serde::Deserialize;
+use serde_json::{Value, json};
+use two_node_ha_config::Node;
+use two_node_ha_planner::workloads::{KubeNode, Taint};
+
+use super::api::{self, Api, ApiError};
+use super::metadata::{CORDONED, Condition, MARKED, Metadata, is_ready};
+
+/// Key, value and effect of the taint.
+pub(super) const TAINT: [&str; 3] = [
+    "node.kubernetes.io/out-of-service",
+    "nodeshutdown",
+    "NoExecute",
+];
+
+#[derive(Debug, Default, Deserialize)]
+#[serde(default)]
+pub struct NodeObject {
+    metadata: Metadata,
+    spec: NodeSpec,
+    status: NodeStatus,
+}
+
+#[derive(Debug, Default, Deserialize)]
+#[serde(default)]
+struct NodeSpec {
+    /// Kept whole, because a patch replaces the list.
+    taints: Vec<Value>,
+    unschedulable: bool,
+}
+
+#[derive(Debug, Default, Deserialize)]
+#[serde(default)]
+struct NodeStatus {
+    conditions: Vec<Condition>,
+}
+
+pub fn list(api: &dyn Api) -> Result<Vec<NodeObject>, ApiError> {
+    api::list(api, "/api/v1/nodes")
+}
+
+/// The object of a configured node. A kubelet registers its name in lower case.
+pub fn find<'a>(all: &'a [NodeObject], node: &Node) -> Option<&'a NodeObject> {
+    let named = |name: &str| {
+        all.iter()
+            .find(|object| object.name().eq_ignore_ascii_case(name))
+    };
+    named(&node.name).or_else(|| named(&node.hostname))
+}
+
+fn is_out_of_service(taint: &Value) -> bool {
+    taint["key"] == TAINT[0] && taint["effect"] == TAINT[2]
+}
+
+impl NodeObject {
+    pub fn name(&self) -> &str {
+        &self.metadata.name
+    }
+
+    pub fn view(&self) -> KubeNode {
+        let tainted = self.spec.taints.iter().any(is_out_of_service);
+        KubeNode {
+            name: self.name().to_owned(),
+            taint: match (tainted, self.metadata.annotations.marked.is_some()) {
+                (false, false) => Taint::Absent,
+                (true, true) => Taint::Ours,
+                (false, true) => Taint::Removed,
+                (true, false) => Taint::Foreign,
+            },
+        }
+    }
+
+    pub fn takes_pods(&self) -> bool {
+        !self.spec.unschedulable && is_ready(&self.status.conditions)
+    }
+
+    /// Sets our taint and annotation in one write, or with `None` removes both.
+    pub fn set_mark(&self, api: &dyn Api, fencing: Option<&str>) -> Result<(), ApiError> {
+        let mut taints = self.spec.taints.clone();
+        taints.retain(|taint| !is_out_of_service(taint));
+        taints.extend(
+            fencing.map(|_| json!({"key": TAINT[0], "value": TAINT[1], "effect": TAINT[2]})),
+        );
+        self.patch(api, json!({MARKED: fencing}), json!({"taints": taints}))
+    }
+
+    /// Cordons the node, unless it is cordoned already.
+    pub fn cordon(&self, api: &dyn Api) -> Result<(), ApiError> {
+        if self.spec.unschedulable {
+            return Ok(());
+        }
+        self.patch(
+            api,
+            json!({CORDONED: "maintenance"}),
+            json!({"unschedulable": true}),
+        )
+    }
+
+    /// Reverses [`Self::cordon`]. Returns whether the node stays cordoned, because somebody else has done that.
+    pub fn uncordon(&self, api: &dyn Api) -> Result<bool, ApiError> {
+        if self.metadata.annotations.cordoned.is_none() {
+            return Ok(self.spec.unschedulable);
+        }
+        self.patch(api, json!({CORDONED: null}), json!({"unschedulable": null}))?;
+        Ok(false)
+    }
+
+    fn patch(&self, api: &dyn Api, annotations: Value, spec: Value) -> Result<(), ApiError> {
+        let metadata =
+            json!({"resourceVersion": self.metadata.resource_version, "annotations": annotations});
+        let path = format!("/api/v1/nodes/{}", self.name());
+        api.change(
+            Method::PATCH,
+            &path,
+            &json!({"metadata": metadata, "spec": spec}),
+        )
+    }
+}

@@ -1,0 +1,132 @@
+//! Pods. Each change names the uid or the version, because a StatefulSet's new pod has the old one's name.
+
+use http::Method;
+use serde::Deserialize;
+use serde_json::json;
+use two_node_ha_planner::printable::printable;
+use two_node_ha_planner::workloads::{Controller, Pod};
+
+use super::api::{self, Api, ApiError};
+use super::metadata::{Condition, Metadata, is_ready};
+use super::node::TAINT;
+
+/// The number of characters at which a pod's reason is cut.
+const LONGEST_REASON: usize = 240;
+
+#[derive(Default, Deserialize)]
+#[serde(default)]
+struct PodObject {
+    metadata: Metadata,
+    spec: PodSpec,
+    status: PodStatus,
+}
+
+#[derive(Default, Deserialize)]
+#[serde(default, rename_all = "camelCase")]
+struct PodSpec {
+    node_name: String,
+    tolerations: Vec<Toleration>,
+}
+
+#[derive(Default, Deserialize)]
+#[serde(default)]
+struct Toleration {
+    key: String,
+    operator: String,
+    value: String,
+    effect: String,
+}
+
+#[derive(Default, Deserialize)]
+#[serde(default)]
+struct PodStatus {
+    phase: String,
+    conditions: Vec<Condition>,
+}
+
+impl Toleration {
+    fn covers_the_taint(&self) -> bool {
+        let [key, value, effect] = TAINT;
+        ["", key].contains(&&*self.key)
+            && ["", effect].contains(&&*self.effect)
+            && (self.operator == "Exists" || self.value == value)
+    }
+}
+
+impl From<PodObject> for Pod {
+    fn from(
+        PodObject {
+            metadata,
+            spec,
+            status,
+        }: PodObject,
+    ) -> Self {
+        let owner = metadata
+            .owner_references
+            .into_iter()
+            .find(|owner| owner.controller);
+        let mut unmet = status
+            .conditions
+            .iter()
+            .filter(|condition| condition.status == "False");
+        let reason = unmet.find_map(|condition| condition.message.as_deref());
+        Self {
+            namespace: metadata.namespace,
+            name: metadata.name,
+            uid: metadata.uid,
+            version: metadata.resource_version,
+            node: spec.node_name,
+            keeps_name: owner
+                .as_ref()
+                .is_some_and(|owner| owner.kind == "StatefulSet"),
+            controller: match owner {
+                None => Controller::None,
+                Some(owner) if ["DaemonSet", "Node"].contains(&&*owner.kind) => Controller::OfNode,
+                Some(owner) => Controller::Replaces(owner.uid),
+            },
+            terminating: metadata.deletion_grace_period_seconds,
+            stays: spec.tolerations.iter().any(Toleration::covers_the_taint),
+            ready: is_ready(&status.conditions),
+            finished: ["Succeeded", "Failed"].contains(&&*status.phase),
+            reason: reason.map(|text| printable(text).chars().take(LONGEST_REASON).collect()),
+        }
+    }
+}
+
+/// The pods of all namespaces.
+pub fn list(api: &dyn Api) -> Result<Vec<Pod>, ApiError> {
+    Ok(api::list::<PodObject>(api, "/api/v1/pods")?
+        .into_iter()
+        .map(Pod::from)
+        .collect())
+}
+
+fn path(pod: &Pod) -> String {
+    format!("/api/v1/namespaces/{}/pods/{}", pod.namespace, pod.name)
+}
+
+/// Deletes the object without waiting for a kubelet.
+pub fn delete(api: &dyn Api, pod: &Pod) -> Result<(), ApiError> {
+    let options = json!({"gracePeriodSeconds": 0, "preconditions": {"uid": pod.uid}});
+    api.change(Method::DELETE, &path(pod), &options)
+}
+
+/// Has the pod terminate, if its disruption budget allows that.
+pub fn evict(api: &dyn Api, pod: &Pod) -> Result<(), ApiError> {
+    let eviction = json!({
+        "apiVersion": "policy/v1",
+        "kind": "Eviction",
+        "metadata": {"namespace": pod.namespace, "name": pod.name},
+        "deleteOptions": {"preconditions": {"uid": pod.uid}},
+    });
+    api.change(Method::POST, &format!("{}/eviction", path(pod)), &eviction)
+}
+
+/// Takes the pod out of its Services. Its kubelet reverses that when it returns.
+pub fn set_unready(api: &dyn Api, pod: &Pod) -> Result<(), ApiError> {
+    let patch = json!({
+        "metadata": {"resourceVersion": pod.version},
+        "status": {"conditions": [{"type": "Ready", "status": "False", "reason": "NodeFenced"}]},
+    });
+    api.change(Method::PATCH, &format!("{}/status", path(pod)), &patch)
+}

@@ -1,0 +1,88 @@
+//! An API with fixed objects, which records the changes that it is asked for. The lab has the real one.
+
+use std::cell::RefCell;
+
+use http::Method;
+use serde_json::{Value, json};
+
+use super::api::{Api, ApiError};
+
+#[derive(Default)]
+pub struct ScriptedApi<'a> {
+    pub nodes: Vec<Value>,
+    pub pods: Vec<Value>,
+    pub leases: Vec<Value>,
+    /// Called with method and path of each request. It returns the status of a refusal.
+    pub on_request: Option<Refusal<'a>>,
+    pub changes: RefCell<Vec<(String, Value)>>,
+}
+
+type Refusal<'a> = &'a dyn Fn(&str) -> Option<u16>;
+
+impl ScriptedApi<'_> {
+    /// Method and path of the changes since the last call.
+    pub fn requests(&self) -> Vec<String> {
+        self.changes
+            .take()
+            .into_iter()
+            .map(|(request, _)| request)
+            .collect()
+    }
+
+    fn admit(&self, method: &Method, path: &str) -> Result<String, ApiError> {
+        let request = format!("{method} {path}");
+        match self.on_request.and_then(|refusal| refusal(&request)) {
+            None => Ok(request),
+            status => Err(ApiError::new(method, path, status, "refused")),
+        }
+    }
+}
+
+impl Api for ScriptedApi<'_> {
+    /// Answers with one object on each page.
+    fn get(&self, path: &str, query: &[(&str, &str)]) -> Result<Vec<u8>, ApiError> {
+        self.admit(&Method::GET, path)?;
+        let all = match path.rsplit('/').next() {
+            Some("nodes") => &self.nodes,
+            Some("pods") => &self.pods,
+            _ => &self.leases,
+        };
+        let at: usize = query[1].1.parse().unwrap_or(0);
+        let next = all
+            .get(at + 1)
+            .map(|_| (at + 1).to_string())
+            .unwrap_or_default();
+        Ok(
+            json!({"metadata": {"continue": next}, "items": all.get(at..=at)})
+                .to_string()
+                .into(),
+        )
+    }
+
+    fn change(&self, method: Method, path: &str, body: &Value) -> Result<(), ApiError> {
+        let request = self.admit(&method, path)?;
+        self.changes.borrow_mut().push((request, body.clone()));
+        Ok(())
+    }
+}
+
+/// A ready node with a taint of its administrator.
+pub fn node(name: &str) -> Value {
+    json!({
+        "metadata": {"name": name, "resourceVersion": "7"},
+        "spec": {"taints": [{"key": "theirs", "effect": "PreferNoSchedule"}]},
+        "status": {"conditions": [{"type": "Ready", "status": "True"}]},
+    })
+}
+
+/// A ready pod. An empty `kind` means that it has no controller.
+pub fn pod(name: &str, node: &str, kind: &str) -> Value {
+    json!({
+        "metadata": {
+            "namespace": "shop", "name": name, "uid": format!("{name}@{node}"), "resourceVersion": "8",
+            "ownerReferences": [{"kind": kind, "uid": kind, "controller": !kind.is_empty()}],
+        },
+        "spec": {"nodeName": node, "tolerations": [{"key": "node.kubernetes.io/unreachable", "operator": "Exists"}]},
+        "status": {"conditions": [{"type": "Ready", "status": "True"}]},
+    })
+}

@@ -1,0 +1,92 @@
+//! Takes the pods off a node that runs, for maintenance, and lets it have pods again.
+
+use std::time::Duration;
+
+use two_node_ha_config::Node;
+use two_node_ha_planner::workloads::{Controller, Pod, unmark};
+
+use crate::kube::node::NodeObject;
+use crate::kube::{Api, ApiError, node, pod};
+use crate::wait::{self, Printed};
+
+const PAUSE: Duration = Duration::from_secs(1);
+/// How long the API may be away, as it is during a move of the voter.
+const API_TIMEOUT: Duration = Duration::from_secs(30);
+
+/// Cordons the node and evicts its pods. Returns those that are left, each with its reason.
+///
+/// Disruption budgets are respected. Pods of DaemonSets stay, and so does a pod that nothing would replace.
+pub fn drain(api: &dyn Api, node: &Node, within: Duration) -> Result<Vec<String>, String> {
+    let nodes = retried(|| node::list(api))?;
+    let name = node::find(&nodes, node)
+        .ok_or("Kubernetes has no node of that name")?
+        .name();
+    if !nodes
+        .iter()
+        .any(|other| other.name() != name && other.takes_pods())
+    {
+        return Err("every other node is cordoned or not ready".into());
+    }
+    change(api, node, |object| object.cordon(api))?;
+    outln!("{name} is cordoned");
+    let (mut left, mut printed) = (Vec::new(), Printed::default());
+    wait::until(wait::deadline(within), PAUSE, || {
+        let mut pods = retried(|| pod::list(api))?;
+        pods.retain(|pod| {
+            pod.node == name && !pod.finished && pod.controller != Controller::OfNode
+        });
+        left = pods
+            .iter()
+            .map(|pod| format!("{pod}: {}", evict(api, pod)))
+            .collect();
+        let leaving = pods.iter().filter_map(Pod::replaced_by).count();
+        if leaving > 0 && printed.is_new(&format!("pods that have yet to leave {name}: {leaving}"))
+        {
+            outln!("{}", printed.last());
+        }
+        Ok::<_, ApiError>((leaving == 0).then_some(()))
+    })?;
+    Ok(left)
+}
+
+/// Evicts a pod if that is due, and says why it is still there.
+fn evict(api: &dyn Api, pod: &Pod) -> String {
+    if pod.controller == Controller::None {
+        return "no controller would replace it".into();
+    }
+    match pod.terminating.is_none().then(|| pod::evict(api, pod)) {
+        Some(Err(error)) if !error.is_outdated() => error.why,
+        _ => "terminating".into(),
+    }
+}
+
+/// Uncordons the node if [`drain`] has cordoned it. Returns whether it stays cordoned by somebody else.
+pub fn uncordon(api: &dyn Api, node: &Node) -> Result<bool, String> {
+    Ok(change(api, node, |object| object.uncordon(api))?)
+}
+
+/// Removes everything of ours from the node.
+pub fn clean(api: &dyn Api, node: &Node) -> Result<(), String> {
+    change(api, node, |object| match unmark(&object.view()) {
+        Some(_) => object.set_mark(api, None),
+        None => Ok(()),
+    })?;
+    uncordon(api, node).map(drop)
+}
+
+/// Reads a node and changes it, again after a conflict. A node that Kubernetes lacks needs no change.
+fn change<T: Default>(
+    api: &dyn Api,
+    node: &Node,
+    change: impl Fn(&NodeObject) -> Result<T, ApiError>,
+) -> Result<T, ApiError> {
+    retried(|| node::find(&node::list(api)?, node).map_or_else(|| Ok(T::default()), &change))
+}
+
+fn retried<T>(request: impl Fn() -> Result<T, ApiError>) -> Result<T, ApiError> {
+    let answer = wait::until(wait::deadline(API_TIMEOUT), PAUSE, || match request() {
+        Err(error) if matches!(error.status, None | Some(409 | 429 | 500..)) => Ok(None),
+        answer => answer.map(Some),
+    });
+    answer?.map_or_else(request, Ok)
+}

@@ -1,0 +1,14 @@
+//! Moves the pods of a node that is off, or in maintenance. It works beside the planner's machine, and never delays the
+//! voter: a failure is a warning, and is tried again.
+
+pub mod drain;
+mod ledger_file;
+mod mover;
+mod state;
+#[cfg(test)]
+mod tests;
+mod thread;
+mod tracker;
+
+pub use state::{Situation, WorkloadState};
+pub use thread::run;

@@ -1,0 +1,273 @@
+//! One turn: read Kubernetes, then ask Pacemaker, take the planner's steps, and report.
+
+use std::collections::BTreeMap;
+use std::time::{Duration, Instant};
+
+use two_node_ha_command::{Runner, describe_error};
+use two_node_ha_config::{Config, Node, PodFailover};
+use two_node_ha_pacemaker::query::DEADLINE;
+use two_node_ha_pacemaker::{FenceStatus, PeerMembership, fence};
+use two_node_ha_planner::workloads::{Fencings, View, WorkloadStep, plan};
+
+use super::state::WorkloadState;
+use super::tracker::{PeerPower, Tracker};
+use crate::kube::node::NodeObject;
+use crate::kube::{Api, ApiError, lease, node, pod};
+
+/// How long Pacemaker's answer serves turns that change nothing.
+const ANSWER_LASTS: Duration = Duration::from_secs(10);
+
+/// When the next turn is due.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Next {
+    Soon,
+    Later,
+    WhenWoken,
+}
+
+pub(super) struct Mover<'a> {
+    policy: PodFailover,
+    here: &'a Node,
+    peer: &'a Node,
+    runner: &'a dyn Runner,
+    state: &'a WorkloadState,
+    /// The last evidence, and when it was obtained.
+    evidence: Option<(String, Instant)>,
+    /// When each lease was first seen in its current version.
+    leases: BTreeMap<(String, String), Instant>,
+    tracker: Tracker<'a>,
+}
+
+impl<'a> Mover<'a> {
+    pub(super) fn new(
+        config: &'a Config,
+        runner: &'a dyn Runner,
+        state: &'a WorkloadState,
+    ) -> Option<Self> {
+        let (here, peer) = config.this_node().zip(config.peer_node())?;
+        Some(Self {
+            policy: config.workloads.failover,
+            here,
+            peer,
+            runner,
+            state,
+            evidence: None,
+            leases: BTreeMap::new(),
+            tracker: Tracker::new(&peer.name),
+        })
+    }
+
+    /// The turn of a node on which no voter works. With `forget`, the last move is no longer reported.
+    pub(super) fn stand_by(&mut self, forget: bool) -> Next {
+        if forget {
+            self.tracker = Tracker::new(&self.peer.name);
+        }
+        self.state.set_report(Default::default());
+        self.spend_fencings();
+        self.unless_contact(Next::WhenWoken)
+    }
+
+    /// The turn of a voter that has no credentials.
+    pub(super) fn without_api(&mut self, why: &str, now: Instant) -> Next {
+        self.spend_fencings();
+        self.failed(why, now);
+        Next::Later
+    }
+
+    /// The turn of a voter.
+    pub(super) fn turn(&mut self, api: &dyn Api, now: Instant) -> Next {
+        self.spend_fencings();
+        let next = self
+            .try_turn(api, now)
+            .unwrap_or_else(|why| self.failed(&why, now));
+        self.unless_contact(next)
+    }
+
+    pub(super) fn is_failing(&self) -> bool {
+        self.tracker.is_failing()
+    }
+
+    /// Reads the history after a contact. The sooner that is done, the sooner the next fencing counts.
+    fn spend_fencings(&mut self) {
+        if self.state.had_contact() {
+            self.evidence = None;
+            if let Err(why) = self.state.evidence(|| self.history()) {
+                tracing::debug!(why, "the fencing history cannot be read");
+            }
+        }
+    }
+
+    fn unless_contact(&self, next: Next) -> Next {
+        match next {
+            Next::WhenWoken if self.state.had_contact() => Next::Later,
+            next => next,
+        }
+    }
+
+    /// Whether the peer's pods may have to move.
+    fn peer_is_away(&self) -> bool {
+        !self.state.situation().connected && self.policy == PodFailover::Fenced
+    }
+
+    fn failed(&mut self, why: &str, now: Instant) -> Next {
+        tracing::debug!(why, "the pods cannot be looked after");
+        let recent = self.tracker.failed(why, self.peer_is_away(), now);
+        self.state.set_report(self.tracker.report());
+        if recent { Next::Soon } else { Next::Later }
+    }
+
+    fn try_turn(&mut self, api: &dyn Api, now: Instant) -> Result<Next, String> {
+        let nodes = node::list(api)?;
+        let [here, peer] =
+            [self.here, self.peer].map(|one| node::find(&nodes, one).map(NodeObject::view));
+        let away = self.peer_is_away() && peer.is_some();
+        let mut view = View {
+            here,
+            peer,
+            ..View::default()
+        };
+        if away || self.tracker.is_moving(now) {
+            view.pods = pod::list(api)?;
+        }
+        let mut power = Ok(PeerPower::On);
+        if away {
+            self.read_leases(api, &mut view, now)?;
+            power = self.peer_power(&view, now);
+        }
+        // If Pacemaker does not answer, there is no evidence, and the marks are still removed.
+        let known = power.clone().unwrap_or(PeerPower::Unconfirmed);
+        let steps = plan(&view, known.fencing(), self.policy);
+        self.tracker.update(&view, &known, now);
+        self.take_all(api, &nodes, &steps)?;
+        power?;
+        self.tracker.succeeded();
+        self.state.set_report(self.tracker.report());
+        Ok(if !steps.is_empty() || self.tracker.is_moving(now) {
+            Next::Soon
+        } else if away {
+            Next::Later
+        } else {
+            Next::WhenWoken
+        })
+    }
+
+    fn read_leases(
+        &mut self,
+        api: &dyn Api,
+        view: &mut View,
+        now: Instant,
+    ) -> Result<(), ApiError> {
+        view.leases = lease::list(api, self.here, self.peer)?;
+        let before = std::mem::take(&mut self.leases);
+        for lease in &mut view.leases {
+            let key = (lease.name.clone(), lease.version.clone());
+            let since = before.get(&key).copied().unwrap_or(now);
+            lease.unchanged_for = now - since;
+            self.leases.insert(key, since);
+        }
+        Ok(())
+    }
+
+    /// Asks Pacemaker. Every change rests on an answer that is newer than `view` (I13).
+    fn peer_power(&mut self, view: &View, now: Instant) -> Result<PeerPower, String> {
+        if let Some((fencing, at)) = &self.evidence {
+            if now - *at < ANSWER_LASTS && plan(view, Some(fencing), self.policy).is_empty() {
+                return Ok(PeerPower::Off(fencing.clone()));
+            }
+        }
+        self.evidence = None;
+        let mut is_member = false;
+        let fencing = self.state.evidence(|| {
+            let history = self.history()?;
+            let cib =
+                fence::local_cib(self.runner, DEADLINE).map_err(|error| describe_error(&error))?;
+            is_member = matches!(
+                cib.peer_state(&self.peer.name),
+                PeerMembership::Online | PeerMembership::Pending
+            );
+            Ok(Fencings {
+                still_out: cib.is_fenced(&self.peer.name),
+                ..history
+            })
+        })?;
+        self.evidence = fencing.clone().map(|fencing| (fencing, now));
+        Ok(match fencing {
+            Some(fencing) => PeerPower::Off(fencing),
+            None if is_member => PeerPower::On,
+            None => PeerPower::Unconfirmed,
+        })
+    }
+
+    fn history(&self) -> Result<Fencings, String> {
+        let all = fence::history(self.runner, &self.peer.name, DEADLINE)?;
+        let done = all.iter().filter(|event| event.powered_off());
+        Ok(Fencings {
+            done: done.filter_map(|event| event.completed.clone()).collect(),
+            pending: all.iter().any(|event| event.status == FenceStatus::Pending),
+            still_out: false,
+        })
+    }
+
+    /// Takes the steps. One that the server refuses, as a webhook may, does not hold up the others.
+    fn take_all(
+        &self,
+        api: &dyn Api,
+        nodes: &[NodeObject],
+        steps: &[WorkloadStep],
+    ) -> Result<(), ApiError> {
+        let mut result = Ok(());
+        for step in steps {
+            let needs_evidence = !matches!(step, WorkloadStep::Unmark(_));
+            if !self.state.situation().voter || needs_evidence && self.state.had_contact() {
+                break;
+            }
+            match take(api, nodes, step) {
+                Err(error) if error.is_outdated() => {
+                    tracing::debug!(%error, "the object has changed")
+                }
+                Err(error) if error.status.is_none() => return Err(error),
+                taken => result = result.and(taken),
+            }
+        }
+        result
+    }
+}
+
+/// `two-node-ha timeline` recognises these messages.
+fn take(api: &dyn Api, nodes: &[NodeObject], step: &WorkloadStep) -> Result<(), ApiError> {
+    let set_mark = |name: &str, fencing| {
+        nodes
+            .iter()
+            .filter(|node| node.name() == name)
+            .try_for_each(|node| node.set_mark(api, fencing))
+    };
+    match step {
+        WorkloadStep::Unmark(node) => {
+            set_mark(node, None)?;
+            tracing::info!(node, "removed the taint out-of-service from {node}");
+        }
+        WorkloadStep::Release(lease) => {
+            lease::release(api, lease)?;
+            tracing::info!(
+                "released the lease {}, which its holder no longer renews",
+                lease.name
+            );
+        }
+        WorkloadStep::Mark { node, fencing } => {
+            set_mark(node, Some(fencing))?;
+            tracing::info!(
+                node,
+                "marked {node} out of service, after its fencing at {fencing}"
+            );
+        }
+        WorkloadStep::Delete(pod) => {
+            pod::delete(api, pod)?;
+            tracing::info!(%pod, "deleted the terminating pod {pod}, since {} is off", pod.node);
+        }
+        WorkloadStep::SetUnready(pod) => {
+            pod::set_unready(api, pod)?;
+            tracing::info!(%pod, "the pod {pod} stays on {}, and gets no more clients", pod.node);
+        }
+    }
+    Ok(())
+}

@@ -1,0 +1,146 @@
+//! What the thread that moves pods shares with the agent's loop and sockets.
+
+use std::sync::{Condvar, Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
+
+use two_node_ha_node::Paths;
+use two_node_ha_planner::workloads::{Fencings, Ledger, Summary};
+use two_node_ha_protocol::control::Status;
+
+use super::ledger_file;
+
+/// The state of this node, as far as the thread depends on it.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub struct Situation {
+    /// Whether a voter works here, on a volume that takes writes.
+    pub voter: bool,
+    /// Whether DRBD is connected to the peer.
+    pub connected: bool,
+}
+
+/// The thread's part of the status.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub(super) struct PodReport {
+    pub summary: Option<Summary>,
+    pub warning: Option<String>,
+}
+
+#[derive(Debug)]
+struct Guarded {
+    situation: Situation,
+    ledger: Ledger,
+    woken: bool,
+    report: PodReport,
+}
+
+#[derive(Debug)]
+pub struct WorkloadState {
+    paths: Paths,
+    guarded: Mutex<Guarded>,
+    changed: Condvar,
+}
+
+impl WorkloadState {
+    pub fn new(paths: Paths) -> Self {
+        let guarded = Guarded {
+            situation: Situation::default(),
+            ledger: Ledger::new(None),
+            woken: false,
+            report: PodReport::default(),
+        };
+        Self {
+            paths,
+            guarded: Mutex::new(guarded),
+            changed: Condvar::new(),
+        }
+    }
+
+    /// Continues with the previous agent's ledger. Call it before the peer can connect.
+    pub fn load(&self) {
+        let mut guarded = self.lock();
+        guarded.ledger = ledger_file::read(&self.paths);
+        ledger_file::write(&self.paths, &guarded.ledger);
+    }
+
+    fn lock(&self) -> MutexGuard<'_, Guarded> {
+        self.guarded.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    pub fn set_situation(&self, situation: Situation) {
+        let before = std::mem::replace(&mut self.lock().situation, situation);
+        if situation.connected && !before.connected {
+            self.contact();
+        } else if situation != before {
+            self.wake();
+        }
+    }
+
+    /// Records that the peer may start its kubelet. Call it *before* the peer learns that a voter runs here (I13).
+    pub fn contact(&self) {
+        self.change_ledger(Ledger::contact);
+        self.wake();
+    }
+
+    pub fn wake(&self) {
+        self.lock().woken = true;
+        self.changed.notify_all();
+    }
+
+    /// Adds the state of the pods to a status.
+    pub fn complete(&self, status: &mut Status) {
+        let report = self.report();
+        status.workloads = report.summary;
+        status.warnings.extend(report.warning);
+    }
+
+    pub(super) fn situation(&self) -> Situation {
+        self.lock().situation
+    }
+
+    /// Whether there was a contact since Pacemaker was last asked.
+    pub fn had_contact(&self) -> bool {
+        self.lock().ledger.spent().is_none()
+    }
+
+    /// Asks Pacemaker, and returns the fencing which proves that the peer runs no pods.
+    pub(super) fn evidence(
+        &self,
+        ask: impl FnOnce() -> Result<Fencings, String>,
+    ) -> Result<Option<String>, String> {
+        self.change_ledger(Ledger::asking);
+        let fencings = ask()?;
+        Ok(self.change_ledger(|ledger| ledger.answered(&fencings)))
+    }
+
+    fn change_ledger<T>(&self, change: impl FnOnce(&mut Ledger) -> T) -> T {
+        let mut guarded = self.lock();
+        let before = guarded.ledger.spent().cloned();
+        let result = change(&mut guarded.ledger);
+        if guarded.ledger.spent() != before.as_ref() {
+            ledger_file::write(&self.paths, &guarded.ledger);
+        }
+        result
+    }
+
+    pub(super) fn report(&self) -> PodReport {
+        self.lock().report.clone()
+    }
+
+    /// Publishes a report, and logs its warning once.
+    pub(super) fn set_report(&self, report: PodReport) {
+        let before = std::mem::replace(&mut self.lock().report, report.clone());
+        if let (None, Some(warning)) = (before.warning, report.warning) {
+            tracing::warn!("{warning}");
+        }
+    }
+
+    /// Sleeps for this long, or without a limit. Returns whether the thread was woken.
+    pub(super) fn sleep(&self, pause: Option<Duration>) -> bool {
+        let waited = self.changed.wait_timeout_while(
+            self.lock(),
+            pause.unwrap_or(Duration::MAX),
+            |guarded| !guarded.woken,
+        );
+        std::mem::take(&mut waited.unwrap_or_else(PoisonError::into_inner).0.woken)
+    }
+}

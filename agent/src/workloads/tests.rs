@@ -1,0 +1,361 @@
+use std::time::{Duration, Instant};
+
+use serde_json::{Value, json};
+use two_node_ha_command::scripted::Scripted;
+use two_node_ha_config::{Config, Host, parse};
+use two_node_ha_node::Paths;
+
+use super::drain::{clean, drain, uncordon};
+use super::mover::{Mover, Next};
+use super::state::{Situation, WorkloadState};
+use crate::kube::scripted::{ScriptedApi, node, pod};
+
+const PATCH_BETA: &str = "PATCH /api/v1/nodes/beta";
+const DELETE: &str = "DELETE /api/v1/namespaces/shop/pods/db-0";
+const ALONE: Situation = Situation {
+    voter: true,
+    connected: false,
+};
+
+fn config() -> Config {
+    parse(two_node_ha_sample::FENCED, "sample", Host::Node("alpha")).unwrap()
+}
+
+/// The state of an agent that has just started on the voter, without its peer.
+fn started(root: &tempfile::TempDir) -> WorkloadState {
+    let paths = Paths::rooted(root.path().into());
+    std::fs::create_dir_all(paths.run()).unwrap();
+    let state = WorkloadState::new(paths);
+    state.load();
+    state.set_situation(ALONE);
+    state
+}
+
+/// A cluster without beta, with one fencing of it. `record` is what the CIB says has run there.
+fn pacemaker(status: &str, record: &str) -> Scripted {
+    let history = format!(
+        "<pacemaker-result><fence_event action='reboot' target='beta' client='c' origin='alpha' status='{status}' \
+         completed='noon'/></pacemaker-result>"
+    );
+    let cib = format!(
+        "<cib dc-uuid='1'><configuration><crm_config/><nodes><node id='2' uname='beta'/></nodes><resources/>\
+         <constraints/></configuration><status><node_state id='2' uname='beta' in_ccm='0' crmd='0' join='down' \
+         expected='down'>{record}</node_state></status></cib>"
+    );
+    Scripted::new()
+        .answer("stonith_admin", 0, history)
+        .answer("cibadmin", 0, cib)
+}
+
+fn lease(name: &str, holder: &str) -> Value {
+    json!({"metadata": {"name": name, "resourceVersion": "9"}, "spec": {"holderIdentity": holder}})
+}
+
+/// Both nodes, and a terminating pod on beta.
+fn cluster<'a>() -> ScriptedApi<'a> {
+    let mut db = pod("db-0", "beta", "StatefulSet");
+    db["metadata"]["deletionGracePeriodSeconds"] = json!(30);
+    ScriptedApi {
+        nodes: vec![node("alpha"), node("beta")],
+        pods: vec![db],
+        ..ScriptedApi::default()
+    }
+}
+
+fn marked<'a>() -> ScriptedApi<'a> {
+    let mut api = cluster();
+    api.nodes[1]["metadata"]["annotations"] = json!({"two-node-ha/out-of-service": "noon"});
+    api.nodes[1]["spec"]["taints"]
+        .as_array_mut()
+        .unwrap()
+        .push(taint());
+    api
+}
+
+fn taint() -> Value {
+    json!({"key": "node.kubernetes.io/out-of-service", "value": "nodeshutdown", "effect": "NoExecute"})
+}
+
+/// One turn of a new thread, after a fencing.
+fn turn(state: &WorkloadState, api: &ScriptedApi<'_>) -> Next {
+    Mover::new(&config(), &pacemaker("success", ""), state)
+        .unwrap()
+        .turn(api, Instant::now())
+}
+
+#[test]
+fn each_change_names_the_version_or_the_uid_and_other_taints_stay() {
+    let root = tempfile::tempdir().unwrap();
+    let mut api = cluster();
+    api.pods.push(pod("cni", "beta", "DaemonSet"));
+    api.pods[1]["spec"]["tolerations"] = json!([{"operator": "Exists"}]);
+    api.leases = vec![
+        lease("kube-scheduler", "beta_1"),
+        lease("kube-controller-manager", "beta2_1"),
+        lease("operator", "beta_1"),
+    ];
+    assert_eq!(turn(&started(&root), &api), Next::Soon);
+    let [release, mark, delete, unready] = api.changes.take().try_into().unwrap();
+    assert!(release.0.ends_with("/kube-scheduler"));
+    let versions =
+        [&release, &mark, &unready].map(|(_, body)| body["metadata"]["resourceVersion"].clone());
+    assert_eq!(versions, ["9", "7", "8"]);
+    assert_eq!(
+        mark.1["spec"]["taints"],
+        marked().nodes[1]["spec"]["taints"]
+    );
+    assert_eq!(
+        mark.1["metadata"]["annotations"],
+        marked().nodes[1]["metadata"]["annotations"]
+    );
+    assert_eq!(
+        delete,
+        (
+            DELETE.into(),
+            json!({"gracePeriodSeconds": 0, "preconditions": {"uid": "db-0@beta"}})
+        )
+    );
+}
+
+#[test]
+fn a_clean_leave_or_a_failed_fencing_changes_nothing_and_names_alone() {
+    for runner in [
+        pacemaker("success", "<lrm/>"),
+        pacemaker("failed", ""),
+        pacemaker("pending", ""),
+        Scripted::new().absent("stonith_admin"),
+    ] {
+        let root = tempfile::tempdir().unwrap();
+        let (state, api) = (started(&root), cluster());
+        Mover::new(&config(), &runner, &state)
+            .unwrap()
+            .turn(&api, Instant::now());
+        assert_eq!(api.requests(), [""; 0]);
+        assert!(
+            state
+                .report()
+                .warning
+                .unwrap()
+                .contains("`two-node-ha alone`")
+        );
+    }
+}
+
+#[test]
+fn a_contact_spends_the_fencing_for_later_agents_too() {
+    let (root, api) = (tempfile::tempdir().unwrap(), cluster());
+    started(&root);
+    std::fs::write(Paths::rooted(root.path().into()).token(), "").unwrap();
+    turn(&started(&root), &api);
+    assert_eq!(api.requests(), [PATCH_BETA, DELETE]);
+
+    started(&root).contact();
+    // The first agent finds an empty file, the second one the spent fencing.
+    turn(&started(&root), &api);
+    turn(&started(&root), &api);
+    // This one follows a version that kept no ledger.
+    std::fs::remove_file(Paths::rooted(root.path().into()).spent_fencings()).unwrap();
+    turn(&started(&root), &api);
+    assert_eq!(api.requests(), [""; 0]);
+}
+
+#[test]
+fn a_contact_or_the_end_of_the_voter_stops_the_steps() {
+    for event in [WorkloadState::contact, |state: &WorkloadState| {
+        state.set_situation(Situation::default())
+    }] {
+        let root = tempfile::tempdir().unwrap();
+        let state = started(&root);
+        let meanwhile = |request: &str| (request == PATCH_BETA).then(|| event(&state)).and(None);
+        let api = ScriptedApi {
+            on_request: Some(&meanwhile),
+            ..cluster()
+        };
+        turn(&state, &api);
+        assert_eq!(api.requests(), [PATCH_BETA]);
+    }
+}
+
+#[test]
+fn pacemaker_is_asked_after_the_view_of_every_turn_that_changes_something() {
+    let root = tempfile::tempdir().unwrap();
+    let (config, runner, state) = (config(), pacemaker("success", ""), started(&root));
+    let asked = std::cell::Cell::new(0);
+    let check = |request: &str| {
+        let before = asked.replace(runner.calls().len());
+        assert_eq!(asked.get() > before, request == DELETE, "{request}");
+        None
+    };
+    let api = ScriptedApi {
+        on_request: Some(&check),
+        ..marked()
+    };
+    let mut mover = Mover::new(&config, &runner, &state).unwrap();
+    mover.turn(&api, Instant::now());
+    mover.turn(&api, Instant::now());
+    assert_eq!(api.requests(), [DELETE, DELETE]);
+}
+
+#[test]
+fn a_refused_step_does_not_hold_up_the_next() {
+    let root = tempfile::tempdir().unwrap();
+    let api = ScriptedApi {
+        on_request: Some(&|request| (request == PATCH_BETA).then_some(500)),
+        ..cluster()
+    };
+    turn(&started(&root), &api);
+    assert_eq!(api.requests(), [DELETE]);
+}
+
+#[test]
+fn a_lease_of_this_node_is_released_once_it_is_no_longer_renewed() {
+    let root = tempfile::tempdir().unwrap();
+    let (config, runner, state) = (config(), pacemaker("success", ""), started(&root));
+    let mut api = ScriptedApi {
+        pods: Vec::new(),
+        leases: vec![lease("kube-scheduler", "alpha_1")],
+        ..marked()
+    };
+    let (mut mover, began) = (
+        Mover::new(&config, &runner, &state).unwrap(),
+        Instant::now(),
+    );
+    for (seconds, version, releases) in [(0, "1", 0), (4, "2", 0), (6, "2", 0), (7, "2", 1)] {
+        api.leases[0]["metadata"]["resourceVersion"] = json!(version);
+        mover.turn(&api, began + Duration::from_secs(seconds));
+        assert_eq!(api.requests().len(), releases, "after {seconds} s");
+    }
+}
+
+#[test]
+fn a_taint_that_stays_on_a_returned_node_is_a_warning_and_its_removal_ends_the_turns() {
+    let root = tempfile::tempdir().unwrap();
+    let (config, runner, state) = (config(), pacemaker("success", ""), started(&root));
+    state.set_situation(Situation {
+        connected: true,
+        ..ALONE
+    });
+    let mut api = ScriptedApi {
+        on_request: Some(&|request| (request == PATCH_BETA).then_some(403)),
+        ..marked()
+    };
+    let (mut mover, began) = (
+        Mover::new(&config, &runner, &state).unwrap(),
+        Instant::now(),
+    );
+    assert_eq!(
+        (mover.turn(&api, began), state.report().warning),
+        (Next::Soon, None)
+    );
+    let later = began + Duration::from_secs(120);
+    assert_eq!(mover.turn(&api, later), Next::Later);
+    assert!(
+        state
+            .report()
+            .warning
+            .unwrap()
+            .contains("cannot be removed: PATCH /api/v1/nodes/beta: refused")
+    );
+
+    api.on_request = None;
+    mover.turn(&api, later);
+    let [(_, patch)] = api.changes.take().try_into().unwrap();
+    assert_eq!(patch["spec"], node("beta")["spec"]);
+    assert_eq!(mover.turn(&cluster(), later), Next::WhenWoken);
+    assert_eq!(state.report(), Default::default());
+}
+
+#[test]
+fn a_pod_that_cannot_start_is_named_with_its_reason_until_it_is_ready() {
+    let root = tempfile::tempdir().unwrap();
+    let (config, runner, state) = (config(), pacemaker("success", ""), started(&root));
+    let (mut mover, began) = (
+        Mover::new(&config, &runner, &state).unwrap(),
+        Instant::now(),
+    );
+    mover.turn(&cluster(), began);
+    let mut api = ScriptedApi {
+        pods: vec![pod("db-0", "", "StatefulSet")],
+        ..marked()
+    };
+    api.pods[0]["status"]["conditions"] =
+        json!([{"type": "PodScheduled", "status": "False", "message": "no\nroom"}]);
+    let later = began + Duration::from_secs(120);
+    assert_eq!(mover.turn(&api, later), Next::Later);
+    assert_eq!(
+        state.report().summary.unwrap().reasons,
+        ["shop/db-0: no\\nroom"]
+    );
+    assert!(
+        state
+            .report()
+            .warning
+            .unwrap()
+            .starts_with("not all pods of beta")
+    );
+
+    api.pods = vec![pod("db-0", "alpha", "StatefulSet")];
+    mover.turn(&api, later);
+    assert_eq!(
+        (
+            state.report().summary.unwrap().moved,
+            state.report().warning
+        ),
+        (1, None)
+    );
+}
+
+#[test]
+fn a_drain_evicts_only_what_is_replaced_and_names_what_is_left() {
+    let pods = [
+        ("web", "beta", "ReplicaSet"),
+        ("budget", "beta", "ReplicaSet"),
+        ("bare", "beta", ""),
+        ("cni", "beta", "DaemonSet"),
+        ("other", "alpha", "ReplicaSet"),
+    ];
+    let api = ScriptedApi {
+        pods: pods.map(|(name, node, kind)| pod(name, node, kind)).into(),
+        on_request: Some(&|request| request.contains("budget").then_some(429)),
+        ..cluster()
+    };
+    let left = drain(&api, &config().nodes[1], Duration::ZERO).unwrap();
+    assert_eq!(
+        left,
+        [
+            "shop/web: terminating",
+            "shop/budget: refused",
+            "shop/bare: no controller would replace it"
+        ]
+    );
+    assert_eq!(
+        api.requests(),
+        [PATCH_BETA, "POST /api/v1/namespaces/shop/pods/web/eviction"]
+    );
+}
+
+#[test]
+fn the_last_usable_node_is_not_drained_and_a_foreign_cordon_stays() {
+    let [alpha, beta] = &config().nodes;
+    let mut api = cluster();
+    api.nodes[0]["spec"] = json!({"unschedulable": true, "taints": [taint()]});
+    assert!(drain(&api, beta, Duration::ZERO).is_err());
+    assert_eq!(drain(&api, alpha, Duration::ZERO), Ok(Vec::new()));
+    assert_eq!(uncordon(&api, alpha), Ok(true));
+    clean(&api, alpha).unwrap();
+    assert_eq!(api.requests(), [""; 0]);
+
+    api.nodes[0]["metadata"]["annotations"] =
+        json!({"two-node-ha/cordoned": "", "two-node-ha/out-of-service": ""});
+    clean(&api, alpha).unwrap();
+    let specs: Vec<_> = api
+        .changes
+        .take()
+        .into_iter()
+        .map(|(_, patch)| patch["spec"].clone())
+        .collect();
+    assert_eq!(
+        specs,
+        [json!({"taints": []}), json!({"unschedulable": null})]
+    );
+}
