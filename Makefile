@@ -18,8 +18,9 @@ PROGRAMS := two-node-ha two-node-ha-generator two-node-ha-hook
 CARGO_HOME_DIR := $(or $(CARGO_HOME),$(HOME)/.cargo)
 RELEASE_FLAGS  := --remap-path-prefix=$(CARGO_HOME_DIR)=/cargo --remap-path-prefix=$(CURDIR)=/two-node-ha
 
-# For the targets that run the lab: DATASTORE=etcd or k8s-dqlite, API_SERVER=real or stand-in.
-LAB_SNAP := $(if $(DATASTORE),--datastore $(DATASTORE)) $(if $(API_SERVER),--api-server $(API_SERVER))
+# For the targets that run the lab: DATASTORE=etcd or k8s-dqlite, API_SERVER=real or stand-in, WORKLOADS=1.
+LAB_SNAP := $(if $(DATASTORE),--datastore $(DATASTORE)) $(if $(API_SERVER),--api-server $(API_SERVER)) \
+	$(if $(WORKLOADS),--workloads)
 
 .PHONY: build
 build: ## the three programs, optimised

@@ -7,8 +7,9 @@ use crate::scenario::Length;
 use crate::snap::{ApiServer, Datastore, Snap};
 use crate::supervisor::protocol::Event;
 use crate::{
-    agent, artefacts, bench, campaign, control, demo, ending, form, host, image, interrupt, lanes,
-    launch, logs, progress, released, scenario, shell, soak, supervisor, trouble, up,
+    agent, application, artefacts, bench, campaign, control, demo, ending, form, host, image,
+    interrupt, lanes, launch, logs, progress, released, scenario, shell, soak, supervisor, trouble,
+    up,
 };
 use anyhow::{Context, Result};
 use clap::{Args, Parser, Subcommand};
@@ -205,9 +206,13 @@ struct UpArgs {
     /// The datastore of Kubernetes
     #[arg(long, value_enum, default_value_t, value_name = "NAME")]
     datastore: Datastore,
-    /// kube-apiserver and kubectl [default: real in the demo on etcd and in `bench datastores`, else stand-in]
+    /// kube-apiserver and kubectl [default: real with workloads and in `bench datastores`, else stand-in]
     #[arg(long, value_enum, value_name = "KIND")]
     api_server: Option<ApiServer>,
+    /// The real control plane, and an application on an address that follows [default: in `bench workloads`, and in
+    /// the demo on etcd without --api-server]
+    #[arg(long, conflicts_with = "api_server")]
+    workloads: bool,
     /// Memory of each node in MiB [default: 768, with a real API server 1536]
     #[arg(long, value_name = "MIB")]
     memory: Option<u32>,
@@ -288,7 +293,7 @@ pub fn main() -> Result<i32> {
         Command::Demo(args) => command_demo(&places, args),
         Command::Smoke(args) => command_scenarios(&places, &args),
         Command::Campaign { up: args, wish } if wish.is_a_question() => {
-            campaign::answer(&places, &wish, args.suite, args.datastore)
+            campaign::answer(&places, &wish, args.suite, snap(&places, &args))
         }
         Command::Campaign { up: args, wish } => {
             let mut plan = plan(&places, &args)?;
@@ -309,6 +314,7 @@ pub fn main() -> Result<i32> {
                 args.api_server.get_or_insert(ApiServer::Real);
                 args.token.get_or_insert(form::Token::Product);
             }
+            args.workloads |= order.moves_pods();
             bench::run(&places, plan(&places, &args)?, &order).map(|()| 0)
         }
         Command::Upgrade { up: args, from } => {
@@ -385,13 +391,17 @@ fn serving(lab: &Lab) -> Result<()> {
         )
     };
     progress::step("first start", start)
-        .map(drop)
+        .and_then(|_| application::settle(lab))
         .inspect_err(|_| artefacts::collect(lab, "first-start"))
 }
 
 fn command_demo(places: &Places, mut args: UpArgs) -> Result<i32> {
-    if args.datastore == Datastore::Etcd {
-        args.api_server.get_or_insert(ApiServer::Real);
+    if args.datastore == Datastore::Etcd && args.api_server.is_none() {
+        args.workloads |= image::kubernetes(places)
+            .inspect_err(|why| {
+                eprintln!("the demo has stand-ins for Kubernetes, and no application: {why:#}")
+            })
+            .is_ok();
     }
     let lab = up::bring(places, &plan(places, &args)?)?;
     serving(&lab)?;
@@ -408,14 +418,16 @@ fn command_scenarios(places: &Places, args: &ScenarioArgs) -> Result<i32> {
         true => Length::Whole,
         false => Length::Smoke,
     };
-    let datastore = args.up.datastore;
+    let hindrance =
+        |scenario: &scenario::Scenario| scenario.hindrance(args.up.datastore, args.up.workloads);
     let (scenarios, skipped): (Vec<_>, Vec<_>) = scenario::choose(&args.only, length)?
         .into_iter()
-        .partition(|scenario| scenario.concerns(datastore));
+        .partition(|scenario| hindrance(scenario).is_none());
     for scenario in skipped {
         eprintln!(
-            "{} is skipped: it does not concern {datastore}",
-            scenario.name
+            "{} is skipped: {}",
+            scenario.name,
+            hindrance(scenario).unwrap_or_default()
         );
     }
     if args.list || scenarios.is_empty() {
@@ -473,11 +485,13 @@ fn plan(places: &Places, args: &UpArgs) -> Result<up::Plan> {
     })
 }
 
-/// The snap that was asked for, with the stand-in if the real API server cannot be installed.
+/// The snap that was asked for, with the stand-in if the real API server cannot be installed and no workloads need it.
 fn snap(places: &Places, args: &UpArgs) -> Snap {
     let datastore = args.datastore;
     let mut api_server = args.api_server.unwrap_or_default();
-    if api_server == ApiServer::Real {
+    if args.workloads {
+        api_server = ApiServer::Real;
+    } else if api_server == ApiServer::Real {
         if let Err(why) = image::kubernetes(places) {
             eprintln!("the nodes get the stand-in for kube-apiserver: {why:#}");
             api_server = ApiServer::StandIn;
@@ -486,6 +500,7 @@ fn snap(places: &Places, args: &UpArgs) -> Snap {
     Snap {
         datastore,
         api_server,
+        workloads: args.workloads,
     }
 }
 

@@ -7,6 +7,7 @@
 //! labs.
 
 mod agent;
+mod application;
 mod artefacts;
 mod bench;
 mod campaign;

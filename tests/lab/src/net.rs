@@ -3,7 +3,7 @@
 
 use crate::cluster::{HOST_BYTE, LINKS, NODES, Node, PREFIX};
 use crate::host;
-use anyhow::{Context, Result};
+use anyhow::{Context, Result, bail};
 use std::fs::File;
 use std::path::Path;
 
@@ -85,4 +85,14 @@ pub fn enter(supervisor: u32) -> Result<()> {
     let namespace = File::open(Path::new(&path)).with_context(|| format!("open {path}"))?;
     nix::sched::setns(namespace, nix::sched::CloneFlags::CLONE_NEWNET)
         .context("enter the lab's network")
+}
+
+/// Does the work on a thread that is in the namespace of the instance.
+pub fn inside<T: Send>(supervisor: u32, work: impl FnOnce() -> Result<T> + Send) -> Result<T> {
+    std::thread::scope(|scope| {
+        let thread = scope.spawn(|| enter(supervisor).and_then(|()| work()));
+        thread
+            .join()
+            .unwrap_or_else(|_| bail!("the work in the lab's network panicked"))
+    })
 }

@@ -73,4 +73,7 @@ pub enum ApiServer {
 pub struct Snap {
     pub datastore: Datastore,
     pub api_server: ApiServer,
+    /// Whether the real controller manager and scheduler run an application. The API server is then real, too.
+    #[serde(default)]
+    pub workloads: bool,
 }

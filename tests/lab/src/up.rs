@@ -79,6 +79,7 @@ pub fn images(places: &Places, plan: &Plan) -> Result<(image::Kernel, PathBuf)> 
     let parts = Parts {
         etcd: etcd.transpose()?,
         kubernetes: kubernetes.transpose()?,
+        workloads: plan.snap.workloads,
         modules: places.modules.clone(),
         base,
         standins,

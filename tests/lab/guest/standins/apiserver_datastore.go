@@ -24,6 +24,10 @@ func connectDatastore(flags datastoreFlags) (http.Handler, error) {
 		return nil, fmt.Errorf("error creating storage factory: %w", err)
 	}
 	mux := front{etcdKeys{etcd}}.routes()
+	// No kubelet registers with the stand-in.
+	mux.HandleFunc("GET /api/v1/nodes", func(w http.ResponseWriter, _ *http.Request) {
+		fmt.Fprint(w, `{"metadata": {}, "items": []}`)
+	})
 	watched := "/registry/"
 	if socket, ok := strings.CutPrefix(flags.servers, "unix://"); ok {
 		mux.HandleFunc("GET /cluster", func(w http.ResponseWriter, r *http.Request) {

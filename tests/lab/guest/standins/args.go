@@ -85,3 +85,23 @@ func apiServerArgs(address string) map[string]string {
 	}
 	return args
 }
+
+// leaderArgs are those of the controller manager or the scheduler, with the snap's times for the election.
+func leaderArgs(service string) map[string]string {
+	args := map[string]string{
+		"authentication-kubeconfig":   adminConfig,
+		"authorization-kubeconfig":    adminConfig,
+		"kubeconfig":                  adminConfig,
+		"leader-elect-lease-duration": "30s",
+		"leader-elect-renew-deadline": "15s",
+		"profiling":                   "false",
+	}
+	if service == "kube-controller-manager" {
+		maps.Copy(args, map[string]string{
+			"root-ca-file":                     pkiDir + "/ca.crt",
+			"service-account-private-key-file": pkiDir + "/serviceaccount.key",
+			"use-service-account-credentials":  "true",
+		})
+	}
+	return args
+}

@@ -3,38 +3,37 @@
 package main
 
 import (
-	"bytes"
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
-	"io"
 	"log"
 	"net/http"
+	"net/http/httputil"
 	"strings"
-	"sync"
 	"time"
-
-	"go.etcd.io/etcd/client/pkg/v3/transport"
 )
 
 const configMapsPath = "/api/v1/namespaces/default/configmaps"
 
 // runLabKV serves the stand-in's paths in front of the node's real API server. The key KEY is the ConfigMap kv.KEY.
+// The API's own paths are passed on, so that the lab needs neither TLS nor kubectl, which takes seconds to start.
 func runLabKV([]string) int {
 	setupLog("lab-kv")
-	server := &http.Server{
-		Addr: ":" + apiServerPort, Handler: front{&configMaps{}}.routes(), ReadHeaderTimeout: 10 * time.Second,
-	}
+	api := &kubeClient{}
+	proxy := &httputil.ReverseProxy{Transport: api, Rewrite: func(r *httputil.ProxyRequest) {
+		r.Out.URL.Scheme, r.Out.URL.Host, _ = strings.Cut(realAPI, "://")
+		r.Out.Header.Set("Content-Type", contentType(r.In.Method))
+	}}
+	mux := front{&configMaps{api}}.routes()
+	mux.Handle("/api/", proxy)
+	mux.Handle("/apis/", proxy)
+	server := &http.Server{Addr: ":" + apiServerPort, Handler: mux, ReadHeaderTimeout: 10 * time.Second}
 	log.Print(server.ListenAndServe())
 	return 1
 }
 
 // configMaps are keys in a real API server; a row's id is its resource version.
-type configMaps struct {
-	mu     sync.Mutex
-	client *http.Client
-}
+type configMaps struct{ api *kubeClient }
 
 type configMap struct {
 	Metadata struct {
@@ -50,67 +49,27 @@ func objectName(key string) string {
 	return strings.ReplaceAll(strings.TrimPrefix(key, "/registry/"), "/", ".")
 }
 
-// connect makes the client at the first request that finds the certificates: a node has none before it is in a cluster.
-func (c *configMaps) connect() (*http.Client, error) {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	if c.client == nil {
-		files := transport.TLSInfo{
-			CertFile: pkiDir + "/admin.crt", KeyFile: pkiDir + "/admin.key", TrustedCAFile: pkiDir + "/ca.crt",
-		}
-		secure, err := files.ClientConfig()
-		if err != nil {
-			return nil, err
-		}
-		c.client = &http.Client{Transport: &http.Transport{TLSClientConfig: secure, ForceAttemptHTTP2: true}}
-	}
-	return c.client, nil
-}
-
-func (c *configMaps) call(ctx context.Context, method, path string, body []byte, into any) error {
-	client, err := c.connect()
-	if err != nil {
-		return err
-	}
-	request, err := http.NewRequestWithContext(ctx, method, realAPI+path, bytes.NewReader(body))
-	if err != nil {
-		return err
-	}
-	request.Header.Set("Content-Type", "application/json")
-	response, err := client.Do(request)
-	if err != nil {
-		return err
-	}
-	defer response.Body.Close()
-	text, err := io.ReadAll(response.Body)
+// call turns the API server's refusals into the errors of a datastore.
+func (c *configMaps) call(ctx context.Context, method, path string, body, into any) error {
+	err := c.api.call(ctx, method, path, body, into)
 	switch {
-	case err != nil:
-		return err
-	case response.StatusCode == http.StatusConflict:
+	case hasStatus(err, http.StatusConflict):
 		return errChanged
-	case response.StatusCode == http.StatusNotFound:
-		return fmt.Errorf("%w: %s", errNoKey, text)
-	case response.StatusCode >= http.StatusMultipleChoices:
-		return fmt.Errorf("%s: %s", response.Status, text)
-	case into == nil:
-		return nil
+	case hasStatus(err, http.StatusNotFound):
+		return fmt.Errorf("%w: %v", errNoKey, err)
 	}
-	return json.Unmarshal(text, into)
+	return err
 }
 
 // send creates (POST) or replaces (PUT) a ConfigMap. A version other than 0 is the one that it must have now.
 func (c *configMaps) send(ctx context.Context, method, name, value string, version int64) (int64, error) {
 	var object configMap
 	object.Metadata.Name, object.Metadata.Version, object.Data.Value = objectName(name), version, value
-	body, err := json.Marshal(object)
-	if err != nil {
-		return 0, err
-	}
 	path := configMapsPath
 	if method == http.MethodPut {
 		path += "/" + object.Metadata.Name
 	}
-	err = c.call(ctx, method, path, body, &object)
+	err := c.call(ctx, method, path, object, &object)
 	return object.Metadata.Version, err
 }
 

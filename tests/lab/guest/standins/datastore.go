@@ -17,6 +17,10 @@ const (
 	labEtcd = "/usr/sbin/lab-etcd"
 	// labKV has the stand-in's port in front of a real API server.
 	labKV = "/usr/sbin/lab-kv"
+	// labPods answers for the pods. It is installed together with the real controller manager and scheduler.
+	labPods = "/usr/sbin/lab-pods"
+	// followingAddress is the [[address]] of a lab with workloads.
+	followingAddress = "10.77.0.100"
 	// realAPIPort is where a real API server listens.
 	realAPIPort = "16443"
 	realAPI     = "https://127.0.0.1:" + realAPIPort
@@ -34,6 +38,8 @@ func datastoreName() string {
 }
 
 func hasRealAPIServer() bool { return installed(labKV) }
+
+func hasWorkloads() bool { return installed(labPods) }
 
 func installed(program string) bool {
 	_, err := os.Stat(program)

@@ -1,16 +1,17 @@
 #!/bin/sh
 # Lays the stand-ins into the root file system of a guest, as installing the k8s snap would.
 #
-#   install.sh OUT_DIR ROOT [ETCD_DIR [KUBERNETES_DIR]]
+#   install.sh OUT_DIR ROOT [ETCD_DIR [KUBERNETES_DIR [workloads]]]
 #
 # OUT_DIR holds the programs that ../build-go.sh made. With ETCD_DIR, which holds etcd, the snap has that in place of
-# k8s-dqlite. With KUBERNETES_DIR it has the real kube-apiserver and kubectl from there.
+# k8s-dqlite. With KUBERNETES_DIR it has the real kube-apiserver and kubectl from there, and with `workloads` also the
+# controller manager and the scheduler, and a kubelet that plays pods.
 # As after the snap's installation only k8sd is enabled; k8sd enables the
 # others once the node is in a cluster (lab-cluster bootstrap, lab-cluster join).
 set -eu
 
-if [ $# -lt 2 ] || [ $# -gt 4 ]; then
-    echo "usage: $0 OUT_DIR ROOT [ETCD_DIR [KUBERNETES_DIR]]" >&2
+if [ $# -lt 2 ] || [ $# -gt 5 ]; then
+    echo "usage: $0 OUT_DIR ROOT [ETCD_DIR [KUBERNETES_DIR [workloads]]]" >&2
     exit 2
 fi
 program=$1/standins
@@ -18,6 +19,7 @@ k8sd=$1/k8sd
 root=$2
 etcd=${3:-}
 kubernetes=${4:-}
+workloads=${5:-}
 bin=$root/snap/k8s/x1/bin
 for file in "$program" "$k8sd"; do
     if [ ! -x "$file" ]; then
@@ -107,10 +109,19 @@ unit kube-scheduler          ''               'kube-apiserver' simple on-failure
 ln -sfn /etc/systemd/system/snap.k8s.k8sd.service \
     "$root/etc/systemd/system/multi-user.target.wants/snap.k8s.k8sd.service"
 
+# lab_unit PROGRAM DESCRIPTION: a service of the lab's own, which starts at boot.
+lab_unit() {
+    printf '%s\n' '[Unit]' "Description=$2" '[Service]' "ExecStart=/usr/sbin/$1" Restart=always \
+        >"$root/etc/systemd/system/$1.service"
+    ln -sfn "../$1.service" "$root/etc/systemd/system/multi-user.target.wants/"
+}
 if [ -n "$kubernetes" ]; then
     install -m 0755 "$kubernetes/kube-apiserver" "$kubernetes/kubectl" "$bin/"
     ln -f "$grpc" "$root/usr/sbin/lab-kv"
-    printf '%s\n' '[Unit]' "Description=The lab's keys as ConfigMaps" '[Service]' ExecStart=/usr/sbin/lab-kv Restart=always \
-        >"$root/etc/systemd/system/lab-kv.service"
-    ln -sfn ../lab-kv.service "$root/etc/systemd/system/multi-user.target.wants/"
+    lab_unit lab-kv "The lab's keys as ConfigMaps"
+fi
+if [ -n "$workloads" ]; then
+    install -m 0755 "$kubernetes/kube-controller-manager" "$kubernetes/kube-scheduler" "$bin/"
+    link "$root/usr/sbin/lab-pods"
+    lab_unit lab-pods "Answers for the pods of this node"
 fi

@@ -20,6 +20,7 @@ const k8sUsage = `usage: k8s status [--output-format plain|json] [--wait-ready] 
        k8s remove-node NAME [--force]
        k8s join-cluster TOKEN
        k8s kubectl get nodes
+       k8s get load-balancer
        k8s bootstrap | get-join-token    see lab-cluster
 `
 
@@ -78,6 +79,11 @@ func runK8s(args []string) int {
 		return k8sRemoveNode(args[1:])
 	case "kubectl":
 		return k8sKubectl(args[1:])
+	case "get":
+		if len(args) > 1 && args[1] == "load-balancer" {
+			// As after a bootstrap with the snap's defaults.
+			return printJSON(jsonObject{"enabled": false, "l2-mode": true})
+		}
 	}
 	fmt.Fprintf(os.Stderr, "Error: unknown command %q for \"k8s\"\n%s", args[0], k8sUsage)
 	return 1

@@ -47,10 +47,17 @@ func joinPKI(ctx context.Context, s state.State) error {
 	return installPKI(s, pki)
 }
 
-// installPKI writes this node's certificates, and the API server's arguments, which name them.
+// installPKI writes this node's certificates, and the control plane's arguments, which name them.
 func installPKI(s state.State, pki sharedPKI) error {
 	if err := pki.write(pkiDir, s.Name(), s.Address().Hostname()); err != nil {
 		return err
+	}
+	if hasWorkloads() {
+		for _, service := range []string{"kube-controller-manager", "kube-scheduler"} {
+			if err := writeServiceArgs(service, leaderArgs(service)); err != nil {
+				return err
+			}
+		}
 	}
 	return writeServiceArgs("kube-apiserver", apiServerArgs(s.Address().Hostname()))
 }

@@ -68,6 +68,10 @@ func (pki sharedPKI) write(dir, node, address string) error {
 	for _, one := range own {
 		one.hosts = []string{node}
 		one.addresses = []net.IP{net.ParseIP(address), net.IPv4(127, 0, 0, 1), net.IPv6loopback}
+		if one.path == "apiserver" {
+			// As with extra-sans in the snap's configuration.
+			one.addresses = append(one.addresses, net.ParseIP(followingAddress))
+		}
 		made, err := pki.issue(one)
 		if err != nil {
 			return err

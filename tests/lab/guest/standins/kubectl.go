@@ -10,7 +10,7 @@ import (
 // adminConfig is what the snap's kubectl is given.
 const adminConfig = "/etc/kubernetes/admin.conf"
 
-// runKubectl is the snap's kubectl, as far as `get --raw=PATH` goes: from the API server on this node.
+// runKubectl is the snap's kubectl, as far as `config view` and `get --raw=PATH` go: from the API server on this node.
 func runKubectl(args []string) int {
 	set := flag.NewFlagSet("kubectl", flag.ContinueOnError)
 	config := set.String("kubeconfig", adminConfig, "has to be there; nothing is read from it")
@@ -20,13 +20,17 @@ func runKubectl(args []string) int {
 	}
 	verb := flag.NewFlagSet("kubectl get", flag.ContinueOnError)
 	raw := verb.String("raw", "", "the path to request")
-	if set.NArg() == 0 || set.Arg(0) != "get" || verb.Parse(set.Args()[1:]) != nil || *raw == "" {
-		fmt.Fprintln(os.Stderr, "error: the lab's kubectl knows get --raw=PATH")
+	viewing := set.Arg(0) == "config" && set.Arg(1) == "view"
+	if !viewing && (set.Arg(0) != "get" || verb.Parse(set.Args()[1:]) != nil || *raw == "") {
+		fmt.Fprintln(os.Stderr, "error: the lab's kubectl knows config view, and get --raw=PATH")
 		return 1
 	}
 	if _, err := os.Stat(*config); err != nil {
 		fmt.Fprintf(os.Stderr, "error: stat %s: no such file or directory\n", *config)
 		return 1
+	}
+	if viewing {
+		return printJSON(jsonObject{"clusters": []jsonObject{{"cluster": jsonObject{"server": localAPI}}}})
 	}
 	ctx := context.Background()
 	if *limit > 0 {

@@ -1,5 +1,5 @@
 //! Benchmarks on a running cluster: our fence handlers against drbd-utils', a resync against slower settings,
-//! takeovers, and one datastore against the other.
+//! takeovers, one datastore against the other, and pods that move against Kubernetes alone.
 //!
 //! No time is asserted. A run fails only when something is lost or missing.
 
@@ -13,6 +13,7 @@ mod sampler;
 mod starts;
 mod table;
 mod takeover;
+mod workloads;
 
 use crate::places::Places;
 use crate::scenario::{Length, Stage};
@@ -24,7 +25,7 @@ use clap::ValueEnum;
 /// What is measured, and with how much in the database.
 #[derive(Debug, clap::Args)]
 pub struct Order {
-    /// What to measure; without it, all but `datastores`
+    /// What to measure; without it, all but `datastores` and `workloads`
     #[arg(value_enum)]
     what: Vec<What>,
     /// MB in the datastore when takeovers are measured; one after the other where there are several
@@ -40,6 +41,12 @@ pub struct Order {
     /// Only this one in `datastores` [default: both]
     #[arg(long, value_enum, value_name = "DATASTORE")]
     only: Vec<Datastore>,
+    /// In `workloads`: power cuts of the voter, and as many of the spare, after which the agent moves the pods
+    #[arg(long, default_value_t = 10, value_name = "N")]
+    runs: u32,
+    /// In `workloads`: only these ways to move the pods [default: all]
+    #[arg(long, value_enum)]
+    way: Vec<workloads::Way>,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
@@ -52,6 +59,8 @@ enum What {
     Takeover,
     /// A power cut and idle writes on etcd and on k8s-dqlite, in one table; only by itself
     Datastores,
+    /// From the first write after a power cut until the pods are ready on the survivor
+    Workloads,
 }
 
 /// What makes the other node take over.
@@ -85,6 +94,12 @@ impl Order {
     #[must_use]
     pub fn compares_datastores(&self) -> bool {
         self.what.contains(&What::Datastores)
+    }
+
+    /// Whether the order needs a lab with workloads.
+    #[must_use]
+    pub fn moves_pods(&self) -> bool {
+        self.what.contains(&What::Workloads)
     }
 
     /// Refuses what would be ignored.
@@ -157,6 +172,9 @@ fn measure(stage: &mut Stage, order: &Order) -> Result<()> {
     }
     if order.measures(What::Takeover) {
         takeover::run(stage, order)?;
+    }
+    if order.moves_pods() {
+        workloads::run(stage, order)?;
     }
     Ok(())
 }

@@ -22,7 +22,7 @@ use crate::image::Suite;
 use crate::lanes::{self, Task};
 use crate::places::Places;
 use crate::scenario::Length;
-use crate::snap::Datastore;
+use crate::snap::{Datastore, Snap};
 use crate::up;
 use anyhow::{Context, Result};
 use clap::Args;
@@ -76,14 +76,14 @@ impl Wish {
 }
 
 /// Prints the faults, or the results of the played rounds. Returns the exit code.
-pub fn answer(places: &Places, wish: &Wish, suite: Suite, datastore: Datastore) -> Result<i32> {
+pub fn answer(places: &Places, wish: &Wish, suite: Suite, snap: Snap) -> Result<i32> {
     if wish.list {
-        for fault in &faults::FAULTS {
+        for fault in faults::known() {
             println!("{:<16}{}", fault.name, fault.does);
         }
         return Ok(0);
     }
-    told(&directory(places, wish, suite, datastore))
+    told(&directory(places, wish, suite, snap))
 }
 
 /// Plays the rounds that are wanted and have not been played with this package; the exit code.
@@ -92,7 +92,7 @@ pub fn run(places: &Places, plan: &up::Plan, wish: &Wish) -> Result<i32> {
     let rounds = wish
         .rounds
         .map_or_else(|| u32::try_from(faults.len()), Ok)?;
-    let dir = directory(places, wish, plan.suite, plan.snap.datastore);
+    let dir = directory(places, wish, plan.suite, plan.snap);
     let package = plan
         .package
         .as_ref()
@@ -142,7 +142,7 @@ pub fn run(places: &Places, plan: &up::Plan, wish: &Wish) -> Result<i32> {
 }
 
 /// A campaign's records: of one instance, one Debian, one seed, one choice of faults, and one size.
-fn directory(places: &Places, wish: &Wish, suite: Suite, datastore: Datastore) -> PathBuf {
+fn directory(places: &Places, wish: &Wish, suite: Suite, snap: Snap) -> PathBuf {
     let mut faults: String = wish
         .faults
         .iter()
@@ -152,8 +152,11 @@ fn directory(places: &Places, wish: &Wish, suite: Suite, datastore: Datastore) -
         "campaign" => String::new(),
         other => format!("{other}-"),
     };
-    if datastore == Datastore::Etcd {
+    if snap.datastore == Datastore::Etcd {
         faults += "-etcd";
+    }
+    if snap.workloads {
+        faults += "-workloads";
     }
     if wish.size > 1 {
         faults += &format!("-{}-mb", wish.size);

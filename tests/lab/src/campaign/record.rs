@@ -48,6 +48,9 @@ pub struct Verdict {
     pub forked: Vec<String>,
     /// Writes ordered before a write that was acknowledged before they were sent.
     pub disordered: Vec<String>,
+    /// Two pods of one name that ran at once.
+    #[serde(default)]
+    pub twice: Vec<String>,
     /// Why the cluster did not recover without an administrator.
     pub manual: Option<String>,
     /// The leftovers of faults that have ended.
@@ -96,6 +99,7 @@ impl Verdict {
             of(&self.lost, "acknowledged writes lost"),
             of(&self.forked, "revisions given twice"),
             of(&self.disordered, "writes out of order"),
+            of(&self.twice, "names run twice"),
             manual,
             of(&self.leftovers, "left behind"),
             broken,
@@ -182,11 +186,12 @@ mod tests {
             lost: one(),
             forked: one(),
             disordered: one(),
+            twice: one(),
             leftovers: one(),
             manual: Some("y".to_owned()),
             broken: Some("z".to_owned()),
             ..Verdict::default()
         };
-        assert_eq!(all.flaws().len(), 6);
+        assert_eq!(all.flaws().len(), 7);
     }
 }

@@ -5,6 +5,7 @@ use super::judge::{history, leftovers};
 use super::leases::{self, Change, Leases};
 use super::record::{Record, Verdict};
 use super::scene::{Scene, Story, strike};
+use crate::application::{self, pod_log};
 use crate::client::Lab;
 use crate::cluster::{NODES, Node};
 use crate::demo::writer::{self, Ack, Writer};
@@ -88,6 +89,10 @@ fn struck(blows: Vec<Blow>, stage: &mut Stage, story: &Story, record: &mut Recor
     let lab = &stage.lab;
     let supervisor = lab.status()?.supervisor;
     let voter = agent::voter(lab, COMMAND)?;
+    if lab.snap().workloads {
+        // Each node has the pods in every other round.
+        application::gather(lab, NODES[usize::from(record.round % 2 == 0)])?;
+    }
     lab.auto_boot(true)?;
     let writer = Writer::paced(supervisor, &format!("r{:04}", record.round), PACE);
     let leases = Leases::start(supervisor, &format!("r{:04}", record.round));
@@ -146,6 +151,7 @@ fn judge(stage: &Stage, changes: &[Change], story: &Story, record: &mut Record) 
     verdict.forked = history::forked(&acks);
     verdict.disordered = history::disordered(&acks);
     verdict.disordered.extend(leases::parted(changes));
+    verdict.twice = pod_log::twice(&pod_log::runs(lab)?);
     let supervisor = lab.status()?.supervisor;
     for node in NODES {
         let missing = writer::missing(supervisor, node, &stage.acks).and_then(|mut keys| {
@@ -266,6 +272,12 @@ fn whole(lab: &Lab, story: &Story) -> Result<Seen<Node>> {
     let apart = drbd::seen(lab, voter).and_then(|copies| match copies.is_equal() {
         true => members::apart_now(lab),
         false => Ok(Some(format!("the copies of the volume: {copies}"))),
+    });
+    let apart = apart.and_then(|apart| match apart {
+        None if lab.snap().workloads => application::is_whole(lab, voter)
+            .context("the application")
+            .map(|()| None),
+        apart => Ok(apart),
     });
     Ok(match apart {
         Ok(None) => Seen::Ready(voter),

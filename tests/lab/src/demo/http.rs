@@ -25,14 +25,26 @@ pub fn request(
     let address: SocketAddr = format!("{}:{PORT}", node.address())
         .parse()
         .context("make up the address")?;
+    exchange(address, method, path, body, limit)
+        .with_context(|| format!("{method} {path} on {node}"))
+}
+
+/// As [`request`], to any address in the lab's network.
+pub fn exchange(
+    address: SocketAddr,
+    method: &str,
+    path: &str,
+    body: &str,
+    limit: Duration,
+) -> Result<String> {
     let mut stream = TcpStream::connect_timeout(&address, limit.min(Duration::from_secs(1)))
-        .with_context(|| format!("connect to {node}"))?;
+        .with_context(|| format!("connect to {address}"))?;
     stream.set_read_timeout(Some(limit))?;
     stream.set_write_timeout(Some(limit))?;
     stream.set_nodelay(true)?;
     let request = format!(
         "{method} {path} HTTP/1.1\r\nHost: {}\r\nConnection: close\r\nContent-Length: {}\r\n\r\n{body}",
-        node.address(),
+        address.ip(),
         body.len()
     );
     stream
@@ -40,7 +52,7 @@ pub fn request(
         .context("send the request")?;
     let mut answer = Vec::new();
     stream.read_to_end(&mut answer).context("read the answer")?;
-    parse(&answer).with_context(|| format!("{method} {path} on {node}"))
+    parse(&answer)
 }
 
 fn parse(answer: &[u8]) -> Result<String> {

@@ -1,16 +1,19 @@
 //! The demonstration: the primary loses its power under a stream of writes, and the survivor serves
-//! every acknowledged one.
+//! every acknowledged one. With workloads, it ends when the application answers again.
 
+mod away;
 pub mod http;
 mod kubectl;
 pub mod writer;
 
 use crate::agent;
+use crate::application::api::each;
 use crate::client::Lab;
 use crate::cluster::Node;
 use crate::journal::epoch;
 use crate::snap::Datastore;
 use anyhow::{Context as _, Result, bail, ensure};
+use away::Away;
 use serde_json::Value;
 use std::time::{Duration, Instant, SystemTime};
 use writer::{Ack, Writer};
@@ -41,6 +44,8 @@ pub struct Outcome {
     pub first: Ack,
     /// Keys of acknowledged writes that the survivor does not have.
     pub lost: Vec<String>,
+    /// The application, in a lab with workloads.
+    away: Option<Away>,
 }
 
 /// Cuts the power of the voter under writes, waits for the survivor, reads everything back.
@@ -51,6 +56,7 @@ pub fn fail_over(lab: &Lab) -> Result<Outcome> {
     let supervisor = lab.status()?.supervisor;
     let voter = agent::voter(lab, Duration::from_secs(120))?;
     let survivor = voter.peer();
+    let visitor = away::prepare(lab, voter)?;
     let now = SystemTime::now();
     let prefix = format!("w{:x}", epoch(now) as u64);
     let writer = Writer::start(supervisor, &prefix);
@@ -68,6 +74,9 @@ pub fn fail_over(lab: &Lab) -> Result<Outcome> {
     writer.wait_count(more, Duration::from_secs(120))?;
     let mut acks = writer.stop();
     acks.extend(watcher.stop());
+    let away = visitor
+        .map(|visitor| Away::until_back(lab, visitor, survivor))
+        .transpose()?;
     acks.extend(before);
     acks.extend(kubectl::write(lab, survivor, &format!("{prefix}-after"))?);
     let lost = writer::missing(supervisor, survivor, &acks)?;
@@ -78,6 +87,7 @@ pub fn fail_over(lab: &Lab) -> Result<Outcome> {
         acks,
         first,
         lost,
+        away,
     })
 }
 
@@ -102,6 +112,15 @@ const TOLD: [&str; 6] = [
     "the services that write the databases are stopped",
     "the volume is mounted",
     "the voter works",
+];
+
+/// The same in a lab with workloads.
+const TOLD_OF_APPLICATION: [&str; 5] = [
+    "the address is here",
+    "a dead leader's lease is released",
+    "the peer is marked out of service",
+    "its pods are evicted, and deleted",
+    "the last pod is ready",
 ];
 
 /// The same for each datastore.
@@ -130,12 +149,13 @@ fn timeline(lab: &Lab, outcome: &Outcome) -> Result<Value> {
         let mut said: Value = serde_json::from_str(&text).context("the JSON of the timeline")?;
         let last = said["takeovers"][0].take();
         let untold = |what: &&&str| {
-            let moments = last["moments"].as_array();
-            !moments.is_some_and(|all| all.iter().any(|moment| moment["what"] == **what))
+            let mut moments = each(&last["moments"]).chain(each(&last["workloads"]));
+            !moments.any(|moment| moment["what"] == **what)
         };
         let missing: Vec<&&str> = TOLD
             .iter()
             .chain(told_of(lab.datastore()))
+            .chain(TOLD_OF_APPLICATION.iter().filter(|_| lab.snap().workloads))
             .filter(untold)
             .collect();
         if last["works"] == true && missing.is_empty() {
@@ -182,5 +202,8 @@ pub fn report(lab: &Lab, outcome: &Outcome) -> Result<i32> {
         acknowledged - lost,
         epoch(outcome.first.acked) - cut
     );
+    if let Some(away) = &outcome.away {
+        away.report(outcome.cut, outcome.first.acked);
+    }
     Ok(i32::from(lost > 0 || acknowledged < BEFORE))
 }

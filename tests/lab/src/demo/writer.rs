@@ -5,7 +5,7 @@ use crate::cluster::{NODES, Node};
 use crate::net;
 use crate::progress;
 use crate::wait::{self, Seen};
-use anyhow::{Context, Result, bail};
+use anyhow::{Context, Result};
 use std::collections::HashMap;
 use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -30,6 +30,9 @@ const EAGER: usize = 150;
 /// After a refused write: the node is not serving, and asking it in a tight loop would only take
 /// time from its recovery.
 const PAUSE: Duration = Duration::from_millis(100);
+
+/// A real API server takes up to 100 s to start in a node.
+const API_SERVER_START: Duration = Duration::from_secs(180);
 
 /// One acknowledged write.
 #[derive(Debug, Clone)]
@@ -272,25 +275,12 @@ pub fn longest_gap(acks: &[Ack]) -> Option<(SystemTime, SystemTime)> {
 /// # Errors
 /// When the node does not list its keys.
 pub fn missing(supervisor: u32, node: Node, acks: &[Ack]) -> Result<Vec<String>> {
-    let listing = std::thread::scope(|scope| {
-        let thread = scope.spawn(|| {
-            net::enter(supervisor)?;
-            wait::quietly(
-                &format!("{node} to list all keys"),
-                Duration::from_secs(60),
-                || {
-                    Ok(
-                        match http::request(node, "GET", "/kv", "", Duration::from_secs(25)) {
-                            Ok(listing) => Seen::Ready(listing),
-                            Err(error) => Seen::NotYet(format!("{error:#}")),
-                        },
-                    )
-                },
-            )
-        });
-        thread
-            .join()
-            .unwrap_or_else(|_| bail!("the reader panicked"))
+    let listing = net::inside(supervisor, || {
+        let what = format!("{node} to list all keys");
+        wait::quietly(&what, API_SERVER_START, || {
+            let listing = http::request(node, "GET", "/kv", "", Duration::from_secs(25));
+            Ok(listing.map_or_else(|error| Seen::NotYet(format!("{error:#}")), Seen::Ready))
+        })
     })
     .with_context(|| format!("read all keys from {node}"))?;
     let there: HashMap<&str, &str> = listing

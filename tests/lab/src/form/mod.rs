@@ -8,8 +8,9 @@ mod token;
 pub use start::{first_init, first_start};
 pub use token::Token;
 
+use crate::application::ADDRESS;
 use crate::client::Lab;
-use crate::cluster::{NODES, Node};
+use crate::cluster::{NODES, Node, PREFIX};
 use crate::image::{self, Kernel};
 use crate::places::Places;
 use crate::snap::Datastore;
@@ -69,7 +70,10 @@ pub fn disks(
 ) -> Result<[PathBuf; 2]> {
     let toml = fs::read_to_string(places.repo.join("tests/lab/two-node-ha.toml"))
         .context("read the cluster's TOML file")?;
-    let toml = with_volume(&plan.token.apply(&toml), plan.room.volume)?;
+    let mut toml = with_volume(&plan.token.apply(&toml), plan.room.volume)?;
+    if plan.snap.workloads {
+        toml.insert_str(0, &format!("[[address]]\nip = \"{ADDRESS}/{PREFIX}\"\n\n"));
+    }
     let mut recipe = image::Recipe::new("formed", 1);
     recipe.add(system.as_os_str().as_encoded_bytes());
     recipe.add(toml.as_bytes());

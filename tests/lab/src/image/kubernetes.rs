@@ -1,4 +1,4 @@
-//! The real kube-apiserver and kubectl, from conda-forge.
+//! The real control plane and kubectl, from conda-forge.
 
 use super::cache::{self, Recipe};
 use crate::host;
@@ -10,11 +10,11 @@ use std::process::Command;
 
 const PACKAGES: [&str; 2] = ["kubernetes-server=1.34.3", "kubernetes-client=1.34.3"];
 
-/// A directory with both programs. Fails if they are not cached and nothing here can install them.
+/// A directory with the four programs. Fails if they are not cached and nothing here can install them.
 pub fn kubernetes(places: &Places) -> Result<PathBuf> {
-    let mut recipe = Recipe::new("kubernetes", 1);
+    let mut recipe = Recipe::new("kubernetes", 2);
     PACKAGES.iter().for_each(|p| recipe.add(p.as_bytes()));
-    let what = "installing kube-apiserver and kubectl";
+    let what = "installing the control plane of Kubernetes";
     cache::entry(&places.cache, "kubernetes", what, recipe, |dir| {
         let installer = ["micromamba", "mamba", "conda"]
             .into_iter()
@@ -28,7 +28,12 @@ pub fn kubernetes(places: &Places) -> Result<PathBuf> {
             .arg(&prefix)
             .args(PACKAGES);
         host::run_long(&command)?;
-        for program in ["kube-apiserver", "kubectl"] {
+        for program in [
+            "kube-apiserver",
+            "kube-controller-manager",
+            "kube-scheduler",
+            "kubectl",
+        ] {
             fs::copy(prefix.join("bin").join(program), dir.join(program))
                 .with_context(|| format!("keep {program}"))?;
         }

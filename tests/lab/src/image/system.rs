@@ -22,6 +22,8 @@ pub struct Parts {
     pub etcd: Option<PathBuf>,
     /// The real kube-apiserver and kubectl, in place of their stand-ins.
     pub kubernetes: Option<PathBuf>,
+    /// Whether the controller manager and the scheduler are real, too, and the kubelet plays pods.
+    pub workloads: bool,
     /// The project's package, where it is wanted.
     pub package: Option<PathBuf>,
 }
@@ -44,6 +46,7 @@ pub fn system(places: &Places, parts: &Parts) -> Result<PathBuf> {
     for layer in parts.etcd.iter().chain(&parts.kubernetes) {
         recipe.add(layer.as_os_str().as_encoded_bytes());
     }
+    recipe.add(&[u8::from(parts.workloads)]);
     recipe.add_tree(&root)?;
     recipe.add_tree(&setup)?;
     if let Some(modules) = &parts.modules {
@@ -86,7 +89,7 @@ if [ -n "$others" ]; then
 fi
 cp -a "$root/." "$dir/tree/"
 chown -R 0:0 "$dir/tree/etc/systemd/system"
-if [ -n "$standins" ]; then sh "$install" "$standins" "$dir/tree" "$etcd" "$kubernetes"; fi
+if [ -n "$standins" ]; then sh "$install" "$standins" "$dir/tree" "$etcd" "$kubernetes" "$workloads"; fi
 mount -t proc proc "$dir/tree/proc"
 cp "$setup" "$dir/tree/setup.sh"
 if [ -n "$package" ]; then cp "$package" "$dir/tree/package.deb"; fi
@@ -111,6 +114,7 @@ rm -rf "$dir/upper" "$dir/work" "$dir/tree"
         .env("standins", parts.standins.as_ref().unwrap_or(&empty))
         .env("etcd", parts.etcd.as_ref().unwrap_or(&empty))
         .env("kubernetes", parts.kubernetes.as_ref().unwrap_or(&empty))
+        .env("workloads", if parts.workloads { "workloads" } else { "" })
         .env("install", places.guest().join("standins/install.sh"))
         .env("package", parts.package.as_ref().unwrap_or(&empty))
         .env("disk", DISK.to_string());

@@ -14,7 +14,7 @@ pub const SCENARIO: Scenario = Scenario {
     run,
 };
 
-const CONSTRAINT: &str = "[fencing]\nmode = \"constraint\"\n";
+pub const CONSTRAINT: &str = "[fencing]\nmode = \"constraint\"\n";
 
 fn run(stage: &mut Stage) -> Result<()> {
     fencing::instead(stage, CONSTRAINT, without_the_spare)

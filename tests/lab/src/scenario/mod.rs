@@ -4,6 +4,7 @@
 //! and each leaves a healthy cluster behind: voter and spare settled, no partition. None relies on
 //! another one having run before it.
 
+mod address;
 mod applied;
 mod back_at_once;
 mod boot_delay;
@@ -16,6 +17,7 @@ mod corosync_ended;
 mod damaged_log;
 mod dead_watches;
 mod disk_fails;
+mod drained;
 mod drilled;
 mod fenced_late;
 mod fencing;
@@ -45,6 +47,9 @@ mod nothing_left;
 mod older_etcd;
 mod partition;
 mod paused_agent;
+mod pods_cut_again;
+mod pods_move;
+mod pods_stay;
 mod ports;
 mod power_cut;
 mod private_mount;
@@ -81,7 +86,7 @@ use crate::lanes::Task;
 use crate::places::Places;
 use crate::snap::Datastore;
 use crate::supervisor::protocol::Status;
-use crate::{etcd, form, members, up};
+use crate::{application, etcd, form, members, up};
 use anyhow::{Context as _, Result, bail, ensure};
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -102,12 +107,17 @@ pub struct Scenario {
 }
 
 impl Scenario {
-    /// Whether it can be run on this datastore.
+    /// Why it cannot be run in such a lab.
     #[must_use]
-    pub fn concerns(&self, datastore: Datastore) -> bool {
-        ONLY_ON
+    pub fn hindrance(&self, datastore: Datastore, workloads: bool) -> Option<String> {
+        if ONLY_ON
             .iter()
-            .all(|(name, only)| *name != self.name || *only == datastore)
+            .any(|(name, only)| *name == self.name && *only != datastore)
+        {
+            return Some(format!("it does not concern {datastore}"));
+        }
+        (NEED_WORKLOADS.contains(&self.name) && !workloads)
+            .then(|| "it needs --workloads".to_owned())
     }
 
     /// For a lane.
@@ -143,9 +153,15 @@ impl Length {
 
 /// All of them, in the order in which they are taken: what the product is for comes first, and long
 /// ones before short ones, so that all lanes end at about the same time.
-pub static SCENARIOS: [Scenario; 58] = [
+pub static SCENARIOS: [Scenario; 64] = [
     first_start::SCENARIO,
     power_cut::SCENARIO,
+    pods_move::SCENARIO,
+    pods_stay::LEFT,
+    pods_stay::UNFENCED,
+    pods_cut_again::SCENARIO,
+    drained::SCENARIO,
+    address::SCENARIO,
     silent_agent::SCENARIO,
     handover::SCENARIO,
     lone_voter::SCENARIO,
@@ -230,6 +246,16 @@ const ONLY_ON: [(&str, Datastore); 5] = [
     (older_etcd::SCENARIO.name, Datastore::Etcd),
 ];
 
+/// Scenarios about the application. They are skipped in a lab without one.
+const NEED_WORKLOADS: [&str; 6] = [
+    pods_move::SCENARIO.name,
+    pods_stay::LEFT.name,
+    pods_stay::UNFENCED.name,
+    pods_cut_again::SCENARIO.name,
+    drained::SCENARIO.name,
+    address::SCENARIO.name,
+];
+
 /// After which nothing can be compared, or was before by the scenario itself. After every other one DRBD
 /// compares both copies of the volume: whatever was cut, nothing may differ.
 const COMPARES_NOTHING: [&str; 5] = [
@@ -284,6 +310,7 @@ impl Stage {
         }
         let voter = agent::voter(&self.lab, SETTLE)?;
         agent::spare(&self.lab, voter.peer(), SETTLE)?;
+        application::settle(&self.lab)?;
         self.check_writes()
     }
 
@@ -386,6 +413,7 @@ pub fn play(scenario: &Scenario, stage: &mut Stage) -> Result<()> {
     let lab = &stage.lab;
     copies_are_the_same(lab)
         .and_then(|()| etcd::wait_for_members(lab, &[agent::voter(lab, SETTLE)?]))
+        .and_then(|()| application::settle(lab))
         .context("after the scenario itself")
 }
 

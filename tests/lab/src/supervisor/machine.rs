@@ -3,6 +3,7 @@
 use super::protocol::{Event, NodeStatus, Spec};
 use crate::cluster::{LINKS, Node, PREFIX};
 use crate::control::wire::{FromGuest, ToGuest, WINDOW};
+use crate::journal::epoch;
 use crate::{net, processor};
 use anyhow::{Context, Result, bail};
 use nix::sys::signal::{Signal, kill};
@@ -16,7 +17,7 @@ use std::path::Path;
 use std::process::{Child, Command, Stdio};
 use std::sync::mpsc::{Receiver, Sender, channel};
 use std::sync::{Condvar, Mutex, MutexGuard, PoisonError};
-use std::time::{Duration, Instant};
+use std::time::{Duration, Instant, SystemTime};
 
 /// A SIGKILLed kernel is gone in milliseconds; this is for a host that swaps.
 const DEATH_LIMIT: Duration = Duration::from_secs(20);
@@ -31,6 +32,7 @@ pub struct Machine {
 struct State {
     kernel: Option<Kernel>,
     boots: u32,
+    ends: Vec<f64>,
     off_because: Option<String>,
     jobs: HashMap<u32, Sender<Event>>,
     last_job: u32,
@@ -94,6 +96,7 @@ impl Machine {
         let state = State {
             kernel: None,
             boots: 0,
+            ends: Vec::new(),
             off_because: Some("not started yet".to_owned()),
             jobs: HashMap::new(),
             last_job: 0,
@@ -122,6 +125,7 @@ impl Machine {
             on: state.kernel.is_some(),
             boot_id: state.kernel.as_ref().and_then(|k| k.boot_id.clone()),
             boots: state.boots,
+            ends: state.ends.clone(),
             off_because: state.off_because.clone(),
         }
     }
@@ -256,6 +260,7 @@ impl Machine {
         }
         let status = child.wait();
         let mut state = self.lock();
+        state.ends.push(epoch(SystemTime::now()));
         let cut = state.kernel.take().is_some_and(|k| k.cut);
         let code = status.ok().and_then(|s| s.code());
         // User Mode Linux exits 0 in both cases; its last console lines tell them apart.

@@ -91,6 +91,8 @@ pub struct NodeStatus {
     pub boot_id: Option<String>,
     /// How often the node was started.
     pub boots: u32,
+    /// When each of its kernels has ended, in seconds since 1970.
+    pub ends: Vec<f64>,
     /// Why the node is off.
     pub off_because: Option<String>,
 }

@@ -1,5 +1,6 @@
 //! The faults. Each function injects one fault and removes it again, without checking the cluster's reaction.
 
+mod evidence;
 mod network;
 mod node;
 mod power;
@@ -52,19 +53,24 @@ pub static FAULTS: [Fault; 30] = [
     typed::UPGRADED,
 ];
 
-/// The named faults, or all. The error for an unknown name lists the known ones.
+/// Faults that are drawn only if they are named.
+static BY_NAME: [Fault; 2] = [evidence::LEFT, evidence::FROZEN];
+
+/// All faults.
+pub fn known() -> impl Iterator<Item = &'static Fault> {
+    FAULTS.iter().chain(&BY_NAME)
+}
+
+/// The named faults, or the usual ones. The error for an unknown name lists the known ones.
 pub fn choose(names: &[String]) -> Result<Vec<&'static Fault>> {
     if names.is_empty() {
         return Ok(FAULTS.iter().collect());
     }
     let find = |name: &String| {
-        FAULTS
-            .iter()
-            .find(|fault| fault.name == name)
-            .with_context(|| {
-                let all: Vec<_> = FAULTS.iter().map(|fault| fault.name).collect();
-                format!("no fault is called {name:?}; there are: {}", all.join(", "))
-            })
+        known().find(|fault| fault.name == name).with_context(|| {
+            let all: Vec<_> = known().map(|fault| fault.name).collect();
+            format!("no fault is called {name:?}; there are: {}", all.join(", "))
+        })
     };
     names.iter().map(find).collect()
 }
@@ -75,7 +81,7 @@ mod tests {
 
     #[test]
     fn each_fault_is_found_by_its_name_and_fits_its_column() {
-        for fault in &FAULTS {
+        for fault in known() {
             let found = choose(&[fault.name.to_owned()]).unwrap();
             assert!(std::ptr::eq(found[0], fault), "{} twice", fault.name);
             assert!(fault.name.len() <= 14, "{}", fault.name);

@@ -4,7 +4,7 @@ mod page;
 
 pub use page::page;
 
-use super::faults::FAULTS;
+use super::faults;
 use super::record::Record;
 use serde::Serialize;
 use std::fmt::Write as _;
@@ -22,7 +22,7 @@ pub struct Row {
     pub rounds: usize,
     /// Acknowledged writes that were lost.
     pub lost: usize,
-    /// Rounds in which two voters have taken writes, or the order was broken.
+    /// Rounds in which two voters have taken writes, the order was broken, or a name ran twice.
     pub double: usize,
     /// Rounds that needed a person.
     pub manual: usize,
@@ -56,7 +56,7 @@ impl Spread {
 /// A row for each fault that was played, in the order of their table, and the sum of all.
 #[must_use]
 pub fn rows(records: &[Record]) -> Vec<Row> {
-    let one = FAULTS.iter().map(|fault| (fault.name, fault.does));
+    let one = faults::known().map(|fault| (fault.name, fault.does));
     let mut rows: Vec<Row> = one
         .chain([(TWO, "two of them, up to 40 s apart")])
         .map(|(name, does)| {
@@ -80,7 +80,7 @@ fn row(name: &str, does: &str, records: &[&Record]) -> Row {
         rounds: records.len(),
         lost: verdicts().map(|verdict| verdict.lost.len()).sum(),
         double: verdicts()
-            .filter(|v| !v.forked.is_empty() || !v.disordered.is_empty())
+            .filter(|v| !v.forked.is_empty() || !v.disordered.is_empty() || !v.twice.is_empty())
             .count(),
         manual: verdicts()
             .filter(|verdict| verdict.manual.is_some())

@@ -1,0 +1,65 @@
+//! Puts the pods and the leaders on the node where a fault is to find them.
+
+use super::api::{Api, PODS, until};
+use super::{APPS, serving_on};
+use crate::client::Lab;
+use crate::cluster::Node;
+use crate::progress;
+use crate::scenario::SETTLE;
+use anyhow::{Result, ensure};
+use serde_json::json;
+
+const LEASES: &str = "/apis/coordination.k8s.io/v1/namespaces/kube-system/leases";
+const LEADERS: [&str; 2] = ["kube-controller-manager", "kube-scheduler"];
+
+/// Has the application's pods run on this node.
+pub fn gather(lab: &Lab, node: Node) -> Result<()> {
+    let api = Api::of(lab, node)?;
+    progress::step(&format!("putting the pods on {node}"), || {
+        api.change_node(node.peer(), |_| json!({"unschedulable": true}))?;
+        for pod in until("the pods", || api.pods())? {
+            if APPS.contains(&&*pod.app) && pod.node != Some(node) {
+                api.delete(&format!("{PODS}/{}", pod.name))?;
+            }
+        }
+        until("the pods to be ready", || serving_on(lab, api, &[node]))?;
+        api.change_node(node.peer(), |_| json!({"unschedulable": null}))
+    })
+}
+
+/// Has this node's controller manager and scheduler lead. Their rivals run again afterwards.
+pub fn lead(lab: &Lab, node: Node) -> Result<()> {
+    let api = Api::of(lab, node)?;
+    progress::step(&format!("putting the leaders on {node}"), || {
+        for leader in LEADERS {
+            let lease = format!("{LEASES}/{leader}");
+            until(&format!("the {leader} of {node} to lead"), || {
+                let seen = api.get(&lease)?;
+                let holder = seen["spec"]["holderIdentity"].as_str().unwrap_or_default();
+                if holder.starts_with(node.peer().name()) {
+                    // The candidate that runs takes the lease while its rival starts.
+                    let unit = format!("snap.k8s.{leader}.service");
+                    lab.run(node.peer(), &["systemctl", "restart", &unit], SETTLE)?;
+                    let resigned =
+                        json!({"spec": {"holderIdentity": "", "leaseDurationSeconds": 1}});
+                    api.send("PATCH", &lease, &resigned)?;
+                }
+                ensure!(holder.starts_with(node.name()), "{holder:?} leads");
+                Ok(())
+            })?;
+        }
+        Ok(())
+    })
+}
+
+/// Waits until both nodes' candidates have begun to compete for their leases, as in a cluster that has run for a while.
+pub fn candidates_are_up(lab: &Lab) -> Result<()> {
+    let script = LEADERS.map(|leader| {
+        format!(
+            "journalctl -q _SYSTEMD_INVOCATION_ID=$(systemctl show -P InvocationID snap.k8s.{leader}.service) |
+                grep -q 'attempting to acquire leader lease'"
+        )
+    });
+    let script = script.join("\n");
+    crate::both(|node| until("the candidates", || lab.sh(node, &script, SETTLE))).map(drop)
+}
