@@ -22,6 +22,7 @@ const fn colour(who: Component) -> &'static str {
         Component::FileSystem => "#56b4e9",
         Component::TwoNodeHa => "#009e73",
         Component::K8sDqlite | Component::Etcd => "#e69f00",
+        Component::Kubernetes => "#000000",
     }
 }
 
@@ -29,9 +30,9 @@ const fn colour(who: Component) -> &'static str {
 /// formatted in the reader's time zone.
 #[must_use]
 pub fn picture(takeover: &Takeover, began: &str) -> String {
-    let rows = takeover.moments.len() as f64 * ROW;
+    let rows = takeover.waits().count() as f64 * ROW;
     let height = TOP + rows + MARGIN;
-    let scale = (RIGHT - LEFT) / takeover.seconds().max(0.001);
+    let scale = (RIGHT - LEFT) / takeover.span().max(0.001);
     let x = |at: f64| LEFT + at * scale;
     let both = takeover.of_both();
     let mut svg = format!(
@@ -41,9 +42,9 @@ pub fn picture(takeover: &Takeover, began: &str) -> String {
          <text x=\"{MARGIN}\" y=\"28\" font-size=\"17\">{}</text>\n",
         escaped(&takeover.title(began))
     );
-    let step = step(takeover.seconds());
+    let step = step(takeover.span());
     let mut tick = 0.0;
-    while tick <= takeover.seconds() {
+    while tick <= takeover.span() {
         let at = x(tick);
         // Writing to a string cannot fail.
         let _ = writeln!(

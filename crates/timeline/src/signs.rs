@@ -22,6 +22,8 @@ pub enum Component {
     K8sDqlite,
     /// The Kubernetes datastore, if it is etcd.
     Etcd,
+    /// The pods of the lost node.
+    Kubernetes,
 }
 
 impl Component {
@@ -36,6 +38,7 @@ impl Component {
             Self::TwoNodeHa => "two-node-ha",
             Self::K8sDqlite => "k8s-dqlite",
             Self::Etcd => "etcd",
+            Self::Kubernetes => "Kubernetes",
         }
     }
 }
@@ -70,6 +73,8 @@ pub enum Meaning {
     Well,
     /// The voter is running, and the takeover has ended.
     Works,
+    /// A step by which the pods of the lost node move, after the takeover.
+    Pods,
 }
 
 /// A pattern for a milestone: matches a message from the syslog identifier `by` that contains all of `words`.
@@ -100,9 +105,9 @@ const fn sign(
 /// Messages of Corosync 3, Pacemaker 2.1 and 3, DRBD 8.4 and 9, Linux, systemd, and k8s-dqlite 1.1 to 1.8. If a program
 /// rewords a message, the timeline silently omits that milestone. The first matching pattern wins.
 #[rustfmt::skip]
-static SIGNS: [Sign; 26] = {
-    use Meaning::{Begins, GivesUp, Promoted, Well, Within, Works};
-    use Component::{Corosync, Drbd, Etcd, FileSystem, K8sDqlite, Pacemaker, TwoNodeHa};
+static SIGNS: [Sign; 33] = {
+    use Meaning::{Begins, GivesUp, Pods, Promoted, Well, Within, Works};
+    use Component::{Corosync, Drbd, Etcd, FileSystem, K8sDqlite, Kubernetes, Pacemaker, TwoNodeHa};
     [
         sign("corosync", &["] link: host:", " is down"], Corosync, "a link to the peer is down", Begins),
         sign("corosync", &["A processor failed"], Corosync, "the peer's token is lost", Begins),
@@ -113,6 +118,8 @@ static SIGNS: [Sign; 26] = {
         sign("pacemaker-fenced", &["Operation '", "targeting", ": OK"], Pacemaker, "the peer is fenced", Within),
         sign("pacemaker-fenced", &["Operation '", " targeting ", " by "], Pacemaker, "fencing the peer has failed", Begins),
         sign("pacemaker-controld", &["Requesting local execution of promote operation"], Pacemaker, "DRBD is to be promoted", Within),
+        sign("pacemaker-controld", &["Result of start operation for address_", ": ok"], Pacemaker, "the address is here", Within),
+        sign("pacemaker-controld", &["Result of start operation for address_", ": OK"], Pacemaker, "the address is here", Within),
         // Also require `-> Unknown`: an online verification leaves `Connected` too, but the peer's role stays known.
         sign("kernel", &["drbd", "conn( Connected -> ", " -> Unknown )"], Drbd, "the connection to the peer is lost", Begins),
         sign("kernel", &["drbd", "peer( Primary -> Secondary )"], Drbd, "the peer has given the volume up", Begins),
@@ -124,6 +131,11 @@ static SIGNS: [Sign; 26] = {
         sign("kernel", &["(drbd", "Ending recovery"], FileSystem, "the volume is mounted", Within),
         sign("two-node-ha", &["the services that write the databases are stopped"], TwoNodeHa, "the services that write the databases are stopped", Within),
         sign("two-node-ha", &["the voter on ", " works"], TwoNodeHa, "the voter works", Works),
+        sign("two-node-ha", &["released the lease "], Kubernetes, "a dead leader's lease is released", Pods),
+        sign("two-node-ha", &["marked ", " out of service, after"], Kubernetes, "the peer is marked out of service", Pods),
+        sign("two-node-ha", &["deleted the terminating pod "], Kubernetes, "its pods are evicted, and deleted", Pods),
+        sign("two-node-ha", &["the first pod is ready"], Kubernetes, "the first pod is ready", Pods),
+        sign("two-node-ha", &["the last pod is ready"], Kubernetes, "the last pod is ready", Pods),
         sign("systemd", &["Started snap.k8s.k8s-dqlite.service"], K8sDqlite, "started", Within),
         sign("k8s.k8s-dqlite", &["tarted dqlite", "id"], K8sDqlite, "has read its database", Within),
         sign("k8s.k8s-dqlite", &["tarted k8s-dqlite server"], K8sDqlite, "takes requests", Within),

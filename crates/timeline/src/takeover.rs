@@ -28,6 +28,8 @@ pub struct Takeover {
     pub works: bool,
     /// The milestones in chronological order; at least one.
     pub moments: Vec<Milestone>,
+    /// The milestones of the lost node's pods, which follow.
+    pub workloads: Vec<Milestone>,
     /// Whether some milestones come from another node or boot. Their times rely on wall clocks, which may be skewed or
     /// stepped.
     pub wall: bool,
@@ -81,13 +83,17 @@ pub fn rebuild(anchor: &Record, records: &[Record]) -> Takeover {
     let begins = |moment: &Milestone| match moment.meaning {
         Meaning::Begins => true,
         Meaning::GivesUp => !own(moment),
-        Meaning::Within | Meaning::Promoted | Meaning::Well | Meaning::Works => false,
+        Meaning::Within | Meaning::Promoted | Meaning::Well | Meaning::Works | Meaning::Pods => {
+            false
+        }
     };
     let begin = moments[connected..middle]
         .iter()
         .position(begins)
         .map_or(promoted.max(connected), |first| connected + first);
+    let workloads = workloads(moments[end..].iter().filter(|moment| own(moment)));
     let mut moments: Vec<Milestone> = moments.drain(begin..end).collect();
+    moments.retain(|moment| moment.meaning != Meaning::Pods);
     moments.dedup_by(|next, before| {
         (&next.node, next.who, &next.what) == (&before.node, before.who, &before.what)
     });
@@ -112,7 +118,18 @@ pub fn rebuild(anchor: &Record, records: &[Record]) -> Takeover {
         epoch: epoch.and_then(|record| record.epoch),
         works: last.is_some(),
         moments,
+        workloads,
     }
+}
+
+/// The first milestone of each kind about pods, until the next loss of a node or the next takeover.
+fn workloads<'a>(later: impl Iterator<Item = &'a Milestone>) -> Vec<Milestone> {
+    let mut seen = std::collections::BTreeSet::new();
+    later
+        .take_while(|moment| !matches!(moment.meaning, Meaning::Begins | Meaning::Promoted))
+        .filter(|moment| moment.meaning == Meaning::Pods && seen.insert(&moment.what))
+        .cloned()
+        .collect()
 }
 
 impl Takeover {
@@ -130,21 +147,31 @@ impl Takeover {
             .map_or(0.0, |moment| moment.at - self.began())
     }
 
+    /// The seconds until the last milestone, those of the pods included.
+    pub(crate) fn span(&self) -> f64 {
+        self.workloads
+            .last()
+            .map_or(self.seconds(), |last| last.at - self.began())
+    }
+
     /// Each milestone, with the seconds since the start and since the previous milestone.
     pub fn waits(&self) -> impl Iterator<Item = (&Milestone, f64, f64)> {
         let began = self.began();
         let mut before = began;
-        self.moments.iter().map(move |moment| {
-            let waited = moment.at - before;
-            before = moment.at;
-            (moment, moment.at - began, waited)
-        })
+        self.moments
+            .iter()
+            .chain(&self.workloads)
+            .map(move |moment| {
+                let waited = moment.at - before;
+                before = moment.at;
+                (moment, moment.at - began, waited)
+            })
     }
 
     /// Whether to highlight a wait: true if it took at least a tenth of the takeover.
     #[must_use]
     pub(crate) fn is_long(&self, waited: f64) -> bool {
-        waited > 0.0 && waited >= self.seconds() / 10.0
+        waited > 0.0 && waited >= self.span() / 10.0
     }
 
     /// The takeover in one line. `began` is the time of the beginning in the reader's time zone.
@@ -175,7 +202,7 @@ impl Takeover {
     #[must_use]
     pub fn json(&self) -> Value {
         let thousandth = |seconds: f64| (seconds * 1e3).round() / 1e3;
-        let moments: Vec<Value> = self
+        let mut moments: Vec<Value> = self
             .waits()
             .map(|(moment, at, waited)| {
                 json!({
@@ -187,6 +214,7 @@ impl Takeover {
                 })
             })
             .collect();
+        let workloads = moments.split_off(self.moments.len());
         json!({
             "node": self.node,
             "from": self.from,
@@ -195,6 +223,7 @@ impl Takeover {
             "began": thousandth(self.began()),
             "seconds": thousandth(self.seconds()),
             "moments": moments,
+            "workloads": workloads,
         })
     }
 }
@@ -393,6 +422,29 @@ mod tests {
         assert_eq!(
             times(&rebuild(&records[3], &records)),
             [5000.0, 5001.0, 5002.0]
+        );
+    }
+
+    #[test]
+    fn the_pods_follow_the_takeover_without_changing_its_duration() {
+        let records = [
+            said(1.0, "corosync", LEFT),
+            step(2.0),
+            said(3.0, "two-node-ha", WORKS),
+            said(4.0, "two-node-ha", "deleted the terminating pod a/b"),
+            said(5.0, "two-node-ha", "deleted the terminating pod a/c"),
+            said(6.0, "two-node-ha", "the last pod is ready: 2 moved"),
+            said(90.0, "corosync", LEFT),
+            said(99.0, "two-node-ha", "the first pod is ready"),
+        ];
+        let takeover = rebuild(&records[1], &records);
+        let json = takeover.json();
+        assert_eq!(json["seconds"], 2.0);
+        let lengths = ["moments", "workloads"].map(|key| json[key].as_array().unwrap().len());
+        assert_eq!(lengths, [3, 2]);
+        assert!(
+            crate::text(&takeover, "")
+                .contains("5.000    2.000 * Kubernetes   the last pod is ready")
         );
     }
 }

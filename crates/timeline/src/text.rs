@@ -10,7 +10,7 @@ use crate::Takeover;
 pub fn text(takeover: &Takeover, began: &str) -> String {
     let both = takeover.of_both();
     let widest = |name: fn(&crate::Milestone) -> &str| {
-        let names = takeover.moments.iter().map(|moment| name(moment).len());
+        let names = takeover.waits().map(|(moment, ..)| name(moment).len());
         names.max().unwrap_or(0)
     };
     let (node_width, who_width) = (widest(|m| &m.node), widest(|m| m.who.name()));

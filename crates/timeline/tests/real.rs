@@ -7,7 +7,7 @@ use std::path::Path;
 use two_node_ha_timeline::{Record, picture, rebuild, text};
 
 /// Compares the text and the picture with the golden files beside the journal of this name.
-fn shown(name: &str) {
+fn shown(name: &str, began: &str) {
     let fixtures = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/fixtures");
     let journal = fs::read_to_string(fixtures.join(format!("{name}.json"))).unwrap();
     let mut records: Vec<Record> = journal
@@ -20,7 +20,6 @@ fn shown(name: &str) {
         .rfind(|record| record.step == "BeginEpoch")
         .unwrap();
     let takeover = rebuild(anchor, &records);
-    let began = "2026-12-20T04:00:00Z";
     for (end, made) in [
         ("txt", text(&takeover, began)),
         ("svg", picture(&takeover, began)),
@@ -40,5 +39,11 @@ fn shown(name: &str) {
 
 #[test]
 fn a_takeover_after_a_power_cut_is_traced_from_the_loss_of_the_peer_to_a_voter_that_works() {
-    shown("power-cut");
+    shown("power-cut", "2026-12-20T04:00:00Z");
+}
+
+/// The journal is that of `make demo`; the README shows the picture.
+#[test]
+fn a_takeover_with_an_application_is_traced_until_its_last_pod_is_ready() {
+    shown("application", "2026-12-25T19:41:03Z");
 }
