@@ -27,7 +27,7 @@ build: ## the three programs, optimised
 	RUSTFLAGS="$${RUSTFLAGS:-} $(RELEASE_FLAGS)" $(CARGO) build --release --locked $(PROGRAMS:%=-p %)
 
 .PHONY: demo
-demo: ## a failover of two real nodes from one TOML file, with a timeline (DATASTORE=etcd|k8s-dqlite)
+demo: ## a failover of two real nodes from one TOML file, until the application is back (DATASTORE=etcd|k8s-dqlite)
 	tests/install-deps demo
 	$(MAKE) --no-print-directory deb
 	$(CARGO) run --quiet --locked -p two-node-ha-lab -- demo $(LAB_SNAP)

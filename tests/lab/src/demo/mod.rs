@@ -114,10 +114,9 @@ const TOLD: [&str; 6] = [
     "the voter works",
 ];
 
-/// The same in a lab with workloads.
-const TOLD_OF_APPLICATION: [&str; 5] = [
+/// The same in a lab with workloads. The leases are not among them: a slow takeover finds them expired.
+const TOLD_OF_APPLICATION: [&str; 4] = [
     "the address is here",
-    "a dead leader's lease is released",
     "the peer is marked out of service",
     "its pods are evicted, and deleted",
     "the last pod is ready",
