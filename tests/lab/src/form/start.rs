@@ -69,9 +69,19 @@ pub fn first_init(lab: &Lab) -> Result<()> {
                 false => command.to_owned(),
             };
             let words: Vec<&str> = line.split(' ').collect();
-            let output = lab.try_run(Node::One, &words, VOTER)?;
+            let is_doctor = command.ends_with(" doctor");
+            let output = wait::quietly("an answer of the other node", STEP, || {
+                let output = lab.try_run(Node::One, &words, VOTER)?;
+                // On a busy host, a login takes longer than the agents wait while the snap's services start.
+                Ok(
+                    match is_doctor && output.out.contains("did not answer within") {
+                        true => wait::Seen::NotYet(output.out),
+                        false => wait::Seen::Ready(output),
+                    },
+                )
+            })?;
             // A warning of doctor's is one: the nodes have no time server.
-            let well = output.code == 0 || (command.ends_with(" doctor") && output.code == 3);
+            let well = output.code == 0 || (is_doctor && output.code == 3);
             ensure!(well, "`{line}` ended with {output:?}");
             Ok(())
         })?;
