@@ -33,7 +33,8 @@ pub(super) fn examine(node: &Node<'_>) -> Vec<Finding> {
         return Vec::new();
     }
     let credentials = Credentials::read(node.runner, config, node.paths);
-    let call = Call::new(&config.k8s.snap, Duration::from_secs(30));
+    // /snap/bin is not in every PATH.
+    let call = Call::new("snap", Duration::from_secs(30)).args(["run", &config.k8s.snap]);
     let balancer = node.output(&call.args(["get", "load-balancer", "--output-format=json"]));
     let mut all = Vec::new();
     for ip in config.addresses.iter().map(|address| address.ip) {
