@@ -39,6 +39,8 @@ pub enum Mutant {
     WaitsForJoin,
     /// A start goes on although no copy of the volume can be reached.
     WaitsWithoutCopy,
+    /// A fencing counts until the node has joined the cluster, although it has learnt that a voter runs.
+    FencingLasts,
 }
 
 /// An input of the machine, as a small value.

@@ -45,6 +45,10 @@ impl Driver<'_> {
             if world.reaches() && peer.is_alive() && peer.report != 0 {
                 then.nodes[n].ask_peer = Question::Report(peer.report);
                 then.nodes[other(n)].answered = true;
+                let spends = self.agents.mutant != Mutant::FencingLasts;
+                if spends && self.agents.reports.get(peer.report).voter {
+                    then.nodes[other(n)].evidence = peer.evidence.after_contact();
+                }
                 self.deliver(&mut then, other(n), ModelInput::PeerAlive);
                 next.push(Next::of(Did::QuestionArrives(n), then));
             } else {
@@ -308,8 +312,7 @@ fn pacemaker(world: &World, n: N, next: &mut Vec<Next>) {
     }
     let mut then = *world;
     if node.peer_status == PeerStatus::Lost && world.fencing {
-        then.power_off(p);
-        then.nodes[n].peer_status = PeerStatus::Down;
+        then.fence_peer(n);
         next.push(Next::of(Did::Fences(n), then));
         return;
     }
@@ -372,8 +375,7 @@ fn pacemaker(world: &World, n: N, next: &mut Vec<Next>) {
                 && peer.quorate
                 && world.fencing
             {
-                then.power_off(n);
-                then.nodes[p].peer_status = PeerStatus::Down;
+                then.fence_peer(p);
                 next.push(Next::of(Did::StopTimesOut(n), then));
             }
         }

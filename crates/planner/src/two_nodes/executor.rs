@@ -287,8 +287,7 @@ impl Driver<'_> {
             Effect::FencePeer => {
                 outcome = Outcome::PeerFenced;
                 if world.fencing {
-                    then.power_off(other(n));
-                    then.nodes[n].peer_status = PeerStatus::Down;
+                    then.fence_peer(n);
                 } else {
                     failure = Some(FailureKind::Other);
                 }

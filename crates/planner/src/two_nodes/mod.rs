@@ -4,7 +4,7 @@
 //! Pacemaker, fence-peer, raft's logs, the executors and the messages.
 //!
 //! Each world is a plain value, and each event that may happen next gives another world. No reachable world may have
-//! lost an acknowledged write.
+//! lost an acknowledged write, or move the pods of a node that runs them.
 
 mod agents;
 mod cluster;
@@ -15,6 +15,7 @@ mod faults;
 mod handler;
 mod model;
 mod observer;
+mod pods;
 mod regressions;
 mod step;
 mod trace;
@@ -114,6 +115,7 @@ fn settled(agents: &Agents, fencing: bool) -> World {
         full: false,
         ports: PeerPorts::Open,
         answered: false,
+        evidence: pods::Evidence::Spent,
     };
     let voter = Node {
         wanted: true,

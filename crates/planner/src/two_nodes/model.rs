@@ -1,6 +1,7 @@
 //! The state between the two machines, as plain values: disks, logs, roles, Pacemaker's view, and the executors' tasks.
 
 use super::handler::Handler;
+use super::pods::Evidence;
 use crate::Database;
 use crate::machine::PeerPorts;
 
@@ -285,6 +286,8 @@ pub struct Node {
     /// The peer has sent this agent a request since the link was lost, since Pacemaker's request changed, and since
     /// either of them was off.
     pub answered: bool,
+    /// Whether the peer's last fencing still counts for its pods. It survives the end of the agent.
+    pub evidence: Evidence,
 }
 
 impl Node {
@@ -487,6 +490,7 @@ impl World {
         node.services = false;
         node.stuck = false;
         node.ports = PeerPorts::Open;
+        node.evidence = Evidence::Spent;
         self.nodes[other(n)].answered = false;
         self.unlink();
     }

@@ -99,6 +99,27 @@ fn if_a_snapshot_were_trusted_for_good_a_damaged_one_would_keep_the_voter_from_c
 }
 
 #[test]
+fn if_a_fencing_counted_until_the_node_has_joined_the_pods_of_a_running_kubelet_would_move() {
+    let faults = [Did::PowerCut(1)];
+    for mutant in [Mutant::FencingLasts, Mutant::None] {
+        let agents = Agents::new(crate::world::config(), mutant);
+        let start = World {
+            faults: 1,
+            ..settled(&agents, true)
+        };
+        let search = Search {
+            orderly: false,
+            ..in_order(&agents, start, &faults, 0)
+        };
+        let explored = search.run();
+        match mutant {
+            Mutant::None => holds("the spare is fenced and returns", &agents, start, &explored),
+            _ => assert_eq!(explored.found.unwrap().0, Broken::MovesRunningPods(0)),
+        }
+    }
+}
+
+#[test]
 fn if_a_fenced_node_that_is_back_were_waited_for_the_takeover_would_wait_for_itself() {
     let (broken, story) = found(Mutant::WaitsForJoin, &[Did::PowerCut(0)], 0);
     assert_eq!(broken, Broken::WaitsForItself(1));

@@ -20,6 +20,8 @@ pub enum Broken {
     RefusesLivePeer(N),
     /// fence-peer waits for something that waits for fence-peer.
     WaitsForItself(N),
+    /// This node takes the pods of a peer whose kubelet runs.
+    MovesRunningPods(N),
     /// No node becomes the voter any more, although nothing prevents it.
     NoVoter,
 }
@@ -146,6 +148,9 @@ impl World {
         for (n, node) in self.nodes.iter().enumerate() {
             if node.services && node.leads[DQLITE] && !node.is_mounted() {
                 return Some(Broken::RunsOnNothing(n));
+            }
+            if node.on && self.nodes[other(n)].services && self.would_move_pods(n) {
+                return Some(Broken::MovesRunningPods(n));
             }
             // An agent without waiting inputs knows the state of the link.
             let idle =

@@ -167,6 +167,11 @@ fn verdict(broken: Broken, world: &World) -> String {
             NAMES[n],
             NAMES[other(n)]
         ),
+        Broken::MovesRunningPods(n) => format!(
+            "{} WOULD MOVE THE PODS of {}, whose kubelet runs",
+            NAMES[n],
+            NAMES[other(n)]
+        ),
         Broken::NoVoter => "NOBODY BECOMES THE VOTER, although every fault is over".into(),
     }
 }
