@@ -56,7 +56,7 @@ impl Leases {
                     let mut changes = Vec::new();
                     if net::enter(supervisor).is_ok() {
                         while !stop.load(Ordering::SeqCst) {
-                            changes.extend(change(&prefix, client, changes.len()).ok());
+                            changes.extend(change(&prefix, client).ok());
                             std::thread::sleep(PACE);
                         }
                     }
@@ -77,14 +77,15 @@ impl Leases {
 }
 
 /// One client's attempt to take a key from its holder.
-fn change(prefix: &str, client: usize, count: usize) -> Result<Change> {
+fn change(prefix: &str, client: usize) -> Result<Change> {
     let mut dice = Rng::new();
     let node = NODES[dice.usize(..NODES.len())];
     let key = format!("{prefix}-lease-{}", dice.usize(..KEYS));
-    let (after, _) = newest(node, &key)?;
+    let (after, held) = newest(node, &key)?;
+    // Each value differs from the one before: kube-apiserver acknowledges the same one without writing it.
     let value = match dice.u32(..DELETED) {
-        0 => String::new(),
-        _ => format!("client {client}, {count}"),
+        0 if !held.is_empty() => String::new(),
+        _ => format!("client {client}, after {after}"),
     };
     let sent = SystemTime::now();
     let path = format!("/kv/{key}?after={after}");
