@@ -27,6 +27,8 @@ pub(super) enum Next {
 
 pub(super) struct Mover<'a> {
     policy: PodFailover,
+    /// Whether only a person can confirm that the peer is off.
+    devices_leave_power_on: bool,
     here: &'a Node,
     peer: &'a Node,
     runner: &'a dyn Runner,
@@ -47,6 +49,7 @@ impl<'a> Mover<'a> {
         let (here, peer) = config.this_node().zip(config.peer_node())?;
         Some(Self {
             policy: config.workloads.failover,
+            devices_leave_power_on: config.fencing.leaves_power_on(&peer.name).is_some(),
             here,
             peer,
             runner,
@@ -200,7 +203,9 @@ impl<'a> Mover<'a> {
 
     fn history(&self) -> Result<Fencings, String> {
         let all = fence::history(self.runner, &self.peer.name, DEADLINE)?;
-        let done = all.iter().filter(|event| event.powered_off());
+        let done = all.iter().filter(|event| {
+            event.powered_off() && (event.is_manual() || !self.devices_leave_power_on)
+        });
         Ok(Fencings {
             done: done.filter_map(|event| event.completed.clone()).collect(),
             pending: all.iter().any(|event| event.status == FenceStatus::Pending),

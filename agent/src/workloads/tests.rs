@@ -33,9 +33,13 @@ fn started(root: &tempfile::TempDir) -> WorkloadState {
 
 /// A cluster without beta, with one fencing of it. `record` is what the CIB says has run there.
 fn pacemaker(status: &str, record: &str) -> Scripted {
+    fenced_by("alpha", status, record)
+}
+
+fn fenced_by(delegate: &str, status: &str, record: &str) -> Scripted {
     let history = format!(
         "<pacemaker-result><fence_event action='reboot' target='beta' client='c' origin='alpha' status='{status}' \
-         completed='noon'/></pacemaker-result>"
+         delegate='{delegate}' completed='noon'/></pacemaker-result>"
     );
     let cib = format!(
         "<cib dc-uuid='1'><configuration><crm_config/><nodes><node id='2' uname='beta'/></nodes><resources/>\
@@ -138,6 +142,21 @@ fn a_clean_leave_or_a_failed_fencing_changes_nothing_and_names_alone() {
                 .unwrap()
                 .contains("`two-node-ha alone`")
         );
+    }
+}
+
+#[test]
+fn after_a_fencing_that_leaves_the_power_on_only_a_person_can_move_the_pods() {
+    let mut config = config();
+    config.fencing.devices[1].agent = "fence_ifmib".into();
+    for (delegate, changes) in [("alpha", vec![]), ("a human", vec![PATCH_BETA, DELETE])] {
+        let root = tempfile::tempdir().unwrap();
+        let (state, api) = (started(&root), cluster());
+        let runner = fenced_by(delegate, "success", "");
+        Mover::new(&config, &runner, &state)
+            .unwrap()
+            .turn(&api, Instant::now());
+        assert_eq!(api.requests(), changes);
     }
 }
 

@@ -4,11 +4,11 @@
 
 use two_node_ha_config::{Diagnostics, Host, Parsed, PodFailover, parse_with_warnings};
 
+const NODES: &str = "node = [{ name = 'a', address = '192.0.2.1' }, { name = 'b', address = '192.0.2.2' }]\n\
+                     volume.backing_file = '/opt/volume'\n";
+
 fn parsed(more: &str) -> Result<Parsed, Diagnostics> {
-    let text = format!(
-        "node = [{{ name = 'a', address = '192.0.2.1' }}, {{ name = 'b', address = '192.0.2.2' }}]\n\
-         volume.backing_file = '/opt/volume'\nfencing.mode = 'constraint'\n{more}\n"
-    );
+    let text = format!("{NODES}fencing.mode = 'constraint'\n{more}\n");
     parse_with_warnings(&text, "file", Host::Any)
 }
 
@@ -51,5 +51,24 @@ fn an_address_that_cannot_follow_the_voter_is_refused() {
         let errors = parsed(&format!("[[address]]\n{table}")).unwrap_err();
         assert!(errors.to_string().contains(why), "{table}: {errors}");
         assert_eq!(errors.errors(), 1, "{errors}");
+    }
+}
+
+#[test]
+fn a_level_of_fencing_that_leaves_the_power_on_is_a_warning() {
+    for (level, failover, warns) in [
+        (1, "fenced", false),
+        (2, "fenced", true),
+        (2, "never", false),
+    ] {
+        let text = format!(
+            "{NODES}workloads.failover = '{failover}'\nfencing.device = [\
+             {{ node = 'a', agent = 'fence_x' }}, {{ node = 'b', agent = 'fence_y' }}, \
+             {{ node = 'b', agent = 'fence_ifmib', name = 'port', level = {level} }}]"
+        );
+        let Parsed { config, warnings } = parse_with_warnings(&text, "file", Host::Any).unwrap();
+        let said = warnings.to_string();
+        assert_eq!(said.contains("leaves the node's power on"), warns, "{said}");
+        assert_eq!(config.fencing.leaves_power_on("a"), None);
     }
 }

@@ -178,6 +178,12 @@ impl FenceEvent {
     pub fn powered_off(&self) -> bool {
         self.status == FenceStatus::Success && matches!(self.action.as_str(), "off" | "reboot")
     }
+
+    /// Whether a person has confirmed the fencing, with `stonith_admin --confirm`.
+    #[must_use]
+    pub fn is_manual(&self) -> bool {
+        self.delegate.as_deref() == Some("a human")
+    }
 }
 
 impl Status {

@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::net::IpAddr;
 
+use crate::application::PodFailover;
 use crate::places::PATH;
 use crate::reader::{Fault, Reader};
 use crate::schema::{Config, FenceDevice, FencingMode};
@@ -109,6 +110,7 @@ pub(crate) fn warnings(r: &mut Reader<'_>, c: &Config) {
             r.warning_at("fencing.device.params", j, fault);
         }
     }
+    pods_stay(r, c);
     let alike = c.nodes[0].name == c.nodes[1].name;
     if fencing.mode != FencingMode::Stonith || fencing.devices.len() < 2 || alike {
         return;
@@ -142,6 +144,21 @@ pub(crate) fn warnings(r: &mut Reader<'_>, c: &Config) {
                 (one.max(two) * 2).as_secs_f64().ceil()
             )),
         );
+    }
+}
+
+/// Warns once if a fencing will not let the pods move.
+fn pods_stay(r: &mut Reader<'_>, c: &Config) {
+    if c.fencing.mode != FencingMode::Stonith || c.workloads.failover == PodFailover::Never {
+        return;
+    }
+    let mut devices = c.fencing.devices.iter();
+    if let Some(i) = devices.position(|one| c.fencing.leaves_power_on(&one.node) == Some(one)) {
+        let fault = Fault::from(
+            "this agent leaves the node's power on, so the pods of a fenced node wait for `two-node-ha alone`",
+        )
+        .help("add a device that cuts the power to the same `level`, or set `workloads.failover = \"never\"`");
+        r.warning_at("fencing.device.agent", i, fault);
     }
 }
 
