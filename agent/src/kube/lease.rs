@@ -1,5 +1,7 @@
 //! The leases by which the controller manager and the scheduler elect their leaders.
 
+use std::time::{Duration, SystemTime};
+
 use http::Method;
 use serde::Deserialize;
 use serde_json::json;
@@ -24,6 +26,7 @@ struct LeaseObject {
 struct LeaseSpec {
     /// `HOSTNAME_UUID`
     holder_identity: String,
+    renew_time: String,
 }
 
 /// The leases that one of the two nodes holds.
@@ -35,13 +38,22 @@ pub fn list(api: &dyn Api, here: &Node, peer: &Node) -> Result<Vec<Lease>, ApiEr
             name: metadata.name,
             version: metadata.resource_version,
             of_peer: holds(peer),
-            unchanged_for: std::time::Duration::ZERO,
+            idle_for: age(&spec.renew_time),
         })
     };
     Ok(api::list(api, LEASES)?
         .into_iter()
         .filter_map(held)
         .collect())
+}
+
+/// How far a time is from now, in either direction: the clock may have been set back. Zero if it is no time.
+fn age(time: &str) -> Duration {
+    humantime::parse_rfc3339(time).map_or(Duration::ZERO, |time| {
+        SystemTime::now()
+            .duration_since(time)
+            .unwrap_or_else(|ahead| ahead.duration())
+    })
 }
 
 /// Releases a lease as client-go does when a leader resigns, unless it was renewed or taken since it was read.

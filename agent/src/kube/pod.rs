@@ -111,6 +111,14 @@ pub fn delete(api: &dyn Api, pod: &Pod) -> Result<(), ApiError> {
     api.change(Method::DELETE, &path(pod), &options)
 }
 
+/// Has the pod terminate, unless it has changed since it was read. With a grace period, only its kubelet or [`delete`]
+/// frees its name.
+pub fn terminate(api: &dyn Api, pod: &Pod) -> Result<(), ApiError> {
+    let unchanged = json!({"uid": pod.uid, "resourceVersion": pod.version});
+    let options = json!({"gracePeriodSeconds": 30, "preconditions": unchanged});
+    api.change(Method::DELETE, &path(pod), &options)
+}
+
 /// Has the pod terminate, if its disruption budget allows that.
 pub fn evict(api: &dyn Api, pod: &Pod) -> Result<(), ApiError> {
     let eviction = json!({

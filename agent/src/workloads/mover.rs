@@ -1,6 +1,5 @@
 //! One turn: read Kubernetes, then ask Pacemaker, take the planner's steps, and report.
 
-use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
 use two_node_ha_command::{Runner, describe_error};
@@ -35,8 +34,6 @@ pub(super) struct Mover<'a> {
     state: &'a WorkloadState,
     /// The last evidence, and when it was obtained.
     evidence: Option<(String, Instant)>,
-    /// When each lease was first seen in its current version.
-    leases: BTreeMap<(String, String), Instant>,
     tracker: Tracker<'a>,
 }
 
@@ -55,7 +52,6 @@ impl<'a> Mover<'a> {
             runner,
             state,
             evidence: None,
-            leases: BTreeMap::new(),
             tracker: Tracker::new(&peer.name),
         })
     }
@@ -134,7 +130,7 @@ impl<'a> Mover<'a> {
         }
         let mut power = Ok(PeerPower::On);
         if away {
-            self.read_leases(api, &mut view, now)?;
+            view.leases = lease::list(api, self.here, self.peer)?;
             power = self.peer_power(&view, now);
         }
         // If Pacemaker does not answer, there is no evidence, and the marks are still removed.
@@ -152,23 +148,6 @@ impl<'a> Mover<'a> {
         } else {
             Next::WhenWoken
         })
-    }
-
-    fn read_leases(
-        &mut self,
-        api: &dyn Api,
-        view: &mut View,
-        now: Instant,
-    ) -> Result<(), ApiError> {
-        view.leases = lease::list(api, self.here, self.peer)?;
-        let before = std::mem::take(&mut self.leases);
-        for lease in &mut view.leases {
-            let key = (lease.name.clone(), lease.version.clone());
-            let since = before.get(&key).copied().unwrap_or(now);
-            lease.unchanged_for = now - since;
-            self.leases.insert(key, since);
-        }
-        Ok(())
     }
 
     /// Asks Pacemaker. Every change rests on an answer that is newer than `view` (I13).
@@ -264,6 +243,10 @@ fn take(api: &dyn Api, nodes: &[NodeObject], step: &WorkloadStep) -> Result<(), 
                 node,
                 "marked {node} out of service, after its fencing at {fencing}"
             );
+        }
+        WorkloadStep::Terminate(pod) => {
+            pod::terminate(api, pod)?;
+            tracing::info!(%pod, "asked for the end of the pod {pod}, whose replacement needs its name");
         }
         WorkloadStep::Delete(pod) => {
             pod::delete(api, pod)?;

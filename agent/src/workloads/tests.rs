@@ -1,4 +1,4 @@
-use std::time::{Duration, Instant};
+use std::time::{Duration, Instant, SystemTime};
 
 use serde_json::{Value, json};
 use two_node_ha_command::scripted::Scripted;
@@ -228,22 +228,32 @@ fn a_refused_step_does_not_hold_up_the_next() {
 
 #[test]
 fn a_lease_of_this_node_is_released_once_it_is_no_longer_renewed() {
+    let (now, minute) = (SystemTime::now(), Duration::from_secs(60));
+    for (renewed, releases) in [(now, 0), (now - minute, 1), (now + minute, 1)] {
+        let root = tempfile::tempdir().unwrap();
+        let mut api = ScriptedApi {
+            pods: Vec::new(),
+            leases: vec![lease("kube-scheduler", "alpha_1")],
+            ..marked()
+        };
+        api.leases[0]["spec"]["renewTime"] =
+            json!(humantime::format_rfc3339_micros(renewed).to_string());
+        turn(&started(&root), &api);
+        assert_eq!(api.requests().len(), releases, "{renewed:?}");
+    }
+}
+
+#[test]
+fn the_name_of_a_pod_that_does_not_terminate_yet_is_not_freed_at_once() {
     let root = tempfile::tempdir().unwrap();
-    let (config, runner, state) = (config(), pacemaker("success", ""), started(&root));
-    let mut api = ScriptedApi {
-        pods: Vec::new(),
-        leases: vec![lease("kube-scheduler", "alpha_1")],
+    let api = ScriptedApi {
+        pods: vec![pod("db-0", "beta", "StatefulSet")],
         ..marked()
     };
-    let (mut mover, began) = (
-        Mover::new(&config, &runner, &state).unwrap(),
-        Instant::now(),
-    );
-    for (seconds, version, releases) in [(0, "1", 0), (4, "2", 0), (6, "2", 0), (7, "2", 1)] {
-        api.leases[0]["metadata"]["resourceVersion"] = json!(version);
-        mover.turn(&api, began + Duration::from_secs(seconds));
-        assert_eq!(api.requests().len(), releases, "after {seconds} s");
-    }
+    turn(&started(&root), &api);
+    let unchanged = json!({"uid": "db-0@beta", "resourceVersion": "8"});
+    let options = json!({"gracePeriodSeconds": 30, "preconditions": unchanged});
+    assert_eq!(api.changes.take(), [(DELETE.into(), options)]);
 }
 
 #[test]

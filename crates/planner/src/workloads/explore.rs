@@ -173,6 +173,11 @@ impl World {
                     }
                     WorkloadStep::Mark { .. } => self.taint = Taint::Ours,
                     WorkloadStep::Unmark(_) => self.taint = Taint::Absent,
+                    WorkloadStep::Terminate(_) => {
+                        self.pod
+                            .iter_mut()
+                            .for_each(|pod| pod.terminating = Some(30));
+                    }
                     WorkloadStep::Delete(_) if self.container_runs => {
                         return Err("a name runs twice");
                     }
@@ -201,7 +206,10 @@ fn explore(without: Without) -> Result<HashSet<World>, String> {
         kubelet_may_start: true,
         kubelet_runs: true,
         container_runs: true,
-        pod: Some(pod("db-0", "beta")),
+        pod: Some(Pod {
+            keeps_name: true,
+            ..pod("db-0", "beta")
+        }),
         taint: Taint::Absent,
         node_changed: false,
         ledger: Ledger::new(None),
@@ -232,10 +240,6 @@ fn no_order_of_events_frees_the_name_of_a_running_pod_or_leaves_a_taint() {
         if world.membership == Membership::Member {
             (world.membership, world.fencings) = (Membership::Fenced, world.fencings + 1);
             (world.kubelet_runs, world.container_runs) = (false, false);
-            world
-                .pod
-                .iter_mut()
-                .for_each(|pod| pod.terminating = Some(30));
             let world = world.settled();
             assert_eq!((world.taint, world.pod), (Taint::Ours, None));
         }

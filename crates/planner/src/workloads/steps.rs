@@ -6,9 +6,9 @@ use two_node_ha_config::PodFailover;
 
 use super::view::{KubeNode, Lease, Pod, Taint, View};
 
-/// A leader renews its lease every 2 s. One that has lost the API for 15 s ends, and its successor on the same node
+/// A leader that has lost the API for 10 s ends, or for 15 s with the snap's settings. Its successor on the same node
 /// would wait 30 s for it. Releasing the lease of a leader that is merely slow does no harm: its only rival is off.
-const ABANDONED: Duration = Duration::from_secs(3);
+const ABANDONED: Duration = Duration::from_secs(10);
 
 /// One change in Kubernetes.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
@@ -24,6 +24,8 @@ pub enum WorkloadStep {
         /// The evidence, for the annotation.
         fencing: String,
     },
+    /// Has a StatefulSet's pod terminate, as the taint will. Its name is then free when the new leader has started.
+    Terminate(Pod),
     /// Deletes a terminating pod, as its kubelet would. Kubernetes itself needs up to 70 s for that.
     Delete(Pod),
     /// Sets `Ready` to false on a pod that stays, so that no client is sent to it.
@@ -47,7 +49,7 @@ pub fn plan(view: &View, fencing: Option<&str>, policy: PodFailover) -> Vec<Work
     let dead = view
         .leases
         .iter()
-        .filter(|lease| lease.of_peer || lease.unchanged_for >= ABANDONED);
+        .filter(|lease| lease.of_peer || lease.idle_for >= ABANDONED);
     steps.extend(dead.cloned().map(WorkloadStep::Release));
     if matches!(peer.taint, Taint::Absent | Taint::Removed) {
         steps.push(WorkloadStep::Mark {
@@ -59,6 +61,9 @@ pub fn plan(view: &View, fencing: Option<&str>, policy: PodFailover) -> Vec<Work
         match pod.terminating {
             Some(1..) => steps.push(WorkloadStep::Delete(pod.clone())),
             None if pod.stays && pod.ready => steps.push(WorkloadStep::SetUnready(pod.clone())),
+            None if !pod.stays && pod.keeps_name => {
+                steps.push(WorkloadStep::Terminate(pod.clone()))
+            }
             Some(0) | None => {}
         }
     }

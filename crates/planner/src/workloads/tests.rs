@@ -2,7 +2,7 @@ use std::time::Duration;
 
 use two_node_ha_config::PodFailover::{Fenced, Never};
 
-use super::WorkloadStep::{Delete, Mark, Release, SetUnready, Unmark};
+use super::WorkloadStep::{Delete, Mark, Release, SetUnready, Terminate, Unmark};
 use super::*;
 
 /// A ready pod, whose controller is named by the first letter.
@@ -46,12 +46,17 @@ fn busy(taint: Taint) -> View {
         name: "lease".into(),
         version: "1".into(),
         of_peer,
-        unchanged_for: Duration::from_secs(seconds),
+        idle_for: Duration::from_secs(seconds),
     };
     let stays = |node, ready| Pod {
         stays: true,
+        keeps_name: true,
         ready,
         ..pod("cni", node)
+    };
+    let named = |node| Pod {
+        keeps_name: true,
+        ..pod("store-0", node)
     };
     let pods = [
         terminating("db-0", "beta", 30),
@@ -62,9 +67,11 @@ fn busy(taint: Taint) -> View {
         terminating("db-1", "alpha", 30),
         terminating("db-2", "worker", 30),
         pod("web", "beta"),
+        named("beta"),
+        named("alpha"),
     ];
     View {
-        leases: vec![lease(true, 0), lease(false, 3), lease(false, 2)],
+        leases: vec![lease(true, 0), lease(false, 10), lease(false, 9)],
         ..view(taint, &pods)
     }
 }
@@ -82,6 +89,7 @@ fn after_a_fencing_only_dead_leases_and_the_peers_pods_are_touched() {
             },
             Delete(view.pods[0].clone()),
             SetUnready(view.pods[1].clone()),
+            Terminate(view.pods[8].clone()),
         ];
         assert_eq!(plan(&view, Some("noon"), Fenced), steps);
     }

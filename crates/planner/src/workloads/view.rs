@@ -128,6 +128,6 @@ pub struct Lease {
     pub version: String,
     /// Whether a process on the peer holds it, and not one on this node.
     pub of_peer: bool,
-    /// How long it has been seen with this version.
-    pub unchanged_for: Duration,
+    /// The time since its last renewal, if its holder has this node's clock.
+    pub idle_for: Duration,
 }

@@ -25,7 +25,7 @@ struct Step {
     request: &'static str,
 }
 
-const STEPS: [Step; 4] = [
+const STEPS: [Step; 5] = [
     Step {
         name: "the release of the leases",
         follows: "",
@@ -37,8 +37,13 @@ const STEPS: [Step; 4] = [
         request: "request.resource.resource == 'nodes' && 'two-node-ha/out-of-service' in object.metadata.annotations",
     },
     Step {
-        name: "the deletion of the pods",
+        name: "the termination of the pods",
         follows: "out of service, after its fencing",
+        request: "request.operation == 'DELETE' && request.options.?gracePeriodSeconds.orValue(0) == 30",
+    },
+    Step {
+        name: "the deletion of the pods",
+        follows: "asked for the end of the pod",
         request: "request.operation == 'DELETE' && request.options.?gracePeriodSeconds.orValue(1) == 0",
     },
     Step {
@@ -54,7 +59,7 @@ const POLICY: &str = "lab-hold";
 fn run(stage: &mut Stage) -> Result<()> {
     let numbers = match stage.length {
         // The node is marked, and its pods still have their names.
-        Length::Smoke => 2..3,
+        Length::Smoke => 3..4,
         Length::Whole => 0..STEPS.len(),
     };
     for number in numbers {
