@@ -28,15 +28,30 @@ fn named(text: &str) -> Vec<&str> {
         .collect()
 }
 
-/// The entries of the page below a heading.
-fn entries(heading: &str) -> Vec<String> {
+/// The arguments of a macro in the section of the page with this heading.
+fn arguments(heading: &str, of: &str) -> Vec<String> {
     let page = read(PAGE);
     let section = page
         .split("\n.Sh ")
         .find(|section| section.lines().next() == Some(heading))
         .unwrap_or_default();
-    let names = section.lines().filter_map(|line| line.strip_prefix(".Ss "));
+    let names = section.lines().filter_map(|line| line.strip_prefix(of));
     names.map(str::to_owned).collect()
+}
+
+/// The entries of the page below a heading.
+fn entries(heading: &str) -> Vec<String> {
+    arguments(heading, ".Ss ")
+}
+
+#[test]
+fn the_page_begins_with_a_list_of_all_entries() {
+    let mut wanted = vec!["Where to begin .".to_owned()];
+    for heading in ["MESSAGES", "PLANNED WORK"] {
+        wanted.push(format!("{heading} :"));
+        wanted.extend(entries(heading));
+    }
+    assert_eq!(arguments("CONTENTS", ".Sx "), wanted);
 }
 
 #[test]
