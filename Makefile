@@ -49,6 +49,13 @@ mutants: ## what decides and guards, changed one thing at a time: a test has to 
 deb: build ## target/deb/two-node-ha_VERSION_ARCH.deb
 	packaging/build-deb
 
+.PHONY: release
+release: ## adds the package to a signed apt repository (KEY=fingerprint, REPOSITORY=target/apt)
+	@test -n "$(KEY)" || { echo "name the signing key: make release KEY=FINGERPRINT; see gpg --list-secret-keys" >&2; exit 2; }
+	tests/install-deps release
+	$(MAKE) --no-print-directory build
+	deb=$$(packaging/build-deb); packaging/publish "$(KEY)" "$(or $(REPOSITORY),target/apt)" "$$deb"
+
 .PHONY: bench
 bench: ## the generator, raft verify, a handler's start and fence-peer, each against its peer in one run
 	tests/install-deps test
@@ -113,6 +120,10 @@ install: ## DESTDIR= PREFIX=/usr; after `make`
 		test -x "$(RELEASE)/$$program" || { echo "$(RELEASE)/$$program is missing: run 'make' first" >&2; exit 1; }; \
 	done
 	DESTDIR="$(DESTDIR)" PREFIX="$(PREFIX)" RELEASE="$(RELEASE)" packaging/install
+
+.PHONY: uninstall
+uninstall: ## removes what `make install` has installed; configuration and data stay
+	DESTDIR="$(DESTDIR)" PREFIX="$(PREFIX)" packaging/install --remove
 
 .PHONY: clean
 clean: ## what the build left; the lab's images stay (rm -rf .lab)
