@@ -45,9 +45,9 @@ pub struct Leases {
 }
 
 impl Leases {
-    /// Starts the clients. `prefix` keeps the keys of several rounds apart.
+    /// Starts the clients. `prefix` keeps the keys of several rounds apart, and `slower` stretches the pauses.
     #[must_use]
-    pub fn start(supervisor: u32, prefix: &str) -> Self {
+    pub fn start(supervisor: u32, prefix: &str, slower: u32) -> Self {
         let stop = std::sync::Arc::new(AtomicBool::new(false));
         let clients = (0..CLIENTS)
             .map(|client| {
@@ -57,7 +57,7 @@ impl Leases {
                     if net::enter(supervisor).is_ok() {
                         while !stop.load(Ordering::SeqCst) {
                             changes.extend(change(&prefix, client).ok());
-                            std::thread::sleep(PACE);
+                            std::thread::sleep(PACE * slower);
                         }
                     }
                     changes

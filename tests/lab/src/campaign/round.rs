@@ -12,6 +12,7 @@ use crate::demo::writer::{self, Ack, Writer};
 use crate::fill::Filler;
 use crate::journal::epoch;
 use crate::scenario::{COMMAND, SETTLE, Stage, copies_are_the_same};
+use crate::snap::ApiServer;
 use crate::wait::{self, Seen};
 use crate::{agent, drbd, interrupt, members};
 use anyhow::{Context, Result, anyhow, bail, ensure};
@@ -22,6 +23,9 @@ use std::time::{Duration, Instant, SystemTime};
 /// The pause after each acknowledged write. Writes must be frequent enough to reveal a second's outage, and few enough
 /// to list them all after each round.
 const PACE: Duration = Duration::from_millis(150);
+
+/// A write through the real API server takes so many times as much of a node's processor, so the pauses are longer.
+const REAL_API_COST: u32 = 6;
 
 /// A healthy cluster must still be healthy after this time, because a fault's effects may show late.
 const AGAIN: Duration = Duration::from_secs(4);
@@ -94,8 +98,13 @@ fn struck(blows: Vec<Blow>, stage: &mut Stage, story: &Story, record: &mut Recor
         application::gather(lab, NODES[usize::from(record.round % 2 == 0)])?;
     }
     lab.auto_boot(true)?;
-    let writer = Writer::paced(supervisor, &format!("r{:04}", record.round), PACE);
-    let leases = Leases::start(supervisor, &format!("r{:04}", record.round));
+    let slower = match lab.snap().api_server {
+        ApiServer::Real => REAL_API_COST,
+        ApiServer::StandIn => 1,
+    };
+    let prefix = format!("r{:04}", record.round);
+    let writer = Writer::paced(supervisor, &prefix, PACE * slower);
+    let leases = Leases::start(supervisor, &prefix, slower);
     writer.wait_count(10, COMMAND)?;
     let began = SystemTime::now();
     let start = Instant::now();
