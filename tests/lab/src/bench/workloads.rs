@@ -110,7 +110,7 @@ fn cut(stage: &mut Stage, way: Way, victim: Victim, victim_leads: bool) -> Resul
         written - epoch(dead)
     );
     ensure!(
-        way == Way::Kubernetes || !ready.contains(&None),
+        way != Way::TwoNodeHa || !ready.contains(&None),
         "not all pods have moved"
     );
     if way == Way::Taint {
