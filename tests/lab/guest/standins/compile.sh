@@ -1,6 +1,6 @@
 #!/bin/sh
-# Run by ../build-go.sh. /out gets standins, k8sd, lab-etcd, and lib: their libraries with the loader. Like the snap they
-# bring their own, and run on whatever Debian the guest is.
+# Run by ../build-go.sh. /out gets standins, k8sd, lab-etcd, go_clock.so, and lib: their libraries with the loader. Like
+# the snap they bring their own, and run on whatever Debian the guest is.
 set -eu
 
 if [ -n "$VET" ]; then
@@ -20,6 +20,7 @@ own="-s -w -linkmode external -extldflags \"-Wl,--dynamic-linker=$lib/ld.so -Wl,
 go build -trimpath -tags libsqlite3 -ldflags "$own" -o /out/standins.new .
 go build -trimpath -tags libsqlite3,k8sd -ldflags "$own" -o /out/k8sd.new .
 go build -trimpath -tags libsqlite3,etcd -ldflags "$own" -o /out/lab-etcd.new .
+cc -shared -fPIC -nostdlib -O2 -Wall -Werror -o /out/go_clock.so clock/go_clock.c
 rm -rf /out/lib.new /out/lib
 mkdir /out/lib.new
 loader=$(readlink -f /lib64/ld-linux-x86-64.so.2)

@@ -123,5 +123,13 @@ fi
 if [ -n "$workloads" ]; then
     install -m 0755 "$kubernetes/kube-controller-manager" "$kubernetes/kube-scheduler" "$bin/"
     link "$root/usr/sbin/lab-pods"
+    # See clock/go_clock.c.
+    install -m 0644 "$1/go_clock.so" "$root/snap/k8s/x1/usr/lib/"
+    for unit in "snap.k8s.$datastore" snap.k8s.k8sd snap.k8s.kubelet snap.k8s.kube-apiserver \
+        snap.k8s.kube-controller-manager snap.k8s.kube-scheduler lab-kv lab-pods; do
+        mkdir -p "$root/usr/lib/systemd/system/$unit.service.d"
+        printf '%s\n' '[Service]' Environment=LD_PRELOAD=/snap/k8s/x1/usr/lib/go_clock.so \
+            >"$root/usr/lib/systemd/system/$unit.service.d/lab-clock.conf"
+    done
     lab_unit lab-pods "Answers for the pods of this node"
 fi
