@@ -7,20 +7,6 @@ use toml::de::DeTable;
 
 use crate::names;
 use crate::reader::{Fault, Reader};
-use crate::schema::{FenceDevice, Fencing};
-
-/// Fence agents that succeed while the node runs on. Most of them cut it off from network or storage.
-const LEAVE_POWER_ON: [&str; 9] = [
-    "fence_brocade",
-    "fence_cisco_mds",
-    "fence_compute",
-    "fence_dummy",
-    "fence_heuristics_ping",
-    "fence_ifmib",
-    "fence_mpath",
-    "fence_sanbox2",
-    "fence_scsi",
-];
 
 /// `[workloads]`
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -38,19 +24,6 @@ pub enum PodFailover {
     Fenced,
     /// Only when Kubernetes does it by itself.
     Never,
-}
-
-impl Fencing {
-    /// A device of a level that fences the node and leaves its power on. A fencing then says nothing about its pods.
-    #[must_use]
-    pub fn leaves_power_on(&self, node: &str) -> Option<&FenceDevice> {
-        let devices = || self.devices.iter().filter(|device| device.node == node);
-        devices().find(|one| {
-            devices()
-                .filter(|device| device.level == one.level)
-                .all(|device| LEAVE_POWER_ON.contains(&device.agent.as_str()))
-        })
-    }
 }
 
 /// One `[[address]]`, which follows the voter.

@@ -6,7 +6,7 @@ use std::net::IpAddr;
 use crate::application::PodFailover;
 use crate::places::PATH;
 use crate::reader::{Fault, Reader};
-use crate::schema::{Config, FenceDevice, FencingMode};
+use crate::schema::{Config, FenceDevice, Fencing, FencingMode};
 
 /// Fence agents that talk to a BMC, whose address identifies the target machine. Many other agents reach several
 /// machines through one address, such as that of a power strip or a hypervisor.
@@ -24,6 +24,32 @@ const OF_ONE_MACHINE: [&str; 12] = [
     "fence_ipmilanplus",
     "fence_redfish",
 ];
+
+/// Fence agents that succeed while the node runs on. Most of them cut it off from network or storage.
+const LEAVE_POWER_ON: [&str; 9] = [
+    "fence_brocade",
+    "fence_cisco_mds",
+    "fence_compute",
+    "fence_dummy",
+    "fence_heuristics_ping",
+    "fence_ifmib",
+    "fence_mpath",
+    "fence_sanbox2",
+    "fence_scsi",
+];
+
+impl Fencing {
+    /// A device of a level that fences the node and leaves its power on. A fencing then says nothing about its pods.
+    #[must_use]
+    pub fn leaves_power_on(&self, node: &str) -> Option<&FenceDevice> {
+        let devices = || self.devices.iter().filter(|device| device.node == node);
+        devices().find(|one| {
+            devices()
+                .filter(|device| device.level == one.level)
+                .all(|device| LEAVE_POWER_ON.contains(&device.agent.as_str()))
+        })
+    }
+}
 
 pub(crate) fn check(r: &mut Reader<'_>, c: &Config) {
     for (i, device) in c.fencing.devices.iter().enumerate() {
