@@ -71,12 +71,13 @@ scenarios: ## every scenario of the lab in its full length: hours; before a rele
 	$(CARGO) run --quiet --locked -p two-node-ha-lab -- smoke $(LAB_SNAP) --whole
 
 .PHONY: campaign
-campaign: ## random faults under writes (ROUNDS=150 SEED=1 FAULTS=a,b SUITE=bookworm ONLY=round); goes on where it was
+campaign: ## random faults under writes (ROUNDS=150 SEED=1 FAULTS=a,b SUITE=bookworm ONLY=round LANES=2); goes on where it was
 	tests/install-deps demo
 	$(MAKE) --no-print-directory deb
 	$(CARGO) run --quiet --locked -p two-node-ha-lab -- campaign $(LAB_SNAP) $(if $(ROUNDS),--rounds $(ROUNDS)) \
 		$(if $(SEED),--seed $(SEED)) $(if $(FAULTS),--fault $(FAULTS)) $(if $(SUITE),--suite $(SUITE)) \
-		$(if $(ONLY),--only $(ONLY)) $(if $(MINUTES),--minutes $(MINUTES)) $(if $(SIZE),--size $(SIZE))
+		$(if $(ONLY),--only $(ONLY)) $(if $(MINUTES),--minutes $(MINUTES)) $(if $(SIZE),--size $(SIZE)) \
+		$(if $(LANES),--lanes $(LANES))
 
 .PHONY: relapses
 relapses: ## faults of the past, put back one at a time: the campaign has to find each (40 minutes)
