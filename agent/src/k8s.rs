@@ -1,10 +1,19 @@
 //! The snap and the units of its services. The module `datastore` asks whether the databases answer.
 
 pub mod arguments;
+pub mod installed;
 pub mod revision;
 pub mod snapd;
 
+use std::time::Duration;
+
+use two_node_ha_command::Call;
 use two_node_ha_config::Config;
+
+/// The command `k8s`, without its arguments yet. /snap/bin is not in every PATH.
+pub fn command(config: &Config, within: Duration) -> Call {
+    Call::new("snap", within).args(["run", &config.k8s.snap])
+}
 
 /// The units of all services of the snap, in the order of their start.
 pub fn gated_units(config: &Config) -> Vec<String> {

@@ -7,6 +7,8 @@
 mod output;
 
 mod act;
+mod backup;
+mod certificates;
 mod commands;
 mod daemon;
 mod datastore;
@@ -26,12 +28,14 @@ mod lock;
 mod logging;
 mod login;
 mod mounts;
+mod notify;
 mod observe;
 mod peer;
 mod peer_ports;
 mod quorum;
 mod raft_repair;
 mod release;
+mod reminders;
 mod restarts;
 #[cfg(test)]
 mod scripted_systemd;
@@ -72,6 +76,10 @@ enum Command {
     #[command(subcommand)]
     Maintenance(commands::maintenance::Command),
     Refresh(commands::refresh::Args),
+    Backup(commands::backup::Args),
+    Restore(commands::restore::Args),
+    Replace(commands::replace::Args),
+    Rotate(commands::rotate::Args),
     /// Really fence a node, with its fence device, and report the result
     #[command(subcommand)]
     Drill(commands::drill::Command),
@@ -83,6 +91,7 @@ enum Command {
     Remove(commands::remove::Args),
     Purge(commands::remove::purge::Args),
     Metrics(commands::metrics::Args),
+    Notify(commands::notify::Args),
     /// The channel between the two agents
     #[command(subcommand)]
     Peer(commands::peer::Command),
@@ -165,6 +174,10 @@ fn run(command: &Command) -> ExitCode {
         Command::Move(args) => commands::r#move::run(args),
         Command::Maintenance(command) => commands::maintenance::run(command),
         Command::Refresh(args) => commands::refresh::run(args),
+        Command::Backup(args) => commands::backup::run(args),
+        Command::Restore(args) => commands::restore::run(args),
+        Command::Replace(args) => commands::replace::run(args),
+        Command::Rotate(args) => commands::rotate::run(args),
         Command::Drill(command) => commands::drill::run(command),
         Command::Alone(args) => commands::alone::run(args),
         Command::Timeline(args) => commands::timeline::run(args),
@@ -174,6 +187,7 @@ fn run(command: &Command) -> ExitCode {
         Command::Remove(args) => commands::remove::run(args),
         Command::Purge(args) => commands::remove::purge::run(args),
         Command::Metrics(args) => commands::metrics::run(args),
+        Command::Notify(args) => commands::notify::run(args),
         Command::Peer(command) => commands::peer::run(command),
         Command::Raft(command) => commands::raft::run(command),
         Command::SplitBrain(command) => commands::split_brain::run(command),

@@ -9,7 +9,7 @@
 
 use std::fmt;
 use std::io::{self, BufRead as _, BufReader, IsTerminal, Read, Write};
-use std::process::ExitCode;
+use std::process::{Command, ExitCode, ExitStatus, Stdio};
 use std::sync::{Mutex, PoisonError};
 
 use serde::Serialize;
@@ -141,6 +141,18 @@ pub fn each_line(from: Option<impl Read>, say: impl Fn(&str)) {
         let Ok(line) = line else { return };
         say(String::from_utf8_lossy(&line).trim_end_matches('\r'));
     }
+}
+
+/// Runs a program, and prints its lines as they come.
+pub fn run_shown(command: &mut Command) -> io::Result<ExitStatus> {
+    let piped = command.stdout(Stdio::piped()).stderr(Stdio::piped());
+    let mut child = piped.spawn()?;
+    let (out, err) = (child.stdout.take(), child.stderr.take());
+    std::thread::scope(|scope| {
+        scope.spawn(|| each_line(err, |line| errln!("{line}")));
+        each_line(out, |line| outln!("{line}"));
+    });
+    child.wait()
 }
 
 /// Breaks a text into lines of `width` columns. The first line begins at column `indent`, and the others are indented

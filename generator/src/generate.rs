@@ -6,7 +6,7 @@ mod gates;
 mod invalid;
 mod k8s;
 mod metrics;
-mod verify;
+mod timers;
 mod volume;
 
 pub use invalid::Problem;
@@ -46,7 +46,7 @@ pub fn valid(config: &Config, origin: Origin<'_>) -> Result<Output, InvalidValue
     volume::write(&mut output.units, &config.volume, origin)?;
     k8s::write(&mut output.units, config, origin)?;
     forwarder::write(&mut output.units, config, origin)?;
-    verify::write(&mut output.units, config, origin)?;
+    timers::write(&mut output.units, config, origin)?;
     metrics::write(&mut output.units, config, origin)?;
     Ok(output)
 }

@@ -184,3 +184,15 @@ tests:
         exp_samples:
           - { labels: '{alertname="TwoNodeHaPodsWaiting"}', value: 1 }
           - { labels: '{alertname="TwoNodeHaAddressDown"}', value: 1 }
+
+  - name: a certificate alerts thirty days before it expires
+    interval: 1m
+    # 31 and 29 days after the test begins.
+    input_series:
+      - { series: 'two_node_ha_certificate_expiry_timestamp_seconds{instance="haone"}', values: "2678400x120" }
+      - { series: 'two_node_ha_certificate_expiry_timestamp_seconds{instance="hatwo"}', values: "2505600x120" }
+    promql_expr_test:
+      - expr: count by (alertname, instance) (ALERTS{alertstate="firing"})
+        eval_time: 90m
+        exp_samples:
+          - { labels: '{alertname="TwoNodeHaCertificateExpires", instance="hatwo"}', value: 1 }

@@ -177,6 +177,17 @@ groups:
             unless it is off.
           action: two-node-ha verify; systemctl status two-node-ha-verify.timer
 
+      - alert: TwoNodeHaCertificateExpires
+        expr: two_node_ha_certificate_expiry_timestamp_seconds - time() < 30 * 86400
+        for: 1h
+        labels:
+          severity: warning
+        annotations:
+          summary: A certificate on {{ $labels.instance }} expires within 30 days, or has expired.
+          description: >-
+            Kubernetes refuses whoever shows it then. See two-node-ha-runbook(7), "A certificate expires".
+          action: two-node-ha status
+
       # The cluster.
 
       - alert: TwoNodeHaNodeAway

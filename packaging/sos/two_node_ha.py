@@ -55,6 +55,8 @@ class TwoNodeHa(Plugin, DebianPlugin, UbuntuPlugin):
             "two-node-ha-config-error",
             "two-node-ha-verify",
             "two-node-ha-metrics",
+            "two-node-ha-backup",
+            "two-node-ha-notify",
             "corosync",
             "pacemaker",
         ])

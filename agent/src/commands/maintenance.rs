@@ -57,9 +57,7 @@ fn go(args: &Args, on: bool) -> Result<(), Failure> {
     match (&args.target, on) {
         (Some(node), true) => begin_of_node(&site, node, within),
         (Some(node), false) => {
-            let configured = site.node(node)?;
-            standby(&site.runner, node, false)?;
-            uncordon(&site, configured);
+            back_in_service(&site, site.node(node)?)?;
             outln!("{node} is back in service; waiting until either node can take over");
             until_both(&site, within, PairStatus::is_well)
         }
@@ -110,6 +108,13 @@ fn begin_of_node(site: &Site, node: &str, within: Duration) -> Result<(), Failur
              k8s kubectl get pods -A --field-selector spec.nodeName={node}"
         );
     }
+    Ok(())
+}
+
+/// Ends a node's standby, and lifts our cordon.
+pub(super) fn back_in_service(site: &Site, node: &Node) -> Result<(), String> {
+    standby(&site.runner, &node.name, false)?;
+    uncordon(site, node);
     Ok(())
 }
 

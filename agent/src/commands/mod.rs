@@ -3,6 +3,7 @@
 pub mod agent;
 pub mod alone;
 pub mod apply;
+pub mod backup;
 pub mod check;
 pub mod clean;
 pub mod clear;
@@ -18,12 +19,16 @@ pub mod loopdev;
 pub mod maintenance;
 pub mod metrics;
 pub mod r#move;
+pub mod notify;
 pub mod peer;
 pub mod plan;
 pub mod raft;
 pub mod refresh;
 pub mod remove;
 pub mod render;
+pub mod replace;
+pub mod restore;
+pub mod rotate;
 pub mod split_brain;
 pub mod status;
 pub mod timeline;
@@ -31,6 +36,7 @@ pub mod verify;
 pub mod voter;
 
 mod config_file;
+mod pair;
 mod until_both;
 
 pub use config_file::{Selection, choose, load, site};

@@ -9,6 +9,7 @@ use std::time::Duration;
 
 use two_node_ha_command::System;
 use two_node_ha_config::{Config, Node};
+use two_node_ha_copies::time;
 use two_node_ha_node::Paths;
 use two_node_ha_node::database::{is_raft_file, raft_directory};
 use two_node_ha_planner::Database;
@@ -24,6 +25,7 @@ use crate::datastore::engine;
 use crate::datastore::etcd::version::InstalledVersion;
 use crate::observe::volume_access::VolumeAccess;
 use crate::peer::server::OfferedFile;
+use crate::reminders;
 use crate::store::history::with_past;
 use crate::workloads::{Situation, WorkloadState};
 
@@ -216,6 +218,8 @@ impl Shared {
     /// Adds the parts of a status that are read only when a client asks for it.
     pub fn complete(&self, mut status: Status) -> Box<Status> {
         self.workloads.complete(&mut status);
+        let reminders = reminders::warnings(&self.paths, &self.config, time::now());
+        status.warnings.extend(reminders);
         Box::new(Status {
             etcd_version: self.etcd.get(&System::new(), &self.paths, &self.config),
             ..with_past(status, &self.paths)

@@ -18,10 +18,12 @@ use tokio::io::{AsyncRead, AsyncWrite};
 
 use super::socket;
 
-const READ: &str = "/etcdserverpb.KV/Range";
+pub(super) const READ: &str = "/etcdserverpb.KV/Range";
 pub(super) const KEY: &[u8] = b"/registry/health";
 /// The largest answer that is accepted: one small value.
 const LARGEST: usize = 1 << 20;
+/// How the error for a larger one begins.
+pub(super) const TOO_LONG: &str = "its answer is longer than";
 /// The size of what precedes each message: a flag for compression, and the message's length.
 pub(super) const PREFIX: usize = 5;
 
@@ -106,12 +108,23 @@ pub(super) async fn call<R: Message + Default>(
     message: &impl Message,
     within: Duration,
 ) -> Result<R, String> {
+    call_up_to(sender, path, message, within, LARGEST).await
+}
+
+/// Like [`call`], for an answer of up to `largest` bytes.
+pub(super) async fn call_up_to<R: Message + Default>(
+    sender: SendRequest<Bytes>,
+    path: &str,
+    message: &impl Message,
+    within: Duration,
+    largest: usize,
+) -> Result<R, String> {
     let mut sender = sender.ready().await.map_err(describe)?;
     let (answer, mut body) = sender
         .send_request(request(path, within)?, false)
         .map_err(describe)?;
     body.send_data(frame(message), true).map_err(describe)?;
-    check_answer(answer.await.map_err(describe)?).await
+    check_answer(answer.await.map_err(describe)?, largest).await
 }
 
 /// The head of a gRPC call.
@@ -140,7 +153,10 @@ pub(super) fn frame(message: &impl Message) -> Bytes {
     frame.freeze()
 }
 
-async fn check_answer<R: Message + Default>(answer: Response<RecvStream>) -> Result<R, String> {
+async fn check_answer<R: Message + Default>(
+    answer: Response<RecvStream>,
+    largest: usize,
+) -> Result<R, String> {
     let (head, mut body) = answer.into_parts();
     if head.status != StatusCode::OK {
         return Err(format!("it answered with HTTP {}", head.status));
@@ -155,8 +171,8 @@ async fn check_answer<R: Message + Default>(answer: Response<RecvStream>) -> Res
         let chunk = chunk.map_err(describe)?;
         let _ = body.flow_control().release_capacity(chunk.len());
         message.extend_from_slice(&chunk);
-        if message.len() > LARGEST {
-            return Err(format!("its answer is longer than {LARGEST} bytes"));
+        if message.len() > largest {
+            return Err(format!("{TOO_LONG} {largest} bytes"));
         }
     }
     let trailers = body.trailers().await.map_err(describe)?.unwrap_or_default();

@@ -8,6 +8,7 @@ mod engine;
 pub mod etcd;
 mod grpc;
 mod k8sd;
+pub mod key_store;
 mod local;
 pub mod logs;
 mod probe;

@@ -9,10 +9,10 @@ use serde::Deserialize;
 use tokio_rustls::rustls::pki_types::CertificateDer;
 use tokio_rustls::rustls::pki_types::pem::PemObject;
 use tokio_rustls::rustls::{self, CertificateError, ClientConfig, ClientConnection, RootCertStore};
-use two_node_ha_command::Call;
 
 use super::{Finding, Node};
 use crate::datastore::PATIENCE;
+use crate::k8s;
 use crate::kube::Credentials;
 
 const CERTIFICATE: &str = "address in TLS";
@@ -33,8 +33,7 @@ pub(super) fn examine(node: &Node<'_>) -> Vec<Finding> {
         return Vec::new();
     }
     let credentials = Credentials::read(node.runner, config, node.paths);
-    // /snap/bin is not in every PATH.
-    let call = Call::new("snap", Duration::from_secs(30)).args(["run", &config.k8s.snap]);
+    let call = k8s::command(config, Duration::from_secs(30));
     let balancer = node.output(&call.args(["get", "load-balancer", "--output-format=json"]));
     let mut all = Vec::new();
     for ip in config.addresses.iter().map(|address| address.ip) {

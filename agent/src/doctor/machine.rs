@@ -3,7 +3,7 @@
 use std::path::Path;
 use std::time::Duration;
 
-use two_node_ha_command::Call;
+use two_node_ha_command::{Call, Runner, succeed};
 
 use super::{Finding, Node, etcd};
 
@@ -124,6 +124,25 @@ fn version(node: &Node<'_>, program: &Program) -> Finding {
             install,
         )
     }
+}
+
+/// 0.0.0 if it is not installed.
+pub(super) fn corosync_version(runner: &dyn Runner) -> [u32; 3] {
+    let [
+        ..,
+        Program {
+            call: [name, argument],
+            before,
+            ..
+        },
+    ] = PROGRAMS;
+    let output = succeed(runner, &Call::new(name, QUICK).args([argument]));
+    let bytes = output.map(|output| output.stdout).unwrap_or_default();
+    numbers(
+        String::from_utf8_lossy(&bytes)
+            .split_once(before)
+            .map_or("", |(_, rest)| rest),
+    )
 }
 
 /// The first three numbers of a version such as `3.0.0-1`. A missing number is 0.

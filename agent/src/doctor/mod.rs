@@ -4,6 +4,7 @@
 //! why.
 
 mod address;
+mod certificates;
 mod cluster;
 mod etcd;
 mod machine;
@@ -95,6 +96,11 @@ impl Node<'_> {
     }
 }
 
+/// Whether Corosync reads its key again when it is told to reload.
+pub fn corosync_reloads_key(runner: &dyn Runner) -> bool {
+    machine::corosync_version(runner) >= [3, 1, 0]
+}
+
 /// The problems of a machine before its set-up, each with its remedy.
 pub fn preflight(config: &Config, paths: &Paths, runner: &dyn Runner) -> Vec<String> {
     let nobody = "nothing is set up yet";
@@ -140,6 +146,7 @@ pub fn examine(node: &Node<'_>) -> Vec<Finding> {
     let mut all = machine::examine(node);
     all.extend(setup::examine(node));
     all.extend(secrets::examine(node));
+    all.extend(certificates::examine(node));
     all.extend(software::examine(node));
     all.extend(cluster::examine(node));
     all.extend(etcd::running(node));

@@ -33,7 +33,7 @@ struct File<'a> {
 }
 
 fn files(config: &Config) -> Vec<File<'_>> {
-    let told = secret::is_told_to_devices(config);
+    let told = secret::is_told_to_devices(config) || config.notify.webhook.is_some();
     let file = |what, path, secret| File { path, what, secret };
     let mut all = vec![
         file(

@@ -45,9 +45,8 @@ pub(super) fn plan(nodes: [&NodeState; 2], config: &Config) -> Result<Option<Pla
 fn one_is_new(old: &NodeState, new: &NodeState) -> String {
     let (old, new) = (&old.node, &new.node);
     format!(
-        "nothing was done: {old} is set up, and {new} is not. If {new} is a new machine that replaces one that is \
-         gone, {old} is taken out first, and both are set up again: on {old}, `two-node-ha remove`; see \
-         two-node-ha-runbook(7), \"A machine is replaced\""
+        "nothing was done: {old} is set up, and {new} is not. If {new} is a new machine in the place of one that is \
+         gone, on {old}: `two-node-ha replace {new}`; see two-node-ha-runbook(7), \"A machine is replaced\""
     )
 }
 
@@ -103,7 +102,7 @@ mod tests {
         for nodes in [[&old, &new], [&new, &old]] {
             let why = super::super::plan(nodes, &config(), &[], true).unwrap_err();
             assert!(why.contains("alpha is set up, and beta is not"), "{why}");
-            assert!(why.contains("two-node-ha remove"), "{why}");
+            assert!(why.contains("two-node-ha replace beta"), "{why}");
         }
         let loaded = NodeState {
             moved: false,

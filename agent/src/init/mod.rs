@@ -1,24 +1,31 @@
 //! The initial set-up of both nodes from one of them: files, keys, the volume, the start.
 //!
 //! A plan is made from the state of both nodes, and `init` records nothing itself. After an interruption the next
-//! `init` plans and takes the steps that are left.
+//! `init` plans and takes the steps that are left. `replace`, `rotate` and `restore` give the nodes their tasks the same way.
 
 mod again;
 mod backing_device;
 pub mod configuration;
+mod newcomer;
 mod node;
+mod nodes;
 mod plan;
 mod reach;
 mod transfer;
+
+use std::net::IpAddr;
 
 use serde::{Deserialize, Serialize};
 use two_node_ha_config::Config;
 
 pub use backing_device::{BackingDevice, Content};
 pub use node::answer;
+pub use nodes::{NodeInterface, Nodes};
+#[cfg(test)]
+pub use plan::tests::fresh;
 pub use plan::{Overwrite, Plan};
 pub use reach::{Here, There};
-pub use transfer::{NodeInterface, carry_out};
+pub use transfer::carry_out;
 
 use crate::peer::keys::KeyExchange;
 
@@ -89,6 +96,30 @@ pub enum Task {
         /// Whether Corosync and Pacemaker are restarted, too.
         cluster: bool,
     },
+    /// Stop Corosync and Pacemaker, and put Pacemaker's resources aside.
+    LeaveOwnCluster,
+    /// Give the backing device new metadata, unless DRBD uses it.
+    ForgetCopy,
+    /// Join the Kubernetes cluster.
+    Join {
+        token: String,
+        /// The content of the file for `k8s join-cluster --file`.
+        options: Option<String>,
+    },
+    /// Set or remove the mark of an unfinished rotation.
+    Rotating(bool),
+    /// Make the agent's next ssh key.
+    NextSshKey,
+    /// Admit this key of the peer's agent, too.
+    AdmitSshKey(String),
+    /// Put the agent's next ssh key into use.
+    UseNextSshKey,
+    /// Have Corosync read its key again, on all members.
+    ReloadCorosync,
+    /// Stop the control plane, and keep it off by a mark with this text.
+    HoldControlPlane(String),
+    /// Remove that mark, and start the control plane.
+    ReleaseControlPlane,
 }
 
 /// The answer to a task.
@@ -104,6 +135,8 @@ pub enum Answer {
     Secret(String),
     /// Answers [`Task::Key`].
     Key(Vec<u8>),
+    /// Answers [`Task::NextSshKey`].
+    PublicKey(String),
     /// Answers [`Task::Export`].
     Bundle(Box<KeyExchange>),
     /// Answers [`Task::Backing`].
@@ -150,6 +183,24 @@ pub struct NodeState {
     pub secret: Option<String>,
     /// Whether DRBD's resource file contains the shared secret.
     pub asks: bool,
+    /// Whether k8sd is in a Kubernetes cluster, or is joining one.
+    #[serde(default)]
+    pub member: bool,
+    /// The version of the snap, if it is installed.
+    #[serde(default)]
+    pub snap: Option<String>,
+    /// The node's configured addresses that it has not got.
+    #[serde(default)]
+    pub missing_addresses: Vec<IpAddr>,
+    /// Whether Corosync can change its key while it runs.
+    #[serde(default)]
+    pub reloads_key: bool,
+    /// Whether a rotation of the keys has not finished.
+    #[serde(default)]
+    pub rotating: bool,
+    /// The text in the mark of a restore that has not finished.
+    #[serde(default)]
+    pub restoring: Option<String>,
 }
 
 /// A node's own configuration file.

@@ -8,17 +8,20 @@ use std::time::Duration;
 use nix::fcntl::posix_fallocate;
 use sha2::{Digest as _, Sha256};
 use two_node_ha_command::{Call, Runner, describe_error, succeed};
-use two_node_ha_config::{Backing, Config, Host, decode, parse_with_warnings};
+use two_node_ha_config::{Backing, Config, Host, Node as Configured, decode, parse_with_warnings};
 use two_node_ha_disk::{atomic, effects, remove_file_if_there, rename_new, space};
 use two_node_ha_drbd as drbd;
 use two_node_ha_node::Paths;
-use two_node_ha_planner::observation::{LinkTarget, original_voter};
+use two_node_ha_planner::observation::{Contents, Directories, LinkTarget, original_voter};
 
-use super::configuration;
-use super::{Answer, Ask, BackingDevice, Cluster, Content, NodeState, Task};
-use crate::doctor::preflight;
+use super::{
+    Answer, Ask, BackingDevice, Cluster, Content, NodeState, Task, configuration, newcomer,
+};
+use crate::backup::hold;
+use crate::doctor::{corosync_reloads_key, preflight};
+use crate::k8s::installed::Installed;
 use crate::observe::live;
-use crate::peer::keys;
+use crate::peer::{keys, next_key};
 use crate::setup::cluster;
 use crate::setup::file::{self, State, Wanted};
 use crate::setup::rendered::secret;
@@ -67,7 +70,8 @@ struct Node<'a> {
 
 impl Node<'_> {
     fn take(&self, task: &Task) -> Result<Answer, String> {
-        let resource = self.config.volume.resource.as_str();
+        let (config, paths, runner) = (self.config, self.paths, self.runner);
+        let resource = config.volume.resource.as_str();
         match task {
             Task::Look => return self.look().map(|found| Answer::State(Box::new(found))),
             Task::Files => self.files()?,
@@ -105,6 +109,24 @@ impl Node<'_> {
             Task::Down if self.drbd()?.is_none() => {}
             Task::Down => self.run("drbdadm", &["down", resource])?,
             Task::Start { cluster } => self.start(*cluster)?,
+            Task::LeaveOwnCluster => newcomer::leave_own_cluster(paths, runner)?,
+            Task::ForgetCopy if self.drbd()?.as_ref().is_some_and(has_disk) => {}
+            Task::ForgetCopy => self.run("drbdadm", &["create-md", "--force", resource])?,
+            Task::Join { token, options } => {
+                newcomer::join(config, self.nodes()?.0, runner, token, options.as_deref())?;
+            }
+            Task::Rotating(on) => self.mark_rotation(*on)?,
+            Task::NextSshKey => {
+                return next_key::make(paths, self.names()?.0, runner).map(Answer::PublicKey);
+            }
+            Task::AdmitSshKey(key) => {
+                let peer = self.nodes()?.1;
+                next_key::admit(paths, &peer.name, &keys::sources(config, peer), key)?;
+            }
+            Task::UseNextSshKey => next_key::put_to_use(paths)?,
+            Task::ReloadCorosync => self.run("corosync-cfgtool", &["-R"])?,
+            Task::HoldControlPlane(text) => hold::begin(paths, config, runner, text)?,
+            Task::ReleaseControlPlane => hold::end(paths, config, runner)?,
         }
         Ok(Answer::Done)
     }
@@ -114,12 +136,25 @@ impl Node<'_> {
         succeed(self.runner, &call).map(drop)
     }
 
-    /// The names of this node and of the peer.
+    /// This node and the peer.
+    fn nodes(&self) -> Result<(&Configured, &Configured), String> {
+        let both = self.config.this_node().zip(self.config.peer_node());
+        both.ok_or_else(|| "this host is neither of the two nodes".into())
+    }
+
+    /// Their names.
     fn names(&self) -> Result<(&str, &str), String> {
-        match (self.config.this_node(), self.config.peer_node()) {
-            (Some(node), Some(peer)) => Ok((&node.name, &peer.name)),
-            _ => Err("this host is neither of the two nodes".into()),
-        }
+        self.nodes().map(|(node, peer)| (&*node.name, &*peer.name))
+    }
+
+    fn mark_rotation(&self, on: bool) -> Result<(), String> {
+        let mark = self.paths.rotating();
+        let done = match on {
+            true => atomic::replace(&mark, b""),
+            false => remove_file_if_there(&mark)
+                .and_then(|()| effects::sync_directory(&self.paths.state())),
+        };
+        done.map_err(|error| format!("changing {}: {error}", mark.display()))
     }
 
     fn look(&self) -> Result<NodeState, String> {
@@ -131,7 +166,20 @@ impl Node<'_> {
         let secret = secret::there(config, paths)?;
         let backing = self.backing_path();
         let below = backing.parent().unwrap_or(Path::new("/"));
+        let has_identity = |found: &Directories| match found.leads {
+            LinkTarget::Nowhere => false,
+            LinkTarget::Directory => {
+                !matches!(found.original, Contents::NoMember | Contents::Missing)
+            }
+            _ => true,
+        };
         Ok(NodeState {
+            member: found.iter().any(has_identity),
+            snap: Installed::here(self.runner, config).map(|snap| snap.version),
+            missing_addresses: newcomer::missing_addresses(self.nodes()?.0),
+            reloads_key: corosync_reloads_key(self.runner),
+            rotating: paths.rotating().exists(),
+            restoring: hold::mark(paths)?,
             node: self.names()?.0.to_owned(),
             lacks: preflight(config, paths, self.runner),
             configuration: present,
@@ -359,6 +407,11 @@ impl Node<'_> {
         let restart = Call::new("systemctl", RESTART_OF_THE_AGENT);
         succeed(self.runner, &restart.args(["restart", "two-node-ha-k8s"])).map(drop)
     }
+}
+
+fn has_disk(resource: &drbd::Resource) -> bool {
+    let mut volumes = resource.volumes.iter();
+    volumes.any(|volume| volume.disk != drbd::DiskState::Diskless)
 }
 
 /// The name of a file that is not complete yet.

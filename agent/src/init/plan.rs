@@ -340,6 +340,12 @@ pub(super) mod tests {
             key: None,
             secret: None,
             asks: false,
+            member: true,
+            snap: Some("v1.35.1".into()),
+            missing_addresses: Vec::new(),
+            reloads_key: true,
+            rotating: false,
+            restoring: None,
         }
     }
 

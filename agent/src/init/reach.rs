@@ -7,10 +7,10 @@ use std::time::Duration;
 use two_node_ha_command::{System, succeed};
 use two_node_ha_node::Paths;
 
-use super::transfer::NodeInterface;
+use super::nodes::NodeInterface;
 use super::{Answer, Ask, Task, answer};
 use crate::login::Login;
-use crate::output::each_line;
+use crate::output::run_shown;
 use crate::systemd::JOB;
 
 /// Timeout for a task on the peer. It exceeds [`JOB`], the longest timeout that the peer applies to a single command.
@@ -29,14 +29,7 @@ fn ask(toml: &str, task: &Task) -> Ask {
 /// Runs a command and prints its lines, escaped for the terminal.
 fn shown(mut command: Command) -> Result<(), String> {
     let failed = |error: io::Error| format!("running `{}`: {error}", APPLY.join(" "));
-    let piped = command.stdin(Stdio::null()).stdout(Stdio::piped());
-    let mut child = piped.stderr(Stdio::piped()).spawn().map_err(failed)?;
-    let (out, err) = (child.stdout.take(), child.stderr.take());
-    std::thread::scope(|scope| {
-        scope.spawn(|| each_line(err, |line| errln!("{line}")));
-        each_line(out, |line| outln!("{line}"));
-    });
-    let status = child.wait().map_err(failed)?;
+    let status = run_shown(command.stdin(Stdio::null())).map_err(failed)?;
     match status.success() {
         true => Ok(()),
         false => Err(format!("`{}` ended with {status}", APPLY.join(" "))),

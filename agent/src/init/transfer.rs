@@ -1,29 +1,13 @@
 //! Executes the steps of a plan, on both nodes in parallel where they are independent.
 
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
+use super::nodes::{NodeInterface, Nodes};
 use super::plan::{InitStep, Plan};
 use super::{Answer, Content, Task};
-use crate::wait::{self, Printed};
 
 /// How long DRBD may take to find the other node.
 const CONNECT: Duration = Duration::from_secs(60);
-
-/// The interface to a node on which tasks are done.
-pub trait NodeInterface: Sync {
-    fn ask(&self, task: &Task) -> Result<Answer, String>;
-
-    /// Gives Pacemaker its resources, and waits until the databases run on the volume.
-    fn resources(&self) -> Result<(), String>;
-}
-
-/// The two nodes, in the plan's order.
-pub struct Nodes<'a> {
-    names: [&'a str; 2],
-    interfaces: [&'a dyn NodeInterface; 2],
-    /// Interval for polling DRBD.
-    pause: Duration,
-}
 
 /// Runs the plan's steps, and reports progress through `say`. After a failure, planning again yields the remaining
 /// steps.
@@ -33,13 +17,7 @@ pub fn carry_out(
     interfaces: [&dyn NodeInterface; 2],
     say: &mut dyn FnMut(&str),
 ) -> Result<(), String> {
-    let pause = Duration::from_secs(1);
-    let nodes = Nodes {
-        names,
-        interfaces,
-        pause,
-    };
-    nodes.carry_out(plan, say)
+    Nodes::new(names, interfaces).carry_out(plan, say)
 }
 
 impl Nodes<'_> {
@@ -52,26 +30,10 @@ impl Nodes<'_> {
                 words.join("; ")
             ));
             match step {
-                InitStep::Secret => {
-                    let Answer::Secret(secret) = self.ask(plan.secret, &Task::Secret(None))? else {
-                        return Err(self.nonsense(plan.secret));
-                    };
-                    self.ask(1 - plan.secret, &Task::Secret(Some(secret)))?;
-                }
-                // If the link drops between the two nodes' changes, the node that already requires the secret stops
-                // connecting. The second pass reconnects that node, and otherwise changes nothing.
-                InitStep::Adjust => {
-                    for _ in 0..2 {
-                        self.both(|_| Task::Adjust)?;
-                    }
-                }
+                InitStep::Secret => self.share_secret(plan.secret)?,
+                InitStep::Adjust => self.adjust()?,
                 InitStep::Files => self.both(|_| Task::Files).map(drop)?,
-                InitStep::Key => {
-                    let Answer::Key(key) = self.ask(plan.key, &Task::Key(None))? else {
-                        return Err(self.nonsense(plan.key));
-                    };
-                    self.ask(1 - plan.key, &Task::Key(Some(key)))?;
-                }
+                InitStep::Key => self.share_key(plan.key)?,
                 InitStep::ExchangeKeys => self.exchange_keys()?,
                 InitStep::Volume => self.volume(plan, say)?,
                 InitStep::Start => {
@@ -88,44 +50,6 @@ impl Nodes<'_> {
         Ok(())
     }
 
-    fn ask(&self, which: usize, task: &Task) -> Result<Answer, String> {
-        let answer = self.interfaces[which].ask(task);
-        answer.map_err(|why| format!("{}: {why}", self.names[which]))
-    }
-
-    /// Gives both nodes a task at once, and waits for both.
-    fn both(&self, task: impl Fn(usize) -> Task) -> Result<[Answer; 2], String> {
-        let [one, other] = [task(0), task(1)];
-        let (one, other) = std::thread::scope(|scope| {
-            let other = scope.spawn(|| self.ask(1, &other));
-            let one = self.ask(0, &one);
-            let other = other.join();
-            (
-                one,
-                other.unwrap_or_else(|_| Err("a thread has panicked".into())),
-            )
-        });
-        match (one, other) {
-            (Ok(one), Ok(other)) => Ok([one, other]),
-            (Err(one), Err(other)) => Err(format!("{one}\n{other}")),
-            (Err(why), Ok(_)) | (Ok(_), Err(why)) => Err(why),
-        }
-    }
-
-    fn nonsense(&self, which: usize) -> String {
-        let name = self.names[which];
-        format!("{name} sent an unexpected answer: install the same two-node-ha on both")
-    }
-
-    fn exchange_keys(&self) -> Result<(), String> {
-        let [Answer::Bundle(one), Answer::Bundle(other)] = self.both(|_| Task::Export)? else {
-            return Err(self.nonsense(0));
-        };
-        let bundles = [other, one];
-        self.both(|which| Task::Import(bundles[which].clone()))
-            .map(drop)
-    }
-
     fn volume(&self, plan: &Plan, say: &mut dyn FnMut(&str)) -> Result<(), String> {
         let below = self.both(|which| Task::Backing {
             overwrite: plan.overwrite[which],
@@ -136,86 +60,14 @@ impl Nodes<'_> {
         };
         let nothing_to_copy = below.iter().all(empty);
         self.both(|_| Task::Up)?;
-        self.wait(
-            plan.voter,
-            "to find the other node",
-            Some(CONNECT),
-            |is| is.connected,
-            say,
-        )?;
+        self.wait_until_connected(plan.voter, CONNECT, say)?;
         self.ask(plan.voter, &Task::Equal { nothing_to_copy })?;
         self.ask(plan.voter, &Task::FileSystem)?;
-        self.wait(plan.voter, "to copy the volume", None, |is| is.equal, say)?;
+        self.wait_until_equal(plan.voter, say)?;
         // Take DRBD down on one node at a time: if both disconnect at once, each rejects the other's state change.
         self.ask(1 - plan.voter, &Task::Down)?;
         self.ask(plan.voter, &Task::Down).map(drop)
     }
-
-    fn wait(
-        &self,
-        which: usize,
-        what: &str,
-        within: Option<Duration>,
-        arrived: impl Fn(&Replication) -> bool,
-        say: &mut dyn FnMut(&str),
-    ) -> Result<(), String> {
-        let mut first = None;
-        let mut last = String::new();
-        let mut printed = Printed::default();
-        let over = wait::until(within.and_then(wait::deadline), self.pause, || {
-            let Answer::Replication {
-                connected,
-                equal,
-                done,
-                summary,
-            } = self.ask(which, &Task::Replication)?
-            else {
-                return Err(self.nonsense(which));
-            };
-            if arrived(&Replication { connected, equal }) {
-                return Ok(Some(()));
-            }
-            last = summary;
-            let words = match done {
-                Some(done) if !equal => {
-                    let (at, from) = *first.get_or_insert((Instant::now(), done));
-                    let left = left(done - from, 100.0 - done, at.elapsed());
-                    let left = left.map_or(String::new(), |left| format!(", {left} left"));
-                    format!("      {done:.0} % are copied{left}")
-                }
-                _ => format!("      waiting for DRBD {what}"),
-            };
-            if printed.is_new(&words) {
-                say(&words);
-            }
-            Ok(None)
-        })?;
-        over.ok_or_else(|| {
-            format!(
-                "{}: DRBD has failed {what} ({last}). Is the port of drbd.port open between the nodes? `journalctl \
-                 -k` on both says more",
-                self.names[which]
-            )
-        })
-    }
-}
-
-/// The states of DRBD that are waited for.
-struct Replication {
-    connected: bool,
-    equal: bool,
-}
-
-/// Estimates the remaining time from the rate so far.
-fn left(done: f32, rest: f32, took: Duration) -> Option<String> {
-    (done > 0.5).then(|| {
-        let left = took.mul_f32((rest / done).max(0.0)).as_secs();
-        match left {
-            0..90 => format!("{left} s"),
-            90..5400 => format!("{} min", left / 60),
-            _ => format!("{} h", left / 3600),
-        }
-    })
 }
 
 #[cfg(test)]
@@ -226,7 +78,7 @@ mod tests {
     use two_node_ha_copies::Generation;
     use two_node_ha_sample::FENCED;
 
-    use super::super::{BackingDevice, Cluster, Configuration, NodeState, plan};
+    use super::super::{BackingDevice, Cluster, Configuration, NodeState, fresh, plan};
     use super::*;
     use crate::peer::keys::KeyExchange;
 
@@ -329,6 +181,7 @@ mod tests {
                         key: node.key.as_ref().map(|key| format!("{key:?}")),
                         secret: node.secret.clone(),
                         asks: node.asks,
+                        ..fresh("", false)
                     })));
                 }
                 Task::Secret(secret) => {
@@ -410,6 +263,7 @@ mod tests {
                     assert!(!both_up, "the volume is Pacemaker's");
                     world.nodes[me].started = true;
                 }
+                other => panic!("{other:?} is no task of init"),
             }
             Ok(Answer::Done)
         }
@@ -496,14 +350,5 @@ mod tests {
             assert!(nodes.iter().all(|node| node.asks), "{cut}");
         }
         assert_eq!(init(&before(Some(6)), &config), Ok(true));
-    }
-
-    #[test]
-    fn the_remainder_is_shown_in_a_readable_unit() {
-        let left = |done, rest, seconds| left(done, rest, Duration::from_secs(seconds));
-        assert_eq!(left(0.1, 99.9, 10), None);
-        assert_eq!(left(50.0, 50.0, 30).unwrap(), "30 s");
-        assert_eq!(left(10.0, 90.0, 60).unwrap(), "9 min");
-        assert_eq!(left(1.0, 99.0, 600).unwrap(), "16 h");
     }
 }

@@ -9,6 +9,7 @@ pub mod node;
 pub mod pod;
 #[cfg(test)]
 pub mod scripted;
+pub mod upgrade;
 
 pub use api::{Api, ApiError};
 pub use client::KubeClient;

@@ -85,26 +85,9 @@ pub fn export(paths: &Paths, node: &str, runner: &dyn Runner) -> Result<KeyExcha
     private_directory(&directory).map_err(io("creating", &directory))?;
     let key = directory.join(KEY);
     if !key.exists() {
-        let call = Call::new("ssh-keygen", Duration::from_secs(30)).args([
-            "-q".into(),
-            "-t".into(),
-            "ed25519".into(),
-            "-N".into(),
-            String::new(),
-            "-C".into(),
-            format!("two-node-ha@{node}"),
-            "-f".into(),
-            key.display().to_string(),
-        ]);
-        let output = runner
-            .run(&call)
-            .map_err(|error| Error::Keygen(error.to_string()))?;
-        if !output.success() {
-            return Err(Error::Keygen(output.first_error_line()));
-        }
+        generate(&key, node, runner)?;
     }
-    let public = directory.join(format!("{KEY}.pub"));
-    let text = std::fs::read_to_string(&public).map_err(io("reading", &public))?;
+    let public_key = public_key(&key)?;
     let ssh = paths.at(Path::new("/etc/ssh"));
     let mut host_keys = Vec::new();
     let mut entries: Vec<PathBuf> = std::fs::read_dir(&ssh)
@@ -122,14 +105,60 @@ pub fn export(paths: &Paths, node: &str, runner: &dyn Runner) -> Result<KeyExcha
     if host_keys.is_empty() {
         return Err(Error::NoHostKey(ssh));
     }
-    let public_key = key_and_type(&text)
-        .ok_or_else(|| Error::Keygen(format!("{} is empty", public.display())))?;
     Ok(KeyExchange {
         format: VERSION,
         node: node.to_owned(),
         public_key,
         host_keys,
     })
+}
+
+/// Makes a key, with its public half beside it.
+pub(super) fn generate(key: &Path, node: &str, runner: &dyn Runner) -> Result<(), Error> {
+    let comment = format!("two-node-ha@{node}");
+    let call = Call::new("ssh-keygen", Duration::from_secs(30))
+        .args(["-q", "-t", "ed25519", "-N", "", "-C", &comment, "-f"])
+        .args([key]);
+    let output = runner
+        .run(&call)
+        .map_err(|error| Error::Keygen(error.to_string()))?;
+    match output.success() {
+        true => Ok(()),
+        false => Err(Error::Keygen(output.first_error_line())),
+    }
+}
+
+/// The public half of a key: `ssh-ed25519 AAAA…`.
+pub(super) fn public_key(key: &Path) -> Result<String, Error> {
+    let path = key.with_extension("pub");
+    match std::fs::read_to_string(&path) {
+        Ok(text) => {
+            key_and_type(&text).ok_or_else(|| Error::Keygen(format!("{} is empty", path.display())))
+        }
+        Err(source) => Err(Error::Io {
+            action: "reading",
+            path,
+            source,
+        }),
+    }
+}
+
+/// The line of `authorized_keys` for a key of the peer.
+pub(super) fn authorization(peer: &str, from: &[IpAddr], key: &str) -> Result<String, Error> {
+    require_key(key)?;
+    let from: Vec<String> = from.iter().map(IpAddr::to_string).collect();
+    let from = match from.as_slice() {
+        [] => String::new(),
+        from => format!("from=\"{}\",", from.join(",")),
+    };
+    Ok(format!("{from}{FORCED} {key} two-node-ha@{peer}\n"))
+}
+
+fn require_key(key: &str) -> Result<(), Error> {
+    match key_and_type(key).as_deref() == Some(key) {
+        true => Ok(()),
+        false => Err(Error::NotABundle(format!("{key:?} is not an ssh key"))),
+    }
 }
 
 /// The addresses that the peer's requests come from: all of the peer's configured addresses. [`import`] puts them into
@@ -166,11 +195,11 @@ pub fn import(paths: &Paths, peer: &str, from: &[IpAddr], text: &str) -> Result<
             exchange.node
         )));
     }
-    for key in exchange.host_keys.iter().chain([&exchange.public_key]) {
-        if key_and_type(key).as_ref() != Some(key) {
-            return Err(Error::NotABundle(format!("{key:?} is not an ssh key")));
-        }
-    }
+    exchange
+        .host_keys
+        .iter()
+        .try_for_each(|key| require_key(key))?;
+    let line = authorization(peer, from, &exchange.public_key)?;
     let io = |action, path: &Path| {
         let path = path.to_path_buf();
         move |source| Error::Io {
@@ -204,15 +233,6 @@ pub fn import(paths: &Paths, peer: &str, from: &[IpAddr], text: &str) -> Result<
         .map_err(io("setting the mode of", directory))?;
     }
     let path = ssh.join("authorized_keys");
-    let from: Vec<String> = from.iter().map(IpAddr::to_string).collect();
-    let from = match from.as_slice() {
-        [] => String::new(),
-        from => format!("from=\"{}\",", from.join(",")),
-    };
-    let line = format!(
-        "{from}{FORCED} {} two-node-ha@{peer}\n",
-        exchange.public_key
-    );
     atomic::replace_with_mode(&path, line.as_bytes(), 0o644).map_err(io("writing", &path))
 }
 

@@ -2,4 +2,5 @@
 
 pub mod client;
 pub mod keys;
+pub mod next_key;
 pub mod server;

@@ -3,7 +3,9 @@
 
 pub mod change;
 pub mod cluster;
+pub mod dated;
 pub mod device;
 pub mod file;
 pub mod forwarder;
 pub mod rendered;
+pub mod saved_cib;

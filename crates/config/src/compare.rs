@@ -2,7 +2,8 @@
 //!
 //! The file must be identical on both nodes. To check that, the agents exchange a flattened form of it ([`facts`]) at
 //! every contact. The facts cross the network and appear in `two-node-ha plan --json`, so they contain no secrets. The
-//! values of fence device parameters and ssh options are omitted, since even a hash would reveal a short password.
+//! values of fence device parameters, ssh options, commands and URLs are omitted, since even a hash would reveal a short
+//! password.
 
 use std::collections::BTreeMap;
 use std::fmt::{Debug, Display};
@@ -44,6 +45,7 @@ pub fn facts(config: &Config) -> Facts {
     k8s(&mut facts, config);
     agents(&mut facts, config);
     application(&mut facts, config);
+    upkeep(&mut facts, config);
     facts.0
 }
 
@@ -278,6 +280,20 @@ fn application(facts: &mut Collected, config: &Config) {
         .unzip();
     facts.list("address.ip", &ips);
     facts.list("address.nic", &nics);
+}
+
+fn upkeep(facts: &mut Collected, config: &Config) {
+    let given = |secret: &Option<String>| optional(secret.as_ref(), |_| "given".to_owned());
+    let (backup, notify) = (&config.backup, &config.notify);
+    facts.choice("backup.schedule", backup.schedule);
+    facts.put("backup.directory", backup.directory.display());
+    facts.put("backup.keep", backup.keep);
+    facts.put("backup.command", given(&backup.command));
+    facts.put("notify.command", given(&notify.command));
+    facts.put("notify.webhook", given(&notify.webhook));
+    facts.time("notify.after", notify.after);
+    facts.time("notify.interval", notify.interval);
+    facts.time("notify.repeat", notify.repeat);
 }
 
 fn agents(facts: &mut Collected, config: &Config) {

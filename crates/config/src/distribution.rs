@@ -18,6 +18,8 @@ pub struct Distribution {
     pub services: &'static [&'static str],
     /// The service that clients of Kubernetes talk to.
     pub api_server: &'static str,
+    /// The services that act on the datastore's contents, and are off during a restore.
+    pub control_plane: &'static [&'static str],
     /// The database that the API servers write to.
     pub datastore: Store,
     /// The database of the cluster manager (k8sd), if the distribution has one.
@@ -40,6 +42,12 @@ pub struct Store {
     /// The socket in the state directory on which the service answers, if it has one.
     pub socket: Option<&'static str>,
 }
+
+const CONTROL_PLANE: &[&str] = &[
+    "kube-apiserver",
+    "kube-controller-manager",
+    "kube-scheduler",
+];
 
 const K8SD: Store = Store {
     database: Database::K8sd,
@@ -67,6 +75,7 @@ impl Distribution {
             "kube-scheduler",
         ],
         api_server: "kube-apiserver",
+        control_plane: CONTROL_PLANE,
         datastore: Store {
             database: Database::K8sDqlite,
             service: "k8s-dqlite",
@@ -95,6 +104,7 @@ impl Distribution {
             "kube-scheduler",
         ],
         api_server: "kube-apiserver",
+        control_plane: CONTROL_PLANE,
         datastore: Store {
             database: Database::Etcd,
             service: "etcd",
@@ -131,7 +141,13 @@ impl Distribution {
     /// The stable channel of the newest supported track.
     #[must_use]
     pub fn newest_channel(&self) -> String {
-        format!("1.{}{}", self.tracks.end(), self.channel_suffix)
+        self.channel(*self.tracks.end())
+    }
+
+    /// The stable channel of a minor version of Kubernetes.
+    #[must_use]
+    pub fn channel(&self, minor: u32) -> String {
+        format!("1.{minor}{}", self.channel_suffix)
     }
 }
 

@@ -44,6 +44,7 @@ mod suggest;
 mod syntax;
 pub mod times;
 mod units;
+mod upkeep;
 
 pub use accepted::{ChosenConfig, ConfigError, Fallback, NoUsableConfig, choose};
 pub use add_datastore::add_datastore;
@@ -62,3 +63,4 @@ pub use places::{ACCEPTED, ACCEPTED_NODE, PATH, PEER_HOME, STATE};
 pub use readable_passwords::readable_passwords;
 pub use schema::*;
 pub use units::{format_ago, format_duration, format_size, format_time};
+pub use upkeep::{Backup, Notify, Schedule};

@@ -15,10 +15,11 @@ use crate::reader::{Reader, Section};
 use crate::schema::{
     AfterSb, Agent, Backing, Cluster, Config, Corosync, Drbd, FenceDevice, Fencing, FencingMode,
     Hooks, Host, K8s, LogLevel, LossAction, Metrics, NoCopyPolicy, Node, Pacemaker, Peer,
-    RepairPolicy, Schedule, Transport, Volume,
+    RepairPolicy, Transport, Volume,
 };
 use crate::source::Source;
-use crate::{application, names, rules, syntax};
+use crate::upkeep::Schedule;
+use crate::{application, names, rules, syntax, upkeep};
 
 /// Must be above Corosync's `join`, which is 50 ms.
 const MIN_CONSENSUS: Duration = Duration::from_millis(100);
@@ -129,6 +130,8 @@ pub(crate) fn build<'t>(
     };
     let workloads = application::workloads(r, root);
     let addresses = application::addresses(r, root);
+    let backup = upkeep::backup(r, root);
+    let notify = upkeep::notify(r, root);
 
     let mut config = Config {
         cluster,
@@ -146,6 +149,8 @@ pub(crate) fn build<'t>(
         metrics,
         workloads,
         addresses,
+        backup,
+        notify,
     };
     // The cross-key rules need all values, and a line with a syntax error may hide one.
     if r.is_all_toml() {
@@ -263,11 +268,7 @@ fn drbd(r: &mut Reader<'_>, s: &Section<'_>) -> Drbd {
         after_sb_1pri: after_sb("after_sb_1pri"),
         after_sb_2pri: after_sb("after_sb_2pri"),
         port: r.port(s, "port").unwrap_or_default(),
-        verify: match r.choice(s, "verify") {
-            Some("off") => Schedule::Off,
-            Some("weekly") => Schedule::Weekly,
-            _ => Schedule::Monthly,
-        },
+        verify: Schedule::named(r.choice(s, "verify")),
         verify_alg: r.choice(s, "verify_alg").unwrap_or_default().to_owned(),
         cram_hmac_alg: r.choice(s, "cram_hmac_alg").unwrap_or_default().to_owned(),
         shared_secret_file: r.path(s, "shared_secret_file", names::anything),

@@ -11,6 +11,7 @@ use std::time::Duration;
 use crate::application::{FloatingAddress, Workloads};
 use crate::database::Database;
 use crate::distribution::Distribution;
+use crate::upkeep::{Backup, Notify, Schedule};
 
 /// Tells the parser how to find the local node among the two configured ones.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -65,6 +66,10 @@ pub struct Config {
     pub workloads: Workloads,
     /// The `[[address]]` tables.
     pub addresses: Vec<FloatingAddress>,
+    /// `[backup]`
+    pub backup: Backup,
+    /// `[notify]`
+    pub notify: Notify,
 }
 
 /// `[cluster]`: settings shared by both nodes.
@@ -152,17 +157,6 @@ pub enum AfterSb {
     Consensus,
     /// `call-pri-lost-after-sb` (1 or 2 primaries).
     CallPriLostAfterSb,
-}
-
-/// How often a regular task runs.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Schedule {
-    /// Never.
-    Off,
-    /// Once a week.
-    Weekly,
-    /// Once a month.
-    Monthly,
 }
 
 /// `[drbd]`

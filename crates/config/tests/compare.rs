@@ -28,6 +28,13 @@ params = { ip = "10.1.0.2", password = "battery staple" }
 
 [peer]
 ssh_options = ["ProxyCommand=sshpass -p hunter2 ssh %h"]
+
+[notify]
+webhook = "https://chat.example.org/hunter2"
+command = "page --token hunter2"
+
+[backup]
+command = "RESTIC_PASSWORD=hunter2 restic backup --stdin"
 "#;
 
 fn of(text: &str, node: &str) -> Facts {

@@ -91,6 +91,8 @@ fn other(key: &Key) -> String {
         "corosync.consensus" => return "\"1s\"".into(),
         "drbd.after_sb_0pri" => return "\"discard-zero-changes\"".into(),
         "address.ip" => return "\"10.0.0.101/24\"".into(),
+        "notify.webhook" => return "\"https://chat.example.org/x\"".into(),
+        "notify.interval" => return "\"2min\"".into(),
         "metrics.textfile" => return "\"/srv/x.prom\"".into(),
         _ => {}
     }

@@ -71,12 +71,18 @@ fn of_a_line_that_is_not_understood_nothing_is_shown_but_its_place_and_its_key()
 }
 
 #[test]
-fn a_value_of_ssh_options_or_of_a_shared_secret_is_shown_in_no_message() {
+fn a_value_that_may_be_a_secret_is_shown_in_no_message() {
     for (table, line) in [
         ("peer", "ssh_options = [\"-oProxyCommand=S3CRET\"]"),
         ("peer", "ssh_options = [\"A=S3CRET\", \"A=S3CRET\"]"),
         ("peer", "ssh_options = [\"S3CRET\"]"),
         ("peer", "ssh_options = \"S3CRET\""),
+        ("notify", "webhook = \"chat.example.org/S3CRET\""),
+        ("notify", "webhook = \"https:///S3CRET\""),
+        ("notify", "webhook = \"https://chat.example.org/ S3CRET\""),
+        ("notify", "command = [\"page\", \"S3CRET\"]"),
+        ("notify", "command = \" \"\nwebhook = \"https://x/S3CRET\""),
+        ("backup", "command = \"PASSWORD=S3CRET\\trestic\""),
         ("drbd", "shared_secret_file = \"S3CRET/\""),
         ("drbd", "shared_secret_file = \"/S3CRET/.\""),
         ("drbd", "shared_secret_file = \"/mnt/drbd0/S3CRET\""),

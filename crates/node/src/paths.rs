@@ -12,6 +12,9 @@ pub const ROOT_VARIABLE: &str = "TWO_NODE_HA_ROOT";
 
 /// The node's journal: its identity, the highest epoch that it knows, the step in progress.
 pub const JOURNAL: &str = "/var/lib/two-node-ha/journal.json";
+/// Exists on both nodes from before a restore's first write until after its last. The control plane does not start
+/// meanwhile.
+pub const RESTORING: &str = "/var/lib/two-node-ha/restoring";
 
 /// Event files from the hooks.
 pub const EVENTS: &str = "/var/lib/two-node-ha/events";
@@ -70,6 +73,30 @@ impl Paths {
     #[must_use]
     pub fn removal(&self) -> PathBuf {
         self.state().join("removal")
+    }
+
+    /// [`RESTORING`]
+    #[must_use]
+    pub fn restoring(&self) -> PathBuf {
+        self.at(Path::new(RESTORING))
+    }
+
+    /// The file that exists while the nodes may have different keys, because `two-node-ha rotate` has not finished.
+    #[must_use]
+    pub fn rotating(&self) -> PathBuf {
+        self.state().join("rotating")
+    }
+
+    /// The record of this node's last backup.
+    #[must_use]
+    pub fn last_backup(&self) -> PathBuf {
+        self.state().join("backup.json")
+    }
+
+    /// The record of the messages that this node has sent since its boot. A full disk does not get in its way.
+    #[must_use]
+    pub fn notified(&self) -> PathBuf {
+        self.run().join("notified.json")
     }
 
     /// `/etc/two-node-ha.toml`

@@ -6,7 +6,7 @@
 //! the snap.
 
 use two_node_ha_config::{Config, Database, Distribution, Store};
-use two_node_ha_node::TOKEN;
+use two_node_ha_node::{RESTORING, TOKEN};
 
 use super::Origin;
 use crate::salvage::Salvage;
@@ -114,6 +114,12 @@ fn gate(service: &str, datastore: bool, services: &Services<'_>, origin: Origin<
     // for quorum. The `ExecCondition=` below allows that case and requires the token otherwise.
     if etcd_arguments.is_none() {
         unit.set("ConditionPathExists", TOKEN);
+    }
+    if services.distribution.control_plane.contains(&service) {
+        unit.comment(
+            "On a datastore that is half restored, controllers would delete what lacks its owner.",
+        );
+        unit.set("ConditionPathExists", &format!("!{RESTORING}"));
     }
     if datastore {
         unit.comment(

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use two_node_ha_config::{Config, times};
 
-use super::{Origin, environment, metrics, verify, volume};
+use super::{Origin, environment, metrics, timers, volume};
 use crate::tree::Tree;
 use crate::unit::{DROP_IN, InvalidValue, UNIT_DIR, Unit, span};
 
@@ -33,8 +33,10 @@ pub fn write(tree: &mut Tree, config: &Config, origin: Origin<'_>) -> Result<(),
         agent.set("Wants", &unit);
         agent.set("After", &unit);
     }
+    for timer in timers::wanted(config) {
+        agent.set("Wants", &timer);
+    }
     let wanted = [
-        verify::timer(config),
         metrics::timer(config),
         Some(two_node_ha_node::FORWARDER_UNIT),
     ];

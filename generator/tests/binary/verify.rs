@@ -56,7 +56,7 @@ fn make_root(root: &Path) {
             packaged += 1;
         }
     }
-    assert_eq!(packaged, 8);
+    assert_eq!(packaged, 12);
     for program in [
         "usr/bin/two-node-ha",
         "bin/cat",

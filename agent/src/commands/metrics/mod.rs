@@ -16,8 +16,9 @@ use two_node_ha_node::Paths;
 use two_node_ha_pacemaker as pacemaker;
 
 use super::{Selection, choose, failed};
-use crate::mounts;
+use crate::backup::last::LastBackup;
 use crate::site::Agent;
+use crate::{certificates, mounts};
 use text::Seen;
 
 /// Print this node's state as metrics for Prometheus
@@ -94,6 +95,10 @@ fn look<'a>(config: &'a Config, paths: &Paths) -> Seen<'a> {
         config,
         at: time::now(),
         mount: mounts::of_volume(paths, config).ok(),
+        certificate: certificates::all(paths, config)
+            .first()
+            .map(|first| first.at),
+        backup: LastBackup::of(paths).succeeded,
         agent: answer(&agent, until),
         pacemaker: answer(&pacemaker, until),
         drbd: answer(&drbd, until)

@@ -29,6 +29,10 @@ pub struct Seen<'a> {
     pub pacemaker: Option<Cluster>,
     /// What is mounted where the volume belongs.
     pub mount: Option<Mount>,
+    /// When the first certificate expires, in Unix seconds.
+    pub certificate: Option<u64>,
+    /// When the last backup was made, in Unix seconds.
+    pub backup: Option<u64>,
 }
 
 /// All metrics. A label has one of a few fixed values, never the name of a node or a text from elsewhere.
@@ -60,6 +64,16 @@ pub fn text(seen: &Seen<'_>) -> String {
             ("drbd", seen.drbd.is_some()),
             ("pacemaker", seen.pacemaker.is_some()),
         ],
+    );
+    out.value(
+        "certificate_expiry_timestamp_seconds",
+        "When the first certificate of this node expires.",
+        seen.certificate,
+    );
+    out.value(
+        "backup_timestamp_seconds",
+        "When this node last made a backup in its directory, and backup.command took it.",
+        seen.backup,
     );
     if let Some(status) = &seen.agent {
         agent(&mut out, status);
@@ -399,6 +413,8 @@ exists -
             drbd: drbd.resource("r0").cloned(),
             pacemaker: Some(cluster(&config)),
             mount: Some(Mount::ReadWrite),
+            certificate: Some(1_827_000_000),
+            backup: Some(1_795_990_000),
         };
         let text = text(&seen);
         if std::env::var_os("UPDATE_GOLDEN").is_some() {
@@ -419,6 +435,8 @@ exists -
             // An election: nobody can say who has quorum.
             pacemaker: Some(Cluster::default()),
             mount: None,
+            certificate: None,
+            backup: None,
         };
         let text = text(&seen);
         for name in [

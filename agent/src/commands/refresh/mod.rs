@@ -3,7 +3,7 @@
 //! snapd stops the services that it refreshes, and k8s-dqlite hands the voter role over when it is stopped by SIGTERM,
 //! to a disk that is not replicated. Only a spare is refreshed therefore: it has no role to hand over.
 
-mod installed;
+mod minors;
 mod plan;
 
 use std::process::ExitCode;
@@ -16,18 +16,21 @@ use super::status::picture_of;
 use super::until_both::until_both;
 use super::{Selection, confirmed, finished, r#move, site};
 use crate::failure::Failure;
+use crate::k8s::installed::Installed;
 use crate::k8s::revision;
+use crate::kube::upgrade;
 use crate::login::Login;
 use crate::site::Site;
 use crate::wait;
-use installed::{Installed, Offered};
+use minors::Stage;
 use plan::RefreshStep;
 
 /// Refresh the k8s snap on both nodes, interrupted only by one planned move
 ///
 /// The spare first; then the voter's role is moved there, and the other node is refreshed. It logs in to the other
-/// node by ssh, shows what there is to do, and asks. If it is interrupted, run it again to resume. Automatic
-/// refreshes stay held before and after.
+/// node by ssh, shows what there is to do, and asks. A channel that is several minor versions ahead is reached through
+/// each of them, with one move for each. If it is interrupted, run it again to resume. Automatic refreshes stay held
+/// before and after.
 #[derive(Debug, Clone, clap::Args)]
 pub struct Args {
     /// The channel to follow from now on, such as 1.35-classic/stable; by default the one that is followed
@@ -76,66 +79,40 @@ fn both(args: &Args) -> Result<(), Failure> {
         site: &site,
         login: &login,
     };
-    let snap = site.config.k8s.snap.as_str();
-    let on = |node: &str| {
-        let listed = nodes.output(node, &["snap", "list", snap], QUICK)?;
-        Installed::of(&listed).ok_or_else(|| format!("`snap list {snap}` on {node} says: {listed}"))
-    };
-    let (on_voter, on_spare) = (on(&voter)?, on(&spare)?);
+    let (on_voter, on_spare) = (nodes.installed(&voter)?, nodes.installed(&spare)?);
     let (first, second) = ((voter.as_str(), &on_voter), (spare.as_str(), &on_spare));
     let channel = plan::channel(first, second, args.channel.as_deref())?;
     // `snap info` has no channels while the store cannot be reached.
-    let info = nodes.output(&spare, &["snap", "info", snap], QUICK);
-    let offered = info.ok().and_then(|info| Offered::of(&info, channel));
-    let steps = plan::steps(
-        site.config.k8s.distribution,
+    let info = nodes.output(&spare, &["snap", "info", &site.config.k8s.snap], QUICK);
+    let distribution = site.config.k8s.distribution;
+    let stages = minors::stages(
+        distribution,
         first,
         second,
         channel,
-        offered.as_ref(),
+        &info.unwrap_or_default(),
     )?;
-    let has = |node: &str, of: &Installed| format!("{node} has {} ({})", of.version, of.revision);
-    let offers = offered.as_ref().map_or_else(
-        || "what it has now".to_owned(),
-        |offered| format!("{} ({})", offered.version, offered.revision),
-    );
-    outln!(
-        "{}, {}; {channel} offers {offers}",
-        has(&voter, &on_voter),
-        has(&spare, &on_spare)
-    );
-    if steps.is_empty() {
+    outln!("{}, {}", has(&voter, &on_voter), has(&spare, &on_spare));
+    out!("{}", minors::describe(&stages));
+    if stages.iter().all(|stage| stage.steps.is_empty()) {
         nodes.hold()?;
         outln!("there is nothing to refresh");
         return Ok(());
-    }
-    for (number, step) in steps.iter().enumerate() {
-        outln!("{}. {}", number + 1, step.words());
     }
     if args.dry_run {
         return Ok(());
     }
     confirmed(args.yes, "Go on?", "nothing was done")?;
     nodes.hold()?;
-    let within = Duration::from_secs(args.timeout);
-    for step in &steps {
-        outln!("{}", step.words());
-        let taken = match step {
-            RefreshStep::Refresh(node) => nodes
-                .refresh(node, channel, args.timeout)
-                .map_err(Into::into),
-            RefreshStep::Move(node) => r#move::to(&site, node, within),
-        };
-        let well =
-            taken.and_then(|()| until_both(&site, within, PairStatus::is_well_but_for_versions));
-        well.map_err(|why| {
+    for stage in &stages {
+        nodes.go_through(stage, args.timeout).map_err(|why| {
             format!(
                 "{why}. The same command resumes from here once `two-node-ha status` shows a healthy cluster; see \
                  two-node-ha-runbook(7), \"A newer k8s snap is to be installed\""
             )
         })?;
     }
-    let (one, other) = (on(&voter)?, on(&spare)?);
+    let (one, other) = (nodes.installed(&voter)?, nodes.installed(&spare)?);
     if one.revision != other.revision {
         return Err(format!(
             "{}, and {}: the channel has got another revision meanwhile. Run it once more",
@@ -146,6 +123,10 @@ fn both(args: &Args) -> Result<(), Failure> {
     }
     outln!("both nodes run {} ({})", one.version, one.revision);
     Ok(())
+}
+
+fn has(node: &str, snap: &Installed) -> String {
+    format!("{node} has {} ({})", snap.version, snap.revision)
 }
 
 /// The voter and the spare, if the spare can take over.
@@ -176,6 +157,46 @@ impl Nodes<'_> {
         };
         let output = succeed(&self.site.runner, &call).map_err(|why| format!("{node}: {why}"))?;
         Ok(String::from_utf8_lossy(&output.stdout).into_owned())
+    }
+
+    fn installed(&self, node: &str) -> Result<Installed, String> {
+        let snap = &self.site.config.k8s.snap;
+        let listed = self.output(node, &["snap", "list", snap], QUICK)?;
+        Installed::of(&listed).ok_or_else(|| format!("`snap list {snap}` on {node} says: {listed}"))
+    }
+
+    fn go_through(&self, stage: &Stage, timeout: u64) -> Result<(), Failure> {
+        let within = Duration::from_secs(timeout);
+        if stage.begins.is_some() {
+            self.wait_for_features(within)?;
+        }
+        for step in &stage.steps {
+            outln!("{}", step.words());
+            match step {
+                RefreshStep::Refresh(node) => self.refresh(node, &stage.channel, timeout)?,
+                RefreshStep::Move(node) => r#move::to(self.site, node, within)?,
+            }
+            until_both(self.site, within, PairStatus::is_well_but_for_versions)?;
+        }
+        Ok(())
+    }
+
+    /// After both nodes were refreshed, k8sd upgrades the network and its other features. They, too, may not skip a version.
+    fn wait_for_features(&self, within: Duration) -> Result<(), String> {
+        let (api, mut printed) = (self.site.kube()?, wait::Printed::default());
+        let ended = wait::until(wait::deadline(within), BETWEEN, || {
+            let pending = upgrade::unfinished(&api).unwrap_or_else(|error| Some(error.to_string()));
+            if let Some(what) = pending.as_ref().filter(|what| printed.is_new(what)) {
+                outln!("  waiting for the last upgrade: {what}");
+            }
+            Ok::<_, String>(pending.is_none().then_some(()))
+        })?;
+        ended.ok_or_else(|| {
+            format!(
+                "{}: `k8s kubectl get upgrades` and `k8s status` say more",
+                printed.last()
+            )
+        })
     }
 
     /// Keeps snapd from refreshing the snap by itself on either node.

@@ -2,7 +2,7 @@
 
 use two_node_ha_config::Distribution;
 
-use super::installed::{Installed, Offered, minor};
+use crate::k8s::installed::{Installed, Offered, minor};
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum RefreshStep {
@@ -44,7 +44,15 @@ pub fn channel<'a>(
     }
 }
 
-/// The steps, in order. There are none if both nodes have the revision that the channel offers.
+/// The minor version of Kubernetes in a channel.
+pub fn target(channel: &str, offered: Option<&Offered>) -> Result<u32, String> {
+    let version = offered.and_then(|offered| minor(&offered.version));
+    version.or_else(|| minor(channel)).ok_or_else(|| {
+        format!("the Kubernetes version of {channel} is not known; name a track, such as 1.35-classic/stable")
+    })
+}
+
+/// The steps to one channel, in order. There are none if both nodes have the revision that the channel offers.
 pub fn steps(
     distribution: &Distribution,
     voter: On<'_>,
@@ -52,11 +60,7 @@ pub fn steps(
     channel: &str,
     offered: Option<&Offered>,
 ) -> Result<Vec<RefreshStep>, String> {
-    let version = offered.and_then(|offered| minor(&offered.version));
-    let to = version.or_else(|| minor(channel));
-    let to = to.ok_or_else(|| {
-        format!("the Kubernetes version of {channel} is not known; name a track, such as 1.35-classic/stable")
-    })?;
+    let to = target(channel, offered)?;
     for (node, installed) in [voter, spare] {
         allowed(distribution, node, installed, to)?;
     }

@@ -10,9 +10,9 @@ use two_node_ha_node::Paths;
 use two_node_ha_planner::Database;
 use two_node_ha_planner::observation::LinkTarget;
 
-use super::apart::{dated, kept, with};
 use crate::datastore::etcd::directory::Mark;
 use crate::links;
+use crate::setup::dated::{dated, kept, with};
 
 /// Whether every state directory is a real directory.
 pub fn are_plain(paths: &Paths, config: &Config) -> bool {

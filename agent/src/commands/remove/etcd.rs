@@ -7,13 +7,13 @@ use two_node_ha_config::Database;
 use two_node_ha_disk::{atomic, link, private_directory, rename_new};
 use two_node_ha_planner::observation::LinkTarget;
 
-use super::apart::dated;
 use super::{COMMAND, databases, systemctl};
 use crate::datastore::PATIENCE;
 use crate::datastore::etcd::client::{EtcdClient, Membership};
 use crate::datastore::etcd::directory::Mark;
 use crate::datastore::etcd::{members, snap};
 use crate::k8s::arguments::Arguments;
+use crate::setup::dated::dated;
 use crate::site::Site;
 use crate::{links, wait};
 

@@ -11,6 +11,7 @@ use super::super::config_file::read;
 use super::super::{finished, typed};
 use super::{COMMAND, apart, databases, systemctl};
 use crate::failure::Failure;
+use crate::setup::{dated, saved_cib};
 
 /// Delete what `remove` has kept on this node: the volume, older databases and the configuration
 ///
@@ -29,15 +30,15 @@ pub fn run(args: &Args) -> ExitCode {
 
 /// The state of the node and the secrets that `remove` has put aside.
 fn remembered(paths: &Paths) -> Result<Vec<PathBuf>, String> {
-    let mut all = apart::kept(&paths.state())?;
-    all.extend(apart::kept_resources(paths)?);
-    all.extend(apart::kept(&apart::secret(paths))?);
+    let mut all = dated::kept(&paths.state())?;
+    all.extend(saved_cib::put_aside_before(paths)?);
+    all.extend(dated::kept(&apart::secret(paths))?);
     Ok(all)
 }
 
 fn go(args: &Args) -> Result<(), Failure> {
     let paths = Paths::from_env();
-    if !paths.accepted().exists() && apart::kept(&paths.config())?.is_empty() {
+    if !paths.accepted().exists() && dated::kept(&paths.config())?.is_empty() {
         return Err(format!(
             "nothing was deleted: two-node-ha has never run on this node, and nothing is kept. To delete a \
              configuration: rm {}",
@@ -48,7 +49,7 @@ fn go(args: &Args) -> Result<(), Failure> {
     if paths.config().exists() || paths.accepted().exists() {
         return Err("nothing was deleted: this node is set up. First: two-node-ha remove".into());
     }
-    let configurations = apart::kept(&paths.config())?;
+    let configurations = dated::kept(&paths.config())?;
     let mut remembered = remembered(&paths)?;
     let newest = configurations
         .last()
@@ -115,7 +116,7 @@ mod tests {
         }
         let mut kept = apart::put(&paths).unwrap();
         let mut found = remembered(&paths).unwrap();
-        found.extend(apart::kept(&paths.config()).unwrap());
+        found.extend(dated::kept(&paths.config()).unwrap());
         kept.sort();
         found.sort();
         assert_eq!((kept.len(), kept), (4, found));

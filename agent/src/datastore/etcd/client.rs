@@ -1,7 +1,7 @@
 //! A client of one node's etcd, with the API server's certificate. The messages have only the fields of `rpc.proto` that
 //! are used.
 
-use std::net::SocketAddr;
+use std::net::{IpAddr, SocketAddr};
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
@@ -108,7 +108,7 @@ pub trait Membership {
     fn change(&self, change: MemberChange) -> Result<(), String>;
 }
 
-/// Connects for each call, to the node's own address: on 127.0.0.1 the forwarder may answer for the peer.
+/// Connects for each call. On 127.0.0.1 the forwarder may answer for the peer, so a member is asked at its node's address.
 #[derive(Debug)]
 pub struct EtcdClient {
     address: SocketAddr,
@@ -119,8 +119,13 @@ pub struct EtcdClient {
 
 impl EtcdClient {
     pub fn new(paths: &Paths, config: &Config, node: &Node, within: Duration) -> Self {
+        Self::at(paths, config, node.address, within)
+    }
+
+    /// A client of whichever etcd answers at this address.
+    pub fn at(paths: &Paths, config: &Config, address: IpAddr, within: Duration) -> Self {
         Self {
-            address: SocketAddr::new(node.address, config.k8s.etcd_port),
+            address: SocketAddr::new(address, config.k8s.etcd_port),
             pki: paths.at(&config.k8s.pki_dir),
             within,
         }
@@ -149,7 +154,7 @@ impl EtcdClient {
         .map_err(|why| format!("{method} of etcd on {}: {why}", self.address.ip()))
     }
 
-    async fn connect(&self) -> Result<TlsStream<TcpStream>, String> {
+    pub(in crate::datastore) async fn connect(&self) -> Result<TlsStream<TcpStream>, String> {
         let failed = |error| format!("connecting to {}: {error}", self.address);
         let stream = TcpStream::connect(self.address).await.map_err(failed)?;
         stream.set_nodelay(true).map_err(failed)?;
@@ -170,7 +175,7 @@ impl EtcdClient {
         let key: PrivateKeyDer<'_> = self.pem("apiserver-etcd-client.key")?.swap_remove(0);
         #[allow(
             deprecated,
-            reason = "ring has no post-quantum key exchange; no Secret travels on this connection"
+            reason = "ring has no post-quantum key exchange; Secrets cross the network this way only as the API server's do, from the spare to the voter"
         )]
         let builder = ClientConfig::builder_with_provider(Arc::new(ring::default_provider()))
             .with_safe_default_protocol_versions()

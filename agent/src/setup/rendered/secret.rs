@@ -88,9 +88,17 @@ fn fits(secret: &str) -> Result<(), String> {
 
 /// Makes a secret of 240 random bits from the kernel.
 pub fn make() -> io::Result<String> {
-    let mut bytes = [0; 30];
+    Ok(random::<30>()?
+        .iter()
+        .map(|byte| format!("{byte:02x}"))
+        .collect())
+}
+
+/// Random bytes from the kernel, for a key.
+pub fn random<const N: usize>() -> io::Result<[u8; N]> {
+    let mut bytes = [0; N];
     File::open("/dev/random")?.read_exact(&mut bytes)?;
-    Ok(bytes.iter().map(|byte| format!("{byte:02x}")).collect())
+    Ok(bytes)
 }
 
 /// Writes the secret into its file, which only root can read from its creation on.

@@ -92,12 +92,18 @@ impl Key {
         &self.path[self.dot + 1..]
     }
 
-    /// Whether a diagnostic may show the key's value. A fence device's parameters are passwords, an ssh option can
-    /// contain a command with its secrets, and users may write the secret itself in place of its file's name.
+    /// Whether a diagnostic may show the key's value. A fence device's parameters are passwords, a command, a URL or
+    /// an ssh option can contain secrets, and users may write the secret itself in place of its file's name.
     #[must_use]
     pub fn is_public(&self) -> bool {
-        self.kind != Kind::Params
-            && !matches!(self.path, "peer.ssh_options" | "drbd.shared_secret_file")
+        let secret = [
+            "peer.ssh_options",
+            "drbd.shared_secret_file",
+            "backup.command",
+            "notify.command",
+            "notify.webhook",
+        ];
+        self.kind != Kind::Params && !secret.contains(&self.path)
     }
 
     const fn new(path: &'static str, kind: Kind, doc: &'static str) -> Self {
@@ -216,6 +222,8 @@ pub const TABLES: &[Table] = &[
         "address",
         "An address that follows the voter, for clients outside the cluster. There is none by default.",
     ),
+    table("backup", "Backups of the datastore."),
+    table("notify", "Messages to a person when something is wrong."),
 ];
 
 /// The key of that path.

@@ -2,6 +2,7 @@
 
 mod cluster;
 mod programs;
+mod upkeep;
 
 use super::{Key, Kind};
 
@@ -14,15 +15,18 @@ const PORT: Kind = Kind::Integer(1, 65535);
 /// All keys, with their tables in the order of [`TABLES`](super::TABLES).
 pub const KEYS: &[Key] = &joined();
 
-const fn joined() -> [Key; cluster::KEYS.len() + programs::KEYS.len()] {
-    let mut all = [cluster::KEYS[0]; cluster::KEYS.len() + programs::KEYS.len()];
-    let mut next = 0;
-    while next < all.len() {
-        all[next] = match next.checked_sub(cluster::KEYS.len()) {
-            None => cluster::KEYS[next],
-            Some(of_programs) => programs::KEYS[of_programs],
-        };
-        next += 1;
+const PARTS: [&[Key]; 3] = [cluster::KEYS, programs::KEYS, upkeep::KEYS];
+const COUNT: usize = PARTS[0].len() + PARTS[1].len() + PARTS[2].len();
+
+const fn joined() -> [Key; COUNT] {
+    let mut all = [PARTS[0][0]; COUNT];
+    let (mut next, mut part, mut index) = (0, 0, 0);
+    while next < COUNT {
+        if index == PARTS[part].len() {
+            (part, index) = (part + 1, 0);
+        }
+        all[next] = PARTS[part][index];
+        (next, index) = (next + 1, index + 1);
     }
     all
 }

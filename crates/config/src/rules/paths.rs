@@ -67,6 +67,9 @@ pub(crate) fn check(r: &mut Reader<'_>, c: &Config) {
     if let Some(value) = &c.metrics.textfile {
         lies_on_volume(r, mount.1, "metrics.textfile", value);
     }
+    if r.given("backup.directory", 0) {
+        lies_on_volume(r, mount.1, "backup.directory", &c.backup.directory);
+    }
     copies(r, c, &states);
 }
 

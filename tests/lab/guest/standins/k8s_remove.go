@@ -18,9 +18,8 @@ type removeRequest struct {
 	Force bool   `json:"force"`
 }
 
-// k8sRemoveNode is `k8s remove-node NAME [--force]`; the option may stand on either side.
-func k8sRemoveNode(args []string) int {
-	var names, options []string
+// splitOptions lets options stand on either side of the other arguments. An option's value follows its `=`.
+func splitOptions(args []string) (names, options []string) {
 	for _, arg := range args {
 		if strings.HasPrefix(arg, "-") {
 			options = append(options, arg)
@@ -28,6 +27,12 @@ func k8sRemoveNode(args []string) int {
 			names = append(names, arg)
 		}
 	}
+	return names, options
+}
+
+// k8sRemoveNode is `k8s remove-node NAME [--force]`.
+func k8sRemoveNode(args []string) int {
+	names, options := splitOptions(args)
 	set := flag.NewFlagSet("k8s remove-node", flag.ContinueOnError)
 	force := set.Bool("force", false, "forcibly remove the cluster member")
 	if set.Parse(options) != nil {
@@ -49,21 +54,27 @@ func k8sRemoveNode(args []string) int {
 	return 0
 }
 
-// k8sJoinCluster is `k8s join-cluster TOKEN [ADDRESS]`. As with the snap it returns once the API server here is ready;
-// how much the other members know by then is not waited for.
+// k8sJoinCluster is `k8s join-cluster TOKEN`. As with the snap it returns once the API server here is ready; how much
+// the other members know by then is not waited for.
 func k8sJoinCluster(args []string) int {
-	if len(args) == 1 {
-		address, err := ownAddress()
-		if err != nil {
-			fmt.Fprintf(os.Stderr, "Error: Failed to find the address of this node.\n\nThe error was: %v\n", err)
-			return 1
-		}
-		args = append(args, address)
+	tokens, options := splitOptions(args)
+	set := flag.NewFlagSet("k8s join-cluster", flag.ContinueOnError)
+	address := set.String("address", "", "this node's address")
+	timeout := set.Duration("timeout", 90*time.Second, "the max time to wait for the command to execute")
+	set.String("name", "", "ignored: the token has the name")
+	set.String("file", "", "ignored: the lab's certificates always name the address that follows the voter")
+	err := set.Parse(options)
+	if err == nil && *address == "" {
+		*address, err = ownAddress()
 	}
-	if code := runLabCluster(append([]string{"join", "--no-wait"}, args...)); code != 0 {
+	if err != nil {
+		fmt.Fprintf(os.Stderr, "Error: Failed to find the address of this node.\n\nThe error was: %v\n", err)
+		return 1
+	}
+	if code := runLabCluster(append([]string{"join", "--no-wait"}, append(tokens, *address)...)); code != 0 {
 		return code
 	}
-	ctx, cancel := context.WithTimeout(context.Background(), 90*time.Second)
+	ctx, cancel := context.WithTimeout(context.Background(), *timeout)
 	defer cancel()
 	for {
 		_, err := fetchAPI(ctx, "/readyz")

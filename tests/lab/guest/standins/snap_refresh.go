@@ -28,7 +28,28 @@ const (
 	snapdSocket = "/run/snapd.socket"
 )
 
-const defaultChannel = "1.32-classic/stable"
+// The tracks of the lab's store. All have the same programs.
+const firstMinor, lastMinor = 32, 35
+
+func channelOf(minor int) string { return fmt.Sprintf("1.%d-classic/stable", minor) }
+
+func followedChannel() string { return noted(channelFile, channelOf(firstMinor)) }
+
+// numbersOf are those of the version that the lab gives a revision: x1 is v1.32.0, and x102 is v1.33.1.
+func numbersOf(revision string) (minor, patch int) {
+	number, _ := strconv.Atoi(strings.TrimPrefix(revision, "x"))
+	return firstMinor + number/100, max(number%100-1, 0)
+}
+
+// offerOf is the revision that a track has.
+func offerOf(minor int, installed string) string {
+	for _, revision := range []string{noted(offered, installed), installed} {
+		if its, _ := numbersOf(revision); its == minor {
+			return revision
+		}
+	}
+	return fmt.Sprintf("x%d", 100*(minor-firstMinor)+1)
+}
 
 // currentRevision is the one that `current` leads to.
 func currentRevision() (string, error) {
@@ -36,10 +57,9 @@ func currentRevision() (string, error) {
 	return filepath.Base(target), err
 }
 
-// versionOf is what the lab calls a revision: x1 is v1.32.0.
 func versionOf(revision string) string {
-	number, _ := strconv.Atoi(strings.TrimPrefix(revision, "x"))
-	return fmt.Sprintf("v1.32.%d", max(number-1, 0))
+	minor, patch := numbersOf(revision)
+	return fmt.Sprintf("v1.%d.%d", minor, patch)
 }
 
 // noted is a small file's content, or what holds without it.
@@ -61,7 +81,7 @@ func snapList() error {
 		notes += ",held"
 	}
 	fmt.Printf("Name  Version  Rev  Tracking             Publisher  Notes\n%-4s  %-7s  %-3s  %-19s  %-9s  %s\n",
-		snapName, versionOf(revision), revision, noted(channelFile, defaultChannel), "-", notes)
+		snapName, versionOf(revision), revision, followedChannel(), "-", notes)
 	return nil
 }
 
@@ -70,15 +90,18 @@ func snapInfo() error {
 	if err != nil {
 		return err
 	}
-	newest := noted(offered, revision)
-	fmt.Printf("name:      %s\nchannels:\n  %s: %s 2026-08-01 (%s) 1MB classic\n  1.32-classic/candidate: ↑\ninstalled: %s (%s) 1MB classic\n",
-		snapName, defaultChannel, versionOf(newest), newest, versionOf(revision), revision)
+	fmt.Printf("name:      %s\nchannels:\n", snapName)
+	for minor := firstMinor; minor <= lastMinor; minor++ {
+		newest := offerOf(minor, revision)
+		fmt.Printf("  %s: %s 2026-08-01 (%s) 1MB classic\n  1.%d-classic/candidate: ↑\n", channelOf(minor), versionOf(newest), newest, minor)
+	}
+	fmt.Printf("installed: %s (%s) 1MB classic\n", versionOf(revision), revision)
 	return nil
 }
 
 // snapRefresh holds refreshes off, or makes one.
 func snapRefresh(args []string) error {
-	channel := ""
+	channel := followedChannel()
 	for _, arg := range args {
 		name, value, _ := strings.Cut(arg, "=")
 		switch {
@@ -92,14 +115,15 @@ func snapRefresh(args []string) error {
 			return fmt.Errorf("the lab's snap does not know: refresh %s", arg)
 		}
 	}
-	if channel != "" && channel != defaultChannel {
+	var minor int
+	if _, err := fmt.Sscanf(channel, "1.%d-classic/stable", &minor); err != nil || minor < firstMinor || minor > lastMinor {
 		return fmt.Errorf("snap %q is not available on %s", snapName, channel)
 	}
 	from, err := currentRevision()
 	if err != nil {
 		return err
 	}
-	to := noted(offered, from)
+	to := offerOf(minor, from)
 	if to == from {
 		fmt.Printf("snap %q has no updates available\n", snapName)
 		return nil
@@ -112,8 +136,8 @@ func snapRefresh(args []string) error {
 	if err := exchange(from, to); err != nil {
 		return fmt.Errorf("refresh from %s to %s: %w", from, to, err)
 	}
-	fmt.Printf("%s (%s) %s refreshed\n", snapName, defaultChannel, versionOf(to))
-	return nil
+	fmt.Printf("%s (%s) %s refreshed\n", snapName, channel, versionOf(to))
+	return note(channelFile, channel)
 }
 
 func note(path, text string) error {

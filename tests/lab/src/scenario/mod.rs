@@ -5,8 +5,10 @@
 //! another one having run before it.
 
 mod address;
+mod administrator;
 mod applied;
 mod back_at_once;
+mod backed_up;
 mod boot_delay;
 mod broken_config;
 mod constraint_only;
@@ -44,6 +46,7 @@ mod maintained;
 mod move_back;
 mod moved_cut;
 mod nothing_left;
+mod notified;
 mod older_etcd;
 mod partition;
 mod paused_agent;
@@ -57,6 +60,7 @@ mod refreshed;
 mod removed;
 mod replaced;
 mod return_as_spare;
+mod rotated;
 mod runbook;
 mod second_link;
 pub mod service;
@@ -153,7 +157,7 @@ impl Length {
 
 /// All of them, in the order in which they are taken: what the product is for comes first, and long
 /// ones before short ones, so that all lanes end at about the same time.
-pub static SCENARIOS: [Scenario; 64] = [
+pub static SCENARIOS: [Scenario; 69] = [
     first_start::SCENARIO,
     power_cut::SCENARIO,
     pods_move::SCENARIO,
@@ -197,7 +201,11 @@ pub static SCENARIOS: [Scenario; 64] = [
     removed::SCENARIO,
     last_one::SCENARIO,
     lvm_copies::SCENARIO,
-    replaced::SCENARIO,
+    backed_up::SCENARIO,
+    replaced::MACHINE,
+    replaced::DISK,
+    rotated::SCENARIO,
+    notified::SCENARIO,
     joined_anew::SCENARIO,
     boot_delay::SCENARIO,
     shutdown_order::SCENARIO,
@@ -213,6 +221,7 @@ pub static SCENARIOS: [Scenario; 64] = [
     left_alone::SCENARIO,
     back_at_once::SCENARIO,
     refreshed::SCENARIO,
+    refreshed::ACROSS,
     private_mount::SCENARIO,
     // Before `dead-watches`, after which an agent is told once that the watches are alive again.
     idle_agent::SCENARIO,
@@ -223,12 +232,15 @@ pub static SCENARIOS: [Scenario; 64] = [
 
 /// What takes longer than CI has time for, beside what it has seen already: run by `smoke --whole`, and by
 /// `smoke` where they are named.
-const TOO_LONG_FOR_CI: [&str; 11] = [
+const TOO_LONG_FOR_CI: [&str; 14] = [
     left_behind::SCENARIO.name,
     removed::SCENARIO.name,
     last_one::SCENARIO.name,
     lvm_copies::SCENARIO.name,
-    replaced::SCENARIO.name,
+    backed_up::SCENARIO.name,
+    replaced::MACHINE.name,
+    replaced::DISK.name,
+    refreshed::ACROSS.name,
     drilled::SCENARIO.name,
     corosync_ended::SCENARIO.name,
     copy_restored::SCENARIO.name,

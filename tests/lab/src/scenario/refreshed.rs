@@ -16,6 +16,42 @@ pub const SCENARIO: Scenario = Scenario {
     run,
 };
 
+pub const ACROSS: Scenario = Scenario {
+    name: "two-minors",
+    proves: "one command takes both nodes two minor versions ahead under writes, one at a time, and goes on where it was killed",
+    run: across,
+};
+
+fn across(stage: &mut Stage) -> Result<()> {
+    let lab = &stage.lab;
+    let voter = agent::voter(lab, SETTLE)?;
+    let before = agent::status(lab, voter)?.epoch;
+    let writer = Writer::start(lab.status()?.supervisor, "across");
+    writer.wait_count(20, COMMAND)?;
+    form::log_in(lab, voter)?;
+    let command = "two-node-ha refresh --yes --channel 1.34-classic/stable";
+    super::administrator::interrupt(
+        lab,
+        voter,
+        command,
+        "every service that runs here is of revision x101",
+    )?;
+    agent::spare(lab, voter.peer(), SETTLE)?;
+    eprint!("{}", lab.sh(voter, command, SETTLE * 3)?);
+    for node in NODES {
+        all_run_from(lab, node, "x201")?;
+        lab.run(node, &["test", "-d", "/snap/k8s/x101"], COMMAND)?;
+    }
+    let epoch = agent::status(lab, voter)?.epoch;
+    ensure!(
+        epoch == before + 2,
+        "two moves were due, and epoch {before} has become {epoch}"
+    );
+    form::log_out(lab)?;
+    stage.acks.extend(writer.stop());
+    stage.check_writes()
+}
+
 fn run(stage: &mut Stage) -> Result<()> {
     let lab = &stage.lab;
     let voter = agent::voter(lab, SETTLE)?;

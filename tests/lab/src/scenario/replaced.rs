@@ -1,128 +1,124 @@
-//! A machine is gone for good, and a new one takes its place, by the runbook's literal commands.
+//! A machine or a disk is gone for good, and a new one takes its place, by the runbook's literal commands.
 
-use super::{COMMAND, SETTLE, Scenario, Stage, runbook};
+use super::administrator::{empty_disks, interrupt};
+use super::{COMMAND, SETTLE, Scenario, Stage, return_as_spare, runbook};
 use crate::client::Lab;
 use crate::cluster::{NODES, Node};
 use crate::demo::writer::Writer;
-use crate::wait::{self, Seen};
 use crate::{agent, form, up};
 use anyhow::{Result, ensure};
 use std::time::SystemTime;
 
-pub const SCENARIO: Scenario = Scenario {
+pub const MACHINE: Scenario = Scenario {
     name: "replaced",
-    proves: "a machine that is gone for good is replaced by a new one, as the runbook says, and every write is there",
-    run,
+    proves: "one command, also if it is killed, makes an empty machine the spare under writes, and that takes over with every write",
+    run: machine,
+};
+
+pub const DISK: Scenario = Scenario {
+    name: "new-disk",
+    proves: "the same command gives a spare whose disk is new its copy of the volume, under writes",
+    run: disk,
 };
 
 const ENTRY: &str = "A machine is replaced";
 
-fn run(stage: &mut Stage) -> Result<()> {
+fn machine(stage: &mut Stage) -> Result<()> {
     let lab = &stage.lab;
-    let left = agent::voter(lab, SETTLE)?;
-    let gone = left.peer();
-    agent::spare(lab, gone, SETTLE)?;
-    let writer = Writer::start(lab.status()?.supervisor, "replaced");
-    writer.wait_count(20, COMMAND)?;
+    let gone = agent::voter(lab, SETTLE)?;
+    let left = gone.peer();
     // The administrator has logged in there before: ssh knows the host key of the old machine.
     form::log_in(lab, left)?;
-    let login = format!("root@{gone}");
-    lab.run(left, &["ssh", &login, "true"], COMMAND)?;
+    lab.run(left, &["ssh", &format!("root@{gone}"), "true"], COMMAND)?;
+    let writer = Writer::start(lab.status()?.supervisor, "before");
+    writer.wait_count(20, COMMAND)?;
+    writer.wait_after(lab.cut(gone)?, SETTLE)?;
+    stage.acks.extend(writer.stop());
 
-    let cut = lab.cut(gone)?;
-    writer.wait_after(cut, SETTLE)?;
-    new_machine(stage, gone)?;
+    empty_disks(stage, &[gone])?;
     let lab = &stage.lab;
+    up::boot(lab, &[gone])?;
     let key = lab.run(left, &["cat", "/root/.ssh/id_ed25519.pub"], COMMAND)?;
     lab.sh(gone, "mkdir -p -m 0700 /root/.ssh", COMMAND)?;
     lab.write(gone, "/root/.ssh/authorized_keys", key.as_bytes())?;
 
-    let mut said = String::new();
-    for command in runbook::commands(ENTRY) {
-        said = typed(lab, left, &command, &said)?;
-    }
-    writer.wait_after(SystemTime::now(), SETTLE)?;
-    let voter = agent::voter(lab, SETTLE)?;
-    ensure!(
-        voter == left,
-        "{voter} became the voter; the data was on {left}"
-    );
-    agent::spare(lab, gone, SETTLE)?;
+    let epoch = agent::status(lab, left)?.epoch;
+    let writer = Writer::faithful(lab.status()?.supervisor, "replaced", left);
+    writer.wait_count(20, COMMAND)?;
+    let [forget, replace] = commands(gone)?;
+    runbook::typed(lab, left, &forget, COMMAND)?;
+    interrupt(lab, left, &replace, "waiting for DRBD")?;
+    finish(lab, left, &replace, epoch)?;
+    writer.wait_after(SystemTime::now(), COMMAND)?;
+    stage.acks.extend(writer.stop());
+
+    let lab = &stage.lab;
     for node in NODES {
         let units = ["systemctl", "is-enabled", "corosync", "pacemaker"];
         lab.run(node, &units, COMMAND)?;
     }
-    form::log_out(lab)?;
+    // So that the administrator's login stays removed.
+    lab.run(left, &["sync"], COMMAND)?;
+    lab.cut(left)?;
+    agent::wait_for(lab, gone, "the voter", SETTLE, agent::Status::is_voter)?;
+    return_as_spare::switch_on(lab, left)?;
+    agent::spare(lab, left, SETTLE)?;
+    stage.check_writes()
+}
+
+fn disk(stage: &mut Stage) -> Result<()> {
+    let lab = &stage.lab;
+    let voter = agent::voter(lab, SETTLE)?;
+    let (spare, epoch) = (voter.peer(), agent::status(lab, voter)?.epoch);
+    runbook::typed(
+        lab,
+        voter,
+        &format!("two-node-ha maintenance on {spare}"),
+        SETTLE,
+    )?;
+    lab.sh(
+        spare,
+        "rm /opt/drbd0-backstore; systemctl poweroff --no-block",
+        COMMAND,
+    )?;
+    lab.wait_off(spare, SETTLE)?;
+    up::boot(lab, &[spare])?;
+
+    let writer = Writer::faithful(lab.status()?.supervisor, "new-disk", voter);
+    writer.wait_count(20, COMMAND)?;
+    form::log_in(lab, voter)?;
+    let [_, replace] = commands(spare)?;
+    finish(lab, voter, &replace, epoch)?;
     stage.acks.extend(writer.stop());
     stage.check_writes()
 }
 
-/// Replaces the node's disk with a fresh one that has only the packages installed.
-fn new_machine(stage: &Stage, node: Node) -> Result<()> {
-    let places = stage.lab.places();
-    let (_, system) = up::images(places, &stage.plan)?;
-    let disk = places.node(node.name()).join("disk.img");
-    up::copy_disk(&system, &disk)?;
-    form::grow(&disk, stage.plan.room.beyond)?;
-    up::boot(&stage.lab, &[node])
+/// The runbook's two commands. It calls the new node hatwo.
+fn commands(new: Node) -> Result<[String; 2]> {
+    let all = runbook::commands(ENTRY).into_iter();
+    let all: Vec<_> = all.map(|line| line.replace("hatwo", new.name())).collect();
+    match &all[..] {
+        [_, forget, replace, _] => Ok([forget.clone(), format!("{replace} --yes")]),
+        _ => anyhow::bail!("the runbook has other commands: {all:?}"),
+    }
 }
 
-/// Runs a runbook command on the right node; the runbook calls the survivor haone and the new node hatwo. Takes the
-/// previous command's output and returns this one's.
-fn typed(lab: &Lab, left: Node, command: &str, said: &str) -> Result<String> {
-    let new = left.peer();
-    // The lab's volume is a file.
-    if command.ends_with(" DEVICE") {
-        return Ok(String::new());
-    }
-    let mut line = command.replace("hatwo", new.name());
-    let mut on = left;
-    if let Some(join) = line.strip_suffix("TOKEN") {
-        (on, line) = (new, format!("{join}{}", said.trim()));
-    }
-    let asks = [
-        "two-node-ha remove",
-        "two-node-ha purge",
-        "two-node-ha init",
-    ];
-    if asks.iter().any(|asks| line.starts_with(asks)) {
-        line += " --yes";
-    }
-    if line.contains(" init ") {
-        two_members(lab, left)?;
-    }
-    let said = runbook::typed(lab, on, &line, 2 * SETTLE)?;
-    if command == "two-node-ha remove" {
-        answers(lab, left)?;
-    }
-    if !command.contains("token") {
-        eprint!("{said}");
-    }
-    Ok(said)
-}
-
-/// Checks that Kubernetes answers before the kept data is deleted.
-fn answers(lab: &Lab, node: Node) -> Result<()> {
-    let asks = "PATH=$PATH:/snap/bin; k8s kubectl get nodes && k8s status";
-    wait::until("`k8s kubectl get nodes` to answer", SETTLE, || {
-        let said = lab.try_run(node, &["sh", "-c", asks], COMMAND)?;
-        Ok(match said.code {
-            0 => Seen::Ready(()),
-            _ => Seen::NotYet(said.err),
-        })
-    })
-}
-
-/// Both nodes are in the Kubernetes cluster.
-fn two_members(lab: &Lab, node: Node) -> Result<()> {
-    wait::until("`k8s status` to show two members", SETTLE, || {
-        let said = lab.run(node, &["/snap/bin/k8s", "status"], COMMAND)?;
-        let both = NODES.iter().all(|node| said.contains(&node.address()));
-        Ok(match both {
-            true => Seen::Ready(()),
-            false => Seen::NotYet(said),
-        })
-    })
+/// Runs the command to its end, and once more. The voter stays as it is.
+fn finish(lab: &Lab, voter: Node, replace: &str, epoch: u64) -> Result<()> {
+    eprint!("{}", runbook::typed(lab, voter, replace, 2 * SETTLE)?);
+    let again = runbook::typed(lab, voter, replace, SETTLE)?;
+    ensure!(
+        again.contains("nothing to replace"),
+        "a second run said: {again}"
+    );
+    agent::spare(lab, voter.peer(), SETTLE)?;
+    let now = agent::status(lab, voter)?;
+    ensure!(
+        now.is_voter() && now.epoch == epoch,
+        "the voter was interrupted: {}",
+        now.words()
+    );
+    form::log_out(lab)
 }
 
 #[cfg(test)]
@@ -132,18 +128,10 @@ mod tests {
     #[test]
     fn the_runbook_replaces_a_machine_by_these_commands() {
         assert_eq!(
-            runbook::commands(ENTRY),
+            commands(Node::One).unwrap(),
             [
-                "two-node-ha remove",
-                "cp /etc/two-node-ha.toml-* /root/two-node-ha.toml",
-                "two-node-ha purge",
-                "k8s remove-node hatwo --force",
-                "k8s get-join-token hatwo",
-                "k8s join-cluster TOKEN",
-                "ssh-keygen -R hatwo",
-                "mv /root/two-node-ha.toml /etc/two-node-ha.toml",
-                "two-node-ha init --ssh root@hatwo",
-                "wipefs --all DEVICE",
+                "ssh-keygen -R haone",
+                "two-node-ha replace haone --ssh root@haone --yes"
             ]
         );
     }

@@ -1,5 +1,10 @@
 //! The output of `snap list` and `snap info`.
 
+use std::time::Duration;
+
+use two_node_ha_command::{Call, Runner, succeed};
+use two_node_ha_config::Config;
+
 /// The snap, as it is installed on a node.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Installed {
@@ -21,6 +26,14 @@ pub struct Offered {
 }
 
 impl Installed {
+    /// The snap of this node, if it is installed and snapd answers.
+    pub fn here(runner: &dyn Runner, config: &Config) -> Option<Self> {
+        let call = Call::new("snap", Duration::from_secs(30)).args(["list", &config.k8s.snap]);
+        Self::of(&String::from_utf8_lossy(
+            &succeed(runner, &call).ok()?.stdout,
+        ))
+    }
+
     /// Reads `snap list NAME`: a line of headings, and one line for the snap.
     pub fn of(listed: &str) -> Option<Self> {
         let words: Vec<&str> = listed.lines().nth(1)?.split_whitespace().collect();

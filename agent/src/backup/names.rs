@@ -1,0 +1,87 @@
+//! The names of a node's own backups, and which of them are deleted.
+
+use std::io;
+use std::path::{Path, PathBuf};
+
+use two_node_ha_copies::time;
+use two_node_ha_disk::remove_file_if_there;
+
+use crate::site::Site;
+
+const EXTENSION: &str = ".tar.gz";
+
+/// `CLUSTER-NODE-`, so that several nodes can share a directory.
+fn prefix(site: &Site) -> String {
+    format!("{}-{}-", site.config.cluster.name, site.me.name)
+}
+
+pub fn directory(site: &Site) -> PathBuf {
+    site.paths.at(&site.config.backup.directory)
+}
+
+/// The file of a backup that counts towards `backup.keep`.
+pub fn regular(site: &Site, now: u64) -> PathBuf {
+    named(site, &time::compact(now))
+}
+
+/// The file with the data that a restore replaces. It is never deleted.
+pub fn before_restore(site: &Site, now: u64) -> PathBuf {
+    named(site, &format!("{}-before-restore", time::compact(now)))
+}
+
+fn named(site: &Site, middle: &str) -> PathBuf {
+    directory(site).join(format!("{}{middle}{EXTENSION}", prefix(site)))
+}
+
+/// Deletes the oldest regular backups beyond `backup.keep`, and returns them. The one that was just made stays, whatever
+/// the clock says.
+pub fn prune(site: &Site, made: &Path) -> io::Result<Vec<PathBuf>> {
+    let prefix = prefix(site);
+    let is_regular = |name: &str| {
+        let time = name.strip_prefix(&prefix)?.strip_suffix(EXTENSION)?;
+        Some(time.replace(|c: char| c.is_ascii_digit(), "0") == "00000000T000000Z")
+    };
+    let mut others = Vec::new();
+    for entry in directory(site).read_dir()? {
+        let entry = entry?;
+        if entry.file_name().to_str().and_then(is_regular) == Some(true) && entry.path() != made {
+            others.push(entry.path());
+        }
+    }
+    others.sort();
+    let keep = usize::try_from(site.config.backup.keep).unwrap_or(usize::MAX);
+    others.truncate((others.len() + 1).saturating_sub(keep));
+    for path in &others {
+        remove_file_if_there(path)?;
+    }
+    Ok(others)
+}
+
+#[cfg(test)]
+mod tests {
+    use two_node_ha_node::Paths;
+    use two_node_ha_planner::world::config;
+
+    use super::*;
+
+    #[test]
+    fn only_the_oldest_regular_backups_of_this_node_are_deleted_and_never_the_new_one() {
+        let root = tempfile::tempdir().unwrap();
+        let mut site = Site::new(Paths::rooted(root.path().into()), config()).unwrap();
+        site.config.backup.keep = 3;
+        std::fs::create_dir_all(directory(&site)).unwrap();
+        // The clock was set back before the last one.
+        let own = [200, 300, 400, 500, 100].map(|time| regular(&site, time));
+        let foreign = [
+            before_restore(&site, 1),
+            directory(&site).join("ha-hatwo-19700101T000001Z.tar.gz"),
+            directory(&site).join("ha-haone-0-mine.tar.gz"),
+        ];
+        for path in own.iter().chain(&foreign) {
+            std::fs::write(path, "").unwrap();
+        }
+        assert_eq!(prune(&site, &own[4]).unwrap(), own[..2]);
+        assert!(own[..2].iter().all(|path| !path.exists()));
+        assert!(own[2..].iter().chain(&foreign).all(|path| path.exists()));
+    }
+}

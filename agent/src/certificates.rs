@@ -1,0 +1,181 @@
+//! When the certificates of this node expire: the snap's, those in its kubeconfigs, and those of the databases.
+
+use std::fs;
+use std::io::Read as _;
+use std::path::{Path, PathBuf};
+
+use base64::prelude::{BASE64_STANDARD, Engine as _};
+use tokio_rustls::rustls::pki_types::CertificateDer;
+use tokio_rustls::rustls::pki_types::pem::PemObject as _;
+use two_node_ha_config::Config;
+use two_node_ha_copies::time;
+use two_node_ha_node::Paths;
+use two_node_ha_planner::printable::printable;
+use x509_cert::der::Decode as _;
+
+const DAYS: u64 = 30;
+/// More of a file is not read.
+const LONGEST: u64 = 1 << 20;
+/// So many files are named in a warning.
+const NAMED: usize = 8;
+
+pub const REMEDY: &str = "see two-node-ha-runbook(7), \"A certificate expires\"";
+
+/// A file with certificates.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
+pub struct Expiry {
+    /// Unix time at which the first of them expires.
+    pub at: u64,
+    pub file: PathBuf,
+}
+
+/// All files with certificates, the first to expire first. The volume is not read, because that may hang: the spare
+/// directories have the databases' certificates, too.
+pub fn all(paths: &Paths, config: &Config) -> Vec<Expiry> {
+    let k8s = &config.k8s;
+    let pki = paths.at(&k8s.pki_dir);
+    let mut places = vec![(pki.join("etcd"), "crt"), (pki, "crt")];
+    places.extend(k8s.dqlite_databases().map(|one| (paths.spare(one), "crt")));
+    places.extend(k8s.kubeconfig.parent().map(|dir| (paths.at(dir), "conf")));
+    let mut all = Vec::new();
+    for (directory, extension) in places {
+        for entry in directory.read_dir().into_iter().flatten().flatten() {
+            let file = entry.path();
+            if file.extension().is_some_and(|end| end == extension) && file.is_file() {
+                all.extend(first_expiry(&file).map(|at| Expiry { at, file }));
+            }
+        }
+    }
+    all.sort();
+    all
+}
+
+/// Reads a PEM file, or a kubeconfig with PEM in Base64.
+fn first_expiry(file: &Path) -> Option<u64> {
+    let mut bytes = Vec::new();
+    let opened = fs::File::open(file).ok()?;
+    opened.take(LONGEST).read_to_end(&mut bytes).ok()?;
+    let text = String::from_utf8_lossy(&bytes);
+    let embedded = text.lines().filter_map(|line| {
+        let (key, value) = line.split_once(':')?;
+        let value = value.trim().trim_matches(['"', '\'']);
+        let is_certificate = key.contains("certificate") && key.ends_with("-data");
+        BASE64_STANDARD
+            .decode(value)
+            .ok()
+            .filter(|_| is_certificate)
+    });
+    let mut expiries = Vec::new();
+    for pem in embedded.chain([bytes.clone()]) {
+        for der in CertificateDer::pem_slice_iter(&pem).map_while(Result::ok) {
+            let read = x509_cert::Certificate::from_der(&der).ok();
+            expiries.extend(read.map(|one| one.tbs_certificate.validity.not_after));
+        }
+    }
+    let seconds = expiries.iter().map(|at| at.to_unix_duration().as_secs());
+    seconds.min()
+}
+
+/// Names the files that expire within 30 days, or have expired. `all` is sorted.
+pub fn expiring(all: &[Expiry], now: u64) -> Option<String> {
+    let soon = &all[..all.partition_point(|one| one.at < now.saturating_add(DAYS * 86_400))];
+    let (first, others) = soon.split_first()?;
+    let verb = if first.at <= now {
+        "has expired"
+    } else {
+        "expires"
+    };
+    let mut text = format!(
+        "the certificate in {} {verb} at {}",
+        first.file.display(),
+        time::text(first.at)
+    );
+    if !others.is_empty() {
+        let name = |one: &Expiry| one.file.display().to_string();
+        let mut names: Vec<_> = others.iter().take(NAMED).map(name).collect();
+        names.extend((others.len() > NAMED).then(|| format!("{} more", others.len() - NAMED)));
+        text += &format!(", and within {DAYS} days also {}", names.join(", "));
+    }
+    Some(printable(&text).into_owned())
+}
+
+#[cfg(test)]
+mod tests {
+    use two_node_ha_planner::Database;
+    use two_node_ha_planner::world::etcd_config;
+
+    use super::*;
+
+    const EARLY: &str = include_str!("../tests/fixtures/certificates/until-2027.crt");
+    const EARLY_END: u64 = 1_798_761_600;
+    /// From 2050 on, X.509 writes a time in another form.
+    const LATE: &str = include_str!("../tests/fixtures/certificates/until-2051.crt");
+    const LATE_END: u64 = 2_556_144_000;
+
+    fn found(files: &[(&str, &str)]) -> Vec<(u64, String)> {
+        let root = tempfile::tempdir().unwrap();
+        let paths = Paths::rooted(root.path().into());
+        for (name, text) in files {
+            let file = paths.at(Path::new(name));
+            fs::create_dir_all(file.parent().unwrap()).unwrap();
+            fs::write(file, text).unwrap();
+        }
+        let name = |one: &Expiry| one.file.file_name().unwrap().to_str().unwrap().to_owned();
+        let all = all(&paths, &etcd_config());
+        all.iter().map(|one| (one.at, name(one))).collect()
+    }
+
+    #[test]
+    fn certificates_are_found_in_every_place_and_a_chain_ends_with_its_first() {
+        let kubeconfig = format!(
+            "clusters:\r\n- cluster:\r\n    certificate-authority-data: {}\r\nusers:\r\n- user:\r\n    \
+             client-certificate-data: \"{}\"\r\n",
+            BASE64_STANDARD.encode(LATE),
+            BASE64_STANDARD.encode(EARLY)
+        );
+        let spare = Paths::rooted("/".into()).spare(Database::K8sd);
+        let all = found(&[
+            ("/etc/kubernetes/admin.conf", &kubeconfig),
+            ("/etc/kubernetes/pki/ca.crt", LATE),
+            ("/etc/kubernetes/pki/chain.crt", &format!("{LATE}{EARLY}")),
+            (
+                "/etc/kubernetes/pki/etcd/peer.crt",
+                &EARLY.replace('\n', "\r\n"),
+            ),
+            ("/etc/kubernetes/pki/old.crt.bak", EARLY),
+            ("/etc/kubernetes/pki/torn.crt", &EARLY[..200]),
+            (spare.join("server.crt").to_str().unwrap(), LATE),
+        ]);
+        let wanted = [
+            (EARLY_END, "admin.conf"),
+            (EARLY_END, "chain.crt"),
+            (EARLY_END, "peer.crt"),
+            (LATE_END, "ca.crt"),
+            (LATE_END, "server.crt"),
+        ];
+        assert_eq!(all, wanted.map(|(at, name)| (at, name.to_owned())));
+    }
+
+    #[test]
+    fn the_warning_begins_thirty_days_before_and_stays_afterwards() {
+        let one = |at, file: &str| Expiry {
+            at,
+            file: file.into(),
+        };
+        let all = [
+            one(EARLY_END, "/a"),
+            one(EARLY_END + 9, "/b"),
+            one(LATE_END, "/c"),
+        ];
+        let month = 30 * 86_400;
+        assert_eq!(expiring(&all, EARLY_END - month), None);
+        assert_eq!(
+            expiring(&all, EARLY_END - month + 1).unwrap(),
+            "the certificate in /a expires at 2027-01-01T00:00:00Z"
+        );
+        assert_eq!(
+            expiring(&all, EARLY_END).unwrap(),
+            "the certificate in /a has expired at 2027-01-01T00:00:00Z, and within 30 days also /b"
+        );
+    }
+}

@@ -1,0 +1,103 @@
+//! Both nodes, for a command that gives them tasks over the administrator's ssh login.
+
+use two_node_ha_config::PATH;
+use two_node_ha_node::Paths;
+
+use super::config_file::hostname;
+use super::{Selection, choose};
+use crate::failure::Failure;
+use crate::init::{Here, Nodes, There};
+use crate::lock::{self, Lock};
+use crate::site::Site;
+
+/// This node with its configuration file, which has to be valid, because the other node gets it.
+pub struct ThisNode {
+    pub site: Site,
+    here: Here,
+}
+
+/// A login on the other node.
+pub struct Pair<'a> {
+    this: &'a ThisNode,
+    /// `None`: the other node is left out.
+    there: Option<There>,
+    _lock: Lock,
+}
+
+impl ThisNode {
+    pub fn load() -> Result<Self, Failure> {
+        let paths = Paths::from_env();
+        let chosen = choose(&Selection::default(), &paths)?;
+        if let Some(fallback) = chosen.fallback {
+            return Err(fallback.warning().into());
+        }
+        let here = Here {
+            hostname: hostname(&paths).map_err(Failure::of)?,
+            paths: paths.clone(),
+            toml: String::from_utf8(chosen.bytes).map_err(|error| format!("{PATH}: {error}"))?,
+        };
+        let site = Site::new(paths, chosen.config)?;
+        Ok(Self { site, here })
+    }
+
+    /// Logs in, by default at the other node's address. Fails while another such command runs here.
+    pub fn log_in(&self, destination: Option<&str>) -> Result<Pair<'_>, String> {
+        let Site { paths, peer, .. } = &self.site;
+        let address = peer.address.to_string();
+        let there = There::open(
+            destination.unwrap_or(&address),
+            peer,
+            paths,
+            &self.here.toml,
+        )?;
+        self.with(Some(there))
+    }
+
+    /// This node in both places. Every task may be done twice.
+    pub fn alone(&self) -> Result<Pair<'_>, String> {
+        self.with(None)
+    }
+
+    fn with(&self, there: Option<There>) -> Result<Pair<'_>, String> {
+        let paths = &self.site.paths;
+        let file = paths.run().join("pair.lock");
+        let lock = lock::take(paths, &file)
+            .map_err(|error| format!("locking {}: {error}", file.display()))?
+            .map_err(|other| format!("nothing was done: {other} is working on both nodes"))?;
+        Ok(Pair {
+            this: self,
+            there,
+            _lock: lock,
+        })
+    }
+}
+
+impl Pair<'_> {
+    /// This node first.
+    pub fn nodes(&self) -> Nodes<'_> {
+        let ThisNode { site, here } = self.this;
+        match &self.there {
+            Some(there) => Nodes::new([&site.me.name, &site.peer.name], [here, there]),
+            None => Nodes::new([&site.me.name, &site.me.name], [here, here]),
+        }
+    }
+}
+
+/// Prints the steps of a plan.
+pub fn list<T>(steps: &[(T, String)]) {
+    for (number, (_, words)) in steps.iter().enumerate() {
+        outln!("{:>3}  {words}", number + 1);
+    }
+}
+
+/// Takes the steps, and prints each as it begins.
+pub fn take<T, E>(
+    steps: &[(T, String)],
+    mut take: impl FnMut(&T) -> Result<(), E>,
+) -> Result<(), E> {
+    for (number, (step, words)) in steps.iter().enumerate() {
+        outln!("[{}/{}] {words}", number + 1, steps.len());
+        take(step)?;
+    }
+    Ok(())
+}

@@ -1,0 +1,222 @@
+//! `two-node-ha replace`: from one node that runs to two, with a new machine or a new disk.
+
+mod kubernetes;
+mod plan;
+
+use std::path::{Path, PathBuf};
+use std::process::ExitCode;
+use std::time::Duration;
+
+use two_node_ha_command::{Call, succeed};
+
+use super::pair::{self, ThisNode};
+use super::status::picture::PairStatus;
+use super::status::picture_of;
+use super::until_both::until_both;
+use super::{confirmed, finished, maintenance};
+use crate::failure::Failure;
+use crate::init::{Answer, NodeState, Nodes, Overwrite, Task};
+use crate::site::Site;
+use plan::{Seen, Step};
+
+/// Put a new machine, or a new disk, in the place of one that is gone, while the datastore goes on
+///
+/// Run it on the voter. A new machine needs the old one's name and addresses, this package, and the k8s snap, without
+/// `k8s bootstrap` or `k8s join-cluster`. The command logs in there by ssh, shows its steps, and asks. If it is
+/// interrupted, run it again. A device or file that holds data is overwritten only if --overwrite names it.
+#[derive(Debug, Clone, clap::Args)]
+pub struct Args {
+    /// The node whose machine or disk is new
+    #[arg(value_name = "NODE")]
+    target: String,
+    /// How ssh reaches it, as root or with sudo; its address by default
+    #[arg(long, value_name = "DESTINATION")]
+    ssh: Option<String>,
+    /// The options for `k8s join-cluster --file`; by default only each [[address]], as extra-sans
+    #[arg(long, value_name = "FILE")]
+    join_config: Option<PathBuf>,
+    /// Overwrite the volume's backing device or file there, even if it holds data
+    #[arg(long, value_name = "NODE:PATH")]
+    overwrite: Vec<Overwrite>,
+    /// Show the changes without making them
+    #[arg(long)]
+    dry_run: bool,
+    /// Do not ask
+    #[arg(long)]
+    yes: bool,
+}
+
+const COMMAND: Duration = Duration::from_secs(60);
+/// How long the new node may take to join Pacemaker's cluster, and to start DRBD.
+const CONNECT: Duration = Duration::from_secs(300);
+/// How long the new node may take to become the spare.
+const SETTLE: Duration = Duration::from_secs(900);
+/// The indexes of [`Nodes`].
+const HERE: usize = 0;
+const THERE: usize = 1;
+
+pub fn run(args: &Args) -> ExitCode {
+    finished(go(args))
+}
+
+fn go(args: &Args) -> Result<(), Failure> {
+    let this = ThisNode::load()?;
+    let site = &this.site;
+    let name = &site.node(&args.target)?.name;
+    may_replace(&picture_of(site), name).map_err(|why| format!("nothing was done: {why}"))?;
+    let options = kubernetes::options(&site.config, args.join_config.as_deref())?;
+    let pair = this.log_in(args.ssh.as_deref()).map_err(|why| {
+        format!("{why}\nIf ssh remembers the host key of the old machine: ssh-keygen -R HOST")
+    })?;
+    let nodes = pair.nodes();
+    errln!("checking both nodes …");
+    let [here, there] = nodes.look()?;
+    let picture = picture_of(site);
+    let cluster = picture.cluster.as_ref().map_err(String::clone)?;
+    let seen = Seen {
+        here: &here,
+        there: &there,
+        is_online: cluster.node(name).is_some_and(|node| node.online),
+        is_copied: site.agent().status()?.drbd.equal,
+        volume: volume_size(site)?,
+    };
+    let steps = plan::plan(&seen, &site.config, &args.overwrite)
+        .map_err(|why| format!("nothing was done:\n{why}"))?;
+    if steps.is_empty() {
+        outln!("there is nothing to replace: {name} is set up, and has a copy of the volume");
+        return Ok(());
+    }
+    outln!("{} stays the voter, and goes on meanwhile.", site.me.name);
+    pair::list(&steps);
+    if args.dry_run {
+        return Ok(());
+    }
+    confirmed(args.yes, "Do this?", "nothing was done")?;
+    let work = Work {
+        site,
+        nodes,
+        here: &here,
+        was_set_up: there.moved,
+        options,
+    };
+    pair::take(&steps, |step| work.take(*step))
+        .map_err(|why| format!("{why}\nRun the same command again to resume"))?;
+    until_both(site, SETTLE, PairStatus::is_well)?;
+    outln!(
+        "{name} is the spare. Run `two-node-ha doctor` on each node: it also tries the fence devices"
+    );
+    Ok(())
+}
+
+/// The data has to be here, on a disk of this node.
+fn may_replace(picture: &PairStatus, name: &str) -> Result<(), String> {
+    let other = &picture.other(name).name;
+    if picture.me().name == name {
+        return Err(format!(
+            "this node is {name}. Run the command on {other}, once that is the voter"
+        ));
+    }
+    match picture
+        .me()
+        .status
+        .as_ref()
+        .ok()
+        .filter(|_| picture.is_voter_here())
+    {
+        Some(status) if status.drbd.up_to_date && status.drbd.suspended.is_none() => Ok(()),
+        _ => Err(format!(
+            "{other} has to work as the voter, with its own copy of the volume. {} `two-node-ha status` says what to \
+             type; if {name} is off, that is usually `two-node-ha alone`",
+            picture.outlook().1
+        )),
+    }
+}
+
+fn volume_size(site: &Site) -> Result<u64, String> {
+    let file = format!("/sys/block/drbd{}/size", site.config.volume.minor);
+    let text = std::fs::read_to_string(site.paths.at(Path::new(&file)));
+    let sectors = text.ok().and_then(|text| text.trim().parse::<u64>().ok());
+    Ok(512 * sectors.ok_or_else(|| format!("cannot read the volume's size from {file}"))?)
+}
+
+struct Work<'a> {
+    site: &'a Site,
+    nodes: Nodes<'a>,
+    here: &'a NodeState,
+    /// Whether only the disk is new there.
+    was_set_up: bool,
+    options: Option<String>,
+}
+
+impl Work<'_> {
+    fn take(&self, step: Step) -> Result<(), String> {
+        let Self { site, nodes, .. } = self;
+        let there = |task| nodes.ask(THERE, &task).map(drop);
+        match step {
+            Step::Leave => kubernetes::remove_peer(site),
+            Step::Files => {
+                there(Task::LeaveOwnCluster)?;
+                nodes.share_secret(HERE)?;
+                // A pair that an older version has set up has had no secret so far.
+                if !self.here.asks {
+                    nodes.ask(HERE, &Task::Adjust)?;
+                }
+                there(Task::Files)
+            }
+            Step::Volume { overwrite } => {
+                let made = nodes.ask(THERE, &Task::Backing { overwrite })?;
+                let is_used = matches!(made, Answer::Backing(made) if made.drbd.as_ref().is_some_and(|copy| !copy.just_created));
+                if overwrite && is_used {
+                    there(Task::ForgetCopy)?;
+                }
+                Ok(())
+            }
+            Step::Key => nodes.share_key(HERE),
+            Step::Start => {
+                nodes.exchange_keys()?;
+                let cluster = !picture_of(site)
+                    .cluster?
+                    .node(&site.peer.name)
+                    .is_some_and(|node| node.online);
+                there(Task::Start { cluster })
+            }
+            Step::Copy => {
+                // This connects a DRBD that has given up, and attaches a new disk. On a new machine Pacemaker is at it.
+                nodes.ask(HERE, &Task::Adjust)?;
+                if self.was_set_up {
+                    there(Task::Adjust)?;
+                }
+                maintenance::back_in_service(site, &site.peer)?;
+                let forget = ["--cleanup", "--node", &site.peer.name];
+                succeed(
+                    &site.runner,
+                    &Call::new("crm_resource", COMMAND).args(forget),
+                )?;
+                let say = &mut |words: &str| outln!("{words}");
+                nodes.wait_until_connected(HERE, CONNECT, say)?;
+                nodes.wait_until_equal(HERE, say)
+            }
+            Step::Join => there(Task::Join {
+                token: kubernetes::token(site)?,
+                options: self.options.clone(),
+            }),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::super::status::situations::{healthy, on};
+    use super::*;
+
+    #[test]
+    fn only_a_voter_with_its_own_copy_replaces_and_only_the_other_node() {
+        assert_eq!(may_replace(&on("haone", healthy()), "hatwo"), Ok(()));
+        let why = may_replace(&on("haone", healthy()), "haone").unwrap_err();
+        assert!(why.contains("Run the command on hatwo"), "{why}");
+        assert!(may_replace(&on("hatwo", healthy()), "haone").is_err());
+        let mut diskless = on("haone", healthy());
+        diskless.nodes[0].status.as_mut().unwrap().drbd.up_to_date = false;
+        assert!(may_replace(&diskless, "hatwo").is_err());
+    }
+}

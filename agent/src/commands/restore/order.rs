@@ -1,0 +1,155 @@
+//! The order of a restore. Wherever it is cut, no control plane sees a half-restored datastore (I14), and the data from
+//! before is kept.
+
+use crate::init::{Nodes, Task};
+
+/// The work on the datastore.
+pub trait Data {
+    /// Makes a backup, and returns where it is.
+    fn keep(&self) -> Result<String, String>;
+
+    /// Makes the datastore equal to the backup that is being restored.
+    fn write(&self) -> Result<(), String>;
+}
+
+/// Returns where the data from before is kept.
+pub fn restore(nodes: &Nodes<'_>, data: &dyn Data) -> Result<String, String> {
+    let marks = nodes.look()?.map(|node| node.restoring.unwrap_or_default());
+    // With a text in both marks, writes may have been made. With one, the last restore has not begun them or has ended.
+    let earlier = Some(marks[0].clone()).filter(|_| !marks.contains(&String::new()));
+    let hold = |text: &str| nodes.both(|_| Task::HoldControlPlane(text.to_owned()));
+    let release = || nodes.both(|_| Task::ReleaseControlPlane);
+    let kept = match earlier {
+        Some(kept) => kept,
+        None => {
+            outln!("stopping Kubernetes' API on both nodes, and keeping what the datastore has");
+            hold("").and_then(|_| data.keep()).map_err(|why| match release() {
+                Ok(_) => format!("nothing was restored: {why}"),
+                Err(also) => format!("nothing was restored: {why}\n{also}\nThe API may be off: run the command again"),
+            })?
+        }
+    };
+    outln!("writing the differences");
+    hold(&kept)
+        .and_then(|_| data.write())
+        .and_then(|()| release())
+        .map_err(|why| {
+            format!(
+                "{why}\nThe restore has not finished, and Kubernetes' API stays off. Run the command again; or, to go \
+                 back, run it with {kept}"
+            )
+        })?;
+    Ok(kept)
+}
+
+#[cfg(test)]
+mod tests {
+    use std::sync::Mutex;
+
+    use super::*;
+    use crate::init::{Answer, NodeInterface, NodeState, fresh};
+
+    #[derive(Default)]
+    struct World {
+        marks: [Option<String>; 2],
+        /// Of two writes.
+        written: usize,
+        /// `written` at each backup.
+        kept: Vec<usize>,
+        /// So many effects succeed.
+        left: Option<usize>,
+        /// Only one effect fails, as on a full disk. Otherwise all later ones do, as after a power cut.
+        once: bool,
+    }
+
+    fn effect(world: &Mutex<World>, change: impl FnOnce(&mut World)) -> Result<(), String> {
+        let mut world = world.lock().unwrap();
+        if world.left == Some(0) {
+            world.left = world.left.filter(|_| !world.once);
+            return Err("cut".into());
+        }
+        world.left = world.left.map(|left| left - 1);
+        change(&mut world);
+        let is_held = world.marks.iter().all(Option::is_some);
+        assert!(
+            world.written != 1 || is_held,
+            "half a restore is in service"
+        );
+        assert!(
+            world.written == 0 || world.kept.first() == Some(&0),
+            "nothing was kept"
+        );
+        Ok(())
+    }
+
+    struct Side<'a>(usize, &'a Mutex<World>);
+
+    impl NodeInterface for Side<'_> {
+        fn ask(&self, task: &Task) -> Result<Answer, String> {
+            let mark = match task {
+                Task::HoldControlPlane(text) => Some(text.clone()),
+                Task::ReleaseControlPlane => None,
+                _ => {
+                    return Ok(Answer::State(Box::new(NodeState {
+                        restoring: self.1.lock().unwrap().marks[self.0].clone(),
+                        ..fresh(["alpha", "beta"][self.0], false)
+                    })));
+                }
+            };
+            effect(self.1, |world| world.marks[self.0] = mark).map(|()| Answer::Done)
+        }
+
+        fn resources(&self) -> Result<(), String> {
+            panic!("no part of a restore");
+        }
+    }
+
+    impl Data for Mutex<World> {
+        fn keep(&self) -> Result<String, String> {
+            effect(self, |world| {
+                assert!(
+                    world.marks.iter().all(Option::is_some),
+                    "a later write is lost"
+                );
+                world.kept.push(world.written);
+            })?;
+            Ok("kept".into())
+        }
+
+        fn write(&self) -> Result<(), String> {
+            (1..=2).try_for_each(|n| effect(self, |world| world.written = world.written.max(n)))
+        }
+    }
+
+    fn run(world: &Mutex<World>) -> Result<String, String> {
+        let sides = [Side(0, world), Side(1, world)];
+        restore(
+            &Nodes::new(["alpha", "beta"], [&sides[0], &sides[1]]),
+            world,
+        )
+    }
+
+    #[test]
+    fn half_a_restore_is_never_in_service_and_never_passes_for_the_data_from_before() {
+        for (cut, once) in (0..9).flat_map(|cut| [(cut, false), (cut, true)]) {
+            let world = Mutex::new(World {
+                left: Some(cut),
+                once,
+                ..World::default()
+            });
+            assert!(run(&world).is_err(), "{cut}");
+            if once && cut < 3 {
+                assert_eq!(
+                    world.lock().unwrap().marks,
+                    [None, None],
+                    "the API stays off"
+                );
+            }
+            world.lock().unwrap().left = None;
+            run(&world).unwrap();
+            let world = world.into_inner().unwrap();
+            assert_eq!((world.written, world.marks), (2, [None, None]));
+            assert!(!world.kept.contains(&1), "{cut}");
+        }
+    }
+}

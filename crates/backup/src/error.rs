@@ -1,0 +1,25 @@
+//! Why a backup or a restore has failed.
+
+use std::io;
+
+use two_node_ha_versioned::Unreadable;
+
+/// The side that has failed. The caller names the file.
+#[derive(Debug, thiserror::Error)]
+pub enum Error {
+    /// The datastore has not answered, or not as it should.
+    #[error("the datastore: {0}")]
+    Datastore(String),
+    /// The file cannot be written.
+    #[error("{0}")]
+    Writing(#[source] io::Error),
+    /// The file does not begin as a backup does.
+    #[error("it is not a file of `two-node-ha backup`: {0}")]
+    Foreign(String),
+    /// The file is a backup, and some of it is missing or changed.
+    #[error("it is damaged or incomplete: {0}")]
+    Damaged(String),
+    /// The file is from a newer version.
+    #[error("it {0}")]
+    Newer(Unreadable),
+}

@@ -1,0 +1,219 @@
+//! The file: a tar archive in gzip, written and read as a stream. Its members, in this order:
+//!
+//! | name | content |
+//! |---|---|
+//! | `backup.json` | the [`Manifest`] |
+//! | `two-node-ha.toml` | the configuration, for a person who has lost both nodes |
+//! | `keys/N` | [`Entry`] after entry in protobuf, each behind its length, in ascending order |
+//! | `end.json` | how many keys there are, and the SHA-256 of all members before it |
+//!
+//! Members of other names are passed over.
+
+use std::io::{self, Read, Write};
+
+use flate2::Compression;
+use flate2::read::GzDecoder;
+use flate2::write::GzEncoder;
+use prost::Message as _;
+use serde::{Deserialize, Serialize};
+use sha2::{Digest as _, Sha256};
+use two_node_ha_versioned::{Unreadable, Versioned};
+
+use crate::Error;
+use crate::keys::{Cursor, END, Entry, FIRST, KeyStore};
+
+const MANIFEST: &str = "backup.json";
+const CONFIGURATION: &str = "two-node-ha.toml";
+const KEYS: &str = "keys/";
+const TRAILER: &str = "end.json";
+
+/// A member with keys ends once it has this many bytes.
+const PIECE: usize = 1 << 20;
+/// The largest member. etcd accepts values of 1.5 MiB by default.
+const LARGEST: u64 = 64 << 20;
+/// What may follow the trailer: tar's padding.
+const PADDING: u64 = 64 << 10;
+
+/// Where and when a backup was made.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Origin {
+    /// `cluster.name`
+    pub cluster: String,
+    /// The node that has made it.
+    pub node: String,
+    /// Unix time of its beginning.
+    pub time: u64,
+    /// `etcd` or `k8s-dqlite`.
+    pub datastore: String,
+    /// The version of the snap, such as `v1.35.1`, if snapd has told it.
+    pub kubernetes: Option<String>,
+}
+
+/// The first member.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Manifest {
+    format: u32,
+    /// Where and when the backup was made.
+    #[serde(flatten)]
+    pub origin: Origin,
+    /// The revision of the datastore that all keys are from.
+    pub revision: i64,
+}
+
+impl Versioned for Manifest {
+    const VERSION: u32 = 1;
+}
+
+#[derive(Debug, PartialEq, Serialize, Deserialize)]
+struct Trailer {
+    keys: u64,
+    sha256: String,
+}
+
+/// What a complete backup has.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize)]
+pub struct Contents {
+    /// Its first member.
+    #[serde(flatten)]
+    pub manifest: Manifest,
+    /// How many keys.
+    pub keys: u64,
+}
+
+/// Writes a backup with every write that the datastore has acknowledged before the call.
+pub fn write(
+    store: &dyn KeyStore,
+    origin: Origin,
+    configuration: &[u8],
+    to: impl Write,
+) -> Result<Contents, Error> {
+    let manifest = Manifest {
+        format: Manifest::VERSION,
+        origin,
+        revision: store.revision().map_err(Error::Datastore)?,
+    };
+    let mut archive = Archive {
+        tar: tar::Builder::new(GzEncoder::new(to, Compression::default())),
+        digest: Sha256::new(),
+        time: manifest.origin.time,
+    };
+    archive.add(MANIFEST, &json(&manifest)?)?;
+    archive.add(CONFIGURATION, configuration)?;
+    let mut cursor = Cursor::new(store, manifest.revision);
+    let mut keys = 0;
+    for number in 1_u64.. {
+        let mut piece = Vec::new();
+        while piece.len() < PIECE {
+            match cursor.next_if(|_| true)? {
+                Some(entry) if entry.lasts() => {
+                    piece.extend(entry.encode_length_delimited_to_vec());
+                    keys += 1;
+                }
+                Some(_) => {}
+                None => break,
+            }
+        }
+        if piece.is_empty() {
+            break;
+        }
+        archive.add(&format!("{KEYS}{number:06}"), &piece)?;
+    }
+    let sha256 = format!("{:x}", archive.digest.finalize_reset());
+    archive.add(TRAILER, &json(&Trailer { keys, sha256 })?)?;
+    let finished = archive.tar.into_inner().and_then(GzEncoder::finish);
+    finished
+        .and_then(|mut to| to.flush())
+        .map_err(Error::Writing)?;
+    Ok(Contents { manifest, keys })
+}
+
+fn json(value: &impl Serialize) -> Result<Vec<u8>, Error> {
+    serde_json::to_vec_pretty(value).map_err(|error| Error::Writing(error.into()))
+}
+
+struct Archive<W: Write> {
+    tar: tar::Builder<GzEncoder<W>>,
+    digest: Sha256,
+    time: u64,
+}
+
+impl<W: Write> Archive<W> {
+    fn add(&mut self, name: &str, content: &[u8]) -> Result<(), Error> {
+        self.digest.update(content);
+        let mut header = tar::Header::new_ustar();
+        header.set_size(content.len() as u64);
+        header.set_mode(0o600);
+        header.set_uid(0);
+        header.set_gid(0);
+        header.set_mtime(self.time);
+        self.tar
+            .append_data(&mut header, name, content)
+            .map_err(Error::Writing)
+    }
+}
+
+/// Reads a backup, and passes its keys to `each`. Damage may show only at the end: read a file once before acting on it.
+pub fn read(
+    from: impl Read,
+    mut each: impl FnMut(Entry) -> Result<(), Error>,
+) -> Result<Contents, Error> {
+    let mut archive = tar::Archive::new(GzDecoder::new(from));
+    // Raw, because tar would read a long name of any size into memory.
+    let mut members = archive.entries().map_err(damaged)?.raw(true).map(member);
+    let first = match members.next() {
+        Some(Ok((name, content))) if name == MANIFEST.as_bytes() => content,
+        Some(Err(error)) => return Err(Error::Foreign(error.to_string())),
+        _ => return Err(Error::Foreign(format!("it does not begin with {MANIFEST}"))),
+    };
+    let manifest = Manifest::from_json(&first).map_err(|why| match why {
+        Unreadable::Malformed(why) => damaged(format!("{MANIFEST}: {why}")),
+        newer => Error::Newer(newer),
+    })?;
+    let mut digest = Sha256::new_with_prefix(first);
+    let (mut keys, mut last) = (0, Vec::new());
+    let trailer = loop {
+        let next = members.next();
+        let (name, content) = next
+            .ok_or_else(|| damaged(format!("it has no {TRAILER}")))?
+            .map_err(damaged)?;
+        if name == TRAILER.as_bytes() {
+            break serde_json::from_slice::<Trailer>(&content).map_err(damaged)?;
+        }
+        digest.update(&content);
+        let mut rest = &content[..];
+        while name.starts_with(KEYS.as_bytes()) && !rest.is_empty() {
+            let entry = Entry::decode_length_delimited(&mut rest).map_err(damaged)?;
+            if entry.key <= last || !(FIRST..END).contains(&&entry.key[..]) || !entry.lasts() {
+                return Err(damaged("a key is out of its place"));
+            }
+            last.clone_from(&entry.key);
+            keys += 1;
+            each(entry)?;
+        }
+    };
+    let sha256 = format!("{:x}", digest.finalize());
+    if trailer != (Trailer { keys, sha256 }) {
+        return Err(damaged("its checksum is wrong"));
+    }
+    // gzip has its own checksum at the very end.
+    io::copy(&mut archive.into_inner().take(PADDING), &mut io::sink()).map_err(damaged)?;
+    Ok(Contents { manifest, keys })
+}
+
+/// The name and the content of a member.
+fn member(entry: io::Result<tar::Entry<'_, impl Read>>) -> io::Result<(Vec<u8>, Vec<u8>)> {
+    let mut entry = entry?;
+    if entry.size() > LARGEST {
+        return Err(io::Error::other(format!(
+            "a member has more than {} MiB",
+            LARGEST >> 20
+        )));
+    }
+    let mut content = Vec::new();
+    entry.read_to_end(&mut content)?;
+    Ok((entry.path_bytes().into_owned(), content))
+}
+
+fn damaged(why: impl ToString) -> Error {
+    Error::Damaged(why.to_string())
+}

@@ -1,0 +1,131 @@
+//! The differences between a backup and a datastore, and the writes that remove them.
+
+use std::collections::BTreeMap;
+use std::io::Read;
+
+use serde::Serialize;
+
+use crate::Error;
+use crate::file::{self, Contents};
+use crate::keys::{Change, Cursor, Entry, KeyStore};
+
+/// How many writes are under way at once, so that the datastore can sync them together.
+const BATCH: usize = 32;
+/// A plan names at most so many kinds of objects. Further ones are counted together.
+const KINDS: usize = 500;
+
+/// Numbers of keys.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize)]
+pub struct Counts {
+    /// Only in the backup.
+    pub add: u64,
+    /// In both, with different values.
+    pub change: u64,
+    /// Only in the datastore.
+    pub delete: u64,
+}
+
+/// What a restore would do.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize)]
+pub struct Plan {
+    /// The backup, which was read to its end and is sound.
+    pub backup: Contents,
+    /// The differences by kind of object, such as `pods`. The names are text from elsewhere.
+    pub kinds: BTreeMap<String, Counts>,
+}
+
+/// Checks a backup, and compares it with the datastore. Nothing is written.
+pub fn plan(backup: impl Read, store: &dyn KeyStore) -> Result<Plan, Error> {
+    let mut kinds = BTreeMap::<String, Counts>::new();
+    let backup = differences(backup, store, |change| {
+        let kind = Some(kind(&change.key));
+        let kind = kind.filter(|kind| kinds.len() < KINDS || kinds.contains_key(kind));
+        let counts = kinds.entry(kind.unwrap_or("others".into())).or_default();
+        match (&change.value, change.revision) {
+            (None, _) => counts.delete += 1,
+            (Some(_), 0) => counts.add += 1,
+            (Some(_), _) => counts.change += 1,
+        }
+        Ok(())
+    })?;
+    Ok(Plan { backup, kinds })
+}
+
+/// Makes the datastore equal to a backup that [`plan`] has checked. Nobody else may write meanwhile. After an error,
+/// another call does the rest. `progress` gets the number of writes so far.
+pub fn restore(
+    backup: impl Read,
+    store: &dyn KeyStore,
+    progress: &mut dyn FnMut(u64),
+) -> Result<(), Error> {
+    let (mut batch, mut done) = (Vec::new(), 0);
+    let mut send = |batch: Vec<Change>| {
+        done += batch.len() as u64;
+        store.change(batch).map_err(Error::Datastore)?;
+        progress(done);
+        Ok(())
+    };
+    differences(backup, store, |change| {
+        batch.push(change);
+        match batch.len() {
+            BATCH => send(std::mem::take(&mut batch)),
+            _ => Ok(()),
+        }
+    })?;
+    send(batch)
+}
+
+/// Merges both lists of keys. A change concerns only keys that the cursor has passed, so it may be made at once.
+fn differences(
+    backup: impl Read,
+    store: &dyn KeyStore,
+    mut each: impl FnMut(Change) -> Result<(), Error>,
+) -> Result<Contents, Error> {
+    let mut cursor = Cursor::new(store, 0);
+    let contents = file::read(backup, |wanted| {
+        delete(&mut cursor, |key| key < &wanted.key[..], &mut each)?;
+        let there = cursor.next_if(|key| key == wanted.key)?;
+        let is_right = |there: &Entry| there.value == wanted.value && there.lasts();
+        if there.as_ref().is_some_and(is_right) {
+            return Ok(());
+        }
+        each(Change {
+            key: wanted.key,
+            revision: there.map_or(0, |there| there.revision),
+            value: Some(wanted.value),
+        })
+    })?;
+    delete(&mut cursor, |_| true, &mut each)?;
+    Ok(contents)
+}
+
+/// Deletes the next keys, as long as the backup `lacks` them.
+fn delete(
+    cursor: &mut Cursor<'_>,
+    lacks: impl Fn(&[u8]) -> bool,
+    each: &mut impl FnMut(Change) -> Result<(), Error>,
+) -> Result<(), Error> {
+    while let Some(there) = cursor.next_if(&lacks)? {
+        if there.lasts() {
+            each(Change {
+                key: there.key,
+                revision: there.revision,
+                value: None,
+            })?;
+        }
+    }
+    Ok(())
+}
+
+/// The kind of object in a key such as `/registry/pods/default/web`, or `/registry/GROUP/KIND/…`.
+fn kind(key: &[u8]) -> String {
+    let key = String::from_utf8_lossy(key);
+    let rest = key.strip_prefix("/registry").unwrap_or(&key);
+    let mut parts = rest.split('/').skip(1);
+    match (parts.next().unwrap_or_default(), parts.next()) {
+        ("minions", _) => "nodes".into(),
+        ("services", Some("endpoints")) => "endpoints".into(),
+        (group, Some(kind)) if group.contains('.') => format!("{kind}.{group}"),
+        (kind, _) => kind.into(),
+    }
+}

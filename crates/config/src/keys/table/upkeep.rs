@@ -1,0 +1,84 @@
+//! The keys of unattended operation: backups and notifications.
+
+use super::key;
+use crate::keys::Key;
+use crate::keys::Kind::{Choice, Duration, Integer, Path, Text};
+
+/// The tables `backup` and `notify`.
+pub(super) const KEYS: &[Key] = &[
+    // [backup]
+    key(
+        "backup.schedule",
+        Choice(&["off", "hourly", "daily", "weekly"]),
+        "When each node runs `two-node-ha backup` by itself.",
+    )
+    .more(
+        "two-node-ha-backup.timer starts it. `two-node-ha status` warns if it has failed, or is \
+         overdue. See two-node-ha(8), section BACKUPS.",
+    )
+    .default("\"off\""),
+    key(
+        "backup.directory",
+        Path,
+        "Where a node keeps its backups. They contain every Secret of the cluster.",
+    )
+    .default("\"/var/backups/two-node-ha\""),
+    key(
+        "backup.keep",
+        Integer(1, 10_000),
+        "How many backups a node keeps there.",
+    )
+    .more(
+        "The oldest is deleted once a new one is checked. Files with other names, and those of the \
+         other node, are neither counted nor deleted.",
+    )
+    .default("7"),
+    key(
+        "backup.command",
+        Text,
+        "A line for the shell that takes each new backup elsewhere. It gets the file on its standard \
+         input, and its name in `$BACKUP_NAME`.",
+    )
+    .more(
+        "It runs as root, and has to exit with 0. For example, `rclone rcat remote:k8s/$BACKUP_NAME`, \
+         or `ssh vault \"cat >$BACKUP_NAME\"`. Nothing is deleted at the other end.",
+    )
+    .optional("'restic -r /srv/restic -p /etc/ha/restic backup --stdin'"),
+    // [notify]
+    key(
+        "notify.command",
+        Text,
+        "A line for the shell that tells a person. It gets the message on its standard input, and \
+         its first line in `$SUBJECT`.",
+    )
+    .more(
+        "It runs as root, and has to exit with 0 within a minute. See two-node-ha(8), section \
+         NOTIFICATIONS.",
+    )
+    .optional("'mail -s \"$SUBJECT\" root'"),
+    key(
+        "notify.webhook",
+        Text,
+        "A URL to which each message is posted as JSON, with the whole text in the field `text`.",
+    )
+    .optional("\"https://chat.example.org/hooks/change-me\""),
+    key(
+        "notify.after",
+        Duration,
+        "How long something has to be wrong before it is reported. A reboot or a move passes by itself.",
+    )
+    .default("\"5min\""),
+    key(
+        "notify.interval",
+        Duration,
+        "The least time between two messages of a node.",
+    )
+    .more("Only the first message that says that a person has to act does not wait for it.")
+    .default("\"15min\""),
+    key(
+        "notify.repeat",
+        Duration,
+        "When a problem that lasts is reported again; 0 never.",
+    )
+    .default("\"24h\""),
+];

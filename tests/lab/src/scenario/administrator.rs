@@ -1,0 +1,54 @@
+//! What an administrator does in several scenarios.
+
+use super::{SETTLE, Stage};
+use crate::client::Lab;
+use crate::cluster::{NODES, Node};
+use crate::{agent, form, up};
+use anyhow::Result;
+
+/// Gives both nodes their configuration with these lines behind it, or with `None` as it was before.
+pub fn configure(lab: &Lab, more: Option<&str>) -> Result<()> {
+    let (file, before) = ("/etc/two-node-ha.toml", "/root/before.toml");
+    let change = match more {
+        Some(more) => format!("cp -p {file} {before}; cat >>{file} <<'END'\n{more}\nEND"),
+        None => format!("mv {before} {file}"),
+    };
+    let script = format!("{change}\ntwo-node-ha apply --yes");
+    NODES
+        .iter()
+        .try_for_each(|node| lab.sh(*node, &script, SETTLE).map(drop))
+}
+
+/// Gives nodes that are off a disk that has only the packages installed.
+pub fn empty_disks(stage: &Stage, nodes: &[Node]) -> Result<()> {
+    let places = stage.lab.places();
+    let (_, system) = up::images(places, &stage.plan)?;
+    for node in nodes {
+        let disk = places.node(node.name()).join("disk.img");
+        up::copy_disk(&system, &disk)?;
+        form::grow(&disk, stage.plan.room.beyond)?;
+    }
+    Ok(())
+}
+
+/// Starts a command, and kills it as soon as it has printed a line with these words.
+pub fn interrupt(lab: &Lab, node: Node, command: &str, words: &str) -> Result<()> {
+    let script = format!(
+        ": >/run/said; {command} >/run/said 2>&1 &
+        until grep --quiet --fixed-strings '{words}' /run/said; do
+            kill -0 $! || {{ cat /run/said >&2; exit 1; }}
+            sleep 0.1
+        done
+        kill -KILL $!; cat /run/said"
+    );
+    eprint!("{}", lab.sh(node, &script, SETTLE)?);
+    eprintln!("killed");
+    Ok(())
+}
+
+/// Waits until the node's status has a warning that names this entry of the runbook, or until it has none.
+pub fn warns(lab: &Lab, node: Node, entry: &str, wanted: bool) -> Result<()> {
+    let is =
+        |status: &agent::Status| status.warnings.iter().any(|one| one.contains(entry)) == wanted;
+    agent::wait_for(lab, node, &format!("{entry:?} to be {wanted}"), SETTLE, is).map(drop)
+}
