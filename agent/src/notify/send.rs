@@ -64,11 +64,14 @@ fn run(line: &str, message: &Message, runner: &dyn Runner) -> Result<(), String>
 fn post(url: &str, message: &Message, paths: &Paths) -> Result<(), String> {
     let mut tls =
         TlsConfig::builder().unversioned_rustls_crypto_provider(Credentials::cryptography());
+    let mut proxy = None;
     if url.starts_with("https:") {
+        proxy = ureq::Proxy::try_from_env();
         tls = tls.root_certs(authorities(&paths.at(Path::new(AUTHORITIES)))?);
     }
     let agent: ureq::Agent = ureq::Agent::config_builder()
         .tls_config(tls.build())
+        .proxy(proxy)
         // A redirect would turn the POST into a GET without the message.
         .max_redirects(0)
         .http_status_as_error(false)

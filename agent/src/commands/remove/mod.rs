@@ -141,8 +141,8 @@ fn go(args: &Args) -> Result<(), Failure> {
     Ok(())
 }
 
-/// Removes our taints and cordons, since no agent is left to do it.
-fn clean_nodes(site: &Site) {
+/// Removes our taints and cordons from both Nodes, where no agent would.
+pub(super) fn clean_nodes(site: &Site) {
     let clean = |api| {
         site.config
             .nodes
@@ -226,7 +226,7 @@ impl Work<'_> {
         }
         outln!("stopping the agent and the snap's services");
         systemctl(&["stop", "two-node-ha-k8s.service"], JOB)?;
-        systemctl(&["stop", FORWARDER_UNIT], JOB)?;
+        systemctl(&["stop", FORWARDER_UNIT, "two-node-ha-*.timer"], JOB)?;
         let systemd = systemd()?;
         let mut units = self.there(&systemd)?;
         units.reverse();

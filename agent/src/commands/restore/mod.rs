@@ -14,6 +14,7 @@ use two_node_ha_planner::printable::printable;
 
 use super::backup::{describe, open, own_directory};
 use super::pair::ThisNode;
+use super::remove::clean_nodes;
 use super::{finished, typed};
 use crate::backup::{hold, make, names};
 use crate::datastore::key_store::Keys;
@@ -104,7 +105,12 @@ fn go(args: &Args) -> Result<(), Failure> {
     }
     let kept = order::restore(&pair.nodes(), &work)?;
     outln!("the backup is restored, and was compared again. The data from before is in {kept}");
-    wait_for_the_api(site)
+    wait_for_the_api(site)?;
+    // The backup may be from a time when a node was marked as off. Both run now.
+    if !args.here {
+        clean_nodes(site);
+    }
+    Ok(())
 }
 
 /// An API server may not understand the objects of a newer one, or of a much older one.
