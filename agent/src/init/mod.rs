@@ -1,7 +1,9 @@
 //! The initial set-up of both nodes from one of them: files, keys, the volume, the start.
 //!
 //! A plan is made from the state of both nodes, and `init` records nothing itself. After an interruption the next
-//! `init` plans and takes the steps that are left. `replace`, `rotate` and `restore` give the nodes their tasks the same way.
+//! `init` plans and takes the steps that are left.
+//!
+//! `replace`, `rotate` and `restore` give the nodes their tasks the same way.
 
 mod again;
 mod backing_device;

@@ -181,7 +181,7 @@ impl Nodes<'_> {
         Ok(())
     }
 
-    /// After both nodes were refreshed, k8sd upgrades the network and its other features. They, too, may not skip a version.
+    /// After a refresh of both nodes, k8sd upgrades its features, such as the network. They may not skip a version either.
     fn wait_for_features(&self, within: Duration) -> Result<(), String> {
         let (api, mut printed) = (self.site.kube()?, wait::Printed::default());
         let ended = wait::until(wait::deadline(within), BETWEEN, || {

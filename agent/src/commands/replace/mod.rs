@@ -164,9 +164,10 @@ impl Work<'_> {
                 there(Task::Files)
             }
             Step::Volume { overwrite } => {
-                let made = nodes.ask(THERE, &Task::Backing { overwrite })?;
-                let is_used = matches!(made, Answer::Backing(made) if made.drbd.as_ref().is_some_and(|copy| !copy.just_created));
-                if overwrite && is_used {
+                let Answer::Backing(made) = nodes.ask(THERE, &Task::Backing { overwrite })? else {
+                    return Err(nodes.nonsense(THERE));
+                };
+                if overwrite && made.drbd.is_some_and(|copy| !copy.just_created) {
                     there(Task::ForgetCopy)?;
                 }
                 Ok(())

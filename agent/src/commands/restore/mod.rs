@@ -62,7 +62,11 @@ fn go(args: &Args) -> Result<(), Failure> {
     let mark = hold::mark(&site.paths)?;
     // The mark gets its text only after the other node has got one, which keeps its API off if it comes back.
     if args.here && mark.as_ref().is_none_or(String::is_empty) {
-        return Err("nothing was done: --here only finishes a restore that has begun to write. A new one needs both nodes".into());
+        return Err(
+            "nothing was done: --here only finishes a restore that has begun to write. A new one \
+                    needs both nodes"
+                .into(),
+        );
     }
     let work = Work {
         site,

@@ -175,7 +175,7 @@ impl EtcdClient {
         let key: PrivateKeyDer<'_> = self.pem("apiserver-etcd-client.key")?.swap_remove(0);
         #[allow(
             deprecated,
-            reason = "ring has no post-quantum key exchange; Secrets cross the network this way only as the API server's do, from the spare to the voter"
+            reason = "ring has no post-quantum key exchange; this connection leads no further than to the other node"
         )]
         let builder = ClientConfig::builder_with_provider(Arc::new(ring::default_provider()))
             .with_safe_default_protocol_versions()
