@@ -232,7 +232,7 @@ pub static SCENARIOS: [Scenario; 69] = [
 
 /// What takes longer than CI has time for, beside what it has seen already: run by `smoke --whole`, and by
 /// `smoke` where they are named.
-const TOO_LONG_FOR_CI: [&str; 14] = [
+const TOO_LONG_FOR_CI: [&str; 16] = [
     left_behind::SCENARIO.name,
     removed::SCENARIO.name,
     last_one::SCENARIO.name,
@@ -240,6 +240,8 @@ const TOO_LONG_FOR_CI: [&str; 14] = [
     backed_up::SCENARIO.name,
     replaced::MACHINE.name,
     replaced::DISK.name,
+    rotated::SCENARIO.name,
+    notified::SCENARIO.name,
     refreshed::ACROSS.name,
     drilled::SCENARIO.name,
     corosync_ended::SCENARIO.name,
