@@ -80,6 +80,12 @@ impl Generation {
         })
     }
 
+    /// Whether metadata of 8.4 has no identifier but the current one.
+    pub(crate) fn has_no_history(&self) -> bool {
+        let is_zero = |identifier: &String| identifier.bytes().all(|digit| digit == b'0');
+        !self.others.is_empty() && self.others.iter().all(is_zero)
+    }
+
     /// Size of the internal metadata in bytes, including this block at its end: `md_size_sect`, at the same offset in
     /// 8.4 and 9.
     #[must_use]

@@ -209,14 +209,18 @@ impl Copies {
             && copy.record.consistent == Some(true)
     }
 
-    /// Whether the disk has never held data: by its identifiers, or because nothing was ever written to it. The second
-    /// check is needed because 8.4 may write the peer's identifiers before it calls the handler for the first resync.
+    /// Whether the disk has never held data. The voter's writes wait while it is copied.
+    ///
+    /// 8.4 may write the peer's current identifier before it calls the handler for the first resync. Then it is a file
+    /// that was never written to; or, as devices and attached files have no holes, a disk without a history of
+    /// identifiers and without a file system.
     fn never_used(&self) -> bool {
         let Ok(source) = Source::open(&self.backing) else {
             return false;
         };
-        let created = source.generation().is_some_and(|g| g.just_created);
-        created || source.is_blank() == Some(true)
+        let is_new =
+            |g: Generation| g.just_created || g.has_no_history() && source.begins_with_zeros();
+        source.generation().is_some_and(is_new) || source.is_blank() == Some(true)
     }
 
     /// DRBD's current generation identifiers on the disk; `None` if they cannot be read.

@@ -115,6 +115,13 @@ impl Source {
         Some(data.is_none_or(|(begin, _)| begin >= end.saturating_sub(size)))
     }
 
+    /// Whether the first MiB, where every file system has its superblock, is zeros.
+    pub fn begins_with_zeros(&self) -> bool {
+        let mut buffer = Buffer::new(1 << 20);
+        let bytes = buffer.bytes();
+        self.read_at(bytes, 0).is_ok() && bytes.iter().all(|byte| *byte == 0)
+    }
+
     fn metadata<T>(&self, read: fn(&[u8]) -> Option<T>) -> Option<T> {
         let mut buffer = Buffer::new(BLOCK as usize);
         let bytes = buffer.bytes();

@@ -220,6 +220,24 @@ fn a_disk_with_nothing_but_meta_data_needs_no_copy_whatever_its_identifiers_are(
 }
 
 #[test]
+fn a_new_disk_without_holes_needs_no_copy_unless_it_has_a_history_or_a_beginning() {
+    let node = Node::new(1);
+    for (history, first, needless) in [(0, 0, true), (1, 0, false), (0, 1, false)] {
+        let mut block = block_84(0xA0, 0);
+        block[16..40].fill(0);
+        block[31] = history;
+        let mut disk = [vec![0; 2 << 20], block].concat();
+        disk[1080] = first;
+        fs::write(&node.copies.backing, disk).unwrap();
+        assert_eq!(
+            matches!(before(&node, Inconsistent), Protection::Needless(_)),
+            needless
+        );
+        over(&node);
+    }
+}
+
+#[test]
 fn data_that_somebody_invalidated_is_copied_and_displaces_no_copy_of_whole_data() {
     let node = Node::new(1);
     let whole = made(before(&node, Outdated));
