@@ -2,6 +2,7 @@
 
 use std::fs;
 use std::io::Read as _;
+use std::net::IpAddr;
 use std::path::{Path, PathBuf};
 
 use base64::prelude::{BASE64_STANDARD, Engine as _};
@@ -12,6 +13,8 @@ use two_node_ha_copies::time;
 use two_node_ha_node::Paths;
 use two_node_ha_planner::printable::printable;
 use x509_cert::der::Decode as _;
+use x509_cert::ext::pkix::SubjectAltName;
+use x509_cert::ext::pkix::name::GeneralName;
 
 const DAYS: u64 = 30;
 /// More of a file is not read.
@@ -74,6 +77,64 @@ fn first_expiry(file: &Path) -> Option<u64> {
     }
     let seconds = expiries.iter().map(|at| at.to_unix_duration().as_secs());
     seconds.min()
+}
+
+/// The command that renews this node's certificates of Kubernetes. It forgets the API server's extra names, unless it is
+/// given them again.
+pub fn renewal(paths: &Paths, config: &Config) -> String {
+    let me = config.this_node();
+    let is_the_snaps = |name: &String| {
+        me.is_some_and(|me| *name == me.name || *name == me.address.to_string())
+            || ["kubernetes", "localhost", "127.0.0.1", "::1"].contains(&name.as_str())
+            || name.starts_with("kubernetes.default")
+    };
+    let is_plain = |name: &String| {
+        name.chars()
+            .all(|c| c.is_ascii_alphanumeric() || ".:-*".contains(c))
+    };
+    let mut command = "k8s refresh-certs --expires-in 1y".to_owned();
+    let all = names(&paths.at(&config.k8s.pki_dir).join("apiserver.crt"));
+    for name in all
+        .iter()
+        .filter(|name| is_plain(name) && !is_the_snaps(name))
+    {
+        let quote = if name.contains('*') { "'" } else { "" };
+        command += &format!(" --extra-sans {quote}{name}{quote}");
+    }
+    command
+}
+
+/// Whether [`renewal`] renews this file: it leaves the authorities and the databases' certificates alone.
+pub fn is_renewable(file: &Path, paths: &Paths, config: &Config) -> bool {
+    let name = file.file_name().unwrap_or_default().to_string_lossy();
+    let is_pki = file.parent() == Some(&paths.at(&config.k8s.pki_dir));
+    name.ends_with(".conf") || is_pki && !name.ends_with("ca.crt") && !name.contains("etcd")
+}
+
+/// The host names and addresses for which the certificate in a PEM file is valid.
+pub fn names(file: &Path) -> Vec<String> {
+    let read = || {
+        let certificate =
+            x509_cert::Certificate::from_der(&CertificateDer::from_pem_file(file).ok()?).ok()?;
+        Some(
+            certificate
+                .tbs_certificate
+                .get::<SubjectAltName>()
+                .ok()??
+                .1
+                .0,
+        )
+    };
+    let text = |name: GeneralName| match name {
+        GeneralName::DnsName(name) => Some(name.to_string()),
+        GeneralName::IpAddress(octets) => {
+            let v4 = <[u8; 4]>::try_from(octets.as_bytes()).map(IpAddr::from);
+            let address = v4.or_else(|_| <[u8; 16]>::try_from(octets.as_bytes()).map(IpAddr::from));
+            Some(address.ok()?.to_string())
+        }
+        _ => None,
+    };
+    read().into_iter().flatten().filter_map(text).collect()
 }
 
 /// Names the files that expire within 30 days, or have expired. `all` is sorted.

@@ -43,7 +43,7 @@ impl std::fmt::Display for DiskTrouble {
 }
 
 /// Lists each full or read-only file system once. The volume is checked only if it is `mounted` here.
-fn find_troubles(paths: &Paths, config: &Config, mounted: bool) -> Vec<DiskTrouble> {
+pub fn find_troubles(paths: &Paths, config: &Config, mounted: bool) -> Vec<DiskTrouble> {
     let point = paths.mount_point(config);
     let parent = |path: &Path| path.parent().unwrap_or(Path::new("/")).to_path_buf();
     let mut directories = vec![(paths.state(), false), (paths.run(), false)];

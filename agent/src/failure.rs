@@ -40,7 +40,7 @@ impl Failure {
         }
     }
 
-    /// Diagnostics with one more line, which says what to type.
+    /// The same with one more line, which says what to type.
     pub fn with_help(self, help: &str) -> Self {
         Self {
             reason: format!("{}\nhelp: {help}\n", self.reason.trim_end()),
@@ -52,7 +52,7 @@ impl Failure {
     pub fn lines(&self, is_root: bool) -> String {
         let mut lines = match self.diagnostics {
             true => self.reason.clone(),
-            false => format!("error: {}\n", self.reason),
+            false => format!("error: {}\n", self.reason.trim_end()),
         };
         if self.denied && !is_root {
             lines += "help: this needs root privileges: `sudo two-node-ha …`\n";

@@ -2,6 +2,8 @@
 
 pub mod arguments;
 pub mod installed;
+pub mod join_options;
+pub mod members;
 pub mod revision;
 pub mod snapd;
 

@@ -43,6 +43,7 @@ mod setup;
 mod site;
 mod store;
 mod systemd;
+mod tasks;
 mod wait;
 mod workloads;
 
@@ -79,6 +80,7 @@ enum Command {
     Backup(commands::backup::Args),
     Restore(commands::restore::Args),
     Replace(commands::replace::Args),
+    Readdress(commands::readdress::Args),
     Rotate(commands::rotate::Args),
     /// Really fence a node, with its fence device, and report the result
     #[command(subcommand)]
@@ -177,6 +179,7 @@ fn run(command: &Command) -> ExitCode {
         Command::Backup(args) => commands::backup::run(args),
         Command::Restore(args) => commands::restore::run(args),
         Command::Replace(args) => commands::replace::run(args),
+        Command::Readdress(args) => commands::readdress::run(args),
         Command::Rotate(args) => commands::rotate::run(args),
         Command::Drill(command) => commands::drill::run(command),
         Command::Alone(args) => commands::alone::run(args),

@@ -5,7 +5,7 @@ use std::process::ExitCode;
 use std::time::{Duration, SystemTime};
 
 use two_node_ha_command::{Call, succeed};
-use two_node_ha_config::{Config, PATH};
+use two_node_ha_config::{Config, Host, PATH, decode, parse};
 use two_node_ha_node::{FORWARDER_UNIT, Paths};
 use two_node_ha_pacemaker::{Blocker, Change, Drift};
 use two_node_ha_planner::observation::{LinkTarget, original_voter};
@@ -14,6 +14,7 @@ use super::{Selection, choose, confirmed, failed};
 use crate::commands::r#move as planned;
 use crate::exit;
 use crate::failure::Failure;
+use crate::k8s::members;
 use crate::setup::cluster::{self, ClusterState};
 use crate::setup::file::{self, State, Wanted};
 use crate::setup::rendered::secret;
@@ -70,6 +71,9 @@ fn go(args: &Args) -> Result<bool, Failure> {
         .into());
     }
     let site = Site::new(paths, chosen.config)?;
+    if let Some(why) = moved_by_hand(&site) {
+        return Err(why.into());
+    }
     let work = Work::find(&site, &chosen.bytes, args.interrupt)?;
     out!("{}", work.describe(&site.config));
     if let Some(lacking) = secret::lacking(&site.config, &site.paths) {
@@ -87,6 +91,27 @@ fn go(args: &Args) -> Result<bool, Failure> {
     confirmed(args.yes, "Change this?", "nothing was changed")?;
     work.carry_out(&site)?;
     Ok(work.left.is_empty())
+}
+
+/// Refuses a configuration in which a node no longer has the address under which it is a member of Kubernetes.
+fn moved_by_hand(site: &Site) -> Option<String> {
+    let bytes = std::fs::read(site.paths.accepted()).ok()?;
+    let accepted = parse(decode(&bytes, PATH).ok()?, PATH, Host::Any).ok()?;
+    // An unchanged file needs no look at the members, which may be on a volume that hangs.
+    let is_member = |address| members::addresses(&site.paths, &site.config).contains(&address);
+    let mut changes = String::new();
+    for before in &accepted.nodes {
+        let (old, new) = (before.address, site.node(&before.name).ok()?.address);
+        if old != new && is_member(old) && !is_member(new) {
+            let _ = write!(changes, " {old}={new}");
+        }
+    }
+    (!changes.is_empty()).then(|| {
+        format!(
+            "nothing was applied: Kubernetes knows the nodes by their old addresses. Put those back into {PATH}, and \
+             then `two-node-ha readdress{changes}`; see two-node-ha-runbook(7), \"The nodes get other addresses\""
+        )
+    })
 }
 
 /// What has to change for the system to match the configuration.

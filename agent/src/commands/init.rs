@@ -8,11 +8,12 @@ use two_node_ha_config::{Config, Database, PATH};
 use two_node_ha_node::Paths;
 
 use super::config_file::hostname;
-use super::{Selection, choose, confirmed, failed};
+use super::{Selection, choose, confirmed, failed, pair};
 use crate::failure::Failure;
-use crate::init::{Answer, Ask, Here, NodeInterface, NodeState, Overwrite, Plan, Task, There};
-use crate::init::{answer, carry_out, configuration, plan};
+use crate::init::{Plan, carry_out, plan};
 use crate::site::Site;
+use crate::tasks::{Answer, Ask, Here, NodeInterface, NodeState, Overwrite, Task, There};
+use crate::tasks::{answer, configuration};
 use crate::{exit, output};
 
 /// Make two nodes of a k8s cluster a highly available pair: once, from one of them.
@@ -24,15 +25,8 @@ use crate::{exit, output};
 /// Exits with 0 when both are set up, with 3 when something is left to do.
 #[derive(Debug, Clone, clap::Args)]
 pub struct Args {
-    /// How ssh reaches the other node, as root or with sudo; its address by default
-    #[arg(long, value_name = "DESTINATION")]
-    ssh: Option<String>,
-    /// Show the changes without making them
-    #[arg(long)]
-    dry_run: bool,
-    /// Do not ask
-    #[arg(long)]
-    yes: bool,
+    #[command(flatten)]
+    options: pair::Options,
     /// Prepare everything, but start neither the cluster nor the agents
     #[arg(long)]
     no_start: bool,
@@ -81,7 +75,12 @@ fn go(args: &Args) -> Result<bool, Failure> {
         paths: paths.clone(),
         toml: toml.clone(),
     };
-    let there = There::open(args.ssh.as_ref().unwrap_or(&address), peer, paths, &toml)?;
+    let there = There::open(
+        args.options.ssh.as_ref().unwrap_or(&address),
+        peer,
+        paths,
+        &toml,
+    )?;
     errln!("checking both nodes …");
     let seen = [
         look(&here)?,
@@ -108,10 +107,10 @@ fn go(args: &Args) -> Result<bool, Failure> {
         return Ok(true);
     };
     describe(&plan, &seen, config);
-    if args.dry_run {
+    if args.options.dry_run {
         return Ok(false);
     }
-    confirmed(args.yes, "Do this?", "nothing was changed")?;
+    confirmed(args.options.yes, "Do this?", "nothing was changed")?;
     let names = seen.each_ref().map(|node| node.node.as_str());
     carry_out(&plan, names, [&here, &there], &mut |words| {
         outln!("{words}")

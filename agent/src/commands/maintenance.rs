@@ -82,22 +82,11 @@ fn go(args: &Args, on: bool) -> Result<(), Failure> {
     }
 }
 
-/// Moves the role first, then puts the node on standby. Standby alone would stop the voter even if the peer cannot take
-/// over.
 fn begin_of_node(site: &Site, node: &str, within: Duration) -> Result<(), Failure> {
     let configured = site.node(node)?;
     successor(&picture_of(site), node)?;
     let undrained = drain_node(site, configured, within);
-    // The role may have moved during the drain.
-    let moved = successor(&picture_of(site), node)
-        .map_err(Failure::from)
-        .and_then(|successor| {
-            successor.map_or(Ok(()), |successor| r#move::to(site, &successor, within))
-        });
-    moved.inspect_err(|_| uncordon(site, configured))?;
-    standby(&site.runner, node, true)?;
-    outln!("waiting until Pacemaker has stopped everything on {node}");
-    until_both(site, within, |picture| is_empty(picture, node))?;
+    put_on_standby(site, configured, within)?;
     outln!(
         "{node} may be switched off or rebooted. Until it is back nobody can take over.\n\
          After it: two-node-ha maintenance off {node}"
@@ -111,15 +100,42 @@ fn begin_of_node(site: &Site, node: &str, within: Duration) -> Result<(), Failur
     Ok(())
 }
 
+/// Moves the role first, then puts the node on standby. Standby alone would stop the voter even if the peer cannot take
+/// over.
+pub(super) fn put_on_standby(
+    site: &Site,
+    configured: &Node,
+    within: Duration,
+) -> Result<(), Failure> {
+    let node = &configured.name;
+    // The role may have moved during the drain.
+    let moved = successor(&picture_of(site), node)
+        .map_err(Failure::from)
+        .and_then(|successor| {
+            successor.map_or(Ok(()), |successor| r#move::to(site, &successor, within))
+        });
+    moved.inspect_err(|_| uncordon(site, configured))?;
+    standby(&site.runner, node, true)?;
+    outln!("waiting until Pacemaker has stopped everything on {node}");
+    until_both(site, within, |picture| is_empty(picture, node))
+}
+
 /// Ends a node's standby, and lifts our cordon.
-pub(super) fn back_in_service(site: &Site, node: &Node) -> Result<(), String> {
+fn back_in_service(site: &Site, node: &Node) -> Result<(), String> {
     standby(&site.runner, &node.name, false)?;
     uncordon(site, node);
     Ok(())
 }
 
+/// Puts a node that has started anew into service, and forgets what has failed there.
+pub(super) fn take_in(site: &Site, node: &Node) -> Result<(), String> {
+    back_in_service(site, node)?;
+    let forget = Call::new("crm_resource", COMMAND).args(["--cleanup", "--node", &node.name]);
+    succeed(&site.runner, &forget).map(drop)
+}
+
 /// Drains the node, and returns why pods are left on it. They do not prevent the standby, which stops no pod.
-fn drain_node(site: &Site, node: &Node, within: Duration) -> Option<String> {
+pub(super) fn drain_node(site: &Site, node: &Node, within: Duration) -> Option<String> {
     let limit = site.config.workloads.drain_timeout;
     if limit.is_zero() {
         return None;
@@ -138,7 +154,7 @@ fn drain_node(site: &Site, node: &Node, within: Duration) -> Option<String> {
     }
 }
 
-fn uncordon(site: &Site, node: &Node) {
+pub(super) fn uncordon(site: &Site, node: &Node) {
     let name = &node.name;
     match site.kube().and_then(|api| drain::uncordon(&api, node)) {
         Ok(false) => {}

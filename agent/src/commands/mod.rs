@@ -23,6 +23,7 @@ pub mod notify;
 pub mod peer;
 pub mod plan;
 pub mod raft;
+pub mod readdress;
 pub mod refresh;
 pub mod remove;
 pub mod render;

@@ -4,11 +4,38 @@ use two_node_ha_config::PATH;
 use two_node_ha_node::Paths;
 
 use super::config_file::hostname;
-use super::{Selection, choose};
+use super::{Selection, choose, confirmed};
 use crate::failure::Failure;
-use crate::init::{Here, Nodes, There};
 use crate::lock::{self, Lock};
 use crate::site::Site;
+use crate::tasks::{Here, Nodes, There};
+
+/// The options of every command that works on both nodes.
+#[derive(Debug, Clone, clap::Args)]
+pub struct Options {
+    /// How ssh reaches the other node, as root or with sudo; its address by default
+    #[arg(long, value_name = "DESTINATION")]
+    pub ssh: Option<String>,
+    /// Show the changes without making them
+    #[arg(long)]
+    pub dry_run: bool,
+    /// Do not ask
+    #[arg(long)]
+    pub yes: bool,
+}
+
+impl Options {
+    /// Prints the steps of a plan, and returns whether to take them. Fails if the answer is no.
+    pub fn approve<T>(&self, steps: &[(T, String)]) -> Result<bool, String> {
+        for (number, (_, words)) in steps.iter().enumerate() {
+            outln!("{:>3}  {words}", number + 1);
+        }
+        if !self.dry_run {
+            confirmed(self.yes, "Do this?", "nothing was done")?;
+        }
+        Ok(!self.dry_run)
+    }
+}
 
 /// This node with its configuration file, which has to be valid, because the other node gets it.
 pub struct ThisNode {
@@ -18,7 +45,8 @@ pub struct ThisNode {
 
 /// A login on the other node.
 pub struct Pair<'a> {
-    this: &'a ThisNode,
+    site: &'a Site,
+    here: Here,
     /// `None`: the other node is left out.
     there: Option<There>,
     _lock: Lock,
@@ -65,7 +93,8 @@ impl ThisNode {
             .map_err(|error| format!("locking {}: {error}", file.display()))?
             .map_err(|other| format!("nothing was done: {other} is working on both nodes"))?;
         Ok(Pair {
-            this: self,
+            site: &self.site,
+            here: self.here.clone(),
             there,
             _lock: lock,
         })
@@ -73,20 +102,26 @@ impl ThisNode {
 }
 
 impl Pair<'_> {
+    /// The configuration that the tasks are about.
+    pub fn toml(&self) -> &str {
+        &self.here.toml
+    }
+
+    /// Makes the tasks from now on about another configuration of the same two nodes.
+    pub fn set_toml(&mut self, toml: &str) {
+        toml.clone_into(&mut self.here.toml);
+        if let Some(there) = &mut self.there {
+            toml.clone_into(&mut there.toml);
+        }
+    }
+
     /// This node first.
     pub fn nodes(&self) -> Nodes<'_> {
-        let ThisNode { site, here } = self.this;
+        let (site, here) = (self.site, &self.here);
         match &self.there {
             Some(there) => Nodes::new([&site.me.name, &site.peer.name], [here, there]),
             None => Nodes::new([&site.me.name, &site.me.name], [here, here]),
         }
-    }
-}
-
-/// Prints the steps of a plan.
-pub fn list<T>(steps: &[(T, String)]) {
-    for (number, (_, words)) in steps.iter().enumerate() {
-        outln!("{:>3}  {words}", number + 1);
     }
 }
 

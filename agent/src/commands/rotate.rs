@@ -5,14 +5,14 @@ use std::time::Duration;
 
 use two_node_ha_config::{Config, PATH, Transport};
 
+use super::finished;
 use super::pair::{self, ThisNode};
 use super::status::picture::PairStatus;
 use super::status::picture_of;
 use super::until_both::until_both;
-use super::{confirmed, finished};
 use crate::failure::Failure;
-use crate::init::{Answer, Cluster, Configuration, NodeState, Nodes, Task};
 use crate::setup::rendered::secret;
+use crate::tasks::{Answer, Cluster, Configuration, NodeState, Nodes, Task};
 
 /// Renew Corosync's key, DRBD's secret and the agents' ssh keys, without an interruption
 ///
@@ -20,15 +20,8 @@ use crate::setup::rendered::secret;
 /// of Kubernetes are the snap's: `k8s refresh-certs` renews those.
 #[derive(Debug, Clone, clap::Args)]
 pub struct Args {
-    /// How ssh reaches the other node, as root or with sudo; its address by default
-    #[arg(long, value_name = "DESTINATION")]
-    ssh: Option<String>,
-    /// Show the changes without making them
-    #[arg(long)]
-    dry_run: bool,
-    /// Do not ask
-    #[arg(long)]
-    yes: bool,
+    #[command(flatten)]
+    options: pair::Options,
 }
 
 /// How long the nodes may take to be well again. After an interruption that includes a resync.
@@ -51,15 +44,13 @@ pub fn run(args: &Args) -> ExitCode {
 fn go(args: &Args) -> Result<(), Failure> {
     let this = ThisNode::load()?;
     let site = &this.site;
-    let pair = this.log_in(args.ssh.as_deref())?;
+    let pair = this.log_in(args.options.ssh.as_deref())?;
     let nodes = pair.nodes();
     let steps = plan(&nodes.look()?, &picture_of(site), &site.config)
         .map_err(|why| format!("nothing was done: {why}"))?;
-    pair::list(&steps);
-    if args.dry_run {
+    if !args.options.approve(&steps)? {
         return Ok(());
     }
-    confirmed(args.yes, "Do this?", "nothing was done")?;
     nodes
         .both(|_| Task::Rotating(true))
         .and_then(|_| pair::take(&steps, |step| take(&nodes, *step)))
@@ -159,7 +150,7 @@ mod tests {
 
     use super::super::status::situations::{healthy, resyncing};
     use super::*;
-    use crate::init::fresh;
+    use crate::tasks::fresh;
 
     fn planned(picture: &PairStatus, change: impl Fn(&mut NodeState)) -> Result<Vec<Step>, String> {
         let mut nodes = ["haone", "hatwo"].map(|name| NodeState {

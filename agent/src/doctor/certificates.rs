@@ -1,37 +1,63 @@
 //! Checks that no certificate expires soon.
 
+use two_node_ha_config::Config;
 use two_node_ha_copies::time;
+use two_node_ha_node::Paths;
 
 use super::{Finding, Node};
-use crate::certificates::{self, Expiry, REMEDY};
+use crate::certificates::{self, REMEDY};
 
 const CHECK: &str = "certificates";
 
 pub(super) fn examine(node: &Node<'_>) -> Option<Finding> {
-    judge(&certificates::all(node.paths, node.config), time::now())
+    judge(node.paths, node.config, time::now())
 }
 
-fn judge(all: &[Expiry], now: u64) -> Option<Finding> {
+fn judge(paths: &Paths, config: &Config, now: u64) -> Option<Finding> {
+    let all = certificates::all(paths, config);
     let first = all.first()?;
-    Some(match certificates::expiring(all, now) {
-        Some(what) if first.at <= now => Finding::bad(CHECK, what, REMEDY),
-        Some(what) => Finding::warning(CHECK, what, REMEDY),
+    let remedy = match certificates::is_renewable(&first.file, paths, config) {
+        true => format!("`{}`; {REMEDY}", certificates::renewal(paths, config)),
+        false => REMEDY.to_owned(),
+    };
+    Some(match certificates::expiring(&all, now) {
+        Some(what) if first.at <= now => Finding::bad(CHECK, what, remedy),
+        Some(what) => Finding::warning(CHECK, what, remedy),
         None => Finding::good(CHECK, format!("all valid until {}", time::text(first.at))),
     })
 }
 
 #[cfg(test)]
 mod tests {
+    use std::fs;
+
     use super::*;
     use crate::doctor::Grade::{Bad, Good, Warning};
 
     #[test]
-    fn a_certificate_is_a_warning_before_it_expires_and_a_fault_afterwards() {
-        let all = [Expiry {
-            at: 40 * 86_400,
-            file: "/a".into(),
-        }];
-        let grades = [0, 39, 40].map(|day| judge(&all, day * 86_400).unwrap().grade);
-        assert_eq!(grades, [Good, Warning, Bad]);
+    fn a_certificate_is_a_warning_and_then_a_fault_with_the_command_that_keeps_its_names() {
+        let root = tempfile::tempdir().unwrap();
+        let (paths, mut config) = (
+            Paths::rooted(root.path().into()),
+            two_node_ha_planner::world::config(),
+        );
+        config.nodes[0].address = [192, 0, 2, 1].into();
+        let file = paths.at(&config.k8s.pki_dir).join("apiserver.crt");
+        fs::create_dir_all(file.parent().unwrap()).unwrap();
+        fs::write(
+            &file,
+            include_str!("../../tests/fixtures/certificates/with-names.crt"),
+        )
+        .unwrap();
+        let end = certificates::all(&paths, &config)[0].at;
+        let before = |days: u64| judge(&paths, &config, end - days * 86_400).unwrap();
+        assert_eq!(
+            [40, 1, 0].map(|days| before(days).grade),
+            [Good, Warning, Bad]
+        );
+        let command = "`k8s refresh-certs --expires-in 1y --extra-sans k8s.example.org --extra-sans 2001:db8::7`";
+        assert_eq!(before(0).remedy.unwrap(), format!("{command}; {REMEDY}"));
+        fs::rename(&file, file.with_file_name("client-ca.crt")).unwrap();
+        assert_eq!(before(0).remedy.unwrap(), REMEDY);
     }
 }

@@ -13,6 +13,7 @@ mod mounts;
 mod secrets;
 mod setup;
 mod software;
+mod space;
 mod workloads;
 
 pub use members::{START, troubles};
@@ -147,6 +148,7 @@ pub fn examine(node: &Node<'_>) -> Vec<Finding> {
     all.extend(setup::examine(node));
     all.extend(secrets::examine(node));
     all.extend(certificates::examine(node));
+    all.extend(space::examine(node));
     all.extend(software::examine(node));
     all.extend(cluster::examine(node));
     all.extend(etcd::running(node));

@@ -3,8 +3,8 @@
 use two_node_ha_config::Config;
 
 use super::plan::{InitStep, Plan, secret_step, two_secrets, whose_secret};
-use super::{Cluster, NodeState};
 use crate::setup::file;
+use crate::tasks::{Cluster, NodeState};
 
 /// Plans adding a DRBD shared secret, which clusters set up by older versions lack. Returns `None` if both nodes use
 /// one already, or if the first start is still in progress.
@@ -52,8 +52,9 @@ fn one_is_new(old: &NodeState, new: &NodeState) -> String {
 
 #[cfg(test)]
 mod tests {
-    use super::super::plan::tests::{config, fresh};
+    use super::super::plan::tests::config;
     use super::*;
+    use crate::tasks::fresh;
 
     fn set_up(node: &str, secret: Option<&str>) -> NodeState {
         NodeState {

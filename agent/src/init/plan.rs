@@ -1,35 +1,11 @@
 //! The plan of `init`, from the state of both nodes.
 
-use std::path::{Path, PathBuf};
-use std::str::FromStr;
+use std::path::Path;
 
 use two_node_ha_config::{Backing, Config};
 
-use super::{BackingDevice, Cluster, Configuration, Content, NodeState};
 use crate::setup::rendered::secret;
-
-/// A backing file or device that may be overwritten although it holds data, as it is typed: `hatwo:/dev/sdb1`.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Overwrite {
-    /// The node that has the file or device.
-    pub node: String,
-    /// The file or device beneath the volume.
-    pub path: PathBuf,
-}
-
-impl FromStr for Overwrite {
-    type Err = String;
-
-    fn from_str(text: &str) -> Result<Self, String> {
-        match text.split_once(':') {
-            Some((node, path)) if !node.is_empty() && path.starts_with('/') => Ok(Self {
-                node: node.to_owned(),
-                path: path.into(),
-            }),
-            _ => Err("a node and a path, as in hatwo:/dev/sdb1".into()),
-        }
-    }
-}
+use crate::tasks::{BackingDevice, Cluster, Configuration, Content, NodeState, Overwrite};
 
 /// A step of the set-up. Each one covers both nodes.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -321,32 +297,10 @@ pub(super) mod tests {
     use two_node_ha_sample::FENCED;
 
     use super::*;
+    use crate::tasks::fresh;
 
     pub fn config() -> Config {
         parse(FENCED, "sample", Host::Node("alpha")).unwrap()
-    }
-
-    pub fn fresh(node: &str, voter: bool) -> NodeState {
-        NodeState {
-            node: node.into(),
-            lacks: Vec::new(),
-            configuration: Configuration::Same,
-            files: vec!["/etc/drbd.d/r0.res".into()],
-            voter: Some(voter),
-            moved: false,
-            cluster: Cluster::Apart,
-            backing: None,
-            free: 1 << 40,
-            key: None,
-            secret: None,
-            asks: false,
-            member: true,
-            snap: Some("v1.35.1".into()),
-            missing_addresses: Vec::new(),
-            reloads_key: true,
-            rotating: false,
-            restoring: None,
-        }
     }
 
     fn backing(content: Content, current: Option<&str>) -> Option<BackingDevice> {

@@ -2,9 +2,8 @@
 
 use std::time::Duration;
 
-use super::nodes::{NodeInterface, Nodes};
 use super::plan::{InitStep, Plan};
-use super::{Answer, Content, Task};
+use crate::tasks::{Answer, Content, NodeInterface, Nodes, Task};
 
 /// How long DRBD may take to find the other node.
 const CONNECT: Duration = Duration::from_secs(60);
@@ -78,9 +77,10 @@ mod tests {
     use two_node_ha_copies::Generation;
     use two_node_ha_sample::FENCED;
 
-    use super::super::{BackingDevice, Cluster, Configuration, NodeState, fresh, plan};
+    use super::super::plan;
     use super::*;
     use crate::peer::keys::KeyExchange;
+    use crate::tasks::{BackingDevice, Cluster, Configuration, NodeState, fresh};
 
     /// Two nodes on which every task works at once, until the power fails.
     #[derive(Default)]

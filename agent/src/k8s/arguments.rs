@@ -22,6 +22,19 @@ impl Arguments {
         self.0.lines().rev().find_map(|line| value(line, name))
     }
 
+    /// Each argument with its dashes, and its value. One without a value is a switch that is on.
+    pub fn all(&self) -> impl Iterator<Item = (&str, &str)> {
+        let lines = self
+            .0
+            .lines()
+            .map(str::trim)
+            .filter(|line| line.starts_with('-'));
+        lines.map(|line| match line.split_once(['=', ' ']) {
+            Some((name, value)) => (name, value.trim().trim_matches(['"', '\''])),
+            None => (line, "true"),
+        })
+    }
+
     /// Replaces or adds an argument.
     pub fn set(&mut self, name: &str, new: &str) {
         let line = format!("--{name}=\"{new}\"\n");

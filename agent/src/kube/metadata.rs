@@ -1,5 +1,7 @@
 //! The parts that all kinds of objects have.
 
+use std::collections::BTreeMap;
+
 use serde::Deserialize;
 
 #[derive(Debug, Default, Deserialize)]
@@ -11,6 +13,7 @@ pub(super) struct Metadata {
     pub resource_version: String,
     pub deletion_grace_period_seconds: Option<u64>,
     pub owner_references: Vec<OwnerReference>,
+    pub labels: BTreeMap<String, String>,
     pub annotations: OurAnnotations,
 }
 

@@ -1,7 +1,9 @@
 //! Node objects. Each change names the version that was read, so the server refuses it if anything has changed since.
 
+use std::collections::BTreeMap;
+
 use http::Method;
-use serde::Deserialize;
+use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 use two_node_ha_config::Node;
 use two_node_ha_planner::workloads::{KubeNode, Taint};
@@ -36,6 +38,13 @@ struct NodeSpec {
 #[serde(default)]
 struct NodeStatus {
     conditions: Vec<Condition>,
+}
+
+/// The labels and taints of a Node, without the taints by which Kubernetes and Cilium tell of its state.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Labelling {
+    labels: BTreeMap<String, String>,
+    taints: Vec<Value>,
 }
 
 pub fn list(api: &dyn Api) -> Result<Vec<NodeObject>, ApiError> {
@@ -84,7 +93,11 @@ impl NodeObject {
         taints.extend(
             fencing.map(|_| json!({"key": TAINT[0], "value": TAINT[1], "effect": TAINT[2]})),
         );
-        self.patch(api, json!({MARKED: fencing}), json!({"taints": taints}))
+        self.patch(
+            api,
+            json!({"annotations": {MARKED: fencing}}),
+            json!({"taints": taints}),
+        )
     }
 
     /// Cordons the node, unless it is cordoned already.
@@ -94,7 +107,7 @@ impl NodeObject {
         }
         self.patch(
             api,
-            json!({CORDONED: "maintenance"}),
+            json!({"annotations": {CORDONED: "maintenance"}}),
             json!({"unschedulable": true}),
         )
     }
@@ -104,13 +117,43 @@ impl NodeObject {
         if self.metadata.annotations.cordoned.is_none() {
             return Ok(self.spec.unschedulable);
         }
-        self.patch(api, json!({CORDONED: null}), json!({"unschedulable": null}))?;
+        self.patch(
+            api,
+            json!({"annotations": {CORDONED: null}}),
+            json!({"unschedulable": null}),
+        )?;
         Ok(false)
     }
 
-    fn patch(&self, api: &dyn Api, annotations: Value, spec: Value) -> Result<(), ApiError> {
-        let metadata =
-            json!({"resourceVersion": self.metadata.resource_version, "annotations": annotations});
+    pub fn labelling(&self) -> Labelling {
+        let mut taints = self.spec.taints.clone();
+        taints.retain(|taint| {
+            let key = taint["key"].as_str().unwrap_or_default();
+            !["node.kubernetes.io/", "node.cilium.io/"]
+                .iter()
+                .any(|own| key.starts_with(own))
+        });
+        Labelling {
+            labels: self.metadata.labels.clone(),
+            taints,
+        }
+    }
+
+    /// Adds the labels and taints that the node lacks.
+    pub fn label(&self, api: &dyn Api, saved: &Labelling) -> Result<(), ApiError> {
+        let (mut labels, mut taints) = (saved.labels.clone(), self.spec.taints.clone());
+        labels.retain(|key, _| !self.metadata.labels.contains_key(key));
+        let lacks = |taint: &&Value| {
+            let is_same =
+                |own: &Value| own["key"] == taint["key"] && own["effect"] == taint["effect"];
+            !self.spec.taints.iter().any(is_same)
+        };
+        taints.extend(saved.taints.iter().filter(lacks).cloned());
+        self.patch(api, json!({"labels": labels}), json!({"taints": taints}))
+    }
+
+    fn patch(&self, api: &dyn Api, mut metadata: Value, spec: Value) -> Result<(), ApiError> {
+        metadata["resourceVersion"] = json!(self.metadata.resource_version);
         let path = format!("/api/v1/nodes/{}", self.name());
         api.change(
             Method::PATCH,

@@ -66,20 +66,20 @@ pub fn resource(config: &Config, secret: Option<&str>) -> Wanted {
     }
 }
 
+/// The file for Corosync.
+pub fn corosync(config: &Config) -> Wanted {
+    Wanted {
+        path: "/etc/corosync/corosync.conf".into(),
+        mode: 0o644,
+        text: corosync::render(config),
+        effect: "corosync-cfgtool -R    # on one node, once both have the same file".into(),
+        first: Some("systemctl restart corosync pacemaker    # once both have the same key".into()),
+    }
+}
+
 /// The files that this node needs, with this secret for DRBD.
 pub fn wanted_with(config: &Config, paths: &Paths, secret: Option<&str>) -> Vec<Wanted> {
-    let mut files = vec![
-        resource(config, secret),
-        Wanted {
-            path: "/etc/corosync/corosync.conf".into(),
-            mode: 0o644,
-            text: corosync::render(config),
-            effect: "corosync-cfgtool -R    # on one node, once both have the same file".into(),
-            first: Some(
-                "systemctl restart corosync pacemaker    # once both have the same key".into(),
-            ),
-        },
-    ];
+    let mut files = vec![resource(config, secret), corosync(config)];
     let installed = |path: &&str| paths.at(Path::new(path)).exists();
     if ["/usr/sbin/multipathd", "/sbin/multipathd"]
         .iter()

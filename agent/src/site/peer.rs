@@ -33,7 +33,7 @@ pub struct PeerAgent {
 }
 
 impl PeerAgent {
-    pub(super) fn new(config: &Config, peer: &Node, paths: &Paths) -> Self {
+    pub fn new(config: &Config, peer: &Node, paths: &Paths) -> Self {
         Self {
             name: peer.name.clone(),
             client: Client::new(config, peer, paths),

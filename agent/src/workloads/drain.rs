@@ -7,6 +7,7 @@ use two_node_ha_planner::workloads::{Controller, Pod, unmark};
 
 use crate::kube::node::NodeObject;
 use crate::kube::{Api, ApiError, node, pod};
+use crate::site::Site;
 use crate::wait::{self, Printed};
 
 const PAUSE: Duration = Duration::from_secs(1);
@@ -65,6 +66,21 @@ pub fn uncordon(api: &dyn Api, node: &Node) -> Result<bool, String> {
     Ok(change(api, node, |object| object.uncordon(api))?)
 }
 
+/// Removes our taints and cordons from both Nodes, where no agent would. A failure is printed as a warning.
+pub fn clean_both(site: &Site) {
+    let both = |api| {
+        site.config
+            .nodes
+            .iter()
+            .try_for_each(|node| clean(&api, node))
+    };
+    if let Err(why) = site.kube().and_then(both) {
+        errln!(
+            "warning: a node may still be tainted or cordoned: {why}; see two-node-ha-runbook(7), \"Pods do not move\""
+        );
+    }
+}
+
 /// Removes everything of ours from the node.
 pub fn clean(api: &dyn Api, node: &Node) -> Result<(), String> {
     change(api, node, |object| match unmark(&object.view()) {
@@ -83,7 +99,7 @@ fn change<T: Default>(
     retried(|| node::find(&node::list(api)?, node).map_or_else(|| Ok(T::default()), &change))
 }
 
-fn retried<T>(request: impl Fn() -> Result<T, ApiError>) -> Result<T, ApiError> {
+pub(super) fn retried<T>(request: impl Fn() -> Result<T, ApiError>) -> Result<T, ApiError> {
     let answer = wait::until(wait::deadline(API_TIMEOUT), PAUSE, || match request() {
         Err(error) if matches!(error.status, None | Some(409 | 429 | 500..)) => Ok(None),
         answer => answer.map(Some),

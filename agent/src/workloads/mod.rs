@@ -2,6 +2,7 @@
 //! voter: a failure is a warning, and is tried again.
 
 pub mod drain;
+pub mod labelling;
 mod ledger_file;
 mod mover;
 mod state;

@@ -96,6 +96,21 @@ pub struct Node {
     pub id: u32,
 }
 
+impl Node {
+    /// All of its addresses, sorted, each once.
+    #[must_use]
+    pub fn addresses(&self) -> Vec<IpAddr> {
+        let mut all = [
+            &[self.address, self.drbd_address][..],
+            &self.corosync_addresses,
+        ]
+        .concat();
+        all.sort_unstable();
+        all.dedup();
+        all
+    }
+}
+
 /// The backing storage of the DRBD device on each node.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Backing {

@@ -87,6 +87,18 @@ impl Paths {
         self.state().join("rotating")
     }
 
+    /// The record of a `two-node-ha readdress` that has not finished.
+    #[must_use]
+    pub fn readdressing(&self) -> PathBuf {
+        self.state().join("readdressing.json")
+    }
+
+    /// The lock of a command that has this node join the Kubernetes cluster.
+    #[must_use]
+    pub fn joining(&self) -> PathBuf {
+        self.run().join("joining.lock")
+    }
+
     /// The record of this node's last backup.
     #[must_use]
     pub fn last_backup(&self) -> PathBuf {

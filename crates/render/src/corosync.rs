@@ -1,6 +1,6 @@
 //! `corosync.conf`.
 
-use two_node_ha_config::{Config, Transport};
+use two_node_ha_config::{Config, Node, Transport};
 
 use super::{family, header};
 
@@ -14,6 +14,12 @@ fn one_family(c: &Config) -> Option<u8> {
 /// `/etc/corosync/corosync.conf`, the same on both nodes.
 #[must_use]
 pub fn render(c: &Config) -> String {
+    render_nodes(c, &c.nodes.each_ref())
+}
+
+/// The same with only these nodes in its list.
+#[must_use]
+pub fn render_nodes(c: &Config, nodes: &[&Node]) -> String {
     let corosync = &c.corosync;
     let mut out = header("corosync", "/etc/corosync/corosync.conf on both nodes.");
     match corosync.transport {
@@ -62,7 +68,7 @@ pub fn render(c: &Config) -> String {
         );
     }
     out += "}\n\nnodelist {\n";
-    for node in &c.nodes {
+    for node in nodes {
         out += "    node {\n";
         for (link, address) in node.corosync_addresses.iter().enumerate() {
             out += &format!("        ring{link}_addr: {address}\n");

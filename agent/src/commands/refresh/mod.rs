@@ -11,6 +11,7 @@ use std::time::Duration;
 
 use two_node_ha_command::{Call, succeed};
 
+use super::pair;
 use super::status::picture::PairStatus;
 use super::status::picture_of;
 use super::until_both::until_both;
@@ -36,18 +37,11 @@ pub struct Args {
     /// The channel to follow from now on, such as 1.35-classic/stable; by default the one that is followed
     #[arg(long, value_name = "TRACK/RISK")]
     channel: Option<String>,
-    /// How ssh reaches the other node, as root or with sudo; its address by default
-    #[arg(long, value_name = "DESTINATION")]
-    ssh: Option<String>,
+    #[command(flatten)]
+    options: pair::Options,
     /// Refresh this node alone, which must not be the voter
     #[arg(long, conflicts_with = "ssh")]
     here: bool,
-    /// Show the changes without making them
-    #[arg(long)]
-    dry_run: bool,
-    /// Do not ask
-    #[arg(long)]
-    yes: bool,
     /// Stop waiting for a node after this long; the operation continues
     #[arg(long, value_name = "SECONDS", default_value_t = 1200)]
     timeout: u64,
@@ -69,7 +63,7 @@ fn both(args: &Args) -> Result<(), Failure> {
     let site = site(&args.selection)?;
     let [voter, spare] = roles(&picture_of(&site))?;
     let address = site.peer.address.to_string();
-    let login = Login::open(args.ssh.as_ref().unwrap_or(&address), &site.paths).map_err(|why| {
+    let login = Login::open(args.options.ssh.as_ref().unwrap_or(&address), &site.paths).map_err(|why| {
         format!(
             "{why}. Without it: `two-node-ha refresh --here` on {spare}, `two-node-ha move {spare}`, and the first \
              again on {voter}"
@@ -99,10 +93,10 @@ fn both(args: &Args) -> Result<(), Failure> {
         outln!("there is nothing to refresh");
         return Ok(());
     }
-    if args.dry_run {
+    if args.options.dry_run {
         return Ok(());
     }
-    confirmed(args.yes, "Go on?", "nothing was done")?;
+    confirmed(args.options.yes, "Go on?", "nothing was done")?;
     nodes.hold()?;
     for stage in &stages {
         nodes.go_through(stage, args.timeout).map_err(|why| {
@@ -229,12 +223,12 @@ fn here(args: &Args) -> Result<(), Failure> {
         .map(|channel| format!("--channel={channel}"));
     let mut refresh = vec!["refresh", snap];
     refresh.extend(channel.as_deref());
-    if args.dry_run {
+    if args.options.dry_run {
         outln!("snap {}", refresh.join(" "));
         return Ok(());
     }
     let question = "The snap of this node is refreshed, and its API server restarted. Continue?";
-    confirmed(args.yes, question, "nothing was done")?;
+    confirmed(args.options.yes, question, "nothing was done")?;
     let call = Call::new("snap", DOWNLOAD).args(refresh);
     let said = when_snapd_is_free(QUICK, || succeed(&site.runner, &call));
     // Disable automatic refreshes even if this one failed: snapd might otherwise refresh from the new channel by

@@ -135,25 +135,10 @@ fn go(args: &Args) -> Result<(), Failure> {
     kept.extend(databases::first_days(paths, config)?);
     work.start()?;
     if part == Part::Voter {
-        clean_nodes(&site);
+        crate::workloads::drain::clean_both(&site);
     }
     outln!("{}", left(config, &kept));
     Ok(())
-}
-
-/// Removes our taints and cordons from both Nodes, where no agent would.
-pub(super) fn clean_nodes(site: &Site) {
-    let clean = |api| {
-        site.config
-            .nodes
-            .iter()
-            .try_for_each(|node| crate::workloads::drain::clean(&api, node))
-    };
-    if let Err(why) = site.kube().and_then(clean) {
-        errln!(
-            "warning: a node may still be tainted or cordoned: {why}; see two-node-ha-runbook(7), \"Pods do not move\""
-        );
-    }
 }
 
 /// The role that an earlier, unfinished `remove` recorded for this node.

@@ -1,22 +1,21 @@
 //! `two-node-ha replace`: from one node that runs to two, with a new machine or a new disk.
 
-mod kubernetes;
 mod plan;
 
+use std::io::Read as _;
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 use std::time::Duration;
-
-use two_node_ha_command::{Call, succeed};
 
 use super::pair::{self, ThisNode};
 use super::status::picture::PairStatus;
 use super::status::picture_of;
 use super::until_both::until_both;
-use super::{confirmed, finished, maintenance};
+use super::{finished, maintenance};
 use crate::failure::Failure;
-use crate::init::{Answer, NodeState, Nodes, Overwrite, Task};
+use crate::k8s::join_options::JoinOptions;
 use crate::site::Site;
+use crate::tasks::{Answer, NodeState, Nodes, Overwrite, Task};
 use plan::{Seen, Step};
 
 /// Put a new machine, or a new disk, in the place of one that is gone, while the datastore goes on
@@ -29,24 +28,18 @@ pub struct Args {
     /// The node whose machine or disk is new
     #[arg(value_name = "NODE")]
     target: String,
-    /// How ssh reaches it, as root or with sudo; its address by default
-    #[arg(long, value_name = "DESTINATION")]
-    ssh: Option<String>,
-    /// The options for `k8s join-cluster --file`; by default only each [[address]], as extra-sans
+    #[command(flatten)]
+    options: pair::Options,
+    /// The options for `k8s join-cluster --file`; by default the settings of this node's control plane
     #[arg(long, value_name = "FILE")]
     join_config: Option<PathBuf>,
     /// Overwrite the volume's backing device or file there, even if it holds data
     #[arg(long, value_name = "NODE:PATH")]
     overwrite: Vec<Overwrite>,
-    /// Show the changes without making them
-    #[arg(long)]
-    dry_run: bool,
-    /// Do not ask
-    #[arg(long)]
-    yes: bool,
 }
 
-const COMMAND: Duration = Duration::from_secs(60);
+/// The largest `--join-config`.
+const LONGEST: u64 = 1 << 20;
 /// How long the new node may take to join Pacemaker's cluster, and to start DRBD.
 const CONNECT: Duration = Duration::from_secs(300);
 /// How long the new node may take to become the spare.
@@ -64,8 +57,7 @@ fn go(args: &Args) -> Result<(), Failure> {
     let site = &this.site;
     let name = &site.node(&args.target)?.name;
     may_replace(&picture_of(site), name).map_err(|why| format!("nothing was done: {why}"))?;
-    let options = kubernetes::options(&site.config, args.join_config.as_deref())?;
-    let pair = this.log_in(args.ssh.as_deref()).map_err(|why| {
+    let pair = this.log_in(args.options.ssh.as_deref()).map_err(|why| {
         format!("{why}\nIf ssh remembers the host key of the old machine: ssh-keygen -R HOST")
     })?;
     let nodes = pair.nodes();
@@ -86,12 +78,15 @@ fn go(args: &Args) -> Result<(), Failure> {
         outln!("there is nothing to replace: {name} is set up, and has a copy of the volume");
         return Ok(());
     }
+    let options = match &args.join_config {
+        Some(file) => read_options(file)?,
+        None if there.member => String::new(),
+        None => own_options(site, &nodes)?,
+    };
     outln!("{} stays the voter, and goes on meanwhile.", site.me.name);
-    pair::list(&steps);
-    if args.dry_run {
+    if !args.options.approve(&steps)? {
         return Ok(());
     }
-    confirmed(args.yes, "Do this?", "nothing was done")?;
     let work = Work {
         site,
         nodes,
@@ -132,6 +127,31 @@ fn may_replace(picture: &PairStatus, name: &str) -> Result<(), String> {
     }
 }
 
+fn read_options(file: &Path) -> Result<String, String> {
+    let mut text = String::new();
+    std::fs::File::open(file)
+        .and_then(|opened| opened.take(LONGEST + 1).read_to_string(&mut text))
+        .map_err(|error| format!("reading {}: {error}", file.display()))?;
+    match text.len() as u64 > LONGEST {
+        true => Err(format!("{} is longer than {LONGEST} bytes", file.display())),
+        false => Ok(text),
+    }
+}
+
+/// The settings of this node's control plane, if the new machine has the files that they name.
+fn own_options(site: &Site, nodes: &Nodes<'_>) -> Result<String, String> {
+    let options = JoinOptions::for_the_peer(&site.paths, &site.config)?;
+    let files = options.other_files(&site.paths, &site.config);
+    match &nodes.lacking(THERE, &Task::LackingFiles(files))?[..] {
+        [] => Ok(options.text()),
+        lacking => Err(format!(
+            "nothing was done: the control plane here reads {}. Copy that to {}, or name other settings with --join-config",
+            lacking.join(", "),
+            site.peer.name
+        )),
+    }
+}
+
 fn volume_size(site: &Site) -> Result<u64, String> {
     let file = format!("/sys/block/drbd{}/size", site.config.volume.minor);
     let text = std::fs::read_to_string(site.paths.at(Path::new(&file)));
@@ -145,7 +165,7 @@ struct Work<'a> {
     here: &'a NodeState,
     /// Whether only the disk is new there.
     was_set_up: bool,
-    options: Option<String>,
+    options: String,
 }
 
 impl Work<'_> {
@@ -153,7 +173,7 @@ impl Work<'_> {
         let Self { site, nodes, .. } = self;
         let there = |task| nodes.ask(THERE, &task).map(drop);
         match step {
-            Step::Leave => kubernetes::remove_peer(site),
+            Step::Leave => nodes.ask(HERE, &Task::RemovePeer).map(drop),
             Step::Files => {
                 there(Task::LeaveOwnCluster)?;
                 nodes.share_secret(HERE)?;
@@ -187,20 +207,12 @@ impl Work<'_> {
                 if self.was_set_up {
                     there(Task::Adjust)?;
                 }
-                maintenance::back_in_service(site, &site.peer)?;
-                let forget = ["--cleanup", "--node", &site.peer.name];
-                succeed(
-                    &site.runner,
-                    &Call::new("crm_resource", COMMAND).args(forget),
-                )?;
+                maintenance::take_in(site, &site.peer)?;
                 let say = &mut |words: &str| outln!("{words}");
                 nodes.wait_until_connected(HERE, CONNECT, say)?;
                 nodes.wait_until_equal(HERE, say)
             }
-            Step::Join => there(Task::Join {
-                token: kubernetes::token(site)?,
-                options: self.options.clone(),
-            }),
+            Step::Join => nodes.join(HERE, &self.options),
         }
     }
 }

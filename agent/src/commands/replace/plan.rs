@@ -3,8 +3,8 @@
 
 use two_node_ha_config::{Backing, Config, PATH};
 
-use crate::init::{BackingDevice, Cluster, Configuration, Content, NodeState, Overwrite};
 use crate::k8s::installed::minor;
+use crate::tasks::{BackingDevice, Cluster, Configuration, Content, NodeState, Overwrite};
 
 /// A step on the way to two nodes. "There" is the machine that becomes the spare.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -123,7 +123,7 @@ fn machine_obstacles(seen: &Seen<'_>, config: &Config, is_ours: bool) -> Vec<Str
     all.retain(|lack| !is_early(lack));
     if here.restoring.is_some() {
         all.push(
-            "would serve half a restore: finish that first, with `two-node-ha restore --here FILE`"
+            "would serve half a restore: finish that first; see two-node-ha-runbook(7), \"A restore has not finished\""
                 .into(),
         );
     }
@@ -213,7 +213,7 @@ mod tests {
 
     use super::Step::{Copy, Files, Join, Key, Leave, Start, Volume};
     use super::*;
-    use crate::init::fresh;
+    use crate::tasks::fresh;
 
     const EMPTY: Step = Volume { overwrite: false };
 

@@ -13,8 +13,7 @@ use two_node_ha_copies::time;
 use two_node_ha_planner::printable::printable;
 
 use super::backup::{describe, open, own_directory};
-use super::pair::ThisNode;
-use super::remove::clean_nodes;
+use super::pair::{self, ThisNode};
 use super::{finished, typed};
 use crate::backup::{hold, make, names};
 use crate::datastore::key_store::Keys;
@@ -23,6 +22,7 @@ use crate::failure::Failure;
 use crate::k8s::installed::{Installed, minor};
 use crate::site::Site;
 use crate::wait;
+use crate::workloads::drain;
 
 /// Put a backup into service: every object of Kubernetes becomes what it was then
 ///
@@ -33,18 +33,11 @@ use crate::wait;
 pub struct Args {
     /// A file of `two-node-ha backup`
     file: PathBuf,
-    /// How ssh reaches the other node, as root or with sudo; its address by default
-    #[arg(long, value_name = "DESTINATION")]
-    ssh: Option<String>,
+    #[command(flatten)]
+    options: pair::Options,
     /// Finish an interrupted restore without the other node, which is gone
     #[arg(long, conflicts_with = "ssh")]
     here: bool,
-    /// Show the changes without making them
-    #[arg(long)]
-    dry_run: bool,
-    /// Do not ask
-    #[arg(long)]
-    yes: bool,
 }
 
 /// How long the API server may take to start.
@@ -93,14 +86,14 @@ fn go(args: &Args) -> Result<(), Failure> {
          contents of their volumes are not restored. What the datastore has now is kept in {}.",
         site.config.backup.directory.display()
     );
-    if args.dry_run {
+    if args.options.dry_run {
         return Ok(());
     }
     let pair = match args.here {
         true => this.alone()?,
-        false => this.log_in(args.ssh.as_deref())?,
+        false => this.log_in(args.options.ssh.as_deref())?,
     };
-    if !args.yes {
+    if !args.options.yes {
         let name = &site.config.cluster.name;
         typed(
             &format!("Type the cluster's name, {name}, to restore it: "),
@@ -112,7 +105,7 @@ fn go(args: &Args) -> Result<(), Failure> {
     wait_for_the_api(site)?;
     // The backup may be from a time when a node was marked as off. Both run now.
     if !args.here {
-        clean_nodes(site);
+        drain::clean_both(site);
     }
     Ok(())
 }

@@ -1,7 +1,7 @@
 //! The order of a restore. Wherever it is cut, no control plane sees a half-restored datastore (I14), and the data from
 //! before is kept.
 
-use crate::init::{Nodes, Task};
+use crate::tasks::{Nodes, Task};
 
 /// The work on the datastore.
 pub trait Data {
@@ -47,7 +47,7 @@ mod tests {
     use std::sync::Mutex;
 
     use super::*;
-    use crate::init::{Answer, NodeInterface, NodeState, fresh};
+    use crate::tasks::{Answer, NodeInterface, NodeState, fresh};
 
     #[derive(Default)]
     struct World {

@@ -31,6 +31,7 @@ use super::engine::Engine;
 use super::logs::{ComparedLogs, LogReader};
 use super::probe::Datastore;
 use crate::effect::{Error, Progress, StepContext};
+use crate::k8s::members;
 
 pub use inspect::own_id;
 pub use stray_log::is_file;
@@ -67,7 +68,8 @@ impl Engine for Dqlite {
         let database = self.0;
         let spare = raft_directory(database, &paths.spare(database));
         found.spare_log = log_reader.log(&spare, own_id(paths, config, database));
-        found.struck_off = found.leads == LinkTarget::ToSpare && member::is_struck_off(&spare);
+        found.struck_off = found.leads == LinkTarget::ToSpare
+            && (member::is_struck_off(&spare) || members::has_lost_its_settings(paths, config));
     }
 
     fn on_volume(

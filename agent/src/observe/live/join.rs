@@ -4,8 +4,14 @@ use std::path::Path;
 
 use two_node_ha_node::Paths;
 
-/// Whether `k8s join-cluster` or `k8s bootstrap` runs here. Either ends when the node's services are up.
+use crate::lock;
+
+/// Whether `k8s join-cluster` or `k8s bootstrap` runs here. Either ends when the node's services are up. A join
+/// of ours also lasts while k8sd undoes it after a failure.
 pub(super) fn is_running(paths: &Paths) -> bool {
+    if lock::is_held(&paths.joining()).unwrap_or(false) {
+        return true;
+    }
     let processes = std::fs::read_dir(paths.at(Path::new("/proc")));
     let processes = processes.into_iter().flatten().flatten();
     processes

@@ -68,6 +68,10 @@ fn a_node_is_seen_to_be_out_of_the_cluster_then_to_join_it_and_then_to_be_anothe
         node.runs("/snap/k8s/18/bin/k8s join-cluster TOKEN");
         assert_eq!(node.seen(database).original, Contents::Joining);
         node.runs("/snap/k8s/18/bin/k8s status");
+        fs::create_dir_all(node.paths.run()).unwrap();
+        let ours = crate::lock::take(&node.paths, &node.paths.joining()).unwrap();
+        assert_eq!(node.seen(database).original, Contents::Joining);
+        drop(ours);
         let seen = node.seen(database);
         assert!(!matches!(
             seen.original,

@@ -10,6 +10,9 @@ use super::{Decision, State, Step};
 use crate::Database;
 use crate::observation::{Contents, Directories, LinkTarget, Observation, Services};
 
+/// The reason of a blocked node on which `k8s join-cluster` can be typed now.
+pub const READY_TO_JOIN: &str = "this node is in no Kubernetes cluster, and cannot take over";
+
 /// The decision while this node is not a member of the cluster; `None` once it is.
 pub(super) fn plan(o: &Observation, config: &Config) -> Option<Decision> {
     let holds = |wanted: &Contents| {
@@ -52,7 +55,7 @@ pub(super) fn plan(o: &Observation, config: &Config) -> Option<Decision> {
         ));
     }
     Some(Decision::blocked(
-        "this node is in no Kubernetes cluster, and cannot take over",
+        READY_TO_JOIN,
         format!(
             "on {}: `k8s get-join-token {}`; here: `k8s join-cluster TOKEN`. Then it becomes the spare by itself; \
              see two-node-ha-runbook(7), \"This node is in no Kubernetes cluster\"",
@@ -61,13 +64,13 @@ pub(super) fn plan(o: &Observation, config: &Config) -> Option<Decision> {
     ))
 }
 
-/// Blocks a running spare that is not a member any more, because it was removed while it was off. The list of members
-/// that it has received from the voter since then lacks this node.
+/// Blocks a running spare that is not a member any more, because it was removed while it was off, or its join has
+/// failed. The list of members that it has received from the voter lacks this node, or the snap has deleted its settings.
 pub(super) fn struck_off(o: &Observation) -> Option<Decision> {
     o.databases.values().any(|d| d.struck_off).then(|| {
         Decision::blocked(
-            "`k8s remove-node` has taken this node out of the Kubernetes cluster while it was off: it is not a \
-             member, and cannot take over",
+            "`k8s remove-node` has taken this node out of the Kubernetes cluster while it was off, or its join has \
+             failed: it is not a member, and cannot take over",
             "have it join again; see two-node-ha-runbook(7), \"This node was removed while it was off\"",
         )
     })

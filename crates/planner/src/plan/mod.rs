@@ -26,6 +26,8 @@ mod warnings;
 
 use two_node_ha_config::Config;
 
+pub use member::READY_TO_JOIN;
+
 use crate::decision::{Decision, State};
 use crate::step::{Step, Target};
 

@@ -12,6 +12,7 @@ import (
 
 // writeServiceArgs writes a service's arguments as k8sd does: one a line, with the value in quotes.
 func writeServiceArgs(service string, args map[string]string) error {
+	args = joinOptions().over(service, args)
 	var text strings.Builder
 	for _, name := range slices.Sorted(maps.Keys(args)) {
 		fmt.Fprintf(&text, "--%s=%q\n", name, args[name])

@@ -19,9 +19,11 @@ const k8sUsage = `usage: k8s status [--output-format plain|json] [--wait-ready] 
        k8s local-node-status [--output-format plain|json]
        k8s remove-node NAME [--force]
        k8s join-cluster TOKEN
+       k8s refresh-certs --expires-in TIME
        k8s kubectl get nodes
        k8s get load-balancer
-       k8s bootstrap | get-join-token    see lab-cluster
+       k8s bootstrap --name=NAME --address=ADDRESS
+       k8s get-join-token NAME
 `
 
 // minTimeout is the least that `k8s status` accepts.
@@ -70,13 +72,15 @@ func runK8s(args []string) int {
 	case "local-node-status":
 		return k8sLocalStatus(args[1:])
 	case "bootstrap":
-		return runLabCluster(append([]string{"bootstrap"}, args[1:]...))
+		return k8sBootstrap(args[1:])
 	case "get-join-token":
 		return runLabCluster(append([]string{"join-token"}, args[1:]...))
 	case "join-cluster":
 		return k8sJoinCluster(args[1:])
 	case "remove-node":
 		return k8sRemoveNode(args[1:])
+	case "refresh-certs":
+		return k8sRefreshCerts(args[1:])
 	case "kubectl":
 		return k8sKubectl(args[1:])
 	case "get":
@@ -87,6 +91,15 @@ func runK8s(args []string) int {
 	}
 	fmt.Fprintf(os.Stderr, "Error: unknown command %q for \"k8s\"\n%s", args[0], k8sUsage)
 	return 1
+}
+
+func k8sBootstrap(args []string) int {
+	set := flag.NewFlagSet("k8s bootstrap", flag.ContinueOnError)
+	name, address := set.String("name", "", "this node's name"), set.String("address", "", "its address")
+	if set.Parse(args) != nil {
+		return 1
+	}
+	return runLabCluster([]string{"bootstrap", *name, *address})
 }
 
 func k8sStatus(args []string) int {

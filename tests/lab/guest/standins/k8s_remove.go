@@ -62,8 +62,15 @@ func k8sJoinCluster(args []string) int {
 	address := set.String("address", "", "this node's address")
 	timeout := set.Duration("timeout", 90*time.Second, "the max time to wait for the command to execute")
 	set.String("name", "", "ignored: the token has the name")
-	set.String("file", "", "ignored: the lab's certificates always name the address that follows the voter")
+	file := set.String("file", "", "-, for options on standard input")
 	err := set.Parse(options)
+	if *file != "" {
+		defer os.Remove(joinOptionsFile)
+		if err := keepJoinOptions(); err != nil {
+			fmt.Fprintf(os.Stderr, "Error: Failed to read join configuration.\n\nThe error was: %v\n", err)
+			return 1
+		}
+	}
 	if err == nil && *address == "" {
 		*address, err = ownAddress()
 	}

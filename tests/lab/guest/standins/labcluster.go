@@ -245,16 +245,16 @@ func writeNode(address string, token joinToken) error {
 
 // writeArgs writes the arguments file of each service, but for those that k8sd's hooks write.
 func writeArgs(address string) error {
-	lines := map[string]string{
-		"k8s-dqlite":     "--listen=" + localK8sDqlite + "\n--storage-dir=" + k8sDqliteStateDir + "\n",
-		"kube-apiserver": "--advertise-address=" + address + "\n--etcd-servers=" + localK8sDqlite + "\n--secure-port=" + apiServerPort + "\n",
-		"k8sd":           "--port=" + k8sdPort + "\n--state-dir=" + k8sdStateDir + "\n",
+	args := map[string]map[string]string{
+		"k8s-dqlite":     {"listen": localK8sDqlite, "storage-dir": k8sDqliteStateDir},
+		"kube-apiserver": {"advertise-address": address, "etcd-servers": localK8sDqlite, "secure-port": apiServerPort},
+		"k8sd":           {"port": k8sdPort, "state-dir": k8sdStateDir},
 	}
 	for _, service := range allServices {
 		if onEtcd && (service == "etcd" || service == "kube-apiserver") {
 			continue
 		}
-		if err := os.WriteFile(filepath.Join(snapArgs, service), []byte(lines[service]), 0o600); err != nil {
+		if err := writeServiceArgs(service, args[service]); err != nil {
 			return fmt.Errorf("write the arguments of %s: %w", service, err)
 		}
 	}

@@ -30,7 +30,7 @@ func unitName(service string) string { return "snap." + snapName + "." + service
 // runSnap is snapd's command, for the one snap k8s.
 func runSnap(args []string) int {
 	if len(args) == 0 {
-		fmt.Fprintln(os.Stderr, "error: the lab's snap knows: run, services, start, stop, restart, refresh, list, info")
+		fmt.Fprintln(os.Stderr, "error: the lab's snap knows: run, services, start, stop, restart, refresh, revert, list, info")
 		return 1
 	}
 	var err error
@@ -43,6 +43,8 @@ func runSnap(args []string) int {
 		err = snapControl(verb, rest)
 	case "refresh":
 		err = snapRefresh(rest)
+	case "revert":
+		err = snapRevert()
 	case "list":
 		err = snapList()
 	case "info":

@@ -25,6 +25,8 @@ const (
 	held = "/var/lib/snapd/lab-held"
 	// channelFile holds the channel that is followed.
 	channelFile = "/var/lib/snapd/lab-channel"
+	// previous holds the revision from before the last refresh.
+	previous    = "/var/lib/snapd/lab-previous"
 	snapdSocket = "/run/snapd.socket"
 )
 
@@ -137,7 +139,26 @@ func snapRefresh(args []string) error {
 		return fmt.Errorf("refresh from %s to %s: %w", from, to, err)
 	}
 	fmt.Printf("%s (%s) %s refreshed\n", snapName, channel, versionOf(to))
-	return note(channelFile, channel)
+	return errors.Join(note(previous, from), note(channelFile, channel))
+}
+
+// snapRevert goes back to the revision from before the last refresh, and follows the same channel.
+func snapRevert() error {
+	from, err := currentRevision()
+	to := noted(previous, from)
+	if err != nil || to == from {
+		return errors.Join(err, fmt.Errorf("cannot revert %q: no revision to revert to", snapName))
+	}
+	change, err := beginChange(syscall.LOCK_EX, "service-control")
+	if err != nil {
+		return err
+	}
+	defer change.Close()
+	if err := exchange(from, to); err != nil {
+		return fmt.Errorf("revert from %s to %s: %w", from, to, err)
+	}
+	fmt.Printf("%s reverted to %s\n", snapName, versionOf(to))
+	return nil
 }
 
 func note(path, text string) error {

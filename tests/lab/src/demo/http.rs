@@ -9,6 +9,8 @@ use std::time::Duration;
 /// Port of the API server.
 const PORT: u16 = 6443;
 
+const BROKE_OFF: &str = "the answer broke off";
+
 /// Sends one request over a connection of its own and returns the body of a 2xx answer. The calling
 /// thread has to be inside the lab's network.
 ///
@@ -37,11 +39,7 @@ pub fn exchange(
     body: &str,
     limit: Duration,
 ) -> Result<String> {
-    let mut stream = TcpStream::connect_timeout(&address, limit.min(Duration::from_secs(1)))
-        .with_context(|| format!("connect to {address}"))?;
-    stream.set_read_timeout(Some(limit))?;
-    stream.set_write_timeout(Some(limit))?;
-    stream.set_nodelay(true)?;
+    let mut stream = connect(address, limit)?;
     let request = format!(
         "{method} {path} HTTP/1.1\r\nHost: {}\r\nConnection: close\r\nContent-Length: {}\r\n\r\n{body}",
         address.ip(),
@@ -55,11 +53,50 @@ pub fn exchange(
     parse(&answer)
 }
 
+/// A connection that stays open between requests, which costs a node far less than a new one for each.
+#[derive(Default)]
+pub struct Kept(Option<TcpStream>);
+
+impl Kept {
+    /// As [`request`]. The answer has to name its length. After a failure, the next request connects again.
+    pub fn put(&mut self, node: Node, path: &str, body: &str, limit: Duration) -> Result<String> {
+        let mut stream = match self.0.take() {
+            Some(stream) => stream,
+            None => connect(format!("{}:{PORT}", node.address()).parse()?, limit)?,
+        };
+        let request = format!(
+            "PUT {path} HTTP/1.1\r\nHost: {node}\r\nContent-Length: {}\r\n\r\n{body}",
+            body.len()
+        );
+        stream
+            .write_all(request.as_bytes())
+            .context("send the request")?;
+        let (mut answer, mut more) = (Vec::new(), [0; 1024]);
+        loop {
+            let count = stream.read(&mut more).context("read the answer")?;
+            answer.extend(&more[..count]);
+            match parse(&answer) {
+                Err(error) if count > 0 && error.to_string() == BROKE_OFF => {}
+                parsed => return parsed.inspect(|_| self.0 = Some(stream)),
+            }
+        }
+    }
+}
+
+fn connect(address: SocketAddr, limit: Duration) -> Result<TcpStream> {
+    let stream = TcpStream::connect_timeout(&address, limit.min(Duration::from_secs(1)))
+        .with_context(|| format!("connect to {address}"))?;
+    stream.set_read_timeout(Some(limit))?;
+    stream.set_write_timeout(Some(limit))?;
+    stream.set_nodelay(true)?;
+    Ok(stream)
+}
+
 fn parse(answer: &[u8]) -> Result<String> {
     let end = answer
         .windows(4)
         .position(|w| w == b"\r\n\r\n")
-        .context("the answer broke off")?;
+        .context(BROKE_OFF)?;
     let head = String::from_utf8_lossy(&answer[..end]).into_owned();
     let mut body = answer[end + 4..].to_vec();
     let mut lines = head.lines();
@@ -76,7 +113,7 @@ fn parse(answer: &[u8]) -> Result<String> {
     } else if let Some(length) = header("content-length") {
         let length: usize = length.parse().context("an odd Content-Length")?;
         if body.len() < length {
-            bail!("the answer broke off");
+            bail!(BROKE_OFF);
         }
     }
     let body = String::from_utf8_lossy(&body).into_owned();
@@ -95,7 +132,7 @@ fn unchunk(mut data: &[u8]) -> Result<Vec<u8>> {
         let end = data
             .windows(2)
             .position(|w| w == b"\r\n")
-            .context("the answer broke off")?;
+            .context(BROKE_OFF)?;
         let size = std::str::from_utf8(&data[..end])
             .ok()
             .and_then(|s| usize::from_str_radix(s.trim(), 16).ok());
@@ -103,13 +140,9 @@ fn unchunk(mut data: &[u8]) -> Result<Vec<u8>> {
         if size == 0 {
             return Ok(whole);
         }
-        let chunk = data
-            .get(end + 2..end + 2 + size)
-            .context("the answer broke off")?;
+        let chunk = data.get(end + 2..end + 2 + size).context(BROKE_OFF)?;
         whole.extend_from_slice(chunk);
-        data = data
-            .get(end + 2 + size + 2..)
-            .context("the answer broke off")?;
+        data = data.get(end + 2 + size + 2..).context(BROKE_OFF)?;
     }
 }
 

@@ -15,6 +15,10 @@ use std::time::{Duration, SystemTime};
 /// Writes under way at a time: two against each node.
 const STREAMS: usize = 4;
 
+/// Writes under way in a flood. etcd syncs those that wait together.
+const FLOOD: usize = 32;
+const FLOOD_PACE: Duration = Duration::from_millis(1);
+
 /// The API server itself gives up after 2.5 s.
 const WRITE_LIMIT: Duration = Duration::from_secs(4);
 
@@ -95,6 +99,12 @@ impl Writer {
     #[must_use]
     pub fn faithful(supervisor: u32, prefix: &str, node: Node) -> Self {
         Self::taking_turns(supervisor, prefix, PACE, vec![[node; 2]])
+    }
+
+    /// Writes to this node as fast as it takes them, over connections that stay open.
+    #[must_use]
+    pub fn flood(supervisor: u32, prefix: &str, node: Node) -> Self {
+        Self::taking_turns(supervisor, prefix, FLOOD_PACE, vec![[node; 2]; FLOOD])
     }
 
     /// One stream for each two nodes: from one to the other, and back, where a write is refused.
@@ -216,6 +226,7 @@ impl Drop for Writer {
 }
 
 fn write(shared: &Shared, prefix: &str, mut nodes: [Node; 2], pace: Duration) {
+    let mut kept = http::Kept::default();
     while !shared.stop.load(Ordering::SeqCst) {
         let node = nodes[0];
         // A new key each time: whether a failed write happened is unknown, so it is not counted.
@@ -224,8 +235,12 @@ fn write(shared: &Shared, prefix: &str, mut nodes: [Node; 2], pace: Duration) {
         let value = format!("value {number} of {prefix}");
         let sent = SystemTime::now();
         shared.in_flight.fetch_add(1, Ordering::SeqCst);
-        let answer = http::request(node, "PUT", &format!("/kv/{key}"), &value, WRITE_LIMIT)
-            .and_then(|body| body.trim().parse::<u64>().context("no revision"));
+        let path = format!("/kv/{key}");
+        let answer = match pace == FLOOD_PACE {
+            true => kept.put(node, &path, &value, WRITE_LIMIT),
+            false => http::request(node, "PUT", &path, &value, WRITE_LIMIT),
+        };
+        let answer = answer.and_then(|body| body.trim().parse::<u64>().context("no revision"));
         shared.in_flight.fetch_sub(1, Ordering::SeqCst);
         match answer {
             Ok(revision) => {

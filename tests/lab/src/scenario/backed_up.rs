@@ -7,7 +7,7 @@ use crate::cluster::{NODES, Node};
 use crate::demo::writer::{Ack, Writer, missing, outage};
 use crate::{agent, form, progress, up};
 use anyhow::{Context as _, Result, ensure};
-use std::time::{Duration, SystemTime};
+use std::time::SystemTime;
 
 pub const SCENARIO: Scenario = Scenario {
     name: "backed-up",
@@ -38,14 +38,8 @@ fn run(stage: &mut Stage) -> Result<()> {
 /// Returns the writes that were acknowledged before the backup began.
 fn back_up(stage: &Stage, node: Node) -> Result<Vec<Ack>> {
     let supervisor = stage.lab.status()?.supervisor;
-    let writers = ["a", "b", "c", "d"].map(|name| {
-        Writer::paced(
-            supervisor,
-            &format!("saved-{name}"),
-            Duration::from_millis(20),
-        )
-    });
-    writers[0].wait_count(100, COMMAND)?;
+    let writer = Writer::flood(supervisor, "saved", node.peer());
+    writer.wait_count(400, COMMAND)?;
     let began = SystemTime::now();
     eprint!(
         "{}",
@@ -57,7 +51,7 @@ fn back_up(stage: &Stage, node: Node) -> Result<Vec<Ack>> {
         )?
     );
     let ended = SystemTime::now();
-    let mut acks: Vec<Ack> = writers.into_iter().flat_map(Writer::stop).collect();
+    let mut acks = writer.stop();
     let during: Vec<Ack> = acks
         .iter()
         .filter(|ack| (began..ended).contains(&ack.acked))

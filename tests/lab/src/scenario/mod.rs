@@ -21,6 +21,7 @@ mod dead_watches;
 mod disk_fails;
 mod drained;
 mod drilled;
+mod expired;
 mod fenced_late;
 mod fencing;
 mod fencing_fails;
@@ -56,6 +57,7 @@ mod pods_stay;
 mod ports;
 mod power_cut;
 mod private_mount;
+mod readdressed;
 mod refreshed;
 mod removed;
 mod replaced;
@@ -157,7 +159,7 @@ impl Length {
 
 /// All of them, in the order in which they are taken: what the product is for comes first, and long
 /// ones before short ones, so that all lanes end at about the same time.
-pub static SCENARIOS: [Scenario; 69] = [
+pub static SCENARIOS: [Scenario; 71] = [
     first_start::SCENARIO,
     power_cut::SCENARIO,
     pods_move::SCENARIO,
@@ -166,6 +168,7 @@ pub static SCENARIOS: [Scenario; 69] = [
     pods_cut_again::SCENARIO,
     drained::SCENARIO,
     address::SCENARIO,
+    expired::SCENARIO,
     silent_agent::SCENARIO,
     handover::SCENARIO,
     lone_voter::SCENARIO,
@@ -204,6 +207,7 @@ pub static SCENARIOS: [Scenario; 69] = [
     backed_up::SCENARIO,
     replaced::MACHINE,
     replaced::DISK,
+    readdressed::SCENARIO,
     rotated::SCENARIO,
     notified::SCENARIO,
     joined_anew::SCENARIO,
@@ -232,7 +236,7 @@ pub static SCENARIOS: [Scenario; 69] = [
 
 /// What takes longer than CI has time for, beside what it has seen already: run by `smoke --whole`, and by
 /// `smoke` where they are named.
-const TOO_LONG_FOR_CI: [&str; 16] = [
+const TOO_LONG_FOR_CI: [&str; 17] = [
     left_behind::SCENARIO.name,
     removed::SCENARIO.name,
     last_one::SCENARIO.name,
@@ -240,6 +244,7 @@ const TOO_LONG_FOR_CI: [&str; 16] = [
     backed_up::SCENARIO.name,
     replaced::MACHINE.name,
     replaced::DISK.name,
+    readdressed::SCENARIO.name,
     rotated::SCENARIO.name,
     notified::SCENARIO.name,
     refreshed::ACROSS.name,
@@ -261,13 +266,14 @@ const ONLY_ON: [(&str, Datastore); 5] = [
 ];
 
 /// Scenarios about the application. They are skipped in a lab without one.
-const NEED_WORKLOADS: [&str; 6] = [
+const NEED_WORKLOADS: [&str; 7] = [
     pods_move::SCENARIO.name,
     pods_stay::LEFT.name,
     pods_stay::UNFENCED.name,
     pods_cut_again::SCENARIO.name,
     drained::SCENARIO.name,
     address::SCENARIO.name,
+    expired::SCENARIO.name,
 ];
 
 /// After which nothing can be compared, or was before by the scenario itself. After every other one DRBD

@@ -1,6 +1,6 @@
 //! The k8s snap gets a newer revision, by a bare `snap refresh` on the spare, and by one command on both nodes.
 
-use super::{COMMAND, SETTLE, Scenario, Stage};
+use super::{COMMAND, Length, SETTLE, Scenario, Stage, runbook};
 use crate::agent;
 use crate::client::Lab;
 use crate::cluster::{NODES, Node};
@@ -73,6 +73,9 @@ fn run(stage: &mut Stage) -> Result<()> {
     writer.wait_after(SystemTime::now(), COMMAND)?;
 
     let next = offer(lab, spare)?;
+    if stage.length == Length::Whole {
+        revert(lab, spare)?;
+    }
     let before = agent::status(lab, voter)?.epoch;
     let fencings = lab.status()?.fencings.len();
     form::log_in(lab, voter)?;
@@ -117,6 +120,16 @@ fn run(stage: &mut Stage) -> Result<()> {
     }
     stage.acks.extend(acks);
     stage.check_writes()
+}
+
+/// The runbook's way back from a refresh that went wrong.
+fn revert(lab: &Lab, spare: Node) -> Result<()> {
+    let back = runbook::commands("A refresh has gone wrong");
+    for line in &back {
+        runbook::typed(lab, spare, line, SETTLE)?;
+    }
+    agent::spare(lab, spare, SETTLE)?;
+    all_run_from(lab, spare, &installed(lab, spare.peer())?)
 }
 
 fn installed(lab: &Lab, node: Node) -> Result<String> {

@@ -1,38 +1,24 @@
-//! The tasks of `init` on this node.
+//! Carries a task out on this node.
 
 use std::fs;
 use std::io;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::time::Duration;
 
-use nix::fcntl::posix_fallocate;
-use sha2::{Digest as _, Sha256};
-use two_node_ha_command::{Call, Runner, describe_error, succeed};
-use two_node_ha_config::{Backing, Config, Host, Node as Configured, decode, parse_with_warnings};
-use two_node_ha_disk::{atomic, effects, remove_file_if_there, rename_new, space};
-use two_node_ha_drbd as drbd;
+use two_node_ha_command::{Call, Runner, succeed};
+use two_node_ha_config::{Host, decode, parse_with_warnings};
+use two_node_ha_disk::{atomic, effects, remove_file_if_there, rename_new};
 use two_node_ha_node::Paths;
-use two_node_ha_planner::observation::{Contents, Directories, LinkTarget, original_voter};
 
-use super::{
-    Answer, Ask, BackingDevice, Cluster, Content, NodeState, Task, configuration, newcomer,
-};
+use super::local::{COROSYNC_KEY, Node, part};
+use super::{Answer, Ask, Readdressing, Task, configuration, newcomer};
 use crate::backup::hold;
-use crate::doctor::{corosync_reloads_key, preflight};
-use crate::k8s::installed::Installed;
-use crate::observe::live;
+use crate::k8s::join_options::JoinOptions;
 use crate::peer::{keys, next_key};
-use crate::setup::cluster;
-use crate::setup::file::{self, State, Wanted};
 use crate::setup::rendered::secret;
 use crate::systemd::{JOB, RESTART_OF_THE_AGENT};
 
 const COMMAND: Duration = Duration::from_secs(120);
-/// Timeout for `create-md` to write its bitmap, and for `mkfs` to write its tables.
-const WRITES: Duration = Duration::from_secs(20 * 60);
-const COROSYNC_KEY: &str = "/etc/corosync/authkey";
-/// How many bytes to zero at the start of a device to wipe its format signatures.
-const BEGINNING: usize = 1 << 20;
 
 /// Carries a task out.
 pub fn answer(
@@ -59,13 +45,6 @@ pub fn answer(
         runner,
     };
     node.take(&ask.task)
-}
-
-struct Node<'a> {
-    config: &'a Config,
-    toml: &'a str,
-    paths: &'a Paths,
-    runner: &'a dyn Runner,
 }
 
 impl Node<'_> {
@@ -110,11 +89,36 @@ impl Node<'_> {
             Task::Down => self.run("drbdadm", &["down", resource])?,
             Task::Start { cluster } => self.start(*cluster)?,
             Task::LeaveOwnCluster => newcomer::leave_own_cluster(paths, runner)?,
-            Task::ForgetCopy if self.drbd()?.as_ref().is_some_and(has_disk) => {}
-            Task::ForgetCopy => self.run("drbdadm", &["create-md", "--force", resource])?,
-            Task::Join { token, options } => {
-                newcomer::join(config, self.nodes()?.0, runner, token, options.as_deref())?;
+            Task::ForgetCopy => self.forget_copy()?,
+            Task::RemovePeer => self.remove_peer()?,
+            Task::JoinToken => return self.join_token().map(Answer::Text),
+            Task::OwnJoinOptions => {
+                return Ok(Answer::Text(
+                    JoinOptions::to_join_again(paths, config)?.text(),
+                ));
             }
+            Task::Join { token, options } => self.join(token, options)?,
+            Task::LackingAddresses(all) => {
+                let lacking = newcomer::lacking(all);
+                return Ok(Answer::Lacking(
+                    lacking.iter().map(ToString::to_string).collect(),
+                ));
+            }
+            Task::LackingFiles(all) => {
+                let lacking = all.iter().filter(|file| !paths.at(file).exists());
+                return Ok(Answer::Lacking(
+                    lacking.map(|file| file.display().to_string()).collect(),
+                ));
+            }
+            Task::Readdressing(record) => Readdressing::set(paths, record.as_deref())?,
+            Task::StopCluster => self.stop_cluster()?,
+            Task::Addresses => {
+                self.take_addresses()?;
+                self.files()?;
+            }
+            Task::ExpectPeer => self.expect_peer()?,
+            Task::RouteToPeer(wanted) => self.route_to_peer(*wanted)?,
+            Task::RestartAgent => self.restart_agent()?,
             Task::Rotating(on) => self.mark_rotation(*on)?,
             Task::NextSshKey => {
                 return next_key::make(paths, self.names()?.0, runner).map(Answer::PublicKey);
@@ -131,22 +135,6 @@ impl Node<'_> {
         Ok(Answer::Done)
     }
 
-    fn run(&self, program: &str, arguments: &[&str]) -> Result<(), String> {
-        let call = Call::new(program, WRITES).args(arguments.iter().copied());
-        succeed(self.runner, &call).map(drop)
-    }
-
-    /// This node and the peer.
-    fn nodes(&self) -> Result<(&Configured, &Configured), String> {
-        let both = self.config.this_node().zip(self.config.peer_node());
-        both.ok_or_else(|| "this host is neither of the two nodes".into())
-    }
-
-    /// Their names.
-    fn names(&self) -> Result<(&str, &str), String> {
-        self.nodes().map(|(node, peer)| (&*node.name, &*peer.name))
-    }
-
     fn mark_rotation(&self, on: bool) -> Result<(), String> {
         let mark = self.paths.rotating();
         let done = match on {
@@ -155,78 +143,6 @@ impl Node<'_> {
                 .and_then(|()| effects::sync_directory(&self.paths.state())),
         };
         done.map_err(|error| format!("changing {}: {error}", mark.display()))
-    }
-
-    fn look(&self) -> Result<NodeState, String> {
-        let (config, paths) = (self.config, self.paths);
-        let present = configuration::compare(paths, self.toml)?;
-        let look = |database| live::directories(paths, config, database, false);
-        let found: Vec<_> = config.k8s.databases().map(look).collect();
-        let xml = cluster::wanted(config, paths);
-        let secret = secret::there(config, paths)?;
-        let backing = self.backing_path();
-        let below = backing.parent().unwrap_or(Path::new("/"));
-        let has_identity = |found: &Directories| match found.leads {
-            LinkTarget::Nowhere => false,
-            LinkTarget::Directory => {
-                !matches!(found.original, Contents::NoMember | Contents::Missing)
-            }
-            _ => true,
-        };
-        Ok(NodeState {
-            member: found.iter().any(has_identity),
-            snap: Installed::here(self.runner, config).map(|snap| snap.version),
-            missing_addresses: newcomer::missing_addresses(self.nodes()?.0),
-            reloads_key: corosync_reloads_key(self.runner),
-            rotating: paths.rotating().exists(),
-            restoring: hold::mark(paths)?,
-            node: self.names()?.0.to_owned(),
-            lacks: preflight(config, paths, self.runner),
-            configuration: present,
-            files: self
-                .wrong_files(secret.as_deref().or(Some("yet to be made")))?
-                .iter()
-                .map(|file| file.path.display().to_string())
-                .collect(),
-            voter: original_voter(&found),
-            moved: found
-                .iter()
-                .any(|found| matches!(found.leads, LinkTarget::ToVolume | LinkTarget::ToSpare)),
-            cluster: match cluster::state(self.runner, config, &xml) {
-                cluster::ClusterState::Away(_) | cluster::ClusterState::Forming(_) => {
-                    Cluster::Apart
-                }
-                cluster::ClusterState::New => Cluster::Joined,
-                cluster::ClusterState::Drift(_) => Cluster::Loaded,
-            },
-            backing: self.backing()?,
-            free: space::free_for_received_data(below)
-                .map_err(|error| format!("looking at {}: {error}", below.display()))?,
-            key: fs::read(paths.at(Path::new(COROSYNC_KEY)))
-                .ok()
-                .map(|key| format!("{:x}", Sha256::digest(key))),
-            asks: secret
-                .as_deref()
-                .is_some_and(|secret| self.asks_for(secret)),
-            secret: secret.map(|secret| format!("{:x}", Sha256::digest(secret))),
-        })
-    }
-
-    /// Whether DRBD's resource file contains this secret. Other differences in the file are left to `apply`.
-    fn asks_for(&self, secret: &str) -> bool {
-        let file = self.paths.at(&file::resource(self.config, None).path);
-        let text = fs::read_to_string(file).unwrap_or_default();
-        text.contains(&format!("shared-secret \"{secret}\""))
-    }
-
-    fn wrong_files(&self, secret: Option<&str>) -> Result<Vec<Wanted>, String> {
-        let mut wrong = Vec::new();
-        for file in file::wanted_with(self.config, self.paths, secret) {
-            if file.state(self.paths)? != State::Right {
-                wrong.push(file);
-            }
-        }
-        Ok(wrong)
     }
 
     fn files(&self) -> Result<(), String> {
@@ -255,19 +171,6 @@ impl Node<'_> {
         Ok(secret)
     }
 
-    /// Updates DRBD's resource file, and applies it if the resource is up. Otherwise DRBD reads it at the next start.
-    fn adjust(&self) -> Result<(), String> {
-        let secret = secret::wanted(self.config, self.paths)?;
-        let file = file::resource(self.config, secret.as_deref());
-        if file.state(self.paths)? != State::Right {
-            file.write(self.paths)?;
-        }
-        match self.drbd()? {
-            Some(_) => self.run("drbdadm", &["adjust", &self.config.volume.resource]),
-            None => Ok(()),
-        }
-    }
-
     fn key(&self, key: Option<&[u8]>) -> Result<Vec<u8>, String> {
         let path = self.paths.at(Path::new(COROSYNC_KEY));
         let failed = |error: io::Error| format!("Corosync's key {}: {error}", path.display());
@@ -284,111 +187,6 @@ impl Node<'_> {
             rename_new(&part, &path).map_err(failed)?;
         }
         fs::read(&path).map_err(failed)
-    }
-
-    /// The backing file or device of DRBD.
-    fn backing_path(&self) -> PathBuf {
-        self.paths.at(self.config.volume.backing.path())
-    }
-
-    fn backing(&self) -> Result<Option<BackingDevice>, String> {
-        let path = self.backing_path();
-        BackingDevice::look(&path).map_err(|error| format!("reading {}: {error}", path.display()))
-    }
-
-    fn make_backing(&self, overwrite: bool) -> Result<BackingDevice, String> {
-        let path = self.backing_path();
-        if let Backing::File { size, symlink, .. } = &self.config.volume.backing {
-            if !path.exists() {
-                allocate(&path, *size)
-                    .map_err(|error| format!("making {}: {error}", path.display()))?;
-            }
-            self.run("systemctl", &["start", "resource-agents-deps.target"])?;
-            // A systemd target starts even if its units have failed.
-            if !self.paths.at(symlink).exists() {
-                return Err(format!(
-                    "{} was not attached to a loop device; see `systemctl --failed`",
-                    path.display()
-                ));
-            }
-        }
-        let missing = || format!("{} is not there", path.display());
-        let backing = self.backing()?.ok_or_else(missing)?;
-        if backing.drbd.is_some() {
-            return Ok(backing);
-        }
-        if let Content::FileSystem(what) | Content::Data(what) = &backing.content {
-            if !overwrite {
-                return Err(format!("{} holds {what}", path.display()));
-            }
-            let file = fs::File::options().write(true).open(&path);
-            file.and_then(|file| {
-                effects::write_at(&file, &vec![0; BEGINNING], 0)?;
-                effects::sync(&file)
-            })
-            .map_err(|error| format!("overwriting {}: {error}", path.display()))?;
-        }
-        let resource = &self.config.volume.resource;
-        self.run("drbdadm", &["create-md", "--force", resource])?;
-        self.backing()?.ok_or_else(missing)
-    }
-
-    /// The resource, if it is up.
-    fn drbd(&self) -> Result<Option<drbd::Resource>, String> {
-        let state = drbd::query::now(self.runner).map_err(|error| describe_error(&error))?;
-        Ok(state.resource(&self.config.volume.resource).cloned())
-    }
-
-    fn replication(&self) -> Result<Answer, String> {
-        let seen = live::drbd(self.runner, self.config);
-        Ok(Answer::Replication {
-            connected: seen.connected,
-            equal: seen.equal,
-            done: self.drbd()?.and_then(|resource| resource.resync_done()),
-            summary: seen.summary,
-        })
-    }
-
-    /// Makes both copies the same. If one of them is current, DRBD synchronises from it by itself.
-    fn equal(&self, nothing_to_copy: bool) -> Result<(), String> {
-        let resource = &self.config.volume.resource;
-        let seen = self.drbd()?;
-        let seen = seen.ok_or_else(|| format!("DRBD's resource {resource} is not up"))?;
-        if seen.is_uptodate() || seen.peer_uptodate() {
-            Ok(())
-        } else if nothing_to_copy {
-            let volume = format!("{resource}/0");
-            self.run(
-                "drbdadm",
-                &["--", "--clear-bitmap", "new-current-uuid", &volume],
-            )
-        } else {
-            self.run("drbdadm", &["primary", "--force", resource])
-        }
-    }
-
-    fn file_system(&self) -> Result<(), String> {
-        let volume = &self.config.volume;
-        let device = self.paths.at(&volume.device);
-        let name = device.display().to_string();
-        let found =
-            BackingDevice::look(&device).map_err(|error| format!("reading {name}: {error}"))?;
-        match found.map(|found| found.content) {
-            None => Err(format!("{name} is not there")),
-            Some(Content::FileSystem(there)) if there == volume.fstype => Ok(()),
-            Some(Content::FileSystem(what) | Content::Data(what)) => Err(format!(
-                "{name} holds {what}, and no {} is made over it. If that data is not needed: `drbdadm primary {}`, \
-                 `wipefs --all {name}`, `drbdadm secondary {}`",
-                volume.fstype, volume.resource, volume.resource
-            )),
-            // Disable discard (`-K`, `nodiscard`), which would punch holes in the backing file.
-            Some(Content::Zero | Content::Blank) if volume.fstype == "xfs" => {
-                self.run("mkfs.xfs", &["-q", "-K", &name])
-            }
-            Some(Content::Zero | Content::Blank) => {
-                self.run("mkfs.ext4", &["-q", "-E", "nodiscard", &name])
-            }
-        }
     }
 
     fn start(&self, cluster: bool) -> Result<(), String> {
@@ -409,33 +207,6 @@ impl Node<'_> {
     }
 }
 
-fn has_disk(resource: &drbd::Resource) -> bool {
-    let mut volumes = resource.volumes.iter();
-    volumes.any(|volume| volume.disk != drbd::DiskState::Diskless)
-}
-
-/// The name of a file that is not complete yet.
-fn part(path: &Path) -> PathBuf {
-    let mut name = path.as_os_str().to_owned();
-    name.push(".part");
-    name.into()
-}
-
-/// Creates a fully allocated, zero-filled file that only root can access.
-fn allocate(path: &Path, size: u64) -> io::Result<()> {
-    let part = part(path);
-    remove_file_if_there(&part)?;
-    let file = effects::create_private(&part)?;
-    let length = i64::try_from(size).map_err(|_| io::ErrorKind::InvalidInput)?;
-    // posix_fallocate(3) writes zeros if the file system cannot allocate blocks.
-    if let Err(error) = posix_fallocate(&file, 0, length) {
-        remove_file_if_there(&part)?;
-        return Err(error.into());
-    }
-    effects::sync(&file)?;
-    rename_new(&part, path)
-}
-
 #[cfg(test)]
 mod tests {
     use std::os::unix::fs::MetadataExt as _;
@@ -444,8 +215,10 @@ mod tests {
 
     use two_node_ha_command::scripted::Scripted;
     use two_node_ha_command::{Exit, Output};
+    use two_node_ha_config::{Backing, Config};
     use two_node_ha_sample::FENCED;
 
+    use super::super::Content;
     use super::*;
 
     /// The sample with a volume that a test has room for.

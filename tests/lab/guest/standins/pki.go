@@ -1,8 +1,7 @@
-//go:build k8sd
-
 package main
 
 import (
+	"cmp"
 	"crypto/rand"
 	"crypto/rsa"
 	"crypto/tls"
@@ -22,6 +21,7 @@ type sharedPKI map[string]clusterKey
 const (
 	etcdCA       = "etcd/ca"
 	kubernetesCA = "ca"
+	year         = 365 * 24 * time.Hour
 )
 
 // certificate describes one that is to be made. Without a signer it is a CA.
@@ -29,6 +29,22 @@ type certificate struct {
 	path, signer, name string
 	groups, hosts      []string
 	addresses          []net.IP
+	// valid is 20 years if it is zero.
+	valid time.Duration
+}
+
+func (c *certificate) nameNode(node, address string) {
+	c.addNames([]string{node, address, "127.0.0.1", "::1"})
+}
+
+func (c *certificate) addNames(names []string) {
+	for _, name := range names {
+		if address := net.ParseIP(name); address != nil {
+			c.addresses = append(c.addresses, address)
+		} else {
+			c.hosts = append(c.hosts, name)
+		}
+	}
 }
 
 func newSharedPKI() (sharedPKI, error) {
@@ -66,11 +82,9 @@ func (pki sharedPKI) write(dir, node, address string) error {
 		own = append(own, certificate{path: "apiserver", signer: kubernetesCA, name: "kube-apiserver"})
 	}
 	for _, one := range own {
-		one.hosts = []string{node}
-		one.addresses = []net.IP{net.ParseIP(address), net.IPv4(127, 0, 0, 1), net.IPv6loopback}
+		one.nameNode(node, address)
 		if one.path == "apiserver" {
-			// As with extra-sans in the snap's configuration.
-			one.addresses = append(one.addresses, net.ParseIP(followingAddress))
+			one.addNames(joinOptions().sans())
 		}
 		made, err := pki.issue(one)
 		if err != nil {
@@ -100,7 +114,7 @@ func (pki sharedPKI) issue(wanted certificate) (clusterKey, error) {
 	template := &x509.Certificate{
 		Subject:               pkix.Name{CommonName: wanted.name, Organization: wanted.groups},
 		NotBefore:             time.Now().Add(-24 * time.Hour),
-		NotAfter:              time.Now().AddDate(20, 0, 0),
+		NotAfter:              time.Now().Add(cmp.Or(wanted.valid, 20*year)),
 		DNSNames:              wanted.hosts,
 		IPAddresses:           wanted.addresses,
 		BasicConstraintsValid: true,

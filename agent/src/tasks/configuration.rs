@@ -3,7 +3,9 @@
 use std::os::unix::fs::MetadataExt;
 use std::{fs, io};
 
-use two_node_ha_config::{Config, Database, Host, PATH, add_datastore, decode, parse};
+use two_node_ha_config::{
+    Config, Database, Host, PATH, add_datastore, decode, parse, without_addresses,
+};
 use two_node_ha_disk::{atomic, effects};
 use two_node_ha_node::Paths;
 
@@ -42,6 +44,12 @@ pub(super) fn compare(paths: &Paths, toml: &str) -> Result<Configuration, String
         Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(Configuration::Missing),
         Err(error) => Err(format!("reading {}: {error}", paths.config().display())),
     }
+}
+
+/// Whether this node's configuration file is `toml`, except for addresses of the nodes.
+pub(super) fn differs_at_most_in_addresses(paths: &Paths, toml: &str) -> bool {
+    fs::read_to_string(paths.config())
+        .is_ok_and(|own| without_addresses(&own) == without_addresses(toml))
 }
 
 /// Writes the file if it is missing, and makes it private: it may hold the passwords of fence devices.

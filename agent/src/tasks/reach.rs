@@ -1,4 +1,4 @@
-//! Runs the tasks of `init` locally, or on the peer over the operator's ssh login.
+//! Runs a task locally, or on the peer over the operator's ssh login.
 
 use std::io;
 use std::process::{Command, Stdio};
@@ -37,7 +37,7 @@ fn shown(mut command: Command) -> Result<(), String> {
 }
 
 /// This node.
-#[derive(Debug)]
+#[derive(Debug, Clone)]
 pub struct Here {
     /// `uname -n`
     pub hostname: String,
@@ -64,7 +64,8 @@ impl NodeInterface for Here {
 #[derive(Debug)]
 pub struct There {
     login: Login,
-    toml: String,
+    /// The configuration file.
+    pub toml: String,
 }
 
 impl There {

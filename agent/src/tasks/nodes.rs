@@ -15,10 +15,10 @@ pub trait NodeInterface: Sync {
 
 /// The two nodes. The first is the one where the command was typed.
 pub struct Nodes<'a> {
-    pub(super) names: [&'a str; 2],
-    pub(super) interfaces: [&'a dyn NodeInterface; 2],
+    pub names: [&'a str; 2],
+    pub interfaces: [&'a dyn NodeInterface; 2],
     /// Interval for polling DRBD.
-    pub(super) pause: Duration,
+    pub pause: Duration,
 }
 
 impl<'a> Nodes<'a> {
@@ -38,12 +38,44 @@ impl<'a> Nodes<'a> {
         }
     }
 
+    /// The state of one node.
+    pub fn state(&self, which: usize) -> Result<NodeState, String> {
+        match self.ask(which, &Task::Look)? {
+            Answer::State(state) => Ok(*state),
+            _ => Err(self.nonsense(which)),
+        }
+    }
+
     /// Gives the other node this one's secret for DRBD.
     pub fn share_secret(&self, from: usize) -> Result<(), String> {
         let Answer::Secret(secret) = self.ask(from, &Task::Secret(None))? else {
             return Err(self.nonsense(from));
         };
         self.ask(1 - from, &Task::Secret(Some(secret))).map(drop)
+    }
+
+    /// Has the voter let the other node join Kubernetes.
+    pub fn join(&self, voter: usize, options: &str) -> Result<(), String> {
+        let token = self.text(voter, &Task::JoinToken)?;
+        let options = options.to_owned();
+        self.ask(1 - voter, &Task::Join { token, options })
+            .map(drop)
+    }
+
+    /// The answer to a task that returns a text.
+    pub fn text(&self, which: usize, task: &Task) -> Result<String, String> {
+        match self.ask(which, task)? {
+            Answer::Text(text) => Ok(text),
+            _ => Err(self.nonsense(which)),
+        }
+    }
+
+    /// The answer to a task that returns what the node lacks.
+    pub fn lacking(&self, which: usize, task: &Task) -> Result<Vec<String>, String> {
+        match self.ask(which, task)? {
+            Answer::Lacking(all) => Ok(all),
+            _ => Err(self.nonsense(which)),
+        }
     }
 
     /// Gives the other node this one's key for Corosync.
