@@ -10,7 +10,14 @@ PREFIX  ?= /usr
 DESTDIR ?=
 
 TARGET  := $(or $(CARGO_TARGET_DIR),target)
-RELEASE := $(TARGET)/release
+
+# ARCH=arm64 builds for that architecture on another one; see docs/releases.md.
+ARCHES  ?= amd64 arm64
+NATIVE  := $(shell dpkg --print-architecture 2>/dev/null)
+CROSS   := $(filter-out $(NATIVE),$(ARCH))
+CPU     := $(if $(CROSS),$(or $(if $(filter arm64,$(CROSS)),aarch64),$(error ARCH=$(ARCH): only arm64 is built on another architecture)))
+TRIPLE  := $(CPU:%=%-unknown-linux-gnu)
+RELEASE := $(TARGET)/$(TRIPLE:%=%/)release
 PROGRAMS := two-node-ha two-node-ha-generator two-node-ha-hook
 
 # Paths of the build machine have no place in the programs: panic messages would carry them, and
@@ -24,13 +31,16 @@ LAB_SNAP := $(if $(DATASTORE),--datastore $(DATASTORE)) $(if $(API_SERVER),--api
 
 .PHONY: build
 build: ## the three programs, optimised
-	RUSTFLAGS="$${RUSTFLAGS:-} $(RELEASE_FLAGS)" $(CARGO) build --release --locked $(PROGRAMS:%=-p %)
+	$(if $(CROSS),tests/install-deps arm64)
+	RUSTFLAGS="$${RUSTFLAGS:-} $(RELEASE_FLAGS) $(CPU:%=-C linker=%-linux-gnu-gcc)" \
+		$(CARGO) build --release --locked $(TRIPLE:%=--target %) $(PROGRAMS:%=-p %)
 
 .PHONY: demo
 demo: ## a failover of two real nodes from one TOML file, until the application is back (DATASTORE=etcd|k8s-dqlite)
 	tests/install-deps demo
-	$(MAKE) --no-print-directory deb
-	$(CARGO) run --quiet --locked -p two-node-ha-lab -- demo $(LAB_SNAP)
+	$(CARGO) build --profile demo --locked $(PROGRAMS:%=-p %) -p two-node-ha-lab
+	deb=$$(RELEASE=$(TARGET)/demo OUT=target/demo-deb DPKG_DEB_COMPRESSOR_LEVEL=0 packaging/build-deb); \
+		$(TARGET)/demo/two-node-ha-lab demo --package "$$deb" $(LAB_SNAP)
 
 .PHONY: test
 test: ## everything that CI runs (STEPS="format clippy" for some of it)
@@ -46,15 +56,22 @@ mutants: ## what decides and guards, changed one thing at a time: a test has to 
 	tests/mutants $(PARTS)
 
 .PHONY: deb
-deb: build ## target/deb/two-node-ha_VERSION_ARCH.deb
-	packaging/build-deb
+deb: build ## target/deb/two-node-ha_VERSION_ARCH.deb (ARCH=arm64)
+	RELEASE=$(RELEASE) $(if $(CROSS),ARCH=$(CROSS) RUN="qemu-$(CPU) -L /usr/$(CPU)-linux-gnu") packaging/build-deb
 
 .PHONY: release
-release: ## adds the package to a signed apt repository (KEY=fingerprint, REPOSITORY=target/apt)
+release: ## adds the packages to a signed apt repository (KEY=fingerprint REPOSITORY=target/apt ARCHES="amd64 arm64")
 	@test -n "$(KEY)" || { echo "name the signing key: make release KEY=FINGERPRINT; see gpg --list-secret-keys" >&2; exit 2; }
 	tests/install-deps release
-	$(MAKE) --no-print-directory build
-	deb=$$(packaging/build-deb); packaging/publish "$(KEY)" "$(or $(REPOSITORY),target/apt)" "$$deb"
+	for arch in $(ARCHES); do $(MAKE) --no-print-directory deb ARCH="$$arch"; done
+	packaging/publish "$(KEY)" "$(or $(REPOSITORY),target/apt)" \
+		$(ARCHES:%=target/deb/two-node-ha_$$(dpkg-parsechangelog -l packaging/debian/changelog -S Version)_%.deb)
+
+.PHONY: arm64
+arm64: ## the package for arm64, whose programs have to answer in an emulator what those of this machine answer
+	$(MAKE) --no-print-directory deb
+	$(MAKE) --no-print-directory deb ARCH=arm64
+	tests/arm64
 
 .PHONY: bench
 bench: ## the generator, raft verify, a handler's start and fence-peer, each against its peer in one run
@@ -86,7 +103,7 @@ relapses: ## faults of the past, put back one at a time: the campaign has to fin
 .PHONY: upgrades
 upgrades: ## a running cluster of each released version, upgraded to this one under writes (FROM=commit)
 	tests/install-deps demo
-	$(MAKE) --no-print-directory deb
+	tests/install-deps release
 	tests/released $(FROM)
 
 .PHONY: soak

@@ -27,7 +27,7 @@ fn table(heading: &str) -> Vec<Vec<String>> {
 /// All files of the programs and crates whose names have this end.
 fn files(end: &str) -> Vec<PathBuf> {
     let mut found = Vec::new();
-    for directory in ["agent", "crates", "generator", "hooks"] {
+    for directory in ["agent", "crates", "generator", "hooks", "packaging"] {
         walk(&repository().join(directory), end, &mut found);
     }
     found

@@ -106,6 +106,9 @@ enum Command {
         /// The released package
         #[arg(long, value_name = "FILE")]
         from: PathBuf,
+        /// An apt repository with a newer one
+        #[arg(long, value_name = "DIRECTORY")]
+        repository: PathBuf,
     },
     /// Cut the power of a node: SIGKILL to its kernel
     Cut {
@@ -317,9 +320,11 @@ pub fn main() -> Result<i32> {
             args.workloads |= order.moves_pods();
             bench::run(&places, plan(&places, &args)?, &order).map(|()| 0)
         }
-        Command::Upgrade { up: args, from } => {
-            released::run(&places, &plan(&places, &args)?, &from)
-        }
+        Command::Upgrade {
+            up: args,
+            from,
+            repository,
+        } => released::run(&places, &plan(&places, &args)?, &from, &repository),
         Command::Slow { node, delay, rate } => trouble::slow(
             &connect()?,
             Node::parse(&node)?,

@@ -55,7 +55,7 @@ impl Places {
             .flatten()
             .flatten()
             .map(|entry| entry.path())
-            .filter(|path| path.extension().is_some_and(|end| end == "deb"))
+            .filter(|path| path.to_string_lossy().ends_with("_amd64.deb"))
             .max_by_key(|path| path.metadata().and_then(|data| data.modified()).ok());
         newest.with_context(|| {
             format!(

@@ -1,8 +1,9 @@
-//! Upgrades from a released package to another one on a running cluster, one node after the other, under writes.
+//! Upgrades by apt from a released package to a newer one on a running cluster, one node after the other, under writes.
 //!
 //! The released package runs with its whole example file written out, as if an administrator had uncommented every
 //! default.
 
+mod apt;
 mod by_hand;
 mod configuration;
 
@@ -22,10 +23,9 @@ use std::time::{Duration, SystemTime};
 
 const STEP: Duration = Duration::from_secs(120);
 
-/// Upgrades from the package `from` to the one of the plan; returns the exit code. Fails when the released version does
-/// not come up, or the upgrade costs a write or the role.
-pub fn run(places: &Places, plan: &up::Plan, from: &Path) -> Result<i32> {
-    let today = plan.package.as_deref().context("there is no package")?;
+/// Upgrades from the package `from` to the newest one of the repository; returns the exit code. Fails when the released
+/// version does not come up, or the upgrade costs a write or the role.
+pub fn run(places: &Places, plan: &up::Plan, from: &Path, repository: &Path) -> Result<i32> {
     let toml = configuration::of(from)?;
     let bare = up::Plan {
         package: None,
@@ -34,7 +34,7 @@ pub fn run(places: &Places, plan: &up::Plan, from: &Path) -> Result<i32> {
     let (kernel, disks) = up::prepare(places, &bare)?;
     let lab = up::lay_out(places, &bare, &kernel, [&disks[0], &disks[1]])?;
     install(&lab, from, &toml)
-        .and_then(|()| upgrade(&lab, &fs::read(today).context("read the package")?))
+        .and_then(|()| upgrade(&lab, repository))
         .inspect_err(|_| artefacts::collect(&lab, &places.name))?;
     Ok(0)
 }
@@ -91,14 +91,14 @@ fn standing(lab: &Lab, node: Node, what: &str, wanted: fn(&Status) -> bool) -> R
 }
 
 /// Upgrades the spare first, as an administrator would, and then the voter, which keeps serving.
-fn upgrade(lab: &Lab, package: &[u8]) -> Result<()> {
+fn upgrade(lab: &Lab, repository: &Path) -> Result<()> {
     let supervisor = lab.status()?.supervisor;
     let writer = Writer::start(supervisor, "released");
     writer.wait_count(20, STEP)?;
     for node in [Node::Two, Node::One] {
         let before = database(lab, node)?;
         progress::step(&format!("today's package on {node}"), || {
-            put(lab, node, package)
+            apt::upgrade(lab, node, repository)
         })?;
         match node {
             Node::One => agent::wait_for(lab, node, "the voter", SETTLE, Status::is_voter)?,

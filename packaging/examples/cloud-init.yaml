@@ -1,0 +1,73 @@
+#cloud-config
+# Makes two fresh machines a highly available Kubernetes cluster at their first boot. Both get this file, and their host
+# names and addresses from your meta-data. Put in what stands in capitals, your repository, and your configuration.
+# `ssh-keygen -t ed25519 -N '' -C two-node-ha-init -f key` makes the key; it is valid until the set-up has succeeded.
+# `cloud-init status --wait` tells how that has ended. After a failure, run /root/two-node-ha-init again on haone.
+apt:
+  sources:
+    two-node-ha:
+      source: deb [signed-by=$KEY_FILE] https://apt.example.org/two-node-ha stable main
+      key: |
+        THE LINES OF two-node-ha.asc
+packages: [two-node-ha]
+snap:
+  commands:
+    - snap install k8s --classic --channel=1.34-classic/stable
+
+write_files:
+  - path: /etc/two-node-ha.toml
+    permissions: "0600"
+    content: |
+      [[node]]
+      name = "haone"
+      address = "192.0.2.1"
+
+      [[node]]
+      name = "hatwo"
+      address = "192.0.2.2"
+
+      [volume]
+      backing_file = "/opt/drbd0-backstore"
+
+      [[fencing.device]]
+      node = "haone"
+      agent = "fence_ipmilan"
+      params = { ip = "198.51.100.1", lanplus = "1", username = "ha", password = "PASSWORD" }
+      delay = "5s"
+
+      [[fencing.device]]
+      node = "hatwo"
+      agent = "fence_ipmilan"
+      params = { ip = "198.51.100.2", lanplus = "1", username = "ha", password = "PASSWORD" }
+
+  - path: /root/init-key
+    permissions: "0600"
+    content: |
+      THE LINES OF key
+
+  - path: /root/two-node-ha-init
+    permissions: "0700"
+    content: |
+      #!/bin/sh -e
+      one=192.0.2.1 two=192.0.2.2
+      member=/var/snap/k8s/common/var/lib/k8sd/state/database/info.yaml
+      if [ "$(hostname)" = hatwo ]; then
+          # Last of all, so that haone gets in only when everything is installed here.
+          install -d -m 0700 /root/.ssh
+          ssh-keygen -y -f /root/init-key >>/root/.ssh/authorized_keys
+          exec rm /root/init-key
+      fi
+      [ -n "$SSH_AGENT_PID" ] || exec ssh-agent "$0"
+      ssh-add -q /root/init-key
+      [ -e $member ] || snap run k8s bootstrap --name=haone --address=$one
+      timeout 1h sh -c "until ssh -o BatchMode=yes -o StrictHostKeyChecking=accept-new $two true; do sleep 5; done"
+      if ! ssh $two test -e $member; then
+          token=$(snap run k8s get-join-token hatwo)
+          ssh $two snap run k8s join-cluster "$token" --name=hatwo --address=$two
+      fi
+      two-node-ha init --yes
+      ssh $two sed -i /two-node-ha-init/d /root/.ssh/authorized_keys
+      rm /root/init-key
+
+runcmd:
+  - /root/two-node-ha-init
