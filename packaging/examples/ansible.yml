@@ -15,6 +15,7 @@
     channel: 1.34-classic/stable
     first: "{{ ansible_play_hosts_all[0] }}"
     second: "{{ ansible_play_hosts_all[1] }}"
+    begins: "{{ inventory_hostname == second and not state.stat.islnk | default(false) }}"
     member: /var/snap/k8s/common/var/lib/k8sd/state/database/info.yaml
   tasks:
     - name: Trust the repository
@@ -44,20 +45,13 @@
         cmd: snap install k8s --classic --channel={{ channel }}
         creates: /snap/k8s/current
 
-    - name: Write the configuration
-      ansible.builtin.copy:
-        src: two-node-ha.toml
-        dest: /etc/two-node-ha.toml
-        mode: "0600"
-        validate: two-node-ha check %s
-
     - name: See whether the node is set up
       ansible.builtin.stat:
         path: /var/snap/k8s/common/var/lib/k8sd/state
       register: state
 
     - name: Form the cluster
-      when: not (state.stat.islnk | default(false)) and inventory_hostname == second
+      when: begins
       block:
         - name: Bootstrap Kubernetes on the first node
           delegate_to: "{{ first }}"
@@ -83,6 +77,17 @@
             snap run k8s join-cluster {{ token.stdout }} --name={{ second }} --address={{ hostvars[second].ansible_host }}
           no_log: true
 
+    # Not before: it keeps the snap's services off until the node is set up.
+    - name: Write the configuration
+      ansible.builtin.copy:
+        src: two-node-ha.toml
+        dest: /etc/two-node-ha.toml
+        mode: "0600"
+        validate: two-node-ha check %s
+
+    - name: Make it highly available
+      when: begins
+      block:
         - name: Make a key for one login on the first node
           ansible.builtin.shell: |
             rm -f /run/init-key

@@ -15,7 +15,8 @@ snap:
     - snap install k8s --classic --channel=1.34-classic/stable
 
 write_files:
-  - path: /etc/two-node-ha.toml
+  # Not yet in /etc: from there it keeps the snap's services off until the node is set up.
+  - path: /root/two-node-ha.toml
     permissions: "0600"
     content: |
       [[node]]
@@ -55,7 +56,7 @@ write_files:
           # Last of all, so that haone gets in only when everything is installed here.
           install -d -m 0700 /root/.ssh
           ssh-keygen -y -f /root/init-key >>/root/.ssh/authorized_keys
-          exec rm /root/init-key
+          exec rm /root/init-key /root/two-node-ha.toml
       fi
       [ -n "$SSH_AGENT_PID" ] || exec ssh-agent "$0"
       ssh-add -q /root/init-key
@@ -65,6 +66,7 @@ write_files:
           token=$(snap run k8s get-join-token hatwo)
           ssh $two snap run k8s join-cluster "$token" --name=hatwo --address=$two
       fi
+      [ -e /etc/two-node-ha.toml ] || mv /root/two-node-ha.toml /etc/
       two-node-ha init --yes
       ssh $two sed -i /two-node-ha-init/d /root/.ssh/authorized_keys
       rm /root/init-key
