@@ -16,7 +16,7 @@ use std::time::{Duration, SystemTime};
 const STREAMS: usize = 4;
 
 /// Writes under way in a flood. etcd syncs those that wait together.
-const FLOOD: usize = 32;
+const FLOOD: usize = 96;
 const FLOOD_PACE: Duration = Duration::from_millis(1);
 
 /// The API server itself gives up after 2.5 s.

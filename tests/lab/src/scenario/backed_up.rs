@@ -39,7 +39,7 @@ fn run(stage: &mut Stage) -> Result<()> {
 fn back_up(stage: &Stage, node: Node) -> Result<Vec<Ack>> {
     let supervisor = stage.lab.status()?.supervisor;
     let writer = Writer::flood(supervisor, "saved", node.peer());
-    writer.wait_count(400, COMMAND)?;
+    writer.wait_count(1000, COMMAND)?;
     let began = SystemTime::now();
     eprint!(
         "{}",
