@@ -57,7 +57,9 @@ fn go(args: &Args, on: bool) -> Result<(), Failure> {
     match (&args.target, on) {
         (Some(node), true) => begin_of_node(&site, node, within),
         (Some(node), false) => {
-            back_in_service(&site, site.node(node)?)?;
+            let configured = site.node(node)?;
+            standby(&site.runner, node, false)?;
+            uncordon(&site, configured);
             outln!("{node} is back in service; waiting until either node can take over");
             until_both(&site, within, PairStatus::is_well)
         }
@@ -120,16 +122,9 @@ pub(super) fn put_on_standby(
     until_both(site, within, |picture| is_empty(picture, node))
 }
 
-/// Ends a node's standby, and lifts our cordon.
-fn back_in_service(site: &Site, node: &Node) -> Result<(), String> {
-    standby(&site.runner, &node.name, false)?;
-    uncordon(site, node);
-    Ok(())
-}
-
-/// Puts a node that has started anew into service, and forgets what has failed there.
+/// Ends the standby of a node that has started anew, and forgets what has failed there.
 pub(super) fn take_in(site: &Site, node: &Node) -> Result<(), String> {
-    back_in_service(site, node)?;
+    standby(&site.runner, &node.name, false)?;
     let forget = Call::new("crm_resource", COMMAND).args(["--cleanup", "--node", &node.name]);
     succeed(&site.runner, &forget).map(drop)
 }

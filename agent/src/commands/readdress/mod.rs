@@ -118,6 +118,7 @@ impl Work<'_> {
                     labelling::restore(&self.site.kube()?, node, saved, SETTLE)?;
                 }
                 until_both(&self.site, SETTLE, PairStatus::is_well)?;
+                maintenance::uncordon(&self.site, node);
                 let nodes = self.pair.nodes();
                 nodes.both(|_| Task::RouteToPeer(false))?;
                 nodes.both(|_| Task::Readdressing(None))?;

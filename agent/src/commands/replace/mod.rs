@@ -208,6 +208,7 @@ impl Work<'_> {
                     there(Task::Adjust)?;
                 }
                 maintenance::take_in(site, &site.peer)?;
+                maintenance::uncordon(site, &site.peer);
                 let say = &mut |words: &str| outln!("{words}");
                 nodes.wait_until_connected(HERE, CONNECT, say)?;
                 nodes.wait_until_equal(HERE, say)

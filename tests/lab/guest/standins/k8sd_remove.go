@@ -39,8 +39,11 @@ func postRemove(s state.State, r *http.Request) response.Response {
 		name   string
 		remove func(context.Context, state.State, removeRequest) error
 	}{
-		// Nothing is ever deleted from the lab's table.
 		{"Kubernetes", func(ctx context.Context, _ state.State, asked removeRequest) error {
+			if hasWorkloads() {
+				return runCommand(ctx, "/snap/bin/k8s", "kubectl", "delete", "node", "--ignore-not-found", asked.Name)
+			}
+			// Nothing is ever deleted from the lab's table.
 			return putAPI(ctx, "/nodes/"+asked.Name, "Removed")
 		}},
 		{"datastore", removeFromDatastore},
