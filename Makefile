@@ -12,6 +12,7 @@ DESTDIR ?=
 TARGET  := $(or $(CARGO_TARGET_DIR),target)
 
 # ARCH=arm64 builds for that architecture on another one; see docs/releases.md.
+ARCH    :=
 ARCHES  ?= amd64 arm64
 NATIVE  := $(shell dpkg --print-architecture 2>/dev/null)
 CROSS   := $(filter-out $(NATIVE),$(ARCH))

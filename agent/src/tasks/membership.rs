@@ -9,7 +9,7 @@ use two_node_ha_planner::plan::READY_TO_JOIN;
 use super::local::Node;
 use crate::k8s::members;
 use crate::site::PeerAgent;
-use crate::{k8s, lock, wait};
+use crate::{holder, k8s, lock, wait};
 
 /// The snap waits for a member that is gone for minutes, and its own limit of a join is too short for a slow machine.
 const SNAP: Duration = Duration::from_secs(600);
@@ -19,6 +19,12 @@ const UNDO: Duration = Duration::from_secs(120);
 impl Node<'_> {
     /// With `--force` this also succeeds if the node was removed before.
     pub(super) fn remove_peer(&self) -> Result<(), String> {
+        if !holder::is_held(self.paths).unwrap_or(false) {
+            return Err(
+                "it is no longer the voter, so the other node is not removed from Kubernetes"
+                    .into(),
+            );
+        }
         let call =
             k8s::command(self.config, SNAP).args(["remove-node", self.names()?.1, "--force"]);
         succeed(self.runner, &call).map(drop)
@@ -78,26 +84,79 @@ impl Node<'_> {
 #[cfg(test)]
 mod tests {
     use two_node_ha_command::scripted::Scripted;
+    use two_node_ha_config::Database;
     use two_node_ha_node::Paths;
+    use two_node_ha_node::database::raft_directory;
     use two_node_ha_planner::world::{TOML, config};
 
     use super::*;
 
+    /// Runs a test on haone, whose snap ends with this code.
+    fn on_haone(code: i32, test: impl Fn(&Node<'_>, &Scripted)) {
+        let root = tempfile::tempdir().unwrap();
+        let (paths, runner) = (
+            &Paths::rooted(root.path().into()),
+            &Scripted::new().answer("snap", code, ""),
+        );
+        std::fs::create_dir_all(paths.run()).unwrap();
+        test(
+            &Node {
+                config: &config(),
+                toml: TOML,
+                paths,
+                runner,
+            },
+            runner,
+        );
+    }
+
+    #[test]
+    fn only_the_voter_removes_its_peer() {
+        on_haone(0, |node, runner| {
+            assert!(node.remove_peer().is_err() && runner.calls().is_empty());
+            let _role = holder::take(node.paths).unwrap();
+            node.remove_peer().unwrap();
+            assert_eq!(runner.calls(), ["snap run k8s remove-node hatwo --force"]);
+        });
+    }
+
     #[test]
     fn a_join_names_the_configured_address_and_its_failure_does_not_show_the_token() {
-        let (config, runner) = (config(), Scripted::new().answer("snap", 1, ""));
-        let root = tempfile::tempdir().unwrap();
-        let paths = Paths::rooted(root.path().into());
-        std::fs::create_dir_all(paths.run()).unwrap();
-        let node = Node {
-            config: &config,
-            toml: TOML,
-            paths: &paths,
-            runner: &runner,
-        };
-        let why = node.join("hunter2", "{}").unwrap_err();
-        assert!(!why.contains("hunter2"), "{why}");
-        let named = format!("--name=haone --address={}", config.nodes[0].address);
-        assert!(runner.calls()[0].contains(&named), "{:?}", runner.calls());
+        on_haone(1, |node, runner| {
+            let why = node.join("hunter2", "{}").unwrap_err();
+            assert!(!why.contains("hunter2"), "{why}");
+            let named = format!("--name=haone --address={}", node.config.nodes[0].address);
+            assert!(runner.calls()[0].contains(&named), "{:?}", runner.calls());
+        });
+    }
+
+    #[test]
+    fn a_join_that_has_failed_lasts_until_k8sd_has_undone_it() {
+        on_haone(1, |node, _| {
+            let paths = node.paths;
+            let raft = raft_directory(
+                Database::K8sd,
+                &paths.state_directory(node.config, Database::K8sd),
+            );
+            std::fs::create_dir_all(&raft).unwrap();
+            std::fs::write(
+                raft.join("info.yaml"),
+                "ID: 7\nAddress: 192.0.2.1:6400\nRole: 2\n",
+            )
+            .unwrap();
+            std::thread::scope(|scope| {
+                let k8sd = scope.spawn(|| {
+                    let is_held = || lock::is_held(&paths.joining()).map(|held| held.then_some(()));
+                    let pause = Duration::from_millis(10);
+                    wait::until(wait::deadline(Duration::from_secs(30)), pause, is_held).unwrap();
+                    std::thread::sleep(20 * pause);
+                    let still = is_held().unwrap();
+                    std::fs::remove_dir_all(&raft).unwrap();
+                    still
+                });
+                node.join("hunter2", "{}").unwrap_err();
+                assert_eq!(k8sd.join().unwrap(), Some(()));
+            });
+        });
     }
 }

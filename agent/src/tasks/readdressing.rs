@@ -72,6 +72,11 @@ mod tests {
             paths.readdressing().metadata().unwrap().mode() & 0o777,
             0o600
         );
+        assert_eq!(
+            paths.readdressing().extension(),
+            None,
+            "sos would collect it"
+        );
         Readdressing::set(&paths, None).unwrap();
         assert_eq!(Readdressing::of(&paths), Ok(None));
     }

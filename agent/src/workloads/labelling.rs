@@ -15,7 +15,7 @@ pub fn read(api: &dyn Api, node: &Node) -> Result<Option<Labelling>, String> {
     Ok(node::find(&all, node).map(NodeObject::labelling))
 }
 
-/// Waits for the Node, and adds what it lacks.
+/// Waits for the API server, which may be starting, and for the Node. Then adds what that lacks.
 pub fn restore(
     api: &dyn Api,
     node: &Node,
@@ -27,12 +27,17 @@ pub fn restore(
             .map(|object| object.label(api, saved))
             .transpose()
     };
+    let mut why = String::new();
     let done = wait::until(wait::deadline(within), Duration::from_secs(1), || {
-        retried(label)
+        let labelled = label();
+        why = labelled.as_ref().map_or_else(ToString::to_string, |_| {
+            "its kubelet has registered no Node".into()
+        });
+        Ok::<_, String>(labelled.ok().flatten())
     })?;
     done.ok_or_else(|| {
         format!(
-            "the kubelet of {} has registered no Node; see its journal",
+            "{} has not got its labels and taints back: {why}",
             node.name
         )
     })

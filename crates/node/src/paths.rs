@@ -87,10 +87,11 @@ impl Paths {
         self.state().join("rotating")
     }
 
-    /// The record of a `two-node-ha readdress` that has not finished.
+    /// The record of a `two-node-ha readdress` that has not finished. It may have secrets, and the plugin of sos
+    /// collects every name with `.json`.
     #[must_use]
     pub fn readdressing(&self) -> PathBuf {
-        self.state().join("readdressing.json")
+        self.state().join("readdressing")
     }
 
     /// The lock of a command that has this node join the Kubernetes cluster.

@@ -117,8 +117,8 @@ impl Work<'_> {
                 if let Some(saved) = &self.record()?.labelling {
                     labelling::restore(&self.site.kube()?, node, saved, SETTLE)?;
                 }
-                until_both(&self.site, SETTLE, PairStatus::is_well)?;
                 maintenance::uncordon(&self.site, node);
+                until_both(&self.site, SETTLE, PairStatus::is_well)?;
                 let nodes = self.pair.nodes();
                 nodes.both(|_| Task::RouteToPeer(false))?;
                 nodes.both(|_| Task::Readdressing(None))?;

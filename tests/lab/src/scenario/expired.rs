@@ -43,7 +43,7 @@ fn run(stage: &mut Stage) -> Result<()> {
     runbook::typed(lab, node, renew, SETTLE)?;
     warns(lab, node, ENTRY, false)?;
     wait::until("kubectl to work", SETTLE, || {
-        let said = lab.try_run(node, &["k8s", "kubectl", "get", "nodes"], SETTLE)?;
+        let said = lab.try_run(node, &["/snap/bin/k8s", "kubectl", "get", "nodes"], SETTLE)?;
         Ok(if said.code == 0 {
             Seen::Ready(())
         } else {
