@@ -23,9 +23,10 @@ check "every file is as in the package, but for Debian's papers" same "" "$(cd "
     find . ! -type d ! -path './usr/share/lintian/*' ! -path './usr/share/doc/two-node-ha/*.gz' ! -name copyright \
         ! -exec cmp --quiet {} "$root/{}" ';' -print)"
 touch "$root/agent.runs"
+cp two-node-ha.toml.example "$root/etc/two-node-ha.toml"
 check "it installs again over a running agent" installer
 check "which is restarted" grep -qx 'restart two-node-ha-k8s.service' <(calls)
-rm "$root/agent.runs"
+rm "$root/agent.runs" "$root/etc/two-node-ha.toml"
 check "it removes" installer --remove
 check "no file of it is left" diff <(grep -v ^etc/ "$scratch/before") <(files | grep -v ^etc/)
 inside dpkg --install /two-node-ha.deb >/dev/null 2>&1
