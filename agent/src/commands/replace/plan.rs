@@ -127,7 +127,8 @@ fn machine_obstacles(seen: &Seen<'_>, config: &Config, is_ours: bool) -> Vec<Str
                 .into(),
         );
     }
-    if seen.is_online && there.cluster == Cluster::Apart {
+    // A machine that has the key is the new one, whose Pacemaker may still be starting.
+    if seen.is_online && there.cluster == Cluster::Apart && !is_ours {
         all.push(format!(
             "the old machine is still in the cluster: `two-node-ha maintenance on {name}`, and switch it off"
         ));
@@ -295,6 +296,17 @@ mod tests {
         for overwrite in [false, true] {
             assert_eq!(planned(&there, cluster, overwrite).unwrap(), []);
         }
+    }
+
+    #[test]
+    fn a_new_machine_whose_pacemaker_is_starting_is_not_taken_for_the_old_one() {
+        let there = NodeState {
+            key: Some("ours".into()),
+            backing: disk(Content::Zero, Some(true)),
+            ..new_machine()
+        };
+        let left = planned(&there, [true, false], false);
+        assert_eq!(left.unwrap(), [Leave, Start, Copy, Join]);
     }
 
     #[test]
