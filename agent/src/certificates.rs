@@ -39,7 +39,12 @@ pub fn all(paths: &Paths, config: &Config) -> Vec<Expiry> {
     let pki = paths.at(&k8s.pki_dir);
     let mut places = vec![(pki.join("etcd"), "crt"), (pki, "crt")];
     places.extend(k8s.dqlite_databases().map(|one| (paths.spare(one), "crt")));
-    places.extend(k8s.kubeconfig.parent().map(|dir| (paths.at(dir), "conf")));
+    let ending = if k8s.distribution.is_microk8s() {
+        "config"
+    } else {
+        "conf"
+    };
+    places.extend(k8s.kubeconfig.parent().map(|dir| (paths.at(dir), ending)));
     let mut all = Vec::new();
     for (directory, extension) in places {
         for entry in directory.read_dir().into_iter().flatten().flatten() {
@@ -79,9 +84,20 @@ fn first_expiry(file: &Path) -> Option<u64> {
     seconds.min()
 }
 
-/// The command that renews this node's certificates of Kubernetes. It forgets the API server's extra names, unless it is
-/// given them again.
-pub fn renewal(paths: &Paths, config: &Config) -> String {
+/// The command that renews this file, if there is one that leaves the authorities alone.
+pub fn renewal(file: &Path, paths: &Paths, config: &Config) -> Option<String> {
+    let name = file.file_name()?.to_string_lossy();
+    let is_pki = file.parent() == Some(&paths.at(&config.k8s.pki_dir));
+    if config.k8s.distribution.is_microk8s() {
+        let known = ["server.crt", "front-proxy-client.crt"].contains(&&*name);
+        return (is_pki && known).then(|| format!("microk8s refresh-certs --cert {name}"));
+    }
+    let is_leaf = is_pki && !name.ends_with("ca.crt") && !name.contains("etcd");
+    (is_leaf || name.ends_with(".conf")).then(|| refresh_certs(paths, config))
+}
+
+/// `k8s refresh-certs` forgets the API server's extra names, unless it is given them again.
+fn refresh_certs(paths: &Paths, config: &Config) -> String {
     let me = config.this_node();
     let is_the_snaps = |name: &String| {
         me.is_some_and(|me| *name == me.name || *name == me.address.to_string())
@@ -93,7 +109,11 @@ pub fn renewal(paths: &Paths, config: &Config) -> String {
             .all(|c| c.is_ascii_alphanumeric() || ".:-*".contains(c))
     };
     let mut command = "k8s refresh-certs --expires-in 1y".to_owned();
-    let all = names(&paths.at(&config.k8s.pki_dir).join("apiserver.crt"));
+    let all = names(
+        &paths
+            .at(&config.k8s.pki_dir)
+            .join(config.k8s.distribution.api_certificate),
+    );
     for name in all
         .iter()
         .filter(|name| is_plain(name) && !is_the_snaps(name))
@@ -102,13 +122,6 @@ pub fn renewal(paths: &Paths, config: &Config) -> String {
         command += &format!(" --extra-sans {quote}{name}{quote}");
     }
     command
-}
-
-/// Whether [`renewal`] renews this file: it leaves the authorities and the databases' certificates alone.
-pub fn is_renewable(file: &Path, paths: &Paths, config: &Config) -> bool {
-    let name = file.file_name().unwrap_or_default().to_string_lossy();
-    let is_pki = file.parent() == Some(&paths.at(&config.k8s.pki_dir));
-    name.ends_with(".conf") || is_pki && !name.ends_with("ca.crt") && !name.contains("etcd")
 }
 
 /// The host names and addresses for which the certificate in a PEM file is valid.

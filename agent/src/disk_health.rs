@@ -48,7 +48,7 @@ pub fn find_troubles(paths: &Paths, config: &Config, mounted: bool) -> Vec<DiskT
     let parent = |path: &Path| path.parent().unwrap_or(Path::new("/")).to_path_buf();
     let mut directories = vec![(paths.state(), false), (paths.run(), false)];
     for database in config.k8s.databases() {
-        directories.push((parent(&paths.state_directory(config, database)), false));
+        directories.push((parent(&paths.role_link(config, database)), false));
     }
     directories.push((parent(&point), false));
     if mounted {

@@ -16,6 +16,7 @@ use two_node_ha_planner::observation::Contents;
 use crate::datastore::etcd::directory::{self, Mark};
 use crate::holder;
 use crate::k8s::arguments::Arguments;
+use crate::links::revision::Backend;
 use crate::mounts;
 use crate::mounts::Mounted;
 
@@ -126,6 +127,27 @@ impl GateState {
             (Some(StateDirTarget::Nowhere), _) => Err("its directory is missing".into()),
         }
     }
+}
+
+/// Checks whether k8s-dqlite may start on the directory of the revision that `snap run` is about to choose. `gate` has
+/// looked at the role link.
+pub fn judge_in_revision(gate: &GateState, backend: &Backend) -> Result<(), String> {
+    if backend.is_linked() {
+        return gate.judge();
+    }
+    let is_directory = matches!(link::inspect(&backend.directory), Ok(PathKind::Directory));
+    let is_first = gate.leads == Some(StateDirTarget::Nowhere);
+    if is_directory && (is_first || backend.is_about_to_join()) {
+        let own = GateState {
+            leads: Some(StateDirTarget::Own),
+            ..gate.clone()
+        };
+        return own.judge();
+    }
+    Err(format!(
+        "{} is not the link to this node's database, as after `snap revert`. The agent puts that right",
+        backend.directory.display()
+    ))
 }
 
 /// Checks whether etcd may start on the data directory `state`, with these arguments.

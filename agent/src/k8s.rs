@@ -1,6 +1,7 @@
 //! The snap and the units of its services. The module `datastore` asks whether the databases answer.
 
 pub mod arguments;
+pub mod found;
 pub mod installed;
 pub mod join_options;
 pub mod members;
@@ -12,7 +13,7 @@ use std::time::Duration;
 use two_node_ha_command::Call;
 use two_node_ha_config::Config;
 
-/// The command `k8s`, without its arguments yet. /snap/bin is not in every PATH.
+/// The command `k8s` or `microk8s`, without its arguments yet. /snap/bin is not in every PATH.
 pub fn command(config: &Config, within: Duration) -> Call {
     Call::new("snap", within).args(["run", &config.k8s.snap])
 }

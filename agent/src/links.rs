@@ -1,5 +1,7 @@
 //! Resolves the symlinks that replace the databases' state directories.
 
+pub mod revision;
+
 use two_node_ha_config::{Config, Database};
 use two_node_ha_disk::link;
 use two_node_ha_node::Paths;
@@ -7,7 +9,11 @@ use two_node_ha_planner::observation::LinkTarget;
 
 /// Classifies a database's state directory by its link target.
 pub fn leads(paths: &Paths, config: &Config, database: Database) -> LinkTarget {
-    match link::inspect(&paths.state_directory(config, database)) {
+    let found = match revision::Backend::of(paths, config, database) {
+        Some(backend) => backend.in_force(),
+        None => link::inspect(&paths.state_directory(config, database)),
+    };
+    match found {
         Ok(link::PathKind::Missing) => LinkTarget::Nowhere,
         Ok(link::PathKind::Directory) => LinkTarget::Directory,
         Ok(link::PathKind::Foreign) => LinkTarget::Elsewhere("it is not a directory".into()),

@@ -27,6 +27,7 @@ mod links;
 mod lock;
 mod logging;
 mod login;
+mod microk8s;
 mod mounts;
 mod notify;
 mod observe;

@@ -23,7 +23,12 @@ pub struct Salvage {
 
 impl Default for Salvage {
     fn default() -> Self {
-        let distribution = Distribution::K8S_DQLITE;
+        Self::usual(Distribution::K8S_DQLITE)
+    }
+}
+
+impl Salvage {
+    fn usual(distribution: &'static Distribution) -> Self {
         Self {
             distribution,
             snap: distribution.snap.to_owned(),
@@ -36,13 +41,11 @@ impl Default for Salvage {
             resource: "r0".to_owned(),
         }
     }
-}
 
-impl Salvage {
     /// Takes the names from a valid configuration whose values cannot be written into units.
     pub fn of(config: &Config) -> Self {
-        let mut salvage = Self::default();
         let k8s = &config.k8s;
+        let mut salvage = Self::usual(Distribution::named(Some(k8s.distribution.snap), None));
         salvage.distribution = k8s.distribution;
         if is_name(&k8s.snap) {
             salvage.snap.clone_from(&k8s.snap);
@@ -73,13 +76,18 @@ impl Salvage {
         let (table, _errors) = DeTable::parse_recoverable(text);
         let table = table.get_ref();
         if let Some(k8s) = table_at(table, "k8s") {
-            if let Some(snap) = name_at(k8s, "snap") {
+            let named =
+                Distribution::named(string_at(k8s, "distribution"), string_at(k8s, "datastore"));
+            if named.is_microk8s() && !self.distribution.is_microk8s() {
+                *self = Self::usual(named);
+            }
+            if let Some(snap) = name_at(k8s, "snap").filter(|_| !self.distribution.is_microk8s()) {
                 self.snap = snap.to_owned();
             }
             let mut datastore = names_at(k8s, "datastore_services");
-            if let Some(name) = string_at(k8s, "datastore") {
-                self.distribution = Distribution::with_datastore(Some(name));
-                datastore.push(self.distribution.datastore.service);
+            if named != Distribution::K8S_DQLITE {
+                self.distribution = named;
+                datastore.push(named.datastore.service);
             }
             for name in names_at(k8s, "services").iter().chain(&datastore) {
                 add(&mut self.services, name);
@@ -163,6 +171,14 @@ mod tests {
         assert_eq!(salvage.resource, "data");
         assert_eq!(salvage.services.len(), 9);
         assert_eq!(salvage.services.last().unwrap(), "etcd");
+    }
+
+    #[test]
+    fn microk8s_is_gated_although_its_file_is_invalid() {
+        let salvage = Salvage::read(
+            "[volume]\nsize = \n[k8s]\ndistribution = \"microk8s\"\nsnap = \"k8s\"\n",
+        );
+        assert_eq!(salvage, Salvage::usual(Distribution::MICROK8S));
     }
 
     #[test]

@@ -14,6 +14,7 @@ mod fetch;
 mod first_start;
 #[cfg(test)]
 mod refusals;
+mod revision;
 mod services;
 pub mod split_brain;
 mod stale_constraint;
@@ -225,7 +226,7 @@ impl Actor {
             }
             Target::Spare => (self.paths.spare(database), Target::Spare, None),
         };
-        let link = self.paths.state_directory(&self.config, database);
+        let link = self.paths.role_link(&self.config, database);
         tracing::info!(
             database = database.name(),
             link = %link.display(),
@@ -238,6 +239,7 @@ impl Actor {
             files::private_directory(parent)?;
         }
         disk::link::flip(&link, &directory).map_err(Error::io("leading elsewhere", &link))?;
+        self.link_revision(database)?;
         if to == Target::Volume && database == self.config.k8s.datastore() {
             self.hold_clients();
         }

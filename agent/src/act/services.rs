@@ -19,7 +19,7 @@ use crate::observe::live;
 use crate::systemd::{self, UnitState, Units};
 
 /// How long a service may take to stop. After the snap's own limit of 30 s systemd kills it.
-const STOP: Duration = Duration::from_secs(60);
+pub(super) const STOP: Duration = Duration::from_secs(60);
 /// How long the start of the datastore may take.
 const START: Duration = Duration::from_secs(60);
 /// For jobs that systemd finishes by itself. The next observation shows what became of the units.
@@ -107,13 +107,19 @@ impl Actor {
     pub(super) fn start_services(&self, progress: &mut Progress<'_>) -> Result<Outcome, Error> {
         self.require_no_refresh()?;
         if self.is_no_member() {
-            return self.start_k8sd_to_join();
+            return self.allow_join();
+        }
+        if self.has_unlinked_revision() {
+            // snapd has started the services of that revision, and the token is still there.
+            self.stop_services(progress)?;
         }
         // Each `Pin` is an open directory on the volume, which prevents an unmount until the datastore has started.
         let mut pins = Vec::new();
         for database in self.config.k8s.databases() {
             pins.extend(self.require_startable(database)?);
+            self.link_revision(database)?;
         }
+        self.raise_lease_times();
         self.hold_clients();
         let token = self.paths.token();
         disk::atomic::replace_with_mode(&token, b"", 0o644)
@@ -153,7 +159,7 @@ impl Actor {
         };
         let path = self
             .paths
-            .state_directory(&self.config, store.database)
+            .role_link(&self.config, store.database)
             .join(name);
         // Never replace the socket of a running datastore: it would not create the socket again.
         if self.context().require_services_stopped().is_err() {
@@ -172,7 +178,9 @@ impl Actor {
     fn is_no_member(&self) -> bool {
         let (paths, config) = (&self.paths, &self.config);
         let is_empty = |database| match links::leads(paths, config, database) {
-            LinkTarget::Nowhere => database == self.config.k8s.datastore(),
+            LinkTarget::Nowhere => {
+                database == config.k8s.datastore() && config.k8s.distribution.manager.is_some()
+            }
             LinkTarget::Directory => {
                 let found = live::directories(paths, config, database, false);
                 found.original == Contents::NoMember
@@ -182,8 +190,9 @@ impl Actor {
         config.k8s.databases().all(is_empty)
     }
 
-    /// Starts only k8sd, so that this node can join a cluster. k8sd never bootstraps a cluster by itself.
-    fn start_k8sd_to_join(&self) -> Result<Outcome, Error> {
+    /// Starts only k8sd, so that this node can join a cluster. k8sd never bootstraps a cluster by itself. MicroK8s needs
+    /// only the token.
+    fn allow_join(&self) -> Result<Outcome, Error> {
         if self.context().pin_volume().is_ok() {
             return Err(Error::guard(
                 "this node is in no Kubernetes cluster, and the volume is mounted here",

@@ -5,8 +5,8 @@ use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 
 use two_node_ha_config::{
-    Backing, Config, Diagnostics, FencingMode, FileContent, Host, Parsed, Transport, format_size,
-    readable_passwords, without_secrets,
+    Backing, Config, Diagnostics, Distribution, FencingMode, FileContent, Host, Parsed, Transport,
+    format_size, readable_passwords, without_secrets,
 };
 use two_node_ha_node::Paths;
 
@@ -14,6 +14,7 @@ use super::config_file::{Refused, hostname, identity, located, read};
 use super::{Selection, failed, load};
 use crate::doctor::is_begun;
 use crate::failure::Failure;
+use crate::k8s::found;
 use crate::output;
 use crate::setup::rendered::secret;
 
@@ -88,7 +89,10 @@ pub fn run(args: &Args) -> ExitCode {
         Err(Refused::Unreadable { .. }) => (None, None),
     };
     let summary = match (&result, found) {
-        (Ok(parsed), _) => describe(&parsed.config, hostname.as_deref()),
+        (Ok(parsed), _) => {
+            let unnamed = found::unnamed(&paths, &parsed.config).filter(|_| installed);
+            describe(&parsed.config, hostname.as_deref()) + &kubernetes(&parsed.config, unnamed)
+        }
         (Err(Refused::Unreadable { why, .. }), _) => why.clone(),
         (Err(Refused::Invalid(d)), _) => count(d),
     };
@@ -192,6 +196,18 @@ fn count(d: &Diagnostics) -> String {
         out += &format!(", {}", many(warnings, "warning"));
     }
     out
+}
+
+/// The line on the distribution. `unnamed` is the one that this node runs, if the file does not name it.
+fn kubernetes(config: &Config, unnamed: Option<&Distribution>) -> String {
+    let distribution = unnamed.unwrap_or(config.k8s.distribution);
+    let added = unnamed.map_or(String::new(), |found| {
+        format!("; `two-node-ha init` adds {}", found.setting().1)
+    });
+    format!(
+        "\n    kubernetes: {} with {}{added}",
+        distribution.title, distribution.datastore.database
+    )
 }
 
 /// What a configuration means, in a few lines.

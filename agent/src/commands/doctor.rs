@@ -9,11 +9,14 @@ use two_node_ha_node::Paths;
 
 use super::config_file::{identity, located, read};
 use super::failed;
+use crate::doctor::is_begun;
 use crate::doctor::{Finding, Grade, Node, examine};
 use crate::failure::Failure;
 use crate::output::wrapped;
 use crate::site::Site;
+use crate::tasks::configuration;
 use crate::{exit, output};
+use two_node_ha_config::Config;
 
 /// Check everything that a failover needs, and say what to type if something is missing.
 ///
@@ -56,6 +59,19 @@ fn go(args: &Args) -> Result<ExitCode, Failure> {
     })
 }
 
+/// Before the initial set-up, a node with MicroK8s is checked as one, although the file does not name it yet.
+fn as_init_would_have_it(paths: &Paths, file: &std::path::Path, config: Config) -> Config {
+    let toml = std::fs::read_to_string(file)
+        .ok()
+        .filter(|_| !is_begun(&config, paths));
+    let completed =
+        toml.and_then(|toml| configuration::completed(paths, toml, config.clone()).ok());
+    let found = completed.map(|(_, config)| config);
+    found
+        .filter(|found| found.k8s.distribution.is_microk8s())
+        .unwrap_or(config)
+}
+
 fn found(args: &Args) -> Result<Vec<Finding>, Failure> {
     let paths = Paths::from_env();
     let identity = identity(&paths).map_err(Failure::of)?;
@@ -71,7 +87,8 @@ fn found(args: &Args) -> Result<Vec<Finding>, Failure> {
         .iter()
         .map(|d| d.message.clone())
         .collect();
-    let site = Site::new(paths, parsed.config)?;
+    let config = as_init_would_have_it(&paths, &file, parsed.config);
+    let site = Site::new(paths, config)?;
     let agent = site.agent().status();
     let within = site.config.peer.connect_timeout.saturating_mul(2);
     let peer = site.peer_agent().report(within);

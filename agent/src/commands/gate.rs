@@ -10,6 +10,7 @@ use crate::exit;
 use crate::forwarder::control::{self, Mode};
 use crate::gate;
 use crate::k8s::arguments::Arguments;
+use crate::links::revision::Backend;
 
 /// Arguments of `gate`.
 #[derive(Debug, clap::Args)]
@@ -17,6 +18,14 @@ pub struct Args {
     /// The service's state directory
     #[arg(long, value_name = "DIRECTORY")]
     database: Option<PathBuf>,
+    /// The service opens this directory in the snap's revision, which has to be a link to the other
+    #[arg(
+        long,
+        value_name = "DIRECTORY",
+        requires = "database",
+        conflicts_with = "etcd"
+    )]
+    in_revision: Option<PathBuf>,
     /// The minor number of the volume's DRBD device
     #[arg(long, value_name = "N")]
     minor: Option<u32>,
@@ -34,7 +43,20 @@ pub fn run(args: &Args) -> ExitCode {
         .map_err(|error| format!("cannot check whether it may start: {error}"))
         .and_then(
             |view| match args.database.as_ref().zip(args.etcd.as_ref()) {
-                None => view.judge(),
+                None => match args.database.as_ref().zip(args.in_revision.as_ref()) {
+                    Some((role_link, directory)) => {
+                        let [role_link, directory] =
+                            [role_link, directory].map(|path| paths.at(path));
+                        gate::judge_in_revision(
+                            &view,
+                            &Backend {
+                                directory,
+                                role_link,
+                            },
+                        )
+                    }
+                    None => view.judge(),
+                },
                 Some((state, file)) => {
                     gate::judge_etcd(&view, &paths.at(state), &Arguments::read(&paths.at(file))?)?;
                     // Ask the forwarder to free etcd's port. Only log a failure, which must not keep etcd from

@@ -16,7 +16,7 @@ use crate::tasks::{Answer, Ask, Here, NodeInterface, NodeState, Overwrite, Task,
 use crate::tasks::{answer, configuration};
 use crate::{exit, output};
 
-/// Make two nodes of a k8s cluster a highly available pair: once, from one of them.
+/// Make two nodes of a Kubernetes cluster a highly available pair: once, from one of them.
 ///
 /// It logs in to the other node by ssh, checks both, shows what there is to do, asks, and does it: the configuration
 /// and the files made from it, keys, the volume, the cluster, and the move of the databases. If it is interrupted,
@@ -54,13 +54,11 @@ fn go(args: &Args) -> Result<bool, Failure> {
         return Err(fallback.warning().into());
     }
     let toml = String::from_utf8(chosen.bytes).map_err(|error| format!("{PATH}: {error}"))?;
-    let named = chosen.config.k8s.datastore();
-    let (toml, config) = configuration::with_datastore(&paths, toml, chosen.config)?;
-    let found = config.k8s.datastore();
-    if found != named {
-        outln!(
-            "this cluster runs {found}: {PATH} gets `datastore = \"{found}\"` in its table [k8s]."
-        );
+    let named = chosen.config.k8s.distribution;
+    let (toml, config) = configuration::completed(&paths, toml, chosen.config)?;
+    if config.k8s.distribution != named {
+        let (what, line) = config.k8s.distribution.setting();
+        outln!("this cluster runs {what}: {PATH} gets `{line}` in its table [k8s].");
     }
     let site = Site::new(paths, config)?;
     let Site {
@@ -141,6 +139,11 @@ fn describe(plan: &Plan, seen: &[NodeState; 2], config: &Config) {
             seen[plan.voter].node,
             config.volume.mount_point.display()
         );
+        if config.k8s.distribution.is_microk8s() {
+            outln!(
+                "kubelite gets longer leases on both nodes, and is restarted; see two-node-ha-microk8s(7)."
+            );
+        }
         if config.k8s.datastore() == Database::Etcd {
             outln!(
                 "etcd keeps one member, which moves with the volume; the other node's member is removed."

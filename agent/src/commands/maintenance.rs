@@ -96,7 +96,8 @@ fn begin_of_node(site: &Site, node: &str, within: Duration) -> Result<(), Failur
     if let Some(why) = undrained {
         errln!(
             "warning: {node} is NOT drained: {why}\nIts pods stop when it is switched off. To list them: \
-             k8s kubectl get pods -A --field-selector spec.nodeName={node}"
+             {} kubectl get pods -A --field-selector spec.nodeName={node}",
+            site.config.k8s.distribution.snap
         );
     }
     Ok(())
@@ -154,7 +155,8 @@ pub(super) fn uncordon(site: &Site, node: &Node) {
     match site.kube().and_then(|api| drain::uncordon(&api, node)) {
         Ok(false) => {}
         Ok(true) => outln!(
-            "{name} stays cordoned, since somebody else has cordoned it: k8s kubectl uncordon {name}"
+            "{name} stays cordoned, since somebody else has cordoned it: {} kubectl uncordon {name}",
+            site.config.k8s.distribution.snap
         ),
         Err(why) => errln!(
             "warning: {name} may still be cordoned: {why}. Once the API answers: two-node-ha maintenance off {name}"

@@ -317,7 +317,7 @@ impl SideServices {
             Ok(true) => {
                 self.reads = None;
                 if self.logged {
-                    tracing::info!("k8sd and the API server on this node answer now");
+                    tracing::info!("the snap's other services on this node answer now");
                 }
             }
             Err(why) if reads >= LATE && !self.logged => {
@@ -348,7 +348,7 @@ impl SideServices {
         datastore.api(API).map_err(|why| {
             format!(
                 "the API server on this node is not ready: {why} (`journalctl -b -u \
-                 'snap.*.kube-apiserver.service'`)"
+                 'snap.*.kube-apiserver.service' -u 'snap.*.daemon-kubelite.service'`)"
             )
         })?;
         Ok(true)

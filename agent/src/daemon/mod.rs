@@ -445,6 +445,16 @@ impl Daemon {
 
 fn start_workloads(shared: Arc<Shared>) -> Result<(), String> {
     shared.workloads.load();
+    if shared.config.k8s.distribution.is_microk8s() {
+        let shared = Arc::clone(&shared);
+        let run = move || {
+            crate::workloads::idle_leases::run(&shared.config, &shared.paths, &shared.workloads)
+        };
+        let thread = std::thread::Builder::new().name("leases".into());
+        thread
+            .spawn(run)
+            .map_err(|error| format!("starting the thread for the leases: {error}"))?;
+    }
     let run = move || crate::workloads::run(&shared.config, &shared.paths, &shared.workloads);
     let thread = std::thread::Builder::new().name("workloads".into());
     thread

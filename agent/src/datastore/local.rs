@@ -82,7 +82,10 @@ impl Datastore for Local {
     }
 
     fn k8sd(&self, within: Duration) -> Result<(), String> {
-        k8sd::ask(&self.socket(Database::K8sd)?, within)
+        match self.config.k8s.distribution.manager {
+            Some(_) => k8sd::ask(&self.socket(Database::K8sd)?, within),
+            None => Ok(()),
+        }
     }
 
     fn sole_voter(&self, database: Database) -> Result<bool, String> {

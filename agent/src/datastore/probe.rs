@@ -18,7 +18,7 @@ pub trait Datastore: std::fmt::Debug {
     /// Reads one key from the datastore as the API server would, through the leader. A datastore that answers can serve.
     fn read(&self, within: Duration) -> Result<(), String>;
 
-    /// Asks k8sd whether its database is open.
+    /// Asks k8sd, if the snap has one, whether its database is open.
     fn k8sd(&self, within: Duration) -> Result<(), String>;
 
     /// Whether this node is the only voter by the database's log. The error says why the log cannot tell, for example

@@ -13,10 +13,38 @@ use tokio_rustls::rustls::{self, CertificateError, ClientConfig, ClientConnectio
 use super::{Finding, Node};
 use crate::datastore::PATIENCE;
 use crate::k8s;
-use crate::kube::Credentials;
+use crate::kube::{self, Credentials, KubeClient};
 
 const CERTIFICATE: &str = "address in TLS";
 const BALANCER: &str = "load balancer";
+
+/// What to type on one distribution.
+struct Advice {
+    add_name: fn(IpAddr) -> String,
+    show_ranges: &'static str,
+    set_ranges: &'static str,
+}
+
+const OF_K8S: Advice = Advice {
+    add_name: |ip| {
+        format!(
+            "`k8s refresh-certs --expires-in 1y --extra-sans {ip}`, with one more --extra-sans for each earlier one"
+        )
+    },
+    show_ranges: "k8s get load-balancer",
+    set_ranges: "k8s set load-balancer.cidrs=…",
+};
+
+const OF_MICROK8S: Advice = Advice {
+    add_name: |ip| {
+        format!(
+            "add `IP.99 = {ip}` below [ alt_names ] in /var/snap/microk8s/current/certs/csr.conf.template; then \
+             `microk8s refresh-certs --cert server.crt`"
+        )
+    },
+    show_ranges: "microk8s kubectl get ipaddresspools -A",
+    set_ranges: "microk8s kubectl edit ipaddresspools -A",
+};
 
 /// The answer of `k8s get load-balancer`.
 #[derive(Default, Deserialize)]
@@ -33,22 +61,41 @@ pub(super) fn examine(node: &Node<'_>) -> Vec<Finding> {
         return Vec::new();
     }
     let credentials = Credentials::read(node.runner, config, node.paths);
-    let call = k8s::command(config, Duration::from_secs(30));
-    let balancer = node.output(&call.args(["get", "load-balancer", "--output-format=json"]));
+    let is_microk8s = config.k8s.distribution.is_microk8s();
+    let balancer = match is_microk8s {
+        true => pools(node),
+        false => {
+            let call = k8s::command(config, Duration::from_secs(30));
+            node.output(&call.args(["get", "load-balancer", "--output-format=json"]))
+        }
+    };
+    let advice = if is_microk8s { &OF_MICROK8S } else { &OF_K8S };
     let mut all = Vec::new();
     for ip in config.addresses.iter().map(|address| address.ip) {
         for server in &config.nodes {
             let credentials = credentials.as_ref().map_err(|why| why.as_str().into());
             let named =
                 credentials.and_then(|credentials| is_named(credentials, server.address, ip));
-            all.push(certificate(&server.name, ip, named));
+            all.push(certificate(advice, &server.name, ip, named));
         }
-        all.push(load_balancer(balancer.as_deref(), ip));
+        all.push(load_balancer(advice, balancer.as_deref(), ip));
     }
     all
 }
 
-fn certificate(server: &str, ip: IpAddr, named: Result<bool, Box<dyn Error>>) -> Finding {
+/// The ranges of MicroK8s' addon metallb, in the form of `k8s get load-balancer`.
+fn pools(node: &Node<'_>) -> Option<String> {
+    let api = KubeClient::new(node.runner, node.config, node.paths).ok()?;
+    let ranges = kube::address_pool::ranges(&api).ok()?;
+    Some(serde_json::json!({"enabled": true, "l2-mode": true, "cidrs": ranges}).to_string())
+}
+
+fn certificate(
+    advice: &Advice,
+    server: &str,
+    ip: IpAddr,
+    named: Result<bool, Box<dyn Error>>,
+) -> Finding {
     match named {
         Ok(true) => Finding::good(
             CERTIFICATE,
@@ -59,9 +106,7 @@ fn certificate(server: &str, ip: IpAddr, named: Result<bool, Box<dyn Error>>) ->
             format!(
                 "the certificate of the API server on {server} lacks {ip}, so kubectl refuses it there"
             ),
-            format!(
-                "on {server}: `k8s refresh-certs --expires-in 1y --extra-sans {ip}`, with one more --extra-sans for each earlier one"
-            ),
+            format!("on {server}: {}", (advice.add_name)(ip)),
         ),
         Err(why) => Finding::warning(
             CERTIFICATE,
@@ -103,13 +148,16 @@ fn is_named(credentials: &Credentials, server: IpAddr, ip: IpAddr) -> Result<boo
     Ok(true)
 }
 
-fn load_balancer(answer: Option<&str>, ip: IpAddr) -> Finding {
+fn load_balancer(advice: &Advice, answer: Option<&str>, ip: IpAddr) -> Finding {
     let Some(balancer) = answer.and_then(|json| serde_json::from_str::<LoadBalancer>(json).ok())
     else {
         return Finding::warning(
             BALANCER,
             "its ranges cannot be read",
-            format!("make sure that `k8s get load-balancer` does not include {ip}"),
+            format!(
+                "make sure that `{}` does not include {ip}",
+                advice.show_ranges
+            ),
         );
     };
     let range = balancer
@@ -124,7 +172,10 @@ fn load_balancer(answer: Option<&str>, ip: IpAddr) -> Finding {
             format!(
                 "may give {ip} to a Service, from its range {range:?}: both nodes would answer for it"
             ),
-            "choose another [[address]], or leave it out of `k8s set load-balancer.cidrs=…`",
+            format!(
+                "choose another [[address]], or leave it out of `{}`",
+                advice.set_ranges
+            ),
         ),
     }
 }
@@ -164,11 +215,11 @@ mod tests {
         ] {
             let answer = serde_json::json!({"enabled": enabled, "l2-mode": l2, "cidrs": [range]});
             assert_eq!(
-                load_balancer(Some(&answer.to_string()), ip).grade,
+                load_balancer(&OF_K8S, Some(&answer.to_string()), ip).grade,
                 grade,
                 "{answer}"
             );
         }
-        assert_eq!(load_balancer(None, ip).grade, Warning);
+        assert_eq!(load_balancer(&OF_K8S, None, ip).grade, Warning);
     }
 }

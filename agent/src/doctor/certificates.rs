@@ -16,9 +16,9 @@ pub(super) fn examine(node: &Node<'_>) -> Option<Finding> {
 fn judge(paths: &Paths, config: &Config, now: u64) -> Option<Finding> {
     let all = certificates::all(paths, config);
     let first = all.first()?;
-    let remedy = match certificates::is_renewable(&first.file, paths, config) {
-        true => format!("`{}`; {REMEDY}", certificates::renewal(paths, config)),
-        false => REMEDY.to_owned(),
+    let remedy = match certificates::renewal(&first.file, paths, config) {
+        Some(command) => format!("`{command}`; {REMEDY}"),
+        None => REMEDY.to_owned(),
     };
     Some(match certificates::expiring(&all, now) {
         Some(what) if first.at <= now => Finding::bad(CHECK, what, remedy),

@@ -23,6 +23,9 @@ const VERSION: &str = "etcd version";
 pub(super) fn set_up(node: &Node<'_>) -> Option<Finding> {
     const CHECK: &str = "datastore";
     let (paths, config) = (node.paths, node.config);
+    if config.k8s.distribution.is_microk8s() {
+        return None;
+    }
     let bad = |found: String, remedy: String| Some(Finding::bad(CHECK, found, remedy));
     match (
         config.k8s.datastore() == Database::Etcd,

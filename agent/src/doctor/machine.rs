@@ -61,6 +61,7 @@ pub(super) fn examine(node: &Node<'_>) -> Vec<Finding> {
     all.push(clock(node));
     all.push(snap(node));
     all.extend(etcd::set_up(node));
+    all.extend(super::microk8s::set_up(node));
     all
 }
 
@@ -213,6 +214,17 @@ fn snap(node: &Node<'_>) -> Finding {
             format!("stay on a track up to 1.{last} (`snap info {name}`)"),
         );
     }
+    if distribution.is_microk8s() && row.contains("-strict") {
+        return Finding::bad(
+            CHECK,
+            "is a strictly confined MicroK8s, which may not follow a link out of its directories",
+            format!("form the cluster with `snap install {name} --classic`"),
+        );
+    }
+    let version = match distribution.is_microk8s() {
+        true => format!("{} {version}", distribution.title),
+        false => version.to_owned(),
+    };
     if row.contains("held") {
         Finding::good(CHECK, format!("{version}, refreshes are held"))
     } else {

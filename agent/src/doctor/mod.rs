@@ -9,6 +9,7 @@ mod cluster;
 mod etcd;
 mod machine;
 mod members;
+mod microk8s;
 mod mounts;
 mod secrets;
 mod setup;
@@ -150,6 +151,7 @@ pub fn examine(node: &Node<'_>) -> Vec<Finding> {
     all.extend(certificates::examine(node));
     all.extend(space::examine(node));
     all.extend(software::examine(node));
+    all.extend(microk8s::running(node));
     all.extend(cluster::examine(node));
     all.extend(etcd::running(node));
     all.extend(mounts::examine(node));

@@ -14,7 +14,7 @@ pub(super) fn examine(node: &Node<'_>) -> Option<Finding> {
     let judged = KubeClient::new(node.runner, node.config, node.paths)
         .and_then(|api| judge(&api, node.config));
     Some(judged.unwrap_or_else(|why| {
-        let remedy = format!("if `k8s kubectl get nodes` works here, correct k8s.kubeconfig or k8s.kubectl_path in {PATH}");
+        let remedy = format!("if `{} kubectl get nodes` works here, correct k8s.kubeconfig or k8s.kubectl_path in {PATH}", node.config.k8s.distribution.snap);
         Finding::warning(CHECK, format!("could not be moved now: {why}"), remedy)
     }))
 }
@@ -32,7 +32,8 @@ fn judge(api: &dyn Api, config: &Config) -> Result<Finding, String> {
             CHECK,
             format!("would not move: Kubernetes has no node {}", node.name),
             format!(
-                "`k8s kubectl get nodes` has to show the name or the hostname of each [[node]] in {PATH}"
+                "`{} kubectl get nodes` has to show the name or the hostname of each [[node]] in {PATH}",
+                config.k8s.distribution.snap
             ),
         ),
     })

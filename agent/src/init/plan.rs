@@ -73,7 +73,7 @@ pub fn plan(
         );
         refused.extend(in_the_way(node, config, path, allowed(node)));
     }
-    let voter = voter(nodes).unwrap_or_else(|why| {
+    let voter = voter(nodes, config).unwrap_or_else(|why| {
         refused.push(why);
         0
     });
@@ -172,7 +172,7 @@ fn in_the_way(node: &NodeState, config: &Config, path: &Path, allowed: bool) -> 
     all
 }
 
-fn voter(nodes: [&NodeState; 2]) -> Result<usize, String> {
+fn voter(nodes: [&NodeState; 2], config: &Config) -> Result<usize, String> {
     let [here, there] = nodes;
     match (here.voter, there.voter) {
         (Some(true), Some(false)) => Ok(0),
@@ -184,12 +184,13 @@ fn voter(nodes: [&NodeState; 2]) -> Result<usize, String> {
                 None => "cannot tell whether it is the voter",
             };
             Err(format!(
-                "one node has to be the voter of both databases, and {} {}, {} {}. `k8s status` has to show \
+                "one node has to be the voter, and {} {}, {} {}. `{}` has to show \
                  two members; see two-node-ha(8), section FIRST START",
                 here.node,
                 says(here_is),
                 there.node,
-                says(there_is)
+                says(there_is),
+                config.k8s.distribution.members
             ))
         }
     }

@@ -37,7 +37,12 @@ impl Arguments {
 
     /// Replaces or adds an argument.
     pub fn set(&mut self, name: &str, new: &str) {
-        let line = format!("--{name}=\"{new}\"\n");
+        self.set_plain(name, &format!("\"{new}\""));
+    }
+
+    /// The same, without quotes around the value.
+    pub fn set_plain(&mut self, name: &str, new: &str) {
+        let line = format!("--{name}={new}\n");
         let others = self.0.lines().filter(|line| value(line, name).is_none());
         self.0 = others.chain([line.as_str()]).collect::<Vec<_>>().join("\n");
     }

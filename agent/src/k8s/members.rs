@@ -2,7 +2,7 @@
 
 use std::net::IpAddr;
 
-use two_node_ha_config::{Config, Database};
+use two_node_ha_config::Config;
 use two_node_ha_dqlite::{NodeInfo, read_cluster, read_info};
 use two_node_ha_node::Paths;
 use two_node_ha_node::database::raft_directory;
@@ -14,9 +14,14 @@ fn address(member: &NodeInfo) -> Option<IpAddr> {
 }
 
 fn directory(paths: &Paths, config: &Config) -> std::path::PathBuf {
+    let distribution = config.k8s.distribution;
+    let store = distribution
+        .manager
+        .as_ref()
+        .unwrap_or(&distribution.datastore);
     raft_directory(
-        Database::K8sd,
-        &paths.state_directory(config, Database::K8sd),
+        store.database,
+        &paths.state_directory(config, store.database),
     )
 }
 
@@ -33,7 +38,8 @@ pub fn addresses(paths: &Paths, config: &Config) -> Vec<IpAddr> {
 
 /// Whether k8sd has deleted the arguments of all services, as it does when the node is removed or its join has failed.
 pub fn has_lost_its_settings(paths: &Paths, config: &Config) -> bool {
-    revision::installed(paths, config).is_some()
+    config.k8s.distribution.manager.is_some()
+        && revision::installed(paths, config).is_some()
         && !paths.at(&config.k8s.arguments_file("")).exists()
 }
 

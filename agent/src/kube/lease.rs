@@ -31,20 +31,37 @@ struct LeaseSpec {
 
 /// The leases that one of the two nodes holds.
 pub fn list(api: &dyn Api, here: &Node, peer: &Node) -> Result<Vec<Lease>, ApiError> {
+    list_with_others(api, here, peer).map(|(leases, _)| leases)
+}
+
+/// The same, and the versions of the namespace's other leases. Each API server renews one of those every 10 s.
+pub fn list_with_others(
+    api: &dyn Api,
+    here: &Node,
+    peer: &Node,
+) -> Result<(Vec<Lease>, String), ApiError> {
     let held = |LeaseObject { metadata, spec }| {
         let (host, _) = spec.holder_identity.rsplit_once('_')?;
         let holds = |node: &Node| host.eq_ignore_ascii_case(&node.hostname);
-        (LEADERS.contains(&&*metadata.name) && (holds(here) || holds(peer))).then(|| Lease {
+        (holds(here) || holds(peer)).then(|| Lease {
             name: metadata.name,
             version: metadata.resource_version,
             of_peer: holds(peer),
             idle_for: age(&spec.renew_time),
         })
     };
-    Ok(api::list(api, LEASES)?
+    let all: Vec<LeaseObject> = api::list(api, LEASES)?;
+    let (leaders, others): (Vec<_>, Vec<_>) = all
         .into_iter()
-        .filter_map(held)
-        .collect())
+        .partition(|lease| LEADERS.contains(&&*lease.metadata.name));
+    let versions: Vec<_> = others
+        .into_iter()
+        .map(|lease| lease.metadata.resource_version)
+        .collect();
+    Ok((
+        leaders.into_iter().filter_map(held).collect(),
+        versions.join(" "),
+    ))
 }
 
 /// How far a time is from now, in either direction: the clock may have been set back. Zero if it is no time.

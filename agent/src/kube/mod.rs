@@ -1,5 +1,6 @@
 //! The API of Kubernetes, through the server and the credentials of `k8s.kubeconfig`.
 
+pub mod address_pool;
 mod api;
 mod client;
 mod credentials;

@@ -21,6 +21,7 @@ use crate::datastore::engine;
 use crate::datastore::logs::LogReader;
 use crate::k8s::{datastore_units, gated_units};
 use crate::links;
+use crate::microk8s::membership;
 use crate::store::Record;
 use crate::systemd::UnitState;
 
@@ -230,12 +231,16 @@ pub fn directories(
     let engine = engine(database);
     let leads = links::leads(paths, config, database);
     let state = paths.state_directory(config, database);
-    let (original, original_voter) = if leads != LinkTarget::Directory {
-        (Contents::Missing, None)
-    } else if join::is_running(paths) {
-        (Contents::Joining, None)
-    } else {
-        engine.original(&state)
+    let is_microk8s = config.k8s.distribution.is_microk8s();
+    let (original, original_voter) = match leads {
+        // `microk8s join` begins while the link is still there.
+        LinkTarget::ToSpare if is_microk8s && join::is_running(paths) => (Contents::Joining, None),
+        LinkTarget::Directory if join::is_running(paths) => (Contents::Joining, None),
+        LinkTarget::Directory if is_microk8s && membership::is_alone(&state) => {
+            (Contents::NoMember, None)
+        }
+        LinkTarget::Directory => engine.original(&state),
+        _ => (Contents::Missing, None),
     };
     let spare = engine.spare(
         &paths.spare(database),

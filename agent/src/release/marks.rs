@@ -73,7 +73,9 @@ pub fn state_directories(paths: &Paths) -> Vec<PathBuf> {
     }
     let mut found = Vec::new();
     for snap in names(&paths.at(Path::new("/var/snap"))) {
-        found.extend(known_stores().map(|store| snap.join(store.directory)));
+        found.extend(
+            known_stores().map(|store| snap.join(store.role_link.unwrap_or(store.directory))),
+        );
     }
     found.sort();
     found.dedup();

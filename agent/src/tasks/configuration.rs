@@ -1,29 +1,30 @@
-//! The configuration that `init` puts on both nodes: the administrator's file, with `k8s.datastore` filled in.
+//! The configuration that `init` puts on both nodes: the administrator's file, with the distribution or the datastore
+//! filled in.
 
 use std::os::unix::fs::MetadataExt;
 use std::{fs, io};
 
 use two_node_ha_config::{
-    Config, Database, Host, PATH, add_datastore, decode, parse, without_addresses,
+    Config, Distribution, Host, PATH, add_setting, decode, parse, without_addresses,
 };
 use two_node_ha_disk::{atomic, effects};
 use two_node_ha_node::Paths;
 
 use super::Configuration;
-use crate::datastore::etcd;
+use crate::k8s::found;
 
-/// Adds `k8s.datastore` to a configuration that names none, if this node's cluster runs etcd.
-pub fn with_datastore(
-    paths: &Paths,
-    toml: String,
-    config: Config,
-) -> Result<(String, Config), String> {
-    if config.k8s.datastore_given || !etcd::snap::is_set_up(paths, &config) {
+/// Adds the key that chooses etcd or MicroK8s, if this node runs that and the configuration does not say otherwise.
+pub fn completed(paths: &Paths, toml: String, config: Config) -> Result<(String, Config), String> {
+    let Some(found) = found::unnamed(paths, &config) else {
         return Ok((toml, config));
-    }
-    let toml = add_datastore(&toml, Database::Etcd).ok_or_else(|| format!(
-        "nothing was changed: this cluster runs etcd, and {PATH} does not fit that. Add `datastore = \"etcd\"` to its \
-         table [k8s]; `two-node-ha check` then shows what else has to change"))?;
+    };
+    let (what, line) = found.setting();
+    let toml = add_setting(&toml, found).ok_or_else(|| {
+        format!(
+            "nothing was changed: this cluster runs {what}, and {PATH} does not fit that. Add `{line}` to its table \
+             [k8s]; `two-node-ha check` then shows what else has to change"
+        )
+    })?;
     let host = config
         .this_node()
         .map_or(Host::Any, |node| Host::Node(&node.name));
@@ -33,13 +34,18 @@ pub fn with_datastore(
     Ok((toml, config))
 }
 
-/// Compares this node's configuration file with `toml`. If it differs only in lacking `k8s.datastore`, it is reported
+/// Compares this node's configuration file with `toml`. If it differs only in lacking that key, it is reported
 /// as `Missing` so that `install` overwrites it.
 pub(super) fn compare(paths: &Paths, toml: &str) -> Result<Configuration, String> {
-    let completed = |bytes: &[u8]| add_datastore(std::str::from_utf8(bytes).ok()?, Database::Etcd);
+    let lacks_the_key = |text: &str| {
+        let mut all = Distribution::ALL.iter();
+        all.any(|one| add_setting(text, one).as_deref() == Some(toml))
+    };
     match fs::read(paths.config()) {
         Ok(bytes) if bytes == toml.as_bytes() => Ok(Configuration::Same),
-        Ok(bytes) if completed(&bytes).as_deref() == Some(toml) => Ok(Configuration::Missing),
+        Ok(bytes) if std::str::from_utf8(&bytes).is_ok_and(lacks_the_key) => {
+            Ok(Configuration::Missing)
+        }
         Ok(_) => Ok(Configuration::Other),
         Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(Configuration::Missing),
         Err(error) => Err(format!("reading {}: {error}", paths.config().display())),
@@ -73,21 +79,40 @@ mod tests {
     use two_node_ha_planner::world::{TOML, config};
 
     use super::*;
+    use crate::datastore::etcd;
+    use two_node_ha_config::Database;
+
+    #[test]
+    fn microk8s_is_found_only_where_it_is_the_only_snap_and_the_file_names_none() {
+        let dir = tempfile::tempdir().unwrap();
+        let paths = Paths::rooted(dir.path().into());
+        let found = |toml: &str| {
+            let config = parse(toml, PATH, Host::Any).unwrap();
+            completed(&paths, toml.into(), config)
+                .unwrap()
+                .1
+                .k8s
+                .distribution
+                .snap
+        };
+        fs::create_dir_all(dir.path().join("snap/microk8s/current")).unwrap();
+        assert_eq!(found(TOML), "microk8s");
+        assert_eq!(found(&format!("k8s.distribution = \"k8s\"\n{TOML}")), "k8s");
+        fs::create_dir_all(dir.path().join("snap/k8s/current")).unwrap();
+        assert_eq!(found(TOML), "k8s");
+    }
 
     #[test]
     fn etcd_is_found_and_added_only_to_the_file_that_init_has_read() {
         let dir = tempfile::tempdir().unwrap();
         let paths = Paths::rooted(dir.path().into());
-        assert_eq!(
-            with_datastore(&paths, TOML.into(), config()).unwrap().0,
-            TOML
-        );
+        assert_eq!(completed(&paths, TOML.into(), config()).unwrap().0, TOML);
         let arguments = etcd::snap::arguments_file(&paths, &config());
         for file in [&arguments, &paths.config()] {
             fs::create_dir_all(file.parent().unwrap()).unwrap();
         }
         fs::write(arguments, "--data-dir=/data\n").unwrap();
-        let (toml, found) = with_datastore(&paths, TOML.into(), config()).unwrap();
+        let (toml, found) = completed(&paths, TOML.into(), config()).unwrap();
         assert_eq!(
             (found.k8s.datastore(), found.this),
             (Database::Etcd, Some(0))

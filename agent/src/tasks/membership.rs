@@ -8,6 +8,7 @@ use two_node_ha_planner::plan::READY_TO_JOIN;
 
 use super::local::Node;
 use crate::k8s::members;
+use crate::microk8s::membership as microk8s;
 use crate::site::PeerAgent;
 use crate::{holder, k8s, lock, wait};
 
@@ -24,6 +25,9 @@ impl Node<'_> {
                 "it is no longer the voter, so the other node is not removed from Kubernetes"
                     .into(),
             );
+        }
+        if self.config.k8s.distribution.is_microk8s() {
+            return microk8s::remove(self.runner, self.config, self.nodes()?.1.address);
         }
         let call =
             k8s::command(self.config, SNAP).args(["remove-node", self.names()?.1, "--force"]);
@@ -44,6 +48,14 @@ impl Node<'_> {
             Ok::<_, String>((blocked && last.contains(READY_TO_JOIN)).then_some(()))
         })?;
         ready.ok_or_else(|| format!("{} is not ready to join: {last}", peer.name))?;
+        if self.config.k8s.distribution.is_microk8s() {
+            return microk8s::invitation(
+                self.runner,
+                self.paths,
+                self.config,
+                self.nodes()?.0.address,
+            );
+        }
         let call = k8s::command(self.config, SNAP).args(["get-join-token", &peer.name]);
         let token = succeed(self.runner, &call)?.stdout;
         Ok(String::from_utf8_lossy(&token).trim().to_owned())
@@ -57,6 +69,10 @@ impl Node<'_> {
             .map_err(|error| format!("locking {}: {error}", file.display()))?
             .map_err(|other| format!("{other} is joining it already"))?;
         let node = self.nodes()?.0;
+        if self.config.k8s.distribution.is_microk8s() {
+            microk8s::join(self.runner, self.paths, self.config, token, node.address)?;
+            return self.run("sync", &[]);
+        }
         let call = k8s::command(self.config, 2 * SNAP)
             .args(["join-cluster", token, "--file=-"])
             .args([

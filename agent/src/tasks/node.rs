@@ -92,6 +92,9 @@ impl Node<'_> {
             Task::ForgetCopy => self.forget_copy()?,
             Task::RemovePeer => self.remove_peer()?,
             Task::JoinToken => return self.join_token().map(Answer::Text),
+            Task::OwnJoinOptions if config.k8s.distribution.is_microk8s() => {
+                return Ok(Answer::Text(String::new()));
+            }
             Task::OwnJoinOptions => {
                 return Ok(Answer::Text(
                     JoinOptions::to_join_again(paths, config)?.text(),

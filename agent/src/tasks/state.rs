@@ -35,7 +35,7 @@ pub struct NodeState {
     pub secret: Option<String>,
     /// Whether DRBD's resource file contains the shared secret.
     pub asks: bool,
-    /// Whether k8sd is in a Kubernetes cluster, or is joining one.
+    /// Whether the node is in a Kubernetes cluster, or is joining one.
     #[serde(default)]
     pub member: bool,
     /// The version of the snap, if it is installed.
@@ -56,7 +56,7 @@ pub struct NodeState {
     /// Whether the node's configuration file is the same, except for addresses of the nodes.
     #[serde(default)]
     pub only_addresses_differ: bool,
-    /// The address under which k8sd is a member.
+    /// The address under which the node is a member.
     #[serde(default)]
     pub member_address: Option<IpAddr>,
     /// The change of addresses that has not finished.

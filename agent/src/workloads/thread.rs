@@ -1,14 +1,14 @@
 //! When the pods are looked at. While both nodes are well, the thread sleeps.
 
-use std::time::{Duration, Instant, SystemTime};
+use std::time::{Duration, Instant};
 
 use two_node_ha_command::System;
 use two_node_ha_config::Config;
 use two_node_ha_node::Paths;
 
+use super::cached_client::CachedClient;
 use super::mover::{Mover, Next};
 use super::state::{Situation, WorkloadState};
-use crate::kube::KubeClient;
 
 /// The shortest and the longest pause between two turns. It grows with the time since the last event.
 const SHORTEST: Duration = Duration::from_millis(500);
@@ -20,11 +20,7 @@ pub fn run(config: &Config, paths: &Paths, state: &WorkloadState) {
     let Some(mut mover) = Mover::new(config, &runner, state) else {
         return;
     };
-    let mut client = CachedClient {
-        config,
-        paths,
-        cached: None,
-    };
+    let mut client = CachedClient::new(config, paths);
     let mut last_event = Instant::now();
     loop {
         let Situation { voter, connected } = state.situation();
@@ -48,29 +44,10 @@ pub fn run(config: &Config, paths: &Paths, state: &WorkloadState) {
         };
         if next == Next::Later && mover.is_failing() {
             // A certificate in a file of its own may have been renewed.
-            client.cached = None;
+            client.forget();
         }
         if state.sleep(pause) {
             last_event = Instant::now();
         }
-    }
-}
-
-/// A client that is made anew when the kubeconfig changes.
-struct CachedClient<'a> {
-    config: &'a Config,
-    paths: &'a Paths,
-    cached: Option<(Option<SystemTime>, KubeClient)>,
-}
-
-impl CachedClient<'_> {
-    fn get(&mut self) -> Result<&KubeClient, String> {
-        let file = self.paths.at(&self.config.k8s.kubeconfig);
-        let modified = file.metadata().and_then(|file| file.modified()).ok();
-        let client = match self.cached.take() {
-            Some((read, client)) if read == modified => client,
-            _ => KubeClient::new(&System::new(), self.config, self.paths)?,
-        };
-        Ok(&self.cached.insert((modified, client)).1)
     }
 }

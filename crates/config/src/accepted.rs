@@ -10,6 +10,7 @@ use std::time::SystemTime;
 
 use crate::diag::Diagnostics;
 use crate::difference::{self, Audience};
+use crate::distribution::Distribution;
 use crate::encoding::decode;
 use crate::file::{ConfigFile, FileContent};
 use crate::identity;
@@ -209,7 +210,7 @@ impl fmt::Display for NoUsableConfig {
 }
 
 /// Returns the configuration in `present` (the file in `/etc`), or falls back to the last accepted one. Calls
-/// `accepted` only if `present` is unusable or does not set `k8s.datastore`.
+/// `accepted` only if `present` is unusable or may have lost `k8s.distribution` or `k8s.datastore`.
 ///
 /// # Errors
 ///
@@ -221,9 +222,9 @@ pub fn choose(
 ) -> Result<ChosenConfig, NoUsableConfig> {
     let broken = match usable(present, host) {
         Ok((config, bytes)) => {
-            if !config.k8s.datastore_given {
+            if config.k8s.distribution == Distribution::K8S_DQLITE {
                 let accepted = accepted();
-                if let Some(lost) = lost_datastore(present, &config, &accepted) {
+                if let Some(lost) = lost_setting(present, &config, &accepted) {
                     return fall_back(present, lost, &accepted, host);
                 }
             }
@@ -239,10 +240,10 @@ pub fn choose(
     fall_back(present, broken, &accepted(), host)
 }
 
-/// Returns an error if the file omits `k8s.datastore` although the accepted configuration uses a non-default datastore.
+/// Returns an error if the file omits the key by which the accepted configuration chooses etcd or MicroK8s.
 /// This happens when a configuration management tool overwrites the key that `init` added. Using the default would
 /// remove the gate of the running datastore.
-fn lost_datastore(
+fn lost_setting(
     present: &ConfigFile,
     config: &Config,
     accepted: &ConfigFile,
@@ -255,9 +256,18 @@ fn lost_datastore(
             return None;
         }
     }
-    let datastore = usable(accepted, Host::Any).ok()?.0.k8s.datastore();
-    (datastore != config.k8s.datastore()).then(|| ConfigError::Unusable(format!(
-"{} names no datastore, and this node runs {datastore}: add `datastore = \"{datastore}\"` to its table [k8s]", present.name)))
+    let running = usable(accepted, Host::Any).ok()?.0.k8s.distribution;
+    let (key, given) = match running.is_microk8s() {
+        true => ("distribution", config.k8s.distribution_given),
+        false => ("datastore", config.k8s.datastore_given),
+    };
+    let (what, line) = running.setting();
+    (!given && running != config.k8s.distribution).then(|| {
+        ConfigError::Unusable(format!(
+            "{} names no {key}, and this node runs {what}: add `{line}` to its table [k8s]",
+            present.name
+        ))
+    })
 }
 
 /// A one-line warning, shown in every status, if the configuration is valid but dangerous on this host.

@@ -70,6 +70,7 @@ pub fn differences(mine: &Facts, theirs: &Facts) -> Vec<Difference> {
 fn matters(key: &str) -> bool {
     match key {
         "node"
+        | "k8s.distribution"
         | "k8s.datastore"
         | "drbd.port"
         | "fencing.mode"
@@ -247,6 +248,7 @@ fn fencing(facts: &mut Collected, config: &Config) {
 
 fn k8s(facts: &mut Collected, config: &Config) {
     let k8s = &config.k8s;
+    facts.put("k8s.distribution", k8s.distribution.snap);
     facts.put("k8s.datastore", k8s.datastore());
     facts.put("k8s.etcd_dir", k8s.etcd_dir.display());
     facts.put("k8s.etcd_port", k8s.etcd_port);

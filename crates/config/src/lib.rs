@@ -18,7 +18,7 @@
 //! ```
 
 mod accepted;
-mod add_datastore;
+mod add_setting;
 mod application;
 mod compare;
 mod confusable;
@@ -30,6 +30,7 @@ mod encoding;
 mod file;
 mod foreign_syntax;
 mod identity;
+mod k8s;
 mod keys;
 mod masked;
 mod names;
@@ -48,7 +49,7 @@ mod units;
 mod upkeep;
 
 pub use accepted::{ChosenConfig, ConfigError, Fallback, NoUsableConfig, choose};
-pub use add_datastore::add_datastore;
+pub use add_setting::add_setting;
 pub use application::{FloatingAddress, PodFailover, Workloads};
 pub use compare::{Difference, Facts, differences, facts};
 pub use database::Database;

@@ -2,24 +2,22 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::{IpAddr, Ipv4Addr};
-use std::path::PathBuf;
 use std::time::Duration;
 
 use toml::de::DeTable;
 
 use crate::database::Database;
 use crate::diag::Diagnostics;
-use crate::distribution::Distribution;
 use crate::places::COPIES;
 use crate::reader::{Reader, Section};
 use crate::schema::{
     AfterSb, Agent, Backing, Cluster, Config, Corosync, Drbd, FenceDevice, Fencing, FencingMode,
-    Hooks, Host, K8s, LogLevel, LossAction, Metrics, NoCopyPolicy, Node, Pacemaker, Peer,
-    RepairPolicy, Transport, Volume,
+    Hooks, Host, LogLevel, LossAction, Metrics, NoCopyPolicy, Node, Pacemaker, Peer, RepairPolicy,
+    Transport, Volume,
 };
 use crate::source::Source;
 use crate::upkeep::Schedule;
-use crate::{application, names, rules, syntax, upkeep};
+use crate::{application, k8s, names, rules, syntax, upkeep};
 
 /// Must be above Corosync's `join`, which is 50 ms.
 const MIN_CONSENSUS: Duration = Duration::from_millis(100);
@@ -112,7 +110,7 @@ pub(crate) fn build<'t>(
     let pacemaker = self::pacemaker(r, &pacemaker);
     let fencing = self::fencing(r, root);
     let k8s = section(r, "k8s");
-    let k8s = self::k8s(r, &k8s);
+    let k8s = k8s::read(r, &k8s);
     if let Backing::File { size, .. } = &mut volume.backing {
         if k8s.datastore() == Database::Etcd && !r.given("volume.size", 0) {
             *size = ETCD_VOLUME;
@@ -367,47 +365,6 @@ fn fencing<'t>(r: &mut Reader<'_>, root: &'t DeTable<'t>) -> Fencing {
         promote_without_fencing: r.boolean(&s, "promote_without_fencing").unwrap_or_default(),
         voter_head_start: r
             .duration(&s, "voter_head_start", Duration::ZERO, 10 * MINUTE)
-            .unwrap_or_default(),
-    }
-}
-
-fn k8s(r: &mut Reader<'_>, s: &Section<'_>) -> K8s {
-    let mut path = |name| r.path(s, name, names::anything).unwrap_or_default();
-    let dirs: [PathBuf; 4] =
-        ["k8s_dqlite_dir", "k8sd_dir", "kubectl_path", "kubeconfig"].map(&mut path);
-    let [k8s_dqlite_dir, k8sd_dir, kubectl_path, kubeconfig] = dirs;
-    let distribution = Distribution::with_datastore(r.choice(s, "datastore"));
-    let mut services = |name, key, usual: Vec<&str>| {
-        let read = r.texts(s, name, names::service).unwrap_or_default();
-        match r.given(key, 0) {
-            true => read,
-            false => usual.into_iter().map(str::to_owned).collect(),
-        }
-    };
-    K8s {
-        distribution,
-        services: services("services", "k8s.services", distribution.services.to_vec()),
-        datastore_services: services(
-            "datastore_services",
-            "k8s.datastore_services",
-            distribution.writers().collect(),
-        ),
-        datastore_given: r.given("k8s.datastore", 0),
-        etcd_dir: r.path(s, "etcd_dir", names::anything).unwrap_or_default(),
-        etcd_port: r.port(s, "etcd_port").unwrap_or_default(),
-        pki_dir: r.path(s, "pki_dir", names::anything).unwrap_or_default(),
-        snap: r.text(s, "snap", names::snap).unwrap_or_default(),
-        snap_channel: r
-            .text(s, "snap_channel", names::snap_channel)
-            .unwrap_or_default(),
-        k8s_dqlite_dir,
-        k8sd_dir,
-        kubectl_path,
-        kubeconfig,
-        k8s_dqlite_port: r.port(s, "k8s_dqlite_port").unwrap_or_default(),
-        k8sd_port: r.port(s, "k8sd_port").unwrap_or_default(),
-        ready_timeout: r
-            .duration(s, "ready_timeout", SECOND, HOUR)
             .unwrap_or_default(),
     }
 }

@@ -265,6 +265,14 @@ fn services(r: &mut Reader<'_>, c: &Config) {
             }
         }
     }
+    for idle in c.k8s.distribution.idle_services {
+        if c.k8s.services.iter().any(|service| service == idle) {
+            let fault = Fault::from(format!(
+                "`{idle}` ends by itself, and would be started again without end"
+            ));
+            r.error_at("k8s.services", 0, fault.help("remove it from the list"));
+        }
+    }
     for service in &c.k8s.datastore_services {
         let is_reported = c.k8s.distribution.writers().any(|writer| writer == service);
         if !c.k8s.services.contains(service) && !is_reported {

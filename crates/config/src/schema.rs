@@ -306,6 +306,8 @@ pub struct Fencing {
 pub struct K8s {
     /// The distribution and its datastore.
     pub distribution: &'static Distribution,
+    /// Whether the file has the key `distribution`.
+    pub distribution_given: bool,
     /// Whether the file has the key `datastore`.
     pub datastore_given: bool,
     /// Snap name. Default `k8s`. Units are `snap.<snap>.<service>.service`.
@@ -481,7 +483,25 @@ impl K8s {
     /// The file with the arguments of one of the snap's services.
     #[must_use]
     pub fn arguments_file(&self, service: &str) -> PathBuf {
-        format!("/var/snap/{}/common/args/{service}", self.snap).into()
+        self.data().join(self.distribution.arguments).join(service)
+    }
+
+    /// The directory with the snap's data: `common`, and one directory for each revision.
+    #[must_use]
+    pub fn data(&self) -> PathBuf {
+        Path::new("/var/snap").join(&self.snap)
+    }
+
+    /// The link that leads a database to the volume or to the spare's directory. It is the state directory itself,
+    /// unless that belongs to a revision of the snap.
+    #[must_use]
+    pub fn role_link(&self, database: Database) -> PathBuf {
+        let mut stores = self.distribution.stores();
+        let store = stores.find(|store| store.database == database);
+        match store.and_then(|store| store.role_link) {
+            Some(link) => self.data().join(link),
+            None => self.directory(database).to_owned(),
+        }
     }
 
     /// The state directory of a database.

@@ -62,8 +62,8 @@ fn missing(name: &str) -> ConfigFile {
 }
 
 #[test]
-fn a_valid_file_is_taken_and_with_a_datastore_the_accepted_one_is_not_even_read() {
-    let named = format!("{GOOD}[k8s]\ndatastore = \"k8s-dqlite\"\n");
+fn a_valid_file_is_taken_and_with_etcd_the_accepted_one_is_not_even_read() {
+    let named = format!("{GOOD}[k8s]\ndatastore = \"etcd\"\n");
     choose(&etc(&named), || panic!("it was read"), HERE).unwrap();
     let chosen = choose(&etc(GOOD), || accepted(GOOD), HERE).unwrap();
     assert_eq!(chosen.config.this_node().unwrap().name, "haone");

@@ -159,7 +159,8 @@ fn uncommenting_every_default_changes_nothing() {
         .collect();
     assert!(uncommented > 50, "{uncommented}");
     let mut plain = config(&text);
-    // `init` looks for the datastore only if the file names none.
+    // `init` looks for the distribution and the datastore only if the file names none.
+    plain.k8s.distribution_given = true;
     plain.k8s.datastore_given = true;
     assert_eq!(config(&full), plain);
 }

@@ -189,8 +189,8 @@ fn every_field_of_the_schema_has_a_key_and_the_reverse() {
                 .replace("volume.backing.direct_io", "volume.direct_io")
         })
         .filter(|f| f.contains('.'))
-        // The distribution follows from `k8s.datastore`.
-        .filter(|f| !f.starts_with("k8s.distribution"))
+        // The values of a distribution are no keys.
+        .filter(|f| !f.starts_with("k8s.distribution.") && f != "k8s.distribution_given")
         // The first follows from `device`, the second contains the four keys above, the third contains the tables.
         .filter(|f| !["volume.minor", "volume.backing", "fencing.devices"].contains(&f.as_str()))
         .collect();

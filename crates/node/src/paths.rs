@@ -322,6 +322,12 @@ impl Paths {
     pub fn state_directory(&self, config: &Config, database: Database) -> PathBuf {
         self.at(config.k8s.directory(database))
     }
+
+    /// The link that leads a database to the volume or to the spare's directory.
+    #[must_use]
+    pub fn role_link(&self, config: &Config, database: Database) -> PathBuf {
+        self.at(&config.k8s.role_link(database))
+    }
 }
 
 #[cfg(test)]

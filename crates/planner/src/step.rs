@@ -177,7 +177,7 @@ impl Step {
             Self::StartMember => "start this node's own member of etcd".into(),
             Self::MarkOnlyMember => "record that this node's member of etcd is the only one".into(),
             Self::RemoveOwnMember => "remove this node's member from etcd".into(),
-            Self::MoveOntoVolume => "move both databases onto the volume".into(),
+            Self::MoveOntoVolume => "move the databases onto the volume".into(),
             Self::RememberEpoch(epoch) => format!("remember epoch {epoch}"),
             Self::KeepIdentity(Database::Etcd) | Self::KeepOriginal(Database::Etcd) => {
                 "create the placeholder on which etcd cannot start".into()

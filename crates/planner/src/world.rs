@@ -45,6 +45,12 @@ pub fn etcd_config() -> Config {
     parse(&text, "test.toml", Host::Node("haone")).unwrap()
 }
 
+/// [`config`] for MicroK8s.
+pub fn microk8s_config() -> Config {
+    let text = format!("{TOML}[k8s]\ndistribution = \"microk8s\"\n");
+    parse(&text, "test.toml", Host::Node("haone")).unwrap()
+}
+
 /// The first epoch of a cluster with k8s-dqlite.
 pub fn first_epoch(owner: &str) -> Epoch {
     Epoch::first(owner, Database::DQLITE)

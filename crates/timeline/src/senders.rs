@@ -2,7 +2,7 @@
 
 /// The programs whose records are used, each with its unit. journald sets `_SYSTEMD_UNIT` by the sender's control
 /// group, whereas the sender can forge `SYSLOG_IDENTIFIER`.
-const SENDERS: [(&str, &str); 8] = [
+const SENDERS: [(&str, &str); 9] = [
     ("corosync", "corosync.service"),
     ("pacemaker-controld", "pacemaker.service"),
     ("pacemaker-fenced", "pacemaker.service"),
@@ -10,6 +10,10 @@ const SENDERS: [(&str, &str); 8] = [
     ("systemd", "init.scope"),
     ("two-node-ha", "two-node-ha-k8s.service"),
     ("k8s.k8s-dqlite", "snap.k8s.k8s-dqlite.service"),
+    (
+        "microk8s.daemon-k8s-dqlite",
+        "snap.microk8s.daemon-k8s-dqlite.service",
+    ),
     ("k8s.etcd", "snap.k8s.etcd.service"),
 ];
 

@@ -105,7 +105,7 @@ const fn sign(
 /// Messages of Corosync 3, Pacemaker 2.1 and 3, DRBD 8.4 and 9, Linux, systemd, and k8s-dqlite 1.1 to 1.8. If a program
 /// rewords a message, the timeline silently omits that milestone. The first matching pattern wins.
 #[rustfmt::skip]
-static SIGNS: [Sign; 33] = {
+static SIGNS: [Sign; 37] = {
     use Meaning::{Begins, GivesUp, Pods, Promoted, Well, Within, Works};
     use Component::{Corosync, Drbd, Etcd, FileSystem, K8sDqlite, Kubernetes, Pacemaker, TwoNodeHa};
     [
@@ -140,6 +140,10 @@ static SIGNS: [Sign; 33] = {
         sign("k8s.k8s-dqlite", &["tarted dqlite", "id"], K8sDqlite, "has read its database", Within),
         sign("k8s.k8s-dqlite", &["tarted k8s-dqlite server"], K8sDqlite, "takes requests", Within),
         sign("k8s.k8s-dqlite", &["tarted kine"], K8sDqlite, "takes requests", Within),
+        sign("systemd", &["Started snap.microk8s.daemon-k8s-dqlite.service"], K8sDqlite, "started", Within),
+        sign("microk8s.daemon-k8s-dqlite", &["tarted dqlite", "id"], K8sDqlite, "has read its database", Within),
+        sign("microk8s.daemon-k8s-dqlite", &["tarted k8s-dqlite server"], K8sDqlite, "takes requests", Within),
+        sign("microk8s.daemon-k8s-dqlite", &["tarted kine"], K8sDqlite, "takes requests", Within),
         sign("systemd", &["Started snap.k8s.etcd.service"], Etcd, "started", Within),
         sign("k8s.etcd", &["\"starting etcd server\""], Etcd, "has read its database", Within),
         sign("k8s.etcd", &["\"ready to serve client requests\""], Etcd, "takes requests", Within),

@@ -11,11 +11,14 @@ use two_node_ha_node::{RESTORING, TOKEN};
 use super::Origin;
 use crate::salvage::Salvage;
 use crate::tree::Tree;
-use crate::unit::{DROP_IN, InvalidValue, Unit, argument, is_name, value};
+use crate::unit::{DROP_IN, HEADER, InvalidValue, Unit, argument, is_name, value};
 
 /// The section that `two-node-ha failover --release` reads: it marks the services to kill, so that a release works even
 /// with a broken or missing configuration. systemd ignores sections that begin with `X-`.
 const RELEASE_SECTION: &str = "X-TwoNodeHA";
+
+/// Read by bash before MicroK8s' wrapper of k8s-dqlite. It lies beside the gate, where systemd reads only `*.conf`.
+const NO_PAUSE: (&str, &str) = ("no-pause.bash", include_str!("no-pause.bash"));
 
 /// The gated services, with names and paths that were checked.
 pub struct Services<'a> {
@@ -26,6 +29,8 @@ pub struct Services<'a> {
     /// For each database: its service, its state directory escaped as a command argument, and the same escaped as a
     /// setting's value.
     directories: Vec<(&'static str, String, String)>,
+    /// The datastore's directory in the snap's revision, if it has one, escaped as a command argument.
+    in_revision: Option<String>,
     /// The minor of the volume's device, if it is known.
     minor: Option<u32>,
     /// The file with the arguments of etcd, if that is the datastore and its directory is known.
@@ -52,14 +57,18 @@ impl<'a> Services<'a> {
             }
         }
         let directory = |store: &Store| {
-            let (key, path) = (
-                store.directory_key,
-                k8s.directory(store.database).to_string_lossy(),
-            );
+            let link = k8s.role_link(store.database);
+            let (key, path) = (store.directory_key, link.to_string_lossy());
             Ok((store.service, argument(key, &path)?, value(key, &path)?))
         };
         let directories = k8s.distribution.stores().rev().map(directory);
+        let store = &k8s.distribution.datastore;
+        let state = k8s.directory(store.database).to_string_lossy();
         Ok(Self {
+            in_revision: store
+                .role_link
+                .map(|_| argument(store.directory_key, &state))
+                .transpose()?,
             distribution: k8s.distribution,
             snap: &k8s.snap,
             all,
@@ -87,6 +96,7 @@ impl<'a> Services<'a> {
                 .collect(),
             // A wrong directory would be worse than none: without one, the gate only checks the volume.
             directories: Vec::new(),
+            in_revision: None,
             minor: None,
             etcd_arguments: None,
         }
@@ -101,6 +111,14 @@ pub fn write(tree: &mut Tree, services: &Services<'_>, origin: Origin<'_>) {
             gate(service, datastore, services, origin),
         );
     }
+    if services.distribution.is_microk8s() {
+        tree.file(no_pause_file(services), [HEADER, NO_PAUSE.1].concat());
+    }
+}
+
+fn no_pause_file(services: &Services<'_>) -> String {
+    let service = services.distribution.datastore.service;
+    format!("snap.{}.{service}.service.d/{}", services.snap, NO_PAUSE.0)
 }
 
 fn gate(service: &str, datastore: bool, services: &Services<'_>, origin: Origin<'_>) -> String {
@@ -156,6 +174,10 @@ fn gate(service: &str, datastore: bool, services: &Services<'_>, origin: Origin<
         ask.push_str(" --database ");
         ask.push_str(argument);
     }
+    if let Some(directory) = services.in_revision.as_ref().filter(|_| is_killed) {
+        ask.push_str(" --in-revision ");
+        ask.push_str(directory);
+    }
     if let Some(minor) = services.minor {
         ask.push_str(" --minor ");
         ask.push_str(&minor.to_string());
@@ -168,6 +190,14 @@ fn gate(service: &str, datastore: bool, services: &Services<'_>, origin: Origin<
     if etcd_arguments.is_some() {
         unit.comment("The command above has made the forwarder give its port to etcd. This one gives it back.");
         unit.set("ExecStopPost", "-+/usr/bin/two-node-ha forwarder listen");
+    }
+    if is_killed && services.distribution.is_microk8s() {
+        unit.comment("The snap's wrapper would add 6 s to every takeover.");
+        let file = no_pause_file(services);
+        unit.set(
+            "Environment",
+            &format!("BASH_ENV=/run/systemd/generator/{file}"),
+        );
     }
     if is_killed {
         unit.comment(if services.distribution.datastore.database.is_dqlite() {
@@ -188,4 +218,21 @@ fn gate(service: &str, datastore: bool, services: &Services<'_>, origin: Origin<
         unit.set("StateDirectory", value);
     }
     unit.finish()
+}
+
+#[cfg(test)]
+mod tests {
+    #[test]
+    fn bash_leaves_out_the_wrappers_pause_and_no_other() {
+        let dir = tempfile::tempdir().unwrap();
+        let file = dir.path().join(super::NO_PAUSE.0);
+        std::fs::write(&file, super::NO_PAUSE.1).unwrap();
+        // The program in the place of sleep(1) prints its argument.
+        std::os::unix::fs::symlink("/bin/echo", dir.path().join("sleep")).unwrap();
+        let mut bash = std::process::Command::new("/bin/bash");
+        bash.args(["-e", "-c", "sleep 6; sleep 2; sleep 60"])
+            .env("BASH_ENV", file)
+            .env("PATH", dir.path());
+        assert_eq!(bash.output().unwrap().stdout, b"2\n60\n");
+    }
 }

@@ -91,7 +91,8 @@ fn every_file_names_the_generator_and_its_source_and_is_readable_by_all() {
                         case.name
                     );
                     assert!(
-                        content.contains("\nSourcePath=/etc/two-node-ha.toml\n"),
+                        content.contains("\nSourcePath=/etc/two-node-ha.toml\n")
+                            || path.ends_with(".bash"),
                         "{}: {path}",
                         case.name
                     );

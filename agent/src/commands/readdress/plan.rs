@@ -61,6 +61,13 @@ pub fn plan(
         let config = read(&toml)?;
         let target = [config.this_node(), config.peer_node()][node]
             .ok_or("this host is neither of the two nodes")?;
+        if config.k8s.distribution.is_microk8s() && state.member_address != Some(target.address) {
+            return Err(
+                "on MicroK8s this command changes only drbd_address and corosync_addresses; see two-node-ha-microk8s(7), \
+                 section LIMITS"
+                    .into(),
+            );
+        }
         let steps = steps(
             state,
             target.address,
@@ -142,7 +149,12 @@ fn steps(
     if !begun {
         step(
             Step::Drain,
-            "drain it; its pods lose their emptyDir volumes",
+            match config.workloads.drain_timeout.is_zero() {
+                true => {
+                    "record its settings; it is NOT drained, since workloads.drain_timeout is 0"
+                }
+                false => "drain it; its pods lose their emptyDir volumes",
+            },
         );
     }
     if state.cluster != Cluster::Apart {
@@ -154,7 +166,7 @@ fn steps(
     if joins {
         step(
             Step::Leave,
-            "remove it from Kubernetes; the snap deletes its container images",
+            "remove it from Kubernetes; it loses its container images, containerd's configuration and its Node's annotations",
         );
     }
     let changes: Vec<_> = pending

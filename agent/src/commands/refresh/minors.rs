@@ -5,7 +5,7 @@ use two_node_ha_config::Distribution;
 use super::plan::{self, On, RefreshStep};
 use crate::k8s::installed::{Installed, Offered, minor};
 
-/// What a minor version needs beside the refresh, by the snap's upgrade notes.
+/// What a minor version needs beside the refresh, by the upgrade notes of the k8s snap.
 const NEEDS: [(u32, &str); 3] = [
     (
         33,
@@ -40,7 +40,7 @@ pub fn stages(
     channel: &str,
     info: &str,
 ) -> Result<Vec<Stage>, String> {
-    let to = plan::target(channel, Offered::of(info, channel).as_ref())?;
+    let to = plan::target(distribution, channel, Offered::of(info, channel).as_ref())?;
     let mut nodes = [voter, spare].map(|(name, snap)| (name, snap.clone()));
     let oldest = nodes
         .iter()
@@ -50,7 +50,7 @@ pub fn stages(
     let mut stages = Vec::new();
     for channel in between.chain([channel.to_owned()]) {
         let offered = Offered::of(info, &channel);
-        let to = plan::target(&channel, offered.as_ref())?;
+        let to = plan::target(distribution, &channel, offered.as_ref())?;
         let [voter, spare] = nodes.each_ref().map(|(name, snap)| (*name, snap));
         let steps = plan::steps(distribution, voter, spare, &channel, offered.as_ref())?;
         let is_new = nodes
@@ -80,7 +80,7 @@ pub fn stages(
 }
 
 /// The plan for a person.
-pub fn describe(stages: &[Stage]) -> String {
+pub fn describe(distribution: &Distribution, stages: &[Stage]) -> String {
     let (mut text, mut number) = (String::new(), 0);
     for stage in stages {
         let offers = stage.offered.as_ref().map_or_else(
@@ -90,7 +90,7 @@ pub fn describe(stages: &[Stage]) -> String {
         text += &format!("{} offers {offers}\n", stage.channel);
         for (minor, needs) in NEEDS
             .iter()
-            .filter(|(minor, _)| stage.begins == Some(*minor))
+            .filter(|(minor, _)| stage.begins == Some(*minor) && !distribution.is_microk8s())
         {
             text += &format!("note on 1.{minor}: {needs}\n");
         }
@@ -140,7 +140,7 @@ mod tests {
         let wanted = [(33, "hatwo"), (34, "haone"), (35, "hatwo")];
         let wanted = wanted.map(|(minor, node)| (Some(minor), RefreshStep::Refresh(node.into())));
         assert_eq!(all.iter().map(first).collect::<Vec<_>>(), wanted);
-        let text = describe(&all);
+        let text = describe(Distribution::K8S_ETCD, &all);
         for words in [
             "note on 1.33: with IPv4",
             "note on 1.35: containerd",

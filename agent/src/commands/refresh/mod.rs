@@ -1,4 +1,4 @@
-//! `two-node-ha refresh`: a newer revision of the k8s snap on both nodes, one after the other.
+//! `two-node-ha refresh`: a newer revision of the snap on both nodes, one after the other.
 //!
 //! snapd stops the services that it refreshes, and k8s-dqlite hands the voter role over when it is stopped by SIGTERM,
 //! to a disk that is not replicated. Only a spare is refreshed therefore: it has no role to hand over.
@@ -26,7 +26,7 @@ use crate::wait;
 use minors::Stage;
 use plan::RefreshStep;
 
-/// Refresh the k8s snap on both nodes, interrupted only by one planned move
+/// Refresh the k8s or microk8s snap on both nodes, interrupted only by one planned move
 ///
 /// The spare first; then the voter's role is moved there, and the other node is refreshed. It logs in to the other
 /// node by ssh, shows what there is to do, and asks. A channel that is several minor versions ahead is reached through
@@ -34,7 +34,7 @@ use plan::RefreshStep;
 /// before and after.
 #[derive(Debug, Clone, clap::Args)]
 pub struct Args {
-    /// The channel to follow from now on, such as 1.35-classic/stable; by default the one that is followed
+    /// The channel to follow from now on, such as 1.35-classic/stable (MicroK8s: 1.35/stable); by default the one that is followed
     #[arg(long, value_name = "TRACK/RISK")]
     channel: Option<String>,
     #[command(flatten)]
@@ -87,7 +87,7 @@ fn both(args: &Args) -> Result<(), Failure> {
         &info.unwrap_or_default(),
     )?;
     outln!("{}, {}", has(&voter, &on_voter), has(&spare, &on_spare));
-    out!("{}", minors::describe(&stages));
+    out!("{}", minors::describe(distribution, &stages));
     if stages.iter().all(|stage| stage.steps.is_empty()) {
         nodes.hold()?;
         outln!("there is nothing to refresh");
@@ -161,7 +161,7 @@ impl Nodes<'_> {
 
     fn go_through(&self, stage: &Stage, timeout: u64) -> Result<(), Failure> {
         let within = Duration::from_secs(timeout);
-        if stage.begins.is_some() {
+        if stage.begins.is_some() && self.site.config.k8s.distribution.manager.is_some() {
             self.wait_for_features(within)?;
         }
         for step in &stage.steps {

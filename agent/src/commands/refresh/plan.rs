@@ -45,10 +45,17 @@ pub fn channel<'a>(
 }
 
 /// The minor version of Kubernetes in a channel.
-pub fn target(channel: &str, offered: Option<&Offered>) -> Result<u32, String> {
+pub fn target(
+    distribution: &Distribution,
+    channel: &str,
+    offered: Option<&Offered>,
+) -> Result<u32, String> {
     let version = offered.and_then(|offered| minor(&offered.version));
     version.or_else(|| minor(channel)).ok_or_else(|| {
-        format!("the Kubernetes version of {channel} is not known; name a track, such as 1.35-classic/stable")
+        format!(
+            "the Kubernetes version of {channel} is not known; name a track, such as {}",
+            distribution.newest_channel()
+        )
     })
 }
 
@@ -60,7 +67,7 @@ pub fn steps(
     channel: &str,
     offered: Option<&Offered>,
 ) -> Result<Vec<RefreshStep>, String> {
-    let to = target(channel, offered)?;
+    let to = target(distribution, channel, offered)?;
     for (node, installed) in [voter, spare] {
         allowed(distribution, node, installed, to)?;
     }
@@ -94,7 +101,7 @@ fn allowed(
     let nothing = "nothing was done";
     let (last, datastore) = (*distribution.tracks.end(), distribution.datastore.database);
     if to > last {
-        let why = match datastore.is_dqlite() {
+        let why = match distribution == Distribution::K8S_DQLITE {
             true => format!("1.{to} has no {datastore}, which this cluster keeps its data in"),
             false => format!(
                 "1.{to} may have a newer {datastore}, whose data the other node could not take over"
@@ -107,8 +114,8 @@ fn allowed(
     } else if to > from + 1 {
         Err(format!(
             "{node} has 1.{from}, and Kubernetes is upgraded one minor version at a time; {nothing}. Next: --channel \
-             1.{}-classic/stable",
-            from + 1
+             {}",
+            distribution.channel(from + 1)
         ))
     } else if to < from {
         Err(format!(

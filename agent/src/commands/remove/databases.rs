@@ -12,6 +12,8 @@ use two_node_ha_planner::observation::LinkTarget;
 
 use crate::datastore::etcd::directory::Mark;
 use crate::links;
+use crate::links::revision::Backend;
+use crate::microk8s::{lease_times, revisions};
 use crate::setup::dated::{dated, kept, with};
 
 /// Whether every state directory is a real directory.
@@ -40,8 +42,18 @@ pub fn have_moved(paths: &Paths, config: &Config) -> bool {
 /// Lists the timestamped backups of the snap's original databases (`NAME.before-two-node-ha-TIME`). A backup gets its
 /// timestamp from [`settle`], or when the node rejoins the cluster and a newer backup needs the plain name.
 pub fn first_days(paths: &Paths, config: &Config) -> Result<Vec<PathBuf>, String> {
-    let of = |database| kept(&link::kept_name(&paths.state_directory(config, database)));
-    let all: Result<Vec<_>, String> = config.k8s.databases().map(of).collect();
+    let both = |database| {
+        [
+            paths.role_link(config, database),
+            paths.state_directory(config, database),
+        ]
+    };
+    let mut places: Vec<_> = config.k8s.databases().flat_map(both).collect();
+    places.dedup();
+    let all: Result<Vec<_>, String> = places
+        .iter()
+        .map(|place| kept(&link::kept_name(place)))
+        .collect();
     all.map(|all| all.concat())
 }
 
@@ -55,24 +67,15 @@ pub fn settle(
     for database in config.k8s.databases() {
         let place = paths.state_directory(config, database);
         let failed = |error: io::Error| format!("putting {} in place: {error}", place.display());
-        let copy = copy_of(&place);
-        if links::leads(paths, config, database) != LinkTarget::Directory {
-            let from = from(database);
-            // Do not follow a symlink: the peer could have planted one on the volume, pointing to any directory of this
-            // node.
-            if beneath::is_link(&from) {
-                return Err(format!(
-                    "{} was not replaced: {} is a link, not a database",
-                    place.display(),
-                    from.display()
-                ));
+        let is_plain = links::leads(paths, config, database) == LinkTarget::Directory;
+        match Backend::of(paths, config, database) {
+            Some(_) if is_plain => {}
+            Some(backend) => settle_revisions(paths, config, &backend, &from(database))?,
+            None if is_plain => {
+                link::restore_directory(&place, &copy_of(&place)).map_err(failed)?
             }
-            outln!("copying {database} to {}", place.display());
-            tree::remove_if_there(&copy).map_err(failed)?;
-            tree::copy(&from, &copy, &Interrupt::default(), &mut |_| {})
-                .map_err(|error| error.to_string())?;
+            None => put_copy(&from(database), &place)?,
         }
-        link::restore_directory(&place, &copy).map_err(failed)?;
         let first = link::kept_name(&place);
         if first.exists() {
             // The next `init` would mistake this directory for its own backup of the database.
@@ -80,6 +83,53 @@ pub fn settle(
         }
     }
     Ok(())
+}
+
+/// Gives a copy to every revision that has the link, as snapd would have at a refresh. The role link goes last: while it
+/// exists, the copies count as old ones.
+fn settle_revisions(
+    paths: &Paths,
+    config: &Config,
+    current: &Backend,
+    from: &Path,
+) -> Result<(), String> {
+    let failed =
+        |error: io::Error| format!("putting {} in place: {error}", current.directory.display());
+    revisions::link(current).map_err(failed)?;
+    for directory in revisions::in_each(paths, config, &current.directory) {
+        let backend = Backend {
+            directory,
+            ..current.clone()
+        };
+        if backend.is_linked() {
+            put_copy(from, &backend.directory)?;
+        }
+    }
+    lease_times::restore(paths, config)?;
+    remove_file_if_there(&current.role_link).map_err(failed)?;
+    let parent = current.role_link.parent();
+    parent
+        .map_or(Ok(()), two_node_ha_disk::sync_directory)
+        .map_err(failed)
+}
+
+/// Replaces the link at `place` with a copy of `from`.
+fn put_copy(from: &Path, place: &Path) -> Result<(), String> {
+    // Do not follow a symlink: the peer could have planted one on the volume, pointing to any directory of this node.
+    if beneath::is_link(from) {
+        return Err(format!(
+            "{} was not replaced: {} is a link, not a database",
+            place.display(),
+            from.display()
+        ));
+    }
+    let failed = |error: io::Error| format!("putting {} in place: {error}", place.display());
+    let copy = copy_of(place);
+    outln!("copying the database to {}", place.display());
+    tree::remove_if_there(&copy).map_err(failed)?;
+    tree::copy(from, &copy, &Interrupt::default(), &mut |_| {})
+        .map_err(|error| error.to_string())?;
+    link::restore_directory(place, &copy).map_err(failed)
 }
 
 /// Deletes the marker file that says this is etcd's only member. etcd may have a second member by now, which the next
@@ -152,6 +202,47 @@ mod tests {
         let why = settle(&paths, &config, &volume).unwrap_err();
         assert!(why.contains("is a link"), "{why}");
         assert!(are_on_the_volume(&paths, &config), "nothing has changed");
+    }
+
+    #[test]
+    fn each_revision_of_microk8s_gets_a_database_wherever_the_power_is_cut() {
+        for nth in 1.. {
+            let node = crate::microk8s::tests::Installation::set_up();
+            let (paths, config) = (&node.paths, &node.config);
+            let spare = |database| paths.spare(database);
+            fs::write(spare(Database::K8sDqlite).join("metadata1"), "now").unwrap();
+            node.write("5/var/kubernetes/backend/metadata1", "before the set-up");
+            fs::create_dir_all(node.at("6/var/kubernetes")).unwrap();
+            std::os::unix::fs::symlink(
+                node.backend().role_link,
+                node.at("6/var/kubernetes/backend"),
+            )
+            .unwrap();
+            let attic = node.dir.path().join("attic");
+            let (_, cut) = power::cut_before(nth, Loss::Unsynced, &attic, || {
+                settle(paths, config, &spare)
+            });
+            settle(paths, config, &spare).unwrap();
+            assert!(are_plain(paths, config));
+            for (revision, holds) in [(5, "before the set-up"), (6, "now"), (7, "now")] {
+                let backend = node.at(&format!("{revision}/var/kubernetes/backend"));
+                assert!(!backend.is_symlink(), "{revision}, cut at {nth}");
+                assert_eq!(
+                    fs::read_to_string(backend.join("metadata1")).unwrap(),
+                    holds
+                );
+            }
+            assert!(
+                fs::read_to_string(node.at("7/args/kube-scheduler"))
+                    .unwrap()
+                    .contains("=30s")
+            );
+            assert!(!first_days(paths, config).unwrap().is_empty());
+            if cut.is_none() {
+                assert!(nth > 10, "{nth} changes");
+                break;
+            }
+        }
     }
 
     #[test]

@@ -339,9 +339,9 @@ fn left(config: &Config, kept: &[PathBuf]) -> String {
         .map(|path| format!("  {}\n", path.display()))
         .collect();
     let backing = config.volume.backing.path().display();
-    let snap = &config.k8s.snap;
+    let (snap, command) = (&config.k8s.snap, config.k8s.distribution.snap);
     format!(
-        "This node runs the snap by itself again: see `k8s status`.\n\n\
+        "This node runs the snap by itself again: see `{command} status`.\n\n\
          Kept, and to be deleted once all is well:\n\
          {kept}  {backing}, the volume\n\n\
          Corosync's key is still in /etc/corosync/authkey, in case another cluster uses it\n\

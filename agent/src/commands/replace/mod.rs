@@ -20,8 +20,8 @@ use plan::{Seen, Step};
 
 /// Put a new machine, or a new disk, in the place of one that is gone, while the datastore goes on
 ///
-/// Run it on the voter. A new machine needs the old one's name and addresses, this package, and the k8s snap, without
-/// `k8s bootstrap` or `k8s join-cluster`. The command logs in there by ssh, shows its steps, and asks. If it is
+/// Run it on the voter. A new machine needs the old one's name and addresses, this package, and the snap, freshly installed and
+/// in no cluster. The command logs in there by ssh, shows its steps, and asks. If it is
 /// interrupted, run it again. A device or file that holds data is overwritten only if --overwrite names it.
 #[derive(Debug, Clone, clap::Args)]
 pub struct Args {
@@ -78,9 +78,13 @@ fn go(args: &Args) -> Result<(), Failure> {
         outln!("there is nothing to replace: {name} is set up, and has a copy of the volume");
         return Ok(());
     }
+    let is_microk8s = site.config.k8s.distribution.is_microk8s();
     let options = match &args.join_config {
+        Some(_) if is_microk8s => {
+            return Err("nothing was done: `microk8s join` takes no options from a file; leave --join-config out".into());
+        }
         Some(file) => read_options(file)?,
-        None if there.member => String::new(),
+        None if there.member || is_microk8s => String::new(),
         None => own_options(site, &nodes)?,
     };
     outln!("{} stays the voter, and goes on meanwhile.", site.me.name);

@@ -101,6 +101,9 @@ pub fn plan(
     }
     if !there.member {
         let risk = match config.k8s.datastore().is_dqlite() {
+            true if config.k8s.distribution.is_microk8s() => {
+                "; what its own MicroK8s holds is moved to backend.backup"
+            }
             true => "",
             false => "; for some seconds, every write needs both nodes",
         };
@@ -141,7 +144,7 @@ fn machine_obstacles(seen: &Seen<'_>, config: &Config, is_ours: bool) -> Vec<Str
     if !there.moved && there.voter == Some(true) {
         all.push(format!(
             "is a Kubernetes cluster of its own. If that is not needed: `snap remove --purge {snap}`, and install it \
-             again without `k8s bootstrap`"
+             again without forming a cluster"
         ));
     }
     if there.configuration == Configuration::Other {
@@ -159,8 +162,9 @@ fn machine_obstacles(seen: &Seen<'_>, config: &Config, is_ours: bool) -> Vec<Str
             .as_ref()
             .map_or("install --classic", |_| "refresh");
         all.push(format!(
-            "needs Kubernetes 1.{wanted}, as {} has: `snap {verb} {snap} --channel=1.{wanted}-classic/stable`",
-            here.node
+            "needs Kubernetes 1.{wanted}, as {} has: `snap {verb} {snap} --channel={}`",
+            here.node,
+            config.k8s.distribution.channel(wanted)
         ));
     }
     all.iter().map(|what| format!("{name}: {what}")).collect()

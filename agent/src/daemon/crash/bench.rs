@@ -13,7 +13,7 @@ use std::sync::mpsc::{Sender, channel};
 use std::time::Duration;
 
 use two_node_ha_command::Interrupt;
-use two_node_ha_config::{Config, Host, parse};
+use two_node_ha_config::{Config, Distribution, Host, parse};
 use two_node_ha_disk::power;
 use two_node_ha_dqlite::{BOOTSTRAP_ID, NodeInfo, Role, write_cluster, write_info};
 use two_node_ha_node::Paths;
@@ -143,12 +143,12 @@ impl Drop for BenchGuard {
 
 impl Bench {
     /// Two members of a running cluster before the initial set-up, haone the voter.
-    pub fn before_setup(datastore: Database) -> BenchGuard {
+    pub fn before_setup(distribution: &Distribution) -> BenchGuard {
         // The disks are in memory if possible, because thousands of lives are played here.
         let dir = tempfile::tempdir_in("/dev/shm").or_else(|_| tempfile::tempdir());
         let dir = dir.unwrap();
         let node =
-            |index: usize| Node::new(&dir.path().join(NAMES[index]), NAMES[index], datastore);
+            |index: usize| Node::new(&dir.path().join(NAMES[index]), NAMES[index], distribution);
         let bench = Rc::new(Self {
             nodes: [node(0), node(1)],
             volume_on: Cell::new(None),
@@ -345,8 +345,8 @@ impl Bench {
 }
 
 impl Node {
-    fn new(root: &Path, name: &'static str, datastore: Database) -> Self {
-        let text = format!("{TOML}k8s.datastore = \"{datastore}\"");
+    fn new(root: &Path, name: &'static str, distribution: &Distribution) -> Self {
+        let text = format!("{TOML}k8s.{}", distribution.setting().1);
         let mut config = parse(&text, "test.toml", Host::Node(name)).unwrap();
         // The bench answers at once or never.
         config.k8s.ready_timeout = Duration::ZERO;
@@ -406,6 +406,14 @@ impl Node {
         if self.config.k8s.datastore() == Database::Etcd {
             etcd::found(self);
         }
+        let distribution = self.config.k8s.distribution;
+        if distribution.is_microk8s() {
+            let data = self.paths.at(&self.config.k8s.data());
+            for directory in ["common", "1"] {
+                fs::create_dir_all(data.join(directory)).unwrap();
+            }
+            std::os::unix::fs::symlink("1", data.join("current")).unwrap();
+        }
         for database in self.config.k8s.dqlite_databases() {
             let state = self.state(database);
             let raft = raft_directory(database, &state);
@@ -422,6 +430,21 @@ impl Node {
                 raft::start(&raft);
             }
         }
+        if distribution.manager.is_some() {
+            self.found_k8sd(index);
+        }
+        for service in &self.config.k8s.services {
+            let service = service.trim_start_matches("daemon-");
+            let database = Database::ALL.into_iter().find(|d| d.name() == service);
+            let running = Running {
+                opened: database.and_then(|d| self.inode(d)),
+                voter: database.is_some() && index == 0,
+            };
+            self.running.borrow_mut().insert(service.into(), running);
+        }
+    }
+
+    fn found_k8sd(&self, index: usize) {
         let k8sd = self.state(Database::K8sd);
         for name in ["server.crt", "server.key"] {
             fs::write(k8sd.join(name), format!("{}\n", self.name)).unwrap();
@@ -432,14 +455,6 @@ impl Node {
         fs::create_dir(k8sd.join("truststore")).unwrap();
         for name in NAMES {
             fs::write(k8sd.join("truststore").join(format!("{name}.yaml")), "x\n").unwrap();
-        }
-        for service in &self.config.k8s.services {
-            let database = Database::ALL.into_iter().find(|d| d.name() == service);
-            let running = Running {
-                opened: database.and_then(|d| self.inode(d)),
-                voter: database.is_some() && index == 0,
-            };
-            self.running.borrow_mut().insert(service.clone(), running);
         }
     }
 }

@@ -13,12 +13,12 @@ use super::pause::{World, pause_everywhere};
 use super::rules::noticed;
 use super::{
     BOTH_ON_FIRST, BOTH_ON_SECOND, Goal, SECOND_ALONE, Then, cut_everywhere, etcd, invariants,
-    with_datastore,
+    with_distribution,
 };
 use crate::forwarder::control::Mode;
 
 fn after(acts: &[Goal]) -> BenchGuard {
-    with_datastore(Etcd, acts)
+    with_distribution(two_node_ha_config::Distribution::K8S_ETCD, acts)
 }
 
 #[test]

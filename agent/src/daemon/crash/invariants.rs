@@ -48,6 +48,12 @@ fn check_links(node: &Node, mounted: bool) {
         let state = node.state(database);
         let volume = node.paths.on_volume(&node.config, database);
         let running = node.running.borrow().contains_key(database.name());
+        let role_link = node.paths.role_link(&node.config, database);
+        let state = state
+            .read_link()
+            .ok()
+            .filter(|to| *to == role_link)
+            .unwrap_or(state);
         match inspect(&state).unwrap() {
             PathKind::Directory => {}
             PathKind::Link(to) if to == node.paths.spare(database) => {}
@@ -93,7 +99,9 @@ fn check_not_running(node: &Node, path: &Path) {
 /// The copy exists before anything of a pending database changes.
 fn check_copy(node: &Node, path: &Path) {
     // The socket, or the link in its place, holds no data.
-    if !path.starts_with(node.paths.mount_point(&node.config)) || path.ends_with("k8s-dqlite.sock")
+    let socket = node.config.k8s.distribution.datastore.socket;
+    if !path.starts_with(node.paths.mount_point(&node.config))
+        || socket.is_some_and(|name| path.ends_with(name))
     {
         return;
     }
@@ -217,6 +225,9 @@ pub fn at_rest(bench: &Bench, holder: usize) {
         check_private(&node.paths.state());
     }
     check_private(&node.paths.private_on_volume(&node.config));
+    if node.config.k8s.distribution.is_microk8s() {
+        check_private(&node.paths.mount_point(&node.config));
+    }
 }
 
 /// I10: others cannot enter the top directory, and so reach nothing below it.

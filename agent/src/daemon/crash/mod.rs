@@ -16,6 +16,7 @@ mod flushes;
 mod full;
 mod handover;
 mod invariants;
+mod microk8s_lives;
 mod outside;
 mod pause;
 mod raft;
@@ -35,6 +36,7 @@ use std::sync::Arc;
 use std::sync::mpsc::channel;
 
 use bench::{Bench, BenchGuard};
+use two_node_ha_config::Distribution;
 use two_node_ha_disk::effects::Change;
 use two_node_ha_disk::power::{self, Loss};
 use two_node_ha_planner::Database;
@@ -423,14 +425,14 @@ fn plug_in(bench: &Rc<Bench>, loss: Loss, flags: BTreeSet<PathBuf>) {
 
 /// Plays the acts without a cut.
 fn after(acts: &[Goal]) -> BenchGuard {
-    with_datastore(Database::K8sDqlite, acts)
+    with_distribution(Distribution::K8S_DQLITE, acts)
 }
 
-/// Like [`after`], for a cluster with this datastore.
-fn with_datastore(datastore: Database, acts: &[Goal]) -> BenchGuard {
+/// Like [`after`], for a cluster with this distribution.
+fn with_distribution(distribution: &Distribution, acts: &[Goal]) -> BenchGuard {
     // The watch of the previous bench would take this for a change by its own nodes.
     power::unplug();
-    let bench = Bench::before_setup(datastore);
+    let bench = Bench::before_setup(distribution);
     plug_in(&bench, Loss::Nothing, BTreeSet::new());
     for act in acts {
         bench.reach(*act).unwrap();

@@ -56,8 +56,10 @@ impl Outside {
         if unit == two_node_ha_node::FORWARDER_UNIT {
             return unit;
         }
-        let name = unit.strip_prefix("snap.k8s.").unwrap();
-        name.strip_suffix(".service").unwrap()
+        unit.split('.')
+            .nth(2)
+            .unwrap()
+            .trim_start_matches("daemon-")
     }
 
     /// A call of something outside, before which the power may be cut.

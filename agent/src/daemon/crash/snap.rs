@@ -16,6 +16,7 @@ use two_node_ha_planner::record::Epoch;
 use super::bench::{Bench, Node, Running};
 use super::{etcd, raft};
 use crate::gate;
+use crate::links::revision::Backend;
 use crate::store::{Record, journal_or_new};
 
 /// The result of a program. The inner error is its refusal, the outer one a cut of the power.
@@ -70,11 +71,14 @@ pub fn start(bench: &Bench, index: usize, service: &str) -> Said {
 
 /// The gate's own check, at the very start of the service.
 fn gate_opens(node: &Node, database: Database) -> bool {
-    let state = node.config.k8s.directory(database);
+    let state = node.config.k8s.role_link(database);
     let minor = Some(node.config.volume.minor);
-    let mut view = gate::observe(&node.paths, Some(state), minor).unwrap();
+    let mut view = gate::observe(&node.paths, Some(&state), minor).unwrap();
     view.held = is_held(node);
-    view.judge().is_ok()
+    match Backend::of(&node.paths, &node.config, database) {
+        Some(backend) => gate::judge_in_revision(&view, &backend).is_ok(),
+        None => view.judge().is_ok(),
+    }
 }
 
 /// Checks the place where a database starts, whatever has started it.

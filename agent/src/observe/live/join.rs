@@ -6,8 +6,8 @@ use two_node_ha_node::Paths;
 
 use crate::lock;
 
-/// Whether `k8s join-cluster` or `k8s bootstrap` runs here. Either ends when the node's services are up. A join
-/// of ours also lasts while k8sd undoes it after a failure.
+/// Whether `k8s join-cluster`, `k8s bootstrap` or `microk8s join` runs here. Each ends when the node's services are up. A
+/// join of ours also lasts while k8sd undoes it after a failure.
 pub(super) fn is_running(paths: &Paths) -> bool {
     if lock::is_held(&paths.joining()).unwrap_or(false) {
         return true;
@@ -24,6 +24,10 @@ fn forms_a_cluster(line: &[u8]) -> bool {
     let mut words = line.split(|byte| *byte == 0);
     let program = words.next().unwrap_or_default();
     let program = program.rsplit(|byte| *byte == b'/').next();
+    if program.is_some_and(|name| name.starts_with(b"python")) {
+        let script = words.next().unwrap_or_default();
+        return script.starts_with(b"/snap/microk8s/") && script.ends_with(b"/join.py");
+    }
     // An option may precede the subcommand.
     program == Some(b"k8s") && words.any(|word| matches!(word, b"join-cluster" | b"bootstrap"))
 }
@@ -39,6 +43,15 @@ mod tests {
             ("/snap/k8s/18/bin/k8s --timeout 5m join-cluster TOKEN", true),
             ("/snap/k8s/18/bin/k8s bootstrap", true),
             ("/snap/k8s/18/bin/k8s get-join-token hatwo", false),
+            (
+                "/snap/microk8s/7/usr/bin/python3 /snap/microk8s/7/scripts/wrappers/join.py TOKEN",
+                true,
+            ),
+            (
+                "/snap/microk8s/7/usr/bin/python3 /snap/microk8s/7/scripts/wrappers/leave.py",
+                false,
+            ),
+            ("python3 /home/somebody/join.py", false),
             ("grep join-cluster notes", false),
             ("", false),
         ] {

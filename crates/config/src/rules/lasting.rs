@@ -1,5 +1,6 @@
 //! Warnings about values that work now but may break after the next boot or the next refresh of the snap.
 
+use crate::distribution::Distribution;
 use crate::reader::{Fault, Reader};
 use crate::schema::{Backing, Config};
 
@@ -24,7 +25,7 @@ pub(crate) fn warnings(r: &mut Reader<'_>, c: &Config) {
     let (tracks, datastore) = (&c.k8s.distribution.tracks, c.k8s.datastore());
     if minor.is_some_and(|minor| !tracks.contains(&minor)) && r.usable(&["k8s.snap_channel"]) {
         let (least, most) = (tracks.start(), tracks.end());
-        let fault = match datastore.is_dqlite() {
+        let fault = match c.k8s.distribution == Distribution::K8S_DQLITE {
             true => Fault::from(format!(
                 "the snap of `{channel}` has no {datastore}, the datastore of this configuration"
             )),
@@ -32,7 +33,7 @@ pub(crate) fn warnings(r: &mut Reader<'_>, c: &Config) {
                 "two-node-ha does not know the {datastore} of `{channel}`"
             )),
         };
-        let other = match c.k8s.datastore_given {
+        let other = match c.k8s.datastore_given || c.k8s.distribution.is_microk8s() {
             true => "",
             false => "; if the cluster runs etcd: datastore = \"etcd\"",
         };

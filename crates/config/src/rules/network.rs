@@ -160,8 +160,7 @@ fn links(r: &mut Reader<'_>, c: &Config) {
 }
 
 /// TCP ports of Kubernetes itself, which no key changes.
-const K8S: [(u16, &str); 5] = [
-    (6443, "kube-apiserver"),
+const K8S: [(u16, &str); 4] = [
     (10250, "kubelet"),
     (10256, "kube-proxy"),
     (10257, "kube-controller-manager"),
@@ -182,7 +181,8 @@ fn ports(r: &mut Reader<'_>, c: &Config) {
                 r.error_at(at, 0, fault);
             }
         }
-        if let Some((_, user)) = K8S.iter().find(|(p, _)| p == port) {
+        let mut taken = K8S.iter().chain(c.k8s.distribution.ports);
+        if let Some((_, user)) = taken.find(|(p, _)| p == port) {
             if r.usable(&[path]) {
                 r.error_at(path, 0, format!("TCP port {port} is {user}'s"));
             }

@@ -3,6 +3,9 @@
 //! `k8s remove-node` deletes the links, and k8sd makes an empty directory in place of its own. `k8s join-cluster`
 //! writes this node's new identity early, and continues to work with the services for minutes. The join fails if the
 //! services are stopped or the directories are replaced by links during that time.
+//!
+//! MicroK8s leaves the link alone when the node is removed. `microk8s join` stops the datastore, moves the link away ten
+//! seconds later, and starts the datastore on a new directory.
 
 use two_node_ha_config::Config;
 
@@ -10,23 +13,42 @@ use super::{Decision, State, Step};
 use crate::Database;
 use crate::observation::{Contents, Directories, LinkTarget, Observation, Services};
 
-/// The reason of a blocked node on which `k8s join-cluster` can be typed now.
+/// The reason of a blocked node on which the snap's command to join can be typed now.
 pub const READY_TO_JOIN: &str = "this node is in no Kubernetes cluster, and cannot take over";
 
 /// The decision while this node is not a member of the cluster; `None` once it is.
 pub(super) fn plan(o: &Observation, config: &Config) -> Option<Decision> {
-    let holds = |wanted: &Contents| {
-        let mut all = o.databases.values();
-        all.any(|d| d.leads == LinkTarget::Directory && d.original == *wanted)
-    };
-    if holds(&Contents::Joining) {
+    let is_microk8s = config.k8s.distribution.is_microk8s();
+    if o.databases
+        .values()
+        .any(|d| d.original == Contents::Joining)
+    {
+        let join = if is_microk8s {
+            "microk8s join"
+        } else {
+            "k8s join-cluster"
+        };
         return Some(Decision::wait(
             State::Syncing,
-            "`k8s join-cluster` is running here: its services and directories are left alone until it has ended",
+            format!(
+                "`{join}` is running here: its services and directories are left alone until it has ended"
+            ),
         ));
     }
-    let k8sd = o.databases.get(&Database::K8sd)?;
+    let is_empty =
+        |d: &Directories| d.leads == LinkTarget::Directory && d.original == Contents::NoMember;
     let datastore = o.databases.get(&config.k8s.datastore())?;
+    if is_microk8s {
+        return is_empty(datastore).then(|| match o.token {
+            true => ready_to_join(o, config),
+            false => Decision::act(
+                State::SecondaryWait,
+                vec![Step::StartServices],
+                "this node is in no Kubernetes cluster; `microk8s join` may start the services",
+            ),
+        });
+    }
+    let k8sd = o.databases.get(&Database::K8sd)?;
     // `k8s remove-node` deletes the datastore's link first, and stops all services except k8sd without waiting for
     // them. If the agent stopped k8sd now, or put the link back, this node would pass for a spare without being a
     // member.
@@ -38,8 +60,6 @@ pub(super) fn plan(o: &Observation, config: &Config) -> Option<Decision> {
              `snap stop k8s` restores the state directory of the datastore",
         ));
     }
-    let is_empty =
-        |d: &Directories| d.leads == LinkTarget::Directory && d.original == Contents::NoMember;
     // Continue only if both databases are gone. k8sd needs the token to start, and the token would also let a leftover
     // database start.
     if !is_empty(k8sd) || !(is_empty(datastore) || datastore.leads == LinkTarget::Nowhere) {
@@ -54,20 +74,31 @@ pub(super) fn plan(o: &Observation, config: &Config) -> Option<Decision> {
             "this node is in no Kubernetes cluster; k8sd may start, as it is needed to join one",
         ));
     }
-    Some(Decision::blocked(
+    Some(ready_to_join(o, config))
+}
+
+fn ready_to_join(o: &Observation, config: &Config) -> Decision {
+    let (peer, node) = (&o.peer, &o.node);
+    let commands = match config.k8s.distribution.is_microk8s() {
+        true => format!("on {peer}: `microk8s add-node`; here: the `microk8s join` that it prints"),
+        false => format!("on {peer}: `k8s get-join-token {node}`; here: `k8s join-cluster TOKEN`"),
+    };
+    Decision::blocked(
         READY_TO_JOIN,
         format!(
-            "on {}: `k8s get-join-token {}`; here: `k8s join-cluster TOKEN`. Then it becomes the spare by itself; \
-             see two-node-ha-runbook(7), \"This node is in no Kubernetes cluster\"",
-            o.peer, o.node
+            "{commands}. Then it becomes the spare by itself; see two-node-ha-runbook(7), \
+             \"This node is in no Kubernetes cluster\""
         ),
-    ))
+    )
 }
 
 /// Blocks a running spare that is not a member any more, because it was removed while it was off, or its join has
 /// failed. The list of members that it has received from the voter lacks this node, or the snap has deleted its settings.
-pub(super) fn struck_off(o: &Observation) -> Option<Decision> {
+pub(super) fn struck_off(o: &Observation, config: &Config) -> Option<Decision> {
     o.databases.values().any(|d| d.struck_off).then(|| {
+        if config.k8s.distribution.is_microk8s() {
+            return ready_to_join(o, config);
+        }
         Decision::blocked(
             "`k8s remove-node` has taken this node out of the Kubernetes cluster while it was off, or its join has \
              failed: it is not a member, and cannot take over",

@@ -250,7 +250,7 @@ fn become_spare(o: &Observation, config: &Config, epoch: u64) -> Decision {
             ),
         );
     }
-    if let Some(decision) = member::struck_off(o) {
+    if let Some(decision) = member::struck_off(o, config) {
         return decision;
     }
     if !o.drbd.up_to_date || !o.drbd.connected {

@@ -79,7 +79,7 @@ pub(super) fn plan(o: &Observation, config: &Config) -> Decision {
             "nothing is started without it; see two-node-ha-runbook(7), \
              \"The record on the volume cannot be read\"",
         ),
-        Known::Absent => first_start(o),
+        Known::Absent => first_start(o, config),
         Known::Present(epoch) if epoch.epoch < o.journal.highest_epoch => Decision::blocked(
             format!(
                 "the volume has epoch {}, and this node has already seen {}: it is an older copy \
@@ -118,7 +118,7 @@ fn check_unproven_epoch(o: &Observation, epoch: u64) -> Option<Decision> {
 }
 
 /// Plans the initial set-up, in which this node moves its databases onto the empty volume.
-fn first_start(o: &Observation) -> Decision {
+fn first_start(o: &Observation, config: &Config) -> Decision {
     if o.journal.highest_epoch > 0 {
         return Decision::blocked(
             format!(
@@ -134,7 +134,7 @@ fn first_start(o: &Observation) -> Decision {
         return blocked;
     }
     for (database, directories) in &o.databases {
-        if let Some(decision) = check_movable(o, *database, directories) {
+        if let Some(decision) = check_movable(o, config, *database, directories) {
             return decision;
         }
     }
@@ -178,8 +178,11 @@ fn first_start(o: &Observation) -> Decision {
                     o.peer
                 ),
             },
-            "the newest data must be on the node that starts first: look at `k8s status` on both \
-             nodes; see two-node-ha-runbook(7), \"The first start does not begin\"",
+            format!(
+                "the newest data must be on the node that starts first: look at `{} status` on both \
+                 nodes; see two-node-ha-runbook(7), \"The first start does not begin\"",
+                config.k8s.distribution.snap
+            ),
         ),
         Asked::Answer(report) => {
             if let Some(blocked) = configuration::check(o) {
@@ -204,11 +207,16 @@ fn first_start(o: &Observation) -> Decision {
 }
 
 /// Blocks if the state directory cannot be moved onto the volume during the initial set-up.
-fn check_movable(o: &Observation, database: Database, d: &Directories) -> Option<Decision> {
+fn check_movable(
+    o: &Observation,
+    config: &Config,
+    database: Database,
+    d: &Directories,
+) -> Option<Decision> {
     let blocked = |reason: String, remedy: String| Some(Decision::blocked(reason, remedy));
     match (&d.leads, &d.original, d.original_voter) {
         (LinkTarget::Directory, Contents::Database, Some(true)) => None,
-(LinkTarget::Directory, Contents::Database, None) if d.own_member => None,
+        (LinkTarget::Directory, Contents::Database, None) if d.own_member => None,
         (LinkTarget::Directory, Contents::Database | Contents::Waiting, Some(false)) => blocked(
             format!(
                 "the voter of {database} is {}, and DRBD is primary here",
@@ -243,13 +251,14 @@ fn check_movable(o: &Observation, database: Database, d: &Directories) -> Option
             _,
         ) => blocked(
             format!("the state directory of {database} holds no database"),
-            "this node must be a member of the Kubernetes cluster first (`k8s status`)".into(),
+            format!("this node must be a member of the Kubernetes cluster first (`{}`)", config.k8s.distribution.members),
         ),
         (LinkTarget::Nowhere, ..) => blocked(
             format!("the state directory of {database} does not exist"),
-            "install the k8s snap and form the cluster first, or correct [k8s] in \
-             /etc/two-node-ha.toml"
-                .into(),
+            format!(
+                "install the {} snap and form the cluster first, or correct [k8s] in /etc/two-node-ha.toml",
+                config.k8s.distribution.snap
+            ),
         ),
         (LinkTarget::ToVolume | LinkTarget::ToSpare | LinkTarget::Elsewhere(_), ..) => blocked(
             format!("the state directory of {database} is a link already, but the volume has no record"),

@@ -130,10 +130,16 @@ impl Side {
 impl Side {
     /// All databases of the cluster, including those missing from a side's report.
     pub fn databases(sides: &[&Self]) -> impl Iterator<Item = Database> + use<> {
-        let mut named = sides.iter().flat_map(|side| side.logs.keys());
-        let datastore = named.find(|database| **database != Database::K8sd);
-        let stores =
-            Distribution::with_datastore(datastore.map(|database| database.name())).stores();
-        stores.map(|store| store.database)
+        let names = |database| sides.iter().any(|side| side.logs.contains_key(&database));
+        let distribution = match (
+            names(Database::Etcd),
+            names(Database::K8sDqlite),
+            names(Database::K8sd),
+        ) {
+            (true, ..) => Distribution::K8S_ETCD,
+            (false, true, false) => Distribution::MICROK8S,
+            _ => Distribution::K8S_DQLITE,
+        };
+        distribution.stores().map(|store| store.database)
     }
 }

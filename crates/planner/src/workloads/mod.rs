@@ -8,6 +8,7 @@
 mod evidence;
 #[cfg(test)]
 mod explore;
+mod idle_leases;
 mod progress;
 mod steps;
 #[cfg(test)]
@@ -15,6 +16,7 @@ mod tests;
 mod view;
 
 pub use evidence::{Fencings, Ledger};
+pub use idle_leases::IdleLeases;
 pub use progress::{Progress, Summary};
 pub use steps::{WorkloadStep, plan, unmark};
 pub use view::{Controller, KubeNode, Lease, Pod, Taint, View};

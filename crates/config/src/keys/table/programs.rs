@@ -12,6 +12,16 @@ const LOSS: Kind = Choice(&["none", "demote", "reboot"]);
 pub(super) const KEYS: &[Key] = &[
     // [k8s]
     key(
+        "k8s.distribution",
+        Choice(&["k8s", "microk8s"]),
+        "Canonical Kubernetes or MicroK8s. `two-node-ha init` adds the key if it finds only MicroK8s.",
+    )
+    .more(
+        "The defaults that are given here are those of the k8s snap. two-node-ha-microk8s(7) has those of \
+         MicroK8s, and names the keys that cannot be set for it.",
+    )
+    .default("\"k8s\""),
+    key(
         "k8s.datastore",
         Choice(&["k8s-dqlite", "etcd"]),
         "The datastore with which the Kubernetes cluster was formed. `two-node-ha init` adds the key \

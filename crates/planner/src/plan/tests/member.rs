@@ -102,3 +102,47 @@ fn a_node_that_was_joined_anew_becomes_the_spare_with_its_new_identity() {
     assert!(taken.contains(&Step::Rejoin(2)), "{taken:?}");
     assert_eq!(decision.state, State::SecondaryRunning, "{decision:#?}");
 }
+
+/// The decision of a spare of MicroK8s, whose one database was changed so.
+fn on_microk8s(token: bool, change: impl Fn(&mut Directories)) -> crate::Decision {
+    let mut o = spare();
+    o.databases.remove(&Database::K8sd);
+    o.databases.values_mut().for_each(change);
+    (o.services, o.token) = (
+        if token {
+            Services::Running
+        } else {
+            Services::Stopped
+        },
+        token,
+    );
+    crate::plan::plan(&o, &microk8s_config())
+}
+
+#[test]
+fn a_new_microk8s_and_one_that_was_removed_are_told_to_join() {
+    let alone =
+        |d: &mut Directories| (d.leads, d.original) = (LinkTarget::Directory, Contents::NoMember);
+    assert_eq!(on_microk8s(false, alone).steps, [Step::StartServices]);
+    for decision in [
+        on_microk8s(true, alone),
+        on_microk8s(true, |d| d.struck_off = true),
+    ] {
+        assert_eq!(decision.reasons, [crate::plan::READY_TO_JOIN]);
+        assert!(
+            decision
+                .remedy
+                .unwrap()
+                .contains("on hatwo: `microk8s add-node`")
+        );
+    }
+}
+
+#[test]
+fn the_datastore_that_microk8s_join_has_stopped_is_not_started_again() {
+    assert_eq!(on_microk8s(false, |_| {}).steps, [Step::StartServices]);
+    let decision = on_microk8s(false, |d| d.original = Contents::Joining);
+    assert!(
+        decision.steps.is_empty() && decision.reasons[0].contains("`microk8s join` is running")
+    );
+}

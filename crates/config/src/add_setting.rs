@@ -1,6 +1,6 @@
-//! Adds the key `k8s.datastore` to a configuration's text, and leaves every other byte as it is.
+//! Adds the key that chooses a distribution or its datastore to a configuration's text, and leaves every other byte as it is.
 
-use crate::database::Database;
+use crate::distribution::Distribution;
 use crate::parse::parse;
 use crate::places::PATH;
 use crate::schema::Host;
@@ -8,9 +8,9 @@ use crate::schema::Host;
 /// Returns the text with the key added. `None` if the result would be invalid, for example because the list of services
 /// lacks the datastore's service.
 #[must_use]
-pub fn add_datastore(text: &str, datastore: Database) -> Option<String> {
+pub fn add_setting(text: &str, distribution: &Distribution) -> Option<String> {
     let end = if text.contains("\r\n") { "\r\n" } else { "\n" };
-    let key = format!("datastore = \"{datastore}\"{end}");
+    let key = distribution.setting().1 + end;
     let body = text.trim_start_matches('\u{feff}');
     let mark = &text[..text.len() - body.len()];
     let mut lines: Vec<&str> = body.split_inclusive('\n').collect();
@@ -35,7 +35,7 @@ pub fn add_datastore(text: &str, datastore: Database) -> Option<String> {
         ],
     };
     let is_right = |text: &String| {
-        parse(text, PATH, Host::Any).is_ok_and(|config| config.k8s.datastore() == datastore)
+        parse(text, PATH, Host::Any).is_ok_and(|config| config.k8s.distribution == distribution)
     };
     let found = candidates.into_iter().find(is_right)?;
     Some(format!("{mark}{found}"))
