@@ -50,7 +50,7 @@ const QUESTIONS: [(&str, &str); 9] = [
     ),
     (
         "files.txt",
-        "ls -laR /var/lib/two-node-ha /run/two-node-ha /mnt/drbd0 /var/snap/k8s/common 2>&1",
+        "ls -laR /var/lib/two-node-ha /run/two-node-ha /mnt/drbd0 /var/snap/*/common /var/snap/*/x*/var/kubernetes 2>&1",
     ),
 ];
 

@@ -56,7 +56,7 @@ impl Said for Record {
     }
 
     fn datastore_started(&self) -> bool {
-        [Datastore::Etcd, Datastore::K8sDqlite]
+        [Datastore::Etcd, Datastore::K8sDqlite, Datastore::Microk8s]
             .iter()
             .any(|datastore| self.unit_is("Started", datastore.unit()))
     }

@@ -30,6 +30,7 @@ mod lanes;
 mod launch;
 mod logs;
 mod members;
+mod microk8s;
 mod net;
 mod places;
 mod processor;

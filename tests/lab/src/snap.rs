@@ -1,4 +1,4 @@
-//! What the nodes' k8s snap consists of.
+//! What the nodes' snap consists of.
 
 use clap::ValueEnum;
 use serde::{Deserialize, Serialize};
@@ -11,18 +11,38 @@ pub enum Datastore {
     /// A stand-in over real dqlite.
     #[default]
     K8sDqlite,
+    /// The same in MicroK8s, in place of the k8s snap.
+    Microk8s,
 }
 
 impl Datastore {
     /// The demo's default.
     pub const OF_DEMO: Self = Self::Etcd;
 
-    /// The name of its service in the snap, of its process, and of its directory on the volume.
+    /// The snap, and its command.
+    #[must_use]
+    pub const fn snap(self) -> &'static str {
+        match self {
+            Self::Etcd | Self::K8sDqlite => "k8s",
+            Self::Microk8s => "microk8s",
+        }
+    }
+
+    /// The unit in which a part of Kubernetes runs, such as `kube-scheduler`.
+    #[must_use]
+    pub fn unit_of(self, part: &str) -> String {
+        match self {
+            Self::Etcd | Self::K8sDqlite => format!("snap.k8s.{part}.service"),
+            Self::Microk8s => "snap.microk8s.daemon-kubelite.service".to_owned(),
+        }
+    }
+
+    /// The name of its process, and of its directory on the volume.
     #[must_use]
     pub const fn name(self) -> &'static str {
         match self {
             Self::Etcd => "etcd",
-            Self::K8sDqlite => "k8s-dqlite",
+            Self::K8sDqlite | Self::Microk8s => "k8s-dqlite",
         }
     }
 
@@ -31,6 +51,7 @@ impl Datastore {
         match self {
             Self::Etcd => "snap.k8s.etcd.service",
             Self::K8sDqlite => "snap.k8s.k8s-dqlite.service",
+            Self::Microk8s => "snap.microk8s.daemon-k8s-dqlite.service",
         }
     }
 
@@ -39,7 +60,7 @@ impl Datastore {
     pub const fn unit_on_spare(self) -> &'static str {
         match self {
             Self::Etcd => crate::etcd::FORWARDER,
-            Self::K8sDqlite => self.unit(),
+            Self::K8sDqlite | Self::Microk8s => self.unit(),
         }
     }
 
@@ -48,13 +69,17 @@ impl Datastore {
         match self {
             Self::Etcd => "/var/snap/k8s/common/var/lib/etcd/data",
             Self::K8sDqlite => "/var/snap/k8s/common/var/lib/k8s-dqlite",
+            Self::Microk8s => "/var/snap/microk8s/current/var/kubernetes/backend",
         }
     }
 }
 
 impl std::fmt::Display for Datastore {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.pad(self.name())
+        f.pad(match self {
+            Self::Etcd | Self::K8sDqlite => self.name(),
+            Self::Microk8s => self.snap(),
+        })
     }
 }
 

@@ -77,6 +77,7 @@ pub fn images(places: &Places, plan: &Plan) -> Result<(image::Kernel, PathBuf)> 
     let etcd = (plan.snap.datastore == Datastore::Etcd).then(|| image::etcd(places));
     let kubernetes = (plan.snap.api_server == ApiServer::Real).then(|| image::kubernetes(places));
     let parts = Parts {
+        snap: plan.snap.datastore.snap(),
         etcd: etcd.transpose()?,
         kubernetes: kubernetes.transpose()?,
         workloads: plan.snap.workloads,

@@ -58,7 +58,7 @@ func localDatastore() datastoreFlags {
 	if !onEtcd {
 		return datastoreFlags{servers: localK8sDqlite}
 	}
-	const client = pkiDir + "/apiserver-etcd-client"
+	client := pkiDir + "/apiserver-etcd-client"
 	return datastoreFlags{servers: localEtcd, ca: etcdPKIDir + "/ca.crt", cert: client + ".crt", key: client + ".key"}
 }
 
@@ -78,8 +78,8 @@ func apiServerArgs(address string) map[string]string {
 			"service-account-key-file":         pkiDir + "/serviceaccount.key",
 			"service-account-signing-key-file": pkiDir + "/serviceaccount.key",
 			"service-cluster-ip-range":         "10.152.183.0/24",
-			"tls-cert-file":                    pkiDir + "/apiserver.crt",
-			"tls-private-key-file":             pkiDir + "/apiserver.key",
+			"tls-cert-file":                    pkiDir + "/" + apiServerCert + ".crt",
+			"tls-private-key-file":             pkiDir + "/" + apiServerCert + ".key",
 			// The lab looks for lost writes in a list of ConfigMaps, and a cache could still hold what etcd has lost.
 			"watch-cache-sizes": "configmaps#0",
 		})
@@ -93,8 +93,8 @@ func leaderArgs(service string) map[string]string {
 		"authentication-kubeconfig":   adminConfig,
 		"authorization-kubeconfig":    adminConfig,
 		"kubeconfig":                  adminConfig,
-		"leader-elect-lease-duration": "30s",
-		"leader-elect-renew-deadline": "15s",
+		"leader-elect-lease-duration": bySnap("30s", "60s"),
+		"leader-elect-renew-deadline": bySnap("15s", "30s"),
 		"profiling":                   "false",
 	}
 	if service == "kube-controller-manager" {

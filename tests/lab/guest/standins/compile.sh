@@ -15,7 +15,7 @@ if [ -n "$VET" ]; then
     done
 fi
 # The old kind of rpath, which holds for the libraries of libraries, too.
-lib=/snap/k8s/current/usr/lib
+lib=/usr/lib/two-node-ha-lab/lib
 own="-s -w -linkmode external -extldflags \"-Wl,--dynamic-linker=$lib/ld.so -Wl,--disable-new-dtags,-rpath,$lib\""
 go build -trimpath -tags libsqlite3 -ldflags "$own" -o /out/standins.new .
 go build -trimpath -tags libsqlite3,k8sd -ldflags "$own" -o /out/k8sd.new .

@@ -2,11 +2,8 @@ package main
 
 import "os"
 
-// Where the snap keeps what belongs to etcd.
+// Where etcd listens.
 const (
-	etcdDir        = snapCommon + "/var/lib/etcd"
-	pkiDir         = "/etc/kubernetes/pki"
-	etcdPKIDir     = pkiDir + "/etcd"
 	etcdClientPort = "2379"
 	etcdPeerPort   = "2380"
 	localEtcd      = "https://127.0.0.1:" + etcdClientPort

@@ -23,7 +23,7 @@ const k8sdVersion = "lab"
 
 // dqliteSocketName is the abstract socket of k8sd's dqlite engine. The first node has the same ID in both databases,
 // so that k8s-dqlite's, which is named after the snap and the ID, must not be it.
-const dqliteSocketName = "@snap." + snapName + ".k8sd"
+const dqliteSocketName = "@snap.k8s.k8sd"
 
 func programs() map[string]program {
 	return map[string]program{"k8sd": runK8sd}

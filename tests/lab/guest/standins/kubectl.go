@@ -5,10 +5,8 @@ import (
 	"flag"
 	"fmt"
 	"os"
+	"path/filepath"
 )
-
-// adminConfig is what the snap's kubectl is given.
-const adminConfig = "/etc/kubernetes/admin.conf"
 
 // runKubectl is the snap's kubectl, as far as `config view` and `get --raw=PATH` go: from the API server on this node.
 func runKubectl(args []string) int {
@@ -49,14 +47,14 @@ func runKubectl(args []string) int {
 
 // writeAdminConfig leaves a kubeconfig where the snap leaves its own. Only a real kubectl reads it.
 func writeAdminConfig() error {
-	const text = `apiVersion: v1
+	text := `apiVersion: v1
 kind: Config
 current-context: k8s
 contexts: [{name: k8s, context: {cluster: k8s, user: admin}}]
-clusters: [{name: k8s, cluster: {server: "` + realAPI + `", certificate-authority: pki/ca.crt}}]
-users: [{name: admin, user: {client-certificate: pki/admin.crt, client-key: pki/admin.key}}]
+clusters: [{name: k8s, cluster: {server: "` + realAPI + `", certificate-authority: ` + pkiDir + `/ca.crt}}]
+users: [{name: admin, user: {client-certificate: ` + pkiDir + `/admin.crt, client-key: ` + pkiDir + `/admin.key}}]
 `
-	if err := os.MkdirAll("/etc/kubernetes", 0o755); err != nil {
+	if err := os.MkdirAll(filepath.Dir(adminConfig), 0o755); err != nil {
 		return err
 	}
 	return os.WriteFile(adminConfig, []byte(text), 0o600)

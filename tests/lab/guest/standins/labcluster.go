@@ -292,6 +292,13 @@ func serving(ctx context.Context, members int) error {
 	if _, err := fetchAPI(ctx, "/readyz"); err != nil {
 		return err
 	}
+	if onMicroK8s {
+		var known []struct{}
+		if err := readYaml(k8sDqliteStateDir+"/cluster.yaml", &known); err != nil || len(known) < members {
+			return errors.Join(err, fmt.Errorf("k8s-dqlite knows %d members of %d", len(known), members))
+		}
+		return nil
+	}
 	var trust trustView
 	if err := controlClient().fetch(ctx, "/lab/trust", &trust); err != nil {
 		return fmt.Errorf("ask k8sd: %w", err)
@@ -327,7 +334,9 @@ func labStatus() error {
 	}
 	var view clusterView
 	if err := controlClient().fetch(ctx, "/lab/cluster", &view); err != nil {
-		status["k8sd-error"] = err.Error()
+		if !onMicroK8s {
+			status["k8sd-error"] = err.Error()
+		}
 	} else {
 		status["k8sd"] = view
 	}

@@ -79,11 +79,11 @@ func (pki sharedPKI) write(dir, node, address string) error {
 		{path: "etcd/peer", signer: etcdCA, name: "kube-etcd-peer"},
 	}
 	if hasRealAPIServer() {
-		own = append(own, certificate{path: "apiserver", signer: kubernetesCA, name: "kube-apiserver"})
+		own = append(own, certificate{path: apiServerCert, signer: kubernetesCA, name: "kube-apiserver"})
 	}
 	for _, one := range own {
 		one.nameNode(node, address)
-		if one.path == "apiserver" {
+		if one.path == apiServerCert {
 			one.addNames(joinOptions().sans())
 		}
 		made, err := pki.issue(one)

@@ -16,5 +16,11 @@ func programs() map[string]program {
 		"kube-controller-manager": runIdle,
 		"kube-proxy":              runIdle,
 		"kube-scheduler":          runIdle,
+		"microk8s":                runMicroK8s,
+		"python3":                 runMicroK8sScript,
+		"kubelite":                runKubelite,
+		"daemon-containerd":       runIdle,
+		"daemon-cluster-agent":    runClusterAgent,
+		"lab-install":             runMicroK8sInstall,
 	}
 }

@@ -20,7 +20,7 @@ import (
 // memberDialLimit bounds the attempt to reach one k8s-dqlite that is expected to be down.
 const memberDialLimit = 3 * time.Second
 
-const preRecoveryMessage = `Run this command only if:
+var preRecoveryMessage = `Run this command only if:
  - a quorum of the cluster's members is lost for good
  - all k8s daemons are certainly stopped (sudo snap stop k8s)
  - this node has the most recent database

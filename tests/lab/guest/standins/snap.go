@@ -12,13 +12,14 @@ import (
 	"syscall"
 )
 
-const snapName = "k8s"
-
 // allServices is every service of the snap that the lab has, in the order in which they may be started.
-var allServices = []string{
+var allServices = bySnap([]string{
 	"containerd", datastoreName(), "k8sd", "kube-apiserver",
 	"kube-controller-manager", "kube-proxy", "kube-scheduler", "kubelet",
-}
+}, []string{
+	"daemon-containerd", "daemon-k8s-dqlite", "daemon-kubelite", "daemon-cluster-agent", "daemon-apiserver-kicker",
+	"daemon-apiserver-proxy", "daemon-etcd", "daemon-flanneld",
+})
 
 // controlPlaneServices is what k8sd starts after the datastore, in its order.
 var controlPlaneServices = []string{
@@ -27,7 +28,7 @@ var controlPlaneServices = []string{
 
 func unitName(service string) string { return "snap." + snapName + "." + service + ".service" }
 
-// runSnap is snapd's command, for the one snap k8s.
+// runSnap is snapd's command, for the one snap that is installed.
 func runSnap(args []string) int {
 	if len(args) == 0 {
 		fmt.Fprintln(os.Stderr, "error: the lab's snap knows: run, services, start, stop, restart, refresh, revert, list, info")
@@ -44,7 +45,7 @@ func runSnap(args []string) int {
 	case "refresh":
 		err = snapRefresh(rest)
 	case "revert":
-		err = snapRevert()
+		err = snapRevert(rest)
 	case "list":
 		err = snapList()
 	case "info":
@@ -66,11 +67,14 @@ func snapRun(args []string) error {
 	}
 	app, argv := args[0], args[1:]
 	if app == snapName {
-		return becomeProgram("k8s", argv)
+		return becomeProgram(snapName, argv)
 	}
 	service, ok := strings.CutPrefix(app, snapName+".")
 	if !ok || !slices.Contains(allServices, service) {
 		return fmt.Errorf("cannot find app %q in %q", app, snapName)
+	}
+	if onMicroK8s {
+		return becomeProgram(service, argv)
 	}
 	// Without the file there are none, as after `k8s remove-node`.
 	kept, err := os.ReadFile(snapArgs + "/" + service)
@@ -91,8 +95,12 @@ func parseArgs(text string) []string {
 
 func becomeProgram(name string, args []string) error {
 	path := snapBin + "/" + name
-	environment := append(os.Environ(),
-		"SNAP=/snap/k8s/current", "SNAP_NAME="+snapName, "SNAP_INSTANCE_NAME="+snapName, "SNAP_COMMON="+snapCommon)
+	revision, err := currentRevision()
+	if err != nil {
+		return fmt.Errorf("cannot find current revision for snap %s: %w", snapName, err)
+	}
+	environment := append(os.Environ(), "SNAP="+snapRoot+"/"+revision, "SNAP_DATA="+snapData+"/"+revision,
+		"SNAP_NAME="+snapName, "SNAP_INSTANCE_NAME="+snapName, "SNAP_COMMON="+snapCommon)
 	if err := syscall.Exec(path, append([]string{path}, args...), environment); err != nil {
 		return fmt.Errorf("run %s: %w", path, err)
 	}

@@ -33,7 +33,10 @@ const (
 // The tracks of the lab's store. All have the same programs.
 const firstMinor, lastMinor = 32, 35
 
-func channelOf(minor int) string { return fmt.Sprintf("1.%d-classic/stable", minor) }
+// channelFormat is the name of a stable channel.
+var channelFormat = bySnap("1.%d-classic/stable", "1.%d/stable")
+
+func channelOf(minor int) string { return fmt.Sprintf(channelFormat, minor) }
 
 func followedChannel() string { return noted(channelFile, channelOf(firstMinor)) }
 
@@ -95,7 +98,8 @@ func snapInfo() error {
 	fmt.Printf("name:      %s\nchannels:\n", snapName)
 	for minor := firstMinor; minor <= lastMinor; minor++ {
 		newest := offerOf(minor, revision)
-		fmt.Printf("  %s: %s 2026-08-01 (%s) 1MB classic\n  1.%d-classic/candidate: ↑\n", channelOf(minor), versionOf(newest), newest, minor)
+		fmt.Printf("  %s: %s 2026-08-01 (%s) 1MB classic\n  %s: ↑\n", channelOf(minor), versionOf(newest), newest,
+			strings.Replace(channelOf(minor), "stable", "candidate", 1))
 	}
 	fmt.Printf("installed: %s (%s) 1MB classic\n", versionOf(revision), revision)
 	return nil
@@ -118,7 +122,7 @@ func snapRefresh(args []string) error {
 		}
 	}
 	var minor int
-	if _, err := fmt.Sscanf(channel, "1.%d-classic/stable", &minor); err != nil || minor < firstMinor || minor > lastMinor {
+	if _, err := fmt.Sscanf(channel, channelFormat, &minor); err != nil || minor < firstMinor || minor > lastMinor {
 		return fmt.Errorf("snap %q is not available on %s", snapName, channel)
 	}
 	from, err := currentRevision()
@@ -135,17 +139,23 @@ func snapRefresh(args []string) error {
 		return err
 	}
 	defer change.Close()
-	if err := exchange(from, to); err != nil {
+	if err := exchange(from, to, true); err != nil {
 		return fmt.Errorf("refresh from %s to %s: %w", from, to, err)
 	}
 	fmt.Printf("%s (%s) %s refreshed\n", snapName, channel, versionOf(to))
 	return errors.Join(note(previous, from), note(channelFile, channel))
 }
 
-// snapRevert goes back to the revision from before the last refresh, and follows the same channel.
-func snapRevert() error {
+// snapRevert goes back to the revision from before the last refresh, or to that of --revision=, and follows the same
+// channel.
+func snapRevert(args []string) error {
 	from, err := currentRevision()
 	to := noted(previous, from)
+	for _, arg := range args {
+		if named, ok := strings.CutPrefix(arg, "--revision="); ok {
+			to = named
+		}
+	}
 	if err != nil || to == from {
 		return errors.Join(err, fmt.Errorf("cannot revert %q: no revision to revert to", snapName))
 	}
@@ -154,7 +164,7 @@ func snapRevert() error {
 		return err
 	}
 	defer change.Close()
-	if err := exchange(from, to); err != nil {
+	if err := exchange(from, to, false); err != nil {
 		return fmt.Errorf("revert from %s to %s: %w", from, to, err)
 	}
 	fmt.Printf("%s reverted to %s\n", snapName, versionOf(to))
@@ -169,8 +179,9 @@ func note(path, text string) error {
 }
 
 // exchange replaces the revision in the original's order: every service is stopped, one by one and in no order, the units
-// are deleted, `current` goes and comes back, units are written, and what was enabled is started.
-func exchange(from, to string) error {
+// are deleted, `current` goes and comes back, units are written, and what was enabled is started. A refresh copies the
+// revision's data; a revert finds it as it was left.
+func exchange(from, to string, copies bool) error {
 	ctx := context.Background()
 	if err := os.RemoveAll(snapRoot + "/" + to); err != nil {
 		return err
@@ -225,8 +236,13 @@ func exchange(from, to string) error {
 			return err
 		}
 	}
-	if err := os.MkdirAll(snapData+"/"+to, 0o755); err != nil {
-		return err
+	if copies {
+		if err := os.RemoveAll(snapData + "/" + to); err != nil {
+			return err
+		}
+		if err := runCommand(ctx, "cp", "-a", snapData+"/"+from, snapData+"/"+to); err != nil {
+			return err
+		}
 	}
 	for path, text := range units {
 		if err := os.WriteFile(path, []byte(text), 0o644); err != nil {
@@ -251,7 +267,12 @@ func exchange(from, to string) error {
 		}
 	}
 	changes.set("start-snap-services", "Done")
-	return nil
+	if !onMicroK8s {
+		return nil
+	}
+	// The configure hook. The slash leads through a link.
+	_ = runCommand(ctx, "chgrp", "-R", "microk8s", k8sDqliteStateDir+"/")
+	return systemctl("restart", unitName("daemon-kubelite"))
 }
 
 // task is what snapd says of one, as far as anybody here reads it.

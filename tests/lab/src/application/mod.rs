@@ -5,7 +5,7 @@ mod placement;
 pub mod pod_log;
 mod visitor;
 
-pub use placement::gather;
+pub use placement::{gather, give_lease_to_the_dead};
 pub use visitor::Visitor;
 
 use crate::client::Lab;

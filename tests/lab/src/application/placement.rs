@@ -38,7 +38,7 @@ pub fn lead(lab: &Lab, node: Node) -> Result<()> {
                 let holder = seen["spec"]["holderIdentity"].as_str().unwrap_or_default();
                 if holder.starts_with(node.peer().name()) {
                     // The candidate that runs takes the lease while its rival starts.
-                    let unit = format!("snap.k8s.{leader}.service");
+                    let unit = lab.datastore().unit_of(leader);
                     lab.run(node.peer(), &["systemctl", "restart", &unit], SETTLE)?;
                     let resigned =
                         json!({"spec": {"holderIdentity": "", "leaseDurationSeconds": 1}});
@@ -52,12 +52,22 @@ pub fn lead(lab: &Lab, node: Node) -> Result<()> {
     })
 }
 
+/// Writes the scheduler's lease as a process on this node would have left it, had it ended just now.
+pub fn give_lease_to_the_dead(lab: &Lab, node: Node) -> Result<()> {
+    let dead =
+        json!({"spec": {"holderIdentity": format!("{node}_ended"), "leaseDurationSeconds": 130}});
+    Api::of(lab, node)?
+        .send("PATCH", &format!("{LEASES}/kube-scheduler"), &dead)
+        .map(drop)
+}
+
 /// Waits until both nodes' candidates have begun to compete for their leases, as in a cluster that has run for a while.
 pub fn candidates_are_up(lab: &Lab) -> Result<()> {
     let script = LEADERS.map(|leader| {
         format!(
-            "journalctl -q _SYSTEMD_INVOCATION_ID=$(systemctl show -P InvocationID snap.k8s.{leader}.service) |
-                grep -q 'attempting to acquire leader lease'"
+            "journalctl -q _SYSTEMD_INVOCATION_ID=$(systemctl show -P InvocationID {}) |
+                grep -q 'attempting to acquire leader lease kube-system/{leader}'",
+            lab.datastore().unit_of(leader)
         )
     });
     let script = script.join("\n");

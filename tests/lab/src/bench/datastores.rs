@@ -14,7 +14,6 @@ use crate::scenario::{Length, SETTLE, Stage, in_sync};
 use crate::snap::{ApiServer, Datastore};
 use crate::{agent, artefacts, progress, up};
 use anyhow::{Context, Result, ensure};
-use clap::ValueEnum as _;
 use std::time::SystemTime;
 
 /// Writes that each node has acknowledged before a cut.
@@ -24,7 +23,7 @@ const BEFORE: usize = 20;
 pub fn run(places: &Places, plan: &up::Plan, order: &Order) -> Result<()> {
     let mut table = Comparison::default();
     let mut outcome = Ok(());
-    for datastore in chosen(&order.only, Datastore::value_variants()) {
+    for datastore in chosen(&order.only, &[Datastore::Etcd, Datastore::K8sDqlite]) {
         let mut plan = plan.clone();
         plan.snap.datastore = datastore;
         plan.room = Room::usual(datastore);

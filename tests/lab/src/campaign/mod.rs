@@ -152,8 +152,8 @@ fn directory(places: &Places, wish: &Wish, suite: Suite, snap: Snap) -> PathBuf 
         "campaign" => String::new(),
         other => format!("{other}-"),
     };
-    if snap.datastore == Datastore::Etcd {
-        faults += "-etcd";
+    if snap.datastore != Datastore::K8sDqlite {
+        faults += &format!("-{}", snap.datastore);
     }
     if snap.workloads {
         faults += "-workloads";

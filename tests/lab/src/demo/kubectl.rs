@@ -12,7 +12,10 @@ pub fn write(lab: &Lab, node: Node, key: &str) -> Result<Option<Ack>> {
     if lab.snap().api_server != ApiServer::Real {
         return Ok(None);
     }
-    let command = format!("k8s kubectl create configmap kv.{key} --from-literal=value={node}");
+    let command = format!(
+        "{} kubectl create configmap kv.{key} --from-literal=value={node}",
+        lab.datastore().snap()
+    );
     eprintln!("{node}# {command}");
     let script = format!("/snap/bin/{command} --output=jsonpath={{.metadata.resourceVersion}}");
     let sent = SystemTime::now();

@@ -130,7 +130,7 @@ const fn told_of(datastore: Datastore) -> &'static [&'static str] {
             "has read its database",
             "takes requests",
         ],
-        Datastore::K8sDqlite => &[
+        Datastore::K8sDqlite | Datastore::Microk8s => &[
             "recover k8s-dqlite with this node as only voter",
             "has read its database",
             "takes requests",

@@ -14,7 +14,7 @@ use crate::cluster::{NODES, Node, PREFIX};
 use crate::image::{self, Kernel};
 use crate::places::Places;
 use crate::snap::Datastore;
-use crate::{both, host, progress, up};
+use crate::{both, host, microk8s, progress, up};
 use anyhow::{Context, Result, ensure};
 use serde::{Deserialize, Serialize};
 use std::fs;
@@ -49,7 +49,7 @@ impl Room {
                 volume: 640,
                 beyond: 2048,
             },
-            Datastore::K8sDqlite => Self {
+            Datastore::K8sDqlite | Datastore::Microk8s => Self {
                 volume: VOLUME,
                 beyond: 0,
             },
@@ -79,6 +79,7 @@ pub fn disks(
     recipe.add(toml.as_bytes());
     recipe.add(&plan.room.beyond.to_le_bytes());
     recipe.add(include_bytes!("mod.rs"));
+    recipe.add(include_bytes!("../microk8s.rs"));
     let dir = image::cache_entry(
         &places.cache,
         "formed",
@@ -177,6 +178,9 @@ pub fn power_off(lab: &Lab) -> Result<()> {
 /// # Errors
 /// When one does not join.
 pub fn kubernetes(lab: &Lab) -> Result<()> {
+    if lab.datastore() == Datastore::Microk8s {
+        return progress::step("forming the MicroK8s cluster", || microk8s::form(lab));
+    }
     progress::step("forming the k8s cluster", || {
         let [one, two] = NODES;
         lab.run(

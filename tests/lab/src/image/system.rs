@@ -18,6 +18,8 @@ pub struct Parts {
     pub base: PathBuf,
     /// Compiled stand-ins, where they are wanted.
     pub standins: Option<PathBuf>,
+    /// The snap that they stand in for.
+    pub snap: &'static str,
     /// Compiled etcd, in place of k8s-dqlite.
     pub etcd: Option<PathBuf>,
     /// The real kube-apiserver and kubectl, in place of their stand-ins.
@@ -47,6 +49,7 @@ pub fn system(places: &Places, parts: &Parts) -> Result<PathBuf> {
         recipe.add(layer.as_os_str().as_encoded_bytes());
     }
     recipe.add(&[u8::from(parts.workloads)]);
+    recipe.add(parts.snap.as_bytes());
     recipe.add_tree(&root)?;
     recipe.add_tree(&setup)?;
     if let Some(modules) = &parts.modules {
@@ -112,6 +115,7 @@ rm -rf "$dir/upper" "$dir/work" "$dir/tree"
         .env("root", root)
         .env("setup", setup)
         .env("standins", parts.standins.as_ref().unwrap_or(&empty))
+        .env("SNAP_NAME", parts.snap)
         .env("etcd", parts.etcd.as_ref().unwrap_or(&empty))
         .env("kubernetes", parts.kubernetes.as_ref().unwrap_or(&empty))
         .env("workloads", if parts.workloads { "workloads" } else { "" })

@@ -105,7 +105,10 @@ fn into_its_own_cluster(stage: &Stage, voter: Node) -> Result<()> {
     agent::spare(lab, voter, SETTLE)?;
     for node in NODES {
         warns(lab, node, UNFINISHED, true)?;
-        let off = "systemctl start snap.k8s.kube-apiserver; ! systemctl is-active snap.k8s.kube-apiserver";
+        let off = &format!(
+            "systemctl start {0}; ! systemctl is-active {0}",
+            lab.datastore().unit_of("kube-apiserver")
+        );
         lab.sh(node, off, COMMAND)
             .with_context(|| format!("{node} serves half a restore"))?;
     }

@@ -58,7 +58,11 @@ fn run(stage: &mut Stage) -> Result<()> {
         shown.contains("backing_flie") && shown.contains('^'),
         "no line and caret from the command:\n{shown}"
     );
-    lab.sh(node, "snap start k8s 2>&1 || true", COMMAND)?;
+    lab.sh(
+        node,
+        &format!("snap start {} 2>&1 || true", lab.datastore().snap()),
+        COMMAND,
+    )?;
     let running = super::service::running_databases(lab, node)?;
     ensure!(
         running.trim().is_empty(),

@@ -163,7 +163,13 @@ fn next_epoch(lab: &Lab, node: Node) -> Result<()> {
     )?;
     let mut epoch: Value = serde_json::from_str(&epoch)?;
     epoch["epoch"] = json!(highest + 1);
-    epoch["databases"] = json!({"k8sd": "pending", lab.datastore().name(): "pending"});
+    for phase in epoch["databases"]
+        .as_object_mut()
+        .into_iter()
+        .flat_map(|all| all.values_mut())
+    {
+        *phase = json!("pending");
+    }
     lab.write(node, "/mnt/drbd0/epoch.json", epoch.to_string().as_bytes())?;
     // The agent may be reading the volume.
     let left = "until umount /mnt/drbd0; do sleep 0.2; done; drbdadm secondary r0";

@@ -13,11 +13,9 @@ pub const SCENARIO: Scenario = Scenario {
     run,
 };
 
-const UNIT: &str = "snap.k8s.k8s-dqlite.service";
-
 /// The stand-in ends its watches when it is asked to; the original does when a query takes 20 s.
 const KILL: &str = r#"perl -MIO::Socket::UNIX -e '
-    my $front = IO::Socket::UNIX->new(Peer => "/var/snap/k8s/common/var/lib/k8s-dqlite/k8s-dqlite.sock") or die $!;
+    my $front = IO::Socket::UNIX->new(Peer => (grep { -S } glob "$ARGV[0]/*")[0]) or die $!;
     print $front "DELETE /watches HTTP/1.0\r\n\r\n";
     <$front> =~ / 200 / or die "refused"'"#;
 
@@ -40,7 +38,11 @@ fn run(stage: &mut Stage) -> Result<()> {
 fn started_anew(lab: &Lab, node: Node) -> Result<()> {
     let end = link::end_of_journal(lab, node)?;
     let old = process(lab, node)?;
-    lab.sh(node, KILL, COMMAND)?;
+    lab.sh(
+        node,
+        &format!("{KILL} {}", lab.datastore().state_directory()),
+        COMMAND,
+    )?;
     wait::until(&format!("another k8s-dqlite on {node}"), SETTLE, || {
         let now = process(lab, node)?;
         Ok(if now != old && now != "0" {
@@ -59,6 +61,6 @@ fn started_anew(lab: &Lab, node: Node) -> Result<()> {
 }
 
 fn process(lab: &Lab, node: Node) -> Result<String> {
-    let show = ["systemctl", "show", "-P", "MainPID", UNIT];
+    let show = ["systemctl", "show", "-P", "MainPID", lab.datastore().unit()];
     Ok(lab.run(node, &show, COMMAND)?.trim().to_owned())
 }

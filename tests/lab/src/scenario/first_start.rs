@@ -3,13 +3,14 @@
 use super::{COMMAND, SETTLE, Scenario, Stage};
 use crate::cluster::{NODES, Node};
 use crate::demo::writer::{Writer, missing};
+use crate::snap::Datastore;
 use crate::{agent, form};
 use anyhow::{Result, bail, ensure};
 use std::time::Duration;
 
 pub const SCENARIO: Scenario = Scenario {
     name: "first-start",
-    proves: "the README's commands are all it takes, the first start moves both databases onto the volume, and the cluster serves",
+    proves: "the README's commands are all it takes, the first start moves the databases onto the volume, and the cluster serves",
     run,
 };
 
@@ -17,11 +18,12 @@ const K8SD: &str = "/var/snap/k8s/common/var/lib/k8sd/state";
 
 fn run(stage: &mut Stage) -> Result<()> {
     let lab = &stage.lab;
-    let states = [lab.datastore().state_directory(), K8SD];
+    let mut states = vec![lab.datastore().state_directory()];
+    states.extend((lab.datastore() != Datastore::Microk8s).then_some(K8SD));
     for node in NODES {
         let kinds = lab.sh(node, &format!("stat -c %F {}", states.join(" ")), COMMAND)?;
         ensure!(
-            kinds == "directory\ndirectory\n",
+            kinds == "directory\n".repeat(states.len()),
             "{node} has started before: {kinds}"
         );
     }
@@ -39,8 +41,8 @@ fn run(stage: &mut Stage) -> Result<()> {
         (voter, "/mnt/drbd0/"),
         (voter.peer(), "/var/lib/two-node-ha/spare/"),
     ] {
-        for state in states {
-            let target = lab.sh(node, &format!("readlink {state}"), COMMAND)?;
+        for state in &states {
+            let target = lab.sh(node, &format!("readlink -e {state}"), COMMAND)?;
             ensure!(
                 target.starts_with(expected),
                 "{node}: {state} leads to {}, not below {expected}",

@@ -36,6 +36,7 @@ mod hooks;
 mod idle_agent;
 mod joined_anew;
 mod k8sd_never_up;
+mod kubelite;
 mod last_one;
 mod left_alone;
 mod left_behind;
@@ -44,6 +45,7 @@ mod link_flaps;
 mod lone_voter;
 mod lvm_copies;
 mod maintained;
+mod microk8s_typed;
 mod move_back;
 mod moved_cut;
 mod nothing_left;
@@ -62,6 +64,7 @@ mod refreshed;
 mod removed;
 mod replaced;
 mod return_as_spare;
+mod reverted;
 mod rotated;
 mod runbook;
 mod second_link;
@@ -118,7 +121,7 @@ impl Scenario {
     pub fn hindrance(&self, datastore: Datastore, workloads: bool) -> Option<String> {
         if ONLY_ON
             .iter()
-            .any(|(name, only)| *name == self.name && *only != datastore)
+            .any(|(name, only)| *name == self.name && !only.contains(&datastore))
         {
             return Some(format!("it does not concern {datastore}"));
         }
@@ -159,9 +162,11 @@ impl Length {
 
 /// All of them, in the order in which they are taken: what the product is for comes first, and long
 /// ones before short ones, so that all lanes end at about the same time.
-pub static SCENARIOS: [Scenario; 71] = [
+pub static SCENARIOS: [Scenario; 76] = [
     first_start::SCENARIO,
     power_cut::SCENARIO,
+    // Before a machine is replaced, which has no old revision.
+    reverted::SCENARIO,
     pods_move::SCENARIO,
     pods_stay::LEFT,
     pods_stay::UNFENCED,
@@ -224,6 +229,10 @@ pub static SCENARIOS: [Scenario; 71] = [
     two_outlets::SCENARIO,
     left_alone::SCENARIO,
     back_at_once::SCENARIO,
+    kubelite::OUTLIVES,
+    kubelite::LEASES,
+    microk8s_typed::STOP,
+    microk8s_typed::MEMBERSHIP,
     refreshed::SCENARIO,
     refreshed::ACROSS,
     private_mount::SCENARIO,
@@ -256,17 +265,32 @@ const TOO_LONG_FOR_CI: [&str; 17] = [
     full_spare::SCENARIO.name,
 ];
 
-/// Scenarios about something that only one datastore has. They are skipped on the other.
-const ONLY_ON: [(&str, Datastore); 5] = [
-    (handover::SCENARIO.name, Datastore::K8sDqlite),
-    (damaged_log::SCENARIO.name, Datastore::K8sDqlite),
-    (left_behind::SCENARIO.name, Datastore::K8sDqlite),
-    (dead_watches::SCENARIO.name, Datastore::K8sDqlite),
-    (older_etcd::SCENARIO.name, Datastore::Etcd),
+const DQLITE: &[Datastore] = &[Datastore::K8sDqlite, Datastore::Microk8s];
+const K8S_SNAP: &[Datastore] = &[Datastore::K8sDqlite, Datastore::Etcd];
+const MICROK8S: &[Datastore] = &[Datastore::Microk8s];
+
+/// Scenarios about something that not every cluster has. They are skipped on the others.
+const ONLY_ON: &[(&str, &[Datastore])] = &[
+    (handover::SCENARIO.name, DQLITE),
+    (damaged_log::SCENARIO.name, DQLITE),
+    (left_behind::SCENARIO.name, DQLITE),
+    (dead_watches::SCENARIO.name, DQLITE),
+    (older_etcd::SCENARIO.name, &[Datastore::Etcd]),
+    (k8sd_never_up::SCENARIO.name, K8S_SNAP),
+    (services_gated::SCENARIO.name, K8S_SNAP),
+    (joined_anew::SCENARIO.name, K8S_SNAP),
+    (readdressed::SCENARIO.name, K8S_SNAP),
+    (expired::SCENARIO.name, K8S_SNAP),
+    (reverted::SCENARIO.name, MICROK8S),
+    (kubelite::OUTLIVES.name, MICROK8S),
+    (kubelite::LEASES.name, MICROK8S),
+    (microk8s_typed::STOP.name, MICROK8S),
+    (microk8s_typed::MEMBERSHIP.name, MICROK8S),
 ];
 
 /// Scenarios about the application. They are skipped in a lab without one.
-const NEED_WORKLOADS: [&str; 7] = [
+const NEED_WORKLOADS: [&str; 8] = [
+    kubelite::LEASES.name,
     pods_move::SCENARIO.name,
     pods_stay::LEFT.name,
     pods_stay::UNFENCED.name,

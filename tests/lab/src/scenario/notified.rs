@@ -19,15 +19,20 @@ const SETTINGS: &str = r#"[notify]
 command = '{ echo "SENT $SEVERITY"; cat; } >>/run/messages'
 after = "0s"
 interval = "1min""#;
-const CERTIFICATE: &str = "/etc/kubernetes/pki/short.crt";
+const CERTIFICATE: &str = "/short.crt";
 const SHORT: &[u8] = include_bytes!("../../../../agent/tests/fixtures/certificates/until-2027.crt");
 
 fn run(stage: &mut Stage) -> Result<()> {
     let lab = &stage.lab;
     let voter = agent::voter(lab, SETTLE)?;
     let spare = voter.peer();
-    lab.sh(spare, "mkdir -p /etc/kubernetes/pki", COMMAND)?;
-    lab.write(spare, CERTIFICATE, SHORT)?;
+    let pki = match lab.datastore().snap() {
+        "k8s" => "/etc/kubernetes/pki",
+        _ => "/var/snap/microk8s/current/certs",
+    };
+    let file = format!("{pki}{CERTIFICATE}");
+    lab.run(spare, &["mkdir", "-p", pki], COMMAND)?;
+    lab.write(spare, &file, SHORT)?;
     warns(lab, spare, ENTRY, true)?;
     let doctor = lab.try_run(spare, &["two-node-ha", "doctor"], SETTLE)?.out;
     ensure!(doctor.contains(CERTIFICATE), "doctor says:\n{doctor}");
@@ -45,7 +50,7 @@ fn run(stage: &mut Stage) -> Result<()> {
         "one message was due:\n{all}"
     );
 
-    lab.run(spare, &["rm", CERTIFICATE], COMMAND)?;
+    lab.run(spare, &["rm", &file], COMMAND)?;
     arrived(lab, voter, "SENT well")?;
     lab.run(spare, &["two-node-ha", "notify", "--test"], SETTLE)?;
     arrived(lab, spare, "SENT test")?;

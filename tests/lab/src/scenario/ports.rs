@@ -15,6 +15,7 @@ const fn ports(datastore: Datastore) -> &'static [u16] {
     match datastore {
         Datastore::Etcd => &[6400],
         Datastore::K8sDqlite => &[6400, 9000],
+        Datastore::Microk8s => &[19001],
     }
 }
 

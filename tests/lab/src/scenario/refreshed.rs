@@ -1,4 +1,4 @@
-//! The k8s snap gets a newer revision, by a bare `snap refresh` on the spare, and by one command on both nodes.
+//! The snap gets a newer revision, by a bare `snap refresh` on the spare, and by one command on both nodes.
 
 use super::{COMMAND, Length, SETTLE, Scenario, Stage, runbook};
 use crate::agent;
@@ -29,7 +29,13 @@ fn across(stage: &mut Stage) -> Result<()> {
     let writer = Writer::start(lab.status()?.supervisor, "across");
     writer.wait_count(20, COMMAND)?;
     form::log_in(lab, voter)?;
-    let command = "two-node-ha refresh --yes --channel 1.34-classic/stable";
+    let snap = lab.datastore().snap();
+    let track = if snap == "k8s" {
+        "1.34-classic"
+    } else {
+        "1.34"
+    };
+    let command = &format!("two-node-ha refresh --yes --channel {track}/stable");
     super::administrator::interrupt(
         lab,
         voter,
@@ -40,7 +46,11 @@ fn across(stage: &mut Stage) -> Result<()> {
     eprint!("{}", lab.sh(voter, command, SETTLE * 3)?);
     for node in NODES {
         all_run_from(lab, node, "x201")?;
-        lab.run(node, &["test", "-d", "/snap/k8s/x101"], COMMAND)?;
+        lab.run(
+            node,
+            &["test", "-d", &format!("/snap/{snap}/x101")],
+            COMMAND,
+        )?;
     }
     let epoch = agent::status(lab, voter)?.epoch;
     ensure!(
@@ -61,12 +71,14 @@ fn run(stage: &mut Stage) -> Result<()> {
 
     // A refresh by a user who knows nothing of the agent.
     let next = offer(lab, voter)?;
-    progress::step(&format!("snap refresh k8s, on {spare}"), || {
+    let snap = lab.datastore().snap();
+    progress::step(&format!("snap refresh {snap}, on {spare}"), || {
         // k8sd may still be starting the services.
-        let refresh = r#"until said=$(snap refresh k8s 2>&1); do
+        let refresh = r#"until said=$(snap refresh $snap 2>&1); do
             case $said in *'change in progress'*) sleep 1 ;; *) echo "$said" >&2; exit 1 ;; esac
         done"#;
-        lab.sh(spare, refresh, SETTLE).map(drop)
+        lab.sh(spare, &format!("snap={snap}; {refresh}"), SETTLE)
+            .map(drop)
     })?;
     agent::spare(lab, spare, SETTLE)?;
     all_run_from(lab, spare, &next)?;
@@ -90,7 +102,7 @@ fn run(stage: &mut Stage) -> Result<()> {
     eprint!("{said}");
     for node in NODES {
         all_run_from(lab, node, &next)?;
-        let listed = lab.run(node, &["snap", "list", "k8s"], COMMAND)?;
+        let listed = lab.run(node, &["snap", "list", snap], COMMAND)?;
         ensure!(
             listed.contains("held"),
             "{node} refreshes by itself now:\n{listed}"
@@ -126,14 +138,19 @@ fn run(stage: &mut Stage) -> Result<()> {
 fn revert(lab: &Lab, spare: Node) -> Result<()> {
     let back = runbook::commands("A refresh has gone wrong");
     for line in &back {
-        runbook::typed(lab, spare, line, SETTLE)?;
+        runbook::typed(
+            lab,
+            spare,
+            &line.replace(" k8s", &format!(" {}", lab.datastore().snap())),
+            SETTLE,
+        )?;
     }
     agent::spare(lab, spare, SETTLE)?;
     all_run_from(lab, spare, &installed(lab, spare.peer())?)
 }
 
-fn installed(lab: &Lab, node: Node) -> Result<String> {
-    let current = lab.run(node, &["readlink", "/snap/k8s/current"], COMMAND)?;
+pub(super) fn installed(lab: &Lab, node: Node) -> Result<String> {
+    let current = lab.sh(node, "readlink /snap/*k8s/current", COMMAND)?;
     Ok(current.trim().to_owned())
 }
 
@@ -157,11 +174,12 @@ fn offer(lab: &Lab, than: Node) -> Result<String> {
 const IDLE: &str = " /usr/bin/sleep";
 
 /// Every service of the snap runs, and from this revision.
-fn all_run_from(lab: &Lab, node: Node, revision: &str) -> Result<()> {
-    let programs = "for unit in $(systemctl list-units --plain --no-legend --all 'snap.k8s.*' | cut -d ' ' -f 1); do
+pub(super) fn all_run_from(lab: &Lab, node: Node, revision: &str) -> Result<()> {
+    let programs = "for unit in $(systemctl list-units --plain --no-legend --all 'snap.*' | cut -d ' ' -f 1 |
+            grep -Ev 'daemon-(apiserver-|etcd|flanneld)'); do
             echo \"$unit $(readlink /proc/$(systemctl show -P MainPID $unit)/exe || echo does not run)\"
         done";
-    let from = format!(" /snap/k8s/{revision}/");
+    let from = format!(" /snap/{}/{revision}/", lab.datastore().snap());
     let what = format!("every service on {node} to run from {revision}");
     wait::until(&what, SETTLE, || {
         let said = lab.sh(node, programs, COMMAND)?;
@@ -170,7 +188,7 @@ fn all_run_from(lab: &Lab, node: Node, revision: &str) -> Result<()> {
             line.contains(&from) || forwards && *line == "snap.k8s.etcd.service does not run"
         };
         let all = said.lines().all(|line| new(&line) || line.ends_with(IDLE));
-        // k8sd, the datastore and the API server.
+        // k8sd or the cluster-agent, the datastore and the API server.
         Ok(match all && said.lines().filter(new).count() >= 3 {
             true => Seen::Ready(()),
             false => Seen::NotYet(said),

@@ -47,7 +47,7 @@ pub fn voters(lab: &Lab, node: Node, dir: &str) -> Result<Vec<String>> {
 pub fn running_databases(lab: &Lab, node: Node) -> Result<String> {
     lab.sh(
         node,
-        &format!("pgrep -ax '{}|k8sd' || true", lab.datastore()),
+        &format!("pgrep -ax '{}|k8sd' || true", lab.datastore().name()),
         COMMAND,
     )
 }

@@ -188,7 +188,7 @@ fn in_the_copy(lab: &Lab, node: Node, acks: &[Ack]) -> Result<()> {
            {{ grep -ahoE 'apart-[0-9]{{6}}' -r /run/copy/{} || true; }}; \
            umount /run/copy || exit; \
          done",
-            lab.datastore()
+            lab.datastore().name()
         ),
         Duration::from_secs(120),
     )?;

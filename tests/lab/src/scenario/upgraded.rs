@@ -117,8 +117,9 @@ struct Processes {
 fn processes(lab: &Lab, node: Node) -> Result<Processes> {
     let units = format!(
         "for unit in two-node-ha-k8s two-node-ha-k8s-failover {} snap.k8s.k8sd \
-                 snap.k8s.kube-apiserver; do systemctl show -P MainPID $unit; done",
-        lab.datastore().unit()
+                 {}; do systemctl show -P MainPID $unit; done",
+        lab.datastore().unit(),
+        lab.datastore().unit_of("kube-apiserver")
     );
     let said = lab.sh(node, &units, COMMAND)?;
     let mut all = said.lines().map(str::to_owned);

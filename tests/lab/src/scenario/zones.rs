@@ -9,11 +9,12 @@ use crate::wait::{self, Seen};
 use anyhow::{Context as _, Result, ensure};
 use sha2::{Digest as _, Sha256};
 
-/// The directories in which k8sd reads a failure domain. etcd has none.
+/// The directories in which k8sd reads a failure domain. etcd has none, and MicroK8s has no k8sd.
 const fn directories(datastore: Datastore) -> &'static [&'static str] {
     match datastore {
         Datastore::Etcd => &["k8sd/state/database"],
         Datastore::K8sDqlite => &["k8s-dqlite", "k8sd/state/database"],
+        Datastore::Microk8s => &[],
     }
 }
 
@@ -23,6 +24,9 @@ const SAID: &str = "journalctl -o cat _PID=$(systemctl show -P MainPID snap.k8s.
 /// Checks that the databases have this node's failure domain, and that k8sd has seen it and restarted neither for it
 /// since the boot.
 pub fn kept(lab: &Lab, node: Node) -> Result<()> {
+    if directories(lab.datastore()).is_empty() {
+        return Ok(());
+    }
     wait::until(
         &format!("k8sd on {node} to look at its zone"),
         SETTLE,

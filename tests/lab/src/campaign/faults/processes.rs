@@ -77,6 +77,15 @@ fn victim(scene: &mut Scene) -> (Node, &'static str, String) {
     if datastore == Datastore::Etcd {
         victims.push(("the forwarder", &forwarder));
     }
+    if datastore == Datastore::Microk8s {
+        victims.retain(|(_, find)| !find.contains("snap.k8s."));
+        // The stand-in's API server is a child of its kubelite, which ends with it.
+        victims.push(("kubelite", "pgrep -x kube-apiserver"));
+        victims.push((
+            "the kicker",
+            "systemctl show -P MainPID snap.microk8s.daemon-apiserver-kicker.service",
+        ));
+    }
     let (what, find) = victims[scene.dice.usize(..victims.len())];
     (node, what, find.replace("$datastore", datastore.unit()))
 }

@@ -2,6 +2,7 @@
 
 use super::Fault;
 use crate::scenario::upgraded;
+use crate::snap::Datastore;
 
 const CONFIGURATION: &str = "/etc/two-node-ha.toml";
 
@@ -42,11 +43,15 @@ pub const SNAP: Fault = Fault {
     does: "the snap's services are stopped, and started after a while, by somebody who does not know better",
     strike: |scene| {
         let node = scene.any();
-        scene.say(format!("snap stop k8s, on {node}"));
-        scene.sh(node, "snap stop k8s || true")?;
+        let [stop, start] = match scene.lab.datastore() {
+            Datastore::Microk8s => ["/snap/bin/microk8s stop", "/snap/bin/microk8s start"],
+            Datastore::Etcd | Datastore::K8sDqlite => ["snap stop k8s", "snap start k8s"],
+        };
+        scene.say(format!("{stop}, on {node}"));
+        scene.sh(node, &format!("{stop} || true"))?;
         scene.pause(0.0, 40.0);
-        scene.say(format!("snap start k8s, on {node}"));
-        scene.sh(node, "snap start k8s || true").map(drop)
+        scene.say(format!("{start}, on {node}"));
+        scene.sh(node, &format!("{start} || true")).map(drop)
     },
 };
 
