@@ -9,7 +9,7 @@ use std::os::unix::fs::{DirBuilderExt as _, OpenOptionsExt as _, symlink};
 use std::path::{Component, Path, PathBuf};
 
 use crate::tree::{Entry, Tree};
-use crate::unit::{DROP_IN, HEADER};
+use crate::unit::{DROP_IN, HEADER, NO_PAUSE};
 
 /// The staging directory. systemd ignores it because of the leading dot.
 const STAGE: &str = ".two-node-ha-generator";
@@ -174,7 +174,7 @@ pub fn remove_stale(dir: &Path, trees: &[&Tree]) -> Result<(), WriteError> {
         let kind = entry.file_type().map_err(at("look at", &path))?;
         let stale = if kind.is_dir() {
             let inside = match name.rsplit_once('.') {
-                Some((_, "d")) => vec![DROP_IN.to_owned()],
+                Some((_, "d")) => vec![DROP_IN.to_owned(), NO_PAUSE.to_owned()],
                 Some((_, "wants")) => our_links(&path)?,
                 _ => continue,
             };
@@ -182,7 +182,7 @@ pub fn remove_stale(dir: &Path, trees: &[&Tree]) -> Result<(), WriteError> {
                 .into_iter()
                 .filter(|file| !kept(&format!("{name}/{file}")))
                 .map(|file| path.join(file))
-                .filter(|file| !file.ends_with(DROP_IN) || is_ours(file))
+                .filter(|file| name.ends_with(".wants") || is_ours(file))
                 .collect()
         } else if kept(name) {
             continue;

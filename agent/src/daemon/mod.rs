@@ -223,6 +223,9 @@ pub fn run(chosen: ChosenConfig, paths: Paths) -> Result<(), String> {
     sources::watch_mounts(sender.clone())?;
     let drbd_process = sources::watch_drbd(&config.volume.resource, sender.clone())?;
     sources::watch_hooks(&paths, sender.clone())?;
+    if config.k8s.distribution.is_microk8s() {
+        sources::watch_members(&paths, sender.clone())?;
+    }
     // Save the configuration as the last known good one only now that the agent has started with it.
     let trouble = config_source.accept(&paths);
     let names = (&node, &peer);

@@ -23,6 +23,9 @@ use super::Message;
 /// and set-up.
 const DRBD_RETRY: Duration = Duration::from_secs(3);
 
+/// How often the spare's list of members is read.
+const MEMBERS: Duration = Duration::from_secs(10);
+
 fn spawn(name: &str, work: impl FnOnce() + Send + 'static) -> Result<(), String> {
     std::thread::Builder::new()
         .name(name.into())
@@ -62,6 +65,23 @@ pub fn watch_mounts(messages: Sender<Message>) -> Result<(), String> {
                 }
             }
             if messages.send(Input::Changed.into()).is_err() {
+                return;
+            }
+        }
+    })
+}
+
+/// Watches the members that the spare's k8s-dqlite writes down twice a minute. They are the only sign of `microk8s
+/// remove-node` on the other node. The directory is replaced with each epoch, so it is polled.
+pub fn watch_members(paths: &Paths, messages: Sender<Message>) -> Result<(), String> {
+    let spare = paths.spare(two_node_ha_config::Database::K8sDqlite);
+    let members = move || two_node_ha_dqlite::read_cluster(&spare).ok().flatten();
+    spawn("members", move || {
+        let mut last = members();
+        loop {
+            std::thread::sleep(MEMBERS);
+            let before = std::mem::replace(&mut last, members());
+            if before != last && messages.send(Input::Changed.into()).is_err() {
                 return;
             }
         }

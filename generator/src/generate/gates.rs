@@ -11,14 +11,13 @@ use two_node_ha_node::{RESTORING, TOKEN};
 use super::Origin;
 use crate::salvage::Salvage;
 use crate::tree::Tree;
-use crate::unit::{DROP_IN, HEADER, InvalidValue, Unit, argument, is_name, value};
+use crate::unit::{DROP_IN, HEADER, InvalidValue, NO_PAUSE, Unit, argument, is_name, value};
 
 /// The section that `two-node-ha failover --release` reads: it marks the services to kill, so that a release works even
 /// with a broken or missing configuration. systemd ignores sections that begin with `X-`.
 const RELEASE_SECTION: &str = "X-TwoNodeHA";
 
-/// Read by bash before MicroK8s' wrapper of k8s-dqlite. It lies beside the gate, where systemd reads only `*.conf`.
-const NO_PAUSE: (&str, &str) = ("no-pause.bash", include_str!("no-pause.bash"));
+const NO_PAUSE_TEXT: &str = include_str!("no-pause.bash");
 
 /// The gated services, with names and paths that were checked.
 pub struct Services<'a> {
@@ -112,13 +111,13 @@ pub fn write(tree: &mut Tree, services: &Services<'_>, origin: Origin<'_>) {
         );
     }
     if services.distribution.is_microk8s() {
-        tree.file(no_pause_file(services), [HEADER, NO_PAUSE.1].concat());
+        tree.file(no_pause_file(services), [HEADER, NO_PAUSE_TEXT].concat());
     }
 }
 
 fn no_pause_file(services: &Services<'_>) -> String {
     let service = services.distribution.datastore.service;
-    format!("snap.{}.{service}.service.d/{}", services.snap, NO_PAUSE.0)
+    format!("snap.{}.{service}.service.d/{}", services.snap, NO_PAUSE)
 }
 
 fn gate(service: &str, datastore: bool, services: &Services<'_>, origin: Origin<'_>) -> String {
@@ -225,8 +224,8 @@ mod tests {
     #[test]
     fn bash_leaves_out_the_wrappers_pause_and_no_other() {
         let dir = tempfile::tempdir().unwrap();
-        let file = dir.path().join(super::NO_PAUSE.0);
-        std::fs::write(&file, super::NO_PAUSE.1).unwrap();
+        let file = dir.path().join(super::NO_PAUSE);
+        std::fs::write(&file, super::NO_PAUSE_TEXT).unwrap();
         // The program in the place of sleep(1) prints its argument.
         std::os::unix::fs::symlink("/bin/echo", dir.path().join("sleep")).unwrap();
         let mut bash = std::process::Command::new("/bin/bash");
