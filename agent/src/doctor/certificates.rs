@@ -35,6 +35,36 @@ mod tests {
     use crate::doctor::Grade::{Bad, Good, Warning};
 
     #[test]
+    fn a_certificate_of_microk8s_is_renewed_by_its_name() {
+        let root = tempfile::tempdir().unwrap();
+        let (paths, config) = (
+            Paths::rooted(root.path().into()),
+            two_node_ha_planner::world::microk8s_config(),
+        );
+        let file = root
+            .path()
+            .join("var/snap/microk8s/current/certs/server.crt");
+        fs::create_dir_all(file.parent().unwrap()).unwrap();
+        fs::write(
+            &file,
+            include_str!("../../tests/fixtures/certificates/with-names.crt"),
+        )
+        .unwrap();
+        let remedy = || {
+            judge(&paths, &config, u64::MAX / 2)
+                .unwrap()
+                .remedy
+                .unwrap()
+        };
+        assert_eq!(
+            remedy(),
+            format!("`microk8s refresh-certs --cert server.crt`; {REMEDY}")
+        );
+        fs::rename(&file, file.with_file_name("ca.crt")).unwrap();
+        assert_eq!(remedy(), REMEDY);
+    }
+
+    #[test]
     fn a_certificate_is_a_warning_and_then_a_fault_with_the_command_that_keeps_its_names() {
         let root = tempfile::tempdir().unwrap();
         let (paths, mut config) = (

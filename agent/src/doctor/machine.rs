@@ -316,6 +316,28 @@ mod tests {
     }
 
     #[test]
+    fn a_strictly_confined_microk8s_is_refused() {
+        for (channel, grade) in [
+            ("1.36/stable", Grade::Good),
+            ("1.36-strict/stable", Grade::Bad),
+        ] {
+            let found = snap(&Node {
+                config: &world::microk8s_config(),
+                paths: &Paths::rooted("/nowhere".into()),
+                runner: &Scripted::new().answer(
+                    "snap list microk8s",
+                    0,
+                    format!("Name\nmicrok8s v1.36.2 1 {channel} x held\n"),
+                ),
+                unsafe_choices: &[],
+                agent: &Err(String::new()),
+                peer: &Err(String::new()),
+            });
+            assert_eq!(found.grade, grade, "{found:?}");
+        }
+    }
+
+    #[test]
     fn each_thing_that_lacks_is_found_with_what_to_type() {
         use Grade::{Bad, Warning};
         let snap = |version: &'static str| Machine {

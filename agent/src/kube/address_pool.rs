@@ -28,3 +28,30 @@ pub fn ranges(api: &dyn Api) -> Result<Vec<String>, ApiError> {
             .collect()),
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::kube::scripted::ScriptedApi;
+
+    #[test]
+    fn a_cluster_without_metallb_has_no_ranges_and_one_that_refuses_has_unknown_ones() {
+        let answered = |status: Option<u16>| {
+            let api = ScriptedApi {
+                // The script has one list for whatever is neither a node nor a pod.
+                leases: vec![serde_json::json!({"spec": {"addresses": ["192.0.2.64/26"]}})],
+                on_request: Some(&|_| status),
+                ..ScriptedApi::default()
+            };
+            ranges(&api).ok()
+        };
+        assert_eq!(
+            [None, Some(404), Some(403)].map(answered),
+            [
+                Some(vec!["192.0.2.64/26".to_owned()]),
+                Some(Vec::new()),
+                None
+            ]
+        );
+    }
+}

@@ -14,6 +14,9 @@ use crate::kube::{Api, lease};
 /// More than the 2 s after which a leader renews its lease.
 const BETWEEN: Duration = Duration::from_secs(4);
 
+/// Each attempt to read the credentials starts kubectl, which takes a small machine more than a second.
+const WITHOUT_CREDENTIALS: Duration = Duration::from_secs(30);
+
 /// Runs as long as the agent, on both nodes.
 pub fn run(config: &Config, paths: &Paths, state: &WorkloadState) {
     let Some(nodes) = config.this_node().zip(config.peer_node()) else {
@@ -22,11 +25,13 @@ pub fn run(config: &Config, paths: &Paths, state: &WorkloadState) {
     let (mut client, mut idle) = (CachedClient::new(config, paths), IdleLeases::default());
     loop {
         std::thread::sleep(BETWEEN);
-        let looked = match paths.token().exists() {
-            true => client
-                .get()
-                .and_then(|api| look(api, nodes, state.situation(), &mut idle)),
-            false => Err("the services may not run".into()),
+        let looked = match paths.token().exists().then(|| client.get()) {
+            Some(Ok(api)) => look(api, nodes, state.situation(), &mut idle),
+            Some(Err(why)) => {
+                std::thread::sleep(WITHOUT_CREDENTIALS);
+                Err(why)
+            }
+            None => Err("the services may not run".into()),
         };
         if let Err(why) = looked {
             tracing::debug!(why, "the leaders' leases cannot be looked after");

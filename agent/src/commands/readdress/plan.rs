@@ -264,6 +264,13 @@ mod tests {
     }
 
     #[test]
+    fn a_node_of_microk8s_is_not_given_another_address() {
+        let toml = format!("k8s.distribution = \"microk8s\"\n{TOML}");
+        let why = plan(&nodes(), &on("haone", healthy()), &toml, &changes()).unwrap_err();
+        assert!(why.contains("only drbd_address"), "{why}");
+    }
+
+    #[test]
     fn a_node_whose_link_for_drbd_moves_stays_in_kubernetes() {
         let address = format!("\"{}\"", config().nodes[1].address);
         let separator = if TOML.contains("[[node]]") { '\n' } else { ',' };

@@ -152,6 +152,27 @@ mod tests {
     }
 
     #[test]
+    fn microk8s_goes_through_its_own_channels_up_to_1_36_without_the_notes_of_the_k8s_snap() {
+        let microk8s = Distribution::MICROK8S;
+        let snap = Installed {
+            version: "v1.34.1".into(),
+            revision: "1".into(),
+            channel: "1.34/stable".into(),
+        };
+        let to = |channel| stages(microk8s, ("haone", &snap), ("hatwo", &snap), channel, "");
+        let text = describe(microk8s, &to("1.36/stable").unwrap());
+        assert!(
+            text.starts_with("1.35/stable offers") && !text.contains("note on"),
+            "{text}"
+        );
+        assert!(
+            to("1.37/stable")
+                .unwrap_err()
+                .ends_with("--channel 1.36/stable")
+        );
+    }
+
+    #[test]
     fn an_interrupted_way_first_brings_both_nodes_to_one_version() {
         let all = way([32, 33], 34).unwrap();
         assert_eq!((all[0].begins, all[0].steps.len()), (None, 2));

@@ -110,6 +110,12 @@ func join(invitation string) error {
 	if err := errors.Join(writeControlPlane(answer.PKI), stopControlPlane()); err != nil {
 		return err
 	}
+	if hasRealAPIServer() {
+		// It has read the certificates of this node's own cluster.
+		if err := runCommand(context.Background(), "systemctl", "restart", "lab-kv"); err != nil {
+			return err
+		}
+	}
 	backup := k8sDqliteStateDir + ".backup"
 	removeTree(backup)
 	if installed(backup) {
