@@ -44,9 +44,9 @@ impl Identity {
 /// The remedy for a host that is called `hostname` and runs as `node`.
 pub(crate) fn remedy(node: &Node, hostname: &str) -> String {
     format!(
-        "before its next boot, at which DRBD would not find itself: `hostnamectl set-hostname {}`, and with \
-         cloud-init preserve_hostname: true; or write hostname = \"{hostname}\" in the [[node]] of `{}` on \
-         both nodes, then `two-node-ha apply`",
+        "DRBD finds no resource under this name, so Pacemaker cannot run the voter here. At once: `hostnamectl \
+         set-hostname {}`, and with cloud-init preserve_hostname: true; or write hostname = \"{hostname}\" in the \
+         [[node]] of `{}` on both nodes, then `two-node-ha apply`",
         node.hostname, node.name
     )
 }
@@ -63,14 +63,6 @@ pub(crate) fn renamed(config: &Config, host: Host<'_>) -> Option<String> {
         "THIS HOST HAS ANOTHER NAME: it is called `{hostname}`, which is neither of the two nodes, and continues as \
          `{}`, as before. {}; see two-node-ha-runbook(7), \"This host has another name\"",
         node.name,
-        capital(&remedy(node, hostname))
+        remedy(node, hostname)
     ))
-}
-
-/// The text with a capital letter at its beginning.
-fn capital(text: &str) -> String {
-    let mut letters = text.chars();
-    letters.next().map_or_else(String::new, |first| {
-        first.to_uppercase().chain(letters).collect()
-    })
 }
