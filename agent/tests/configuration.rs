@@ -229,3 +229,18 @@ fn a_password_that_others_may_read_is_an_error_and_stops_nothing_that_runs() {
     assert!(!said.contains("correct horse"), "{said}");
     assert_eq!(node.run(&["check", "--agent"]).0, Some(0));
 }
+
+#[test]
+fn check_finds_microk8s_in_a_file_that_does_not_name_it() {
+    let node = Node::new(Some(CONFIG), None);
+    let summary = || node.run(&["check"]).1;
+    assert!(
+        summary().contains("kubernetes: Canonical Kubernetes with k8s-dqlite\n"),
+        "{}",
+        summary()
+    );
+    fs::create_dir_all(node.0.path().join("snap/microk8s/current")).unwrap();
+    let found =
+        "kubernetes: MicroK8s with k8s-dqlite; `two-node-ha init` adds distribution = \"microk8s\"";
+    assert!(summary().contains(found), "{}", summary());
+}

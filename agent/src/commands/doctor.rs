@@ -1,22 +1,20 @@
 //! `two-node-ha doctor`: checks everything that a failover needs, and prints a remedy for each fault.
 
 use std::io::stdout;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 
-use two_node_ha_config::PATH;
+use two_node_ha_config::{Config, PATH};
 use two_node_ha_node::Paths;
 
 use super::config_file::{identity, located, read};
 use super::failed;
-use crate::doctor::is_begun;
-use crate::doctor::{Finding, Grade, Node, examine};
+use crate::doctor::{Finding, Grade, Node, examine, is_begun};
 use crate::failure::Failure;
 use crate::output::wrapped;
 use crate::site::Site;
 use crate::tasks::configuration;
 use crate::{exit, output};
-use two_node_ha_config::Config;
 
 /// Check everything that a failover needs, and say what to type if something is missing.
 ///
@@ -60,7 +58,7 @@ fn go(args: &Args) -> Result<ExitCode, Failure> {
 }
 
 /// Before the initial set-up, a node with MicroK8s is checked as one, although the file does not name it yet.
-fn as_init_would_have_it(paths: &Paths, file: &std::path::Path, config: Config) -> Config {
+fn as_init_would_have_it(paths: &Paths, file: &Path, config: Config) -> Config {
     let toml = std::fs::read_to_string(file)
         .ok()
         .filter(|_| !is_begun(&config, paths));
@@ -154,5 +152,20 @@ mod tests {
             );
         }
         assert_eq!(line(&finding, usize::MAX).lines().count(), 2);
+    }
+
+    #[test]
+    fn microk8s_is_assumed_only_before_the_initial_set_up() {
+        use two_node_ha_planner::world::{TOML, config};
+        let dir = tempfile::tempdir().unwrap();
+        let paths = Paths::rooted(dir.path().into());
+        let file = dir.path().join("file.toml");
+        std::fs::write(&file, TOML).unwrap();
+        std::fs::create_dir_all(dir.path().join("snap/microk8s/current")).unwrap();
+        let snap = || as_init_would_have_it(&paths, &file, config()).k8s.snap;
+        assert_eq!(snap(), "microk8s");
+        std::fs::create_dir_all(paths.accepted().parent().unwrap()).unwrap();
+        std::fs::write(paths.accepted(), TOML).unwrap();
+        assert_eq!(snap(), "k8s");
     }
 }

@@ -76,7 +76,7 @@ pub fn join(
         )),
         None => Err(
             "`microk8s join` has ended, and k8s-dqlite has not joined; see `journalctl -b -u \
-                     snap.microk8s.daemon-k8s-dqlite`"
+             snap.microk8s.daemon-k8s-dqlite`"
                 .into(),
         ),
     }

@@ -76,11 +76,11 @@ pub(super) fn install(paths: &Paths, toml: &str) -> Result<(), String> {
 
 #[cfg(test)]
 mod tests {
+    use two_node_ha_config::Database;
     use two_node_ha_planner::world::{TOML, config};
 
     use super::*;
     use crate::datastore::etcd;
-    use two_node_ha_config::Database;
 
     #[test]
     fn microk8s_is_found_only_where_it_is_the_only_snap_and_the_file_names_none() {

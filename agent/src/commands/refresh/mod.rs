@@ -34,7 +34,8 @@ use plan::RefreshStep;
 /// before and after.
 #[derive(Debug, Clone, clap::Args)]
 pub struct Args {
-    /// The channel to follow from now on, such as 1.35-classic/stable (MicroK8s: 1.35/stable); by default the one that is followed
+    /// The channel to follow from now on, such as 1.35-classic/stable (MicroK8s: 1.35/stable); by default the one that
+    /// is followed
     #[arg(long, value_name = "TRACK/RISK")]
     channel: Option<String>,
     #[command(flatten)]
