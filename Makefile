@@ -37,7 +37,7 @@ build: ## the three programs, optimised
 		$(CARGO) build --release --locked $(TRIPLE:%=--target %) $(PROGRAMS:%=-p %)
 
 .PHONY: demo
-demo: ## a failover of two real nodes from one TOML file, until the application is back (DATASTORE=etcd|k8s-dqlite)
+demo: ## a failover of two real nodes from one TOML file, until the application is back (DATASTORE=etcd|k8s-dqlite|microk8s)
 	tests/install-deps demo
 	$(CARGO) build --profile demo --locked $(PROGRAMS:%=-p %) -p two-node-ha-lab
 	deb=$$(RELEASE=$(TARGET)/demo OUT=target/demo-deb DPKG_DEB_COMPRESSOR_LEVEL=0 packaging/build-deb); \
@@ -89,10 +89,11 @@ scenarios: ## every scenario of the lab in its full length: hours; before a rele
 	$(CARGO) run --quiet --locked -p two-node-ha-lab -- smoke $(LAB_SNAP) --whole
 
 .PHONY: campaign
-campaign: ## random faults under writes (ROUNDS=150 SEED=1 FAULTS=a,b SUITE=bookworm ONLY=round LANES=2); goes on where it was
+campaign: ## random faults under writes, on every kind of cluster (DATASTORE=etcd ROUNDS=150 SEED=1 FAULTS=a,b SUITE=bookworm ONLY=round LANES=2); goes on where it was
 	tests/install-deps demo
 	$(MAKE) --no-print-directory deb
-	$(CARGO) run --quiet --locked -p two-node-ha-lab -- campaign $(LAB_SNAP) $(if $(ROUNDS),--rounds $(ROUNDS)) \
+	$(CARGO) run --quiet --locked -p two-node-ha-lab -- campaign $(or $(strip $(LAB_SNAP)),$(if $(SUITE),,--mixed)) \
+		$(if $(ROUNDS),--rounds $(ROUNDS)) \
 		$(if $(SEED),--seed $(SEED)) $(if $(FAULTS),--fault $(FAULTS)) $(if $(SUITE),--suite $(SUITE)) \
 		$(if $(ONLY),--only $(ONLY)) $(if $(MINUTES),--minutes $(MINUTES)) $(if $(SIZE),--size $(SIZE)) \
 		$(if $(LANES),--lanes $(LANES))

@@ -295,13 +295,20 @@ pub fn main() -> Result<i32> {
         }
         Command::Demo(args) => command_demo(&places, args),
         Command::Smoke(args) => command_scenarios(&places, &args),
-        Command::Campaign { up: args, wish } if wish.is_a_question() => {
-            campaign::answer(&places, &wish, args.suite, snap(&places, &args))
-        }
-        Command::Campaign { up: args, wish } => {
-            let mut plan = plan(&places, &args)?;
-            plan.hold(wish.size);
-            campaign::run(&places, &plan, &wish)
+        Command::Campaign { up: args, wish } if wish.is_a_question() => campaign::answer(
+            &places,
+            &wish,
+            campaign::Kind::of(args.suite, snap(&places, &args)),
+        ),
+        Command::Campaign { up: mut args, wish } => {
+            let asked = campaign::Kind::of(args.suite, snap(&places, &args));
+            campaign::run(&places, asked, &wish, &mut |kind| {
+                (args.datastore, args.suite, args.workloads) =
+                    (kind.datastore, kind.suite, kind.workloads);
+                let mut plan = plan(&places, &args)?;
+                plan.hold(wish.size);
+                Ok(plan)
+            })
         }
         Command::InternalLane { plan, whole, keep } => {
             let length = if whole { Length::Whole } else { Length::Smoke };

@@ -70,10 +70,11 @@ pub fn heal() -> Result<()> {
 fn set_isolation(value: &str) -> Result<()> {
     for node in NODES {
         for link in 0..LINKS.len() {
-            host::run(
-                "bridge",
-                &["link", "set", "dev", &tap(node, link), "isolated", value],
-            )?;
+            let tap = tap(node, link);
+            // A cable that is pulled is cut off already, and is no port of the bridge.
+            if host::run("ip", &["-o", "link", "show", &tap])?.contains(" master ") {
+                host::run("bridge", &["link", "set", "dev", &tap, "isolated", value])?;
+            }
         }
     }
     Ok(())

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"log"
 	"net/http"
+	"strconv"
 	"strings"
 	"time"
 
@@ -24,6 +25,8 @@ func connectDatastore(flags datastoreFlags) (http.Handler, error) {
 		return nil, fmt.Errorf("error creating storage factory: %w", err)
 	}
 	mux := front{etcdKeys{etcd}}.routes()
+	mux.HandleFunc("GET /watch/{prefix}", serveWatch(etcdKeys{etcd}))
+	mux.HandleFunc("PUT /expiring/{key}", etcdKeys{etcd}.putExpiring)
 	// No kubelet registers with the stand-in.
 	mux.HandleFunc("GET /api/v1/nodes", func(w http.ResponseWriter, _ *http.Request) {
 		fmt.Fprint(w, `{"metadata": {}, "items": []}`)
@@ -122,4 +125,30 @@ func (k etcdKeys) list(ctx context.Context, prefix string) ([]row, error) {
 func (k etcdKeys) ping(ctx context.Context) error {
 	_, err := k.etcd.Get(ctx, "/registry/health")
 	return err
+}
+
+func (k etcdKeys) watch(ctx context.Context, prefix string, after int64, emit func(int64)) error {
+	for answer := range k.etcd.Watch(ctx, prefix, clientv3.WithPrefix(), clientv3.WithRev(after+1)) {
+		if err := answer.Err(); err != nil {
+			return err
+		}
+		for _, event := range answer.Events {
+			emit(event.Kv.ModRevision)
+		}
+	}
+	return ctx.Err()
+}
+
+// putExpiring writes a key with a lease of ?seconds=, as the real API server does with an Event.
+func (k etcdKeys) putExpiring(w http.ResponseWriter, r *http.Request) {
+	ctx, cancel := context.WithTimeout(r.Context(), requestLimit)
+	defer cancel()
+	seconds, _ := strconv.ParseInt(r.URL.Query().Get("seconds"), 10, 64)
+	lease, err := k.etcd.Grant(ctx, seconds)
+	if err == nil {
+		_, err = k.etcd.Put(ctx, kvPrefix+r.PathValue("key"), "expiring", clientv3.WithLease(lease.ID))
+	}
+	if err != nil {
+		refuse(w, err)
+	}
 }

@@ -4,6 +4,7 @@ package main
 
 import (
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"log"
@@ -25,6 +26,7 @@ func runLabKV([]string) int {
 		r.Out.Header.Set("Content-Type", contentType(r.In.Method))
 	}}
 	mux := front{&configMaps{api}}.routes()
+	mux.HandleFunc("GET /watch/{prefix}", serveWatch(&configMaps{api}))
 	mux.Handle("/api/", proxy)
 	mux.Handle("/apis/", proxy)
 	server := &http.Server{Addr: ":" + apiServerPort, Handler: mux, ReadHeaderTimeout: 10 * time.Second}
@@ -113,4 +115,21 @@ func (c *configMaps) list(ctx context.Context, prefix string) ([]row, error) {
 
 func (c *configMaps) ping(ctx context.Context) error {
 	return c.call(ctx, http.MethodGet, "/readyz", nil, nil)
+}
+
+func (c *configMaps) watch(ctx context.Context, prefix string, after int64, emit func(int64)) error {
+	body, err := c.api.open(ctx, http.MethodGet, fmt.Sprintf("%s?watch=1&resourceVersion=%d", configMapsPath, after), nil)
+	if err != nil {
+		return err
+	}
+	defer body.Close()
+	for events := json.NewDecoder(body); ; {
+		var event struct{ Object configMap }
+		if err := events.Decode(&event); err != nil {
+			return err
+		}
+		if strings.HasPrefix(event.Object.Metadata.Name, objectName(prefix)) {
+			emit(event.Object.Metadata.Version)
+		}
+	}
 }

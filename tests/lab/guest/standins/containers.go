@@ -5,6 +5,7 @@ package main
 import (
 	"fmt"
 	"log"
+	"net"
 	"net/http"
 	"os"
 	"path/filepath"
@@ -74,6 +75,11 @@ func runLabPods([]string) int {
 	setupLog("lab-pods")
 	node, _ := os.Hostname()
 	answer := func(w http.ResponseWriter, r *http.Request) {
+		if r.URL.Path == "/has-address" {
+			all, _ := net.InterfaceAddrs()
+			fmt.Fprint(w, strings.Contains(fmt.Sprint(all), followingAddress+"/"))
+			return
+		}
 		for running := range runningContainers() {
 			if "/"+running.name == r.URL.Path {
 				fmt.Fprint(w, node)

@@ -257,6 +257,8 @@ func exchange(from, to string, copies bool) error {
 	if err := systemctl("daemon-reload"); err != nil {
 		return err
 	}
+	// snapd finishes a refresh that a power cut has interrupted. This one cannot, so it keeps that time short.
+	syscall.Sync()
 	changes.set("start-snap-services", "Doing")
 	if len(enabled) > 0 {
 		if err := systemctl(append([]string{"--no-reload", "enable"}, enabled...)...); err != nil {

@@ -5,8 +5,8 @@ mod placement;
 pub mod pod_log;
 mod visitor;
 
-pub use placement::{gather, give_lease_to_the_dead};
-pub use visitor::Visitor;
+pub use placement::{gather, give_lease_to_the_dead, leaders_renew};
+pub use visitor::{PORT, Visitor};
 
 use crate::client::Lab;
 use crate::cluster::{NODES, Node};
@@ -40,7 +40,10 @@ pub fn settle(lab: &Lab) -> Result<()> {
         if until("the API", || api.pods())?.is_empty() {
             let manifest = "/run/application.yaml";
             lab.write(voter, manifest, include_bytes!("manifest.yaml"))?;
-            let apply = format!("/snap/bin/k8s kubectl apply --validate=false -f {manifest}");
+            let apply = format!(
+                "/snap/bin/{} kubectl apply --validate=false -f {manifest}",
+                lab.datastore().snap()
+            );
             until("the application", || lab.sh(voter, &apply, SETTLE))?;
             for node in NODES {
                 let taint = json!({"key": THEIR_TAINT, "effect": "PreferNoSchedule"});

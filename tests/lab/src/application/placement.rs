@@ -6,6 +6,7 @@ use crate::client::Lab;
 use crate::cluster::Node;
 use crate::progress;
 use crate::scenario::SETTLE;
+use crate::wait::{self, Seen};
 use anyhow::{Result, ensure};
 use serde_json::json;
 
@@ -72,4 +73,28 @@ pub fn candidates_are_up(lab: &Lab) -> Result<()> {
     });
     let script = script.join("\n");
     crate::both(|node| until("the candidates", || lab.sh(node, &script, SETTLE))).map(drop)
+}
+
+/// Fails unless somebody renews the lease of each leader within the limit.
+pub fn leaders_renew(lab: &Lab, node: Node, limit: std::time::Duration) -> Result<()> {
+    let api = Api::of(lab, node)?;
+    for leader in LEADERS {
+        let spec = || {
+            until("the lease", || {
+                Ok(api.get(&format!("{LEASES}/{leader}"))?["spec"].clone())
+            })
+        };
+        let first = spec()?;
+        wait::quietly(
+            &format!("the lease of the {leader} to be renewed"),
+            limit,
+            || {
+                Ok(match spec()?["renewTime"] == first["renewTime"] {
+                    true => Seen::NotYet(first.to_string()),
+                    false => Seen::Ready(()),
+                })
+            },
+        )?;
+    }
+    Ok(())
 }

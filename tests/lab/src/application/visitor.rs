@@ -12,7 +12,7 @@ use std::sync::{Arc, Mutex, PoisonError, Weak};
 use std::time::{Duration, SystemTime};
 
 /// The port at which a node answers for its pods.
-const PORT: u16 = 8080;
+pub const PORT: u16 = 8080;
 const INTERVAL: Duration = Duration::from_millis(50);
 /// A request to a dead node is given up after this time, which bounds the error of a measurement.
 const PATIENCE: Duration = Duration::from_millis(500);
@@ -46,6 +46,21 @@ impl Visitor {
     #[must_use]
     pub fn last_from(&self, node: Node) -> Option<SystemTime> {
         self.times(node).pop()
+    }
+
+    /// The longest time without an answer from either node, up to now.
+    #[must_use]
+    pub fn longest_silence(&self) -> Duration {
+        let answers = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let times: Vec<_> = answers
+            .iter()
+            .map(|(at, _)| *at)
+            .chain([SystemTime::now()])
+            .collect();
+        let gaps = times
+            .windows(2)
+            .filter_map(|pair| pair[1].duration_since(pair[0]).ok());
+        gaps.max().unwrap_or_default()
     }
 
     fn times(&self, node: Node) -> Vec<SystemTime> {

@@ -37,7 +37,7 @@ pub fn round(seed: u64, number: u32, names: &[String]) -> Result<Vec<Blow>> {
     }];
     let others: Vec<_> = deck
         .iter()
-        .filter(|other| !std::ptr::eq(**other, first))
+        .filter(|other| !std::ptr::eq(**other, first) && other.has_company() && first.has_company())
         .collect();
     // These values are always drawn, so that the random sequence does not depend on the outcome.
     let (second, after, own) = (dice.u32(..SECOND), dice.f64() * APART, dice.fork());
@@ -100,6 +100,7 @@ mod tests {
         let two = rounds.iter().filter(|round| round.len() == 2);
         assert!((20..80).contains(&two.clone().count()));
         assert!(two.clone().all(|round| round[0].0 != round[1].0));
+        assert!(two.flatten().all(|(name, ..)| *name != "left-alone"));
         assert_eq!(round(1, 5, &["moved".to_owned()]).unwrap().len(), 1);
     }
 

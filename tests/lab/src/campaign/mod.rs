@@ -7,22 +7,24 @@
 mod draw;
 mod faults;
 mod judge;
+mod kind;
 mod leases;
 mod record;
 mod report;
 mod round;
 mod scene;
+mod whole;
 
 pub use judge::leftovers::agents;
+pub use kind::Kind;
 pub use record::Agent;
 pub use round::{Order, play};
 
 use crate::host;
-use crate::image::Suite;
 use crate::lanes::{self, Task};
 use crate::places::Places;
 use crate::scenario::Length;
-use crate::snap::{Datastore, Snap};
+use crate::snap::Datastore;
 use crate::up;
 use anyhow::{Context, Result};
 use clap::Args;
@@ -38,6 +40,9 @@ pub struct Wish {
     /// How many rounds [default: each fault once]
     #[arg(long, value_name = "N")]
     rounds: Option<u32>,
+    /// Share the rounds among the datastores, the two Debians, and the application
+    #[arg(long, conflicts_with_all = ["datastore", "suite", "workloads", "api_server"])]
+    mixed: bool,
     /// What the dice begin with: the same rounds come of the same seed
     #[arg(long, default_value_t = 1, value_name = "N")]
     seed: u64,
@@ -76,86 +81,121 @@ impl Wish {
 }
 
 /// Prints the faults, or the results of the played rounds. Returns the exit code.
-pub fn answer(places: &Places, wish: &Wish, suite: Suite, snap: Snap) -> Result<i32> {
+pub fn answer(places: &Places, wish: &Wish, asked: Kind) -> Result<i32> {
     if wish.list {
         for fault in faults::known() {
             println!("{:<16}{}", fault.name, fault.does);
         }
         return Ok(0);
     }
-    told(&directory(places, wish, suite, snap))
+    told(&directory(places, wish, asked))
 }
 
-/// Plays the rounds that are wanted and have not been played with this package; the exit code.
-pub fn run(places: &Places, plan: &up::Plan, wish: &Wish) -> Result<i32> {
-    let faults = faults::choose(&wish.faults)?;
+/// Plays the rounds that are wanted and have not been played with this package, one kind of cluster after the other.
+/// Returns the exit code.
+pub fn run(
+    places: &Places,
+    asked: Kind,
+    wish: &Wish,
+    plan_of: &mut dyn FnMut(Kind) -> Result<up::Plan>,
+) -> Result<i32> {
+    let deck = |kind| match wish.faults.is_empty() {
+        true => faults::usual(kind),
+        false => wish.faults.clone(),
+    };
     let rounds = wish
         .rounds
-        .map_or_else(|| u32::try_from(faults.len()), Ok)?;
-    let dir = directory(places, wish, plan.suite, plan.snap);
-    let package = plan
-        .package
-        .as_ref()
-        .context("a campaign needs the project's package")?;
-    let package = digest(package)?;
-    let played: Vec<u32> = Record::all(&dir)?
-        .into_iter()
-        .filter(|record| record.package == package)
-        .map(|record| record.round)
-        .collect();
+        .map_or_else(|| u32::try_from(deck(asked).len()), Ok)?;
+    let dir = directory(places, wish, asked);
+    let package = plan_of(asked)?.package;
+    let package = digest(&package.context("a campaign needs the project's package")?)?;
+    let records = Record::all(&dir)?;
+    let is_played = |round: &u32| {
+        records
+            .iter()
+            .any(|record| record.round == *round && record.package == package)
+    };
     let wanted: Vec<u32> = match wish.only.is_empty() {
-        true => (1..=rounds)
-            .filter(|round| !played.contains(round))
-            .collect(),
+        true => (1..=rounds).filter(|round| !is_played(round)).collect(),
         false => wish.only.clone(),
     };
-    let tasks = wanted.into_iter().map(|round| {
-        let drawn = draw::round(wish.seed, round, &wish.faults)?;
-        let names: Vec<_> = drawn.iter().map(|blow| blow.fault.name).collect();
+    let mut groups: Vec<(Kind, Vec<Task>)> = Vec::new();
+    for round in wanted {
+        let (kind, number) = if wish.mixed {
+            Kind::of_round(round)
+        } else {
+            (asked, round)
+        };
         let order = Order {
             seed: wish.seed,
             round,
-            faults: wish.faults.clone(),
+            draw: (wish.seed ^ if wish.mixed { kind.salt() } else { 0 }, number),
+            faults: deck(kind),
             size: wish.size,
             dir: dir.clone(),
             package: package.clone(),
         };
-        Ok(Task {
-            name: format!("round {round}"),
-            proves: names.join(" and "),
-            order: serde_json::to_string(&order)?,
-        })
-    });
-    let order = lanes::Order {
-        tasks: tasks.collect::<Result<_>>()?,
-        length: Length::Whole,
-        lanes: usize::from(wish.lanes),
-        keep: false,
-        first_only: wish.until_flaw,
-        until: wish
-            .minutes
-            .map(|minutes| Instant::now() + Duration::from_secs(u64::from(minutes) * 60)),
-    };
-    let code = lanes::run(places, plan, &order)?;
+        match groups.iter_mut().find(|(of, _)| *of == kind) {
+            Some((_, tasks)) => tasks.push(task(&order)?),
+            None => groups.push((kind, vec![task(&order)?])),
+        }
+    }
+    let until = wish
+        .minutes
+        .map(|minutes| Instant::now() + Duration::from_secs(u64::from(minutes) * 60));
+    let mut code = 0;
+    for (kind, tasks) in groups {
+        if until.is_some_and(|until| Instant::now() > until) || wish.until_flaw && code != 0 {
+            break;
+        }
+        eprintln!("{} rounds of {kind}", tasks.len());
+        let order = lanes::Order {
+            tasks,
+            length: Length::Whole,
+            lanes: if kind.workloads && wish.mixed {
+                1
+            } else {
+                usize::from(wish.lanes)
+            },
+            keep: false,
+            first_only: wish.until_flaw,
+            until,
+        };
+        code = code.max(lanes::run(places, &plan_of(kind)?, &order)?);
+    }
     println!();
     Ok(code.max(told(&dir)?))
 }
 
-/// A campaign's records: of one instance, one Debian, one seed, one choice of faults, and one size.
-fn directory(places: &Places, wish: &Wish, suite: Suite, snap: Snap) -> PathBuf {
+fn task(order: &Order) -> Result<Task> {
+    let drawn = draw::round(order.draw.0, order.draw.1, &order.faults)?;
+    let names: Vec<_> = drawn.iter().map(|blow| blow.fault.name).collect();
+    Ok(Task {
+        name: format!("round {}", order.round),
+        proves: names.join(" and "),
+        order: serde_json::to_string(order)?,
+    })
+}
+
+/// A campaign's records: of one instance, one kind of cluster or the mix, one seed, one choice of faults, and one size.
+fn directory(places: &Places, wish: &Wish, asked: Kind) -> PathBuf {
     let mut faults: String = wish
         .faults
         .iter()
         .map(|fault| format!("-{fault}"))
         .collect();
+    // A file's name has at most 255 bytes.
+    if faults.len() > 100 {
+        faults = format!("-{}", of_programs(&faults));
+    }
     let instance = match &*places.name {
         "campaign" => String::new(),
         other => format!("{other}-"),
     };
-    if snap.datastore != Datastore::K8sDqlite {
-        faults += &format!("-{}", snap.datastore);
+    if asked.datastore != Datastore::K8sDqlite {
+        faults += &format!("-{}", asked.datastore);
     }
-    if snap.workloads {
+    if asked.workloads {
         faults += "-workloads";
     }
     if wish.size > 1 {
@@ -163,7 +203,11 @@ fn directory(places: &Places, wish: &Wish, suite: Suite, snap: Snap) -> PathBuf 
     }
     places.repo.join(".lab/campaign").join(format!(
         "{instance}{}-seed-{}{faults}",
-        suite.name(),
+        if wish.mixed {
+            "mixed"
+        } else {
+            asked.suite.name()
+        },
         wish.seed
     ))
 }
@@ -202,7 +246,7 @@ fn told(dir: &Path) -> Result<i32> {
         return Ok(0);
     }
     let rows = report::rows(&records);
-    print!("{}", report::text(&rows));
+    print!("{}", report::by_datastore(&records));
     for (name, text) in [
         ("report.json", serde_json::to_string_pretty(&rows)? + "\n"),
         ("report.html", report::page(&rows, &records)),
@@ -215,8 +259,9 @@ fn told(dir: &Path) -> Result<i32> {
     for record in &records {
         for flaw in record.verdict.flaws() {
             println!(
-                "round {} ({}): {flaw}",
+                "round {} ({}, {}): {flaw}",
                 record.round,
+                record.kind,
                 record.faults.join(" and ")
             );
             code = 1;

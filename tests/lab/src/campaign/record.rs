@@ -11,6 +11,9 @@ pub struct Record {
     pub round: u32,
     /// The campaign's seed.
     pub seed: u64,
+    /// The kind of cluster.
+    #[serde(default)]
+    pub kind: super::kind::Kind,
     /// Digest of the package that the nodes had.
     pub package: String,
     /// The round's start, in seconds since 1970.
@@ -48,9 +51,15 @@ pub struct Verdict {
     pub forked: Vec<String>,
     /// Writes ordered before a write that was acknowledged before they were sent.
     pub disordered: Vec<String>,
-    /// Two pods of one name that ran at once.
+    /// Two pods of one name that ran at once, or an address on both nodes.
     #[serde(default)]
     pub twice: Vec<String>,
+    /// Watches that have missed an event, and leases that have outlived their time.
+    #[serde(default)]
+    pub stale: Vec<String>,
+    /// The longest time without an answer of the application, in seconds, if there is one.
+    #[serde(default)]
+    pub application: Option<f64>,
     /// Why the cluster did not recover without an administrator.
     pub manual: Option<String>,
     /// The leftovers of faults that have ended.
@@ -99,7 +108,8 @@ impl Verdict {
             of(&self.lost, "acknowledged writes lost"),
             of(&self.forked, "revisions given twice"),
             of(&self.disordered, "writes out of order"),
-            of(&self.twice, "names run twice"),
+            of(&self.twice, "there twice"),
+            of(&self.stale, "stale"),
             manual,
             of(&self.leftovers, "left behind"),
             broken,
@@ -187,11 +197,12 @@ mod tests {
             forked: one(),
             disordered: one(),
             twice: one(),
+            stale: one(),
             leftovers: one(),
             manual: Some("y".to_owned()),
             broken: Some("z".to_owned()),
             ..Verdict::default()
         };
-        assert_eq!(all.flaws().len(), 7);
+        assert_eq!(all.flaws().len(), 8);
     }
 }

@@ -1,20 +1,22 @@
 //! One round: continuous writes and random faults. The only intervention is to switch nodes on.
 
 use super::draw::{self, Blow};
+use super::judge::onlookers::Onlookers;
 use super::judge::{history, leftovers};
+use super::kind::Kind;
 use super::leases::{self, Change, Leases};
 use super::record::{Record, Verdict};
 use super::scene::{Scene, Story, strike};
+use super::whole::whole_twice;
 use crate::application::{self, pod_log};
-use crate::client::Lab;
-use crate::cluster::{NODES, Node};
+use crate::cluster::NODES;
 use crate::demo::writer::{self, Ack, Writer};
 use crate::fill::Filler;
 use crate::journal::epoch;
-use crate::scenario::{COMMAND, SETTLE, Stage, copies_are_the_same};
+use crate::scenario::{COMMAND, Stage, copies_are_the_same};
 use crate::snap::ApiServer;
 use crate::wait::{self, Seen};
-use crate::{agent, drbd, interrupt, members};
+use crate::{agent, interrupt};
 use anyhow::{Context, Result, anyhow, bail, ensure};
 use serde::{Deserialize, Serialize};
 use std::path::PathBuf;
@@ -27,12 +29,6 @@ const PACE: Duration = Duration::from_millis(150);
 /// A write through the real API server takes so many times as much of a node's processor, so the pauses are longer.
 const REAL_API_COST: u32 = 6;
 
-/// A healthy cluster must still be healthy after this time, because a fault's effects may show late.
-const AGAIN: Duration = Duration::from_secs(4);
-
-/// The pause between two checks of an unhealthy cluster.
-const LOOK: Duration = Duration::from_secs(1);
-
 /// After so many rounds DRBD compares both copies of the volume, block by block.
 const COMPARED: u32 = 5;
 
@@ -43,7 +39,9 @@ pub struct Order {
     pub seed: u64,
     /// The round's number.
     pub round: u32,
-    /// The faults to draw from; empty means all.
+    /// What the faults are drawn by: a seed, and the round's number among those of its kind of cluster.
+    pub draw: (u64, u32),
+    /// The faults to draw from.
     pub faults: Vec<String>,
     /// MB in the datastore before the first round.
     pub size: u32,
@@ -55,7 +53,7 @@ pub struct Order {
 
 /// Plays the round and saves its record. Fails on any flaw, or without a cluster to begin with.
 pub fn play(order: &Order, stage: &mut Stage) -> Result<()> {
-    let blows = draw::round(order.seed, order.round, &order.faults)?;
+    let blows = draw::round(order.draw.0, order.draw.1, &order.faults)?;
     stage.settle().context("before the round itself")?;
     if stage.usual.is_none() {
         if order.size > 1 {
@@ -67,6 +65,7 @@ pub fn play(order: &Order, stage: &mut Stage) -> Result<()> {
     let mut record = Record {
         round: order.round,
         seed: order.seed,
+        kind: Kind::of(stage.plan.suite, stage.plan.snap),
         package: order.package.clone(),
         began: epoch(SystemTime::now()),
         faults: blows
@@ -104,6 +103,8 @@ fn struck(blows: Vec<Blow>, stage: &mut Stage, story: &Story, record: &mut Recor
     };
     let prefix = format!("r{:04}", record.round);
     let writer = Writer::paced(supervisor, &prefix, PACE * slower);
+    let first = writer.wait_after(SystemTime::UNIX_EPOCH, COMMAND)?;
+    let onlookers = Onlookers::start(lab, &prefix, first.revision)?;
     let leases = Leases::start(supervisor, &prefix, slower);
     writer.wait_count(10, COMMAND)?;
     let began = SystemTime::now();
@@ -146,6 +147,7 @@ fn struck(blows: Vec<Blow>, stage: &mut Stage, story: &Story, record: &mut Recor
         manual: served.err().map(|error| format!("{error:#}")),
         ..Verdict::default()
     };
+    onlookers.report(lab, &changes, &mut record.verdict);
     stage.acks.extend(acks);
     judge(stage, &changes, story, record)?;
     struck.into_iter().collect()
@@ -160,7 +162,7 @@ fn judge(stage: &Stage, changes: &[Change], story: &Story, record: &mut Record) 
     verdict.forked = history::forked(&acks);
     verdict.disordered = history::disordered(&acks);
     verdict.disordered.extend(leases::parted(changes));
-    verdict.twice = pod_log::twice(&pod_log::runs(lab)?);
+    verdict.twice.extend(pod_log::twice(&pod_log::runs(lab)?));
     let supervisor = lab.status()?.supervisor;
     for node in NODES {
         let missing = writer::missing(supervisor, node, &stage.acks).and_then(|mut keys| {
@@ -203,96 +205,6 @@ fn judge(stage: &Stage, changes: &[Change], story: &Story, record: &mut Record) 
         copies_are_the_same(lab).context("compare both copies of the volume")?;
     }
     Ok(())
-}
-
-/// Waits until the cluster is healthy, and still is a little later.
-fn whole_twice(lab: &Lab, story: &Story) -> Result<Node> {
-    let mut since: Option<Instant> = None;
-    let mut told = String::new();
-    wait::quietly("the cluster to be whole without a person", SETTLE, || {
-        // Each check costs the nodes a tenth of a second that they need to recover.
-        std::thread::sleep(LOOK);
-        let seen = whole(lab, story)?;
-        let words = match &seen {
-            Seen::Ready(voter) => {
-                format!("whole: {voter} is the voter, {} the spare", voter.peer())
-            }
-            Seen::NotYet(words) => words.clone(),
-        };
-        // The reasons change with each step, so only a failed wait reports them.
-        let states = words.split(": ").take(2).collect::<Vec<_>>().join(": ");
-        if states != told {
-            story.say(states.clone());
-            told = states;
-        }
-        Ok(match seen {
-            Seen::Ready(voter) if since.get_or_insert_with(Instant::now).elapsed() > AGAIN => {
-                Seen::Ready(voter)
-            }
-            Seen::Ready(_) => Seen::NotYet(words),
-            Seen::NotYet(words) => {
-                since = None;
-                Seen::NotYet(words)
-            }
-        })
-    })
-}
-
-/// Checks the cluster's health once, and switches on nodes that are off.
-fn whole(lab: &Lab, story: &Story) -> Result<Seen<Node>> {
-    for node in lab.status()?.nodes {
-        if !node.on {
-            let why = node.off_because.unwrap_or_default();
-            // A kernel panic fails the round: no fault asks for one.
-            ensure!(!why.contains("its kernel ended"), "{}: {why}", node.name);
-            story.say(format!("{} is off ({why}), and switched on", node.name));
-            let _ = lab.boot(Node::parse(&node.name)?, &[]);
-        }
-    }
-    if !story.settle_debts(lab) {
-        return Ok(Seen::NotYet(
-            "what was done to a node is to be taken back".to_owned(),
-        ));
-    }
-    let mut states = Vec::new();
-    for node in NODES {
-        match agent::status(lab, node) {
-            Ok(status) => states.push((node, status)),
-            Err(_) => return Ok(Seen::NotYet(format!("{node} does not answer"))),
-        }
-    }
-    let voter = states
-        .iter()
-        .find(|(_, status)| status.is_voter())
-        .map(|(node, _)| *node);
-    let Some(voter) = voter.filter(|_| states.iter().any(|(_, status)| status.is_spare())) else {
-        let names = states
-            .iter()
-            .map(|(node, status)| format!("{node} is {}", status.state));
-        let words = states.iter().map(|(_, status)| status.words());
-        let (names, words): (Vec<_>, Vec<_>) = (names.collect(), words.collect());
-        return Ok(Seen::NotYet(format!(
-            "{}: {}",
-            names.join(", "),
-            words.join(" | ")
-        )));
-    };
-    // A node may be fenced during the query. The check is then repeated.
-    let apart = drbd::seen(lab, voter).and_then(|copies| match copies.is_equal() {
-        true => members::apart_now(lab),
-        false => Ok(Some(format!("the copies of the volume: {copies}"))),
-    });
-    let apart = apart.and_then(|apart| match apart {
-        None if lab.snap().workloads => application::is_whole(lab, voter)
-            .context("the application")
-            .map(|()| None),
-        apart => Ok(apart),
-    });
-    Ok(match apart {
-        Ok(None) => Seen::Ready(voter),
-        Ok(Some(why)) => Seen::NotYet(why),
-        Err(error) => Seen::NotYet(format!("{error:#}")),
-    })
 }
 
 /// Acknowledged writes in each second since then.

@@ -3,6 +3,8 @@
 use super::record::Moment;
 use crate::client::Lab;
 use crate::cluster::{NODES, Node};
+use crate::scenario::SETTLE;
+use crate::wait::{self, Seen};
 use anyhow::{Context, Result, ensure};
 use fastrand::Rng;
 use std::sync::{Mutex, MutexGuard, PoisonError};
@@ -108,6 +110,21 @@ impl Scene<'_> {
     /// Runs a shell line in a node. Returns whether the node survived it; a failure on a live node is an error.
     pub fn sh(&self, node: Node, script: &str) -> Result<bool> {
         self.lives(self.lab.sh(node, script, COMMAND), node)
+    }
+
+    /// Types a command until it succeeds, as an administrator does who has been told to try again.
+    pub fn until_done(&self, node: Node, command: &str) -> Result<()> {
+        self.say(format!("{node}# {command}"));
+        wait::quietly(&format!("`{command}` to succeed on {node}"), SETTLE, || {
+            Ok(match self.lab.sh(node, command, SETTLE) {
+                Ok(_) => Seen::Ready(()),
+                Err(error) => {
+                    // Each try costs the nodes what they need to recover.
+                    std::thread::sleep(Duration::from_secs(3));
+                    Seen::NotYet(format!("{error:#}"))
+                }
+            })
+        })
     }
 
     /// The first line of a shell line's output in a node; empty if the node is down.

@@ -83,6 +83,29 @@ impl Kept {
     }
 }
 
+/// Asks for an answer without an end, and returns its lines. One has to come within each `limit`.
+pub fn lines(
+    node: Node,
+    path: &str,
+    limit: Duration,
+) -> Result<impl Iterator<Item = String> + use<>> {
+    let mut stream = connect(format!("{}:{PORT}", node.address()).parse()?, limit)?;
+    // HTTP/1.0 has no chunks.
+    stream.write_all(format!("GET {path} HTTP/1.0\r\n\r\n").as_bytes())?;
+    let mut reader = std::io::BufReader::new(stream);
+    let mut lines = std::iter::from_fn(move || {
+        let mut line = String::new();
+        std::io::BufRead::read_line(&mut reader, &mut line).ok()?;
+        // A line that a power cut has ended is no line.
+        Some(line.strip_suffix('\n')?.trim_end().to_owned())
+    });
+    let status = lines.next().unwrap_or_default();
+    if !status.contains(" 200 ") {
+        bail!("GET {path} on {node}: {status:?}");
+    }
+    Ok(lines.skip_while(|header| !header.is_empty()))
+}
+
 fn connect(address: SocketAddr, limit: Duration) -> Result<TcpStream> {
     let stream = TcpStream::connect_timeout(&address, limit.min(Duration::from_secs(1)))
         .with_context(|| format!("connect to {address}"))?;

@@ -155,7 +155,7 @@ pub(super) fn installed(lab: &Lab, node: Node) -> Result<String> {
 }
 
 /// Makes the store offer both nodes a newer revision than this node's.
-fn offer(lab: &Lab, than: Node) -> Result<String> {
+pub fn offer(lab: &Lab, than: Node) -> Result<String> {
     let now = installed(lab, than)?;
     let number = now
         .strip_prefix('x')

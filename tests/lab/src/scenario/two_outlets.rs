@@ -24,11 +24,8 @@ const APPLY: Duration = Duration::from_secs(300);
 const FENCING: Duration = Duration::from_secs(180);
 
 fn run(stage: &mut Stage) -> Result<()> {
-    let usual = fencing::last_in_configuration(&stage.lab, Node::One)?;
-    let (start, _) = usual
-        .split_once("[[fencing.device]]")
-        .context("the lab's configuration has no fence device")?;
-    let result = apply(&stage.lab, &format!("{start}{}", outlets())).and_then(|()| cut_off(stage));
+    let [usual, with_two] = configurations(&stage.lab)?;
+    let result = apply(&stage.lab, &with_two).and_then(|()| cut_off(stage));
     let restored = apply(&stage.lab, &usual);
     result?;
     restored?;
@@ -41,6 +38,16 @@ fn run(stage: &mut Stage) -> Result<()> {
         "the cluster still has the second outlets"
     );
     stage.settle()
+}
+
+/// The configuration as it is, and with two outlets for each node.
+pub fn configurations(lab: &Lab) -> Result<[String; 2]> {
+    let usual = fencing::last_in_configuration(lab, Node::One)?;
+    let (start, _) = usual
+        .split_once("[[fencing.device]]")
+        .context("the lab's configuration has no fence device")?;
+    let with_two = format!("{start}{}", outlets());
+    Ok([usual, with_two])
 }
 
 /// Two outlets for each node. haone fences first, as usual.
@@ -60,7 +67,7 @@ fn outlets() -> String {
 }
 
 /// The same configuration on both nodes, and in the cluster.
-fn apply(lab: &Lab, configuration: &str) -> Result<()> {
+pub fn apply(lab: &Lab, configuration: &str) -> Result<()> {
     for node in NODES {
         lab.write(node, CONFIG, configuration.as_bytes())?;
         progress::step(&format!("two-node-ha apply, on {node}"), || {

@@ -5,9 +5,13 @@ mod network;
 mod node;
 mod power;
 mod processes;
+mod system;
 mod typed;
+mod upkeep;
 
+use super::kind::Kind;
 use super::scene::Scene;
+use crate::snap::Datastore;
 use anyhow::{Context, Result};
 
 /// One way to hurt a cluster.
@@ -20,7 +24,26 @@ pub struct Fault {
     pub strike: fn(&mut Scene) -> Result<()>,
 }
 
-pub static FAULTS: [Fault; 30] = [
+impl Fault {
+    /// Whether a second fault may come in the same round.
+    #[must_use]
+    pub fn has_company(&self) -> bool {
+        !ALONE.iter().any(|fault| fault.name == self.name)
+    }
+}
+
+/// Faults in which an administrator acts on what was seen. A second one would make that untrue.
+const ALONE: [Fault; 7] = [
+    power::LEFT_ALONE,
+    power::DEAD_OUTLET,
+    upkeep::REFRESH_CUT,
+    upkeep::BACKUP_CUT,
+    upkeep::REPLACE_CUT,
+    upkeep::ROTATE_CUT,
+    upkeep::EXPIRED,
+];
+
+pub static FAULTS: [Fault; 41] = [
     power::VOTER_CUT,
     power::SPARE_CUT,
     power::BOTH_CUT,
@@ -51,14 +74,40 @@ pub static FAULTS: [Fault; 30] = [
     typed::SNAP,
     typed::TYPO,
     typed::UPGRADED,
+    power::FENCED_BACK,
+    power::LEFT_ALONE,
+    power::DEAD_OUTLET,
+    node::CLOCK_CUT,
+    system::LIBRARY,
+    system::POD_MOUNTS,
+    system::RENAMED,
+    upkeep::REFRESH_CUT,
+    upkeep::BACKUP_CUT,
+    upkeep::REPLACE_CUT,
+    upkeep::ROTATE_CUT,
 ];
 
-/// Faults that are drawn only if they are named.
-static BY_NAME: [Fault; 2] = [evidence::LEFT, evidence::FROZEN];
+/// Faults that need the real control plane.
+static WITH_WORKLOADS: [Fault; 3] = [evidence::LEFT, evidence::FROZEN, upkeep::EXPIRED];
+
+/// The names of the faults that a kind of cluster can meet.
+#[must_use]
+pub fn usual(kind: Kind) -> Vec<String> {
+    let more = WITH_WORKLOADS.iter().filter(|_| kind.workloads);
+    // The stand-in for MicroK8s renews no certificates.
+    let more = more.filter(|fault| {
+        fault.name != upkeep::EXPIRED.name || kind.datastore != Datastore::Microk8s
+    });
+    FAULTS
+        .iter()
+        .chain(more)
+        .map(|fault| fault.name.to_owned())
+        .collect()
+}
 
 /// All faults.
 pub fn known() -> impl Iterator<Item = &'static Fault> {
-    FAULTS.iter().chain(&BY_NAME)
+    FAULTS.iter().chain(&WITH_WORKLOADS)
 }
 
 /// The named faults, or the usual ones. The error for an unknown name lists the known ones.

@@ -1,26 +1,45 @@
 //! Other faults within a node.
 
 use super::Fault;
+use crate::campaign::scene::Scene;
+use crate::cluster::Node;
 use crate::trouble;
+use anyhow::Result;
 
 pub const CLOCK: Fault = Fault {
     name: "clock",
     does: "a node's clock jumps, and back",
     strike: |scene| {
         let node = scene.any();
-        let by = scene.dice.i64(5..7200) * if scene.dice.bool() { 1 } else { -1 };
-        scene.say(format!("the clock of {node} jumps by {by} s"));
-        // The jump is relative, so jumping back restores the clock however much time has passed.
-        let jump = |by: i64| format!("date --set=\"@$(($(date +%s) + {by}))\" >/dev/null");
-        if scene.sh(node, &jump(by))? {
-            scene.pause(5.0, 60.0);
-            // A reboot also resets the clock.
-            scene.sh(node, &jump(-by))?;
-            scene.say(format!("the clock of {node} is right again"));
-        }
-        Ok(())
+        jump(scene, node)
     },
 };
+
+pub const CLOCK_CUT: Fault = Fault {
+    name: "clock-cut",
+    does: "the voter loses its power, and the other node's clock jumps during the takeover",
+    strike: |scene| {
+        let voter = scene.voter;
+        scene.cut(voter)?;
+        scene.pause(3.0, 25.0);
+        jump(scene, voter.peer())?;
+        scene.boot(voter)
+    },
+};
+
+fn jump(scene: &mut Scene, node: Node) -> Result<()> {
+    let by = scene.dice.i64(5..7200) * if scene.dice.bool() { 1 } else { -1 };
+    scene.say(format!("the clock of {node} jumps by {by} s"));
+    // The jump is relative, so jumping back restores the clock however much time has passed.
+    let jump = |by: i64| format!("date --set=\"@$(($(date +%s) + {by}))\" >/dev/null");
+    if scene.sh(node, &jump(by))? {
+        scene.pause(5.0, 60.0);
+        // A reboot also resets the clock.
+        scene.sh(node, &jump(-by))?;
+        scene.say(format!("the clock of {node} is right again"));
+    }
+    Ok(())
+}
 
 pub const FULL: Fault = Fault {
     name: "full",

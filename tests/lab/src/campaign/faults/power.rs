@@ -2,7 +2,10 @@
 
 use super::super::scene::Scene;
 use super::Fault;
-use crate::cluster::Node;
+use crate::campaign::whole::whole_twice;
+use crate::cluster::{NODES, Node};
+use crate::control::fence::DEAD_OUTLETS;
+use crate::scenario::two_outlets;
 use crate::wait::{self, Seen};
 use anyhow::Result;
 use std::time::Duration;
@@ -108,6 +111,77 @@ pub const SHUT_DOWN: Fault = Fault {
         scene.boot(first)?;
         scene.pause(0.0, 60.0);
         scene.boot(first.peer())
+    },
+};
+
+pub const FENCED_BACK: Fault = Fault {
+    name: "fenced-back",
+    does: "the voter is fenced, and boots at any moment of the other's takeover",
+    strike: |scene| {
+        let (lab, voter) = (scene.lab, scene.voter);
+        let before = lab.status()?.fencings.len();
+        lab.auto_boot(false)?;
+        scene.cut(voter)?;
+        // Another fault may keep the survivor from fencing.
+        let _ = wait::quietly("the fencing", Duration::from_secs(90), || {
+            Ok(match lab.status()?.fencings.len() > before {
+                true => Seen::Ready(()),
+                false => Seen::NotYet("none yet".to_owned()),
+            })
+        });
+        lab.auto_boot(true)?;
+        scene.pause(0.0, 15.0);
+        scene.boot(voter)
+    },
+};
+
+pub const LEFT_ALONE: Fault = Fault {
+    name: "left-alone",
+    does: "both lose their power, one comes back and is told to go on alone, and the other one follows later",
+    strike: |scene| {
+        let (first, alone) = (scene.any(), scene.any());
+        scene.cut(first)?;
+        scene.cut(first.peer())?;
+        scene.boot(alone)?;
+        scene.pause(10.0, 40.0);
+        scene.until_done(
+            alone,
+            &format!("two-node-ha alone --yes --give-up {}", alone.peer()),
+        )?;
+        back(scene, alone.peer())
+    },
+};
+
+pub const DEAD_OUTLET: Fault = Fault {
+    name: "dead-outlet",
+    does: "the nodes are cut off from each other, and one of the two outlets of each does not obey for a while",
+    strike: |scene| {
+        let lab = scene.lab;
+        let [usual, with_two] = two_outlets::configurations(lab)?;
+        two_outlets::apply(lab, &with_two)?;
+        for node in NODES {
+            lab.write(node, DEAD_OUTLETS, format!("{}/b", node.peer()).as_bytes())?;
+        }
+        scene.say("the nodes are cut off from each other, and their second outlets do not obey");
+        lab.partition(None)?;
+        scene.pause(15.0, 60.0);
+        scene.say("the outlets obey again");
+        for node in NODES {
+            scene.sh(node, &format!("rm -f {DEAD_OUTLETS}"))?;
+        }
+        scene.pause(0.0, 30.0);
+        lab.heal()?;
+        whole_twice(lab, scene.story)?;
+        for node in NODES {
+            scene.sh(
+                node,
+                &format!(
+                    "for outlet in a b; do fence_lab --action=on --plug={}/$outlet; done",
+                    node.peer()
+                ),
+            )?;
+        }
+        two_outlets::apply(lab, &usual)
     },
 };
 

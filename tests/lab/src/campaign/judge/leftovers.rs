@@ -26,7 +26,9 @@ grep -E ' /mnt| /opt| /var/snap' /proc/mounts | cut -d' ' -f1,2 | sed 's/^/mount
 "##;
 
 /// Files that appear with the first fault and are kept on purpose, each within its own limit.
-const KEPT: [&str; 8] = [
+const KEPT: [&str; 9] = [
+    // How the last backup has ended.
+    "/var/lib/two-node-ha/backup.json",
     // When both copies of the volume were compared last.
     "/var/lib/two-node-ha/trust.json",
     // One for each boot of a service.

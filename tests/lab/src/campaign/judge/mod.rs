@@ -2,3 +2,5 @@
 
 pub mod history;
 pub mod leftovers;
+pub mod onlookers;
+mod watch;

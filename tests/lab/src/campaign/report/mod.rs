@@ -5,7 +5,10 @@ mod page;
 pub use page::page;
 
 use super::faults;
+use super::kind::Kind;
 use super::record::Record;
+use crate::snap::Datastore;
+use clap::ValueEnum as _;
 use serde::Serialize;
 use std::fmt::Write as _;
 
@@ -24,6 +27,8 @@ pub struct Row {
     pub lost: usize,
     /// Rounds in which two voters have taken writes, the order was broken, or a name ran twice.
     pub double: usize,
+    /// Rounds in which a watch missed an event, or a lease outlived its time.
+    pub stale: usize,
     /// Rounds that needed a person.
     pub manual: usize,
     /// Rounds that left something behind.
@@ -34,6 +39,8 @@ pub struct Row {
     pub outage: Spread,
     /// Seconds until the cluster was healthy.
     pub whole_after: Spread,
+    /// Seconds without an answer of the application, in the rounds that had one.
+    pub application: Option<Spread>,
 }
 
 #[derive(Debug, Default, PartialEq, Serialize)]
@@ -82,6 +89,12 @@ fn row(name: &str, does: &str, records: &[&Record]) -> Row {
         double: verdicts()
             .filter(|v| !v.forked.is_empty() || !v.disordered.is_empty() || !v.twice.is_empty())
             .count(),
+        stale: verdicts()
+            .filter(|verdict| !verdict.stale.is_empty())
+            .count(),
+        application: verdicts()
+            .any(|verdict| verdict.application.is_some())
+            .then(|| Spread::of(verdicts().filter_map(|verdict| verdict.application))),
         manual: verdicts()
             .filter(|verdict| verdict.manual.is_some())
             .count(),
@@ -96,35 +109,72 @@ fn row(name: &str, does: &str, records: &[&Record]) -> Row {
     }
 }
 
+/// A table for each datastore, with the faults that it has not met.
+#[must_use]
+pub fn by_datastore(records: &[Record]) -> String {
+    let mut all = String::new();
+    for datastore in Datastore::value_variants() {
+        let own: Vec<_> = records
+            .iter()
+            .filter(|record| record.kind.datastore == *datastore)
+            .cloned()
+            .collect();
+        if own.is_empty() {
+            continue;
+        }
+        let _ = write!(all, "{datastore}\n{}", text(&rows(&own)));
+        let possible = faults::usual(Kind {
+            datastore: *datastore,
+            workloads: true,
+            ..Kind::default()
+        });
+        let never: Vec<_> = possible
+            .into_iter()
+            .filter(|name| !own.iter().any(|record| record.faults.contains(name)))
+            .collect();
+        if !never.is_empty() {
+            let _ = writeln!(all, "never met: {}", never.join(", "));
+        }
+        all.push('\n');
+    }
+    all
+}
+
 /// Formats the rows for a terminal.
 #[must_use]
 pub fn text(rows: &[Row]) -> String {
     let mut text = format!(
-        "{:<15}{:>7}{:>6}{:>8}{:>8}{:>6}{:>8}{:>16}{:>16}\n",
+        "{:<15}{:>7}{:>6}{:>8}{:>7}{:>8}{:>6}{:>8}{:>16}{:>16}{:>16}\n",
         "fault",
         "rounds",
         "lost",
         "double",
+        "stale",
         "manual",
         "left",
         "broken",
         "outage (worst)",
-        "whole (worst)"
+        "whole (worst)",
+        "application"
     );
     for row in rows {
         let spread = |of: &Spread| format!("{:.1} s ({:.1})", of.median, of.worst);
         let _ = writeln!(
             text,
-            "{:<15}{:>7}{:>6}{:>8}{:>8}{:>6}{:>8}{:>16}{:>16}",
+            "{:<15}{:>7}{:>6}{:>8}{:>7}{:>8}{:>6}{:>8}{:>16}{:>16}{:>16}",
             row.fault,
             row.rounds,
             row.lost,
             row.double,
+            row.stale,
             row.manual,
             row.leftovers,
             row.broken,
             spread(&row.outage),
-            spread(&row.whole_after)
+            spread(&row.whole_after),
+            row.application
+                .as_ref()
+                .map_or_else(|| "-".to_owned(), spread)
         );
     }
     text
@@ -145,6 +195,26 @@ mod tests {
             },
             ..Record::default()
         }
+    }
+
+    #[test]
+    fn each_datastore_has_its_table_and_says_what_it_never_met() {
+        let mut records = [
+            record(&["moved"], 1.0, 0),
+            record(&["voter-cut", "clock"], 1.0, 0),
+        ];
+        records[1].kind.datastore = Datastore::Etcd;
+        records[1].verdict.application = Some(12.5);
+        let text = by_datastore(&records);
+        let (etcd, dqlite) = text.split_once("\nk8s-dqlite\n").unwrap();
+        assert!(
+            etcd.contains("12.5 s (12.5)") && etcd.contains("never met: spare-cut,"),
+            "{etcd}"
+        );
+        assert!(
+            dqlite.contains("never met: voter-cut,") && !dqlite.contains("microk8s"),
+            "{dqlite}"
+        );
     }
 
     #[test]
