@@ -26,7 +26,7 @@ grep -E ' /mnt| /opt| /var/snap' /proc/mounts | cut -d' ' -f1,2 | sed 's/^/mount
 "##;
 
 /// Files that appear with the first fault and are kept on purpose, each within its own limit.
-const KEPT: [&str; 9] = [
+const KEPT: [&str; 11] = [
     // How the last backup has ended.
     "/var/lib/two-node-ha/backup.json",
     // When both copies of the volume were compared last.
@@ -36,6 +36,8 @@ const KEPT: [&str; 9] = [
     "/var/tmp/systemd-private-",
     // A lock ends with its holder; the file itself means nothing.
     "/run/two-node-ha/fence.",
+    "/run/two-node-ha/pair.lock",
+    "/run/two-node-ha/joining.lock",
     // Databases that were replaced: the newest few.
     "/var/lib/two-node-ha/quarantine",
     // How this node became the voter, for `status`.
