@@ -29,6 +29,7 @@ RELEASE_FLAGS  := --remap-path-prefix=$(CARGO_HOME_DIR)=/cargo --remap-path-pref
 # For the targets that run the lab: DATASTORE=etcd or k8s-dqlite, API_SERVER=real or stand-in, WORKLOADS=1.
 LAB_SNAP := $(if $(DATASTORE),--datastore $(DATASTORE)) $(if $(API_SERVER),--api-server $(API_SERVER)) \
 	$(if $(WORKLOADS),--workloads)
+MIXED    := $(if $(strip $(LAB_SNAP) $(SUITE)),,--mixed)
 
 .PHONY: build
 build: ## the three programs, optimised
@@ -92,7 +93,8 @@ scenarios: ## every scenario of the lab in its full length: hours; before a rele
 campaign: ## random faults under writes, on every kind of cluster (DATASTORE=etcd ROUNDS=150 SEED=1 FAULTS=a,b SUITE=bookworm ONLY=round LANES=2); goes on where it was
 	tests/install-deps demo
 	$(MAKE) --no-print-directory deb
-	$(CARGO) run --quiet --locked -p two-node-ha-lab -- campaign $(or $(strip $(LAB_SNAP)),$(if $(SUITE),,--mixed)) \
+	$(if $(MIXED),tests/released --build)
+	$(CARGO) run --quiet --locked -p two-node-ha-lab -- campaign $(MIXED) $(LAB_SNAP) \
 		$(if $(ROUNDS),--rounds $(ROUNDS)) \
 		$(if $(SEED),--seed $(SEED)) $(if $(FAULTS),--fault $(FAULTS)) $(if $(SUITE),--suite $(SUITE)) \
 		$(if $(ONLY),--only $(ONLY)) $(if $(MINUTES),--minutes $(MINUTES)) $(if $(SIZE),--size $(SIZE)) \

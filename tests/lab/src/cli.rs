@@ -3,6 +3,7 @@
 use crate::client::Lab;
 use crate::cluster::{NODES, Node};
 use crate::places::Places;
+use crate::release::Release;
 use crate::scenario::Length;
 use crate::snap::{ApiServer, Datastore, Snap};
 use crate::supervisor::protocol::Event;
@@ -103,9 +104,9 @@ enum Command {
     Upgrade {
         #[command(flatten)]
         up: UpArgs,
-        /// The released package
-        #[arg(long, value_name = "FILE")]
-        from: PathBuf,
+        /// The released version
+        #[arg(long, value_enum, value_name = "COMMIT")]
+        from: Release,
         /// An apt repository with a newer one
         #[arg(long, value_name = "DIRECTORY")]
         repository: PathBuf,
@@ -307,6 +308,7 @@ pub fn main() -> Result<i32> {
                     (kind.datastore, kind.suite, kind.workloads);
                 let mut plan = plan(&places, &args)?;
                 plan.hold(wish.size);
+                plan.from = kind.from;
                 Ok(plan)
             })
         }
@@ -331,7 +333,7 @@ pub fn main() -> Result<i32> {
             up: args,
             from,
             repository,
-        } => released::run(&places, &plan(&places, &args)?, &from, &repository),
+        } => released::run(&places, &plan(&places, &args)?, from, &repository),
         Command::Slow { node, delay, rate } => trouble::slow(
             &connect()?,
             Node::parse(&node)?,
@@ -492,6 +494,7 @@ fn plan(places: &Places, args: &UpArgs) -> Result<up::Plan> {
             ApiServer::Real => 1536,
         }),
         package,
+        from: None,
         room: form::Room::usual(snap.datastore),
         token: args.token.unwrap_or_default(),
     })

@@ -35,6 +35,7 @@ mod net;
 mod places;
 mod processor;
 mod progress;
+mod release;
 mod released;
 mod scenario;
 mod shell;

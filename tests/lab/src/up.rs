@@ -4,6 +4,7 @@ use crate::client::Lab;
 use crate::cluster::{NODES, Node};
 use crate::image::{self, Parts};
 use crate::places::Places;
+use crate::release::Release;
 use crate::snap::{ApiServer, Datastore, Snap};
 use crate::supervisor::protocol::Spec;
 use crate::supervisor::try_lock;
@@ -29,6 +30,8 @@ pub struct Plan {
     pub memory: u32,
     /// The project's package; none for bare nodes.
     pub package: Option<PathBuf>,
+    /// The version that sets the cluster up, in a campaign's round that begins with an upgrade.
+    pub from: Option<Release>,
     /// Room for the databases.
     pub room: form::Room,
     /// Corosync's token.

@@ -201,6 +201,7 @@ mod tests {
             suite: crate::image::Suite::default(),
             memory: 768,
             package: None,
+            from: None,
             snap: crate::snap::Snap::default(),
             room: Room::usual(Datastore::K8sDqlite),
             token: crate::form::Token::Lab,

@@ -1,9 +1,11 @@
 //! The kinds of cluster that a campaign runs on, and which round gets which.
 
 use crate::image::Suite::{self, Bookworm, Trixie};
+use crate::release::Release;
 use crate::snap::Datastore::{self, Etcd, K8sDqlite, Microk8s};
 use crate::snap::Snap;
 use serde::{Deserialize, Serialize};
+use std::cmp::Reverse;
 
 /// A datastore, a userland and a load.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -12,93 +14,123 @@ pub struct Kind {
     pub suite: Suite,
     /// Whether the real control plane runs an application.
     pub workloads: bool,
+    /// The version that has set the cluster up. Each round begins with the upgrade from it.
+    #[serde(default)]
+    pub from: Option<Release>,
 }
 
-/// Each kind, with its share of 20 rounds. A round with workloads needs the whole machine, and three times as long.
-const SHARES: [(Datastore, Suite, bool, u32); 8] = [
-    (Etcd, Trixie, false, 5),
-    (Microk8s, Trixie, false, 3),
-    (K8sDqlite, Trixie, false, 4),
-    (Etcd, Bookworm, false, 2),
-    (Microk8s, Bookworm, false, 1),
-    (K8sDqlite, Bookworm, false, 2),
-    (Etcd, Trixie, true, 2),
-    (Microk8s, Trixie, true, 1),
+/// Each kind, with its share of 100 rounds. In 300 rounds each datastore meets each fault, and so does the application.
+pub const SHARES: [(Kind, u32); 10] = [
+    (Kind::new(Etcd, Trixie), 21),
+    (Kind::new(Microk8s, Trixie), 15),
+    (Kind::new(K8sDqlite, Trixie), 19),
+    (Kind::new(Etcd, Bookworm), 10),
+    (Kind::new(Microk8s, Bookworm), 6),
+    (Kind::new(K8sDqlite, Bookworm), 10),
+    (Kind::with_workloads(Etcd), 15),
+    (Kind::with_workloads(Microk8s), 2),
+    (Kind::upgraded(Release::First), 1),
+    (Kind::upgraded(Release::Second), 1),
 ];
 
 impl Kind {
-    #[must_use]
-    pub const fn of(suite: Suite, snap: Snap) -> Self {
+    const fn new(datastore: Datastore, suite: Suite) -> Self {
         Self {
-            datastore: snap.datastore,
+            datastore,
             suite,
-            workloads: snap.workloads,
+            workloads: false,
+            from: None,
         }
     }
 
-    /// The kind of a mixed campaign's round, and the round's number among those of its kind. Both count from 1.
+    const fn with_workloads(datastore: Datastore) -> Self {
+        Self {
+            workloads: true,
+            ..Self::new(datastore, Trixie)
+        }
+    }
+
+    /// The released versions know only k8s-dqlite.
+    const fn upgraded(from: Release) -> Self {
+        Self {
+            from: Some(from),
+            ..Self::new(K8sDqlite, Trixie)
+        }
+    }
+
+    #[must_use]
+    pub const fn of(suite: Suite, snap: Snap) -> Self {
+        Self {
+            workloads: snap.workloads,
+            ..Self::new(snap.datastore, suite)
+        }
+    }
+
+    /// The kind of a mixed campaign's round, and the round's number among those of its kind. Both count from 1. The kind
+    /// that is furthest behind its share is next, so that a short campaign is mixed, too.
     #[must_use]
     pub fn of_round(round: u32) -> (Self, u32) {
-        let all: u32 = SHARES.iter().map(|(.., share)| share).sum();
-        let (turn, mut place) = (round.saturating_sub(1) / all, round.saturating_sub(1) % all);
-        for (datastore, suite, workloads, share) in SHARES {
-            if place < share {
-                return (
-                    Self {
-                        datastore,
-                        suite,
-                        workloads,
-                    },
-                    turn * share + place + 1,
-                );
-            }
-            place -= share;
+        let all: u32 = SHARES.iter().map(|(_, share)| share).sum();
+        let (turn, place) = (round.saturating_sub(1) / all, round.saturating_sub(1) % all);
+        let mut had = [0; SHARES.len()];
+        let mut next = 0;
+        for played in 1..=place + 1 {
+            let behind = |kind: &usize| {
+                let by = i64::from(SHARES[*kind].1 * played) - i64::from(had[*kind] * all);
+                (by, Reverse(*kind))
+            };
+            next = (0..SHARES.len()).max_by_key(behind).unwrap_or_default();
+            had[next] += 1;
         }
-        unreachable!("the place is less than the sum of the shares")
+        let (kind, share) = SHARES[next];
+        (kind, turn * share + had[next])
     }
 
     /// A number that gives each kind other rounds of one seed.
     #[must_use]
-    pub const fn salt(self) -> u64 {
-        (self.datastore as u64) << 40 | (self.suite as u64) << 36 | (self.workloads as u64) << 32
+    pub fn salt(self) -> u64 {
+        let from = self.from.map_or(0, |from| from as u64 + 1);
+        from << 44
+            | (self.datastore as u64) << 40
+            | (self.suite as u64) << 36
+            | u64::from(self.workloads) << 32
     }
 }
 
 impl std::fmt::Display for Kind {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        let load = if self.workloads {
-            ", with workloads"
-        } else {
-            ""
-        };
-        write!(f, "{} on {}{load}", self.datastore, self.suite.name())
+        write!(f, "{}, {}", self.datastore, self.suite.name())?;
+        if self.workloads {
+            f.write_str(", workloads")?;
+        }
+        self.from
+            .map_or(Ok(()), |from| write!(f, ", from {}", from.commit()))
     }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+    use std::collections::BTreeSet;
 
     #[test]
     fn each_kind_has_its_share_and_counts_its_own_rounds() {
         let rounds: Vec<_> = (1..=300).map(Kind::of_round).collect();
-        let on = |datastore| {
-            rounds
-                .iter()
-                .filter(|(kind, _)| kind.datastore == datastore)
-                .count()
-        };
-        assert_eq!([Etcd, K8sDqlite, Microk8s].map(on), [135, 90, 75]);
-        for (kind, _) in &rounds[..20] {
-            let numbers: Vec<_> = rounds
-                .iter()
-                .filter(|(of, _)| of == kind)
-                .map(|(_, number)| *number)
-                .collect();
+        for (kind, share) in SHARES {
+            let own = rounds.iter().filter(|(of, _)| *of == kind);
+            let numbers: Vec<_> = own.map(|(_, number)| *number).collect();
             assert!(
-                numbers.iter().copied().eq((1..).take(numbers.len())),
+                numbers.iter().copied().eq(1..=3 * share),
                 "{kind}: {numbers:?}"
             );
         }
+        let salts: BTreeSet<_> = SHARES.iter().map(|(kind, _)| kind.salt()).collect();
+        assert_eq!(salts.len(), SHARES.len());
+    }
+
+    #[test]
+    fn three_rounds_are_on_three_datastores() {
+        let datastores = [1, 2, 3].map(|round| Kind::of_round(round).0.datastore);
+        assert_eq!(datastores, [Etcd, K8sDqlite, Microk8s]);
     }
 }

@@ -34,13 +34,16 @@ use std::fs;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
+/// The rounds of a mixed campaign.
+const MIXED: u32 = 300;
+
 /// What is asked of a campaign.
 #[derive(Debug, Args)]
 pub struct Wish {
-    /// How many rounds [default: each fault once]
+    /// How many rounds [default: each fault once; 300 with --mixed]
     #[arg(long, value_name = "N")]
     rounds: Option<u32>,
-    /// Share the rounds among the datastores, the two Debians, and the application
+    /// Share the rounds among the datastores, the two Debians, the application, and upgrades from the released versions
     #[arg(long, conflicts_with_all = ["datastore", "suite", "workloads", "api_server"])]
     mixed: bool,
     /// What the dice begin with: the same rounds come of the same seed
@@ -103,9 +106,11 @@ pub fn run(
         true => faults::usual(kind),
         false => wish.faults.clone(),
     };
-    let rounds = wish
-        .rounds
-        .map_or_else(|| u32::try_from(deck(asked).len()), Ok)?;
+    let rounds = match wish.rounds {
+        Some(rounds) => rounds,
+        None if wish.mixed => MIXED,
+        None => u32::try_from(deck(asked).len())?,
+    };
     let dir = directory(places, wish, asked);
     let package = plan_of(asked)?.package;
     let package = digest(&package.context("a campaign needs the project's package")?)?;
@@ -131,6 +136,8 @@ pub fn run(
             round,
             draw: (wish.seed ^ if wish.mixed { kind.salt() } else { 0 }, number),
             faults: deck(kind),
+            // The application has few rounds in the mix, and its outage is to have one cause.
+            two: !(wish.mixed && kind.workloads),
             size: wish.size,
             dir: dir.clone(),
             package: package.clone(),
@@ -168,7 +175,7 @@ pub fn run(
 }
 
 fn task(order: &Order) -> Result<Task> {
-    let drawn = draw::round(order.draw.0, order.draw.1, &order.faults)?;
+    let drawn = order.blows()?;
     let names: Vec<_> = drawn.iter().map(|blow| blow.fault.name).collect();
     Ok(Task {
         name: format!("round {}", order.round),
@@ -246,10 +253,10 @@ fn told(dir: &Path) -> Result<i32> {
         return Ok(0);
     }
     let rows = report::rows(&records);
-    print!("{}", report::by_datastore(&records));
+    print!("{}", report::text(&records));
     for (name, text) in [
         ("report.json", serde_json::to_string_pretty(&rows)? + "\n"),
-        ("report.html", report::page(&rows, &records)),
+        ("report.html", report::page(&records)),
     ] {
         let path = dir.join(name);
         fs::write(&path, text).with_context(|| format!("write {}", path.display()))?;

@@ -16,9 +16,10 @@ use crate::journal::epoch;
 use crate::scenario::{COMMAND, Stage, copies_are_the_same};
 use crate::snap::ApiServer;
 use crate::wait::{self, Seen};
-use crate::{agent, interrupt};
+use crate::{agent, interrupt, released};
 use anyhow::{Context, Result, anyhow, bail, ensure};
 use serde::{Deserialize, Serialize};
+use std::fs;
 use std::path::PathBuf;
 use std::time::{Duration, Instant, SystemTime};
 
@@ -43,6 +44,8 @@ pub struct Order {
     pub draw: (u64, u32),
     /// The faults to draw from.
     pub faults: Vec<String>,
+    /// Whether a second fault may be drawn.
+    pub two: bool,
     /// MB in the datastore before the first round.
     pub size: u32,
     /// The directory for the round's record.
@@ -51,21 +54,37 @@ pub struct Order {
     pub package: String,
 }
 
+impl Order {
+    /// The round's faults.
+    pub(super) fn blows(&self) -> Result<Vec<Blow>> {
+        let mut blows = draw::round(self.draw.0, self.draw.1, &self.faults)?;
+        if !self.two {
+            blows.truncate(1);
+        }
+        Ok(blows)
+    }
+}
+
 /// Plays the round and saves its record. Fails on any flaw, or without a cluster to begin with.
 pub fn play(order: &Order, stage: &mut Stage) -> Result<()> {
-    let blows = draw::round(order.draw.0, order.draw.1, &order.faults)?;
-    stage.settle().context("before the round itself")?;
-    if stage.usual.is_none() {
-        if order.size > 1 {
-            Filler::default().fill(&stage.lab, order.size)?;
-            stage.settle()?;
+    let blows = order.blows()?;
+    if stage.plan.from.is_none() {
+        stage.settle().context("before the round itself")?;
+        if stage.usual.is_none() {
+            if order.size > 1 {
+                Filler::default().fill(&stage.lab, order.size)?;
+                stage.settle()?;
+            }
+            stage.usual = Some(leftovers::list(&stage.lab)?);
         }
-        stage.usual = Some(leftovers::list(&stage.lab)?);
     }
     let mut record = Record {
         round: order.round,
         seed: order.seed,
-        kind: Kind::of(stage.plan.suite, stage.plan.snap),
+        kind: Kind {
+            from: stage.plan.from,
+            ..Kind::of(stage.plan.suite, stage.plan.snap)
+        },
         package: order.package.clone(),
         began: epoch(SystemTime::now()),
         faults: blows
@@ -91,7 +110,6 @@ pub fn play(order: &Order, stage: &mut Stage) -> Result<()> {
 fn struck(blows: Vec<Blow>, stage: &mut Stage, story: &Story, record: &mut Record) -> Result<()> {
     let lab = &stage.lab;
     let supervisor = lab.status()?.supervisor;
-    let voter = agent::voter(lab, COMMAND)?;
     if lab.snap().workloads {
         // Each node has the pods in every other round.
         application::gather(lab, NODES[usize::from(record.round % 2 == 0)])?;
@@ -108,6 +126,11 @@ fn struck(blows: Vec<Blow>, stage: &mut Stage, story: &Story, record: &mut Recor
     let leases = Leases::start(supervisor, &prefix, slower);
     writer.wait_count(10, COMMAND)?;
     let began = SystemTime::now();
+    if stage.plan.from.is_some() {
+        upgrade(stage, &writer, story).context("the upgrade")?;
+        stage.usual = Some(leftovers::list(lab)?);
+    }
+    let voter = agent::voter(lab, COMMAND)?;
     let start = Instant::now();
     story.say(format!("{voter} is the voter"));
     let struck: Vec<Result<()>> = std::thread::scope(|scope| {
@@ -151,6 +174,18 @@ fn struck(blows: Vec<Blow>, stage: &mut Stage, story: &Story, record: &mut Recor
     stage.acks.extend(acks);
     judge(stage, &changes, story, record)?;
     struck.into_iter().collect()
+}
+
+/// From the released version to the campaign's package, under the round's writes.
+fn upgrade(stage: &Stage, writer: &Writer, story: &Story) -> Result<()> {
+    let path = stage.plan.package.as_ref().context("no package")?;
+    let package = fs::read(path).with_context(|| format!("read {}", path.display()))?;
+    released::one_at_a_time(&stage.lab, writer, |node| {
+        story.say(format!("{node} is upgraded"));
+        released::put(&stage.lab, node, &package)
+    })?;
+    story.say("two-node-ha apply, on both nodes, and init");
+    released::complete(&stage.lab)
 }
 
 /// Asks both nodes, whatever became of them.

@@ -4,7 +4,7 @@ use super::line::Line;
 use crate::client::Lab;
 use crate::places::Places;
 use crate::scenario::{self, Length, Scenario, Stage};
-use crate::{artefacts, campaign, up};
+use crate::{artefacts, campaign, released, up};
 use anyhow::{Context, Result};
 use nix::sys::prctl;
 use nix::sys::signal::Signal;
@@ -51,7 +51,7 @@ pub fn main(places: &Places, plan: &up::Plan, length: Length, keep: bool) -> Res
         let work = Work::read(line.context("hear what to do")?.trim())?;
         let mut on = match stage.take() {
             Some(stage) => stage,
-            None => match Stage::raise(places, plan, length) {
+            None => match raise(places, plan, length) {
                 Ok(stage) => stage,
                 Err(error) if raised => {
                     raised = false;
@@ -66,8 +66,8 @@ pub fn main(places: &Places, plan: &up::Plan, length: Length, keep: bool) -> Res
         raised = true;
         match work.play(&mut on) {
             Ok(()) => {
-                // Some scenarios end the lab themselves.
-                if Lab::is_up(places) {
+                // Some scenarios end the lab themselves, and a cluster is upgraded only once.
+                if Lab::is_up(places) && plan.from.is_none() {
                     stage = Some(on);
                 } else {
                     drop(on);
@@ -94,4 +94,15 @@ pub fn main(places: &Places, plan: &up::Plan, length: Length, keep: bool) -> Res
         }
     }
     Ok(0)
+}
+
+fn raise(places: &Places, plan: &up::Plan, length: Length) -> Result<Stage> {
+    match plan.from {
+        Some(from) => Ok(Stage::serving(
+            released::bring(places, plan, from)?,
+            plan,
+            length,
+        )),
+        None => Stage::raise(places, plan, length),
+    }
 }

@@ -12,6 +12,7 @@ use crate::client::Lab;
 use crate::cluster::{NODES, Node};
 use crate::demo::writer::{Writer, longest_gap, missing};
 use crate::places::Places;
+use crate::release::Release;
 use crate::scenario::SETTLE;
 use crate::scenario::upgraded::carry;
 use crate::wait::{self, Seen};
@@ -23,23 +24,28 @@ use std::time::{Duration, SystemTime};
 
 const STEP: Duration = Duration::from_secs(120);
 
-/// Upgrades from the package `from` to the newest one of the repository; returns the exit code. Fails when the released
+/// Upgrades from a release to the newest package of the repository; returns the exit code. Fails when the released
 /// version does not come up, or the upgrade costs a write or the role.
-pub fn run(places: &Places, plan: &up::Plan, from: &Path, repository: &Path) -> Result<i32> {
-    let toml = configuration::of(from)?;
+pub fn run(places: &Places, plan: &up::Plan, from: Release, repository: &Path) -> Result<i32> {
+    let lab = bring(places, plan, from)?;
+    upgrade(&lab, repository).inspect_err(|_| artefacts::collect(&lab, &places.name))?;
+    Ok(0)
+}
+
+/// A lab with a cluster of the released version. The first node is the voter, the second one the spare.
+pub fn bring(places: &Places, plan: &up::Plan, from: Release) -> Result<Lab> {
+    let package = from.package(places)?;
+    let toml = configuration::of(&package)?;
     let bare = up::Plan {
         package: None,
         ..plan.clone()
     };
     let (kernel, disks) = up::prepare(places, &bare)?;
     let lab = up::lay_out(places, &bare, &kernel, [&disks[0], &disks[1]])?;
-    install(&lab, from, &toml)
-        .and_then(|()| upgrade(&lab, repository))
-        .inspect_err(|_| artefacts::collect(&lab, &places.name))?;
-    Ok(0)
+    install(&lab, &package, &toml).inspect_err(|_| artefacts::collect(&lab, &places.name))?;
+    Ok(lab)
 }
 
-/// A cluster of the released version, with voter and spare.
 fn install(lab: &Lab, from: &Path, toml: &str) -> Result<()> {
     let masked = ["corosync", "pacemaker"].map(|unit| format!("systemd.mask={unit}.service"));
     up::boot_with(lab, &NODES, &masked.each_ref().map(String::as_str))?;
@@ -65,7 +71,8 @@ fn install(lab: &Lab, from: &Path, toml: &str) -> Result<()> {
     })
 }
 
-fn put(lab: &Lab, node: Node, package: &[u8]) -> Result<()> {
+/// Installs the package on the node.
+pub fn put(lab: &Lab, node: Node, package: &[u8]) -> Result<()> {
     carry(lab, node, package, "/run/package.deb")?;
     let install =
         "DEBIAN_FRONTEND=noninteractive dpkg --install /run/package.deb; rm /run/package.deb";
@@ -90,16 +97,15 @@ fn standing(lab: &Lab, node: Node, what: &str, wanted: fn(&Status) -> bool) -> R
     })
 }
 
-/// Upgrades the spare first, as an administrator would, and then the voter, which keeps serving.
-fn upgrade(lab: &Lab, repository: &Path) -> Result<()> {
-    let supervisor = lab.status()?.supervisor;
-    let writer = Writer::start(supervisor, "released");
-    writer.wait_count(20, STEP)?;
+/// Upgrades the spare first, as the changelog says, and then the voter, which keeps serving.
+pub fn one_at_a_time(
+    lab: &Lab,
+    writer: &Writer,
+    install: impl Fn(Node) -> Result<()>,
+) -> Result<()> {
     for node in [Node::Two, Node::One] {
         let before = database(lab, node)?;
-        progress::step(&format!("today's package on {node}"), || {
-            apt::upgrade(lab, node, repository)
-        })?;
+        progress::step(&format!("today's package on {node}"), || install(node))?;
         match node {
             Node::One => agent::wait_for(lab, node, "the voter", SETTLE, Status::is_voter)?,
             Node::Two => agent::spare(lab, node, SETTLE)?,
@@ -112,6 +118,25 @@ fn upgrade(lab: &Lab, repository: &Path) -> Result<()> {
     }
     let fenced = lab.status()?.fencings;
     ensure!(fenced.is_empty(), "a node was fenced: {fenced:?}");
+    Ok(())
+}
+
+/// The changelog's first two steps after an upgrade: the written files and resources, and DRBD's secret.
+pub fn complete(lab: &Lab) -> Result<()> {
+    for node in NODES {
+        // 3: what would interrupt the datastore is left.
+        lab.sh(node, "two-node-ha apply --yes || test $? -eq 3", SETTLE)?;
+    }
+    form::log_in(lab, Node::One)?;
+    lab.run(Node::One, &["two-node-ha", "init", "--yes"], SETTLE)?;
+    form::log_out(lab)
+}
+
+fn upgrade(lab: &Lab, repository: &Path) -> Result<()> {
+    let supervisor = lab.status()?.supervisor;
+    let writer = Writer::start(supervisor, "released");
+    writer.wait_count(20, STEP)?;
+    one_at_a_time(lab, &writer, |node| apt::upgrade(lab, node, repository))?;
     progress::step("a planned move by today's version", || {
         let line = ["two-node-ha", "move", Node::Two.name()];
         lab.run(Node::One, &line, SETTLE)?;

@@ -333,13 +333,22 @@ impl Stage {
     /// When it does not come up.
     pub fn raise(places: &Places, plan: &up::Plan, length: Length) -> Result<Self> {
         Ok(Self {
-            lab: up::bring(places, plan)?,
+            started: false,
+            ..Self::serving(up::bring(places, plan)?, plan, length)
+        })
+    }
+
+    /// A lab whose cluster has been started.
+    #[must_use]
+    pub fn serving(lab: Lab, plan: &up::Plan, length: Length) -> Self {
+        Self {
+            lab,
             acks: Vec::new(),
             length,
             usual: None,
             plan: plan.clone(),
-            started: false,
-        })
+            started: true,
+        }
     }
 
     /// Loads the resources into Pacemaker, unless that was done, and waits until both nodes are what

@@ -90,9 +90,15 @@ pub static FAULTS: [Fault; 41] = [
 /// Faults that need the real control plane.
 static WITH_WORKLOADS: [Fault; 3] = [evidence::LEFT, evidence::FROZEN, upkeep::EXPIRED];
 
+/// Faults after an upgrade: in each the new version takes over, or boots, with what the old one has stored.
+const AFTER_UPGRADE: [Fault; 3] = [power::VOTER_CUT, power::BOTH_CUT, typed::MOVED];
+
 /// The names of the faults that a kind of cluster can meet.
 #[must_use]
 pub fn usual(kind: Kind) -> Vec<String> {
+    if kind.from.is_some() {
+        return AFTER_UPGRADE.map(|fault| fault.name.to_owned()).into();
+    }
     let more = WITH_WORKLOADS.iter().filter(|_| kind.workloads);
     // The stand-in for MicroK8s renews no certificates.
     let more = more.filter(|fault| {

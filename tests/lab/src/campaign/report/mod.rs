@@ -1,16 +1,14 @@
-//! A campaign's results: a table for the terminal, the same as JSON, and a page with each round.
+//! A campaign's results: tables for the terminal, the same as JSON, and a page with each round.
 
 mod page;
+mod text;
 
 pub use page::page;
+pub use text::text;
 
 use super::faults;
-use super::kind::Kind;
 use super::record::Record;
-use crate::snap::Datastore;
-use clap::ValueEnum as _;
 use serde::Serialize;
-use std::fmt::Write as _;
 
 /// Rounds with two faults get their own row, because their outage cannot be attributed to either fault.
 const TWO: &str = "two at once";
@@ -109,83 +107,12 @@ fn row(name: &str, does: &str, records: &[&Record]) -> Row {
     }
 }
 
-/// A table for each datastore, with the faults that it has not met.
-#[must_use]
-pub fn by_datastore(records: &[Record]) -> String {
-    let mut all = String::new();
-    for datastore in Datastore::value_variants() {
-        let own: Vec<_> = records
-            .iter()
-            .filter(|record| record.kind.datastore == *datastore)
-            .cloned()
-            .collect();
-        if own.is_empty() {
-            continue;
-        }
-        let _ = write!(all, "{datastore}\n{}", text(&rows(&own)));
-        let possible = faults::usual(Kind {
-            datastore: *datastore,
-            workloads: true,
-            ..Kind::default()
-        });
-        let never: Vec<_> = possible
-            .into_iter()
-            .filter(|name| !own.iter().any(|record| record.faults.contains(name)))
-            .collect();
-        if !never.is_empty() {
-            let _ = writeln!(all, "never met: {}", never.join(", "));
-        }
-        all.push('\n');
-    }
-    all
-}
-
-/// Formats the rows for a terminal.
-#[must_use]
-pub fn text(rows: &[Row]) -> String {
-    let mut text = format!(
-        "{:<15}{:>7}{:>6}{:>8}{:>7}{:>8}{:>6}{:>8}{:>16}{:>16}{:>16}\n",
-        "fault",
-        "rounds",
-        "lost",
-        "double",
-        "stale",
-        "manual",
-        "left",
-        "broken",
-        "outage (worst)",
-        "whole (worst)",
-        "application"
-    );
-    for row in rows {
-        let spread = |of: &Spread| format!("{:.1} s ({:.1})", of.median, of.worst);
-        let _ = writeln!(
-            text,
-            "{:<15}{:>7}{:>6}{:>8}{:>7}{:>8}{:>6}{:>8}{:>16}{:>16}{:>16}",
-            row.fault,
-            row.rounds,
-            row.lost,
-            row.double,
-            row.stale,
-            row.manual,
-            row.leftovers,
-            row.broken,
-            spread(&row.outage),
-            spread(&row.whole_after),
-            row.application
-                .as_ref()
-                .map_or_else(|| "-".to_owned(), spread)
-        );
-    }
-    text
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
     use crate::campaign::record::Verdict;
 
-    fn record(faults: &[&str], outage: f64, lost: usize) -> Record {
+    pub fn record(faults: &[&str], outage: f64, lost: usize) -> Record {
         Record {
             faults: faults.iter().map(|&fault| fault.to_owned()).collect(),
             verdict: Verdict {
@@ -195,26 +122,6 @@ mod tests {
             },
             ..Record::default()
         }
-    }
-
-    #[test]
-    fn each_datastore_has_its_table_and_says_what_it_never_met() {
-        let mut records = [
-            record(&["moved"], 1.0, 0),
-            record(&["voter-cut", "clock"], 1.0, 0),
-        ];
-        records[1].kind.datastore = Datastore::Etcd;
-        records[1].verdict.application = Some(12.5);
-        let text = by_datastore(&records);
-        let (etcd, dqlite) = text.split_once("\nk8s-dqlite\n").unwrap();
-        assert!(
-            etcd.contains("12.5 s (12.5)") && etcd.contains("never met: spare-cut,"),
-            "{etcd}"
-        );
-        assert!(
-            dqlite.contains("never met: voter-cut,") && !dqlite.contains("microk8s"),
-            "{dqlite}"
-        );
     }
 
     #[test]
@@ -247,9 +154,5 @@ mod tests {
                 worst: 30.0
             }
         );
-        let text = text(&rows);
-        assert_eq!(text.lines().count(), 5);
-        let widths: Vec<_> = text.lines().map(|line| line.chars().count()).collect();
-        assert!(widths.iter().all(|width| *width == widths[0]), "{text}");
     }
 }

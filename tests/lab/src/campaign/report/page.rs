@@ -1,6 +1,6 @@
 //! The page: one self-contained file, for a browser or a mail.
 
-use super::{Row, text};
+use super::text;
 use crate::campaign::record::Record;
 use std::fmt::Write as _;
 
@@ -16,7 +16,7 @@ const HEIGHT: f64 = 60.0;
 
 /// The table, and each round with its story and its writes in each second.
 #[must_use]
-pub fn page(rows: &[Row], records: &[Record]) -> String {
+pub fn page(records: &[Record]) -> String {
     let mut page = format!(
         "<!doctype html><html lang=\"en\"><meta charset=\"utf-8\">\
          <meta name=\"viewport\" content=\"width=device-width\"><title>two-node-ha: a campaign</title>\
@@ -24,7 +24,7 @@ pub fn page(rows: &[Row], records: &[Record]) -> String {
          <p>Each bar is a second, and as high as the writes that were acknowledged in it; each line is something \
          that happened.</p>",
         records.len(),
-        escaped(&text(rows))
+        escaped(&text(records))
     );
     for record in records {
         round(&mut page, record);

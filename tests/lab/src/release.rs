@@ -1,0 +1,38 @@
+//! The released versions, and their packages.
+
+use crate::places::Places;
+use anyhow::{Result, ensure};
+use serde::{Deserialize, Serialize};
+use std::path::PathBuf;
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, clap::ValueEnum)]
+pub enum Release {
+    #[serde(rename = "9ec99dc")]
+    #[value(name = "9ec99dc")]
+    First,
+    #[serde(rename = "dae1d40")]
+    #[value(name = "dae1d40")]
+    Second,
+}
+
+impl Release {
+    #[must_use]
+    pub const fn commit(self) -> &'static str {
+        match self {
+            Self::First => "9ec99dc",
+            Self::Second => "dae1d40",
+        }
+    }
+
+    /// The package that `tests/released` has built of the commit.
+    pub fn package(self, places: &Places) -> Result<PathBuf> {
+        let commit = self.commit();
+        let package = places.repo.join(format!("target/released/{commit}.deb"));
+        ensure!(
+            package.is_file(),
+            "there is no {}: build it with `tests/released --build {commit}`",
+            package.display()
+        );
+        Ok(package)
+    }
+}
