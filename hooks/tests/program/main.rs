@@ -4,4 +4,5 @@
 mod calls;
 mod fence;
 mod machine;
+mod manual;
 mod no_change;

@@ -2,47 +2,21 @@
 
 #![allow(clippy::expect_used)] // A test that panics has failed.
 
-use std::collections::BTreeSet;
-use std::path::PathBuf;
 use std::process::Command;
-use std::sync::OnceLock;
 
-use two_node_ha_docs::{items, plain, read, repository, sources};
+use two_node_ha_docs::{items, plain, read, sources};
 
 const PAGE: &str = "man/two-node-ha.8";
 
-/// Builds the programs as the other tests do, and says where they are. A binary of another package
-/// has no `CARGO_BIN_EXE_*` here.
-fn programs() -> &'static PathBuf {
-    static PROGRAMS: OnceLock<PathBuf> = OnceLock::new();
-    PROGRAMS.get_or_init(|| {
-        let built = Command::new(env!("CARGO"))
-            .args(["build", "--quiet", "--locked"])
-            .args(["--package", "two-node-ha", "--package", "two-node-ha-hook"])
-            .current_dir(repository())
-            .status()
-            .expect("cargo starts");
-        assert!(built.success(), "cargo build of the programs: {built}");
-        let test = std::env::current_exe().expect("the test has a path");
-        // …/debug/deps/commands-0123456789abcdef
-        let debug = test.ancestors().nth(2).expect("deps lies in debug");
-        debug.to_owned()
-    })
-}
-
 fn output(arguments: &[&str]) -> String {
-    output_of("two-node-ha", arguments)
-}
-
-fn output_of(program: &str, arguments: &[&str]) -> String {
-    let output = Command::new(programs().join(program))
+    let output = Command::new(env!("CARGO_BIN_EXE_two-node-ha"))
         .args(arguments)
         .env("COLUMNS", "100")
         .output()
         .expect("the program starts");
     assert!(
         output.status.success(),
-        "{program} {}: {}\n{}",
+        "two-node-ha {}: {}\n{}",
         arguments.join(" "),
         output.status,
         String::from_utf8_lossy(&output.stderr)
@@ -183,21 +157,6 @@ fn every_option_is_in_the_page() {
             }
         }
     }
-}
-
-#[test]
-fn the_handlers_in_the_hook_s_page_are_those_of_the_hook() {
-    let help = output_of("two-node-ha-hook", &["--help"]);
-    let (_, list) = help.split_once("Handlers:\n").expect("a list of handlers");
-    let real: BTreeSet<&str> = list.split_whitespace().collect();
-    assert!(real.contains("fence-peer"), "{help}");
-    let page = items(&read("man/two-node-ha-hook.8"));
-    let documented: BTreeSet<&str> = page
-        .iter()
-        .filter_map(|item| item.tag.strip_prefix("Cm "))
-        .flat_map(|names| names.split(" , "))
-        .collect();
-    assert_eq!(documented, real);
 }
 
 #[test]
