@@ -51,12 +51,16 @@ pub fn have(programs: &[&str]) -> bool {
     true
 }
 
-/// Moves this thread into its own mount namespace. Its mounts and their loop devices end with the thread. Returns
-/// false, with a message, if the system does not allow that.
+/// Moves this thread into its own mount namespace, with its own `/dev/shm`: a directory that is mounted on cannot be
+/// removed. The mounts, their loop devices and their files end with the thread. Returns false, with a message, if the
+/// system does not allow that.
 pub fn own_mounts() -> bool {
     let none: Option<&str> = None;
     let flags = MsFlags::MS_REC | MsFlags::MS_PRIVATE;
-    let done = unshare(CloneFlags::CLONE_NEWNS).and_then(|()| mount(none, "/", none, flags, none));
+    let tmpfs = Some("tmpfs");
+    let done = unshare(CloneFlags::CLONE_NEWNS)
+        .and_then(|()| mount(none, "/", none, flags, none))
+        .and_then(|()| mount(tmpfs, "/dev/shm", tmpfs, MsFlags::empty(), none));
     if let Err(error) = done {
         eprintln!("SKIPPED: not tried without a mount namespace ({error})");
     }
