@@ -162,8 +162,10 @@ fn a_power_cut_between_the_finding_and_the_second_recovery_leaves_a_node_that_fi
     // Not every change is tried, to save time.
     for (loss, every) in [(Loss::Nothing, 9), (Loss::Unsynced, 5)] {
         for nth in (1..).step_by(every) {
-            let (mut node, state) = started("1.18", &newest_snapshot, false);
             let attic = tempfile::tempdir().unwrap();
+            // With a simulated supply nothing is flushed, which would take most of the test's time.
+            let start = || started("1.18", &newest_snapshot, false);
+            let ((mut node, state), _) = power::cut_before(u64::MAX, loss, attic.path(), start);
             power::plug_in(attic.path(), loss, std::rc::Rc::new(|_, _| ()), [].into());
             power::cut_at(Some(nth));
             let result = confirm(&mut node).and_then(|_| recover(&mut node));
