@@ -31,6 +31,12 @@ LAB_SNAP := $(if $(DATASTORE),--datastore $(DATASTORE)) $(if $(API_SERVER),--api
 	$(if $(WORKLOADS),--workloads)
 MIXED    := $(if $(strip $(LAB_SNAP) $(SUITE)),,--mixed)
 
+# Makes two targets at once. Linking and installing Debian's packages each keep only one processor busy. With `make -j2`
+# cargo would get only one.
+side_by_side = printf '%s\n' $(1) | xargs --max-procs=2 --max-args=1 $(MAKE) --no-print-directory
+
+DEMO_BUILD := $(CARGO) build --profile demo --locked $(PROGRAMS:%=-p %) -p two-node-ha-lab
+
 .PHONY: build
 build: ## the three programs, optimised
 	$(if $(CROSS),tests/install-deps arm64)
@@ -40,9 +46,23 @@ build: ## the three programs, optimised
 .PHONY: demo
 demo: ## a failover of two real nodes from one TOML file, until the application is back (DATASTORE=etcd|k8s-dqlite|microk8s)
 	tests/install-deps demo
-	$(CARGO) build --profile demo --locked $(PROGRAMS:%=-p %) -p two-node-ha-lab
+	$(DEMO_BUILD) --bin two-node-ha-lab
+	$(call side_by_side,demo-programs demo-images)
 	deb=$$(RELEASE=$(TARGET)/demo OUT=target/demo-deb DPKG_DEB_COMPRESSOR_LEVEL=0 packaging/build-deb); \
 		$(TARGET)/demo/two-node-ha-lab demo --package "$$deb" $(LAB_SNAP)
+
+.PHONY: demo-programs demo-images
+demo-programs:
+	$(DEMO_BUILD)
+demo-images:
+	$(TARGET)/demo/two-node-ha-lab images $(or $(strip $(LAB_SNAP)),--datastore etcd --api-server real)
+
+.PHONY: deb-and-images test-images
+deb-and-images:
+	$(call side_by_side,deb test-images)
+test-images:
+	tests/run-lab images --datastore etcd --api-server real
+	tests/run-lab images --suite bookworm
 
 .PHONY: test
 test: ## everything that CI runs (STEPS="format clippy" for some of it)

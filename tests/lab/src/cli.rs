@@ -16,7 +16,7 @@ use anyhow::{Context, Result};
 use clap::{Args, Parser, Subcommand};
 use std::io::{Read as _, Write as _};
 use std::path::{Path, PathBuf};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 /// Two real nodes of a two-node-ha cluster in User Mode Linux.
 ///
@@ -42,6 +42,8 @@ struct Cli {
 enum Command {
     /// Build what is not cached, boot both nodes, wait until they are usable
     Up(UpArgs),
+    /// Build the parts of the nodes that need no package, if they are not cached
+    Images(UpArgs),
     /// End the lab: power off both nodes and remove everything of it but the cache
     Down,
     /// Run a program in a node: its output and exit code become ours
@@ -76,7 +78,7 @@ enum Command {
     /// Bring up a lab, cut the power of the primary under a stream of writes, show what survived
     #[command(mut_arg("datastore", |arg| arg.default_value(Datastore::OF_DEMO.name())))]
     Demo(UpArgs),
-    /// Run the scenarios that CI runs, or those that are named
+    /// Run all scenarios, or those that are named
     Smoke(ScenarioArgs),
     /// Random faults at random moments under writes, round after round, and what came of each
     Campaign {
@@ -230,7 +232,7 @@ struct ScenarioArgs {
     #[command(flatten)]
     up: UpArgs,
     /// Only these scenarios, in the order of the list
-    #[arg(long, value_name = "NAME")]
+    #[arg(long, value_name = "NAME", value_delimiter = ',')]
     only: Vec<String>,
     /// Print the scenarios and what each proves
     #[arg(long)]
@@ -238,16 +240,12 @@ struct ScenarioArgs {
     /// Leave the lab as it is after the first failure
     #[arg(long)]
     keep: bool,
-    /// All scenarios in their full length: hours
+    /// With all repetitions
     #[arg(long)]
     whole: bool,
     /// Labs side by side, called INSTANCE-1 and so on; each takes the next scenario that waits
     #[arg(long, default_value_t = 2, value_name = "N", value_parser = clap::value_parser!(u8).range(1..=16))]
     lanes: u8,
-    /// Begin no further scenario once this has run for so many minutes, and name those left out. Each
-    /// lab runs one all the same
-    #[arg(long, value_name = "N")]
-    minutes: Option<u32>,
 }
 
 /// Does what the command line says; returns the exit code.
@@ -288,6 +286,10 @@ pub fn main() -> Result<i32> {
     let connect = || Lab::connect(&places);
     match cli.command {
         Command::Up(args) => command_up(&places, &args),
+        Command::Images(mut args) => {
+            args.bare = true;
+            up::parts(&places, &plan(&places, &args)?).map(|_| 0)
+        }
         Command::Down => ending::end(&places).map(|()| 0),
         Command::Run { node, limit, argv } => command_run(&places, &node, limit, &argv),
         Command::Shell { node } => shell::open(&connect()?, Node::parse(&node)?),
@@ -434,7 +436,7 @@ fn command_scenarios(places: &Places, args: &ScenarioArgs) -> Result<i32> {
     };
     let hindrance =
         |scenario: &scenario::Scenario| scenario.hindrance(args.up.datastore, args.up.workloads);
-    let (scenarios, skipped): (Vec<_>, Vec<_>) = scenario::choose(&args.only, length)?
+    let (scenarios, skipped): (Vec<_>, Vec<_>) = scenario::choose(&args.only)?
         .into_iter()
         .partition(|scenario| hindrance(scenario).is_none());
     for scenario in skipped {
@@ -459,9 +461,7 @@ fn command_scenarios(places: &Places, args: &ScenarioArgs) -> Result<i32> {
         lanes: usize::from(args.lanes),
         keep: args.keep,
         first_only: false,
-        until: args
-            .minutes
-            .map(|minutes| Instant::now() + Duration::from_secs(60 * u64::from(minutes))),
+        until: None,
     };
     lanes::run(places, &plan(places, &args.up)?, &order)
 }

@@ -63,6 +63,13 @@ impl Plan {
 /// # Errors
 /// When one cannot be made.
 pub fn images(places: &Places, plan: &Plan) -> Result<(image::Kernel, PathBuf)> {
+    let parts = parts(places, plan)?;
+    let system = image::system(places, &parts)?;
+    Ok((parts.kernel, system))
+}
+
+/// Makes or finds what goes into the nodes' image.
+pub fn parts(places: &Places, plan: &Plan) -> Result<Parts> {
     // Side by side: the one is waiting for a mirror, the other compiles.
     let (kernel, base, standins) = std::thread::scope(|scope| {
         let standins = scope.spawn(|| {
@@ -79,7 +86,7 @@ pub fn images(places: &Places, plan: &Plan) -> Result<(image::Kernel, PathBuf)> 
     })?;
     let etcd = (plan.snap.datastore == Datastore::Etcd).then(|| image::etcd(places));
     let kubernetes = (plan.snap.api_server == ApiServer::Real).then(|| image::kubernetes(places));
-    let parts = Parts {
+    Ok(Parts {
         snap: plan.snap.datastore.snap(),
         etcd: etcd.transpose()?,
         kubernetes: kubernetes.transpose()?,
@@ -88,10 +95,8 @@ pub fn images(places: &Places, plan: &Plan) -> Result<(image::Kernel, PathBuf)> 
         base,
         standins,
         package: plan.package.clone(),
-        kernel: kernel.clone(),
-    };
-    let system = image::system(places, &parts)?;
-    Ok((kernel, system))
+        kernel,
+    })
 }
 
 /// The kernel and both disks, made where they are not cached.

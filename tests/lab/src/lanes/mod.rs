@@ -76,8 +76,10 @@ struct Lane<'a> {
 /// Runs the scenarios; the exit code.
 pub fn run(places: &Places, plan: &up::Plan, order: &Order) -> Result<i32> {
     let start = Instant::now();
-    // Prepare once here, rather than in the first lane while the others wait.
-    up::prepare(places, plan)?;
+    // Prepare once here, rather than in the first lane while the others wait. A released version forms its own cluster.
+    if plan.from.is_none() {
+        up::prepare(places, plan)?;
+    }
     let count = order.lanes.clamp(1, order.tasks.len().max(1));
     let lanes = (1..=count)
         .map(|number| {

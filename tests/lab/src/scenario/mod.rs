@@ -143,7 +143,7 @@ impl Scenario {
 /// How much of a scenario that repeats something is run.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Length {
-    /// What CI has time for.
+    /// A few repetitions.
     Smoke,
     /// All of it.
     Whole,
@@ -162,7 +162,7 @@ impl Length {
 
 /// All of them, in the order in which they are taken: what the product is for comes first, and long
 /// ones before short ones, so that all lanes end at about the same time.
-pub static SCENARIOS: [Scenario; 76] = [
+pub static SCENARIOS: [Scenario; 75] = [
     first_start::SCENARIO,
     power_cut::SCENARIO,
     // Before a machine is replaced, which has no old revision.
@@ -192,7 +192,6 @@ pub static SCENARIOS: [Scenario; 76] = [
     fenced_late::SCENARIO,
     fencing_fails::SCENARIO,
     wedged::SCENARIO,
-    return_as_spare::SCENARIO,
     spare_dies::SCENARIO,
     partition::SCENARIO,
     handler_hangs::SCENARIO,
@@ -241,28 +240,6 @@ pub static SCENARIOS: [Scenario; 76] = [
     dead_watches::SCENARIO,
     stranger::SCENARIO,
     nothing_left::SCENARIO,
-];
-
-/// What takes longer than CI has time for, beside what it has seen already: run by `smoke --whole`, and by
-/// `smoke` where they are named.
-const TOO_LONG_FOR_CI: [&str; 17] = [
-    left_behind::SCENARIO.name,
-    removed::SCENARIO.name,
-    last_one::SCENARIO.name,
-    lvm_copies::SCENARIO.name,
-    backed_up::SCENARIO.name,
-    replaced::MACHINE.name,
-    replaced::DISK.name,
-    readdressed::SCENARIO.name,
-    rotated::SCENARIO.name,
-    notified::SCENARIO.name,
-    refreshed::ACROSS.name,
-    drilled::SCENARIO.name,
-    corosync_ended::SCENARIO.name,
-    copy_restored::SCENARIO.name,
-    silent_agent::SCENARIO.name,
-    full_disk::SCENARIO.name,
-    full_spare::SCENARIO.name,
 ];
 
 const DQLITE: &[Datastore] = &[Datastore::K8sDqlite, Datastore::Microk8s];
@@ -488,13 +465,10 @@ pub fn find(name: &str) -> Result<&'static Scenario> {
 ///
 /// # Errors
 /// When a name is unknown.
-pub fn choose(only: &[String], length: Length) -> Result<Vec<&'static Scenario>> {
+pub fn choose(only: &[String]) -> Result<Vec<&'static Scenario>> {
     only.iter().try_for_each(|name| find(name).map(drop))?;
-    let wanted = |scenario: &Scenario| match (only.is_empty(), length) {
-        (false, _) => only.iter().any(|name| name == scenario.name),
-        (true, Length::Whole) => true,
-        (true, Length::Smoke) => !TOO_LONG_FOR_CI.contains(&scenario.name),
-    };
+    let wanted =
+        |scenario: &Scenario| only.is_empty() || only.iter().any(|name| name == scenario.name);
     Ok(SCENARIOS.iter().filter(|s| wanted(s)).collect())
 }
 
@@ -522,21 +496,10 @@ mod tests {
 
     #[test]
     fn scenarios_asked_for_run_in_the_order_of_the_table() {
-        let chosen = choose(
-            &["planned-move".to_owned(), "first-start".to_owned()],
-            Length::Smoke,
-        )
-        .unwrap();
+        let chosen = choose(&["planned-move".to_owned(), "first-start".to_owned()]).unwrap();
         let names: Vec<&str> = chosen.iter().map(|s| s.name).collect();
         assert_eq!(names, ["first-start", "planned-move"]);
-        assert!(choose(&["no-such".to_owned()], Length::Smoke).is_err());
-        // What CI has no time for is there by its name, and in the full length.
-        let all = |length| choose(&[], length).unwrap().len();
-        assert_eq!(all(Length::Whole), SCENARIOS.len());
-        assert_eq!(all(Length::Smoke), SCENARIOS.len() - TOO_LONG_FOR_CI.len());
-        for name in TOO_LONG_FOR_CI {
-            let named = choose(&[name.to_owned()], Length::Smoke).unwrap();
-            assert_eq!(named.len(), 1);
-        }
+        assert!(choose(&["no-such".to_owned()]).is_err());
+        assert_eq!(choose(&[]).unwrap().len(), SCENARIOS.len());
     }
 }

@@ -1,16 +1,17 @@
 //! The primary dies under a stream of writes.
 
-use super::{Scenario, Stage};
-use crate::{demo, etcd};
+use super::{SETTLE, Scenario, Stage, return_as_spare};
+use crate::{agent, demo, etcd};
 use anyhow::{Result, ensure};
 
 pub const SCENARIO: Scenario = Scenario {
     name: "power-cut",
-    proves: "after a power cut of the primary under writes the survivor has every acknowledged write",
+    proves: "after a power cut of the primary under writes the survivor has every acknowledged write, and the dead node comes back as the spare",
     run,
 };
 
 fn run(stage: &mut Stage) -> Result<()> {
+    let before = agent::status(&stage.lab, agent::voter(&stage.lab, SETTLE)?)?.epoch;
     let outcome = demo::fail_over(&stage.lab)?;
     demo::report(&stage.lab, &outcome)?;
     ensure!(
@@ -31,7 +32,6 @@ fn run(stage: &mut Stage) -> Result<()> {
     );
     etcd::wait_for_members(&stage.lab, &[outcome.survivor])?;
     stage.acks.extend(outcome.acks);
-    // Leave a healthy cluster behind. The next scenario checks how the node returns.
-    super::return_as_spare::switch_on(&stage.lab, outcome.survivor.peer())?;
-    Ok(())
+    return_as_spare::after_takeover(&stage.lab, outcome.survivor.peer(), before)?;
+    stage.check_writes()
 }

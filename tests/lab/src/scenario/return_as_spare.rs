@@ -1,6 +1,6 @@
 //! A dead node comes back.
 
-use super::{COMMAND, SETTLE, Scenario, Stage, ports, zones};
+use super::{COMMAND, SETTLE, ports, zones};
 use crate::agent;
 use crate::client::Lab;
 use crate::cluster::Node;
@@ -8,52 +8,47 @@ use crate::drbd;
 use crate::up;
 use anyhow::{Result, ensure};
 
-pub const SCENARIO: Scenario = Scenario {
-    name: "return-as-spare",
-    proves: "a dead voter comes back as the spare, resynchronised, and the voter stays where it is",
-    run,
-};
-
-fn run(stage: &mut Stage) -> Result<()> {
-    let lab = &stage.lab;
-    let voter = agent::voter(lab, SETTLE)?;
-    let dead = voter.peer();
-    let before = agent::status(lab, voter)?.epoch;
-    // Cut the node while it is the voter, so that its raft log ends differently from any other.
-    lab.cut(voter)?;
-    let survivor = agent::wait_for(lab, dead, "the voter", SETTLE, agent::Status::is_voter)?;
+/// The former voter, which is off, comes back as the spare, resynchronised, and the voter stays where it is. `before` is
+/// the epoch in which it died.
+pub fn after_takeover(lab: &Lab, former: Node, before: u64) -> Result<()> {
+    let voter = former.peer();
+    let survivor = agent::wait_for(lab, voter, "the voter", SETTLE, agent::Status::is_voter)?;
     ensure!(
         survivor.epoch > before,
         "the survivor stayed in epoch {before}"
     );
-    ports::refused(lab, dead)?;
-    zones::kept(lab, dead)?;
-    switch_on(lab, voter)?;
-    let returned = agent::spare(lab, voter, SETTLE)?;
+    ports::refused(lab, voter)?;
+    zones::kept(lab, voter)?;
+    switch_on(lab, former)?;
+    let returned = agent::spare(lab, former, SETTLE)?;
     ensure!(
         returned.epoch == survivor.epoch,
-        "{voter} is the spare of epoch {}, not {}",
+        "{former} is the spare of epoch {}, not {}",
         returned.epoch,
         survivor.epoch
     );
     ensure!(
-        agent::voter(lab, COMMAND)? == dead,
+        agent::voter(lab, COMMAND)? == voter,
         "the voter moved when its peer came back"
     );
-    in_sync(lab, dead)?;
-    ports::open(lab, dead)?;
+    in_sync(lab, voter)?;
     ports::open(lab, voter)?;
+    ports::open(lab, former)?;
     // The overwritten data is kept, up to the configured number of copies. (Data discarded after a split brain stays
     // until an administrator drops it, and this lab may have had one.)
-    let copies = lab.run(voter, &["two-node-ha", "copies", "list", "--json"], COMMAND)?;
+    let copies = lab.run(
+        former,
+        &["two-node-ha", "copies", "list", "--json"],
+        COMMAND,
+    )?;
     let copies: serde_json::Value = serde_json::from_str(&copies)?;
     let all = copies["copies"].as_array().into_iter().flatten();
     let count = all.filter(|copy| copy["why"] == "before-resync").count();
     ensure!(
         count == 1,
-        "{voter} was overwritten, and has {count} copies of before: {copies}"
+        "{former} was overwritten, and has {count} copies of before: {copies}"
     );
-    stage.check_writes()
+    Ok(())
 }
 
 /// Switches a node on that was fenced or cut, and waits for its start.

@@ -118,7 +118,6 @@ fn escaped(text: &str) -> String {
 
 #[cfg(test)]
 mod tests {
-    use super::super::rows;
     use super::*;
     use crate::campaign::record::{Moment, Verdict};
 
@@ -140,7 +139,7 @@ mod tests {
             ..Verdict::default()
         };
         let records = [well, flawed];
-        let page = page(&rows(&records), &records);
+        let page = page(&records);
         assert_eq!(page.matches("a &lt;b&gt; &amp; &quot;c&quot;").count(), 4);
         assert!(!page.contains("a <b>"));
         assert_eq!(page.matches("<section class=\"flaw\"").count(), 1);
