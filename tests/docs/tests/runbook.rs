@@ -47,7 +47,7 @@ fn entries(heading: &str) -> Vec<String> {
 #[test]
 fn the_page_begins_with_a_list_of_all_entries() {
     let mut wanted = vec!["Where to begin .".to_owned()];
-    for heading in ["MESSAGES", "PLANNED WORK"] {
+    for heading in ["MESSAGES", "PROCEDURES"] {
         wanted.push(format!("{heading} :"));
         wanted.extend(entries(heading));
     }
@@ -56,7 +56,7 @@ fn the_page_begins_with_a_list_of_all_entries() {
 
 #[test]
 fn every_entry_that_a_message_names_is_in_the_page() {
-    let all: BTreeSet<String> = ["MESSAGES", "PLANNED WORK"]
+    let all: BTreeSet<String> = ["MESSAGES", "PROCEDURES"]
         .into_iter()
         .flat_map(entries)
         .collect();
