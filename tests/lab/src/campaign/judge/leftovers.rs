@@ -26,7 +26,7 @@ grep -E ' /mnt| /opt| /var/snap' /proc/mounts | cut -d' ' -f1,2 | sed 's/^/mount
 "##;
 
 /// Files that appear with the first fault and are kept on purpose, each within its own limit.
-const KEPT: [&str; 11] = [
+const KEPT: [&str; 12] = [
     // How the last backup has ended.
     "/var/lib/two-node-ha/backup.json",
     // When both copies of the volume were compared last.
@@ -38,6 +38,8 @@ const KEPT: [&str; 11] = [
     "/run/two-node-ha/fence.",
     "/run/two-node-ha/pair.lock",
     "/run/two-node-ha/joining.lock",
+    // The first version's failover unit, which runs on after an upgrade, did not write it.
+    "/run/two-node-ha/holder",
     // Databases that were replaced: the newest few.
     "/var/lib/two-node-ha/quarantine",
     // How this node became the voter, for `status`.
