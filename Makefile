@@ -63,6 +63,8 @@ deb-and-images:
 test-images:
 	tests/run-lab images --datastore etcd --api-server real
 	tests/run-lab images --suite bookworm
+	tests/run-lab dqlite trixie
+	tests/run-lab dqlite bookworm
 
 .PHONY: test
 test: ## everything that CI runs (STEPS="format clippy" for some of it)

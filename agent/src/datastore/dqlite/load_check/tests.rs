@@ -165,7 +165,8 @@ fn a_power_cut_between_the_finding_and_the_second_recovery_leaves_a_node_that_fi
             let attic = tempfile::tempdir().unwrap();
             // With a simulated supply nothing is flushed, which would take most of the test's time.
             let start = || started("1.18", &newest_snapshot, false);
-            let ((mut node, state), _) = power::cut_before(u64::MAX, loss, attic.path(), start);
+            let ((mut node, state), _) =
+                power::cut_before(u64::MAX, Loss::Nothing, attic.path(), start);
             power::plug_in(attic.path(), loss, std::rc::Rc::new(|_, _| ()), [].into());
             power::cut_at(Some(nth));
             let result = confirm(&mut node).and_then(|_| recover(&mut node));
