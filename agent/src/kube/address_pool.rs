@@ -37,10 +37,11 @@ mod tests {
     #[test]
     fn a_cluster_without_metallb_has_no_ranges_and_one_that_refuses_has_unknown_ones() {
         let answered = |status: Option<u16>| {
+            let answer = |_: &str| status;
             let api = ScriptedApi {
                 // The script has one list for whatever is neither a node nor a pod.
                 leases: vec![serde_json::json!({"spec": {"addresses": ["192.0.2.64/26"]}})],
-                on_request: Some(&|_| status),
+                on_request: Some(&answer),
                 ..ScriptedApi::default()
             };
             ranges(&api).ok()
