@@ -12,8 +12,8 @@ use super::bench::{Bench, BenchGuard};
 use super::pause::{World, pause_everywhere};
 use super::rules::noticed;
 use super::{
-    BOTH_ON_FIRST, BOTH_ON_SECOND, Goal, SECOND_ALONE, Then, cut_everywhere, cut_long_act, etcd,
-    invariants, with_distribution,
+    BOTH_ON_FIRST, BOTH_ON_SECOND, Goal, SECOND_ALONE, Then, cut_everywhere, etcd, invariants,
+    with_distribution,
 };
 use crate::forwarder::control::Mode;
 
@@ -33,7 +33,7 @@ fn a_takeover_of_etcd_survives_a_cut_anywhere() {
 
 #[test]
 fn a_move_of_etcd_that_is_cut_anywhere_can_be_taken_over() {
-    cut_long_act(&after(&[BOTH_ON_FIRST]), BOTH_ON_SECOND, Then::Other);
+    cut_everywhere(&after(&[BOTH_ON_FIRST]), BOTH_ON_SECOND, Then::Other);
 }
 
 #[test]

@@ -10,8 +10,8 @@ use two_node_ha_protocol::control::Status;
 use super::bench::{Bench, BenchGuard, members};
 use super::refuse::{self, Fault, FileSystem};
 use super::{
-    BOTH_ON_FIRST, BOTH_ON_SECOND, Goal, SECOND_ALONE, Then, after, cut_everywhere, cut_long_act,
-    invariants, raft,
+    BOTH_ON_FIRST, BOTH_ON_SECOND, Goal, SECOND_ALONE, Then, after, cut_everywhere, invariants,
+    raft,
 };
 
 const FIRST_ALONE: Goal = Goal {
@@ -60,7 +60,7 @@ fn why_blocked(bench: &std::rc::Rc<Bench>, index: usize) -> String {
 
 #[test]
 fn a_role_that_was_handed_over_comes_back_with_every_write_and_survives_a_cut_anywhere() {
-    cut_long_act(&handed_over(), BOTH_ON_FIRST, Then::Boot);
+    cut_everywhere(&handed_over(), BOTH_ON_FIRST, Then::Boot);
 }
 
 #[test]

@@ -358,24 +358,10 @@ fn log() {
 /// Plays an act, and again with a cut before each of its changes. Leaves the bench as after the act without a cut. The
 /// two kinds of loss alternate from one change to the next.
 fn cut_everywhere(bench: &Rc<Bench>, act: Goal, then: Then) {
-    cut_each(step_size(2), bench, act, then);
-}
-
-/// The same before every third change, for a long act that mostly repeats others: a move is a release, a takeover and a
-/// return as the spare.
-fn cut_long_act(bench: &Rc<Bench>, act: Goal, then: Then) {
-    cut_each(step_size(6), bench, act, then);
-}
-
-fn cut_each(each: usize, bench: &Rc<Bench>, act: Goal, then: Then) {
     log();
     let before = disk::save(bench);
-    // The two tests of one act try different changes.
-    let shift = usize::from(then == Then::Other && each > 2);
-    for (first, loss) in [
-        (1 + shift, Loss::Nothing),
-        (1 + shift + each / 2, Loss::Unsynced),
-    ] {
+    let each = step_size(2);
+    for (first, loss) in [(1, Loss::Nothing), (each, Loss::Unsynced)] {
         for n in (first..).step_by(each) {
             disk::restore(bench, &before);
             plug_in(bench, loss, before.flags.clone());
@@ -510,13 +496,13 @@ fn the_return_of_a_spare_from_a_tarball_survives_a_cut_anywhere() {
 #[test]
 fn a_planned_move_survives_a_cut_anywhere() {
     let bench = after(&[BOTH_ON_FIRST, SECOND_ALONE, BOTH_ON_SECOND]);
-    cut_long_act(&bench, BOTH_ON_FIRST, Then::Boot);
+    cut_everywhere(&bench, BOTH_ON_FIRST, Then::Boot);
 }
 
 #[test]
 fn a_planned_move_that_is_cut_anywhere_can_be_taken_over_by_the_other_node() {
     let bench = after(&[BOTH_ON_FIRST, SECOND_ALONE, BOTH_ON_SECOND]);
-    cut_long_act(&bench, BOTH_ON_FIRST, Then::Other);
+    cut_everywhere(&bench, BOTH_ON_FIRST, Then::Other);
 }
 
 #[test]
