@@ -137,7 +137,7 @@ pub fn run(
             draw: (wish.seed ^ if wish.mixed { kind.salt() } else { 0 }, number),
             faults: deck(kind),
             // The application has few rounds in the mix, and its outage is to have one cause.
-            two: !(wish.mixed && kind.workloads),
+            second_fault: !(wish.mixed && kind.workloads),
             size: wish.size,
             dir: dir.clone(),
             package: package.clone(),

@@ -45,7 +45,7 @@ pub struct Order {
     /// The faults to draw from.
     pub faults: Vec<String>,
     /// Whether a second fault may be drawn.
-    pub two: bool,
+    pub second_fault: bool,
     /// MB in the datastore before the first round.
     pub size: u32,
     /// The directory for the round's record.
@@ -58,7 +58,7 @@ impl Order {
     /// The round's faults.
     pub(super) fn blows(&self) -> Result<Vec<Blow>> {
         let mut blows = draw::round(self.draw.0, self.draw.1, &self.faults)?;
-        if !self.two {
+        if !self.second_fault {
             blows.truncate(1);
         }
         Ok(blows)
@@ -128,7 +128,7 @@ fn struck(blows: Vec<Blow>, stage: &mut Stage, story: &Story, record: &mut Recor
     let began = SystemTime::now();
     if stage.plan.from.is_some() {
         upgrade(stage, &writer, story).context("the upgrade")?;
-        stage.usual = Some(leftovers::list(lab)?);
+        stage.usual = Some(leftovers::list_after_upgrade(lab)?);
     }
     let voter = agent::voter(lab, COMMAND)?;
     let start = Instant::now();
@@ -182,10 +182,10 @@ fn upgrade(stage: &Stage, writer: &Writer, story: &Story) -> Result<()> {
     let package = fs::read(path).with_context(|| format!("read {}", path.display()))?;
     released::one_at_a_time(&stage.lab, writer, |node| {
         story.say(format!("{node} is upgraded"));
-        released::put(&stage.lab, node, &package)
+        released::install_package(&stage.lab, node, &package)
     })?;
     story.say("two-node-ha apply, on both nodes, and init");
-    released::complete(&stage.lab)
+    released::finish_upgrade(&stage.lab)
 }
 
 /// Asks both nodes, whatever became of them.

@@ -52,7 +52,7 @@ fn install(lab: &Lab, from: &Path, toml: &str) -> Result<()> {
     form::kubernetes(lab)?;
     let package = fs::read(from).with_context(|| format!("read {}", from.display()))?;
     progress::step("installing the released package", || {
-        both(|node| put(lab, node, &package)).map(drop)
+        both(|node| install_package(lab, node, &package)).map(drop)
     })?;
     let has_init = lab.try_run(Node::One, &["two-node-ha", "init", "--help"], STEP)?;
     match has_init.code {
@@ -72,7 +72,7 @@ fn install(lab: &Lab, from: &Path, toml: &str) -> Result<()> {
 }
 
 /// Installs the package on the node.
-pub fn put(lab: &Lab, node: Node, package: &[u8]) -> Result<()> {
+pub fn install_package(lab: &Lab, node: Node, package: &[u8]) -> Result<()> {
     carry(lab, node, package, "/run/package.deb")?;
     let install =
         "DEBIAN_FRONTEND=noninteractive dpkg --install /run/package.deb; rm /run/package.deb";
@@ -122,7 +122,7 @@ pub fn one_at_a_time(
 }
 
 /// The changelog's first two steps after an upgrade: the written files and resources, and DRBD's secret.
-pub fn complete(lab: &Lab) -> Result<()> {
+pub fn finish_upgrade(lab: &Lab) -> Result<()> {
     for node in NODES {
         // 3: what would interrupt the datastore is left.
         lab.sh(node, "two-node-ha apply --yes || test $? -eq 3", SETTLE)?;

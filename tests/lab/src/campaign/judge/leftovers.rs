@@ -26,7 +26,7 @@ grep -E ' /mnt| /opt| /var/snap' /proc/mounts | cut -d' ' -f1,2 | sed 's/^/mount
 "##;
 
 /// Files that appear with the first fault and are kept on purpose, each within its own limit.
-const KEPT: [&str; 12] = [
+const KEPT: [&str; 11] = [
     // How the last backup has ended.
     "/var/lib/two-node-ha/backup.json",
     // When both copies of the volume were compared last.
@@ -38,8 +38,6 @@ const KEPT: [&str; 12] = [
     "/run/two-node-ha/fence.",
     "/run/two-node-ha/pair.lock",
     "/run/two-node-ha/joining.lock",
-    // The first version's failover unit, which runs on after an upgrade, did not write it.
-    "/run/two-node-ha/holder",
     // Databases that were replaced: the newest few.
     "/var/lib/two-node-ha/quarantine",
     // How this node became the voter, for `status`.
@@ -76,6 +74,14 @@ pub fn list(lab: &Lab) -> Result<[Things; 2]> {
         Ok(names(&text))
     };
     Ok([of(Node::One)?, of(Node::Two)?])
+}
+
+/// The same for a cluster that has just been upgraded. The first version's failover unit runs on, and has not written
+/// the file that its successor will.
+pub fn list_after_upgrade(lab: &Lab) -> Result<[Things; 2]> {
+    let mut all = list(lab)?;
+    all[0].insert("/run/two-node-ha/holder".to_owned(), 1);
+    Ok(all)
 }
 
 /// The entries that are new or more numerous than before. A node may have its peer's earlier entries, because the nodes
