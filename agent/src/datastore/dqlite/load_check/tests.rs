@@ -163,7 +163,7 @@ fn a_power_cut_between_the_finding_and_the_second_recovery_leaves_a_node_that_fi
     for (loss, every) in [(Loss::Nothing, 9), (Loss::Unsynced, 5)] {
         for nth in (1..).step_by(every) {
             let attic = tempfile::tempdir().unwrap();
-            // With a simulated supply nothing is flushed, which would take most of the test's time.
+            // The set-up needs no real flushes, and a simulated supply leaves them out.
             let start = || started("1.18", &newest_snapshot, false);
             let ((mut node, state), _) =
                 power::cut_before(u64::MAX, Loss::Nothing, attic.path(), start);
