@@ -61,6 +61,9 @@ pub struct Wish {
     /// Print the faults and what each does
     #[arg(long)]
     list: bool,
+    /// Print each round's cluster and faults, and play none
+    #[arg(long)]
+    dry_run: bool,
     /// Print what came of the rounds that were played, and play none
     #[arg(long)]
     report: bool,
@@ -79,11 +82,51 @@ impl Wish {
     /// Whether the command only prints, and so needs no nodes.
     #[must_use]
     pub const fn is_a_question(&self) -> bool {
-        self.list || self.report
+        self.list || self.dry_run || self.report
+    }
+
+    /// The faults that a kind of cluster draws from.
+    fn deck(&self, kind: Kind) -> Vec<String> {
+        match self.faults.is_empty() {
+            true => faults::usual(kind),
+            false => self.faults.clone(),
+        }
+    }
+
+    /// The rounds that are asked for, each with its kind of cluster.
+    fn orders(&self, asked: Kind, dir: &Path, package: &str) -> Result<Vec<(Kind, Order)>> {
+        let rounds = match self.rounds {
+            Some(rounds) => rounds,
+            None if self.mixed => MIXED,
+            None => u32::try_from(self.deck(asked).len())?,
+        };
+        let rounds = match self.only.is_empty() {
+            true => (1..=rounds).collect(),
+            false => self.only.clone(),
+        };
+        let order = |round| {
+            let (kind, number) = match self.mixed {
+                true => Kind::of_round(round),
+                false => (asked, round),
+            };
+            let order = Order {
+                seed: self.seed,
+                round,
+                draw: (self.seed ^ if self.mixed { kind.salt() } else { 0 }, number),
+                faults: self.deck(kind),
+                // The application has few rounds in the mix, and its outage is to have one cause.
+                second_fault: !(self.mixed && kind.workloads),
+                size: self.size,
+                dir: dir.to_owned(),
+                package: package.to_owned(),
+            };
+            (kind, order)
+        };
+        Ok(rounds.into_iter().map(order).collect())
     }
 }
 
-/// Prints the faults, or the results of the played rounds. Returns the exit code.
+/// Prints the faults, the rounds, or the results of the played rounds. Returns the exit code.
 pub fn answer(places: &Places, wish: &Wish, asked: Kind) -> Result<i32> {
     if wish.list {
         for fault in faults::known() {
@@ -91,7 +134,15 @@ pub fn answer(places: &Places, wish: &Wish, asked: Kind) -> Result<i32> {
         }
         return Ok(0);
     }
-    told(&directory(places, wish, asked))
+    let dir = directory(places, wish, asked);
+    if wish.dry_run {
+        for (kind, order) in wish.orders(asked, &dir, "")? {
+            let task = task(&order)?;
+            println!("{:<11}{:<34}{}", task.name, kind.to_string(), task.proves);
+        }
+        return Ok(0);
+    }
+    told(&dir)
 }
 
 /// Plays the rounds that are wanted and have not been played with this package, one kind of cluster after the other.
@@ -102,15 +153,6 @@ pub fn run(
     wish: &Wish,
     plan_of: &mut dyn FnMut(Kind) -> Result<up::Plan>,
 ) -> Result<i32> {
-    let deck = |kind| match wish.faults.is_empty() {
-        true => faults::usual(kind),
-        false => wish.faults.clone(),
-    };
-    let rounds = match wish.rounds {
-        Some(rounds) => rounds,
-        None if wish.mixed => MIXED,
-        None => u32::try_from(deck(asked).len())?,
-    };
     let dir = directory(places, wish, asked);
     let package = plan_of(asked)?.package;
     let package = digest(&package.context("a campaign needs the project's package")?)?;
@@ -120,28 +162,11 @@ pub fn run(
             .iter()
             .any(|record| record.round == *round && record.package == package)
     };
-    let wanted: Vec<u32> = match wish.only.is_empty() {
-        true => (1..=rounds).filter(|round| !is_played(round)).collect(),
-        false => wish.only.clone(),
-    };
     let mut groups: Vec<(Kind, Vec<Task>)> = Vec::new();
-    for round in wanted {
-        let (kind, number) = if wish.mixed {
-            Kind::of_round(round)
-        } else {
-            (asked, round)
-        };
-        let order = Order {
-            seed: wish.seed,
-            round,
-            draw: (wish.seed ^ if wish.mixed { kind.salt() } else { 0 }, number),
-            faults: deck(kind),
-            // The application has few rounds in the mix, and its outage is to have one cause.
-            second_fault: !(wish.mixed && kind.workloads),
-            size: wish.size,
-            dir: dir.clone(),
-            package: package.clone(),
-        };
+    for (kind, order) in wish.orders(asked, &dir, &package)? {
+        if wish.only.is_empty() && is_played(&order.round) {
+            continue;
+        }
         match groups.iter_mut().find(|(of, _)| *of == kind) {
             Some((_, tasks)) => tasks.push(task(&order)?),
             None => groups.push((kind, vec![task(&order)?])),
