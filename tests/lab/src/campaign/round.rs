@@ -30,7 +30,7 @@ const PACE: Duration = Duration::from_millis(150);
 /// A write through the real API server takes so many times as much of a node's processor, so the pauses are longer.
 const REAL_API_COST: u32 = 6;
 
-/// After so many rounds DRBD compares both copies of the volume, block by block.
+/// After so many rounds, and after each upgrade, DRBD compares both copies of the volume, block by block.
 const COMPARED: u32 = 5;
 
 /// A round to be played, as a lane receives it.
@@ -127,8 +127,8 @@ fn struck(blows: Vec<Blow>, stage: &mut Stage, story: &Story, record: &mut Recor
     writer.wait_count(10, COMMAND)?;
     let began = SystemTime::now();
     if stage.plan.from.is_some() {
+        stage.usual = Some(leftovers::list_before_upgrade(lab)?);
         upgrade(stage, &writer, story).context("the upgrade")?;
-        stage.usual = Some(leftovers::list_after_upgrade(lab)?);
     }
     let voter = agent::voter(lab, COMMAND)?;
     let start = Instant::now();
@@ -236,7 +236,7 @@ fn judge(stage: &Stage, changes: &[Change], story: &Story, record: &mut Record) 
         verdict.leftovers = left;
     }
     record.agents = leftovers::agents(lab)?;
-    if record.round % COMPARED == 0 {
+    if record.round % COMPARED == 0 || stage.plan.from.is_some() {
         copies_are_the_same(lab).context("compare both copies of the volume")?;
     }
     Ok(())

@@ -24,7 +24,10 @@ use std::collections::VecDeque;
 use std::io::{BufRead as _, BufReader, Write as _};
 use std::process::{Child, ChildStdin, ChildStdout, Command, Stdio};
 use std::sync::{Mutex, MutexGuard, PoisonError};
-use std::time::Instant;
+use std::time::{Duration, Instant};
+
+/// So many of the slowest tasks are named at the end.
+const SLOWEST: usize = 10;
 
 /// One thing for a lane to do: a scenario, or a round of a campaign.
 pub struct Task {
@@ -56,7 +59,8 @@ pub struct Order {
 #[derive(Default)]
 struct Board<'a> {
     waiting: VecDeque<&'a Task>,
-    passed: usize,
+    /// The tasks that have passed, each with its duration.
+    passed: Vec<(Duration, &'a str)>,
     failed: Vec<String>,
     /// Why no further scenario is begun, though some may be waiting.
     over: Option<String>,
@@ -121,13 +125,16 @@ pub fn run(places: &Places, plan: &up::Plan, order: &Order) -> Result<i32> {
         let not_run = format!("{}: not run: {why}", task.name);
         board.failed.push(not_run);
     }
+    if let Some(slowest) = slowest(&board.passed) {
+        println!("slowest: {slowest}");
+    }
     // Repeat the failures at the end of the output.
     for failure in &board.failed {
         println!("FAILED {failure}");
     }
     println!(
         "{} passed, {} failed, {} on {count} {}",
-        board.passed,
+        board.passed.len(),
         board.failed.len(),
         progress::seconds(start.elapsed()),
         if count == 1 {
@@ -137,6 +144,17 @@ pub fn run(places: &Places, plan: &up::Plan, order: &Order) -> Result<i32> {
         }
     );
     Ok(i32::from(!board.failed.is_empty()))
+}
+
+/// Names the slowest tasks, if there were more than those.
+fn slowest(passed: &[(Duration, &str)]) -> Option<String> {
+    let mut passed = passed.to_vec();
+    passed.sort();
+    let named = passed.iter().rev().take(SLOWEST);
+    let named: Vec<_> = named
+        .map(|(took, name)| format!("{name} {} s", took.as_secs()))
+        .collect();
+    (passed.len() > SLOWEST).then(|| named.join(", "))
 }
 
 fn lock<'b, 'a>(board: &'b Mutex<Board<'a>>) -> MutexGuard<'b, Board<'a>> {
@@ -224,16 +242,23 @@ impl Lane<'_> {
             let verdict = writeln!(names, "{}", task.order)
                 .context("hand a task to the lane")
                 .and_then(|()| self.verdict(&mut said));
-            let took = progress::seconds(start.elapsed());
+            let took = start.elapsed();
+            if interrupt::interrupted() && !matches!(verdict, Ok(None)) {
+                println!("{name:<16} interrupted");
+                return Ok(false);
+            }
             let (word, error) = match &verdict {
                 Ok(None) => ("ok    ", None),
                 Ok(Some(error)) => ("FAILED", Some(error.clone())),
                 Err(error) => ("FAILED", Some(format!("{error:#}"))),
             };
-            println!("{name:<16} {took:>8}  {word}  {proves}");
+            println!(
+                "{name:<16} {:>8}  {word}  {proves}",
+                progress::seconds(took)
+            );
             let mut board = lock(board);
             match error {
-                None => board.passed += 1,
+                None => board.passed.push((took, name)),
                 Some(error) => {
                     board.failed.push(format!("{name}: {error}"));
                     if self.order.first_only {
@@ -275,5 +300,22 @@ impl Lane<'_> {
                 Line::Failed(error) => return Ok(Some(error)),
             }
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_ten_slowest_are_named_if_there_are_more() {
+        let names = ["a", "b", "c", "d", "e", "f", "g", "h", "i", "j", "k"];
+        let seconds = [5, 1, 90, 4, 3, 2, 6, 7, 8, 9, 10].map(Duration::from_secs);
+        let passed: Vec<_> = seconds.into_iter().zip(names).collect();
+        assert_eq!(
+            slowest(&passed).unwrap(),
+            "c 90 s, k 10 s, j 9 s, i 8 s, h 7 s, g 6 s, a 5 s, d 4 s, e 3 s, f 2 s"
+        );
+        assert_eq!(slowest(&passed[1..]), None);
     }
 }

@@ -13,8 +13,8 @@ use crate::cluster::{NODES, Node};
 use crate::demo::writer::{Writer, longest_gap, missing};
 use crate::places::Places;
 use crate::release::Release;
-use crate::scenario::SETTLE;
 use crate::scenario::upgraded::carry;
+use crate::scenario::{SETTLE, copies_are_the_same, in_sync};
 use crate::wait::{self, Seen};
 use crate::{artefacts, both, form, progress, up};
 use anyhow::{Context as _, Result, bail, ensure};
@@ -132,6 +132,20 @@ pub fn finish_upgrade(lab: &Lab) -> Result<()> {
     form::log_out(lab)
 }
 
+/// The changelog's third step: each node boots, the spare first, and fills its backing file. No block may change by that.
+fn reboot_both(lab: &Lab) -> Result<()> {
+    let voter = agent::voter(lab, SETTLE)?;
+    for node in [voter.peer(), voter] {
+        lab.sh(node, "systemctl poweroff --no-block", STEP)?;
+        lab.wait_off(node, SETTLE)?;
+        agent::wait_for(lab, node.peer(), "the voter", SETTLE, Status::is_voter)?;
+        up::boot(lab, &[node])?;
+        agent::spare(lab, node, SETTLE)?;
+        in_sync(lab, node.peer())?;
+    }
+    copies_are_the_same(lab)
+}
+
 fn upgrade(lab: &Lab, repository: &Path) -> Result<()> {
     let supervisor = lab.status()?.supervisor;
     let writer = Writer::start(supervisor, "released");
@@ -143,6 +157,8 @@ fn upgrade(lab: &Lab, repository: &Path) -> Result<()> {
         agent::wait_for(lab, Node::Two, "the voter", SETTLE, Status::is_voter)?;
         agent::spare(lab, Node::One, SETTLE)
     })?;
+    progress::step("apply and init", || finish_upgrade(lab))?;
+    progress::step("a reboot of each node", || reboot_both(lab))?;
     writer.wait_after(SystemTime::now(), STEP)?;
     let acks = writer.stop();
     for node in NODES {
@@ -157,7 +173,7 @@ fn upgrade(lab: &Lab, repository: &Path) -> Result<()> {
     }
     let gap = longest_gap(&acks).and_then(|(from, to)| to.duration_since(from).ok());
     println!(
-        "acknowledged {}, lost 0, at most {} without a write (a planned move among it)",
+        "acknowledged {}, lost 0, at most {} without a write (planned moves among it)",
         acks.len(),
         progress::seconds(gap.unwrap_or_default())
     );

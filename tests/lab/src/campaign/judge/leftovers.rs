@@ -48,6 +48,9 @@ const KEPT: [&str; 11] = [
     "/var/lib/two-node-ha/events",
 ];
 
+/// What every cluster of this version has, and one of a released version may lack.
+const BROUGHT: [&str; 1] = ["/run/two-node-ha/holder"];
+
 /// Entries that restrict promotion. A healthy cluster has none, even before the first round.
 const NEVER: [&str; 2] = [
     "constraint id=\"cli-",
@@ -76,11 +79,12 @@ pub fn list(lab: &Lab) -> Result<[Things; 2]> {
     Ok([of(Node::One)?, of(Node::Two)?])
 }
 
-/// The same for a cluster that has just been upgraded. The first version's failover unit runs on, and has not written
-/// the file that its successor will.
-pub fn list_after_upgrade(lab: &Lab) -> Result<[Things; 2]> {
+/// The same for a cluster that is about to be upgraded, with what the upgrade is to bring.
+pub fn list_before_upgrade(lab: &Lab) -> Result<[Things; 2]> {
     let mut all = list(lab)?;
-    all[0].insert("/run/two-node-ha/holder".to_owned(), 1);
+    for name in BROUGHT {
+        all[0].entry(name.to_owned()).or_insert(1);
+    }
     Ok(all)
 }
 

@@ -51,8 +51,9 @@ impl Spread {
     fn of(values: impl Iterator<Item = f64>) -> Self {
         let mut values: Vec<f64> = values.collect();
         values.sort_by(f64::total_cmp);
+        let at = |place: usize| values.get(place / 2).copied().unwrap_or_default();
         Self {
-            median: values.get(values.len() / 2).copied().unwrap_or_default(),
+            median: (at(values.len().saturating_sub(1)) + at(values.len())) / 2.0,
             worst: values.last().copied().unwrap_or_default(),
         }
     }
@@ -122,6 +123,14 @@ mod tests {
             },
             ..Record::default()
         }
+    }
+
+    #[test]
+    fn the_median_of_two_rounds_is_between_them() {
+        let median = |values: &[f64]| Spread::of(values.iter().copied()).median.to_string();
+        assert_eq!(median(&[30.0, 10.0]), "20");
+        assert_eq!(median(&[30.0]), "30");
+        assert_eq!(median(&[]), "0");
     }
 
     #[test]

@@ -122,7 +122,7 @@ mod tests {
             "k8s-dqlite, trixie, from 9ec99dc 1 2 0 0 0 0 0 3.0 (3.0) 0.0 (0.0)",
             "rounds, outage etcd k8s-dqlite application",
             "voter-cut 1 20.0 (20.0) 0 - 1 32.5 (32.5)",
-            "moved 0 - 2 3.0 (3.0) 0 -",
+            "moved 0 - 2 2.0 (3.0) 0 -",
         ] {
             assert!(lines.contains(&line.to_owned()), "{line}\n{text}");
         }
