@@ -8,9 +8,9 @@ use crate::scenario::Length;
 use crate::snap::{ApiServer, Datastore, Snap};
 use crate::supervisor::protocol::Event;
 use crate::{
-    agent, application, artefacts, bench, campaign, control, demo, ending, form, host, image,
-    interrupt, lanes, launch, logs, progress, released, scenario, shell, soak, supervisor, trouble,
-    up,
+    agent, application, artefacts, bench, campaign, control, copies, demo, ending, form, host,
+    image, interrupt, lanes, launch, logs, progress, released, scenario, shell, soak, supervisor,
+    trouble, up,
 };
 use anyhow::{Context, Result};
 use clap::{Args, Parser, Subcommand};
@@ -196,6 +196,13 @@ enum Command {
     },
     #[command(hide = true)]
     InternalGuest { tty: PathBuf },
+    #[command(hide = true)]
+    InternalSums {
+        device: PathBuf,
+        from: usize,
+        to: usize,
+        piece: usize,
+    },
 }
 
 #[derive(Args)]
@@ -267,6 +274,12 @@ pub fn main() -> Result<i32> {
         Command::InternalKeeper { args } => return launch::keeper(args),
         Command::InternalInit { args } => return launch::init(args),
         Command::InternalGuest { tty } => return control::guest::serve(tty).map(|()| 0),
+        Command::InternalSums {
+            device,
+            from,
+            to,
+            piece,
+        } => return copies::print_sums(device, *from..*to, *piece).map(|()| 0),
         _ => {}
     }
     if !nix::unistd::geteuid().is_root() {
@@ -365,6 +378,7 @@ pub fn main() -> Result<i32> {
         Command::InternalSupervisor { .. }
         | Command::InternalKeeper { .. }
         | Command::InternalInit { .. }
+        | Command::InternalSums { .. }
         | Command::InternalGuest { .. } => Ok(0),
     }
 }

@@ -16,6 +16,7 @@ mod client;
 mod clock;
 mod cluster;
 mod control;
+mod copies;
 mod demo;
 mod drbd;
 mod ending;

@@ -13,7 +13,7 @@ use crate::cluster::NODES;
 use crate::demo::writer::{self, Ack, Writer};
 use crate::fill::Filler;
 use crate::journal::epoch;
-use crate::scenario::{COMMAND, Stage, copies_are_the_same};
+use crate::scenario::{COMMAND, Stage, copies_are_verified};
 use crate::snap::ApiServer;
 use crate::wait::{self, Seen};
 use crate::{agent, interrupt, released};
@@ -237,7 +237,7 @@ fn judge(stage: &Stage, changes: &[Change], story: &Story, record: &mut Record) 
     }
     record.agents = leftovers::agents(lab)?;
     if record.round % COMPARED == 0 || stage.plan.from.is_some() {
-        copies_are_the_same(lab).context("compare both copies of the volume")?;
+        copies_are_verified(lab).context("compare both copies of the volume")?;
     }
     Ok(())
 }

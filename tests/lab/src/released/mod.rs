@@ -14,7 +14,7 @@ use crate::demo::writer::{Writer, longest_gap, missing};
 use crate::places::Places;
 use crate::release::Release;
 use crate::scenario::upgraded::carry;
-use crate::scenario::{SETTLE, copies_are_the_same, in_sync};
+use crate::scenario::{SETTLE, copies_are_verified, in_sync};
 use crate::wait::{self, Seen};
 use crate::{artefacts, both, form, progress, up};
 use anyhow::{Context as _, Result, bail, ensure};
@@ -143,7 +143,7 @@ fn reboot_both(lab: &Lab) -> Result<()> {
         agent::spare(lab, node, SETTLE)?;
         in_sync(lab, node.peer())?;
     }
-    copies_are_the_same(lab)
+    copies_are_verified(lab)
 }
 
 fn upgrade(lab: &Lab, repository: &Path) -> Result<()> {

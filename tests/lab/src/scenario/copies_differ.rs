@@ -1,10 +1,11 @@
 //! Blocks of the spare's copy differ from the voter's without DRBD's knowledge.
 
 use super::{COMMAND, Length, SETTLE, Scenario, Stage};
-use crate::agent;
 use crate::client::Lab;
 use crate::cluster::Node;
+use crate::{agent, copies};
 use anyhow::{Result, ensure};
+use std::time::Duration;
 
 pub const SCENARIO: Scenario = Scenario {
     name: "copies-differ",
@@ -27,6 +28,12 @@ fn run(stage: &mut Stage) -> Result<()> {
         "dd if=/dev/urandom of=/opt/drbd0-backstore bs=4096 seek=8192 count=8 conv=notrunc,fsync",
         COMMAND,
     )?;
+    // The lab's own comparison, on which the other scenarios rely, finds them too.
+    let own = format!("{:?}", copies::compare(lab, Duration::from_secs(10)));
+    ensure!(
+        own.contains("8192, 8193, 8194, 8195, 8196, 8197, 8198, 8199"),
+        "the lab's comparison said {own}"
+    );
     let found = lab.try_run(voter, &["two-node-ha", "verify"], SETTLE)?;
     ensure!(
         found.code == DIFFERENT && found.out.contains("32 KiB"),
@@ -51,7 +58,7 @@ fn run(stage: &mut Stage) -> Result<()> {
     if stage.length == Length::Whole {
         by_the_timer(lab, voter)?;
     }
-    super::copies_are_the_same(lab)?;
+    super::copies_are_verified(lab)?;
     stage.check_writes()
 }
 

@@ -73,5 +73,6 @@ fn run(stage: &mut Stage) -> Result<()> {
         missing(supervisor, voter, &stage.acks)?.is_empty(),
         "the voter lacks what it acknowledged"
     );
+    super::copies_are_verified(&stage.lab)?;
     stage.check_writes()
 }

@@ -95,7 +95,7 @@ use crate::lanes::Task;
 use crate::places::Places;
 use crate::snap::Datastore;
 use crate::supervisor::protocol::Status;
-use crate::{application, etcd, form, members, up};
+use crate::{application, copies, etcd, form, members, progress, up};
 use anyhow::{Context as _, Result, bail, ensure};
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -277,8 +277,8 @@ const NEED_WORKLOADS: [&str; 8] = [
     expired::SCENARIO.name,
 ];
 
-/// After which nothing can be compared, or was before by the scenario itself. After every other one DRBD
-/// compares both copies of the volume: whatever was cut, nothing may differ.
+/// After which nothing can be compared, or was before by the scenario itself. After every other one
+/// both copies of the volume are compared: whatever was cut, nothing may differ.
 const COMPARES_NOTHING: [&str; 5] = [
     nothing_left::SCENARIO.name,
     removed::SCENARIO.name,
@@ -372,24 +372,38 @@ impl Stage {
     }
 }
 
-/// DRBD has compared both copies of the volume, block by block, and found them the same. That it calls them
-/// equal says less. Neither node has doubted it before: a doubt keeps a node from taking over.
-///
-/// # Errors
-/// When they differ, or the cluster does not settle.
-pub fn copies_are_the_same(lab: &Lab) -> Result<()> {
+/// DRBD calls both copies of the volume equal, and neither node doubts it: a doubt keeps a node from taking over. Returns
+/// the voter.
+fn copies_are_trusted(lab: &Lab) -> Result<Node> {
     let voter = agent::voter(lab, SETTLE)?;
     agent::spare(lab, voter.peer(), SETTLE)?;
     in_sync(lab, voter)?;
     for node in NODES {
         undoubted(lab, node)?;
     }
+    Ok(voter)
+}
+
+/// Both copies are trusted, and each of their blocks is the same.
+fn copies_are_the_same(lab: &Lab) -> Result<()> {
+    copies_are_trusted(lab)?;
+    progress::step("comparing both copies of the volume", || {
+        copies::compare(lab, COMMAND)
+    })
+}
+
+/// The same by `two-node-ha verify`, which takes longer.
+///
+/// # Errors
+/// When they differ, or the cluster does not settle.
+pub fn copies_are_verified(lab: &Lab) -> Result<()> {
+    let voter = copies_are_trusted(lab)?;
     // DRBD feels its way up to the rate that a disk can take, which is kind to a database, and takes longer
     // than the comparison of so small a volume.
     let quickly = "drbdadm disk-options --c-plan-ahead=0 --resync-rate=200M r0
         two-node-ha verify
         drbdadm adjust r0";
-    crate::progress::step("comparing both copies of the volume", || {
+    progress::step("two-node-ha verify", || {
         lab.sh(voter, quickly, SETTLE).map(drop)
     })
 }
