@@ -49,7 +49,13 @@ const KEPT: [&str; 11] = [
 ];
 
 /// What every cluster of this version has, and one of a released version may lack.
-const BROUGHT: [&str; 1] = ["/run/two-node-ha/holder"];
+const BROUGHT: [&str; 5] = [
+    "/run/two-node-ha/agent.lock",
+    "/run/two-node-ha/holder",
+    "/run/two-node-ha/spent-fencings",
+    "/var/lib/two-node-ha/accepted-node",
+    "/var/lib/two-node-ha/accepted.toml",
+];
 
 /// Entries that restrict promotion. A healthy cluster has none, even before the first round.
 const NEVER: [&str; 2] = [
