@@ -80,6 +80,10 @@ func runLabPods([]string) int {
 			fmt.Fprint(w, strings.Contains(fmt.Sprint(all), followingAddress+"/"))
 			return
 		}
+		if r.URL.Path == "/service" {
+			passOn(w)
+			return
+		}
 		for running := range runningContainers() {
 			if "/"+running.name == r.URL.Path {
 				fmt.Fprint(w, node)

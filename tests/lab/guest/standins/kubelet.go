@@ -48,6 +48,7 @@ func runKubelet(args []string) int {
 	k.attachments = newMirror(k.api, attachments+"?", changed)
 	go every(func(bool) error { return k.renewLease() })
 	go every(k.reportStatus)
+	go followService(k.api)
 	for {
 		var again <-chan time.Time
 		if err := errors.Join(k.attach(), k.syncPods()); err != nil {

@@ -21,7 +21,7 @@ const (
 	pauseForgets = 2 * time.Minute
 )
 
-// resource has the fields of a Pod, a Node or a VolumeAttachment that the kubelet reads.
+// resource has the fields of a Pod, a Node, a VolumeAttachment or an EndpointSlice that are read.
 type resource struct {
 	Metadata struct {
 		Name, Namespace, UID, ResourceVersion, DeletionTimestamp string
@@ -37,6 +37,10 @@ type resource struct {
 		Conditions      []struct{ Type, Status string }
 		VolumesAttached []struct{ Name string }
 		VolumesInUse    []string
+	}
+	Endpoints []struct {
+		NodeName   string
+		Conditions struct{ Ready bool }
 	}
 }
 

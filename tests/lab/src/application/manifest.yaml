@@ -17,6 +17,13 @@ spec:
     metadata: {labels: {app: db}}
     spec: {containers: [{name: db, image: none}]}
 ---
+apiVersion: v1
+kind: Service
+metadata: {name: db}
+spec:
+  selector: {app: db}
+  ports: [{port: 8080}]
+---
 apiVersion: apps/v1
 kind: StatefulSet
 metadata: {name: store}

@@ -1,4 +1,4 @@
-//! A client outside the cluster, which asks a StatefulSet's pod at the following address every 50 ms.
+//! A client outside the cluster, which asks a StatefulSet's pod at the following address, again and again.
 
 use super::ADDRESS;
 use crate::cluster::Node;
@@ -13,7 +13,6 @@ use std::time::{Duration, SystemTime};
 
 /// The port at which a node answers for its pods.
 pub const PORT: u16 = 8080;
-const INTERVAL: Duration = Duration::from_millis(50);
 /// A request to a dead node is given up after this time, which bounds the error of a measurement.
 const PATIENCE: Duration = Duration::from_millis(500);
 
@@ -23,16 +22,41 @@ type Answers = Mutex<Vec<(SystemTime, Node)>>;
 pub struct Visitor(Arc<Answers>);
 
 impl Visitor {
+    /// Asks at the pod's host port, which answers only while the pod is on the node with the address.
     #[must_use]
     pub fn start(supervisor: u32) -> Self {
+        Self::asking(supervisor, "/db-0", Duration::from_millis(50))
+    }
+
+    /// Asks through the Service, which leads to the pod on either node. Returns after the first answer, because a silence
+    /// is measured from an answer.
+    pub fn of_service(supervisor: u32) -> Result<Self> {
+        let visitor = Self::asking(supervisor, "/service", Duration::from_millis(200));
+        visitor.is_answered(SETTLE)?;
+        Ok(visitor)
+    }
+
+    fn asking(supervisor: u32, path: &'static str, pause: Duration) -> Self {
         let answers = Arc::default();
         let shared = Arc::downgrade(&answers);
         std::thread::spawn(move || {
-            if let Err(error) = net::enter(supervisor).map(|()| visit(&shared)) {
+            if let Err(error) = net::enter(supervisor).map(|()| visit(&shared, path, pause)) {
                 eprintln!("the visitor cannot ask: {error:#}");
             }
         });
         Self(answers)
+    }
+
+    /// Waits for one more answer.
+    pub fn is_answered(&self, limit: Duration) -> Result<()> {
+        let count = || self.0.lock().unwrap_or_else(PoisonError::into_inner).len();
+        let before = count();
+        wait::quietly("the application to answer", limit, || {
+            Ok(match count() > before {
+                true => Seen::Ready(()),
+                false => Seen::NotYet(format!("no answer at {ADDRESS}")),
+            })
+        })
     }
 
     /// Waits for the pod's first answer from this node.
@@ -70,19 +94,13 @@ impl Visitor {
     }
 }
 
-fn visit(answers: &Weak<Answers>) {
+fn visit(answers: &Weak<Answers>, path: &str, pause: Duration) {
     while let Some(answers) = answers.upgrade() {
-        let answer = http::exchange(
-            SocketAddr::from((ADDRESS, PORT)),
-            "GET",
-            "/db-0",
-            "",
-            PATIENCE,
-        );
+        let answer = http::exchange(SocketAddr::from((ADDRESS, PORT)), "GET", path, "", PATIENCE);
         if let Ok(node) = answer.and_then(|name| Node::parse(&name)) {
             let mut answers = answers.lock().unwrap_or_else(PoisonError::into_inner);
             answers.push((SystemTime::now(), node));
         }
-        std::thread::sleep(INTERVAL);
+        std::thread::sleep(pause);
     }
 }

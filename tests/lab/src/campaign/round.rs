@@ -112,7 +112,9 @@ fn struck(blows: Vec<Blow>, stage: &mut Stage, story: &Story, record: &mut Recor
     let supervisor = lab.status()?.supervisor;
     if lab.snap().workloads {
         // Each node has the pods in every other round.
-        application::gather(lab, NODES[usize::from(record.round % 2 == 0)])?;
+        let node = NODES[usize::from(record.round % 2 == 0)];
+        application::gather(lab, node)?;
+        story.say(format!("{node} has the pods"));
     }
     lab.auto_boot(true)?;
     let slower = match lab.snap().api_server {

@@ -10,7 +10,7 @@ use crate::demo::http;
 use crate::net;
 use crate::snap::{ApiServer, Datastore};
 use crate::wait::{self, Seen};
-use anyhow::{Result, anyhow};
+use anyhow::{Context as _, Result, anyhow};
 use std::sync::{Arc, OnceLock, Weak};
 use std::time::Duration;
 
@@ -49,6 +49,13 @@ impl Onlookers {
         }
         let doubled = Arc::default();
         if snap.workloads {
+            // Otherwise the search for two would pass with nodes that never say yes.
+            net::inside(supervisor, || {
+                until("a node to say that it has the address", CATCH_UP, || {
+                    let one = NODES.into_iter().find(|node| has_address(*node));
+                    one.context("neither does")
+                })
+            })?;
             let shared = Arc::downgrade(&doubled);
             std::thread::spawn(move || net::enter(supervisor).map(|()| look_for_two(&shared)));
         }
@@ -57,16 +64,23 @@ impl Onlookers {
             watches: NODES
                 .map(|node| Watch::start(supervisor, node, format!("{prefix}-lease-"), after)),
             expiring,
-            visitor: snap.workloads.then(|| Visitor::start(supervisor)),
+            visitor: snap
+                .workloads
+                .then(|| Visitor::of_service(supervisor))
+                .transpose()?,
             doubled,
         })
     }
 
     /// Adds what they have seen. Of a cluster that needs a person, no catching up is expected.
     pub fn report(self, lab: &Lab, changes: &[Change], verdict: &mut Verdict) {
-        verdict.application = self
-            .visitor
-            .map(|visitor| visitor.longest_silence().as_secs_f64());
+        if let Some(visitor) = self.visitor {
+            if verdict.manual.is_none() {
+                let silent = visitor.is_answered(CATCH_UP).err();
+                verdict.manual = silent.map(|error| format!("{error:#}"));
+            }
+            verdict.application = Some(visitor.longest_silence().as_secs_f64());
+        }
         verdict.twice.extend(
             self.doubled
                 .get()
@@ -117,17 +131,21 @@ fn until<T>(what: &str, limit: Duration, attempt: impl Fn() -> Result<T>) -> Res
     })
 }
 
+fn has_address(node: Node) -> bool {
+    let at = format!("{}:{}", node.address(), application::PORT).parse();
+    at.is_ok_and(|at| {
+        http::exchange(at, "GET", "/has-address", "", Duration::from_millis(500))
+            .is_ok_and(|said| said == "true")
+    })
+}
+
 /// Asks one node, the other, and the first again: an address that has moved between two questions is not doubled.
 fn look_for_two(doubled: &Weak<OnceLock<()>>) {
-    let has = |node: &Node| {
-        let at = format!("{}:{}", node.address(), application::PORT).parse();
-        at.is_ok_and(|at| {
-            http::exchange(at, "GET", "/has-address", "", Duration::from_millis(500))
-                .is_ok_and(|said| said == "true")
-        })
-    };
     while let Some(doubled) = doubled.upgrade() {
-        if [Node::One, Node::Two, Node::One].iter().all(has) {
+        if [Node::One, Node::Two, Node::One]
+            .into_iter()
+            .all(has_address)
+        {
             let _ = doubled.set(());
         }
         std::thread::sleep(Duration::from_millis(250));
