@@ -70,7 +70,7 @@ func touch(path string) error {
 }
 
 // runLabPods answers GET /NAME with the node's name if that pod runs here. Like a host port it is reached at every
-// address of the node.
+// address of the node. GET /service stands for a NodePort.
 func runLabPods([]string) int {
 	setupLog("lab-pods")
 	node, _ := os.Hostname()
@@ -81,7 +81,7 @@ func runLabPods([]string) int {
 			return
 		}
 		if r.URL.Path == "/service" {
-			passOn(w)
+			forwardToEndpoint(w)
 			return
 		}
 		for running := range runningContainers() {

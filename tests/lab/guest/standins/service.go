@@ -38,8 +38,8 @@ func readyNode(slices map[string]resource) string {
 	return ""
 }
 
-// passOn hands a request to the node that the rule names, whether that is alive or not.
-func passOn(w http.ResponseWriter) {
+// forwardToEndpoint hands a request to the node that the rule names, whether that is alive or not.
+func forwardToEndpoint(w http.ResponseWriter) {
 	node, _ := os.ReadFile(ruleFile)
 	if len(node) == 0 {
 		http.Error(w, "the Service has no endpoints", http.StatusServiceUnavailable)

@@ -1,4 +1,4 @@
-//! A client outside the cluster, which asks a StatefulSet's pod at the following address, again and again.
+//! A client outside the cluster, which polls a StatefulSet's pod at the address that follows the voter.
 
 use super::ADDRESS;
 use crate::cluster::Node;
@@ -32,7 +32,7 @@ impl Visitor {
     /// is measured from an answer.
     pub fn of_service(supervisor: u32) -> Result<Self> {
         let visitor = Self::asking(supervisor, "/service", Duration::from_millis(200));
-        visitor.is_answered(SETTLE)?;
+        visitor.wait_for_answer(SETTLE)?;
         Ok(visitor)
     }
 
@@ -48,7 +48,7 @@ impl Visitor {
     }
 
     /// Waits for one more answer.
-    pub fn is_answered(&self, limit: Duration) -> Result<()> {
+    pub fn wait_for_answer(&self, limit: Duration) -> Result<()> {
         let count = || self.0.lock().unwrap_or_else(PoisonError::into_inner).len();
         let before = count();
         wait::quietly("the application to answer", limit, || {

@@ -49,7 +49,7 @@ const KEPT: [&str; 11] = [
 ];
 
 /// What every cluster of this version has, and one of a released version may lack.
-const BROUGHT: [&str; 5] = [
+const ADDED_BY_UPGRADE: [&str; 5] = [
     "/run/two-node-ha/agent.lock",
     "/run/two-node-ha/holder",
     "/run/two-node-ha/spent-fencings",
@@ -85,10 +85,10 @@ pub fn list(lab: &Lab) -> Result<[Things; 2]> {
     Ok([of(Node::One)?, of(Node::Two)?])
 }
 
-/// The same for a cluster that is about to be upgraded, with what the upgrade is to bring.
+/// The same for a cluster that is about to be upgraded, with the files that the upgrade adds.
 pub fn list_before_upgrade(lab: &Lab) -> Result<[Things; 2]> {
     let mut all = list(lab)?;
-    for name in BROUGHT {
+    for name in ADDED_BY_UPGRADE {
         all[0].entry(name.to_owned()).or_insert(1);
     }
     Ok(all)

@@ -76,7 +76,7 @@ impl Onlookers {
     pub fn report(self, lab: &Lab, changes: &[Change], verdict: &mut Verdict) {
         if let Some(visitor) = self.visitor {
             if verdict.manual.is_none() {
-                let silent = visitor.is_answered(CATCH_UP).err();
+                let silent = visitor.wait_for_answer(CATCH_UP).err();
                 verdict.manual = silent.map(|error| format!("{error:#}"));
             }
             verdict.application = Some(visitor.longest_silence().as_secs_f64());
