@@ -30,9 +30,9 @@ impl Visitor {
 
     /// Asks through the Service, which leads to the pod on either node. Returns after the first answer, because a silence
     /// is measured from an answer.
-    pub fn of_service(supervisor: u32) -> Result<Self> {
+    pub fn of_service(supervisor: u32, limit: Duration) -> Result<Self> {
         let visitor = Self::asking(supervisor, "/service", Duration::from_millis(200));
-        visitor.wait_for_answer(SETTLE)?;
+        visitor.wait_for_answer(limit)?;
         Ok(visitor)
     }
 
@@ -102,5 +102,36 @@ fn visit(answers: &Weak<Answers>, path: &str, pause: Duration) {
             answers.push((SystemTime::now(), node));
         }
         std::thread::sleep(pause);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn answered(seconds_ago: &[u64]) -> Visitor {
+        let now = SystemTime::now();
+        let answers = seconds_ago
+            .iter()
+            .map(|ago| (now - Duration::from_secs(*ago), Node::One));
+        Visitor(Arc::new(Mutex::new(answers.collect())))
+    }
+
+    #[test]
+    fn a_service_that_never_answers_is_not_measured() {
+        // No process has this id, so no request is made.
+        assert!(Visitor::of_service(u32::MAX, Duration::ZERO).is_err());
+    }
+
+    #[test]
+    fn an_earlier_answer_is_not_the_one_that_is_waited_for() {
+        assert!(answered(&[1]).wait_for_answer(Duration::ZERO).is_err());
+    }
+
+    #[test]
+    fn the_longest_silence_is_between_two_answers_or_since_the_last() {
+        let between = answered(&[1000, 990, 90]).longest_silence();
+        assert_eq!(between, Duration::from_secs(900));
+        assert!(answered(&[1000, 990]).longest_silence() >= Duration::from_secs(990));
     }
 }

@@ -1,5 +1,6 @@
 //! The clients that only look on during a round: watches, a key that has to expire, and the application's visitors.
 
+use super::address::Search;
 use super::watch::Watch;
 use crate::application::{self, Visitor};
 use crate::campaign::leases::Change;
@@ -8,10 +9,10 @@ use crate::client::Lab;
 use crate::cluster::{NODES, Node};
 use crate::demo::http;
 use crate::net;
+use crate::scenario::SETTLE;
 use crate::snap::{ApiServer, Datastore};
 use crate::wait::{self, Seen};
-use anyhow::{Context as _, Result, anyhow};
-use std::sync::{Arc, OnceLock, Weak};
+use anyhow::{Result, anyhow};
 use std::time::Duration;
 
 /// How long a watch may lag behind a cluster that is whole: the agents check k8s-dqlite's watches once a minute, and a
@@ -29,8 +30,7 @@ pub struct Onlookers {
     /// The key that expires. The stand-in for k8s-dqlite lets none expire.
     expiring: Option<String>,
     visitor: Option<Visitor>,
-    /// Set when both nodes had the address at once.
-    doubled: Arc<OnceLock<()>>,
+    address: Option<Search>,
 }
 
 impl Onlookers {
@@ -47,28 +47,17 @@ impl Onlookers {
                 })
             })?;
         }
-        let doubled = Arc::default();
-        if snap.workloads {
-            // Otherwise the search for two would pass with nodes that never say yes.
-            net::inside(supervisor, || {
-                until("a node to say that it has the address", CATCH_UP, || {
-                    let one = NODES.into_iter().find(|node| has_address(*node));
-                    one.context("neither does")
-                })
-            })?;
-            let shared = Arc::downgrade(&doubled);
-            std::thread::spawn(move || net::enter(supervisor).map(|()| look_for_two(&shared)));
-        }
+        let address = snap.workloads.then(|| Search::start(supervisor, CATCH_UP));
         Ok(Self {
             supervisor,
+            address: address.transpose()?,
             watches: NODES
                 .map(|node| Watch::start(supervisor, node, format!("{prefix}-lease-"), after)),
             expiring,
             visitor: snap
                 .workloads
-                .then(|| Visitor::of_service(supervisor))
+                .then(|| Visitor::of_service(supervisor, SETTLE))
                 .transpose()?,
-            doubled,
         })
     }
 
@@ -81,11 +70,9 @@ impl Onlookers {
             }
             verdict.application = Some(visitor.longest_silence().as_secs_f64());
         }
-        verdict.twice.extend(
-            self.doubled
-                .get()
-                .map(|()| "both nodes had the address".to_owned()),
-        );
+        if self.address.is_some_and(|search| search.found_two()) {
+            verdict.twice.push("both nodes had the address".to_owned());
+        }
         if verdict.manual.is_some() {
             return;
         }
@@ -129,25 +116,4 @@ fn until<T>(what: &str, limit: Duration, attempt: impl Fn() -> Result<T>) -> Res
     wait::quietly(what, limit, || {
         Ok(attempt().map_or_else(|error| Seen::NotYet(format!("{error:#}")), Seen::Ready))
     })
-}
-
-fn has_address(node: Node) -> bool {
-    let at = format!("{}:{}", node.address(), application::PORT).parse();
-    at.is_ok_and(|at| {
-        http::exchange(at, "GET", "/has-address", "", Duration::from_millis(500))
-            .is_ok_and(|said| said == "true")
-    })
-}
-
-/// Asks one node, the other, and the first again: an address that has moved between two questions is not doubled.
-fn look_for_two(doubled: &Weak<OnceLock<()>>) {
-    while let Some(doubled) = doubled.upgrade() {
-        if [Node::One, Node::Two, Node::One]
-            .into_iter()
-            .all(has_address)
-        {
-            let _ = doubled.set(());
-        }
-        std::thread::sleep(Duration::from_millis(250));
-    }
 }
