@@ -33,6 +33,13 @@ impl Work {
         }
     }
 
+    fn can_follow(&self, stage: &Stage) -> bool {
+        match self {
+            Self::Scenario(scenario) => scenario.can_follow(stage),
+            Self::Round(_) => true,
+        }
+    }
+
     fn play(&self, stage: &mut Stage) -> Result<()> {
         match self {
             Self::Scenario(scenario) => scenario::play(scenario, stage),
@@ -49,7 +56,7 @@ pub fn main(places: &Places, plan: &up::Plan, length: Length, keep: bool) -> Res
     let (mut stage, mut raised) = (None, true);
     for line in std::io::stdin().lock().lines() {
         let work = Work::read(line.context("hear what to do")?.trim())?;
-        let mut on = match stage.take() {
+        let mut on = match stage.take().filter(|stage| work.can_follow(stage)) {
             Some(stage) => stage,
             None => match raise(places, plan, length) {
                 Ok(stage) => stage,

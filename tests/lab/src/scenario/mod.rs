@@ -129,6 +129,12 @@ impl Scenario {
             .then(|| "it needs --workloads".to_owned())
     }
 
+    /// Whether it can follow the scenarios that have written on this stage.
+    #[must_use]
+    pub fn can_follow(&self, stage: &Stage) -> bool {
+        stage.acks.is_empty() || !NEED_ROOM.contains(&self.name)
+    }
+
     /// For a lane.
     #[must_use]
     pub fn task(&self) -> Task {
@@ -276,6 +282,10 @@ const NEED_WORKLOADS: [&str; 8] = [
     address::SCENARIO.name,
     expired::SCENARIO.name,
 ];
+
+/// Scenarios that copy the datastore within the volume, which is too small for that after some thousand writes. They get a
+/// fresh lab.
+const NEED_ROOM: [&str; 1] = [damaged_log::SCENARIO.name];
 
 /// After which nothing can be compared, or was before by the scenario itself. After every other one
 /// both copies of the volume are compared: whatever was cut, nothing may differ.
