@@ -49,12 +49,13 @@ const KEPT: [&str; 11] = [
 ];
 
 /// What every cluster of this version has, and one of a released version may lack.
-const ADDED_BY_UPGRADE: [&str; 5] = [
+const ADDED_BY_UPGRADE: [&str; 6] = [
     "/run/two-node-ha/agent.lock",
     "/run/two-node-ha/holder",
     "/run/two-node-ha/spent-fencings",
     "/var/lib/two-node-ha/accepted-node",
     "/var/lib/two-node-ha/accepted.toml",
+    "/var/lib/two-node-ha/identity",
 ];
 
 /// Entries that restrict promotion. A healthy cluster has none, even before the first round.
