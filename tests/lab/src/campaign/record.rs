@@ -51,6 +51,9 @@ pub struct Verdict {
     pub forked: Vec<String>,
     /// Writes ordered before a write that was acknowledged before they were sent.
     pub disordered: Vec<String>,
+    /// Writes that a node acknowledged while its peer was cut off, and not fenced.
+    #[serde(default)]
+    pub unfenced: Vec<String>,
     /// Two pods of one name that ran at once, or an address on both nodes.
     #[serde(default)]
     pub twice: Vec<String>,
@@ -108,6 +111,7 @@ impl Verdict {
             of(&self.lost, "acknowledged writes lost"),
             of(&self.forked, "revisions given twice"),
             of(&self.disordered, "writes out of order"),
+            of(&self.unfenced, "writes before the peer was fenced"),
             of(&self.twice, "there twice"),
             of(&self.stale, "stale"),
             manual,
@@ -196,6 +200,7 @@ mod tests {
             lost: one(),
             forked: one(),
             disordered: one(),
+            unfenced: one(),
             twice: one(),
             stale: one(),
             leftovers: one(),
@@ -203,6 +208,6 @@ mod tests {
             broken: Some("z".to_owned()),
             ..Verdict::default()
         };
-        assert_eq!(all.flaws().len(), 8);
+        assert_eq!(all.flaws().len(), 9);
     }
 }

@@ -199,6 +199,7 @@ fn judge(stage: &Stage, changes: &[Change], story: &Story, record: &mut Record) 
     verdict.forked = history::forked(&acks);
     verdict.disordered = history::disordered(&acks);
     verdict.disordered.extend(leases::parted(changes));
+    verdict.unfenced = history::unfenced(&acks, &story.standstills());
     verdict.twice.extend(pod_log::twice(&pod_log::runs(lab)?));
     let supervisor = lab.status()?.supervisor;
     for node in NODES {

@@ -7,17 +7,19 @@ use crate::scenario::SETTLE;
 use crate::wait::{self, Seen};
 use anyhow::{Context, Result, ensure};
 use fastrand::Rng;
+use std::ops::Range;
 use std::sync::{Mutex, MutexGuard, PoisonError};
-use std::time::{Duration, Instant};
+use std::time::{Duration, Instant, SystemTime};
 
 /// The time-out for a command in a node that may be slow for another reason.
 const COMMAND: Duration = Duration::from_secs(240);
 
-/// A round's events, and the undo commands that are still pending.
+/// A round's events, the undo commands that are still pending, and the times in which nobody may write.
 pub struct Story {
     began: Instant,
     moments: Mutex<Vec<Moment>>,
     owed: Mutex<Vec<(Node, String)>>,
+    standstills: Mutex<Vec<Range<SystemTime>>>,
 }
 
 impl Story {
@@ -27,6 +29,7 @@ impl Story {
             began: Instant::now(),
             moments: Mutex::default(),
             owed: Mutex::default(),
+            standstills: Mutex::default(),
         }
     }
 
@@ -41,6 +44,17 @@ impl Story {
     #[must_use]
     pub fn told(&self) -> Vec<Moment> {
         lock(&self.moments).clone()
+    }
+
+    /// Records that from then until now the nodes were cut off from each other, and neither could be fenced.
+    pub fn stood_still(&self, since: SystemTime) {
+        lock(&self.standstills).push(since..SystemTime::now());
+    }
+
+    /// All times that [`Self::stood_still`] has recorded.
+    #[must_use]
+    pub fn standstills(&self) -> Vec<Range<SystemTime>> {
+        lock(&self.standstills).clone()
     }
 
     /// Runs the pending undo commands on nodes that are up again. Returns whether none is left.

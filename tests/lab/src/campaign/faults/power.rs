@@ -8,7 +8,7 @@ use crate::control::fence::DEAD_OUTLETS;
 use crate::scenario::two_outlets;
 use crate::wait::{self, Seen};
 use anyhow::Result;
-use std::time::Duration;
+use std::time::{Duration, SystemTime};
 
 /// How long a node may take to go down.
 const DOWN: Duration = Duration::from_secs(240);
@@ -164,7 +164,9 @@ pub const DEAD_OUTLET: Fault = Fault {
         }
         scene.say("the nodes are cut off from each other, and their second outlets do not obey");
         lab.partition(None)?;
+        let cut = SystemTime::now();
         scene.pause(15.0, 60.0);
+        scene.story.stood_still(cut);
         scene.say("the outlets obey again");
         for node in NODES {
             scene.sh(node, &format!("rm -f {DEAD_OUTLETS}"))?;

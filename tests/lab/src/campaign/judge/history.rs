@@ -5,6 +5,8 @@
 
 use crate::demo::writer::Ack;
 use std::collections::HashMap;
+use std::ops::Range;
+use std::time::SystemTime;
 
 /// Pairs of writes with one revision.
 #[must_use]
@@ -49,14 +51,30 @@ pub fn disordered(acks: &[Ack]) -> Vec<String> {
     found
 }
 
+/// Writes that were sent and acknowledged while a node could neither reach nor fence its peer. Whether they are lost
+/// afterwards depends only on who wins the race to fence.
+#[must_use]
+pub fn unfenced(acks: &[Ack], standstills: &[Range<SystemTime>]) -> Vec<String> {
+    let is_within = |ack: &&Ack| {
+        standstills
+            .iter()
+            .any(|time| time.contains(&ack.sent) && time.contains(&ack.acked))
+    };
+    let name = |ack: &Ack| format!("{} by {}", ack.key, ack.by);
+    acks.iter().filter(is_within).map(name).collect()
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
     use crate::cluster::Node;
-    use std::time::{Duration, SystemTime};
+    use std::time::Duration;
+
+    fn at(seconds: u64) -> SystemTime {
+        SystemTime::UNIX_EPOCH + Duration::from_secs(seconds)
+    }
 
     fn ack(revision: u64, sent: u64, acked: u64) -> Ack {
-        let at = |seconds| SystemTime::UNIX_EPOCH + Duration::from_secs(seconds);
         Ack {
             key: format!("key-{revision}-{sent}"),
             value: String::new(),
@@ -73,6 +91,14 @@ mod tests {
         let acks = [ack(1, 0, 1), ack(3, 2, 5), ack(2, 3, 4), ack(9, 6, 7)];
         assert!(forked(&acks).is_empty());
         assert!(disordered(&acks).is_empty());
+    }
+
+    #[test]
+    fn only_a_write_that_begins_and_ends_in_a_standstill_is_unfenced() {
+        // The first was replicated before the cut, and the last waited for the fencing.
+        let acks = [ack(1, 9, 11), ack(2, 12, 13), ack(3, 14, 21)];
+        let standstills = [at(10)..at(20), at(30)..at(40)];
+        assert_eq!(unfenced(&acks, &standstills), ["key-2-12 by haone"]);
     }
 
     #[test]

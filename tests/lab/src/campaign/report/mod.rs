@@ -86,7 +86,11 @@ fn row(name: &str, does: &str, records: &[&Record]) -> Row {
         rounds: records.len(),
         lost: verdicts().map(|verdict| verdict.lost.len()).sum(),
         double: verdicts()
-            .filter(|v| !v.forked.is_empty() || !v.disordered.is_empty() || !v.twice.is_empty())
+            .filter(|v| {
+                [&v.forked, &v.disordered, &v.unfenced, &v.twice]
+                    .iter()
+                    .any(|found| !found.is_empty())
+            })
             .count(),
         stale: verdicts()
             .filter(|verdict| !verdict.stale.is_empty())
