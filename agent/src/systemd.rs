@@ -348,7 +348,7 @@ impl Units for Systemd {
 
     fn snap(&self, config: &Config, some_down: bool) -> Snap {
         let paths = Paths::from_env();
-        let refreshing = some_down && self.snapd.is_refreshing(&paths, &config.k8s.snap);
+        let refreshing = some_down && self.snapd.is_refreshing(&paths, config);
         Snap {
             refreshing,
             outdated: revision::outdated(&paths, config),

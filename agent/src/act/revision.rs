@@ -10,11 +10,6 @@ use crate::links::revision::Backend;
 use crate::microk8s::{lease_times, revisions};
 
 impl Actor {
-    pub(super) fn has_unlinked_revision(&self) -> bool {
-        let backend = Backend::of(&self.paths, &self.config, self.config.k8s.datastore());
-        backend.is_some_and(|backend| !backend.is_linked())
-    }
-
     /// Links the current revision's state directory to the role link. During a refresh there is no current revision; the
     /// next start of the services catches up.
     pub(super) fn link_revision(&self, database: Database) -> Result<(), Error> {

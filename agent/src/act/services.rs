@@ -109,7 +109,7 @@ impl Actor {
         if self.is_no_member() {
             return self.allow_join();
         }
-        if self.has_unlinked_revision() {
+        if links::revision::is_unlinked(&self.paths, &self.config) {
             // snapd has started the services of that revision, and the token is still there.
             self.stop_services(progress)?;
         }

@@ -11,7 +11,10 @@ use std::sync::{Mutex, PoisonError};
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
 use serde::Deserialize;
+use two_node_ha_config::Config;
 use two_node_ha_node::Paths;
+
+use crate::links::revision::is_unlinked;
 
 const SOCKET: &str = "/run/snapd.socket";
 /// The time limit of an answer. snapd answers in a few milliseconds, and a takeover must not wait for one that does
@@ -22,6 +25,9 @@ const RETRY_AFTER: Duration = Duration::from_secs(30);
 /// A refresh counts as stuck if none of its tasks has ended for this many seconds. One task may stop eight services
 /// that take 30 s each.
 const STUCK: i64 = 600;
+/// The same after the start of the services, where that is waited for. A restart may take 30 s. Longer would not help:
+/// MicroK8s' configure hook may itself wait for the API, which waits for the agent.
+const STUCK_IN_HOOK: i64 = 45;
 /// The largest answer that is accepted, in bytes.
 const LONGEST: u64 = 16 << 20;
 
@@ -30,6 +36,16 @@ const LONGEST: u64 = 16 << 20;
 pub struct Snapd {
     /// When the last query failed, if it did.
     silent: Mutex<Option<Instant>>,
+}
+
+/// With what a refresh ends for the agent.
+#[derive(Debug, Clone, Copy)]
+enum End {
+    /// The start of the services.
+    Start,
+    /// Its last task. After the start, MicroK8s' configure hook has snapd restart kubelite. A stop of kubelite at that
+    /// moment cancels the restart, and the whole change fails.
+    LastTask,
 }
 
 #[derive(Debug, Deserialize)]
@@ -57,9 +73,9 @@ struct Task {
 }
 
 impl Snapd {
-    /// Whether snapd has begun to stop this snap's services and has not started them again. A snapd that cannot be
+    /// Whether snapd has begun to stop the snap's services and has not started them again. A snapd that cannot be
     /// asked counts as idle.
-    pub fn is_refreshing(&self, paths: &Paths, snap: &str) -> bool {
+    pub fn is_refreshing(&self, paths: &Paths, config: &Config) -> bool {
         let mut silent = self.silent.lock().unwrap_or_else(PoisonError::into_inner);
         if silent.is_some_and(|since| since.elapsed() < RETRY_AFTER) {
             return false;
@@ -69,8 +85,13 @@ impl Snapd {
         let now = now.map_or(0, |since| {
             i64::try_from(since.as_secs()).unwrap_or(i64::MAX)
         });
+        // The agent has to stop the services of such a revision once more.
+        let end = match is_unlinked(paths, config) {
+            true => End::LastTask,
+            false => End::Start,
+        };
         match ask(&paths.at(Path::new(SOCKET))) {
-            Ok(answer) => is_refreshing(&answer, snap, now),
+            Ok(answer) => is_refreshing(&answer, &config.k8s.snap, end, now),
             Err(error) if error.kind() == std::io::ErrorKind::NotFound => false,
             Err(error) => {
                 tracing::debug!(%error, "snapd does not report whether a refresh is running");
@@ -93,17 +114,19 @@ fn ask(socket: &Path) -> std::io::Result<Vec<u8>> {
 }
 
 /// Whether snapd's HTTP response shows a refresh of `snap` in progress. `now` is the Unix time.
-fn is_refreshing(answer: &[u8], snap: &str, now: i64) -> bool {
+fn is_refreshing(answer: &[u8], snap: &str, end: End, now: i64) -> bool {
     let head = answer.windows(4).position(|four| four == b"\r\n\r\n");
-    let body = head.map_or(&answer[..0], |end| &answer[end + 4..]);
+    let body = head.map_or(&answer[..0], |head| &answer[head + 4..]);
     let Ok(Answer { result }) = serde_json::from_slice(body) else {
         return false;
     };
-    result.iter().any(|change| change.has_stopped(snap, now))
+    result
+        .iter()
+        .any(|change| change.has_stopped(snap, end, now))
 }
 
 impl Change {
-    fn has_stopped(&self, snap: &str, now: i64) -> bool {
+    fn has_stopped(&self, snap: &str, end: End, now: i64) -> bool {
         // A change may concern several snaps. The summary is translated, but always contains the quoted name.
         let quoted = format!("\"{snap}\"");
         let status = |kind: &str| {
@@ -124,9 +147,12 @@ impl Change {
             .chain([self.spawn_time.as_str()])
             .filter_map(seconds)
             .max();
-        stopped
-            && status("start-snap-services") != Some("Done")
-            && last.is_some_and(|last| now.saturating_sub(last).abs() < STUCK)
+        let patience = match (status("start-snap-services"), end) {
+            (Some("Done"), End::Start) => return false,
+            (Some("Done"), End::LastTask) => STUCK_IN_HOOK,
+            _ => STUCK,
+        };
+        stopped && last.is_some_and(|last| now.saturating_sub(last).abs() < patience)
     }
 }
 
@@ -159,7 +185,10 @@ fn seconds(text: &str) -> Option<i64> {
 
 #[cfg(test)]
 mod tests {
+    use std::io::{BufRead as _, BufReader};
     use std::os::unix::net::UnixListener;
+
+    use two_node_ha_planner::world;
 
     use super::*;
 
@@ -200,14 +229,19 @@ mod tests {
         ] {
             let said = answer(stop, start, "k8s");
             assert_eq!(
-                is_refreshing(said.as_bytes(), "k8s", NOW),
+                is_refreshing(said.as_bytes(), "k8s", End::Start, NOW),
                 is,
                 "{stop} {start}"
             );
         }
         let other = answer("Done", "Do", "firefox");
-        assert!(!is_refreshing(other.as_bytes(), "k8s", NOW));
-        assert!(!is_refreshing(b"HTTP/1.0 500 no\r\n\r\nno", "k8s", NOW));
+        assert!(!is_refreshing(other.as_bytes(), "k8s", End::Start, NOW));
+        assert!(!is_refreshing(
+            b"HTTP/1.0 500 no\r\n\r\nno",
+            "k8s",
+            End::Start,
+            NOW
+        ));
     }
 
     #[test]
@@ -220,11 +254,50 @@ mod tests {
             (-86_400, false),
         ] {
             assert_eq!(
-                is_refreshing(said.as_bytes(), "k8s", NOW + after),
+                is_refreshing(said.as_bytes(), "k8s", End::Start, NOW + after),
                 is,
                 "{after}"
             );
         }
+    }
+
+    #[test]
+    fn a_hook_that_may_wait_for_the_api_is_not_waited_for_long() {
+        // The last task has ended 30 s before `NOW`.
+        let said = answer("Done", "Done", "microk8s");
+        let waits = |after| is_refreshing(said.as_bytes(), "microk8s", End::LastTask, NOW + after);
+        assert!(waits(0));
+        assert!(!waits(15));
+    }
+
+    #[test]
+    fn a_revert_to_a_revision_without_the_link_lasts_until_the_hook_has_restarted_kubelite() {
+        let root = tempfile::tempdir().unwrap();
+        let paths = Paths::rooted(root.path().to_path_buf());
+        let config = world::microk8s_config();
+        std::fs::create_dir(root.path().join("run")).unwrap();
+        let listener = UnixListener::bind(root.path().join("run/snapd.socket")).unwrap();
+        let date = std::process::Command::new("date")
+            .arg("--iso-8601=seconds")
+            .output();
+        let now = String::from_utf8(date.unwrap().stdout).unwrap();
+        let said =
+            answer("Done", "Done", "microk8s").replace("2026-08-21T11:59:30.5+02:00", now.trim());
+        std::thread::spawn(move || {
+            for mut stream in listener.incoming().map(Result::unwrap).take(2) {
+                let mut request = BufReader::new(&stream).lines();
+                request.find(|line| line.as_ref().unwrap().is_empty());
+                stream.write_all(said.as_bytes()).unwrap();
+            }
+        });
+        let database = config.k8s.datastore();
+        let backend = paths.state_directory(&config, database);
+        std::fs::create_dir_all(&backend).unwrap();
+        assert!(Snapd::default().is_refreshing(&paths, &config));
+        // With the link, snapd's start has started everything, and a takeover must not wait for a hook.
+        std::fs::remove_dir(&backend).unwrap();
+        std::os::unix::fs::symlink(paths.role_link(&config, database), backend).unwrap();
+        assert!(!Snapd::default().is_refreshing(&paths, &config));
     }
 
     #[test]
@@ -245,14 +318,14 @@ mod tests {
     fn snapd_is_asked_by_its_socket_and_one_that_is_silent_is_left_alone_for_a_while() {
         let root = tempfile::tempdir().unwrap();
         let paths = Paths::rooted(root.path().to_path_buf());
-        let snapd = Snapd::default();
-        assert!(!snapd.is_refreshing(&paths, "k8s"), "there is no snapd");
+        let (snapd, config) = (Snapd::default(), world::config());
+        assert!(!snapd.is_refreshing(&paths, &config), "there is no snapd");
         std::fs::create_dir(root.path().join("run")).unwrap();
         let listener = UnixListener::bind(root.path().join("run/snapd.socket")).unwrap();
         // Nothing accepts the connection.
-        assert!(!snapd.is_refreshing(&paths, "k8s"));
+        assert!(!snapd.is_refreshing(&paths, &config));
         let asked = Instant::now();
-        assert!(!snapd.is_refreshing(&paths, "k8s"));
+        assert!(!snapd.is_refreshing(&paths, &config));
         assert!(asked.elapsed() < ANSWER_LIMIT, "it was asked again");
         drop(listener);
     }

@@ -21,6 +21,11 @@ pub struct Backend {
     pub role_link: PathBuf,
 }
 
+/// Whether the current revision lacks the constant link: it is the first one, or a revert has brought it back.
+pub fn is_unlinked(paths: &Paths, config: &Config) -> bool {
+    Backend::of(paths, config, config.k8s.datastore()).is_some_and(|backend| !backend.is_linked())
+}
+
 impl Backend {
     /// That of the current revision. `None` if the database's state directory belongs to no revision.
     pub fn of(paths: &Paths, config: &Config, database: Database) -> Option<Self> {
