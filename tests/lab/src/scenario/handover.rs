@@ -100,14 +100,13 @@ fn handed_over(lab: &Lab, voter: Node) -> Result<()> {
         &format!("kill {pid}; n=0; while [ -e /proc/{pid} ]; do n=$((n + 1)); [ $n -lt 600 ]; sleep 0.05; done"),
         COMMAND,
     )?;
-    let said = lab.sh(
-        voter,
-        &format!("journalctl -b -q --no-pager -o cat _PID={pid}"),
-        COMMAND,
-    )?;
-    ensure!(
-        said.contains("handing over dqlite leadership"),
-        "k8s-dqlite has ended without a handover: {said}"
-    );
-    Ok(())
+    // journald may store the last lines of a process after its end.
+    let log = format!("journalctl -b -q --no-pager -o cat _PID={pid}");
+    wait::quietly("the handover in the log of k8s-dqlite", COMMAND, || {
+        let said = lab.sh(voter, &log, COMMAND)?;
+        Ok(match said.contains("handing over dqlite leadership") {
+            true => Seen::Ready(()),
+            false => Seen::NotYet(said),
+        })
+    })
 }
