@@ -33,7 +33,7 @@ MIXED    := $(if $(strip $(LAB_SNAP) $(SUITE)),,--mixed)
 
 # Makes two targets at once. Linking and installing Debian's packages each keep only one processor busy. With `make -j2`
 # cargo would get only one.
-side_by_side = printf '%s\n' $(1) | xargs --max-procs=2 --max-args=1 $(MAKE) --no-print-directory
+side_by_side = tests/side-by-side $(foreach target,$(1),'$(MAKE) --no-print-directory $(target)')
 
 DEMO_BUILD := $(CARGO) build --profile demo --locked $(PROGRAMS:%=-p %) -p two-node-ha-lab
 

@@ -171,7 +171,9 @@ impl Lane<'_> {
             let tag = self.tag.clone();
             std::thread::spawn(move || {
                 for line in BufReader::new(heard).split(b'\n').map_while(Result::ok) {
-                    eprintln!("{tag}{}", String::from_utf8_lossy(&line));
+                    // In one write, or a verdict may land in the middle of it.
+                    let line = format!("{tag}{}\n", String::from_utf8_lossy(&line));
+                    eprint!("{line}");
                 }
             })
         });
