@@ -73,8 +73,8 @@ struct Task {
 }
 
 impl Snapd {
-    /// Whether snapd has begun to stop the snap's services and has not started them again. A snapd that cannot be
-    /// asked counts as idle.
+    /// Whether snapd has begun to stop the snap's services, and the refresh has not reached its [`End`]. A snapd that
+    /// cannot be asked counts as idle.
     pub fn is_refreshing(&self, paths: &Paths, config: &Config) -> bool {
         let mut silent = self.silent.lock().unwrap_or_else(PoisonError::into_inner);
         if silent.is_some_and(|since| since.elapsed() < RETRY_AFTER) {

@@ -430,7 +430,7 @@ impl MissingServices {
 /// The state of the installed snap.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Snap {
-    /// Whether snapd is replacing the snap's revision: it has begun to stop services, and has not started them again.
+    /// Whether snapd is replacing the snap's revision: it has begun to stop services, and is not done with them.
     #[serde(default)]
     pub refreshing: bool,
     /// The services that run from another revision than the installed one.
