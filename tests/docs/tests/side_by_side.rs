@@ -1,5 +1,6 @@
 //! `tests/side-by-side`, through which the verdicts of several steps of `make test` pass.
 
+use std::os::unix::process::CommandExt as _;
 use std::process::{Command, Output};
 use two_node_ha_docs::repository;
 
@@ -28,4 +29,19 @@ fn a_row_that_fails_is_repeated_after_the_others_have_ended() {
         String::from_utf8(output.stderr).unwrap(),
         "\n--- 'echo the cause; exit 255' has failed (exit 255). It ended with:\nthe cause\n"
     );
+}
+
+#[test]
+fn after_ctrl_c_a_row_cleans_up_and_is_not_reported_as_failed() {
+    let output = Command::new("env")
+        .arg("--default-signal=INT")
+        .arg(repository().join("tests/side-by-side"))
+        .arg("trap 'sleep 0.2; echo cleaned; exit 130' INT; kill -INT 0")
+        // The signal reaches only this group.
+        .process_group(0)
+        .output()
+        .unwrap();
+    assert!(!output.status.success());
+    assert_eq!(String::from_utf8(output.stdout).unwrap(), "cleaned\n");
+    assert_eq!(String::from_utf8(output.stderr).unwrap(), "");
 }
