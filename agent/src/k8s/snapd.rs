@@ -25,8 +25,8 @@ const RETRY_AFTER: Duration = Duration::from_secs(30);
 /// A refresh counts as stuck if none of its tasks has ended for this many seconds. One task may stop eight services
 /// that take 30 s each.
 const STUCK: i64 = 600;
-/// The same after the start of the services, where that is waited for. A restart may take 30 s. Longer would not help:
-/// MicroK8s' configure hook may itself wait for the API, which waits for the agent.
+/// The same for the tasks after the start of the services ([`End::LastTask`]). A restart may take 30 s. A longer wait
+/// would prolong the outage: MicroK8s' configure hook may itself wait for the API, which waits for the agent.
 const STUCK_IN_HOOK: i64 = 45;
 /// The largest answer that is accepted, in bytes.
 const LONGEST: u64 = 16 << 20;
@@ -38,7 +38,7 @@ pub struct Snapd {
     silent: Mutex<Option<Instant>>,
 }
 
-/// With what a refresh ends for the agent.
+/// The point at which the agent regards a refresh as over.
 #[derive(Debug, Clone, Copy)]
 enum End {
     /// The start of the services.
@@ -85,7 +85,7 @@ impl Snapd {
         let now = now.map_or(0, |since| {
             i64::try_from(since.as_secs()).unwrap_or(i64::MAX)
         });
-        // The agent has to stop the services of such a revision once more.
+        // To link a revision, the agent stops kubelite.
         let end = match is_unlinked(paths, config) {
             true => End::LastTask,
             false => End::Start,
