@@ -36,12 +36,13 @@ fn after_ctrl_c_a_row_cleans_up_and_is_not_reported_as_failed() {
     let output = Command::new("env")
         .arg("--default-signal=INT")
         .arg(repository().join("tests/side-by-side"))
-        .arg("trap 'sleep 0.2; echo cleaned; exit 130' INT; kill -INT 0")
+        // More than a pipe holds comes first, so that its reader has started.
+        .arg("trap 'sleep 0.2; echo cleaned; exit 130' INT; seq 300000; kill -INT 0")
         // The signal reaches only this group.
         .process_group(0)
         .output()
         .unwrap();
     assert!(!output.status.success());
-    assert_eq!(String::from_utf8(output.stdout).unwrap(), "cleaned\n");
+    assert!(output.stdout.ends_with(b"\ncleaned\n"));
     assert_eq!(String::from_utf8(output.stderr).unwrap(), "");
 }
