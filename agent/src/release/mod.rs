@@ -198,8 +198,8 @@ struct Unmount {
 
 impl Obstacles {
     /// Unmounts the volume in another mount namespace, and leaves its processes running. If that still fails after the
-    /// grace period, kills them, which does less harm than having the whole node fenced. Returns a description of the
-    /// mount for the status.
+    /// grace period, kills them, which does less harm than having the whole node fenced. Those that would take the
+    /// directory beneath for the volume are killed at once. Returns a description of the mount for the status.
     fn unmount(
         &mut self,
         private: &PrivateMount,
@@ -214,7 +214,11 @@ impl Obstacles {
         };
         let namespace = private.namespace.clone();
         let state = self.private.entry(namespace).or_insert(begun);
-        let done = if state.hangs {
+        let done = if private.binds_volume {
+            Err(Failed::Refused(
+                "it would go on writing into the directory beneath".into(),
+            ))
+        } else if state.hangs {
             Err(Failed::Hangs)
         } else {
             private.unmount(volumes, patience.scan)
@@ -235,7 +239,7 @@ impl Obstacles {
             }
             Err(Failed::Refused(why)) => why,
         };
-        if state.since.elapsed() >= patience.other {
+        if private.binds_volume || state.since.elapsed() >= patience.other {
             let killed = private.kill();
             if !std::mem::replace(&mut state.killed, true) {
                 let then = match killed {

@@ -7,6 +7,9 @@
 //! anywhere. The unmount happens once no process uses the volume. It must precede Pacemaker's unmount on the host,
 //! because no code of this project runs between that and DRBD's demotion.
 //!
+//! A container that was given a path on the volume is killed instead. An unmount would uncover a directory of its own
+//! layer, and it would go on writing there without an error.
+//!
 //! Mounts to which the host's unmount propagates are left alone: those of sandboxed systemd services, and of pods with
 //! mount propagation from the host.
 
@@ -77,6 +80,7 @@ impl Namespaces {
                 first,
                 processes: members,
                 points,
+                binds_volume: binds_volume(&list, &host, volumes),
             });
         }
         found
@@ -97,6 +101,8 @@ pub struct PrivateMount {
     processes: Vec<Process>,
     /// The volume's mount points in the namespace.
     points: Vec<String>,
+    /// Whether one of them is its own, and no copy of a mount of the host.
+    pub binds_volume: bool,
 }
 
 impl fmt::Display for PrivateMount {
@@ -173,6 +179,22 @@ fn stay(list: &str, host: &[Mount<'_>], volumes: &BTreeSet<Device>) -> Vec<Strin
         .filter(|copy| !reached(copy))
         .map(|copy| copy.mounted.point.clone())
         .collect()
+}
+
+/// Whether the volume covers a directory in this namespace that it does not cover on the host.
+fn binds_volume(list: &str, host: &[Mount<'_>], volumes: &BTreeSet<Device>) -> bool {
+    let all: Vec<Mount> = list.lines().filter_map(Mount::read).collect();
+    let is_volume = |mount: &&Mount| volumes.contains(&mount.mounted.device);
+    let on_host: Vec<_> = host
+        .iter()
+        .filter(is_volume)
+        .filter_map(|mount| mount.covered(host))
+        .collect();
+    let mut covered = all
+        .iter()
+        .filter(is_volume)
+        .map(|mount| mount.covered(&all));
+    covered.any(|place| place.is_none_or(|place| !on_host.contains(&place)))
 }
 
 /// The mount points to unmount in a namespace, in this order: what is mounted on the volume goes first.

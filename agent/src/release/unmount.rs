@@ -54,6 +54,12 @@ impl<'a> Mount<'a> {
         Some((parent, Path::new(parent.root).join(below)))
     }
 
+    /// The directory that this mount hides: its file system, and its path within that.
+    pub fn covered(&self, all: &[Mount<'a>]) -> Option<(Device, PathBuf)> {
+        let (parent, path) = self.place(all)?;
+        Some((parent.mounted.device, path))
+    }
+
     /// Whether this mount is `other` or one of its descendants in `all`. Follows parent IDs instead of comparing paths,
     /// because an older mount that `other` hides also has a path below it.
     pub fn is_on(&self, other: &Mount<'_>, all: &[Mount<'_>]) -> bool {

@@ -220,6 +220,22 @@ fn a_private_copy_of_the_volumes_mount_is_unmounted_where_it_is_and_its_process_
 }
 
 #[test]
+fn a_container_with_a_path_on_the_volume_is_killed_although_it_has_no_file_open() {
+    among_own_mounts(|| {
+        let mut host = Host::new();
+        let layer = host.node.at("layer").display().to_string();
+        fs::create_dir(&layer).unwrap();
+        let script = r#"mount --bind "$0" "$1" && exec sleep 1000"#;
+        let containers = ["", "k8s-dqlite"].map(|below| {
+            let path = host.volume.join(below).display().to_string();
+            host.starts("unshare", &["--mount", "sh", "-c", script, &path, &layer])
+        });
+        host.release();
+        assert_eq!(containers.map(|pid| host.node.alive(pid)), [false; 2]);
+    });
+}
+
+#[test]
 fn only_the_processes_that_use_a_private_mount_are_ended() {
     among_own_mounts(|| {
         let mut host = Host::new();
