@@ -11,6 +11,7 @@ mod machine;
 mod members;
 mod microk8s;
 mod mounts;
+mod real_time;
 mod secrets;
 mod setup;
 mod software;
@@ -140,12 +141,14 @@ pub fn examine(node: &Node<'_>) -> Vec<Finding> {
             "two-node-ha init, on one of the nodes, once the other checks pass",
         )];
         all.extend(machine::examine(node));
+        all.extend(real_time::examine(node));
         all.extend(setup::examine(node));
         all.extend(secrets::examine(node));
         all.retain(|found| !BY_INIT.contains(&found.check));
         return all;
     }
     let mut all = machine::examine(node);
+    all.extend(real_time::examine(node));
     all.extend(setup::examine(node));
     all.extend(secrets::examine(node));
     all.extend(certificates::examine(node));
