@@ -26,9 +26,9 @@ PROGRAMS := two-node-ha two-node-ha-generator two-node-ha-hook
 CARGO_HOME_DIR := $(or $(CARGO_HOME),$(HOME)/.cargo)
 RELEASE_FLAGS  := --remap-path-prefix=$(CARGO_HOME_DIR)=/cargo --remap-path-prefix=$(CURDIR)=/two-node-ha
 
-# For the targets that run the lab: DATASTORE=etcd or k8s-dqlite, API_SERVER=real or stand-in, WORKLOADS=1.
+# For the targets that run the lab: DATASTORE=etcd or k8s-dqlite, API_SERVER=real or stand-in, SNAPD=real, WORKLOADS=1.
 LAB_SNAP := $(if $(DATASTORE),--datastore $(DATASTORE)) $(if $(API_SERVER),--api-server $(API_SERVER)) \
-	$(if $(WORKLOADS),--workloads)
+	$(if $(SNAPD),--snapd $(SNAPD)) $(if $(WORKLOADS),--workloads)
 MIXED    := $(if $(strip $(LAB_SNAP) $(SUITE)),,--mixed)
 
 # Makes two targets at once. Linking and installing Debian's packages each keep only one processor busy. With `make -j2`
@@ -61,7 +61,7 @@ demo-images:
 deb-and-images:
 	$(call side_by_side,deb test-images)
 test-images:
-	tests/run-lab images --datastore etcd --api-server real
+	tests/run-lab images --datastore etcd --api-server real --snapd real
 	tests/run-lab images --suite bookworm
 	tests/run-lab dqlite trixie
 	tests/run-lab dqlite bookworm

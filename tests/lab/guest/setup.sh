@@ -1,11 +1,11 @@
 # Runs once inside the tree of the nodes' image, as root of it.
 set -eu
 
-if [ -e /package.deb ]; then
+if [ -n "$(ls /debs)" ]; then
     # No unit may start in here, and systemctl is not to wait for a system that is not there.
     printf '#!/bin/sh\nexit 101\n' >/usr/sbin/policy-rc.d
     chmod 0755 /usr/sbin/policy-rc.d
-    dpkg -i /package.deb
+    DEBIAN_FRONTEND=noninteractive dpkg -i /debs/*.deb
     rm -f /usr/sbin/policy-rc.d
 fi
 
@@ -41,6 +41,13 @@ done
 mkdir -p /etc/systemd/system/systemd-udev-trigger.service.d
 printf '[Service]\nExecStart=\nExecStart=-udevadm trigger --type=all --action=add --subsystem-nomatch=tty --subsystem-nomatch=mem --prioritized-subsystem=block,net\n' \
     >/etc/systemd/system/systemd-udev-trigger.service.d/lab.conf
+
+# The runbook's "Corosync keeps pods from starting", for a kernel that does not know rt_group_sched=0.
+if dpkg --compare-versions "$(ls /usr/lib/modules)" lt 6.16; then
+    mkdir -p /etc/systemd/system/corosync.service.d
+    printf '%s\n' '[Service]' RestrictRealtime=yes ProtectControlGroups=yes CPUWeight=10000 \
+        >/etc/systemd/system/corosync.service.d/no-real-time.conf
+fi
 
 # Each node gets its own at its first start.
 rm -f /etc/ssh/ssh_host_*_key* /etc/machine-id /var/lib/dbus/machine-id /etc/hostname

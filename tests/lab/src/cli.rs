@@ -5,7 +5,7 @@ use crate::cluster::{NODES, Node};
 use crate::places::Places;
 use crate::release::Release;
 use crate::scenario::Length;
-use crate::snap::{ApiServer, Datastore, Snap};
+use crate::snap::{ApiServer, Datastore, Snap, Snapd};
 use crate::supervisor::protocol::Event;
 use crate::{
     agent, application, artefacts, bench, campaign, control, copies, demo, ending, form, host,
@@ -222,14 +222,17 @@ struct UpArgs {
     /// kube-apiserver and kubectl [default: real with workloads and in `bench datastores`, else stand-in]
     #[arg(long, value_enum, value_name = "KIND")]
     api_server: Option<ApiServer>,
-    /// The real control plane, and an application on an address that follows [default: in `bench workloads`, and in
-    /// the demo on etcd without --api-server]
+    /// snapd and its command
+    #[arg(long, value_enum, default_value_t, value_name = "KIND")]
+    snapd: Snapd,
+    /// The real control plane, and an application in containers on an address that follows [default: in `bench
+    /// workloads`, and in the demo on etcd without --api-server]
     #[arg(long, conflicts_with = "api_server")]
     workloads: bool,
     /// Memory of each node in MiB [default: 768, with a real API server 1536]
     #[arg(long, value_name = "MIB")]
     memory: Option<u32>,
-    /// Corosync's token [default: product in `bench datastores`, else lab]
+    /// Corosync's token [default: product in the demo and in `bench datastores`, else lab]
     #[arg(long, value_enum, value_name = "WHOSE", conflicts_with = "bare")]
     token: Option<form::Token>,
 }
@@ -426,6 +429,7 @@ fn serving(lab: &Lab) -> Result<()> {
 }
 
 fn command_demo(places: &Places, mut args: UpArgs) -> Result<i32> {
+    args.token.get_or_insert(form::Token::Product);
     if args.datastore == Datastore::Etcd && args.api_server.is_none() {
         args.workloads |= image::kubernetes(places)
             .inspect_err(|why| {
@@ -448,8 +452,8 @@ fn command_scenarios(places: &Places, args: &ScenarioArgs) -> Result<i32> {
         true => Length::Whole,
         false => Length::Smoke,
     };
-    let hindrance =
-        |scenario: &scenario::Scenario| scenario.hindrance(args.up.datastore, args.up.workloads);
+    let snap = snap(places, &args.up);
+    let hindrance = |scenario: &scenario::Scenario| scenario.hindrance(snap);
     let (scenarios, skipped): (Vec<_>, Vec<_>) = scenario::choose(&args.only)?
         .into_iter()
         .partition(|scenario| hindrance(scenario).is_none());
@@ -529,6 +533,7 @@ fn snap(places: &Places, args: &UpArgs) -> Snap {
     Snap {
         datastore,
         api_server,
+        snapd: args.snapd,
         workloads: args.workloads,
     }
 }

@@ -41,6 +41,7 @@ mod released;
 mod scenario;
 mod shell;
 mod snap;
+mod snapd;
 mod soak;
 mod supervisor;
 mod trouble;

@@ -93,12 +93,23 @@ pub enum ApiServer {
     Real,
 }
 
+/// The nodes' snapd.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, ValueEnum, Serialize, Deserialize)]
+pub enum Snapd {
+    /// The lab's own, which has a store.
+    #[default]
+    StandIn,
+    /// Debian's, offline, with the lab's programs as a classic snap.
+    Real,
+}
+
 /// One choice of each.
 #[derive(Debug, Clone, Copy, Default, Serialize, Deserialize)]
 pub struct Snap {
     pub datastore: Datastore,
     pub api_server: ApiServer,
-    /// Whether the real controller manager and scheduler run an application. The API server is then real, too.
+    pub snapd: Snapd,
+    /// Whether an application runs in real containers. The whole control plane is then real, too.
     #[serde(default)]
     pub workloads: bool,
 }

@@ -5,7 +5,7 @@ use crate::cluster::{NODES, Node};
 use crate::image::{self, Parts};
 use crate::places::Places;
 use crate::release::Release;
-use crate::snap::{ApiServer, Datastore, Snap};
+use crate::snap::{ApiServer, Datastore, Snap, Snapd};
 use crate::supervisor::protocol::Spec;
 use crate::supervisor::try_lock;
 use crate::wait::{self, Seen};
@@ -16,8 +16,8 @@ use std::fs;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-/// A boot takes 15 s on an idle machine of two cores; this is for one that builds something else.
-pub const BOOT_LIMIT: Duration = Duration::from_secs(240);
+/// A boot takes 15 s on an idle machine of two cores; this is for the real snapd's first one, on a busy machine.
+pub const BOOT_LIMIT: Duration = Duration::from_secs(480);
 
 /// What an instance is to be made of.
 #[derive(Debug, Clone, Serialize, Deserialize)]
@@ -86,11 +86,20 @@ pub fn parts(places: &Places, plan: &Plan) -> Result<Parts> {
     })?;
     let etcd = (plan.snap.datastore == Datastore::Etcd).then(|| image::etcd(places));
     let kubernetes = (plan.snap.api_server == ApiServer::Real).then(|| image::kubernetes(places));
+    let debs = |wanted: bool, names| {
+        wanted
+            .then(|| image::debs(places, &base, names))
+            .transpose()
+    };
     Ok(Parts {
         snap: plan.snap.datastore.snap(),
         etcd: etcd.transpose()?,
         kubernetes: kubernetes.transpose()?,
-        workloads: plan.snap.workloads,
+        containers: debs(
+            plan.snap.workloads,
+            &["containerd", "runc", "busybox-static"],
+        )?,
+        snapd: debs(plan.snap.snapd == Snapd::Real, &["snapd"])?,
         modules: places.modules.clone(),
         base,
         standins,

@@ -24,11 +24,14 @@ func putAPI(ctx context.Context, path, value string) error {
 
 // fetchMembers asks the k8s-dqlite on this socket for its cluster, as JSON.
 func fetchMembers(ctx context.Context, socket string) (string, error) {
+	return callAPI(ctx, socketClient(socket), http.MethodGet, "http://k8s-dqlite/cluster", "")
+}
+
+func socketClient(socket string) *http.Client {
 	dial := func(ctx context.Context, _, _ string) (net.Conn, error) {
 		return new(net.Dialer).DialContext(ctx, "unix", socket)
 	}
-	client := &http.Client{Transport: &http.Transport{DialContext: dial, DisableKeepAlives: true}}
-	return callAPI(ctx, client, http.MethodGet, "http://k8s-dqlite/cluster", "")
+	return &http.Client{Transport: &http.Transport{DialContext: dial, DisableKeepAlives: true}}
 }
 
 func callAPI(ctx context.Context, client *http.Client, method, url, body string) (string, error) {

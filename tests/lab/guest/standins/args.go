@@ -106,3 +106,11 @@ func leaderArgs(service string) map[string]string {
 	}
 	return args
 }
+
+// kubeletArgs are those of a real kubelet, which acts as the administrator.
+func kubeletArgs(address string) map[string]string {
+	if !hasWorkloads() {
+		return nil
+	}
+	return map[string]string{"config": "/usr/lib/two-node-ha-lab/kubelet.yaml", "kubeconfig": adminConfig, "node-ip": address}
+}

@@ -14,7 +14,7 @@ const (
 	labEtcd = "/usr/sbin/lab-etcd"
 	// labKV has the stand-in's port in front of a real API server.
 	labKV = "/usr/sbin/lab-kv"
-	// labPods answers for the pods. It is installed together with the real controller manager and scheduler.
+	// labPods is installed together with the real controller manager, scheduler, kubelet and containerd.
 	labPods = "/usr/sbin/lab-pods"
 	// followingAddress is the [[address]] of a lab with workloads.
 	followingAddress = "10.77.0.100"

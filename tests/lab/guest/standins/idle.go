@@ -23,6 +23,15 @@ func runIdle([]string) int {
 	return 0
 }
 
+// runIdleContainerd also leaves the directory behind that k8sd looks for.
+func runIdleContainerd(args []string) int {
+	if err := os.MkdirAll(containerdState, 0o711); err != nil {
+		log.Print(err)
+		return 1
+	}
+	return runIdle(args)
+}
+
 // notifyReady tells systemd that a Type=notify service is up; without one it does nothing.
 func notifyReady() {
 	path := os.Getenv("NOTIFY_SOCKET")

@@ -93,6 +93,9 @@ var schemaExtensions = []dbschema.Update{
 // onFormed has a new member serve. Its zone is as old as the node: nothing is started again for it.
 func onFormed(setUpPKI, setUpEtcd func(context.Context, state.State) error) func(context.Context, state.State, map[string]string) error {
 	return func(ctx context.Context, s state.State, _ map[string]string) error {
+		if err := checkBeforeInit(); err != nil {
+			return err
+		}
 		if _, err := setFailureDomain(k8sdDatabaseDir, failureDomain(s.Name())); err != nil {
 			return err
 		}
@@ -131,8 +134,13 @@ func runNode(ctx context.Context, s state.State) error {
 		}
 	}
 	log.Print("successfully started services")
-	// The context of some hooks ends with the hook; this ends with the process.
-	go markNodeReady(context.WithoutCancel(ctx), s.Name())
+	// The context of some hooks ends with the hook; these end with the process.
+	ctx = context.WithoutCancel(ctx)
+	go markNodeReady(ctx, s.Name())
+	go restartOnOtherArguments(ctx)
+	if hasWorkloads() {
+		go spreadDNS(ctx)
+	}
 	return nil
 }
 

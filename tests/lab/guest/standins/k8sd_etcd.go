@@ -16,7 +16,7 @@ import (
 
 // foundEtcd sets up the first member. Its arguments say `new` for ever.
 func foundEtcd(_ context.Context, s state.State) error {
-	if err := prepareEtcd(); err != nil {
+	if err := os.MkdirAll(etcdDir, 0o700); err != nil {
 		return err
 	}
 	return writeServiceArgs("etcd", etcdArgs(s.Name(), s.Address().Hostname(), nil))
@@ -24,7 +24,7 @@ func foundEtcd(_ context.Context, s state.State) error {
 
 // joinEtcd makes this node a voting member.
 func joinEtcd(ctx context.Context, s state.State) error {
-	if err := prepareEtcd(); err != nil {
+	if err := os.MkdirAll(etcdDir, 0o700); err != nil {
 		return err
 	}
 	endpoints, err := etcdEndpoints(ctx, s, s.Name())
@@ -32,21 +32,6 @@ func joinEtcd(ctx context.Context, s state.State) error {
 		return err
 	}
 	return runCommand(ctx, labEtcd, "join", endpoints, s.Name(), s.Address().Hostname())
-}
-
-// prepareEtcd makes etcd's directory. Like the original it then wants etcd's ports free on every address.
-func prepareEtcd() error {
-	if err := os.MkdirAll(etcdDir, 0o700); err != nil {
-		return err
-	}
-	for service, port := range map[string]string{"etcd": etcdClientPort, "etcd-peer": etcdPeerPort} {
-		listener, err := net.Listen("tcp", ":"+port)
-		if err != nil {
-			return fmt.Errorf("pre-init checks failed: port %s (needed by: %s) is already in use: %w", port, service, err)
-		}
-		listener.Close()
-	}
-	return nil
 }
 
 func removeFromEtcd(ctx context.Context, s state.State, name string) error {

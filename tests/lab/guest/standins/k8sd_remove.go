@@ -122,7 +122,12 @@ func onPreRemove(ctx context.Context, _ state.State, _ bool) error {
 	if err := runCommand(ctx, "snap", stop...); err != nil {
 		log.Printf("failed to stop k8s services: %v", err)
 	}
-	for _, dir := range []string{k8sDqliteStateDir, etcdDir, snapArgs} {
+	if hasWorkloads() {
+		if err := runCommand(ctx, "/usr/lib/two-node-ha-lab/remove-containers"); err != nil {
+			log.Printf("failed to clean up containers: %v", err)
+		}
+	}
+	for _, dir := range []string{k8sDqliteStateDir, etcdDir, snapArgs, containerdState} {
 		if err := os.RemoveAll(dir); err != nil {
 			log.Printf("failed to clean up %s: %v", dir, err)
 		}

@@ -62,3 +62,16 @@ func indented(t *testing.T) string {
 	}
 	return "    " + strings.ReplaceAll(strings.TrimSpace(string(crt)), "\n", "\n    ") + "\n"
 }
+
+func TestOnlyAServiceThatRunsWithOtherArgumentsIsRestarted(t *testing.T) {
+	for line, restarted := range map[string]bool{
+		"/bin/kubelet\x00--b=2\x00--a=1\x00": false,
+		"/bin/kubelet\x00--a=1\x00":          true,
+		"/bin/kubelet\x00infinity\x00":       false,
+		"":                                   false,
+	} {
+		if hasOtherArguments("kubelet", line, "--a=\"1\"\n--b=\"2\"\n") != restarted {
+			t.Errorf("%q: restarted should be %v", line, restarted)
+		}
+	}
+}

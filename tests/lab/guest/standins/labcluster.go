@@ -29,6 +29,7 @@ const labClusterUsage = `usage: lab-cluster bootstrap [--no-wait] NAME ADDRESS  
 type joinToken struct {
 	Name      string     `json:"name"`
 	Peer      string     `json:"peer"`
+	Version   string     `json:"version"`
 	K8sd      string     `json:"k8sd"`
 	K8sDqlite clusterKey `json:"k8s-dqlite"`
 }
@@ -112,7 +113,7 @@ func labJoinToken(args []string) error {
 	if err != nil {
 		return fmt.Errorf("this node is in no cluster: %w", err)
 	}
-	token := joinToken{Name: args[0], Peer: host}
+	token := joinToken{Name: args[0], Peer: host, Version: installedVersion()}
 	wanted := map[string]interface{}{"name": args[0], "expire_after": time.Hour}
 	if err := controlClient().call(ctx, http.MethodPost, "/core/control/tokens", wanted, &token.K8sd); err != nil {
 		return fmt.Errorf("ask k8sd for a token: %w", err)
@@ -178,6 +179,9 @@ func setUp(address string, token joinToken, wait bool) error {
 		return errors.Join(err, errors.New("this node is in a cluster already"))
 	}
 	if err := waitAlive(ctx); err != nil {
+		return err
+	}
+	if err := errors.Join(checkNoContainerd(), checkVersion(installedVersion(), token.Version)); err != nil {
 		return err
 	}
 	if err := writeNode(address, token); err != nil {
@@ -248,6 +252,7 @@ func writeArgs(address string) error {
 	args := map[string]map[string]string{
 		"k8s-dqlite":     {"listen": localK8sDqlite, "storage-dir": k8sDqliteStateDir},
 		"kube-apiserver": {"advertise-address": address, "etcd-servers": localK8sDqlite, "secure-port": apiServerPort},
+		"kubelet":        kubeletArgs(address),
 		"k8sd":           {"port": k8sdPort, "state-dir": k8sdStateDir},
 	}
 	for _, service := range allServices {

@@ -31,11 +31,11 @@ func runMicroK8s(args []string) int {
 		return labStatusOfMicroK8s()
 	case "stop":
 		return report(errors.Join(
-			snapControl("stop", []string{"microk8s.daemon-kubelite", "--disable"}),
-			snapControl("stop", []string{"microk8s", "--disable"}),
+			snapctl("stop", "microk8s.daemon-kubelite", "--disable"),
+			snapctl("stop", "microk8s", "--disable"),
 			note(stoppedLock, "")))
 	case "start":
-		return report(errors.Join(snapControl("start", []string{"microk8s", "--enable"}), os.RemoveAll(stoppedLock)))
+		return report(errors.Join(snapctl("start", "microk8s", "--enable"), os.RemoveAll(stoppedLock)))
 	case "add-node":
 		return report(addNode(rest))
 	case "remove-node":
@@ -78,7 +78,8 @@ func labStatusOfMicroK8s() int {
 
 // runMicroK8sInstall is the snap's install hook, at a node's first boot: it makes the node a cluster of its own.
 func runMicroK8sInstall([]string) int {
-	err := errors.Join(os.MkdirAll(snapArgs, 0o750), os.MkdirAll(revisionData+"/var/lock", 0o750), writeAdminConfig())
+	address, err := ownAddress()
+	err = errors.Join(err, os.MkdirAll(snapArgs, 0o750), os.MkdirAll(revisionData+"/var/lock", 0o750), writeAdminConfig())
 	if err == nil {
 		err = beginAlone()
 	}
@@ -90,6 +91,7 @@ func runMicroK8sInstall([]string) int {
 		note(snapArgs+"/cluster-agent", "--bind 0.0.0.0:"+clusterAgentPort),
 		note(snapArgs+"/k8s-dqlite", "--storage-dir="+backend+"\n--listen=unix://"+backend+"kine.sock:12379"),
 		writeServiceArgs("kube-controller-manager", leaderArgs("kube-controller-manager")),
+		writeServiceArgs("kubelet", kubeletArgs(address)),
 		writeServiceArgs("kube-scheduler", leaderArgs("kube-scheduler"))))
 }
 

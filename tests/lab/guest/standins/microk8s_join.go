@@ -76,7 +76,7 @@ func admit(r *http.Request) (answer welcome, err error) {
 		case host == "127.0.0.1":
 			member.Address = net.JoinHostPort(own, k8sDqlitePort)
 			err = errors.Join(writeYaml(k8sDqliteStateDir+"/update.yaml", updateConfig{member.Address}, 0o660),
-				snapControl("restart", []string{"microk8s.daemon-k8s-dqlite"}))
+				snapctl("restart", "microk8s.daemon-k8s-dqlite"))
 			if err == nil {
 				err = waitForMember(member.Address)
 			}
@@ -111,8 +111,8 @@ func join(invitation string) error {
 		return err
 	}
 	if hasRealAPIServer() {
-		// It has read the certificates of this node's own cluster.
-		if err := runCommand(context.Background(), "systemctl", "restart", "lab-kv"); err != nil {
+		// They have read the certificates of this node's own cluster.
+		if err := runCommand(context.Background(), "systemctl", "restart", "lab-kv.*", "lab-pods.*"); err != nil {
 			return err
 		}
 	}
@@ -128,12 +128,12 @@ func join(invitation string) error {
 	if err := makeBackend(answer.Key, initConfig{Address: address, Cluster: answer.Voters}); err != nil {
 		return err
 	}
-	if err := snapControl("start", []string{"microk8s.daemon-k8s-dqlite"}); err != nil {
+	if err := snapctl("start", "microk8s.daemon-k8s-dqlite"); err != nil {
 		return err
 	}
 	// The original goes on after its time, and says that it has succeeded.
 	_ = waitForMember(address)
-	if err := snapControl("start", []string{"microk8s.daemon-kubelite"}); err != nil {
+	if err := snapctl("start", "microk8s.daemon-kubelite"); err != nil {
 		return err
 	}
 	fmt.Println("Successfully joined the cluster.")
@@ -141,8 +141,8 @@ func join(invitation string) error {
 }
 
 func stopControlPlane() error {
-	err := errors.Join(snapControl("stop", []string{"microk8s.daemon-kubelite"}),
-		snapControl("stop", []string{"microk8s.daemon-k8s-dqlite"}))
+	err := errors.Join(snapctl("stop", "microk8s.daemon-kubelite"),
+		snapctl("stop", "microk8s.daemon-k8s-dqlite"))
 	time.Sleep(10 * time.Second)
 	return err
 }
@@ -261,5 +261,5 @@ func leave() error {
 	if err := beginAlone(); err != nil {
 		return err
 	}
-	return snapControl("start", []string{"microk8s"})
+	return snapctl("start", "microk8s")
 }

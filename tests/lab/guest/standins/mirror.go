@@ -1,4 +1,4 @@
-//go:build !k8sd && !etcd
+//go:build k8sd || etcd
 
 package main
 
@@ -28,15 +28,10 @@ type resource struct {
 	}
 	Spec struct {
 		NodeName string
-		Volumes  []struct {
-			PersistentVolumeClaim struct{ ClaimName string }
-		}
 	}
 	Status struct {
-		Attached        bool
-		Conditions      []struct{ Type, Status string }
-		VolumesAttached []struct{ Name string }
-		VolumesInUse    []string
+		Attached   bool
+		Conditions []struct{ Type, Status string }
 	}
 	Endpoints []struct {
 		NodeName   string

@@ -2,7 +2,7 @@
 
 package main
 
-// programs are those that speak etcd's API, and lab-kv.
+// programs are those that speak gRPC, and lab-kv.
 func programs() map[string]program {
 	return map[string]program{
 		"k8s-dqlite":     runK8sDqlite,
@@ -10,5 +10,6 @@ func programs() map[string]program {
 		"lab-etcd":       runLabEtcd,
 		"lab-fill":       runLabFill,
 		"lab-kv":         runLabKV,
+		"lab-pods":       runLabPods,
 	}
 }

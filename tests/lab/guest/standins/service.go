@@ -1,4 +1,4 @@
-//go:build !k8sd && !etcd
+//go:build etcd
 
 package main
 
@@ -46,7 +46,7 @@ func forwardToEndpoint(w http.ResponseWriter) {
 		return
 	}
 	client := http.Client{Timeout: time.Second}
-	answer, err := client.Get("http://" + string(node) + ":" + podPort + "/db-0")
+	answer, err := client.Get("http://" + string(node) + ":" + containerPort)
 	if err != nil {
 		http.Error(w, err.Error(), http.StatusBadGateway)
 		return

@@ -1,15 +1,19 @@
 package main
 
 import (
+	"bytes"
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
+	"io"
 	"io/fs"
+	"net/http"
 	"os"
-	"os/exec"
 	"slices"
 	"strings"
 	"syscall"
+	"time"
 )
 
 // allServices is every service of the snap that the lab has, in the order in which they may be started.
@@ -35,23 +39,10 @@ func runSnap(args []string) int {
 		return 1
 	}
 	var err error
-	switch verb, rest := args[0], args[1:]; verb {
-	case "run":
-		err = snapRun(rest)
-	case "services":
-		err = snapServices(rest)
-	case "start", "stop", "restart":
-		err = snapControl(verb, rest)
-	case "refresh":
-		err = snapRefresh(rest)
-	case "revert":
-		err = snapRevert(rest)
-	case "list":
-		err = snapList()
-	case "info":
-		err = snapInfo()
-	default:
-		err = fmt.Errorf("unknown command %q, see 'snap help'", verb)
+	if args[0] == "run" {
+		err = snapRun(args[1:])
+	} else {
+		err = askSnapd(args)
 	}
 	if err != nil {
 		fmt.Fprintf(os.Stderr, "error: %v\n", err)
@@ -60,7 +51,40 @@ func runSnap(args []string) int {
 	return 0
 }
 
-// snapRun becomes the program, with the arguments that the snap keeps in a file per service.
+// inHook is set in the environment of a hook.
+const inHook = "LAB_HOOK"
+
+// runSnapctl is how the snap's own programs and hooks control its services.
+func runSnapctl(args []string) int {
+	if os.Getenv(inHook) != "" {
+		args = append([]string{"hook"}, args...)
+	}
+	return runSnap(args)
+}
+
+func snapctl(args ...string) error { return runCommand(context.Background(), "snapctl", args...) }
+
+// askSnapd has the daemon carry out a command, and prints its output.
+func askSnapd(args []string) error {
+	request, err := json.Marshal(args)
+	if err != nil {
+		return err
+	}
+	answer, err := socketClient(snapdSocket).Post("http://snapd/lab/snap", "application/json", bytes.NewReader(request))
+	if err != nil {
+		return fmt.Errorf("cannot communicate with server: %w", err)
+	}
+	defer answer.Body.Close()
+	text, err := io.ReadAll(answer.Body)
+	if err != nil || answer.StatusCode != http.StatusOK {
+		return errors.Join(err, errors.New(strings.TrimSpace(string(text))))
+	}
+	fmt.Print(string(text))
+	return nil
+}
+
+// snapRun becomes the program, with the arguments that the snap keeps in a file per service. Under the real snapd it is the
+// wrapper of each service.
 func snapRun(args []string) error {
 	if len(args) == 0 {
 		return fmt.Errorf("need the application to run as argument")
@@ -75,6 +99,13 @@ func snapRun(args []string) error {
 	}
 	if onMicroK8s {
 		return becomeProgram(service, argv)
+	}
+	// The snap's wrappers wait for the API server, too.
+	for hasWorkloads() && slices.Contains([]string{"kubelet", "kube-controller-manager", "kube-scheduler"}, service) {
+		if _, err := fetchAPI(context.Background(), "/readyz"); err == nil {
+			break
+		}
+		time.Sleep(time.Second)
 	}
 	// Without the file there are none, as after `k8s remove-node`.
 	kept, err := os.ReadFile(snapArgs + "/" + service)
@@ -93,149 +124,23 @@ func parseArgs(text string) []string {
 	return args
 }
 
-func becomeProgram(name string, args []string) error {
-	path := snapBin + "/" + name
+func snapEnvironment() ([]string, error) {
 	revision, err := currentRevision()
 	if err != nil {
-		return fmt.Errorf("cannot find current revision for snap %s: %w", snapName, err)
+		return nil, fmt.Errorf("cannot find current revision for snap %s: %w", snapName, err)
 	}
-	environment := append(os.Environ(), "SNAP="+snapRoot+"/"+revision, "SNAP_DATA="+snapData+"/"+revision,
-		"SNAP_NAME="+snapName, "SNAP_INSTANCE_NAME="+snapName, "SNAP_COMMON="+snapCommon)
+	return append(os.Environ(), "SNAP="+snapRoot+"/"+revision, "SNAP_DATA="+snapData+"/"+revision,
+		"SNAP_NAME="+snapName, "SNAP_INSTANCE_NAME="+snapName, "SNAP_COMMON="+snapCommon), nil
+}
+
+func becomeProgram(name string, args []string) error {
+	path := snapBin + "/" + name
+	environment, err := snapEnvironment()
+	if err != nil {
+		return err
+	}
 	if err := syscall.Exec(path, append([]string{path}, args...), environment); err != nil {
 		return fmt.Errorf("run %s: %w", path, err)
 	}
 	return nil
-}
-
-// chosenServices turns k8s and k8s.SERVICE into names of services. k8s alone means all, the disabled ones too.
-func chosenServices(names []string) (services []string, whole bool, err error) {
-	if len(names) == 0 {
-		return nil, false, fmt.Errorf("the required argument `<service>` was not provided")
-	}
-	for _, name := range names {
-		if name == snapName {
-			return allServices, true, nil
-		}
-		service, ok := strings.CutPrefix(name, snapName+".")
-		if !ok {
-			return nil, false, fmt.Errorf("snap %q not found", name)
-		}
-		if !slices.Contains(allServices, service) {
-			return nil, false, fmt.Errorf("snap %q has no service %q", snapName, service)
-		}
-		services = append(services, service)
-	}
-	return services, false, nil
-}
-
-// beginChange refuses, as snapd does, to control services during a refresh and the other way round. Closing the file
-// ends the change.
-func beginChange(lock int, conflicting string) (*os.File, error) {
-	file, err := os.Open(snapRoot)
-	if err != nil {
-		return nil, err
-	}
-	if syscall.Flock(int(file.Fd()), lock|syscall.LOCK_NB) != nil {
-		file.Close()
-		return nil, fmt.Errorf("snap %q has %q change in progress", snapName, conflicting)
-	}
-	return file, nil
-}
-
-// snapControl starts, stops or restarts. One systemctl for all units: a process is dear in a guest.
-func snapControl(verb string, args []string) error {
-	var names, flags []string
-	for _, arg := range args {
-		if strings.HasPrefix(arg, "-") {
-			flags = append(flags, arg)
-		} else {
-			names = append(names, arg)
-		}
-	}
-	services, whole, err := chosenServices(names)
-	if err != nil {
-		return err
-	}
-	change, err := beginChange(syscall.LOCK_SH, "refresh-snap")
-	if err != nil {
-		return err
-	}
-	defer change.Close()
-	var units []string
-	for _, service := range services {
-		units = append(units, unitName(service))
-	}
-	ctx := context.Background()
-	var how []string
-	for _, flag := range flags {
-		switch {
-		case verb == "start" && flag == "--enable", verb == "stop" && flag == "--disable":
-			if err := runCommand(ctx, "systemctl", append([]string{"--no-reload", flag[2:]}, units...)...); err != nil {
-				return err
-			}
-		case flag == "--no-wait":
-			how = []string{"--no-block"}
-		case verb == "restart" && flag == "--reload":
-		default:
-			return fmt.Errorf("unknown flag `%s'", strings.TrimLeft(flag, "-"))
-		}
-	}
-	action := verb
-	if verb == "restart" && whole {
-		// Of a whole snap only what runs is restarted; a service that is named is started too.
-		action = "try-restart"
-	}
-	if err := runCommand(ctx, "systemctl", slices.Concat(how, []string{action}, units)...); err != nil {
-		return err
-	}
-	fmt.Println(map[string]string{"start": "Started.", "stop": "Stopped.", "restart": "Restarted."}[verb])
-	return nil
-}
-
-// snapServices prints snapd's table, from one call of systemctl.
-func snapServices(names []string) error {
-	if len(names) == 0 {
-		names = []string{snapName}
-	}
-	services, _, err := chosenServices(names)
-	if err != nil {
-		return err
-	}
-	args := []string{"show", "--property=Id,ActiveState,UnitFileState"}
-	for _, service := range services {
-		args = append(args, unitName(service))
-	}
-	out, err := exec.Command("systemctl", args...).Output()
-	if err != nil {
-		return fmt.Errorf("ask systemd for the services: %w", err)
-	}
-	states := parseShow(string(out))
-	fmt.Printf("%-28s  %-8s  %-8s  %s\n", "Service", "Startup", "Current", "Notes")
-	for _, service := range services {
-		state := states[unitName(service)]
-		startup, current := "disabled", "inactive"
-		if state["UnitFileState"] == "enabled" {
-			startup = "enabled"
-		}
-		if state["ActiveState"] == "active" {
-			current = "active"
-		}
-		fmt.Printf("%-28s  %-8s  %-8s  -\n", snapName+"."+service, startup, current)
-	}
-	return nil
-}
-
-// parseShow reads the blocks of `systemctl show`, by unit.
-func parseShow(text string) map[string]map[string]string {
-	units := map[string]map[string]string{}
-	for _, block := range strings.Split(text, "\n\n") {
-		values := map[string]string{}
-		for _, line := range strings.Split(block, "\n") {
-			if key, value, ok := strings.Cut(line, "="); ok {
-				values[key] = value
-			}
-		}
-		units[values["Id"]] = values
-	}
-	return units
 }

@@ -82,3 +82,11 @@ func TestLowStorageMayOnlyDoNothing(t *testing.T) {
 		t.Errorf("got %+v, %v", flags, err)
 	}
 }
+
+func TestANodeOfAnotherPatchVersionMayNotJoin(t *testing.T) {
+	for cluster, refused := range map[string]bool{"v1.32.1": false, "v1.32.10": true, "v1.33.0": false, "": false} {
+		if err := checkVersion("v1.32.1", cluster); (err != nil) != refused {
+			t.Errorf("beside %q: %v", cluster, err)
+		}
+	}
+}

@@ -25,6 +25,9 @@ pub const ADDRESS: Ipv4Addr = Ipv4Addr::new(10, 77, 0, 100);
 /// The label `app` of the Deployment, the StatefulSet, and the one with a volume. Each has one pod.
 pub const APPS: [&str; 3] = ["web", "db", "store"];
 
+/// The one image that the nodes have.
+pub const IMAGE: &str = "localhost/lab:1";
+
 pub const OUT_OF_SERVICE: &str = "node.kubernetes.io/out-of-service";
 /// The key of a taint that the administrator has put on both nodes.
 const THEIR_TAINT: &str = "lab/theirs";
@@ -113,7 +116,7 @@ pub fn is_untouched(node: &Value) -> Result<()> {
     Ok(())
 }
 
-/// Fails unless each of [`APPS`] has a pod on one of these nodes that is ready, and runs by its kubelet's log.
+/// Fails unless each of [`APPS`] has a pod on one of these nodes that is ready, and runs by its container's log.
 pub fn serving_on(lab: &Lab, api: Api, nodes: &[Node]) -> Result<()> {
     let (pods, runs) = (api.pods()?, pod_log::runs(lab)?);
     for app in APPS {

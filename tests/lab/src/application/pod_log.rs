@@ -1,4 +1,4 @@
-//! When each pod ran on which node, by the kubelets' logs. All times are the host's.
+//! When each pod ran on which node, by the containers' logs. All times are the host's.
 
 use crate::client::Lab;
 use crate::cluster::{NODES, Node};
@@ -42,18 +42,18 @@ pub fn runs(lab: &Lab) -> Result<Vec<Run>> {
     Ok(logs.iter().flat_map(of).collect())
 }
 
-/// Each event is a time and `EVENT_NAME_UID_NUMBER`. `ends` are the times at which the node's kernel has ended.
+/// Each event is a time and `EVENT_NAME_UID_RUN`. `ends` are the times at which the node's kernel has ended.
 fn runs_of(node: Node, events: &[(f64, String)], ends: &[f64]) -> Vec<Run> {
     let of_kind = |wanted: &'static str| {
         events.iter().filter_map(move |(at, event)| {
-            let [kind, name, uid, _] = event.split('_').collect::<Vec<_>>()[..] else {
+            let [kind, name, uid, run] = event.split('_').collect::<Vec<_>>()[..] else {
                 return None;
             };
-            (kind == wanted).then_some((*at, name, uid))
+            (kind == wanted).then_some((*at, name, uid, run))
         })
     };
-    let run = |(from, name, uid): (f64, &str, &str)| {
-        let stops = of_kind("stop").filter(|stop| stop.2 == uid);
+    let run = |(from, name, uid, run): (f64, &str, &str, &str)| {
+        let stops = of_kind("stop").filter(|stop| stop.3 == run);
         let later = stops.map(|stop| stop.0).chain(ends.iter().copied());
         Run {
             name: name.to_owned(),
@@ -105,7 +105,7 @@ mod tests {
         );
         assert_eq!(judged(&[(19.0, "stop_web_c_3")], &[]).len(), 1);
         assert!(judged(&[], &[19.0]).is_empty());
-        assert!(judged(&[(19.0, "stop_db-0_a_3")], &[]).is_empty());
+        assert!(judged(&[(19.0, "stop_db-0_a_1")], &[]).is_empty());
         // The node has booted, and started the old pod again.
         assert_eq!(judged(&[(30.0, "start_db-0_a_3")], &[19.0]).len(), 1);
     }

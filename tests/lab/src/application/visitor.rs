@@ -11,10 +11,14 @@ use std::net::SocketAddr;
 use std::sync::{Arc, Mutex, PoisonError, Weak};
 use std::time::{Duration, SystemTime};
 
-/// The port at which a node answers for its pods.
+/// The port at which a node answers for the Service.
 pub const PORT: u16 = 8080;
+/// The port of the pod's own server.
+const CONTAINER_PORT: u16 = 8081;
 /// A request to a dead node is given up after this time, which bounds the error of a measurement.
 const PATIENCE: Duration = Duration::from_millis(500);
+/// Between two requests. The container's server starts a process for each.
+const PAUSE: Duration = Duration::from_millis(200);
 
 type Answers = Mutex<Vec<(SystemTime, Node)>>;
 
@@ -22,25 +26,25 @@ type Answers = Mutex<Vec<(SystemTime, Node)>>;
 pub struct Visitor(Arc<Answers>);
 
 impl Visitor {
-    /// Asks at the pod's host port, which answers only while the pod is on the node with the address.
+    /// Asks the container itself, which answers only while the pod is on the node with the address.
     #[must_use]
     pub fn start(supervisor: u32) -> Self {
-        Self::asking(supervisor, "/db-0", Duration::from_millis(50))
+        Self::asking(supervisor, CONTAINER_PORT, "/")
     }
 
     /// Asks through the Service, which leads to the pod on either node. Returns after the first answer, because a silence
     /// is measured from an answer.
     pub fn of_service(supervisor: u32, limit: Duration) -> Result<Self> {
-        let visitor = Self::asking(supervisor, "/service", Duration::from_millis(200));
+        let visitor = Self::asking(supervisor, PORT, "/service");
         visitor.wait_for_answer(limit)?;
         Ok(visitor)
     }
 
-    fn asking(supervisor: u32, path: &'static str, pause: Duration) -> Self {
+    fn asking(supervisor: u32, port: u16, path: &'static str) -> Self {
         let answers = Arc::default();
         let shared = Arc::downgrade(&answers);
         std::thread::spawn(move || {
-            if let Err(error) = net::enter(supervisor).map(|()| visit(&shared, path, pause)) {
+            if let Err(error) = net::enter(supervisor).map(|()| visit(&shared, port, path)) {
                 eprintln!("the visitor cannot ask: {error:#}");
             }
         });
@@ -94,14 +98,14 @@ impl Visitor {
     }
 }
 
-fn visit(answers: &Weak<Answers>, path: &str, pause: Duration) {
+fn visit(answers: &Weak<Answers>, port: u16, path: &str) {
     while let Some(answers) = answers.upgrade() {
-        let answer = http::exchange(SocketAddr::from((ADDRESS, PORT)), "GET", path, "", PATIENCE);
+        let answer = http::exchange(SocketAddr::from((ADDRESS, port)), "GET", path, "", PATIENCE);
         if let Ok(node) = answer.and_then(|name| Node::parse(&name)) {
             let mut answers = answers.lock().unwrap_or_else(PoisonError::into_inner);
             answers.push((SystemTime::now(), node));
         }
-        std::thread::sleep(pause);
+        std::thread::sleep(PAUSE);
     }
 }
 

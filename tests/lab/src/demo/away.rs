@@ -43,7 +43,9 @@ impl Away {
 
     /// Prints the three moments, and the headline.
     pub fn report(&self, cut: SystemTime, first_write: SystemTime) {
-        println!("\nThe StatefulSet's pod db-0 at {ADDRESS}, in seconds after the power cut:");
+        println!(
+            "\nThe container of the StatefulSet's pod db-0 at {ADDRESS}, in seconds after the power cut:"
+        );
         for (at, what) in [
             (self.last_answer, "its last answer from the voter"),
             (first_write, "the first write to the API on the survivor"),

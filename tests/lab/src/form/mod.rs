@@ -14,7 +14,7 @@ use crate::cluster::{NODES, Node, PREFIX};
 use crate::image::{self, Kernel};
 use crate::places::Places;
 use crate::snap::Datastore;
-use crate::{both, host, microk8s, progress, up};
+use crate::{both, host, microk8s, progress, snapd, up};
 use anyhow::{Context, Result, ensure};
 use serde::{Deserialize, Serialize};
 use std::fs;
@@ -197,8 +197,8 @@ pub fn kubernetes(lab: &Lab) -> Result<()> {
         lab.run(one, &["lab-cluster", "wait", "--members", "2"], STEP)?;
         crate::etcd::wait_for_members(lab, &NODES)?;
         // The spare first, so that the voter has nobody to hand over to.
-        lab.run(two, &["snap", "stop", "k8s"], STEP)?;
-        lab.run(one, &["snap", "stop", "k8s"], STEP).map(drop)
+        snapd::change(lab, two, "snap stop k8s")?;
+        snapd::change(lab, one, "snap stop k8s").map(drop)
     })
 }
 

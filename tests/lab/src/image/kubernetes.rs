@@ -1,4 +1,4 @@
-//! The real control plane and kubectl, from conda-forge.
+//! The real control plane, kubelet and kubectl, from conda-forge.
 
 use super::cache::{self, Recipe};
 use crate::host;
@@ -8,9 +8,13 @@ use std::fs;
 use std::path::PathBuf;
 use std::process::Command;
 
-const PACKAGES: [&str; 2] = ["kubernetes-server=1.34.3", "kubernetes-client=1.34.3"];
+const PACKAGES: [&str; 3] = [
+    "kubernetes-node=1.34.3",
+    "kubernetes-server=1.34.3",
+    "kubernetes-client=1.34.3",
+];
 
-/// A directory with the four programs. Fails if they are not cached and nothing here can install them.
+/// A directory with the five programs. Fails if they are not cached and nothing here can install them.
 pub fn kubernetes(places: &Places) -> Result<PathBuf> {
     let mut recipe = Recipe::new("kubernetes", 2);
     PACKAGES.iter().for_each(|p| recipe.add(p.as_bytes()));
@@ -33,6 +37,7 @@ pub fn kubernetes(places: &Places) -> Result<PathBuf> {
             "kube-controller-manager",
             "kube-scheduler",
             "kubectl",
+            "kubelet",
         ] {
             fs::copy(prefix.join("bin").join(program), dir.join(program))
                 .with_context(|| format!("keep {program}"))?;

@@ -7,12 +7,14 @@
 //! | builder | trixie, or bookworm, with a Go compiler and libdqlite | a minute and a half |
 //! | stand-ins | their sources and the modules of `go.sum`, in a builder of trixie with a newer Go | a minute and a half |
 //! | etcd | the modules of `guest/etcd/go.sum`, in the same builder | a minute |
-//! | kubernetes | conda-forge's control plane and kubectl | half a minute |
+//! | kubernetes | conda-forge's control plane, kubelet and kubectl | half a minute |
+//! | debs | containerd, runc and busybox, or snapd, for the base | seconds |
 //! | real dqlite | `crates/dqlite`'s test program, in the builder of trixie or bookworm | half a minute |
 //! | base | trixie, or bookworm, with `guest/packages` | a minute or two |
 //! | system | base, stand-ins, guest files, the project's package, as an ext4 image | seconds |
 
 mod cache;
+mod debs;
 mod kubernetes;
 mod system;
 
@@ -24,6 +26,7 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 
 pub use cache::{Recipe, entry as cache_entry};
+pub use debs::debs;
 pub use kubernetes::kubernetes;
 pub use system::{Parts, system};
 

@@ -24,8 +24,10 @@ pub struct Parts {
     pub etcd: Option<PathBuf>,
     /// The real kube-apiserver and kubectl, in place of their stand-ins.
     pub kubernetes: Option<PathBuf>,
-    /// Whether the controller manager and the scheduler are real, too, and the kubelet plays pods.
-    pub workloads: bool,
+    /// The packages for containers. With them the controller manager, the scheduler and the kubelet are real, too.
+    pub containers: Option<PathBuf>,
+    /// The packages of the real snapd, in place of its stand-in.
+    pub snapd: Option<PathBuf>,
     /// The project's package, where it is wanted.
     pub package: Option<PathBuf>,
 }
@@ -45,10 +47,20 @@ pub fn system(places: &Places, parts: &Parts) -> Result<PathBuf> {
     for layer in [&parts.kernel.program(), &parts.base] {
         recipe.add(layer.as_os_str().as_encoded_bytes());
     }
-    for layer in parts.etcd.iter().chain(&parts.kubernetes) {
+    for layer in [
+        &parts.etcd,
+        &parts.kubernetes,
+        &parts.containers,
+        &parts.snapd,
+    ]
+    .into_iter()
+    .flatten()
+    {
         recipe.add(layer.as_os_str().as_encoded_bytes());
     }
-    recipe.add(&[u8::from(parts.workloads)]);
+    if parts.containers.is_some() {
+        recipe.add_tree(&places.guest().join("containers"))?;
+    }
     recipe.add(parts.snap.as_bytes());
     recipe.add_tree(&root)?;
     recipe.add_tree(&setup)?;
@@ -92,12 +104,14 @@ if [ -n "$others" ]; then
 fi
 cp -a "$root/." "$dir/tree/"
 chown -R 0:0 "$dir/tree/etc/systemd/system"
-if [ -n "$standins" ]; then sh "$install" "$standins" "$dir/tree" "$etcd" "$kubernetes" "$workloads"; fi
+if [ -n "$standins" ]; then sh "$install" "$standins" "$dir/tree" "$etcd" "$kubernetes" "${CONTAINER_DEBS:+workloads}"; fi
 mount -t proc proc "$dir/tree/proc"
 cp "$setup" "$dir/tree/setup.sh"
-if [ -n "$package" ]; then cp "$package" "$dir/tree/package.deb"; fi
+mkdir "$dir/tree/debs"
+if [ -n "$package" ]; then cp "$package" "$dir/tree/debs/package.deb"; fi
+if [ -n "$snapd" ]; then cp "$snapd"/*.deb "$dir/tree/debs/"; fi
 chroot "$dir/tree" /usr/bin/env -i PATH=/usr/sbin:/usr/bin LANG=C.UTF-8 sh /setup.sh >&2
-rm -f "$dir/tree/setup.sh" "$dir/tree/package.deb"
+rm -r "$dir/tree/setup.sh" "$dir/tree/debs"
 umount "$dir/tree/proc"
 truncate -s "${disk}M" "$dir/system.img"
 mke2fs -q -t ext4 -m 1 -E lazy_itable_init=1,lazy_journal_init=1 -d "$dir/tree" "$dir/system.img"
@@ -118,7 +132,19 @@ rm -rf "$dir/upper" "$dir/work" "$dir/tree"
         .env("SNAP_NAME", parts.snap)
         .env("etcd", parts.etcd.as_ref().unwrap_or(&empty))
         .env("kubernetes", parts.kubernetes.as_ref().unwrap_or(&empty))
-        .env("workloads", if parts.workloads { "workloads" } else { "" })
+        .env(
+            "CONTAINER_DEBS",
+            parts.containers.as_ref().unwrap_or(&empty),
+        )
+        .env("snapd", parts.snapd.as_ref().unwrap_or(&empty))
+        .env(
+            "SNAPD",
+            if parts.snapd.is_some() {
+                "real"
+            } else {
+                "stand-in"
+            },
+        )
         .env("install", places.guest().join("standins/install.sh"))
         .env("package", parts.package.as_ref().unwrap_or(&empty))
         .env("disk", DISK.to_string());

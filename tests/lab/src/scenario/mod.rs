@@ -53,6 +53,7 @@ mod notified;
 mod older_etcd;
 mod partition;
 mod paused_agent;
+mod pod_on_volume;
 mod pods_cut_again;
 mod pods_move;
 mod pods_stay;
@@ -60,6 +61,7 @@ mod ports;
 mod power_cut;
 mod private_mount;
 mod readdressed;
+mod real_time;
 pub mod refreshed;
 mod removed;
 mod replaced;
@@ -73,6 +75,8 @@ mod services_gated;
 mod shutdown_order;
 mod silent_agent;
 mod slow_and_full;
+mod snap_answers;
+mod snap_changes;
 mod spare_dies;
 mod split_brain;
 mod stranger;
@@ -93,7 +97,7 @@ use crate::cluster::{NODES, Node};
 use crate::demo::writer::{Ack, missing};
 use crate::lanes::Task;
 use crate::places::Places;
-use crate::snap::Datastore;
+use crate::snap::{Datastore, Snap, Snapd};
 use crate::supervisor::protocol::Status;
 use crate::{application, copies, etcd, form, members, progress, up};
 use anyhow::{Context as _, Result, bail, ensure};
@@ -118,14 +122,18 @@ pub struct Scenario {
 impl Scenario {
     /// Why it cannot be run in such a lab.
     #[must_use]
-    pub fn hindrance(&self, datastore: Datastore, workloads: bool) -> Option<String> {
+    pub fn hindrance(&self, snap: Snap) -> Option<String> {
+        let datastore = snap.datastore;
         if ONLY_ON
             .iter()
             .any(|(name, only)| *name == self.name && !only.contains(&datastore))
         {
             return Some(format!("it does not concern {datastore}"));
         }
-        (NEED_WORKLOADS.contains(&self.name) && !workloads)
+        if NEED_STORE.contains(&self.name) && snap.snapd == Snapd::Real {
+            return Some("it needs a store, which only snapd's stand-in has".to_owned());
+        }
+        (NEED_WORKLOADS.contains(&self.name) && !snap.workloads)
             .then(|| "it needs --workloads".to_owned())
     }
 
@@ -168,12 +176,16 @@ impl Length {
 
 /// All of them, in the order in which they are taken: what the product is for comes first, and long
 /// ones before short ones, so that all lanes end at about the same time.
-pub static SCENARIOS: [Scenario; 75] = [
+pub static SCENARIOS: [Scenario; 80] = [
     first_start::SCENARIO,
     power_cut::SCENARIO,
     // Before a machine is replaced, which has no old revision.
     reverted::SCENARIO,
+    snap_changes::RESTART,
+    snap_changes::REVISION,
+    snap_answers::SCENARIO,
     pods_move::SCENARIO,
+    pod_on_volume::SCENARIO,
     pods_stay::LEFT,
     pods_stay::UNFENCED,
     pods_cut_again::SCENARIO,
@@ -245,6 +257,8 @@ pub static SCENARIOS: [Scenario; 75] = [
     idle_agent::SCENARIO,
     dead_watches::SCENARIO,
     stranger::SCENARIO,
+    // Late, because it leaves a Corosync without real-time priority.
+    real_time::SCENARIO,
     nothing_left::SCENARIO,
 ];
 
@@ -272,7 +286,8 @@ const ONLY_ON: &[(&str, &[Datastore])] = &[
 ];
 
 /// Scenarios about the application. They are skipped in a lab without one.
-const NEED_WORKLOADS: [&str; 8] = [
+const NEED_WORKLOADS: [&str; 9] = [
+    pod_on_volume::SCENARIO.name,
     kubelite::LEASES.name,
     pods_move::SCENARIO.name,
     pods_stay::LEFT.name,
@@ -282,6 +297,9 @@ const NEED_WORKLOADS: [&str; 8] = [
     address::SCENARIO.name,
     expired::SCENARIO.name,
 ];
+
+/// Scenarios with `two-node-ha refresh`. They are skipped under the real snapd.
+const NEED_STORE: [&str; 2] = [refreshed::SCENARIO.name, refreshed::ACROSS.name];
 
 /// Scenarios that copy the datastore within the volume, which is too small for that after some thousand writes. They get a
 /// fresh lab.

@@ -6,7 +6,7 @@ use crate::client::Lab;
 use crate::cluster::{NODES, Node};
 use crate::demo::writer::{Writer, longest_gap};
 use crate::wait::{self, Seen};
-use crate::{form, progress};
+use crate::{form, progress, snapd};
 use anyhow::{Context as _, Result, ensure};
 use std::time::SystemTime;
 
@@ -72,14 +72,7 @@ fn run(stage: &mut Stage) -> Result<()> {
     // A refresh by a user who knows nothing of the agent.
     let next = offer(lab, voter)?;
     let snap = lab.datastore().snap();
-    progress::step(&format!("snap refresh {snap}, on {spare}"), || {
-        // k8sd may still be starting the services.
-        let refresh = r#"until said=$(snap refresh $snap 2>&1); do
-            case $said in *'change in progress'*) sleep 1 ;; *) echo "$said" >&2; exit 1 ;; esac
-        done"#;
-        lab.sh(spare, &format!("snap={snap}; {refresh}"), SETTLE)
-            .map(drop)
-    })?;
+    snapd::change(lab, spare, &format!("snap refresh {snap}"))?;
     agent::spare(lab, spare, SETTLE)?;
     all_run_from(lab, spare, &next)?;
     writer.wait_after(SystemTime::now(), COMMAND)?;
@@ -175,7 +168,7 @@ const IDLE: &str = " /usr/bin/sleep";
 
 /// Every service of the snap runs, and from this revision.
 pub(super) fn all_run_from(lab: &Lab, node: Node, revision: &str) -> Result<()> {
-    let programs = "for unit in $(systemctl list-units --plain --no-legend --all 'snap.*' | cut -d ' ' -f 1 |
+    let programs = "for unit in $(systemctl list-units --plain --no-legend --all 'snap.*.service' | cut -d ' ' -f 1 |
             grep -Ev 'daemon-(apiserver-|etcd|flanneld)'); do
             echo \"$unit $(readlink /proc/$(systemctl show -P MainPID $unit)/exe || echo does not run)\"
         done";

@@ -5,7 +5,7 @@ use crate::agent;
 use crate::client::Lab;
 use crate::cluster::{NODES, Node};
 use crate::demo::writer::Writer;
-use crate::microk8s::OLD_REVISION;
+use crate::microk8s::old_revision;
 use anyhow::{Result, ensure};
 use std::time::SystemTime;
 
@@ -25,7 +25,10 @@ fn run(stage: &mut Stage) -> Result<()> {
         lab.run(voter, &["two-node-ha", "move", voter.name()], SETTLE)?;
         agent::spare(lab, former, SETTLE)?;
     }
-    let old = format!("/var/snap/microk8s/{OLD_REVISION}/var/kubernetes/backend");
+    let old = format!(
+        "/var/snap/microk8s/{}/var/kubernetes/backend",
+        old_revision(lab)
+    );
     let voters = service::voters(lab, former, &old)?;
     ensure!(
         voters == [format!("{}:19001", former.address())],
@@ -57,10 +60,10 @@ fn revert(lab: &Lab, node: Node, old: &str) -> Result<()> {
     runbook::typed(
         lab,
         node,
-        &format!("snap revert microk8s --revision={OLD_REVISION}"),
+        &format!("snap revert microk8s --revision={}", old_revision(lab)),
         SETTLE,
     )?;
-    refreshed::all_run_from(lab, node, OLD_REVISION)?;
+    refreshed::all_run_from(lab, node, old_revision(lab))?;
     let said = lab.sh(
         node,
         &format!(

@@ -83,11 +83,9 @@ fn run(stage: &mut Stage) -> Result<()> {
 /// starts it.
 fn founds_no_etcd(lab: &Lab, spare: Node) -> Result<()> {
     // k8sd does not come up if this fails.
-    lab.sh(
-        spare,
-        "snap start --enable k8s.etcd; snap start k8s",
-        COMMAND,
-    )?;
+    for start in ["snap start --enable k8s.etcd", "snap start k8s"] {
+        crate::snapd::change(lab, spare, start)?;
+    }
     let state = lab.run(
         spare,
         &[

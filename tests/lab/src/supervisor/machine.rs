@@ -173,6 +173,8 @@ impl Machine {
                 "quiet",
                 "pty.legacy_count=0",
                 "panic=1",
+                // Or a real-time Corosync keeps pods from starting.
+                "rt_group_sched=0",
                 "systemd.show_status=0",
                 "systemd.log_target=journal-or-kmsg",
             ])

@@ -68,6 +68,7 @@ make_switch() {
 # fresh_node NODE: a root of its own, with the stand-ins and a systemctl that only writes down what it is asked.
 fresh_node() {
     local node=$1 base=$WORK/$1
+    stop KILL $node lab-snapd
     if mountpoint -q "$base/root"; then umount -R "$base/root" || return 1; fi
     rm -rf --one-file-system "$base"
     mkdir -p "$base/upper" "$base/work" "$base/root" "$base/log"
@@ -77,9 +78,10 @@ fresh_node() {
     cat >"$base/root/usr/local/bin/systemctl" <<'FAKE'
 #!/bin/sh
 echo "$*" >>/systemctl.log
-if [ "$1" = show ]; then cat /systemctl.show; fi
 FAKE
     chmod +x "$base/root/usr/local/bin/systemctl"
+    EXEC=exec on $node lab-snapd >>"$base/log/lab-snapd" 2>&1 &
+    pids[$node.lab-snapd]=$!
     if [ -n "${KUBERNETES:-}" ]; then
         EXEC=exec on $node lab-kv >>"$base/log/lab-kv" 2>&1 &
         pids[$node.lab-kv]=$!

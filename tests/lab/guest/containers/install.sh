@@ -1,0 +1,40 @@
+#!/bin/sh
+# Lays containerd, runc and the application's image into the root file system of a guest.
+#
+#   install.sh DEBS ROOT SNAP_BIN SNAP SERVICE
+#
+# DEBS holds Debian's containerd, runc and busybox-static. containerd becomes the program of the snap's SERVICE.
+set -eu
+debs=$1 root=$2 bin=$3 snap=$4 service=$5
+sources=$(dirname "$0")
+lab=/usr/lib/two-node-ha-lab
+work=$(mktemp -d)
+trap 'rm -r "$work"' EXIT
+
+for deb in "$debs"/*.deb; do dpkg-deb --extract "$deb" "$work/debs"; done
+take() { # PROGRAM TO
+    install -m 0755 "$(find "$work/debs" -type f -path "*bin/$1")" "$2"
+}
+take containerd "$bin/$service"
+take containerd-shim-runc-v2 "$bin/"
+take ctr "$root/usr/bin/"
+take runc "$root/usr/bin/"
+cp -R "$sources/root/." "$root/"
+
+drop_ins=$root/usr/lib/systemd/system/snap.$snap.$service.service.d
+mkdir -p "$drop_ins"
+printf '%s\n' '[Service]' Delegate=yes "ExecStartPre=$lab/prepare-containers" "ExecStartPost=$lab/import-image" \
+    >"$drop_ins/lab-containers.conf"
+
+# One image, in the format of `docker save`. Without a command it is the pods' sandbox.
+mkdir -p "$work/layer/bin"
+take busybox "$work/layer/bin/"
+for name in sh sleep mkdir httpd; do ln -s busybox "$work/layer/bin/$name"; done
+install -m 0755 "$sources"/image/* "$work/layer/bin/"
+tar --directory "$work/layer" --create --file "$work/layer.tar" bin
+cat >"$work/config.json" <<END
+{"os": "linux", "architecture": "amd64", "config": {"Env": ["PATH=/bin"], "Cmd": ["pause"]},
+ "rootfs": {"type": "layers", "diff_ids": ["sha256:$(sha256sum <"$work/layer.tar" | head --bytes=64)"]}}
+END
+echo '[{"RepoTags": ["localhost/lab:1"], "Config": "config.json", "Layers": ["layer.tar"]}]' >"$work/manifest.json"
+tar --directory "$work" --create --file "$root$lab/image.tar" manifest.json config.json layer.tar

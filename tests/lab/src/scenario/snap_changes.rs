@@ -1,0 +1,77 @@
+//! snapd stops and starts the services beneath a running agent.
+
+use super::{COMMAND, SETTLE, Scenario, Stage, refreshed};
+use crate::client::Lab;
+use crate::cluster::Node;
+use crate::demo::writer::Writer;
+use crate::snap::Snapd;
+use crate::{agent, snapd};
+use anyhow::{Result, ensure};
+use std::time::SystemTime;
+
+pub const RESTART: Scenario = Scenario {
+    name: "snap-restart",
+    proves: "`snap restart` succeeds on the spare and on the voter under writes, and restarts every service",
+    run: |stage| on_each_node(stage, "restart", restart),
+};
+
+pub const REVISION: Scenario = Scenario {
+    name: "new-revision",
+    proves: "a new revision and a revert succeed on the spare and on the voter under writes, and leave no other program behind",
+    run: |stage| on_each_node(stage, "revision", install_and_revert),
+};
+
+fn on_each_node(stage: &mut Stage, prefix: &str, act: fn(&Lab, Node) -> Result<()>) -> Result<()> {
+    let lab = &stage.lab;
+    let before = lab.status()?;
+    let writer = Writer::start(before.supervisor, prefix);
+    writer.wait_count(20, COMMAND)?;
+    let voter = agent::voter(lab, SETTLE)?;
+    for node in [voter.peer(), voter] {
+        act(lab, node)?;
+        wait_for_both(lab)?;
+        writer.wait_after(SystemTime::now(), SETTLE)?;
+    }
+    stage.acks.extend(writer.stop());
+    super::whole_again(lab, agent::voter(lab, SETTLE)?, &before, 0)?;
+    stage.check_writes()
+}
+
+fn wait_for_both(lab: &Lab) -> Result<()> {
+    agent::spare(lab, agent::voter(lab, SETTLE)?.peer(), SETTLE).map(drop)
+}
+
+fn restart(lab: &Lab, node: Node) -> Result<()> {
+    let list = "systemctl show --state=active --property=Id,InvocationID 'snap.*.service'";
+    let before = lab.sh(node, list, COMMAND)?;
+    snapd::change(
+        lab,
+        node,
+        &format!("snap restart {}", lab.datastore().snap()),
+    )?;
+    let after = lab.sh(node, list, COMMAND)?;
+    let mut old = before.trim().split("\n\n");
+    ensure!(
+        !old.any(|unit| after.contains(unit)),
+        "on {node} there ran\n{before}\nand now run\n{after}"
+    );
+    Ok(())
+}
+
+fn install_and_revert(lab: &Lab, node: Node) -> Result<()> {
+    let (snap, old) = (lab.datastore().snap(), refreshed::installed(lab, node)?);
+    let install = match lab.snap().snapd {
+        Snapd::Real => snapd::TRY.to_owned(),
+        Snapd::StandIn => {
+            refreshed::offer(lab, node)?;
+            format!("snap refresh {snap}")
+        }
+    };
+    snapd::change(lab, node, &install)?;
+    let new = refreshed::installed(lab, node)?;
+    ensure!(new != old, "{node} still has the revision {old}");
+    refreshed::all_run_from(lab, node, &new)?;
+    wait_for_both(lab)?;
+    snapd::change(lab, node, &format!("snap revert {snap}"))?;
+    refreshed::all_run_from(lab, node, &old)
+}
