@@ -1,5 +1,6 @@
 //! When the certificates of this node expire: the snap's, those in its kubeconfigs, and those of the databases.
 
+use std::collections::BTreeSet;
 use std::fs;
 use std::io::Read as _;
 use std::net::IpAddr;
@@ -8,7 +9,7 @@ use std::path::{Path, PathBuf};
 use base64::prelude::{BASE64_STANDARD, Engine as _};
 use tokio_rustls::rustls::pki_types::CertificateDer;
 use tokio_rustls::rustls::pki_types::pem::PemObject as _;
-use two_node_ha_config::Config;
+use two_node_ha_config::{Config, Node};
 use two_node_ha_copies::time;
 use two_node_ha_node::Paths;
 use two_node_ha_planner::printable::printable;
@@ -23,6 +24,37 @@ const LONGEST: u64 = 1 << 20;
 const NAMED: usize = 8;
 
 pub const REMEDY: &str = "see two-node-ha-runbook(7), \"A certificate expires\"";
+
+/// The files that `k8s refresh-certs` renews.
+const REFRESHED: [&str; 9] = [
+    "admin.conf",
+    "apiserver.crt",
+    "apiserver-kubelet-client.crt",
+    "controller.conf",
+    "front-proxy-client.crt",
+    "kubelet.conf",
+    "kubelet.crt",
+    "proxy.conf",
+    "scheduler.conf",
+];
+/// What it always puts into the API server's certificate. Neither the host's name nor `localhost` is among them.
+const BUILT_IN_NAMES: [&str; 7] = [
+    "kubernetes",
+    "kubernetes.default",
+    "kubernetes.default.svc",
+    "kubernetes.default.svc.cluster",
+    "kubernetes.default.svc.cluster.local",
+    "127.0.0.1",
+    "::1",
+];
+
+/// Which certificates `k8s refresh-certs` is to renew.
+#[derive(Debug, Clone, Copy)]
+pub enum Scope {
+    All,
+    /// The snap has the option for this since 1.33.
+    ApiServer,
+}
 
 /// A file with certificates.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
@@ -84,51 +116,60 @@ fn first_expiry(file: &Path) -> Option<u64> {
     seconds.min()
 }
 
-/// The command that renews this file, if there is one that leaves the authorities alone.
+/// The command that renews this file, and its effects, if there is one that leaves the authorities alone.
 pub fn renewal(file: &Path, paths: &Paths, config: &Config) -> Option<String> {
     let name = file.file_name()?.to_string_lossy();
-    let is_pki = file.parent() == Some(&paths.at(&config.k8s.pki_dir));
+    let pki = paths.at(&config.k8s.pki_dir);
     if config.k8s.distribution.is_microk8s() {
         let known = ["server.crt", "front-proxy-client.crt"].contains(&&*name);
-        return (is_pki && known).then(|| format!("microk8s refresh-certs --cert {name}"));
+        return (file.parent() == Some(&pki) && known).then(|| microk8s_renewal(&name));
     }
-    let is_leaf = is_pki && !name.ends_with("ca.crt") && !name.contains("etcd");
-    (is_leaf || name.ends_with(".conf")).then(|| refresh_certs(paths, config))
+    REFRESHED.contains(&&*name).then(|| {
+        let names = names(&pki.join(config.k8s.distribution.api_certificate));
+        k8s_renewal(Scope::All, config.this_node(), &names)
+    })
 }
 
-/// `k8s refresh-certs` forgets the API server's extra names, unless it is given them again.
-fn refresh_certs(paths: &Paths, config: &Config) -> String {
-    let me = config.this_node();
-    let is_the_snaps = |name: &String| {
-        me.is_some_and(|me| *name == me.name || *name == me.address.to_string())
-            || ["kubernetes", "localhost", "127.0.0.1", "::1"].contains(&name.as_str())
-            || name.starts_with("kubernetes.default")
+/// `microk8s refresh-certs` for one file, and its effects.
+pub fn microk8s_renewal(file: &str) -> String {
+    format!(
+        "`microk8s refresh-certs --cert {file}`, which restarts the node's control plane and kubelet"
+    )
+}
+
+/// `k8s refresh-certs` for an API server that is to have these names, and its effects. The command forgets each extra name
+/// that it is not given again. It has no default lifetime; 20 years are those of a bootstrap or a join.
+pub fn k8s_renewal(scope: Scope, node: Option<&Node>, names: &[String]) -> String {
+    let (option, renewed) = match scope {
+        Scope::All => ("", "renews nine certificates and "),
+        Scope::ApiServer => (" --certificates apiserver", ""),
     };
-    let is_plain = |name: &String| {
-        name.chars()
-            .all(|c| c.is_ascii_alphanumeric() || ".:-*".contains(c))
-    };
-    let mut command = "k8s refresh-certs --expires-in 1y".to_owned();
-    let all = names(
-        &paths
-            .at(&config.k8s.pki_dir)
-            .join(config.k8s.distribution.api_certificate),
-    );
-    for name in all
-        .iter()
-        .filter(|name| is_plain(name) && !is_the_snaps(name))
-    {
-        let quote = if name.contains('*') { "'" } else { "" };
-        command += &format!(" --extra-sans {quote}{name}{quote}");
+    let mut command = format!("k8s refresh-certs --expires-in 20y{option}");
+    let mut covered = BTreeSet::from(BUILT_IN_NAMES.map(str::to_owned));
+    covered.extend(node.map(|node| node.address.to_string()));
+    for name in names {
+        let is_plain = name
+            .chars()
+            .all(|c| c.is_ascii_alphanumeric() || ".:-_*".contains(c));
+        if is_plain && covered.insert(name.clone()) {
+            let quote = if name.contains('*') { "'" } else { "" };
+            command += &format!(" --extra-sans {quote}{name}{quote}");
+        }
     }
-    command
+    format!(
+        "`{command}`, which {renewed}restarts the node's control plane, kubelet, kube-proxy and containerd"
+    )
 }
 
 /// The host names and addresses for which the certificate in a PEM file is valid.
 pub fn names(file: &Path) -> Vec<String> {
+    CertificateDer::from_pem_file(file).map_or_else(|_| Vec::new(), |der| names_in(&der))
+}
+
+/// The host names and addresses for which a certificate is valid.
+pub fn names_in(der: &CertificateDer<'_>) -> Vec<String> {
     let read = || {
-        let certificate =
-            x509_cert::Certificate::from_der(&CertificateDer::from_pem_file(file).ok()?).ok()?;
+        let certificate = x509_cert::Certificate::from_der(der).ok()?;
         Some(
             certificate
                 .tbs_certificate
@@ -150,10 +191,14 @@ pub fn names(file: &Path) -> Vec<String> {
     read().into_iter().flatten().filter_map(text).collect()
 }
 
-/// Names the files that expire within 30 days, or have expired. `all` is sorted.
+/// The files that expire within 30 days, or have expired. `all` is sorted.
+pub fn due(all: &[Expiry], now: u64) -> &[Expiry] {
+    &all[..all.partition_point(|one| one.at < now.saturating_add(DAYS * 86_400))]
+}
+
+/// Names the files that are [`due`].
 pub fn expiring(all: &[Expiry], now: u64) -> Option<String> {
-    let soon = &all[..all.partition_point(|one| one.at < now.saturating_add(DAYS * 86_400))];
-    let (first, others) = soon.split_first()?;
+    let (first, others) = due(all, now).split_first()?;
     let verb = if first.at <= now {
         "has expired"
     } else {
@@ -228,6 +273,25 @@ mod tests {
             (LATE_END, "server.crt"),
         ];
         assert_eq!(all, wanted.map(|(at, name)| (at, name.to_owned())));
+    }
+
+    #[test]
+    fn a_renewal_repeats_once_each_name_that_the_snap_would_drop() {
+        let names = [
+            "kubernetes.default.svc",
+            "kubernetes.default.svc.edge",
+            "localhost",
+            "*.a_b",
+            "localhost",
+            "::1",
+            "a;b",
+        ];
+        let advice = k8s_renewal(Scope::All, None, &names.map(str::to_owned));
+        assert_eq!(
+            advice.split('`').nth(1).unwrap(),
+            "k8s refresh-certs --expires-in 20y --extra-sans kubernetes.default.svc.edge --extra-sans localhost \
+             --extra-sans '*.a_b'"
+        );
     }
 
     #[test]

@@ -1,5 +1,6 @@
 //! Checks of the addresses that follow the voter: both API servers' certificates, and the load balancer's ranges.
 
+use std::cell::LazyCell;
 use std::error::Error;
 use std::net::{IpAddr, SocketAddr, TcpStream};
 use std::sync::Arc;
@@ -9,10 +10,13 @@ use serde::Deserialize;
 use tokio_rustls::rustls::pki_types::CertificateDer;
 use tokio_rustls::rustls::pki_types::pem::PemObject;
 use tokio_rustls::rustls::{self, CertificateError, ClientConfig, ClientConnection, RootCertStore};
+use two_node_ha_config::Node as Server;
 
 use super::{Finding, Node};
+use crate::certificates::{self, Scope};
 use crate::datastore::PATIENCE;
 use crate::k8s;
+use crate::k8s::installed::{Installed, minor};
 use crate::kube::{self, Credentials, KubeClient};
 
 const CERTIFICATE: &str = "address in TLS";
@@ -20,28 +24,16 @@ const BALANCER: &str = "load balancer";
 
 /// What to type on one distribution.
 struct Advice {
-    add_name: fn(IpAddr) -> String,
     show_ranges: &'static str,
     set_ranges: &'static str,
 }
 
 const OF_K8S: Advice = Advice {
-    add_name: |ip| {
-        format!(
-            "`k8s refresh-certs --expires-in 1y --extra-sans {ip}`, with one more --extra-sans for each earlier one"
-        )
-    },
     show_ranges: "k8s get load-balancer",
     set_ranges: "k8s set load-balancer.cidrs=…",
 };
 
 const OF_MICROK8S: Advice = Advice {
-    add_name: |ip| {
-        format!(
-            "add `IP.99 = {ip}` below [ alt_names ] in /var/snap/microk8s/current/certs/csr.conf.template; then \
-             `microk8s refresh-certs --cert server.crt`"
-        )
-    },
     show_ranges: "microk8s kubectl get ipaddresspools -A",
     set_ranges: "microk8s kubectl edit ipaddresspools -A",
 };
@@ -70,13 +62,23 @@ pub(super) fn examine(node: &Node<'_>) -> Vec<Finding> {
         }
     };
     let advice = if is_microk8s { &OF_MICROK8S } else { &OF_K8S };
+    let addresses: Vec<_> = config.addresses.iter().map(|address| address.ip).collect();
+    let scope = LazyCell::new(|| narrowest_scope(Installed::here(node.runner, config)));
+    let find_remedy = |server: &Server, ip| -> Result<_, Box<dyn Error>> {
+        let credentials = credentials.as_ref().map_err(String::as_str)?;
+        if fetch_names(credentials, server.address, ip)?.is_some() {
+            return Ok(None);
+        }
+        if is_microk8s {
+            return Ok(Some(microk8s_remedy(ip)));
+        }
+        let names = fetch_names(credentials, server.address, server.address)?;
+        Ok(Some(k8s_remedy(*scope, server, names, &addresses)))
+    };
     let mut all = Vec::new();
-    for ip in config.addresses.iter().map(|address| address.ip) {
+    for &ip in &addresses {
         for server in &config.nodes {
-            let credentials = credentials.as_ref().map_err(|why| why.as_str().into());
-            let named =
-                credentials.and_then(|credentials| is_named(credentials, server.address, ip));
-            all.push(certificate(advice, &server.name, ip, named));
+            all.push(certificate(&server.name, ip, find_remedy(server, ip)));
         }
         all.push(load_balancer(advice, balancer.as_deref(), ip));
     }
@@ -90,23 +92,55 @@ fn pools(node: &Node<'_>) -> Option<String> {
     Some(serde_json::json!({"enabled": true, "l2-mode": true, "cidrs": ranges}).to_string())
 }
 
+/// An unknown version gets the command that all versions accept.
+fn narrowest_scope(snap: Option<Installed>) -> Scope {
+    match snap.and_then(|snap| minor(&snap.version)) {
+        Some(33..) => Scope::ApiServer,
+        _ => Scope::All,
+    }
+}
+
+/// One command for all addresses, because a second one would drop what the first has added.
+fn k8s_remedy(
+    scope: Scope,
+    server: &Server,
+    present: Option<Vec<String>>,
+    addresses: &[IpAddr],
+) -> String {
+    let caveat = match present {
+        Some(_) => "",
+        None => "; add an --extra-sans for each name that the certificate is to keep",
+    };
+    let mut names = present.unwrap_or_default();
+    names.extend(addresses.iter().map(IpAddr::to_string));
+    certificates::k8s_renewal(scope, Some(server), &names) + caveat
+}
+
+/// OpenSSL keeps only the last of several lines with the same number.
+fn microk8s_remedy(ip: IpAddr) -> String {
+    format!(
+        "add `IP.99 = {ip}` below [ alt_names ] in /var/snap/microk8s/current/certs/csr.conf.template, with another \
+         number if 99 is taken; then {}",
+        certificates::microk8s_renewal("server.crt")
+    )
+}
+
 fn certificate(
-    advice: &Advice,
     server: &str,
     ip: IpAddr,
-    named: Result<bool, Box<dyn Error>>,
+    remedy: Result<Option<String>, Box<dyn Error>>,
 ) -> Finding {
-    match named {
-        Ok(true) => Finding::good(
+    match remedy {
+        Ok(None) => Finding::good(
             CERTIFICATE,
             format!("the API server on {server} is valid for {ip}"),
         ),
-        Ok(false) => Finding::warning(
+        Ok(Some(remedy)) => Finding::warning(
             CERTIFICATE,
             format!(
                 "the certificate of the API server on {server} lacks {ip}, so kubectl refuses it there"
             ),
-            format!("on {server}: {}", (advice.add_name)(ip)),
+            format!("on {server}: {remedy}"),
         ),
         Err(why) => Finding::warning(
             CERTIFICATE,
@@ -116,8 +150,12 @@ fn certificate(
     }
 }
 
-/// Whether a client that has dialled `ip` would accept the API server on `server`. No request is sent.
-fn is_named(credentials: &Credentials, server: IpAddr, ip: IpAddr) -> Result<bool, Box<dyn Error>> {
+/// The names in the certificate of the API server on `server`, or `None` if `ip` is not among them. No request is sent.
+fn fetch_names(
+    credentials: &Credentials,
+    server: IpAddr,
+    ip: IpAddr,
+) -> Result<Option<Vec<String>>, Box<dyn Error>> {
     let port = credentials
         .server
         .parse::<http::Uri>()?
@@ -140,12 +178,13 @@ fn is_named(credentials: &Credentials, server: IpAddr, ip: IpAddr) -> Result<boo
                 Some(rustls::Error::InvalidCertificate(
                     CertificateError::NotValidForName
                     | CertificateError::NotValidForNameContext { .. },
-                )) => Ok(false),
+                )) => Ok(None),
                 _ => Err(error.into()),
             };
         }
     }
-    Ok(true)
+    let chain = connection.peer_certificates().unwrap_or_default();
+    Ok(chain.first().map(certificates::names_in))
 }
 
 fn load_balancer(advice: &Advice, answer: Option<&str>, ip: IpAddr) -> Finding {
@@ -199,6 +238,41 @@ fn contains(range: &str, ip: IpAddr) -> Option<bool> {
 mod tests {
     use super::*;
     use crate::doctor::Grade::{Bad, Good, Warning};
+
+    /// The remedy for two addresses on this version of the snap.
+    fn remedy(version: &str, present: Option<Vec<String>>) -> String {
+        let snap = Installed::of(&format!("Name\nk8s {version} 1 stable\n"));
+        let config = two_node_ha_planner::world::config();
+        let addresses = [100, 101].map(|last| IpAddr::from([192, 0, 2, last]));
+        k8s_remedy(narrowest_scope(snap), &config.nodes[1], present, &addresses)
+    }
+
+    #[test]
+    fn one_command_adds_all_addresses_and_keeps_names_and_lifetime() {
+        let advice = remedy("v1.33.0", Some(vec!["hatwo".into(), "192.0.2.100".into()]));
+        assert_eq!(
+            advice.split('`').nth(1).unwrap(),
+            "k8s refresh-certs --expires-in 20y --certificates apiserver --extra-sans hatwo \
+             --extra-sans 192.0.2.100 --extra-sans 192.0.2.101"
+        );
+        assert!(!advice.contains("to keep") && remedy("v1.33.0", None).contains("to keep"));
+    }
+
+    #[test]
+    fn a_snap_that_may_lack_the_option_is_said_to_renew_all_certificates() {
+        for version in ["v1.32.9", ""] {
+            let advice = remedy(version, Some(Vec::new()));
+            assert!(
+                !advice.contains("--certificates") && advice.contains("nine certificates"),
+                "{advice}"
+            );
+        }
+    }
+
+    #[test]
+    fn a_second_address_on_microk8s_does_not_replace_the_first() {
+        assert!(microk8s_remedy([192, 0, 2, 101].into()).contains("another number"));
+    }
 
     #[test]
     fn an_address_that_the_load_balancer_may_announce_is_a_fault() {

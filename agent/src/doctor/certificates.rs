@@ -16,8 +16,9 @@ pub(super) fn examine(node: &Node<'_>) -> Option<Finding> {
 fn judge(paths: &Paths, config: &Config, now: u64) -> Option<Finding> {
     let all = certificates::all(paths, config);
     let first = all.first()?;
-    let remedy = match certificates::renewal(&first.file, paths, config) {
-        Some(command) => format!("`{command}`; {REMEDY}"),
+    let mut due = certificates::due(&all, now).iter();
+    let remedy = match due.find_map(|one| certificates::renewal(&one.file, paths, config)) {
+        Some(advice) => format!("{advice}; {REMEDY}"),
         None => REMEDY.to_owned(),
     };
     Some(match certificates::expiring(&all, now) {
@@ -58,7 +59,9 @@ mod tests {
         };
         assert_eq!(
             remedy(),
-            format!("`microk8s refresh-certs --cert server.crt`; {REMEDY}")
+            format!(
+                "`microk8s refresh-certs --cert server.crt`, which restarts the node's control plane and kubelet; {REMEDY}"
+            )
         );
         fs::rename(&file, file.with_file_name("ca.crt")).unwrap();
         assert_eq!(remedy(), REMEDY);
@@ -85,7 +88,11 @@ mod tests {
             [40, 1, 0].map(|days| before(days).grade),
             [Good, Warning, Bad]
         );
-        let command = "`k8s refresh-certs --expires-in 1y --extra-sans k8s.example.org --extra-sans 2001:db8::7`";
+        let command = "`k8s refresh-certs --expires-in 20y --extra-sans haone --extra-sans k8s.example.org \
+                       --extra-sans 2001:db8::7`, which renews nine certificates and restarts the node's control \
+                       plane, kubelet, kube-proxy and containerd";
+        // The snap does not renew an administrator's own file, which here comes first.
+        fs::copy(&file, file.with_file_name("alice.crt")).unwrap();
         assert_eq!(before(0).remedy.unwrap(), format!("{command}; {REMEDY}"));
         fs::rename(&file, file.with_file_name("client-ca.crt")).unwrap();
         assert_eq!(before(0).remedy.unwrap(), REMEDY);

@@ -6,6 +6,7 @@ use crate::application::api::until;
 use crate::application::{ADDRESS, has_address};
 use crate::client::Lab;
 use crate::cluster::{NODES, Node};
+use crate::snap::Datastore;
 use anyhow::{Context, Result, ensure};
 use std::net::Ipv4Addr;
 
@@ -43,7 +44,18 @@ fn run(stage: &mut Stage) -> Result<()> {
             format!("on {node} lacks {SECOND}"),
         ]
     });
-    for words in certificates.chain([format!("does not announce {SECOND}")]) {
+    let command = [
+        "k8s refresh-certs --expires-in 20y".to_owned(),
+        format!("--extra-sans {ADDRESS}"),
+        format!("--extra-sans {SECOND}"),
+    ];
+    let advice = command
+        .into_iter()
+        .filter(|_| lab.datastore() != Datastore::Microk8s);
+    for words in certificates
+        .chain(advice)
+        .chain([format!("does not announce {SECOND}")])
+    {
         ensure!(
             flat.contains(&words),
             "doctor does not say {words:?}:\n{said}"

@@ -19,7 +19,7 @@ fn run(stage: &mut Stage) -> Result<()> {
     let lab = &stage.lab;
     let node = agent::voter(lab, SETTLE)?.peer();
     let short = format!(
-        "k8s refresh-certs --expires-in 5s --extra-sans {ADDRESS} --extra-sans k8s.example.org"
+        "k8s refresh-certs --expires-in 5s --extra-sans {ADDRESS} --extra-sans k8s.example.org --extra-sans {node}"
     );
     runbook::typed(lab, node, &short, SETTLE)?;
     let expired = |status: &agent::Status| {
@@ -37,7 +37,9 @@ fn run(stage: &mut Stage) -> Result<()> {
         .find(|part| part.starts_with("k8s refresh-certs --expires-in"));
     let renew = renew.with_context(|| format!("doctor says:\n{doctor}"))?;
     ensure!(
-        renew.contains(&ADDRESS.to_string()) && renew.contains("k8s.example.org"),
+        ["20y", &ADDRESS.to_string(), "k8s.example.org", node.name()]
+            .iter()
+            .all(|word| renew.contains(word)),
         "{renew}"
     );
     runbook::typed(lab, node, renew, SETTLE)?;
