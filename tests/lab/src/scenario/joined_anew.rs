@@ -1,11 +1,12 @@
 //! A spare is taken out of the Kubernetes cluster, and joined to it again, while two-node-ha runs both nodes.
 
-use super::{COMMAND, Length, SETTLE, Scenario, Stage, return_as_spare, runbook};
-use crate::agent;
+use super::{COMMAND, Length, SETTLE, Scenario, Stage, maintained, return_as_spare, runbook};
 use crate::client::Lab;
 use crate::cluster::Node;
 use crate::demo::writer::Writer;
-use anyhow::Result;
+use crate::snap::Datastore;
+use crate::{agent, snapd};
+use anyhow::{Result, ensure};
 
 pub const SCENARIO: Scenario = Scenario {
     name: "joined-anew",
@@ -35,9 +36,20 @@ fn run(stage: &mut Stage) -> Result<()> {
         remove(lab, voter)?;
         return_as_spare::switch_on(lab, spare)?;
         told(lab, spare, WHILE_OFF)?;
+        let said = lab.try_run(voter, &maintained::STATUS, COMMAND)?;
+        ensure!(
+            said.code != 0 && !said.out.contains("can take over"),
+            "the voter says {said:?}"
+        );
         for command in runbook::commands(WHILE_OFF) {
-            runbook::typed(lab, spare, &command, SETTLE)?;
+            let line = command.replace(
+                Datastore::K8sDqlite.state_directory(),
+                lab.datastore().state_directory(),
+            );
+            snapd::change(lab, spare, &line)?;
         }
+        lab.wait_off(spare, SETTLE)?;
+        return_as_spare::switch_on(lab, spare)?;
         join(lab, voter)?;
     }
     stage.acks.extend(writer.stop());

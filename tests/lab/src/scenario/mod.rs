@@ -19,6 +19,7 @@ mod corosync_ended;
 mod damaged_log;
 mod dead_watches;
 mod disk_fails;
+mod dns_stays;
 mod drained;
 mod drilled;
 mod expired;
@@ -176,7 +177,7 @@ impl Length {
 
 /// All of them, in the order in which they are taken: what the product is for comes first, and long
 /// ones before short ones, so that all lanes end at about the same time.
-pub static SCENARIOS: [Scenario; 80] = [
+pub static SCENARIOS: [Scenario; 81] = [
     first_start::SCENARIO,
     power_cut::SCENARIO,
     // Before a machine is replaced, which has no old revision.
@@ -186,6 +187,7 @@ pub static SCENARIOS: [Scenario; 80] = [
     snap_answers::SCENARIO,
     pods_move::SCENARIO,
     pod_on_volume::SCENARIO,
+    dns_stays::SCENARIO,
     pods_stay::LEFT,
     pods_stay::UNFENCED,
     pods_cut_again::SCENARIO,
@@ -278,6 +280,7 @@ const ONLY_ON: &[(&str, &[Datastore])] = &[
     (joined_anew::SCENARIO.name, K8S_SNAP),
     (readdressed::SCENARIO.name, K8S_SNAP),
     (expired::SCENARIO.name, K8S_SNAP),
+    (dns_stays::SCENARIO.name, K8S_SNAP),
     (reverted::SCENARIO.name, MICROK8S),
     (kubelite::OUTLIVES.name, MICROK8S),
     (kubelite::LEASES.name, MICROK8S),
@@ -286,7 +289,8 @@ const ONLY_ON: &[(&str, &[Datastore])] = &[
 ];
 
 /// Scenarios about the application. They are skipped in a lab without one.
-const NEED_WORKLOADS: [&str; 9] = [
+const NEED_WORKLOADS: [&str; 10] = [
+    dns_stays::SCENARIO.name,
     pod_on_volume::SCENARIO.name,
     kubelite::LEASES.name,
     pods_move::SCENARIO.name,

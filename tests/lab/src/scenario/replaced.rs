@@ -111,7 +111,11 @@ fn finish(lab: &Lab, voter: Node, replace: &str, epoch: u64) -> Result<()> {
         again.contains("nothing to replace"),
         "a second run said: {again}"
     );
-    agent::spare(lab, voter.peer(), SETTLE)?;
+    let known = agent::spare(lab, voter.peer(), SETTLE)?.epoch;
+    ensure!(
+        known == epoch,
+        "the new spare knows epoch {known}, not {epoch}"
+    );
     let now = agent::status(lab, voter)?;
     ensure!(
         now.is_voter() && now.epoch == epoch,
