@@ -17,7 +17,10 @@ use zbus::blocking::{Connection, MessageIterator};
 use zbus::message::{Message, Type};
 use zbus::zvariant::{OwnedObjectPath, Value};
 
-use crate::k8s::{revision, snapd::Snapd};
+use crate::k8s::{
+    datastore_units, gated_units, revision,
+    snapd::{Snapd, Work},
+};
 use crate::restarts::Restarts;
 use limits::stop_limit;
 pub use limits::{JOB, RESTART_OF_THE_AGENT};
@@ -154,7 +157,7 @@ pub trait Units: std::fmt::Debug {
         Vec::new()
     }
 
-    /// Asks snapd for the state of the units' snap. Checks for a refresh in progress only if some units are down.
+    /// The state of the units' snap. Jobs of snapd and systemd are looked for only if some units are down or outdated.
     fn snap(&self, _config: &Config, _some_down: bool) -> Snap {
         Snap::default()
     }
@@ -253,6 +256,14 @@ impl Systemd {
         })
     }
 
+    /// Whether a job stops one of the snap's services, or waits to. If systemd does not answer, a start fails anyway.
+    fn has_stop_job(&self, config: &Config) -> bool {
+        let units = [gated_units(config), datastore_units(config)].concat();
+        let names: Vec<&str> = units.iter().map(String::as_str).collect();
+        let listed = self.manager.list_units_by_names(&names);
+        listed.is_ok_and(|all| all.iter().any(|(.., job, _)| job == "stop"))
+    }
+
     /// How long systemd lets a service stop before it kills it, in microseconds.
     fn stop_timeout(&self, unit: &str) -> zbus::Result<u64> {
         let path = self.manager.load_unit(unit)?;
@@ -348,10 +359,13 @@ impl Units for Systemd {
 
     fn snap(&self, config: &Config, some_down: bool) -> Snap {
         let paths = Paths::from_env();
-        let refreshing = some_down && self.snapd.is_refreshing(&paths, config);
+        let outdated = revision::outdated(&paths, config);
+        let wanted = some_down || !outdated.is_empty();
+        let work = self.snapd.work(&paths, config, wanted);
         Snap {
-            refreshing,
-            outdated: revision::outdated(&paths, config),
+            refreshing: work == Work::Refresh,
+            busy: work == Work::Services || wanted && self.has_stop_job(config),
+            outdated,
         }
     }
 

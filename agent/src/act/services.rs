@@ -105,7 +105,7 @@ impl Actor {
 
     /// Creates the token, starts the datastore and requests the start of the other services.
     pub(super) fn start_services(&self, progress: &mut Progress<'_>) -> Result<Outcome, Error> {
-        self.require_no_refresh()?;
+        self.require_no_other_job()?;
         if self.is_no_member() {
             return self.allow_join();
         }
@@ -214,18 +214,23 @@ impl Actor {
         Ok(Outcome::Done)
     }
 
-    /// A service that starts while snapd replaces the revision would run from the old one.
-    fn require_no_refresh(&self) -> Result<(), Error> {
-        match self.systemd.snap(&self.config, true).refreshing {
-            true => Err(Error::guard("snapd is refreshing the snap")),
-            false => Ok(()),
+    /// A service that starts while snapd replaces the revision would run from the old one. A start also cancels
+    /// a stop job, which only a change of role may do: that has no token yet.
+    fn require_no_other_job(&self) -> Result<(), Error> {
+        let snap = self.systemd.snap(&self.config, true);
+        if snap.refreshing {
+            return Err(Error::guard("snapd is refreshing the snap"));
         }
+        if snap.busy && self.paths.token().exists() {
+            return Err(Error::guard("snapd or systemd is at work on the services"));
+        }
+        Ok(())
     }
 
     /// Starts the services that are down although they may run, and on a spare restarts those that run from an old
     /// revision of the snap. The datastore is running.
     pub(super) fn start_rest(&self, progress: &mut Progress<'_>) -> Result<Outcome, Error> {
-        self.require_no_refresh()?;
+        self.require_no_other_job()?;
         if !self.paths.token().exists() {
             return Err(Error::guard(
                 "the services are not allowed to start any more",

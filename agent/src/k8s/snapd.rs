@@ -1,4 +1,4 @@
-//! Asks snapd over its socket whether it is refreshing the snap.
+//! Asks snapd over its socket whether it is refreshing the snap, or starting or stopping its services.
 //!
 //! Only snapd's list of changes covers the whole refresh, from the first service stop to the last start. The other
 //! signs (snapd's inhibition lock, missing units, a missing `current` link) appear only after the services have
@@ -28,6 +28,8 @@ const STUCK: i64 = 600;
 /// The same for the tasks after the start of the services ([`End::LastTask`]). A restart may take 30 s. A longer wait
 /// would prolong the outage: MicroK8s' configure hook may itself wait for the API, which waits for the agent.
 const STUCK_IN_HOOK: i64 = 45;
+/// The same for `snap start`, `snap stop` and `snap restart`, which are one task.
+const STUCK_IN_SERVICES: i64 = 300;
 /// The largest answer that is accepted, in bytes.
 const LONGEST: u64 = 16 << 20;
 
@@ -36,6 +38,16 @@ const LONGEST: u64 = 16 << 20;
 pub struct Snapd {
     /// When the last query failed, if it did.
     silent: Mutex<Option<Instant>>,
+}
+
+/// What snapd is doing to the snap.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Work {
+    None,
+    /// It starts, stops or restarts services.
+    Services,
+    /// It has begun to stop the services for a refresh, which has not reached its [`End`].
+    Refresh,
 }
 
 /// The point at which the agent regards a refresh as over.
@@ -73,12 +85,11 @@ struct Task {
 }
 
 impl Snapd {
-    /// Whether snapd has begun to stop the snap's services, and the refresh has not reached its [`End`]. A snapd that
-    /// cannot be asked counts as idle.
-    pub fn is_refreshing(&self, paths: &Paths, config: &Config) -> bool {
+    /// What snapd is doing, if that is `wanted`. A snapd that cannot be asked counts as idle.
+    pub fn work(&self, paths: &Paths, config: &Config, wanted: bool) -> Work {
         let mut silent = self.silent.lock().unwrap_or_else(PoisonError::into_inner);
-        if silent.is_some_and(|since| since.elapsed() < RETRY_AFTER) {
-            return false;
+        if !wanted || silent.is_some_and(|since| since.elapsed() < RETRY_AFTER) {
+            return Work::None;
         }
         *silent = None;
         let now = SystemTime::now().duration_since(UNIX_EPOCH);
@@ -91,12 +102,17 @@ impl Snapd {
             false => End::Start,
         };
         match ask(&paths.at(Path::new(SOCKET))) {
-            Ok(answer) => is_refreshing(&answer, &config.k8s.snap, end, now),
-            Err(error) if error.kind() == std::io::ErrorKind::NotFound => false,
+            Ok(answer) => work(
+                &changes(&answer).unwrap_or_default(),
+                &config.k8s.snap,
+                end,
+                now,
+            ),
+            Err(error) if error.kind() == std::io::ErrorKind::NotFound => Work::None,
             Err(error) => {
                 tracing::debug!(%error, "snapd does not report whether a refresh is running");
                 *silent = Some(Instant::now());
-                false
+                Work::None
             }
         }
     }
@@ -113,20 +129,21 @@ fn ask(socket: &Path) -> std::io::Result<Vec<u8>> {
     Ok(answer)
 }
 
-/// Whether snapd's HTTP response shows a refresh of `snap` in progress. `now` is the Unix time.
-fn is_refreshing(answer: &[u8], snap: &str, end: End, now: i64) -> bool {
+/// The changes in snapd's HTTP response.
+fn changes(answer: &[u8]) -> std::io::Result<Vec<Change>> {
     let head = answer.windows(4).position(|four| four == b"\r\n\r\n");
     let body = head.map_or(&answer[..0], |head| &answer[head + 4..]);
-    let Ok(Answer { result }) = serde_json::from_slice(body) else {
-        return false;
-    };
-    result
-        .iter()
-        .any(|change| change.has_stopped(snap, end, now))
+    Ok(serde_json::from_slice::<Answer>(body)?.result)
+}
+
+/// What these changes do to `snap`. `now` is the Unix time.
+fn work(changes: &[Change], snap: &str, end: End, now: i64) -> Work {
+    let all = changes.iter().map(|change| change.work(snap, end, now));
+    all.max().unwrap_or(Work::None)
 }
 
 impl Change {
-    fn has_stopped(&self, snap: &str, end: End, now: i64) -> bool {
+    fn work(&self, snap: &str, end: End, now: i64) -> Work {
         // A change may concern several snaps. The summary is translated, but always contains the quoted name.
         let quoted = format!("\"{snap}\"");
         let status = |kind: &str| {
@@ -148,11 +165,24 @@ impl Change {
             .filter_map(seconds)
             .max();
         let patience = match (status("start-snap-services"), end) {
-            (Some("Done"), End::Start) => return false,
+            (Some("Done"), End::Start) => 0,
             (Some("Done"), End::LastTask) => STUCK_IN_HOOK,
             _ => STUCK,
         };
-        stopped && last.is_some_and(|last| now.saturating_sub(last).abs() < patience)
+        let moved_within = |limit| last.is_some_and(|last| now.saturating_sub(last).abs() < limit);
+        // A task that has not begun may be queued behind a hook, which may wait for the API.
+        let controls = |task: &Task| {
+            task.kind == "service-control"
+                && task.status == "Doing"
+                && task.summary.contains(&quoted)
+        };
+        if stopped && moved_within(patience) {
+            Work::Refresh
+        } else if self.tasks.iter().any(controls) && moved_within(STUCK_IN_SERVICES) {
+            Work::Services
+        } else {
+            Work::None
+        }
     }
 }
 
@@ -212,6 +242,30 @@ mod tests {
             task("stop-snap-services", "Stop", stop),
             task("start-snap-services", "Start", start),
         )
+    }
+
+    fn is_refreshing(answer: &[u8], snap: &str, end: End, now: i64) -> bool {
+        work(&changes(answer).unwrap_or_default(), snap, end, now) == Work::Refresh
+    }
+
+    #[test]
+    fn a_restart_of_the_services_counts_while_it_runs_and_is_not_stuck() {
+        for (status, snap, after, expected) in [
+            ("Doing", "k8s", 0, Work::Services),
+            ("Do", "k8s", 0, Work::None),
+            ("Done", "k8s", 0, Work::None),
+            ("Doing", "microk8s", 0, Work::None),
+            ("Doing", "k8s", STUCK_IN_SERVICES, Work::None),
+        ] {
+            let said = answer(status, "Do", snap).replace("stop-snap-services", "service-control");
+            let found = work(
+                &changes(said.as_bytes()).unwrap(),
+                "k8s",
+                End::Start,
+                NOW + after,
+            );
+            assert_eq!(found, expected, "{status} {snap} {after}");
+        }
     }
 
     #[test]
@@ -293,11 +347,11 @@ mod tests {
         let database = config.k8s.datastore();
         let backend = paths.state_directory(&config, database);
         std::fs::create_dir_all(&backend).unwrap();
-        assert!(Snapd::default().is_refreshing(&paths, &config));
+        assert_eq!(Snapd::default().work(&paths, &config, true), Work::Refresh);
         // With the link, snapd's start has started everything, and a takeover must not wait for a hook.
         std::fs::remove_dir(&backend).unwrap();
         std::os::unix::fs::symlink(paths.role_link(&config, database), backend).unwrap();
-        assert!(!Snapd::default().is_refreshing(&paths, &config));
+        assert_eq!(Snapd::default().work(&paths, &config, true), Work::None);
     }
 
     #[test]
@@ -319,13 +373,17 @@ mod tests {
         let root = tempfile::tempdir().unwrap();
         let paths = Paths::rooted(root.path().to_path_buf());
         let (snapd, config) = (Snapd::default(), world::config());
-        assert!(!snapd.is_refreshing(&paths, &config), "there is no snapd");
+        assert_eq!(
+            snapd.work(&paths, &config, true),
+            Work::None,
+            "there is no snapd"
+        );
         std::fs::create_dir(root.path().join("run")).unwrap();
         let listener = UnixListener::bind(root.path().join("run/snapd.socket")).unwrap();
         // Nothing accepts the connection.
-        assert!(!snapd.is_refreshing(&paths, &config));
+        assert_eq!(snapd.work(&paths, &config, true), Work::None);
         let asked = Instant::now();
-        assert!(!snapd.is_refreshing(&paths, &config));
+        assert_eq!(snapd.work(&paths, &config, true), Work::None);
         assert!(asked.elapsed() < ANSWER_LIMIT, "it was asked again");
         drop(listener);
     }

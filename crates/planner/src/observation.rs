@@ -351,6 +351,13 @@ pub struct Directories {
 }
 
 impl Observation {
+    /// Whether the services are left to snapd or systemd for now. A change of role has taken the token away, and so
+    /// waits only for a refresh, during which there is no revision to start.
+    #[must_use]
+    pub fn leaves_services_alone(&self) -> bool {
+        self.snap.refreshing || self.snap.busy && self.token
+    }
+
     /// Whether this node still has its own member of etcd.
     #[must_use]
     pub fn has_own_member(&self) -> bool {
@@ -433,16 +440,20 @@ pub struct Snap {
     /// Whether snapd is replacing the snap's revision: it has begun to stop services, and is not done with them.
     #[serde(default)]
     pub refreshing: bool,
+    /// Whether somebody else is at work on the services: snapd starts, stops or restarts some, or systemd has a job that
+    /// stops one. A start would cancel that job.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub busy: bool,
     /// The services that run from another revision than the installed one.
     #[serde(default)]
     pub outdated: BTreeSet<String>,
 }
 
 impl Snap {
-    /// Whether no refresh is in progress and every service runs from the installed revision.
+    /// Whether nobody is at work on the services, and every service runs from the installed revision.
     #[must_use]
     pub fn is_quiet(&self) -> bool {
-        !self.refreshing && self.outdated.is_empty()
+        !self.refreshing && !self.busy && self.outdated.is_empty()
     }
 }
 

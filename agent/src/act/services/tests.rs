@@ -219,8 +219,8 @@ fn old_revision_services_are_restarted_on_a_spare_never_on_the_voter() {
         let outdated = ["kubelet", "kube-apiserver"].map(str::to_owned).into();
         let runs = Runs {
             snap: Snap {
-                refreshing: false,
                 outdated,
+                ..Snap::default()
             },
             ..Runs::default()
         };
@@ -340,5 +340,21 @@ fn only_the_socket_of_a_stopped_datastore_is_linked_to_a_running_forwarder() {
             state.join("k8s-dqlite.sock").read_link().ok(),
             linked.then_some(holding)
         );
+    }
+}
+
+#[test]
+fn only_a_change_of_role_starts_services_beside_a_job_of_snapd_or_systemd() {
+    let mut node = Node::new(WRITABLE);
+    node.record(&first_epoch("haone"));
+    node.lead_all(Target::Volume);
+    let mut runs = Runs::default();
+    runs.snap.busy = true;
+    node.actor.systemd = Box::new(runs);
+    // This creates the token.
+    node.actor.take(&Step::StartServices, &mut |_| {}).unwrap();
+    for step in [Step::StartServices, Step::StartRest] {
+        let why = node.refused(&step);
+        assert!(why.contains("at work on the services"), "{why}");
     }
 }

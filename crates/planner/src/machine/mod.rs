@@ -60,6 +60,8 @@ const DRBD_TIMEOUT: Duration = Duration::from_secs(120);
 
 /// The retry interval while I/O is suspended. If fence-peer has not started within this time, DRBD did not call it.
 const SUSPENDED_RETRY: Duration = Duration::from_secs(5);
+/// The longest retry interval while the voter's datastore waits for snapd, which does not announce the end of a change.
+const SNAPD_RETRY: Duration = Duration::from_secs(2);
 
 /// The task of the executor, with what is needed when it ends.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]

@@ -8,7 +8,9 @@ use super::action::{Action, HoldReply, Notice, Snapshot, Task};
 use super::down::DownServices;
 use super::input::{Failure, FailureKind, Moment, Observed, Outcome};
 use super::reads::Counting;
-use super::{DRBD_TIMEOUT, Machine, SHORTEST_RETRY, START_TIMEOUT, SUSPENDED_RETRY, Turn, Work};
+use super::{
+    DRBD_TIMEOUT, Machine, SHORTEST_RETRY, SNAPD_RETRY, START_TIMEOUT, SUSPENDED_RETRY, Turn, Work,
+};
 use crate::decision::{Decision, State};
 use crate::observation::{
     Asked, Directories, FencePeer, Known, LinkTarget, MissingServices, Mount, Observation,
@@ -296,6 +298,8 @@ impl Machine {
         } else {
             if o.drbd.suspended.is_some() {
                 self.retry_delay = SUSPENDED_RETRY;
+            } else if o.request == Request::Hold && o.services != Services::Running && o.snap.busy {
+                self.retry_delay = self.retry_delay.min(SNAPD_RETRY);
             }
             self.retry_later(now);
         }

@@ -60,7 +60,7 @@ impl Machine {
             return decision;
         };
         let rests = decision.steps.is_empty() && decision.state != State::Blocked;
-        if !rests || o.services != Services::Running {
+        if !rests || o.services != Services::Running || o.snap.busy {
             return decision;
         }
         let said = format!(

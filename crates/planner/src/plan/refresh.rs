@@ -1,6 +1,9 @@
 //! A refresh of the snap, in which snapd replaces its revision. snapd stops the services one by one, in no particular
 //! order, deletes their units, and starts all services from the new revision at the end. A service that was started in
 //! between keeps running from the old revision, because snapd's start finds it running.
+//!
+//! `snap restart`, `snap stop` and `systemctl stop` are waited for as well: a start cancels a stop job, and snapd gives
+//! up at the first job that fails.
 
 use two_node_ha_config::Config;
 
@@ -13,21 +16,29 @@ pub(super) fn plan(o: &Observation, config: &Config, decision: &mut Decision) {
     if o.request == Request::Release || o.shutting_down {
         return;
     }
-    if o.snap.refreshing {
-        leave_to_snapd(decision);
+    if o.leaves_services_alone() {
+        leave_to_snapd(o, decision);
     } else if o.services == Services::Running && o.token && !o.snap.outdated.is_empty() {
         restart_outdated(o, config, decision);
     }
 }
 
-/// Postpones the first step that needs the snap, and all steps after it, until the refresh has ended.
-fn leave_to_snapd(decision: &mut Decision) {
+/// Postpones the first step that needs the snap, and all steps after it, until snapd is done.
+fn leave_to_snapd(o: &Observation, decision: &mut Decision) {
     let first = decision.steps.iter().position(needs_the_snap);
     if let Some(first) = first {
         decision.steps.truncate(first);
     }
     if decision.state != State::Blocked {
         decision.settled = false;
+    }
+    if !o.snap.refreshing {
+        if decision.state != State::Blocked {
+            decision.reasons.push(
+                "no service is started while snapd or systemd is at work on them (`snap changes`, `systemctl list-jobs`)".into(),
+            );
+        }
+        return;
     }
     decision.warnings.push(
         "snapd is refreshing the snap: the services that it stops are left alone until it has started them \

@@ -8,7 +8,7 @@ use crate::observation::{Asked, Mount, Observation, Request, Services};
 pub(super) fn plan(o: &Observation, decision: &mut Decision) {
     let may_run = o.services == Services::Running && o.token && !o.shutting_down;
     // snapd restarts the services that it has stopped.
-    if o.rest.is_up() || !may_run || o.request == Request::Release || o.snap.refreshing {
+    if o.rest.is_up() || !may_run || o.request == Request::Release || o.leaves_services_alone() {
         return;
     }
     let names: Vec<&str> = o.rest.down.iter().map(String::as_str).collect();

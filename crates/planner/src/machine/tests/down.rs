@@ -113,3 +113,17 @@ fn where_the_datastore_does_not_run_no_other_service_is_said_to_be_down() {
     observe(&mut machine, &broken, now);
     assert_eq!(machine.down, DownServices::default());
 }
+
+#[test]
+fn a_voter_whose_datastore_waits_for_snapd_does_not_back_off() {
+    let (mut machine, mut o) = confirmed();
+    (o.services, o.snap.busy) = (Services::Partly, true);
+    machine.handle(Input::Changed, NOW);
+    let mut now = NOW;
+    for _ in 0..6 {
+        observe(&mut machine, &o, now);
+        let next = machine.wakes_at().unwrap();
+        assert!(next - now <= SNAPD_RETRY);
+        now = next;
+    }
+}

@@ -109,6 +109,7 @@ fn whatever_snapd_does_no_decision_breaks_an_invariant_and_none_starts_a_service
             let mut o = o.clone();
             o.snap = Snap {
                 refreshing,
+                busy: false,
                 outdated: outdated(&["k8sd"]),
             };
             let decision = plan(&o, &config);
@@ -120,4 +121,38 @@ fn whatever_snapd_does_no_decision_breaks_an_invariant_and_none_starts_a_service
             assert!(!(refreshing && starts), "{o:#?}\n{decision:#?}");
         }
     });
+}
+
+#[test]
+fn no_service_is_started_or_restarted_beside_a_job_of_snapd_or_systemd() {
+    let mut all = [voter(), spare(), spare(), spare()];
+    (all[0].services, all[0].confirmed) = (Services::Partly, false);
+    all[0].peer_report = Asked::Answer(report(State::SecondaryRunning, 1));
+    all[1].services = Services::Partly;
+    (all[2].rest.down, all[2].rest.due) = (outdated(&["k8sd"]), true);
+    all[3].snap.outdated = outdated(&["k8sd"]);
+    for mut o in all {
+        assert_ne!(decide(&o).steps, []);
+        o.snap.busy = true;
+        let decision = decide(&o);
+        assert_eq!((decision.steps, decision.settled), (vec![], false));
+    }
+}
+
+#[test]
+fn neither_a_takeover_nor_a_release_waits_for_a_job_of_snapd_or_systemd() {
+    let mut takes_over = spare();
+    let epoch = first_epoch("haone").taken_over_by("hatwo");
+    given_the_volume(&mut takes_over, Known::Present(epoch));
+    takes_over.peer_report = Asked::NotYet;
+    let mut leaves = voter();
+    leaves.request = Request::Release;
+    for (mut o, step) in [
+        (takes_over, Step::ConfirmVoter),
+        (leaves, Step::ReportReleased),
+    ] {
+        o.snap.busy = true;
+        let (taken, _) = live(&mut o, &report(State::SecondaryWait, 2));
+        assert!(taken.contains(&step), "{taken:?}");
+    }
 }
