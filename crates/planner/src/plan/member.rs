@@ -16,13 +16,17 @@ use crate::observation::{Contents, Directories, LinkTarget, Observation, Service
 /// The reason of a blocked node on which the snap's command to join can be typed now.
 pub const READY_TO_JOIN: &str = "this node is in no Kubernetes cluster, and cannot take over";
 
+/// Whether the snap's command to join a cluster is running here.
+pub(super) fn is_joining(o: &Observation) -> bool {
+    o.databases
+        .values()
+        .any(|d| d.original == Contents::Joining)
+}
+
 /// The decision while this node is not a member of the cluster; `None` once it is.
 pub(super) fn plan(o: &Observation, config: &Config) -> Option<Decision> {
     let is_microk8s = config.k8s.distribution.is_microk8s();
-    if o.databases
-        .values()
-        .any(|d| d.original == Contents::Joining)
-    {
+    if is_joining(o) {
         let join = if is_microk8s {
             "microk8s join"
         } else {

@@ -1,12 +1,13 @@
 //! The snap's services other than the datastore. The agent warns of those that do not run, and starts them again with
 //! backoff. Their failure never changes a node's role. That includes k8sd: the datastore accepts writes without it.
 
-use super::{Decision, State, Step, evidence, spare};
-use crate::observation::{Asked, Mount, Observation, Request, Services};
+use super::{Decision, State, Step, evidence, member, spare};
+use crate::observation::{Asked, LinkTarget, Mount, Observation, Request, Services};
 
 /// Warns of the services that do not run, and starts them if they may run and there is nothing else to do.
 pub(super) fn plan(o: &Observation, decision: &mut Decision) {
-    let may_run = o.services == Services::Running && o.token && !o.shutting_down;
+    let may_run =
+        o.services == Services::Running && o.token && !o.shutting_down && !member::is_joining(o);
     // snapd restarts the services that it has stopped.
     if o.rest.is_up() || !may_run || o.request == Request::Release || o.leaves_services_alone() {
         return;
@@ -46,7 +47,13 @@ pub(super) fn may_start(o: &Observation, decision: &Decision) -> bool {
             let known = matches!(&o.peer_report, Asked::Answer(report) if report.voter
                 && (report.epoch == o.journal.highest_epoch
                     || spare::is_confirmed_by_volume(o, report)));
-            known && o.mount == Mount::None && evidence::voter_off_the_volume(o).is_none()
+            // A join and a removal stop and start the services themselves.
+            let is_spare = !member::is_joining(o)
+                && o.databases.values().all(|d| d.leads == LinkTarget::ToSpare);
+            known
+                && is_spare
+                && o.mount == Mount::None
+                && evidence::voter_off_the_volume(o).is_none()
         }
         Request::Release => false,
     }

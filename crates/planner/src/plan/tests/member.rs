@@ -146,3 +146,19 @@ fn the_datastore_that_microk8s_join_has_stopped_is_not_started_again() {
         decision.steps.is_empty() && decision.reasons[0].contains("`microk8s join` is running")
     );
 }
+
+#[test]
+fn no_service_is_started_or_restarted_during_a_join_or_a_removal() {
+    let (mut joins, mut leaves) = (spare(), spare());
+    each(&mut joins, |d| d.original = Contents::Joining);
+    leaves
+        .databases
+        .get_mut(&Database::K8sDqlite)
+        .unwrap()
+        .leads = LinkTarget::Nowhere;
+    for mut o in [joins, leaves] {
+        (o.rest.down, o.rest.due) = (["kubelet".to_owned()].into(), true);
+        o.snap.outdated = ["k8sd".to_owned()].into();
+        assert_eq!(decide(&o).steps, []);
+    }
+}
