@@ -4,8 +4,9 @@
 //! signs (snapd's inhibition lock, missing units, a missing `current` link) appear only after the services have
 //! stopped.
 
-use std::io::{Read as _, Write as _};
-use std::os::unix::net::UnixStream;
+mod question;
+
+use std::io::ErrorKind;
 use std::path::Path;
 use std::sync::{Mutex, PoisonError};
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
@@ -15,13 +16,18 @@ use two_node_ha_config::Config;
 use two_node_ha_node::Paths;
 
 use crate::links::revision::is_unlinked;
+use question::Question;
 
 const SOCKET: &str = "/run/snapd.socket";
-/// The time limit of an answer. snapd answers in a few milliseconds, and a takeover must not wait for one that does
-/// not.
-const ANSWER_LIMIT: Duration = Duration::from_millis(500);
-/// How long to skip queries to snapd after one has failed.
-const RETRY_AFTER: Duration = Duration::from_secs(30);
+/// How long an answer is waited for. snapd usually takes milliseconds, but seconds while it has systemd reload, and a
+/// takeover must not wait for that.
+const WAIT: Duration = Duration::from_millis(500);
+/// The same if the last answer did not come in time.
+const WAIT_AGAIN: Duration = Duration::from_millis(50);
+/// How long an answer stands while snapd gives no newer one.
+const ANSWER_LASTS: Duration = Duration::from_secs(60);
+/// How long a snapd that does not answer in time counts as being at work on the services.
+const SILENCE: Duration = Duration::from_secs(15);
 /// A refresh counts as stuck if none of its tasks has ended for this many seconds. One task may stop eight services
 /// that take 30 s each.
 const STUCK: i64 = 600;
@@ -30,14 +36,20 @@ const STUCK: i64 = 600;
 const STUCK_IN_HOOK: i64 = 45;
 /// The same for `snap start`, `snap stop` and `snap restart`, which are one task.
 const STUCK_IN_SERVICES: i64 = 300;
-/// The largest answer that is accepted, in bytes.
-const LONGEST: u64 = 16 << 20;
 
 /// The interface to snapd.
 #[derive(Debug, Default)]
-pub struct Snapd {
-    /// When the last query failed, if it did.
-    silent: Mutex<Option<Instant>>,
+pub struct Snapd(Mutex<Heard>);
+
+/// What is known of snapd.
+#[derive(Debug, Default)]
+struct Heard {
+    /// The last answer, and when it was asked for.
+    last: Option<(Instant, Vec<Change>)>,
+    /// The question that snapd has not answered yet, and when it was asked.
+    open: Option<(Instant, Question)>,
+    /// Since when no question was answered in time.
+    silent_since: Option<Instant>,
 }
 
 /// What snapd is doing to the snap.
@@ -85,48 +97,75 @@ struct Task {
 }
 
 impl Snapd {
-    /// What snapd is doing, if that is `wanted`. A snapd that cannot be asked counts as idle.
+    /// What snapd is doing. Unless that is `wanted`, snapd is asked only to follow a refresh to its end.
     pub fn work(&self, paths: &Paths, config: &Config, wanted: bool) -> Work {
-        let mut silent = self.silent.lock().unwrap_or_else(PoisonError::into_inner);
-        if !wanted || silent.is_some_and(|since| since.elapsed() < RETRY_AFTER) {
-            return Work::None;
-        }
-        *silent = None;
+        self.work_at(paths, config, wanted, Instant::now())
+    }
+
+    fn work_at(&self, paths: &Paths, config: &Config, wanted: bool, at: Instant) -> Work {
+        let mut heard = self.0.lock().unwrap_or_else(PoisonError::into_inner);
         let now = SystemTime::now().duration_since(UNIX_EPOCH);
         let now = now.map_or(0, |since| {
             i64::try_from(since.as_secs()).unwrap_or(i64::MAX)
         });
         // To link a revision, the agent stops kubelite.
-        let end = match is_unlinked(paths, config) {
-            true => End::LastTask,
-            false => End::Start,
+        let end = if is_unlinked(paths, config) {
+            End::LastTask
+        } else {
+            End::Start
         };
-        match ask(&paths.at(Path::new(SOCKET))) {
-            Ok(answer) => work(
-                &changes(&answer).unwrap_or_default(),
-                &config.k8s.snap,
-                end,
-                now,
-            ),
-            Err(error) if error.kind() == std::io::ErrorKind::NotFound => Work::None,
+        let known = |heard: &Heard| match &heard.last {
+            Some((asked, changes)) if at - *asked < ANSWER_LASTS => {
+                work(changes, &config.k8s.snap, end, now)
+            }
+            Some(_) | None => Work::None,
+        };
+        if !wanted && known(&heard) != Work::Refresh {
+            *heard = Heard::default();
+            return Work::None;
+        }
+        match heard.ask(&paths.at(Path::new(SOCKET)), at) {
+            Ok(()) => heard.silent_since = None,
+            // No snapd runs.
+            Err(error)
+                if matches!(
+                    error.kind(),
+                    ErrorKind::NotFound | ErrorKind::ConnectionRefused
+                ) =>
+            {
+                *heard = Heard::default();
+            }
             Err(error) => {
-                tracing::debug!(%error, "snapd does not report whether a refresh is running");
-                *silent = Some(Instant::now());
-                Work::None
+                tracing::debug!(%error, "snapd does not say what it is doing");
+                if at - *heard.silent_since.get_or_insert(at) < SILENCE {
+                    return known(&heard).max(Work::Services);
+                }
             }
         }
+        known(&heard)
     }
 }
 
-fn ask(socket: &Path) -> std::io::Result<Vec<u8>> {
-    let mut stream = UnixStream::connect(socket)?;
-    stream.set_read_timeout(Some(ANSWER_LIMIT))?;
-    stream.set_write_timeout(Some(ANSWER_LIMIT))?;
-    // With HTTP/1.0 the response is not chunked, and ends when the connection closes.
-    stream.write_all(b"GET /v2/changes?select=in-progress HTTP/1.0\r\nHost: localhost\r\n\r\n")?;
-    let mut answer = Vec::new();
-    stream.take(LONGEST).read_to_end(&mut answer)?;
-    Ok(answer)
+impl Heard {
+    /// Takes a late answer, and asks anew. While a question is open, this fails without waiting.
+    fn ask(&mut self, socket: &Path, at: Instant) -> std::io::Result<()> {
+        self.receive()?;
+        let wait = self.silent_since.map_or(WAIT, |_| WAIT_AGAIN);
+        self.open = Some((at, Question::send(socket, wait)?));
+        self.receive()
+    }
+
+    fn receive(&mut self) -> std::io::Result<()> {
+        let Some((asked, mut question)) = self.open.take() else {
+            return Ok(());
+        };
+        let Some(answer) = question.read()? else {
+            self.open = Some((asked, question));
+            return Err(ErrorKind::TimedOut.into());
+        };
+        self.last = Some((asked, changes(&answer)?));
+        Ok(())
+    }
 }
 
 /// The changes in snapd's HTTP response.
@@ -215,7 +254,7 @@ fn seconds(text: &str) -> Option<i64> {
 
 #[cfg(test)]
 mod tests {
-    use std::io::{BufRead as _, BufReader};
+    use std::io::{BufRead as _, BufReader, Write as _};
     use std::os::unix::net::UnixListener;
 
     use two_node_ha_planner::world;
@@ -242,6 +281,24 @@ mod tests {
             task("stop-snap-services", "Stop", stop),
             task("start-snap-services", "Start", start),
         )
+    }
+
+    /// The answer, with tasks that have just ended.
+    fn recent(said: &str) -> String {
+        let date = std::process::Command::new("date")
+            .arg("--iso-8601=seconds")
+            .output();
+        let now = String::from_utf8(date.unwrap().stdout).unwrap();
+        said.replace("2026-08-21T11:59:30.5+02:00", now.trim())
+    }
+
+    /// Answers one question.
+    fn reply(listener: &UnixListener, said: &str) {
+        let (mut stream, _) = listener.accept().unwrap();
+        let mut request = BufReader::new(&stream).lines();
+        request.find(|line| line.as_ref().unwrap().is_empty());
+        stream.write_all(said.as_bytes()).unwrap();
+        stream.shutdown(std::net::Shutdown::Both).unwrap();
     }
 
     fn is_refreshing(answer: &[u8], snap: &str, end: End, now: i64) -> bool {
@@ -331,19 +388,8 @@ mod tests {
         let config = world::microk8s_config();
         std::fs::create_dir(root.path().join("run")).unwrap();
         let listener = UnixListener::bind(root.path().join("run/snapd.socket")).unwrap();
-        let date = std::process::Command::new("date")
-            .arg("--iso-8601=seconds")
-            .output();
-        let now = String::from_utf8(date.unwrap().stdout).unwrap();
-        let said =
-            answer("Done", "Done", "microk8s").replace("2026-08-21T11:59:30.5+02:00", now.trim());
-        std::thread::spawn(move || {
-            for mut stream in listener.incoming().map(Result::unwrap).take(2) {
-                let mut request = BufReader::new(&stream).lines();
-                request.find(|line| line.as_ref().unwrap().is_empty());
-                stream.write_all(said.as_bytes()).unwrap();
-            }
-        });
+        let said = recent(&answer("Done", "Done", "microk8s"));
+        std::thread::spawn(move || (0..2).for_each(|_| reply(&listener, &said)));
         let database = config.k8s.datastore();
         let backend = paths.state_directory(&config, database);
         std::fs::create_dir_all(&backend).unwrap();
@@ -369,22 +415,22 @@ mod tests {
     }
 
     #[test]
-    fn snapd_is_asked_by_its_socket_and_one_that_is_silent_is_left_alone_for_a_while() {
+    fn a_slow_or_failing_snapd_is_not_taken_for_idle_and_not_waited_for_without_end() {
         let root = tempfile::tempdir().unwrap();
         let paths = Paths::rooted(root.path().to_path_buf());
-        let (snapd, config) = (Snapd::default(), world::config());
-        assert_eq!(
-            snapd.work(&paths, &config, true),
-            Work::None,
-            "there is no snapd"
-        );
+        let (snapd, config, began) = (Snapd::default(), world::config(), Instant::now());
+        let after = |time| snapd.work_at(&paths, &config, true, began + time);
+        assert_eq!(after(Duration::ZERO), Work::None, "there is no snapd");
         std::fs::create_dir(root.path().join("run")).unwrap();
         let listener = UnixListener::bind(root.path().join("run/snapd.socket")).unwrap();
-        // Nothing accepts the connection.
-        assert_eq!(snapd.work(&paths, &config, true), Work::None);
-        let asked = Instant::now();
-        assert_eq!(snapd.work(&paths, &config, true), Work::None);
-        assert!(asked.elapsed() < ANSWER_LIMIT, "it was asked again");
-        drop(listener);
+        listener.set_nonblocking(true).unwrap();
+        assert_eq!(after(Duration::ZERO), Work::Services);
+        assert_eq!(after(SILENCE), Work::None);
+        reply(&listener, &recent(&answer("Done", "Do", "k8s")));
+        listener.accept().expect_err("one question at a time");
+        assert_eq!(after(SILENCE), Work::Refresh, "a late answer counts");
+        reply(&listener, "HTTP/1.0 500 no\r\n\r\nno");
+        assert_eq!(after(SILENCE), Work::Refresh, "and outlasts a failure");
+        assert_eq!(after(ANSWER_LASTS), Work::None);
     }
 }
