@@ -31,7 +31,13 @@ fn members(node: &Node<'_>) -> Finding {
     let status = match query::status(node.runner) {
         Ok(status) => status,
         Err(error) => {
-            return Finding::bad(CHECK, describe_error(&error), START);
+            let why = describe_error(&error);
+            let remedy = if why.contains("not running") {
+                START
+            } else {
+                "run this again; `systemctl status corosync pacemaker` shows whether they run"
+            };
+            return Finding::bad(CHECK, why, remedy);
         }
     };
     match troubles(node.config, &status).into_iter().next() {

@@ -3,7 +3,6 @@
 use std::net::SocketAddr;
 use std::path::Path;
 
-use two_node_ha_command::Call;
 use two_node_ha_config::{Backing, Database, PATH, format_size};
 use two_node_ha_node::FORWARDER_UNIT;
 
@@ -93,15 +92,15 @@ pub(super) fn running(node: &Node<'_>) -> Vec<Finding> {
     if config.k8s.datastore() != Database::Etcd {
         return Vec::new();
     }
-    let forwarder =
-        match node.output(&Call::new("systemctl", PATIENCE).args(["is-active", FORWARDER_UNIT])) {
-            Some(_) => Finding::good("forwarder", "runs"),
-            None => Finding::bad(
-                "forwarder",
-                "does not run, and the API server of a spare needs it",
-                format!("systemctl start {FORWARDER_UNIT}"),
-            ),
-        };
+    let forwarder = match node.ask_systemd("is-active", FORWARDER_UNIT) {
+        Err(why) => Finding::unanswered("forwarder", &why),
+        Ok(Some(_)) => Finding::good("forwarder", "runs"),
+        Ok(None) => Finding::bad(
+            "forwarder",
+            "does not run, and the API server of a spare needs it",
+            format!("systemctl start {FORWARDER_UNIT}"),
+        ),
+    };
     let peer_is_voter = node.peer.as_ref().is_ok_and(|report| report.voter);
     let voter = if peer_is_voter {
         config.peer_node()

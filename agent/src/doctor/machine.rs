@@ -9,6 +9,8 @@ use super::{Finding, Node, etcd};
 
 /// Timeout for each program, which prints its version at once.
 const QUICK: Duration = Duration::from_secs(10);
+/// Timeout for `snap list`, which asks snapd. That takes more than ten seconds on a busy node.
+const SNAPD: Duration = Duration::from_secs(30);
 
 /// A required program: its minimum version, how to query the version, and the prefix of the output.
 struct Program {
@@ -88,9 +90,10 @@ fn drbd(node: &Node<'_>) -> Finding {
     if loaded {
         return Finding::good(CHECK, "loaded");
     }
-    match node.output(&call) {
-        Some(version) => Finding::good(CHECK, format!("{}, not loaded yet", version.trim())),
-        None => Finding::bad(
+    match node.ask(&call, |_| true) {
+        Err(why) => Finding::unanswered(CHECK, &why),
+        Ok(Some(version)) => Finding::good(CHECK, format!("{}, not loaded yet", version.trim())),
+        Ok(None) => Finding::bad(
             CHECK,
             format!("the kernel {} has none", release(node)),
             format!(
@@ -106,8 +109,16 @@ fn version(node: &Node<'_>, program: &Program) -> Finding {
     let install = format!("apt-get install {}", program.package);
     let [name, argument] = program.call;
     let call = Call::new(name, QUICK).args([argument]);
-    let Some(text) = node.output(&call) else {
-        return Finding::bad(program.check, "is not installed", install);
+    let text = match node.ask(&call, |_| false) {
+        Ok(Some(text)) => text,
+        Ok(None) => return Finding::bad(program.check, "is not installed", install),
+        Err(why) => {
+            return Finding::bad(
+                program.check,
+                format!("does not say its version: {why}"),
+                format!("run this again once `{call}` works"),
+            );
+        }
     };
     let said = text.split_once(program.before).map_or("", |(_, rest)| rest);
     let least = program.least;
@@ -172,8 +183,9 @@ fn agents(node: &Node<'_>) -> Finding {
 
 fn clock(node: &Node<'_>) -> Finding {
     let call = Call::new("timedatectl", QUICK).args(["show", "--property=NTPSynchronized"]);
-    match node.output(&call) {
-        Some(text) if text.trim() == "NTPSynchronized=yes" => {
+    match node.ask(&call, |_| false) {
+        Err(why) => Finding::unanswered("clock", &why),
+        Ok(Some(text)) if text.trim() == "NTPSynchronized=yes" => {
             Finding::good("clock", "follows a time server")
         }
         _ => Finding::warning(
@@ -188,8 +200,20 @@ fn snap(node: &Node<'_>) -> Finding {
     const CHECK: &str = "k8s snap";
     let name = &node.config.k8s.snap;
     let distribution = node.config.k8s.distribution;
-    let call = Call::new("snap", QUICK).args(["list", name]);
-    let listed = node.output(&call);
+    let call = Call::new("snap", SNAPD).args(["list", name]);
+    let listed = match node.ask(&call, |output| {
+        String::from_utf8_lossy(&output.stderr).contains("no matching snaps")
+    }) {
+        Ok(listed) => listed,
+        // Bad, so that no set-up begins with a snap whose version is not known.
+        Err(why) => {
+            return Finding::bad(
+                CHECK,
+                format!("is not known, as snapd does not answer: {why}"),
+                "run this again; `snap changes` and `systemctl status snapd` show what snapd is doing",
+            );
+        }
+    };
     let row = listed.as_deref().and_then(|text| text.lines().nth(1));
     let Some(row) = row else {
         return Finding::bad(
@@ -425,6 +449,50 @@ mod tests {
             let (is, words) = of(&examined(&machine), check);
             assert_eq!(is, grade, "{check}");
             assert!(words.contains(remedy), "{check}: {words}");
+        }
+    }
+
+    #[test]
+    fn a_program_that_is_slow_or_fails_is_not_called_missing() {
+        let fails = |words: &'static str| {
+            Scripted::new().answer_with("", move |_| {
+                Ok(two_node_ha_command::Output {
+                    exit: two_node_ha_command::Exit::Code(1),
+                    stdout: Vec::new(),
+                    stderr: words.into(),
+                })
+            })
+        };
+        for (runner, checks, missing) in [
+            (
+                Scripted::new().hang(""),
+                &["k8s snap", "pacemaker", "clock", "drbd module"][..],
+                false,
+            ),
+            (
+                fails("error: cannot communicate with server"),
+                &["k8s snap", "pacemaker", "clock"],
+                false,
+            ),
+            (
+                fails("error: no matching snaps installed"),
+                &["k8s snap"],
+                true,
+            ),
+        ] {
+            let all = examine(&Node {
+                config: &world::config(),
+                paths: &Paths::rooted("/nowhere".into()),
+                runner: &runner,
+                unsafe_choices: &[],
+                agent: &Err(String::new()),
+                peer: &Err(String::new()),
+            });
+            for check in checks {
+                let (grade, remedy) = of(&all, check);
+                assert_ne!(grade, Grade::Good);
+                assert_eq!(remedy.contains("install"), missing, "{check}: {remedy}");
+            }
         }
     }
 }

@@ -20,8 +20,10 @@ mod workloads;
 
 pub use members::{START, troubles};
 
+use std::time::Duration;
+
 use serde::Serialize;
-use two_node_ha_command::{Call, Runner};
+use two_node_ha_command::{Call, Error, Output, Runner, describe_error};
 use two_node_ha_config::Config;
 use two_node_ha_node::Paths;
 use two_node_ha_planner::report::Report;
@@ -68,6 +70,15 @@ impl Finding {
         }
     }
 
+    /// A check whose question got no answer.
+    fn unanswered(check: &'static str, why: &str) -> Self {
+        Self::warning(
+            check,
+            format!("cannot be checked: {why}"),
+            "two-node-ha doctor, once that command answers",
+        )
+    }
+
     fn bad(check: &'static str, found: impl Into<String>, remedy: impl Into<String>) -> Self {
         Self {
             grade: Grade::Bad,
@@ -91,11 +102,33 @@ pub struct Node<'a> {
 }
 
 impl Node<'_> {
+    /// The output of a program; `None` if it is not installed, or fails with words that `means_no` recognises. Any other
+    /// failure is no answer.
+    fn ask(
+        &self,
+        call: &Call,
+        means_no: impl Fn(&Output) -> bool,
+    ) -> Result<Option<String>, String> {
+        match self.runner.run(call) {
+            Ok(output) if output.success() => {
+                Ok(Some(String::from_utf8_lossy(&output.stdout).into_owned()))
+            }
+            Ok(output) if means_no(&output) => Ok(None),
+            Ok(output) => Err(output.failure(call)),
+            Err(Error::NotInstalled { .. }) => Ok(None),
+            Err(error) => Err(describe_error(&error)),
+        }
+    }
+
+    /// Asks `systemctl is-active` or `is-enabled`. With a "no" it fails too, but without an error message.
+    fn ask_systemd(&self, question: &str, unit: &str) -> Result<Option<String>, String> {
+        let call = Call::new("systemctl", Duration::from_secs(10)).args([question, unit]);
+        self.ask(&call, |output| output.stderr.is_empty())
+    }
+
     /// The output of a program that is installed and succeeds.
     fn output(&self, call: &Call) -> Option<String> {
-        let output = self.runner.run(call).ok()?;
-        let text = || String::from_utf8_lossy(&output.stdout).into_owned();
-        output.success().then(text)
+        self.ask(call, |_| false).ok().flatten()
     }
 }
 

@@ -3,16 +3,12 @@
 use std::fs;
 use std::os::unix::fs::MetadataExt as _;
 use std::path::Path;
-use std::time::Duration;
 
-use two_node_ha_command::Call;
 use two_node_ha_config::{Backing, FenceDevice, FencingMode};
 
 use super::{Finding, Node};
 use crate::setup::device::{Answer, ask};
 use crate::setup::file::{self, State};
-
-const COMMAND: Duration = Duration::from_secs(10);
 
 pub(super) fn examine(node: &Node<'_>) -> Vec<Finding> {
     let mut all = vec![configuration(node), programs(node), files(node), key(node)];
@@ -200,11 +196,13 @@ fn watchdog(node: &Node<'_>) -> Option<Finding> {
         return None;
     }
     let says = |question: &str, answer: &str| {
-        let call = Call::new("systemctl", COMMAND).args([question, "sbd.service"]);
-        node.output(&call).is_some_and(|said| said.trim() == answer)
+        let said = node.ask_systemd(question, "sbd.service");
+        said.map(|said| said.is_some_and(|said| said.trim() == answer))
     };
-    if !says("is-active", "active") && !says("is-enabled", "enabled") {
-        return None;
+    match says("is-active", "active").and_then(|runs| Ok(runs || says("is-enabled", "enabled")?)) {
+        Ok(true) => {}
+        Ok(false) => return None,
+        Err(why) => return Some(Finding::unanswered(CHECK, &why)),
     }
     let settings = ["/etc/default/sbd", "/etc/sysconfig/sbd"];
     let disk = settings

@@ -32,6 +32,9 @@ pub fn ask(runner: &dyn Runner, device: &FenceDevice) -> Answer {
     let call = |options: String| Call::new(&device.agent, CONTROLLER).input(options);
     let metadata = match runner.run(&call("action=metadata\n".into())) {
         Ok(output) => String::from_utf8_lossy(&output.stdout).into_owned(),
+        Err(error @ two_node_ha_command::Error::Deadline { .. }) => {
+            return Answer::Refused(describe_error(&error));
+        }
         Err(error) => return Answer::Missing(describe_error(&error)),
     };
     match runner.run(&call(options(device, &metadata))) {
@@ -114,5 +117,11 @@ mod tests {
         let nothing = Scripted::new();
         let answer = ask(&nothing, &device("external/ipmi", ""));
         assert_eq!(answer, Answer::NotAskable);
+    }
+
+    #[test]
+    fn a_slow_fence_agent_is_not_called_missing() {
+        let answer = ask(&Scripted::new().hang(""), &device("fence_ipmilan", ""));
+        assert!(matches!(answer, Answer::Refused(_)), "{answer:?}");
     }
 }
