@@ -48,6 +48,12 @@ impl Actor {
         // I4). SIGKILL is no worse than a power cut, which dqlite is designed to survive. Without the token, `Restart=`
         // cannot bring it back.
         self.systemd.kill(&self.config.k8s.datastore_unit());
+        // A k8sd that waits for a dead voter's database does not end on SIGTERM, and a spare's has nothing to save.
+        if let Some(manager) = &self.config.k8s.distribution.manager {
+            if links::leads(&self.paths, &self.config, manager.database) == LinkTarget::ToSpare {
+                self.systemd.kill(&self.config.k8s.unit(manager.service));
+            }
+        }
         let runs = |state| match state {
             UnitState::NotThere | UnitState::Stopped | UnitState::Failed => false,
             UnitState::Active | UnitState::Changing => true,

@@ -133,6 +133,7 @@ fn the_databases_are_stopped_whether_the_token_is_there_or_gone_or_cannot_be_tak
         let (dqlite, k8sd) = (k8s.unit("k8s-dqlite"), k8s.unit("k8sd"));
         let expected = [
             format!("kill {dqlite}"),
+            format!("kill {k8sd}"),
             format!("stop {k8sd}"),
             format!("stop {dqlite}"),
         ];
@@ -356,5 +357,18 @@ fn only_a_change_of_role_starts_services_beside_a_job_of_snapd_or_systemd() {
     for step in [Step::StartServices, Step::StartRest] {
         let why = node.refused(&step);
         assert!(why.contains("at work on the services"), "{why}");
+    }
+}
+
+#[test]
+fn only_a_spares_k8sd_is_killed() {
+    for target in [Target::Spare, Target::Volume] {
+        let mut node = Node::new(WRITABLE);
+        node.lead_all(target);
+        let runs = Runs::default();
+        node.actor.systemd = Box::new(runs.clone());
+        node.actor.take(&Step::StopServices, &mut |_| {}).unwrap();
+        let kill = format!("kill {}", node.actor.config.k8s.unit("k8sd"));
+        assert_eq!(runs.asked.borrow().contains(&kill), target == Target::Spare);
     }
 }
