@@ -73,6 +73,7 @@ impl NodeObject {
         let tainted = self.spec.taints.iter().any(is_out_of_service);
         KubeNode {
             name: self.name().to_owned(),
+            ready: is_ready(&self.status.conditions),
             taint: match (tainted, self.metadata.annotations.marked.is_some()) {
                 (false, false) => Taint::Absent,
                 (true, true) => Taint::Ours,
@@ -97,6 +98,25 @@ impl NodeObject {
             api,
             json!({"annotations": {MARKED: fencing}}),
             json!({"taints": taints}),
+        )
+    }
+
+    /// Says that the node is not ready. Its kubelet reverses that when it returns.
+    pub fn set_unready(&self, api: &dyn Api) -> Result<(), ApiError> {
+        let ready = json!({
+            "type": "Ready",
+            "status": "Unknown",
+            "reason": "NodeFenced",
+            "message": "two-node-ha: the node is confirmed to be off",
+        });
+        let patch = json!({
+            "metadata": {"resourceVersion": self.metadata.resource_version},
+            "status": {"conditions": [ready]},
+        });
+        api.change(
+            Method::PATCH,
+            &format!("/api/v1/nodes/{}/status", self.name()),
+            &patch,
         )
     }
 

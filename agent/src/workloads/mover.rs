@@ -252,6 +252,11 @@ fn take(api: &dyn Api, nodes: &[NodeObject], step: &WorkloadStep) -> Result<(), 
             pod::delete(api, pod)?;
             tracing::info!(%pod, "deleted the terminating pod {pod}, since {} is off", pod.node);
         }
+        WorkloadStep::SetNodeUnready(node) => {
+            let mut named = nodes.iter().filter(|object| object.name() == node);
+            named.try_for_each(|object| object.set_unready(api))?;
+            tracing::info!(node, "told Kubernetes that {node} is not ready");
+        }
         WorkloadStep::SetUnready(pod) => {
             pod::set_unready(api, pod)?;
             tracing::info!(%pod, "the pod {pod} stays on {}, and gets no more clients", pod.node);

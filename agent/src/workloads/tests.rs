@@ -73,6 +73,7 @@ fn marked<'a>() -> ScriptedApi<'a> {
         .as_array_mut()
         .unwrap()
         .push(taint());
+    api.nodes[1]["status"]["conditions"][0]["status"] = json!("Unknown");
     api
 }
 
@@ -387,4 +388,15 @@ fn the_last_usable_node_is_not_drained_and_a_foreign_cordon_stays() {
         specs,
         [json!({"taints": []}), json!({"unschedulable": null})]
     );
+}
+
+#[test]
+fn a_marked_node_is_set_unready_in_the_version_that_was_read() {
+    let (root, mut api) = (tempfile::tempdir().unwrap(), marked());
+    api.nodes[1]["status"] = node("beta")["status"].take();
+    turn(&started(&root), &api);
+    let (request, body) = api.changes.take().pop().unwrap();
+    assert_eq!(request, format!("{PATCH_BETA}/status"));
+    assert_eq!(body["metadata"]["resourceVersion"], "7");
+    assert_eq!(body["status"]["conditions"][0]["status"], "Unknown");
 }

@@ -182,7 +182,9 @@ impl World {
                         return Err("a name runs twice");
                     }
                     WorkloadStep::Delete(_) => self.pod = None,
-                    WorkloadStep::Release(_) | WorkloadStep::SetUnready(_) => {}
+                    WorkloadStep::Release(_)
+                    | WorkloadStep::SetUnready(_)
+                    | WorkloadStep::SetNodeUnready(_) => {}
                 }
                 Agent::Sending(steps)
             }

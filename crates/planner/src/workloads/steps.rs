@@ -30,6 +30,9 @@ pub enum WorkloadStep {
     Delete(Pod),
     /// Sets `Ready` to false on a pod that stays, so that no client is sent to it.
     SetUnready(Pod),
+    /// Sets `Ready` to unknown on the node of this name, as Kubernetes does most of a minute later. While two nodes are
+    /// ready and all pods of CoreDNS are on one, k8sd restarts them at each change of a node.
+    SetNodeUnready(String),
 }
 
 /// The voter's steps, in order. `fencing` is the answer of the [`Ledger`](super::Ledger), obtained after `view`.
@@ -66,6 +69,10 @@ pub fn plan(view: &View, fencing: Option<&str>, policy: PodFailover) -> Vec<Work
             }
             Some(0) | None => {}
         }
+    }
+    // This and the mark both name the node's version, so they need a turn each. The mark moves the pods, and is first.
+    if peer.ready && view.peer_is_tainted() {
+        steps.push(WorkloadStep::SetNodeUnready(peer.name.clone()));
     }
     steps
 }

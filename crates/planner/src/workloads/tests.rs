@@ -24,6 +24,7 @@ pub(super) fn view(taint: Taint, pods: &[Pod]) -> View {
         Some(KubeNode {
             name: name.into(),
             taint,
+            ready: false,
         })
     };
     View {
@@ -183,4 +184,19 @@ fn a_pod_that_kubernetes_has_replaced_already_is_not_waited_for() {
         Progress::begin(&late).summary(&late, true).reasons,
         ["shop/db-0: not replaced yet"]
     );
+}
+
+#[test]
+fn a_node_is_set_unready_only_after_its_mark_and_with_evidence() {
+    for (taint, fencing, expected) in [
+        (Taint::Ours, Some("noon"), true),
+        (Taint::Ours, None, false),
+        (Taint::Absent, Some("noon"), false),
+    ] {
+        let mut view = busy(taint);
+        let mut steps = plan(&view, fencing, Fenced);
+        steps.extend(expected.then(|| WorkloadStep::SetNodeUnready("beta".into())));
+        view.peer.as_mut().unwrap().ready = true;
+        assert_eq!(plan(&view, fencing, Fenced), steps);
+    }
 }

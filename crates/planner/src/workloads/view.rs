@@ -45,6 +45,8 @@ pub struct KubeNode {
     pub name: String,
     /// Its taint `out-of-service`.
     pub taint: Taint,
+    /// Whether its condition `Ready` is true.
+    pub ready: bool,
 }
 
 /// The taint `node.kubernetes.io/out-of-service` of a node. An annotation says that it is ours.
