@@ -26,6 +26,7 @@ mod shared;
 mod socket_tests;
 mod sources;
 mod split_brain;
+mod standing;
 mod takeover_history;
 #[cfg(test)]
 mod tests;
@@ -231,6 +232,7 @@ pub fn run(chosen: ChosenConfig, paths: Paths) -> Result<(), String> {
     let names = (&node, &peer);
     let questions = QuestionThreads::new(&config, client.clone(), &shared, names, sender.clone());
     let datastore = datastore::Local::new(&config, &paths);
+    sources::watch_standing(Arc::clone(&shared), client.clone(), datastore.clone())?;
     let interrupt = Interrupt::default();
     let began = Instant::now();
     let clock = Box::new(move || began.elapsed());

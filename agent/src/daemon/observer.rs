@@ -6,7 +6,7 @@ use std::time::Instant;
 use two_node_ha_drbd::query::CachedQuery;
 use two_node_ha_pacemaker::lock;
 use two_node_ha_planner::machine::Observed;
-use two_node_ha_planner::observation::{LinkTarget, Mount};
+use two_node_ha_planner::observation::{LinkTarget, Mount, Services};
 use two_node_ha_planner::record::Trust;
 
 use super::shared::Shared;
@@ -64,13 +64,20 @@ impl Observer {
                 live::volume(&paths, &config, &mut log_reader)
             })
         };
+        let databases = live::databases(paths, config, &on_volume, log_reader);
+        let spare_runs = token
+            && systemd.services == Services::Running
+            && databases.values().all(|d| d.leads == LinkTarget::ToSpare);
+        let spare_epoch = actor.journal.spare_epoch.values().copied().max();
+        let spare_epoch = spare_epoch.filter(|_| spare_runs && drbd.connected);
         Observed {
+            standing: shared.standing.observe(spare_epoch),
             mount_point: live::mount_point(paths, config, &mount),
             request,
             hold,
             failover_unit: systemd.failover,
             shutting_down: actor.systemd.shutting_down(),
-            databases: live::databases(paths, config, &on_volume, log_reader),
+            databases,
             epoch: on_volume.epoch,
             volume_silent,
             handler_running: lock::is_held(&paths.run(), &config.volume.resource),

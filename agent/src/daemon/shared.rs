@@ -20,6 +20,7 @@ use two_node_ha_planner::report::Report;
 use two_node_ha_protocol::control::{Response, Status};
 
 use super::Message;
+use super::standing::StandingMonitor;
 use crate::datastore::dqlite::is_file;
 use crate::datastore::engine;
 use crate::datastore::etcd::version::InstalledVersion;
@@ -60,6 +61,7 @@ pub struct Shared {
     pub node: Node,
     pub volume: VolumeAccess,
     pub workloads: WorkloadState,
+    pub standing: StandingMonitor,
     etcd: InstalledVersion,
     messages: Sender<Message>,
     inner: Mutex<Inner>,
@@ -74,6 +76,7 @@ impl Shared {
             paths,
             node,
             volume: VolumeAccess::default(),
+            standing: StandingMonitor::default(),
             etcd: InstalledVersion::default(),
             messages,
             inner: Mutex::default(),

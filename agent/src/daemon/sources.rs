@@ -18,6 +18,9 @@ use two_node_ha_node::Paths;
 use two_node_ha_planner::machine::{FollowUp, Input};
 
 use super::Message;
+use super::shared::Shared;
+use crate::datastore::Local;
+use crate::peer::client::Client;
 
 /// Retry interval for `drbdsetup events2`. It fails while DRBD's module is not loaded, which happens only during boot
 /// and set-up.
@@ -85,6 +88,16 @@ pub fn watch_members(paths: &Paths, messages: Sender<Message>) -> Result<(), Str
                 return;
             }
         }
+    })
+}
+
+/// Asks the voter and k8sd whether the spare here is a member of the Kubernetes cluster.
+pub fn watch_standing(shared: Arc<Shared>, voter: Client, local: Local) -> Result<(), String> {
+    shared.standing.enable();
+    spawn("standing", move || {
+        let on_change = || shared.send(Input::Changed.into());
+        let node = (&shared.paths, &*shared.config);
+        shared.standing.run(node, &voter, &local, on_change);
     })
 }
 

@@ -140,6 +140,11 @@ fn agent(node: &Node<'_>) -> Finding {
 fn peer(node: &Node<'_>) -> Finding {
     const CHECK: &str = "peer";
     match node.peer {
+        Ok(report) if report.state == State::Blocked => Finding::bad(
+            CHECK,
+            format!("{} answers, and is blocked", report.node),
+            "`two-node-ha status` says why, and what to type",
+        ),
         Ok(report) => Finding::good(CHECK, format!("{} answers: {}", report.node, report.state)),
         Err(why) => Finding::bad(
             CHECK,
@@ -276,5 +281,20 @@ mod tests {
         assert!(of(&maintenance, "cluster").1.contains("maintenance off"));
         let moved = examined("", "", "<rsc_location id=\"cli-ban-fs_res-on-haone\"/>");
         assert_eq!(of(&moved, "constraints").1, "two-node-ha clear");
+    }
+
+    #[test]
+    fn a_blocked_peer_is_a_fault_here_too() {
+        for (state, grade) in [(State::SecondaryRunning, Good), (State::Blocked, Bad)] {
+            let found = peer(&Node {
+                config: &world::config(),
+                paths: &Paths::rooted("/nowhere".into()),
+                runner: &Scripted::new(),
+                unsafe_choices: &[],
+                agent: &Err(String::new()),
+                peer: &Ok(Box::new(world::report(state, 1))),
+            });
+            assert_eq!(found.grade, grade);
+        }
     }
 }

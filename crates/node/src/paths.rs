@@ -166,6 +166,12 @@ impl Paths {
         self.state().join("bundle")
     }
 
+    /// The directory for a bundle that is fetched only for its lists of members. It needs no room on the disk.
+    #[must_use]
+    pub fn voters_members(&self) -> PathBuf {
+        self.run().join("members")
+    }
+
     /// The record of whether the two copies of the volume can be trusted to be the same.
     #[must_use]
     pub fn trust(&self) -> PathBuf {

@@ -74,6 +74,9 @@ pub struct Observation {
     /// The state of the snap itself: a refresh in progress, and services of an old revision.
     #[serde(default, skip_serializing_if = "Snap::is_quiet")]
     pub snap: Snap,
+    /// What the voter and the local k8sd have answered since the spare here has started.
+    #[serde(default, skip_serializing_if = "Standing::is_good")]
+    pub standing: Standing,
     /// Whether the token exists, without which no gated service starts.
     pub token: bool,
     /// Whether the voter here was confirmed to work since its services were last started.
@@ -431,6 +434,29 @@ impl MissingServices {
     #[must_use]
     pub fn is_up(&self) -> bool {
         self.down.is_empty()
+    }
+}
+
+/// A running spare's place in the Kubernetes cluster. Its own files cannot show a removal of which it has not heard.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum Standing {
+    /// This node is a member; or no spare runs here with DRBD connected, and nobody is asked.
+    #[default]
+    Good,
+    /// The voter has not said yet who the members are. Contains the reason.
+    Unconfirmed(String),
+    /// The voter's members lack this node.
+    Removed,
+    /// This node is a member, but its k8sd does not become ready. Contains the reason.
+    WithoutK8sd(String),
+}
+
+impl Standing {
+    /// Whether there is nothing to report.
+    #[must_use]
+    pub fn is_good(&self) -> bool {
+        *self == Self::Good
     }
 }
 

@@ -77,7 +77,8 @@ impl StepContext<'_> {
         })?;
         let Some(mine) = members.iter().find(|member| member.id == me.id) else {
             return Err(Error::local(format!(
-                "{} is not a member of {database} on {} (ID {}, {}); it must be joined to the cluster again",
+                "{} is not a member of {database} on {} (ID {}, {}); it must be joined to the cluster again; \
+                 see two-node-ha-runbook(7), \"This node was removed while it was off\"",
                 self.node.name, self.peer.name, me.id, me.address
             )));
         };

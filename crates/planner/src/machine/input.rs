@@ -8,6 +8,7 @@ use two_node_ha_config::Facts;
 use crate::Database;
 use crate::observation::{
     Directories, Drbd, Known, Mount, MountPoint, PeerNode, Promotion, Request, Services, Snap,
+    Standing,
 };
 use crate::record::{Epoch, Journal, Resolution, Trust};
 use crate::report::Report;
@@ -145,6 +146,8 @@ pub struct Observed {
     pub down: BTreeSet<String>,
     /// The snap's state according to snapd.
     pub snap: Snap,
+    /// The spare's place in the Kubernetes cluster.
+    pub standing: Standing,
     /// Whether the token exists.
     pub token: bool,
     /// The resolution of a split brain that this node has recorded.

@@ -11,7 +11,7 @@ use two_node_ha_config::Config;
 
 use super::{Decision, State, Step};
 use crate::Database;
-use crate::observation::{Contents, Directories, LinkTarget, Observation, Services};
+use crate::observation::{Contents, Directories, LinkTarget, Observation, Services, Standing};
 
 /// The reason of a blocked node on which the snap's command to join can be typed now.
 pub const READY_TO_JOIN: &str = "this node is in no Kubernetes cluster, and cannot take over";
@@ -99,7 +99,8 @@ fn ready_to_join(o: &Observation, config: &Config) -> Decision {
 /// Blocks a running spare that is not a member any more, because it was removed while it was off, or its join has
 /// failed. The list of members that it has received from the voter lacks this node, or the snap has deleted its settings.
 pub(super) fn struck_off(o: &Observation, config: &Config) -> Option<Decision> {
-    o.databases.values().any(|d| d.struck_off).then(|| {
+    let removed = o.standing == Standing::Removed || o.databases.values().any(|d| d.struck_off);
+    removed.then(|| {
         if config.k8s.distribution.is_microk8s() {
             return ready_to_join(o, config);
         }

@@ -10,6 +10,7 @@ use super::{
 use crate::Database;
 use crate::observation::{
     Asked, Contents, End, LinkTarget, Mount, MountPoint, Observation, Promotion, Role, Services,
+    Standing,
 };
 use crate::report::Report;
 
@@ -291,6 +292,16 @@ fn become_spare(o: &Observation, config: &Config, epoch: u64) -> Decision {
             ),
         ),
         Asked::Answer(Promotion::Allowed | Promotion::PeerForbidden(_)) => {
+            if let Standing::Unconfirmed(why) = &o.standing {
+                return Decision::wait(
+                    State::Syncing,
+                    format!(
+                        "the spare of epoch {epoch} runs here, but {} has not confirmed that this node is a member of \
+                         the Kubernetes cluster: {why}",
+                        o.peer
+                    ),
+                );
+            }
             stale_constraint::settle(
                 o,
                 State::SecondaryRunning,

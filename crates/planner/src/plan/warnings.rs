@@ -3,7 +3,7 @@
 use two_node_ha_config::{Config, FencingMode};
 
 use super::{Decision, health, suspended_io};
-use crate::observation::{MountPoint, Observation, SplitBrain};
+use crate::observation::{MountPoint, Observation, SplitBrain, Standing};
 
 /// Adds warnings of problems that do not stop this node.
 pub(super) fn warn(o: &Observation, config: &Config, decision: &mut Decision) {
@@ -13,6 +13,14 @@ pub(super) fn warn(o: &Observation, config: &Config, decision: &mut Decision) {
              Nothing here needs them: look at them and move them away; see two-node-ha-runbook(7), \
              \"Something else is at the mount point\"",
             config.volume.mount_point.display()
+        ));
+    }
+    // A takeover needs no k8sd, and may be the cure if the voter's is at fault.
+    if let Standing::WithoutK8sd(why) = &o.standing {
+        decision.warnings.push(format!(
+            "k8sd on this spare does not become ready, so the command `k8s` does not work here: {why} (`journalctl -b \
+             -u 'snap.*.k8sd.service'`, on both nodes); see two-node-ha-runbook(7), \"A service of the snap does not \
+             run\""
         ));
     }
     health::warn(o, decision);

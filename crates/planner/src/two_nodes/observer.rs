@@ -148,6 +148,7 @@ impl NodeView {
             },
             down: BTreeSet::new(),
             snap: seen::Snap::default(),
+            standing: seen::Standing::Good,
             token: self.token,
             resolution: seen::Known::Absent,
             split_brain_reported: self.split,

@@ -162,3 +162,19 @@ fn no_service_is_started_or_restarted_during_a_join_or_a_removal() {
         assert_eq!(decide(&o).steps, []);
     }
 }
+
+#[test]
+fn a_spare_with_sound_files_is_ready_only_once_the_voter_has_named_it_as_a_member() {
+    let with = |standing| {
+        decide(&Observation {
+            standing,
+            ..spare()
+        })
+    };
+    let waits = with(Standing::Unconfirmed("no route".into()));
+    assert_eq!((waits.state, waits.settled), (State::Syncing, false));
+    let remedy = with(Standing::Removed).remedy.unwrap();
+    assert!(remedy.contains("removed while it was off"), "{remedy}");
+    let warns = with(Standing::WithoutK8sd("not open".into()));
+    assert!(warns.settled && warns.warnings[0].contains("does not become ready"));
+}
