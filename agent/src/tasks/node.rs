@@ -89,6 +89,9 @@ impl Node<'_> {
             Task::Down => self.run("drbdadm", &["down", resource])?,
             Task::Start { cluster } => self.start(*cluster)?,
             Task::LeaveOwnCluster => newcomer::leave_own_cluster(paths, runner)?,
+            Task::AdoptEpoch(epoch) => {
+                newcomer::adopt_epoch(paths, runner, self.names()?.0, *epoch)?
+            }
             Task::ForgetCopy => self.forget_copy()?,
             Task::RemovePeer => self.remove_peer()?,
             Task::JoinToken => return self.join_token().map(Answer::Text),

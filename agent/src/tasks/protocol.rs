@@ -62,6 +62,8 @@ pub enum Task {
     },
     /// Stop Corosync and Pacemaker, and put Pacemaker's resources aside.
     LeaveOwnCluster,
+    /// Stop the agent and note the voter's epoch in the journal, if that knows none.
+    AdoptEpoch(u64),
     /// Give the backing device new metadata, unless DRBD uses it.
     ForgetCopy,
     /// On the voter: remove the other node from the Kubernetes cluster.

@@ -203,6 +203,8 @@ impl Work<'_> {
                     .cluster?
                     .node(&site.peer.name)
                     .is_some_and(|node| node.online);
+                let voter = site.agent().status().map_err(|why| why.to_string())?;
+                there(Task::AdoptEpoch(voter.epoch))?;
                 there(Task::Start { cluster })
             }
             Step::Copy => {
