@@ -126,7 +126,7 @@ fn set_mark(paths: &Paths) {
     if let Err(error) = disk::atomic::replace(&path, b"") {
         tracing::warn!(
             "{}: {error}; should this agent end before DRBD is connected again, it stays disconnected \
-             until `drbdadm connect`",
+             until `drbdadm connect RESOURCE`",
             path.display()
         );
     }

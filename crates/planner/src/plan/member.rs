@@ -83,9 +83,16 @@ pub(super) fn plan(o: &Observation, config: &Config) -> Option<Decision> {
 
 fn ready_to_join(o: &Observation, config: &Config) -> Decision {
     let (peer, node) = (&o.peer, &o.node);
+    // Left to itself, the join takes the host's name and the address of its default route.
+    let address = config
+        .this_node()
+        .map(|me| format!(" --address={}", me.address))
+        .unwrap_or_default();
     let commands = match config.k8s.distribution.is_microk8s() {
         true => format!("on {peer}: `microk8s add-node`; here: the `microk8s join` that it prints"),
-        false => format!("on {peer}: `k8s get-join-token {node}`; here: `k8s join-cluster TOKEN`"),
+        false => format!(
+            "on {peer}: `k8s get-join-token {node}`; here: `k8s join-cluster TOKEN --name={node}{address}`"
+        ),
     };
     Decision::blocked(
         READY_TO_JOIN,

@@ -14,7 +14,7 @@ use super::{Decision, State, Step};
 use crate::observation::{Asked, FencePeer, Known, Observation, PeerNode, Suspended};
 
 /// The decision while the volume's I/O is suspended; `None` if it is not.
-pub(super) fn plan(o: &Observation) -> Option<Decision> {
+pub(super) fn plan(o: &Observation, resource: &str) -> Option<Decision> {
     // After a handover to the peer's own disk, this node is no longer the voter. It must not report `PrimaryRunning` to
     // the peer then, even while I/O is suspended.
     let state = match &o.epoch {
@@ -28,11 +28,12 @@ pub(super) fn plan(o: &Observation) -> Option<Decision> {
         return Some(decision);
     }
     match &o.drbd.suspended {
-        Some(Suspended::Fencing) => Some(await_fence_peer(o, state)),
+        Some(Suspended::Fencing) => Some(await_fence_peer(o, state, resource)),
         Some(Suspended::Other(why)) => Some(
             Decision::wait(state, format!("all writes are suspended: {why}")).warning(format!(
                 "all writes are suspended: {why}. `drbdadm status` and `journalctl -k` show more; `drbdadm \
-                 resume-io` undoes `drbdadm suspend-io`; see two-node-ha-runbook(7), \"All writes are suspended\""
+                 resume-io {resource}` undoes `drbdadm suspend-io`; see two-node-ha-runbook(7), \
+                 \"All writes are suspended\""
             )),
         ),
         None if o.volume_silent => Some(
@@ -100,7 +101,7 @@ pub(super) fn awaits_joining_peer(o: &Observation) -> bool {
         )
 }
 
-fn await_fence_peer(o: &Observation, state: State) -> Decision {
+fn await_fence_peer(o: &Observation, state: State, resource: &str) -> Decision {
     let peer = &o.peer;
     let lost = format!("all writes are suspended: DRBD has lost {peer}");
     if o.drbd.connected {
@@ -129,8 +130,8 @@ fn await_fence_peer(o: &Observation, state: State) -> Decision {
     }
     if o.drbd.alone {
         return Decision::wait(state, lost.clone()).warning(format!(
-            "{lost}, and no longer tries to connect (StandAlone): somebody has disconnected it. `drbdadm connect` \
-             ends that; see two-node-ha-runbook(7), \"All writes are suspended\""
+            "{lost}, and no longer tries to connect (StandAlone): somebody has disconnected it. `drbdadm connect \
+             {resource}` ends that; see two-node-ha-runbook(7), \"All writes are suspended\""
         ));
     }
     let unanswered =

@@ -41,9 +41,12 @@ pub(super) fn plan(o: &Observation, config: &Config) -> Decision {
                     "the volume is mounted read-only on {}",
                     config.volume.mount_point.display()
                 ),
-                "look for I/O errors in `journalctl -k`; then `crm_resource --restart` the file \
-                 system, or move the role to the other node; see two-node-ha-runbook(7), \
-                 \"The volume is mounted read-only\"",
+                format!(
+                    "look for I/O errors in `journalctl -k`; then `crm_resource --restart --resource {} --node {}`, \
+                     which restarts the voter too, or move the role to the other node; see two-node-ha-runbook(7), \
+                     \"The volume is mounted read-only\"",
+                    config.pacemaker.fs_resource, o.node
+                ),
             )
             // Fail at once instead of waiting: if the volume became writable again, a datastore whose write had failed
             // would continue with a gap in its log.
@@ -70,7 +73,7 @@ pub(super) fn plan(o: &Observation, config: &Config) -> Decision {
             ),
         );
     }
-    if let Some(decision) = suspended_io::plan(o) {
+    if let Some(decision) = suspended_io::plan(o, &config.volume.resource) {
         return decision;
     }
     match &o.epoch {

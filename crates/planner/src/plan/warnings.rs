@@ -24,7 +24,9 @@ pub(super) fn warn(o: &Observation, config: &Config, decision: &mut Decision) {
         ));
     }
     health::warn(o, decision);
-    decision.warnings.extend(no_replica(o));
+    decision
+        .warnings
+        .extend(no_replica(o, &config.volume.resource));
     match &o.split_brain {
         None => {}
         Some(SplitBrain::Reported) => decision.warnings.push(
@@ -50,7 +52,7 @@ pub(super) fn warn(o: &Observation, config: &Config, decision: &mut Decision) {
 
 /// Warns of a voter whose writes reach only one disk. The text leaves DRBD's states out, since each change of them
 /// would be logged as a new warning.
-fn no_replica(o: &Observation) -> Option<String> {
+fn no_replica(o: &Observation, resource: &str) -> Option<String> {
     let drbd = &o.drbd;
     // Suspended I/O and a split brain have their own warnings.
     if !o.is_running_voter()
@@ -74,7 +76,7 @@ fn no_replica(o: &Observation) -> Option<String> {
     } else if drbd.alone {
         format!(
             "the volume has no replica, and DRBD does not look for {peer} any more (StandAlone): writes reach only \
-             this node's disk, until `drbdadm connect` on this node"
+             this node's disk, until `drbdadm connect {resource}` on this node"
         )
     } else {
         format!(

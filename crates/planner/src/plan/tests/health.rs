@@ -166,7 +166,7 @@ fn a_voter_without_a_replica_says_on_whose_disk_the_writes_are_and_what_to_type(
         ),
         (true, false, false, "only hatwo's disk"),
         (false, true, false, "does not reach hatwo"),
-        (false, true, true, "`drbdadm connect`"),
+        (false, true, true, "`drbdadm connect r0`"),
     ] {
         (o.drbd.equal, o.drbd.connected) = (false, connected);
         (o.drbd.up_to_date, o.drbd.alone) = (up_to_date, alone);
@@ -184,4 +184,24 @@ fn misses_of_a_voter_that_does_not_run_any_more_are_no_warning() {
     (o.services, o.token, o.confirmed) = (Services::Stopped, false, false);
     o.health = missed(1);
     assert_eq!(decide(&o).warnings, [""; 0]);
+}
+
+#[test]
+fn a_command_names_the_resource_without_which_it_is_refused() {
+    let advises = |command: &str, fault: fn(&mut Observation)| {
+        let mut o = voter();
+        fault(&mut o);
+        let said = format!("{:?}", decide(&o));
+        assert!(said.contains(command), "{said}");
+    };
+    advises("`drbdadm resume-io r0`", |o| {
+        o.drbd.suspended = Some(Suspended::Other("by a person".into()))
+    });
+    advises("`drbdadm connect r0`", |o| {
+        o.drbd.suspended = Some(Suspended::Fencing);
+        (o.drbd.connected, o.drbd.alone) = (false, true);
+    });
+    advises("--restart --resource fs_res --node haone`", |o| {
+        o.mount = Mount::ReadOnly
+    });
 }
