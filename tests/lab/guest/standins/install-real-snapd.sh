@@ -13,9 +13,14 @@ units=$root/etc/systemd/system
     done
 } >"$tree/meta/snap.yaml"
 
-# It reaches no store, from its first start on.
-mkdir -p "$units/snapd.service.d"
-printf '%s\n' '[Service]' 'RestrictAddressFamilies=AF_UNIX AF_NETLINK' >"$units/snapd.service.d/offline.conf"
+# It reaches no store, from its first start on, and with a fresh catalogue it does not try to for half a minute.
+mkdir -p "$units/snapd.service.d" "$root/var/cache/snapd"
+printf '%s\n' '[Service]' 'RestrictAddressFamilies=AF_UNIX AF_NETLINK' 'ExecStartPre=touch /var/cache/snapd/names' \
+    >"$units/snapd.service.d/offline.conf"
+# For /dev/loop-control, before the first snap is mounted.
+echo loop >"$root/etc/modules-load.d/lab-snapd.conf"
+mkdir -p "$units/snap-.mount.d"
+printf '%s\n' '[Unit]' After=systemd-modules-load.service >"$units/snap-.mount.d/lab.conf"
 
 install -m 0755 "$sources/install-at-first-boot" "$root/usr/lib/two-node-ha-lab/"
 printf '%s\n' '[Unit]' 'Description=Installation of the snap' 'After=lab-net.service snapd.seeded.service' \

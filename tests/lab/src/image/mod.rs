@@ -98,6 +98,12 @@ impl Kernel {
         self.preload.join("preload.so")
     }
 
+    /// Its configuration, compressed.
+    #[must_use]
+    pub fn options(&self) -> PathBuf {
+        self.tree.join("usr/share/doc/user-mode-linux/config.gz")
+    }
+
     /// Directory with one directory of modules, named by version.
     #[must_use]
     pub fn modules(&self) -> PathBuf {

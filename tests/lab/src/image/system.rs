@@ -96,6 +96,7 @@ if ! mount -t overlay overlay -o "lowerdir=$base,upperdir=$dir/upper,workdir=$di
 fi
 mkdir -p "$dir/tree/usr/lib/modules"
 cp -a "$modules/." "$dir/tree/usr/lib/modules/"
+gzip -dc "$options" >"$dir/tree/boot/config-$(ls "$modules")"
 if [ -n "$others" ]; then
     cp -a "$others/." "$dir/tree/usr/lib/modules/"
     for version in "$others"/*/; do
@@ -125,6 +126,7 @@ rm -rf "$dir/upper" "$dir/work" "$dir/tree"
         .env("dir", dir)
         .env("base", &parts.base)
         .env("modules", parts.kernel.modules())
+        .env("options", parts.kernel.options())
         .env("others", parts.modules.as_ref().unwrap_or(&empty))
         .env("root", root)
         .env("setup", setup)
