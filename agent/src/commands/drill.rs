@@ -171,7 +171,7 @@ fn hold(site: &Site, kind: Kind, node: &str, within: Duration) -> Result<String,
             began.elapsed().as_secs_f64()
         );
     }
-    until_both(site, within, is_back)?;
+    until_both(site, within, PairStatus::is_well)?;
     Ok(format!(
         "passed: {node} was fenced after {:.1} s; {text}it was the spare again after {} s",
         fenced.as_secs_f64(),
@@ -187,11 +187,6 @@ fn takeover(picture: &PairStatus) -> Option<Result<(), String>> {
          `stonith_admin --fence {0}` switches it off instead; switch it on when `two-node-ha status` shows the voter here",
         voter.name
     )))
-}
-
-/// Whether the fenced peer is the spare again. Only its own answer counts: DRBD may not have noticed the fencing yet.
-fn is_back(picture: &PairStatus) -> bool {
-    picture.peer().state().is_some() && picture.is_well()
 }
 
 #[cfg(test)]
@@ -256,15 +251,9 @@ mod tests {
                 .contains("the takeover is not tested")
         );
         assert_eq!(takeover(&pair::on("haone", pair::healthy())), Some(Ok(())));
-        assert!(is_back(&pair::healthy()));
+        assert!(pair::healthy().is_well());
         let mut fenced = pair::healthy();
         pair::silent(&mut fenced, "haone");
-        assert_eq!((takeover(&fenced), is_back(&fenced)), (None, false));
-    }
-
-    #[test]
-    fn a_fenced_node_that_drbd_has_not_missed_yet_is_not_back() {
-        let picture = crate::commands::status::situations::late_spare();
-        assert!(picture.is_well() && !is_back(&picture));
+        assert_eq!((takeover(&fenced), fenced.is_well()), (None, false));
     }
 }

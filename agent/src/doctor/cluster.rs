@@ -32,7 +32,7 @@ fn members(node: &Node<'_>) -> Finding {
         Ok(status) => status,
         Err(error) => {
             let why = describe_error(&error);
-            let remedy = if why.contains("not running") {
+            let remedy = if matches!(error, query::Error::NotRunning(_)) {
                 START
             } else {
                 "run this again; `systemctl status corosync pacemaker` shows whether they run"
@@ -75,7 +75,12 @@ fn resources(node: &Node<'_>) -> Finding {
 /// Checks for a constraint left by a manual move. `two-node-ha move` removes its own constraint.
 fn constraints(node: &Node<'_>) -> Option<Finding> {
     const CHECK: &str = "constraints";
-    let left = query::manual_constraints(node.runner).ok()?;
+    let left = match query::manual_constraints(node.runner) {
+        Ok(left) => left,
+        // The check of the members says so.
+        Err(query::Error::NotRunning(_)) => return None,
+        Err(error) => return Some(Finding::unanswered(CHECK, &describe_error(&error))),
+    };
     Some(match left.first() {
         Some(ManualConstraint { id, until, .. }) => {
             let until = until.as_ref().map(|end| format!(" until {end}"));

@@ -28,6 +28,16 @@ pub fn picture_of(site: &Site) -> PairStatus {
     picture(site, DECISION)
 }
 
+/// Gathers the status quickly, and again with the long timeout if the verdict depends on an answer that was late.
+pub fn conclusive_picture(site: &Site, within: Duration) -> PairStatus {
+    let quick = picture(site, within);
+    if quick.lacks_an_answer() {
+        picture_of(site)
+    } else {
+        quick
+    }
+}
+
 /// Gathers the status of both nodes from the answers that arrive in time.
 pub fn picture(site: &Site, within: Duration) -> PairStatus {
     let Site { paths, config, .. } = site;

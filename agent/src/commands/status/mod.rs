@@ -29,7 +29,8 @@ use screen::{Look, patience, screen};
 /// Show the state of both nodes, and what to type if something is wrong
 ///
 /// It asks both agents, Pacemaker and DRBD, and shows the answers that arrive within three seconds. A node that does
-/// not answer, but is in the cluster and connected to DRBD, counts as busy and is judged by its last report.
+/// not answer, but is in the cluster and connected to DRBD, counts as busy. If only a late answer can say whether the
+/// spare can take over, it asks again, for up to 15 seconds.
 ///
 /// Exits with 0 when one node is the voter and the other can take over, 3 when a person has to do something, 4 when
 /// the cluster is still settling or would not survive another failure, 1 when the agent here does not answer.
@@ -44,18 +45,21 @@ pub struct Args {
     /// Keep running, and show each change
     #[arg(long)]
     watch: bool,
-    /// How long an answer may take; raise it if the link to the other node is slow
-    #[arg(long, value_name = "SECONDS", default_value_t = 3,
-        value_parser = clap::value_parser!(u64).range(1..=600))]
-    within: u64,
+    /// How long an answer may take; raise it if the link to the other node is slow. With it nothing is asked again
+    #[arg(long, value_name = "SECONDS", value_parser = clap::value_parser!(u64).range(1..=600))]
+    within: Option<u64>,
     #[command(flatten)]
     selection: Selection,
 }
 
 impl Args {
-    /// The query timeout: `--within`, less half a second for the command's own start-up and output.
-    fn patience(&self) -> Duration {
-        Duration::from_secs(self.within).saturating_sub(Duration::from_millis(500))
+    fn gather(&self, site: &Site) -> PairStatus {
+        // Half a second is for the command's own start-up and output.
+        let patience = |seconds| Duration::from_secs(seconds) - Duration::from_millis(500);
+        match self.within {
+            Some(seconds) => gather::picture(site, patience(seconds)),
+            None => gather::conclusive_picture(site, patience(3)),
+        }
     }
 }
 
@@ -82,7 +86,7 @@ fn both(args: &Args, paths: &Paths) -> Result<ExitCode, Failure> {
         }
     })?;
     let site = Site::new(paths.clone(), chosen.config)?;
-    let mut picture = gather::picture(&site, args.patience());
+    let mut picture = args.gather(&site);
     let said = picture.me().status.as_ref().ok();
     warn_beside(paths, said.map_or(&[], |status| &status.warnings));
     if let Some(second) = SecondMount::here(&site.config, paths) {
@@ -130,7 +134,7 @@ fn watch(args: &Args, site: &Site, mut picture: PairStatus) -> Result<PairStatus
         // Coalesce a burst of changes into one poll.
         let _ = changes.recv_timeout(patience(&picture));
         while changes.try_recv().is_ok() {}
-        picture = gather::picture(site, args.patience());
+        picture = args.gather(site);
     }
 }
 

@@ -228,12 +228,19 @@ impl PairStatus {
             return (Outlook::Blocked, words);
         }
         let other = self.other(name);
-        match self.unready(other) {
-            None => {
+        match (self.unready(other), self.missing_answer()) {
+            (None, Some(whose)) => {
+                let words = format!(
+                    "{name} is the voter. It is NOT KNOWN whether {} could take over: {whose} has not answered.",
+                    other.name
+                );
+                (Outlook::Unsettled, words)
+            }
+            (None, None) => {
                 let words = format!("{name} is the voter, and {} can take over.", other.name);
                 (Outlook::Well, words)
             }
-            Some(why) => {
+            (Some(why), _) => {
                 let words = format!(
                     "{name} is the voter. {} CANNOT TAKE OVER: {why}.",
                     other.name
@@ -241,6 +248,19 @@ impl PairStatus {
                 (Outlook::Unsettled, words)
             }
         }
+    }
+
+    /// Who has yet to confirm that the spare can take over. DRBD shows neither a blocked agent nor a standby.
+    fn missing_answer(&self) -> Option<&'static str> {
+        let late = self.busy_as(self.peer()) == Some(State::SecondaryRunning);
+        late.then_some("its agent")
+            .or(self.cluster.is_err().then_some("Pacemaker"))
+    }
+
+    /// Whether nothing is known to be wrong with the spare, and only an answer is missing.
+    pub fn lacks_an_answer(&self) -> bool {
+        self.missing_answer().is_some()
+            && self.nodes.iter().any(|node| self.unready(node).is_none())
     }
 
     fn without_voter(&self) -> (Outlook, String) {
@@ -484,8 +504,23 @@ impl Node {
 
 #[cfg(test)]
 mod tests {
-    use super::super::situations::{agents, of, resyncing_agents};
+    use super::super::situations::{agents, healthy, late_spare, of, resyncing_agents};
     use super::*;
+
+    #[test]
+    fn a_spare_can_take_over_only_by_the_answers_of_its_agent_and_of_pacemaker() {
+        let mut without_pacemaker = healthy();
+        without_pacemaker.cluster = Err("late".into());
+        for pair in [late_spare(), without_pacemaker] {
+            let (outlook, words) = pair.outlook();
+            assert_eq!(outlook, Outlook::Unsettled);
+            assert!(
+                words.contains("NOT KNOWN") && pair.lacks_an_answer(),
+                "{words}"
+            );
+        }
+        assert!(!healthy().lacks_an_answer());
+    }
 
     fn with_etcd(mut agents: [Status; 2], voter: &str, spare: &str) -> PairStatus {
         agents[0].etcd_version = Some(voter.into());
