@@ -51,6 +51,7 @@ link "$root/usr/sbin/lab-cluster"
 grpc=$root/usr/sbin/lab-fill
 install -m 0755 "$1/lab-etcd" "$grpc"
 ln -f "$grpc" "$bin/kube-apiserver"
+# shellcheck disable=SC2034 # install-k8s.sh reads it
 if [ -n "$etcd" ]; then
     datastore=etcd
     install -m 0755 "$etcd/etcd" "$bin/"
