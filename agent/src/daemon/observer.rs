@@ -46,8 +46,11 @@ impl Observer {
         // The forwarder stands in for the datastore only while the token exists. It keeps running when the services are
         // stopped, and must not make them look started.
         let token = paths.token().exists();
-        let forwards = token && links::forwards(paths, config);
-        let systemd = units::observe(&*actor.systemd, config, FAILOVER_UNIT, forwards);
+        let observe_units = || {
+            let forwards = token && links::forwards(paths, config);
+            units::observe(&*actor.systemd, config, FAILOVER_UNIT, forwards)
+        };
+        let mut systemd = observe_units();
         let drbd = live::drbd_of(drbd.now(&*actor.runner), config);
         let leads = |database| links::leads(paths, config, database) == LinkTarget::ToVolume;
         let leads = config.k8s.databases().any(leads);
@@ -65,6 +68,12 @@ impl Observer {
             })
         };
         let databases = live::databases(paths, config, &on_volume, log_reader);
+        if token && databases.values().any(|d| d.leads == LinkTarget::Nowhere) {
+            // `k8s remove-node` may have changed the directories meanwhile. It has snapd stop services that do not count
+            // as down.
+            systemd = observe_units();
+            systemd.snap = actor.systemd.snap(config, true);
+        }
         let spare_runs = token
             && systemd.services == Services::Running
             && databases.values().all(|d| d.leads == LinkTarget::ToSpare);

@@ -78,6 +78,13 @@ pub(super) fn plan(o: &Observation, config: &Config) -> Option<Decision> {
             "this node is in no Kubernetes cluster; k8sd may start, as it is needed to join one",
         ));
     }
+    // The removal ends before snapd has stopped the services, and the join needs their ports, too.
+    if o.snap.busy {
+        return Some(Decision::wait(
+            State::SecondaryWait,
+            "this node is in no Kubernetes cluster, and can join one once its services have stopped",
+        ));
+    }
     Some(ready_to_join(o, config))
 }
 

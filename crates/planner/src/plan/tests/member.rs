@@ -38,6 +38,14 @@ fn a_node_that_was_removed_keeps_a_k8sd_to_join_with_also_after_a_reboot() {
 }
 
 #[test]
+fn nobody_is_told_to_join_while_snapd_still_stops_the_services() {
+    let mut o = removed();
+    o.snap.busy = true;
+    let decision = decide(&o);
+    assert_eq!((decision.remedy, decision.settled), (None, false));
+}
+
+#[test]
 fn k8sd_is_left_alone_only_while_a_removal_is_in_progress() {
     let mut o = spare();
     o.databases.get_mut(&Database::K8sDqlite).unwrap().leads = LinkTarget::Nowhere;
