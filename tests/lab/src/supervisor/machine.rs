@@ -175,8 +175,8 @@ impl Machine {
                 "panic=1",
                 // Or a real-time Corosync keeps pods from starting.
                 "rt_group_sched=0",
-                // It has no policy, and `snap run` would warn of its missing tools.
-                "selinux=0",
+                // Without SELinux, of whose missing tools `snap run` would warn.
+                "lsm=yama",
                 "systemd.show_status=0",
                 "systemd.log_target=journal-or-kmsg",
             ])
