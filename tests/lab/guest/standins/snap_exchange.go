@@ -72,7 +72,7 @@ func (e *exchange) copyData() error { return copyAnew("-a", snapData+"/"+e.from,
 func (e *exchange) stop() error {
 	for _, i := range rand.Perm(len(allServices)) {
 		unit := unitName(allServices[i])
-		if installed("/etc/systemd/system/multi-user.target.wants/" + unit) {
+		if isEnabled(unit) {
 			e.enabled = append(e.enabled, unit)
 		}
 		if err := systemctl("stop", unit); err != nil {

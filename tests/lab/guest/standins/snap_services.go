@@ -134,8 +134,13 @@ func restartUnits(units []string, onlyActive bool) error {
 	return nil
 }
 
+// isEnabled does not ask systemd, which notices a change only at a reload.
+func isEnabled(unit string) bool {
+	return installed("/etc/systemd/system/multi-user.target.wants/" + unit)
+}
+
 func showUnits(units []string) (map[string]map[string]string, error) {
-	args := append([]string{"show", "--property=Id,ActiveState,UnitFileState,MainPID"}, units...)
+	args := append([]string{"show", "--property=Id,ActiveState,MainPID"}, units...)
 	shown, err := exec.Command("systemctl", args...).Output()
 	if err != nil {
 		return nil, fmt.Errorf("ask systemd for the services: %w", err)
@@ -160,7 +165,7 @@ func snapServices(out io.Writer, names []string) error {
 	for _, service := range services {
 		state := states[unitName(service)]
 		startup, current := "disabled", "inactive"
-		if state["UnitFileState"] == "enabled" {
+		if isEnabled(unitName(service)) {
 			startup = "enabled"
 		}
 		if state["ActiveState"] == "active" {

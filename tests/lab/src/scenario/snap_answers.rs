@@ -22,15 +22,12 @@ fn run(stage: &mut Stage) -> Result<()> {
     // The agent would start what the checks stop.
     lab.run(spare, &["systemctl", "stop", service::AGENT], SETTLE)?;
     snapd::change(lab, spare, &format!("snap start {snap}.{name}"))?;
-    let checks = [
-        "sh",
-        "-euc",
-        include_str!("snap_answers.sh"),
-        "sh",
-        snap,
-        name,
-    ];
-    eprint!("{}", lab.run(spare, &checks, SETTLE)?);
+    let checks = "/run/snap_answers.sh";
+    lab.write(spare, checks, include_bytes!("snap_answers.sh"))?;
+    eprint!(
+        "{}",
+        lab.run(spare, &["sh", "-eu", checks, snap, name], SETTLE)?
+    );
     lab.run(spare, &["systemctl", "start", service::AGENT], COMMAND)?;
     stage.settle()
 }
