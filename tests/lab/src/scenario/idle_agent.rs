@@ -25,10 +25,10 @@ const INTERVAL: Duration = Duration::from_secs(10);
 /// How often a spare is asked how its watches are.
 const WATCHES: Duration = Duration::from_secs(60);
 /// How long the services of a spare may take to start.
-const ARRIVAL: Duration = Duration::from_secs(120);
-/// An agent counts as idle after this long without an event: longer than the gap between two events of a starting
-/// service.
-const STILL: Duration = Duration::from_secs(3);
+const ARRIVAL: Duration = Duration::from_secs(240);
+/// An agent counts as idle after this long without an event: longer than the gap between two questions to a
+/// starting k8sd.
+const STILL: Duration = Duration::from_secs(35);
 /// How often a thread may wait within one read: for its time, and for each of the few pieces in which
 /// the answer comes.
 const WAITS: u64 = 8;

@@ -19,8 +19,9 @@ fn run(stage: &mut Stage) -> Result<()> {
         Datastore::Microk8s => "daemon-cluster-agent",
     };
     let snap = lab.datastore().snap();
-    // The agent would start what the checks stop.
+    // The agent and k8sd would start what the checks stop.
     lab.run(spare, &["systemctl", "stop", service::AGENT], SETTLE)?;
+    lab.sh(spare, "systemctl stop 'snap.*.k8sd.service'", SETTLE)?;
     snapd::change(lab, spare, &format!("snap start {snap}.{name}"))?;
     let checks = "/run/snap_answers.sh";
     lab.write(spare, checks, include_bytes!("snap_answers.sh"))?;

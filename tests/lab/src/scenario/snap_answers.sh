@@ -66,7 +66,7 @@ expect 0 "$app enabled active -" snap services "$app"
 
 echo "a restart fails if somebody starts the unit while it stops"
 : >/run/lab-slow
-expect 1 "^error: cannot perform the following tasks: .*Job for $unit canceled" snap restart "$app" &
+expect 1 "error: cannot perform the following tasks: .*Job for $unit canceled" snap restart "$app" &
 wait_until is_stopping
 systemctl start --no-block "$unit"
 wait $!
