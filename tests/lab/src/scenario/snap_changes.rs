@@ -41,8 +41,15 @@ fn wait_for_both(lab: &Lab) -> Result<()> {
     agent::spare(lab, agent::voter(lab, SETTLE)?.peer(), SETTLE).map(drop)
 }
 
+/// The lab's etcd stops before an agent can get in its way. With this drop-in it takes some seconds.
+const SLOW_STOP: &str = "/run/systemd/system/snap.k8s.etcd.service.d/lab-slow.conf";
+
 fn restart(lab: &Lab, node: Node) -> Result<()> {
     let list = "systemctl show --state=active --property=Id,InvocationID 'snap.*.service'";
+    let slow = format!(
+        "printf '[Service]\nExecStopPost=sleep 8\n' | install -D -m 0644 /dev/stdin {SLOW_STOP}"
+    );
+    lab.sh(node, &format!("{slow}; systemctl daemon-reload"), COMMAND)?;
     let before = lab.sh(node, list, COMMAND)?;
     snapd::change(
         lab,
@@ -50,6 +57,11 @@ fn restart(lab: &Lab, node: Node) -> Result<()> {
         &format!("snap restart {}", lab.datastore().snap()),
     )?;
     let after = lab.sh(node, list, COMMAND)?;
+    lab.sh(
+        node,
+        &format!("rm {SLOW_STOP}; systemctl daemon-reload"),
+        COMMAND,
+    )?;
     let mut old = before.trim().split("\n\n");
     ensure!(
         !old.any(|unit| after.contains(unit)),
