@@ -61,7 +61,7 @@ demo-images:
 deb-and-images:
 	$(call side_by_side,deb test-images)
 test-images:
-	tests/run-lab images --datastore etcd --api-server real --snapd real
+	tests/run-lab images --datastore etcd --api-server real --snapd real --vet
 	tests/run-lab images --suite bookworm
 	tests/run-lab dqlite trixie
 	tests/run-lab dqlite bookworm

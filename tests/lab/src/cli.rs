@@ -1,19 +1,22 @@
 //! Command line: what a person can ask of the lab.
 
+mod nodes;
+
 use crate::client::Lab;
 use crate::cluster::{NODES, Node};
 use crate::places::Places;
 use crate::release::Release;
 use crate::scenario::Length;
-use crate::snap::{ApiServer, Datastore, Snap, Snapd};
+use crate::snap::{ApiServer, Datastore};
 use crate::supervisor::protocol::Event;
 use crate::{
-    agent, application, artefacts, bench, campaign, control, copies, demo, ending, form, host,
-    image, interrupt, lanes, launch, logs, progress, released, scenario, shell, soak, supervisor,
-    trouble, up,
+    agent, application, artefacts, bench, campaign, control, copies, demo, ending, form, image,
+    interrupt, lanes, launch, logs, progress, released, scenario, shell, soak, supervisor, trouble,
+    up,
 };
 use anyhow::{Context, Result};
 use clap::{Args, Parser, Subcommand};
+use nodes::{UpArgs, plan, snap};
 use std::io::{Read as _, Write as _};
 use std::path::{Path, PathBuf};
 use std::time::Duration;
@@ -43,7 +46,13 @@ enum Command {
     /// Build what is not cached, boot both nodes, wait until they are usable
     Up(UpArgs),
     /// Build the parts of the nodes that need no package, if they are not cached
-    Images(UpArgs),
+    Images {
+        #[command(flatten)]
+        up: UpArgs,
+        /// Also run gofmt, go vet and the tests of the stand-ins
+        #[arg(long)]
+        vet: bool,
+    },
     /// End the lab: power off both nodes and remove everything of it but the cache
     Down,
     /// Run a program in a node: its output and exit code become ours
@@ -206,38 +215,6 @@ enum Command {
 }
 
 #[derive(Args)]
-struct UpArgs {
-    /// The project's package to install; by default the newest in target/deb
-    #[arg(long, value_name = "FILE", conflicts_with = "bare")]
-    package: Option<PathBuf>,
-    /// Install no package: nodes as they are before two-node-ha
-    #[arg(long)]
-    bare: bool,
-    /// Debian of the nodes
-    #[arg(long, value_enum, default_value_t, value_name = "NAME")]
-    suite: image::Suite,
-    /// The datastore of Kubernetes
-    #[arg(long, value_enum, default_value_t, value_name = "NAME")]
-    datastore: Datastore,
-    /// kube-apiserver and kubectl [default: real with workloads and in `bench datastores`, else stand-in]
-    #[arg(long, value_enum, value_name = "KIND")]
-    api_server: Option<ApiServer>,
-    /// snapd and its command
-    #[arg(long, value_enum, default_value_t, value_name = "KIND")]
-    snapd: Snapd,
-    /// The real control plane, and an application in containers on an address that follows [default: in `bench
-    /// workloads`, and in the demo on etcd without --api-server]
-    #[arg(long, conflicts_with = "api_server")]
-    workloads: bool,
-    /// Memory of each node in MiB [default: 768, with a real API server 1536]
-    #[arg(long, value_name = "MIB")]
-    memory: Option<u32>,
-    /// Corosync's token [default: product in the demo and in `bench datastores`, else lab]
-    #[arg(long, value_enum, value_name = "WHOSE", conflicts_with = "bare")]
-    token: Option<form::Token>,
-}
-
-#[derive(Args)]
 struct ScenarioArgs {
     #[command(flatten)]
     up: UpArgs,
@@ -302,9 +279,13 @@ pub fn main() -> Result<i32> {
     let connect = || Lab::connect(&places);
     match cli.command {
         Command::Up(args) => command_up(&places, &args),
-        Command::Images(mut args) => {
+        Command::Images { up: mut args, vet } => {
             args.bare = true;
-            up::parts(&places, &plan(&places, &args)?).map(|_| 0)
+            up::parts(&places, &plan(&places, &args)?)?;
+            if vet {
+                image::vet_standins(&places)?;
+            }
+            Ok(0)
         }
         Command::Down => ending::end(&places).map(|()| 0),
         Command::Run { node, limit, argv } => command_run(&places, &node, limit, &argv),
@@ -494,56 +475,6 @@ fn command_logs(lab: &Lab, node: Option<&str>, follow: bool) -> Result<()> {
     } else {
         logs::print(lab, &nodes)
     }
-}
-
-fn plan(places: &Places, args: &UpArgs) -> Result<up::Plan> {
-    host::check_requirements()?;
-    let package = if args.bare {
-        None
-    } else {
-        Some(package(places, args)?)
-    };
-    let snap = snap(places, args);
-    Ok(up::Plan {
-        snap,
-        suite: args.suite,
-        memory: args.memory.unwrap_or(match snap.api_server {
-            ApiServer::StandIn => 768,
-            ApiServer::Real => 1536,
-        }),
-        package,
-        from: None,
-        room: form::Room::usual(snap.datastore),
-        token: args.token.unwrap_or_default(),
-    })
-}
-
-/// The snap that was asked for, with the stand-in if the real API server cannot be installed and no workloads need it.
-fn snap(places: &Places, args: &UpArgs) -> Snap {
-    let datastore = args.datastore;
-    let mut api_server = args.api_server.unwrap_or_default();
-    if args.workloads {
-        api_server = ApiServer::Real;
-    } else if api_server == ApiServer::Real {
-        if let Err(why) = image::kubernetes(places) {
-            eprintln!("the nodes get the stand-in for kube-apiserver: {why:#}");
-            api_server = ApiServer::StandIn;
-        }
-    }
-    Snap {
-        datastore,
-        api_server,
-        snapd: args.snapd,
-        workloads: args.workloads,
-    }
-}
-
-/// The package asked for, or the newest one built.
-fn package(places: &Places, args: &UpArgs) -> Result<PathBuf> {
-    if let Some(package) = &args.package {
-        return Ok(package.clone());
-    }
-    places.newest_package()
 }
 
 fn command_run(places: &Places, node: &str, limit: u64, argv: &[String]) -> Result<i32> {

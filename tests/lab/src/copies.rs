@@ -6,7 +6,7 @@ use crate::client::Lab;
 use crate::cluster::Node;
 use crate::wait::{self, Seen};
 use anyhow::{Context, Result, ensure};
-use sha2::{Digest as _, Sha256};
+use crc_fast::{CrcAlgorithm, checksum};
 use std::fs::File;
 use std::ops::Range;
 use std::os::unix::fs::{FileExt as _, OpenOptionsExt as _};
@@ -36,7 +36,7 @@ pub fn print_sums(device: &Path, blocks: Range<usize>, piece: usize) -> Result<(
         let bytes = &mut memory[aligned..][..part.len() * BLOCK];
         file.read_exact_at(bytes, (part.start * BLOCK) as u64)
             .with_context(|| format!("read the blocks {part:?} of {}", device.display()))?;
-        sums.push(format!("{:.16x}", Sha256::digest(bytes)));
+        sums.push(format!("{:x}", checksum(CrcAlgorithm::Crc64Nvme, bytes)));
     }
     println!("{}", sums.join("\n"));
     Ok(())

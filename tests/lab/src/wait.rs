@@ -23,6 +23,7 @@ pub fn quietly<T>(
     // The pause grows, because each check slows the nodes down.
     let mut pause = Duration::from_millis(50);
     loop {
+        let asked = Instant::now();
         let seen = match look()? {
             Seen::Ready(value) => return Ok(value),
             Seen::NotYet(seen) => seen,
@@ -34,9 +35,15 @@ pub fn quietly<T>(
                 seen.trim()
             );
         }
-        std::thread::sleep(pause);
+        std::thread::sleep(pause.max(rest(asked.elapsed(), start.elapsed())));
         pause = (pause * 5 / 4).min(Duration::from_millis(500));
     }
+}
+
+/// The pause after a check that `took` so long. A node has one processor, which a slow check would otherwise take from
+/// what is waited for. A short wait stays short.
+fn rest(took: Duration, waited: Duration) -> Duration {
+    (took * 3).min(waited / 8).min(Duration::from_secs(3))
 }
 
 /// As [`quietly`], and prints on standard error what is waited for.

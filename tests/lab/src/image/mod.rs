@@ -187,20 +187,23 @@ pub fn base(places: &Places, suite: Suite) -> Result<PathBuf> {
 /// # Errors
 /// When the builder cannot be made or the compilation fails.
 pub fn standins(places: &Places) -> Result<PathBuf> {
-    go_programs(
-        places,
-        "standins",
-        "compiling the stand-ins of the k8s snap",
-    )
+    let what = "compiling the stand-ins of the k8s snap";
+    go_programs(places, "standins", what, false)
+}
+
+/// Runs gofmt, go vet and the tests of the stand-ins, unless these sources have passed before.
+pub fn vet_standins(places: &Places) -> Result<()> {
+    let what = "gofmt, go vet and go test of the stand-ins";
+    go_programs(places, "standins", what, true).map(drop)
 }
 
 /// A directory with etcd, compiled from its published module.
 pub fn etcd(places: &Places) -> Result<PathBuf> {
-    go_programs(places, "etcd", "compiling etcd")
+    go_programs(places, "etcd", "compiling etcd", false)
 }
 
 /// What `guest/NAME/compile.sh` makes.
-fn go_programs(places: &Places, name: &str, what: &str) -> Result<PathBuf> {
+fn go_programs(places: &Places, name: &str, what: &str, vet: bool) -> Result<PathBuf> {
     let sources = places.guest().join(name);
     let script = places.guest().join("build-go.sh");
     let packages = package_list(&places.guest().join("standins/packages.build"))?;
@@ -208,9 +211,11 @@ fn go_programs(places: &Places, name: &str, what: &str) -> Result<PathBuf> {
     recipe.add_tree(&script)?;
     recipe.add_tree(&sources)?;
     packages.iter().for_each(|p| recipe.add(p.as_bytes()));
-    cache::entry(&places.cache, name, what, recipe, |dir| {
+    let entry = if vet { "vetted" } else { name };
+    cache::entry(&places.cache, entry, what, recipe, |dir| {
         let mut command = Command::new("sh");
         command
+            .envs(vet.then_some(("STANDINS_VET", "1")))
             .arg(&script)
             .arg(builder(
                 places,

@@ -1,0 +1,90 @@
+//! The options that say what the nodes are made of.
+
+use crate::places::Places;
+use crate::snap::{ApiServer, Datastore, Snap, Snapd};
+use crate::{form, host, image, up};
+use anyhow::Result;
+use clap::Args;
+use std::path::PathBuf;
+
+#[derive(Args)]
+pub struct UpArgs {
+    /// The project's package to install; by default the newest in target/deb
+    #[arg(long, value_name = "FILE", conflicts_with = "bare")]
+    pub package: Option<PathBuf>,
+    /// Install no package: nodes as they are before two-node-ha
+    #[arg(long)]
+    pub bare: bool,
+    /// Debian of the nodes
+    #[arg(long, value_enum, default_value_t, value_name = "NAME")]
+    pub suite: image::Suite,
+    /// The datastore of Kubernetes
+    #[arg(long, value_enum, default_value_t, value_name = "NAME")]
+    pub datastore: Datastore,
+    /// kube-apiserver and kubectl [default: real with workloads and in `bench datastores`, else stand-in]
+    #[arg(long, value_enum, value_name = "KIND")]
+    pub api_server: Option<ApiServer>,
+    /// snapd and its command
+    #[arg(long, value_enum, default_value_t, value_name = "KIND")]
+    pub snapd: Snapd,
+    /// The real control plane, and an application in containers on an address that follows [default: in `bench
+    /// workloads`, and in the demo on etcd without --api-server]
+    #[arg(long, conflicts_with = "api_server")]
+    pub workloads: bool,
+    /// Memory of each node in MiB [default: 768, with a real API server 1536]
+    #[arg(long, value_name = "MIB")]
+    pub memory: Option<u32>,
+    /// Corosync's token [default: product in the demo and in `bench datastores`, else lab]
+    #[arg(long, value_enum, value_name = "WHOSE", conflicts_with = "bare")]
+    pub token: Option<form::Token>,
+}
+
+pub fn plan(places: &Places, args: &UpArgs) -> Result<up::Plan> {
+    host::check_requirements()?;
+    let package = if args.bare {
+        None
+    } else {
+        Some(package(places, args)?)
+    };
+    let snap = snap(places, args);
+    Ok(up::Plan {
+        snap,
+        suite: args.suite,
+        memory: args.memory.unwrap_or(match snap.api_server {
+            ApiServer::StandIn => 768,
+            ApiServer::Real => 1536,
+        }),
+        package,
+        from: None,
+        room: form::Room::usual(snap.datastore),
+        token: args.token.unwrap_or_default(),
+    })
+}
+
+/// The snap that was asked for, with the stand-in if the real API server cannot be installed and no workloads need it.
+pub fn snap(places: &Places, args: &UpArgs) -> Snap {
+    let datastore = args.datastore;
+    let mut api_server = args.api_server.unwrap_or_default();
+    if args.workloads {
+        api_server = ApiServer::Real;
+    } else if api_server == ApiServer::Real {
+        if let Err(why) = image::kubernetes(places) {
+            eprintln!("the nodes get the stand-in for kube-apiserver: {why:#}");
+            api_server = ApiServer::StandIn;
+        }
+    }
+    Snap {
+        datastore,
+        api_server,
+        snapd: args.snapd,
+        workloads: args.workloads,
+    }
+}
+
+/// The package asked for, or the newest one built.
+fn package(places: &Places, args: &UpArgs) -> Result<PathBuf> {
+    if let Some(package) = &args.package {
+        return Ok(package.clone());
+    }
+    places.newest_package()
+}
