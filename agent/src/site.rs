@@ -8,10 +8,10 @@ pub use agent::{Agent, changes};
 pub use connection::Connection;
 pub use peer::{NoAnswer, PeerAgent};
 
-use crate::datastore::etcd::version::Skew;
+use crate::datastore::etcd::version::{Skew, is_known};
 use crate::kube::KubeClient;
 use two_node_ha_command::System;
-use two_node_ha_config::{Config, Node};
+use two_node_ha_config::{Config, Database, Node};
 use two_node_ha_node::Paths;
 
 /// A pair of nodes, seen from one of them.
@@ -63,15 +63,19 @@ impl Site {
         Agent::new(&self.paths)
     }
 
-    /// The difference between the nodes' versions of etcd, if both agents report one.
-    pub fn etcd_skew(&self) -> Option<Skew> {
-        let here = self
-            .agent()
-            .status()
-            .ok()
-            .filter(|here| here.etcd_version.is_some())?;
+    /// The difference between the nodes' versions of etcd. Fails if one of them is not known.
+    pub fn etcd_skew(&self) -> Result<Option<Skew>, String> {
+        if self.config.k8s.datastore() != Database::Etcd {
+            return Ok(None);
+        }
         let within = self.config.peer.connect_timeout.saturating_mul(2);
-        Skew::between(&here, &self.peer_agent().status(within).ok()?)
+        let here = self.agent().status().map_err(|why| why.to_string())?;
+        let there = self.peer_agent().status(within);
+        let there = there.map_err(|why| why.to_string())?;
+        match [&here, &there].into_iter().find(|status| !is_known(status)) {
+            Some(status) => Err(format!("etcd on {} does not say its version", status.node)),
+            None => Ok(Skew::between(&here, &there)),
+        }
     }
 
     /// The API of Kubernetes.
@@ -89,6 +93,14 @@ impl Site {
 mod tests {
     use super::*;
     use two_node_ha_planner::world;
+
+    #[test]
+    fn versions_of_etcd_that_nobody_has_said_do_not_count_as_equal() {
+        let mut site = Site::new(Paths::rooted("/nowhere".into()), world::config()).unwrap();
+        assert!(site.etcd_skew().unwrap().is_none());
+        site.config.k8s.distribution = two_node_ha_config::Distribution::K8S_ETCD;
+        assert!(site.etcd_skew().is_err());
+    }
 
     #[test]
     fn a_site_knows_both_nodes_and_refuses_every_other_name() {

@@ -38,6 +38,11 @@ pub fn make(site: &Site, store: &dyn KeyStore, directory: &Path) -> Result<Made,
         datastore: site.config.k8s.datastore().name().into(),
         kubernetes: Installed::here(&site.runner, &site.config).map(|snap| snap.version),
     };
+    if origin.kubernetes.is_none() {
+        errln!(
+            "warning: snapd does not say the version of Kubernetes, so a restore of this backup cannot check it"
+        );
+    }
     // The backup is worth making without it.
     let configuration = std::fs::read(site.paths.accepted()).unwrap_or_default();
     let mut attempt = 1;

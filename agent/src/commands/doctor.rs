@@ -9,6 +9,7 @@ use two_node_ha_node::Paths;
 
 use super::config_file::{identity, located, read};
 use super::failed;
+use crate::datastore::etcd::version::is_known;
 use crate::doctor::{Finding, Grade, Node, examine, is_begun};
 use crate::failure::Failure;
 use crate::output::wrapped;
@@ -90,7 +91,8 @@ fn found(args: &Args) -> Result<Vec<Finding>, Failure> {
     let agent = site.agent().status();
     let within = site.config.peer.connect_timeout.saturating_mul(2);
     let peer = site.peer_agent().report(within);
-    let skew = peer.is_ok().then(|| site.etcd_skew()).flatten();
+    // Other checks name a silent agent, and an unknown version here.
+    let skew = (peer.is_ok() && agent.as_ref().is_ok_and(is_known)).then(|| site.etcd_skew());
     let mut all = examine(&Node {
         config: &site.config,
         paths: &site.paths,
@@ -99,7 +101,10 @@ fn found(args: &Args) -> Result<Vec<Finding>, Failure> {
         agent: &agent.map(Box::new).map_err(|why| why.to_string()),
         peer: &peer.map(Box::new).map_err(|why| why.to_string()),
     });
-    all.extend(skew.map(Finding::from));
+    all.extend(skew.and_then(|skew| match skew {
+        Ok(skew) => skew.map(Finding::from),
+        Err(why) => Some(Finding::uncompared_etcd(&why)),
+    }));
     Ok(all)
 }
 

@@ -57,8 +57,13 @@ pub(super) fn to(site: &Site, target: &str, within: Duration) -> Result<(), Fail
     if let Some(refused) = now.configured_apart.or(now.doubted) {
         return Err(refused.into());
     }
-    if let Some(skew) = site.etcd_skew().filter(|skew| skew.shuts_out(target)) {
-        return Err(format!("nothing was moved: {}. {}", skew.what, skew.remedy).into());
+    match site.etcd_skew() {
+        Ok(Some(skew)) if skew.shuts_out(target) => {
+            return Err(format!("nothing was moved: {}. {}", skew.what, skew.remedy).into());
+        }
+        Ok(_) => {}
+        // A move may be the cure for a voter whose snap is broken.
+        Err(why) => errln!("warning: the nodes' versions of etcd are not compared: {why}"),
     }
     let Site { config, runner, .. } = site;
     promotable(

@@ -289,6 +289,20 @@ mod tests {
     }
 
     #[test]
+    fn a_pacemaker_that_does_not_answer_is_neither_stopped_nor_free_of_constraints() {
+        let node = Node {
+            config: &world::config(),
+            paths: &Paths::rooted("/nowhere".into()),
+            runner: &Scripted::new().hang(""),
+            unsafe_choices: &[],
+            agent: &Err(String::new()),
+            peer: &Err(String::new()),
+        };
+        assert_eq!(constraints(&node).unwrap().grade, Warning);
+        assert_ne!(members(&node).remedy.unwrap(), START);
+    }
+
+    #[test]
     fn a_blocked_peer_is_a_fault_here_too() {
         for (state, grade) in [(State::SecondaryRunning, Good), (State::Blocked, Bad)] {
             let found = peer(&Node {

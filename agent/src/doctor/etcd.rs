@@ -11,7 +11,7 @@ use crate::datastore::PATIENCE;
 use crate::datastore::etcd::client::{EtcdClient, Member, MemberStatus, Membership};
 use crate::datastore::etcd::members::url_address;
 use crate::datastore::etcd::snap;
-use crate::datastore::etcd::version::Skew;
+use crate::datastore::etcd::version::{Skew, remedy_for_unknown};
 
 /// Room for etcd's write-ahead log: five retained files, the current one and a preallocated one, of 64 MB each.
 const SMALLEST_VOLUME: u64 = 512 << 20;
@@ -122,10 +122,7 @@ pub(super) fn running(node: &Node<'_>) -> Vec<Finding> {
         Finding::warning(
             VERSION,
             "is not known, and so is not compared with the peer's",
-            format!(
-                "see why `/snap/{}/current/bin/etcd --version` fails",
-                config.k8s.snap
-            ),
+            remedy_for_unknown(config),
         )
     });
     [forwarder]
@@ -133,6 +130,14 @@ pub(super) fn running(node: &Node<'_>) -> Vec<Finding> {
         .chain(member)
         .chain(version)
         .collect()
+}
+
+impl Finding {
+    /// The nodes' versions of etcd could not be compared.
+    pub fn uncompared_etcd(why: &str) -> Self {
+        let found = format!("is not compared with the peer's: {why}");
+        Self::warning(VERSION, found, "two-node-ha doctor, on both nodes")
+    }
 }
 
 impl From<Skew> for Finding {

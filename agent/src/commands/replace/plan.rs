@@ -155,6 +155,12 @@ fn machine_obstacles(seen: &Seen<'_>, config: &Config, is_ours: bool) -> Vec<Str
             "has not got the address {address}, which the configuration gives it"
         ));
     }
+    if here.snap.is_none() {
+        all.push(format!(
+            "needs the same Kubernetes as {}, whose snapd does not answer: run this again once `snap list {snap}` works",
+            here.node
+        ));
+    }
     let version = |node: &NodeState| node.snap.as_deref().and_then(minor);
     if let Some(wanted) = version(here).filter(|wanted| version(there) != Some(*wanted)) {
         let verb = there
@@ -340,6 +346,22 @@ mod tests {
             let steps = planned(&there, [false; 2], true).unwrap();
             assert!(steps.contains(&Volume { overwrite: true }));
         }
+    }
+
+    #[test]
+    fn a_silent_snapd_on_the_voter_does_not_let_any_version_in() {
+        let seen = Seen {
+            here: &NodeState {
+                snap: None,
+                ..working("haone")
+            },
+            there: &new_machine(),
+            is_online: false,
+            is_copied: false,
+            volume: 1 << 30,
+        };
+        let why = machine_obstacles(&seen, &config(), false).concat();
+        assert!(why.contains("snapd does not answer"), "{why}");
     }
 
     #[test]

@@ -9,6 +9,7 @@ use std::process::ExitCode;
 use std::time::{Duration, Instant};
 
 use two_node_ha_backup::{self as backup, Error, Plan};
+use two_node_ha_config::Config;
 use two_node_ha_copies::time;
 use two_node_ha_planner::printable::printable;
 
@@ -73,7 +74,8 @@ fn go(args: &Args) -> Result<(), Failure> {
     outln!("{}: {}", args.file.display(), describe(&plan.backup));
     let snap = Installed::here(&site.runner, &site.config);
     let then = plan.backup.manifest.origin.kubernetes.as_deref();
-    if let Some(warning) = versions(then, snap.as_ref().map(|snap| snap.version.as_str()))? {
+    let now = snap.as_ref().map(|snap| snap.version.as_str());
+    if let Some(warning) = versions(then, now, &site.config)? {
         errln!("warning: {warning}");
     }
     out!("{}", table(&plan));
@@ -111,14 +113,26 @@ fn go(args: &Args) -> Result<(), Failure> {
 }
 
 /// An API server may not understand the objects of a newer one, or of a much older one.
-fn versions(then: Option<&str>, now: Option<&str>) -> Result<Option<String>, String> {
+fn versions(
+    then: Option<&str>,
+    now: Option<&str>,
+    config: &Config,
+) -> Result<Option<String>, String> {
+    if then.is_some() && now.is_none() {
+        return Err(format!(
+            "nothing was done: snapd does not say which Kubernetes this node has, and it may be too old for the backup. \
+             Run this again once `snap list {}` works",
+            config.k8s.snap
+        ));
+    }
     let Some((then, now)) = then.and_then(minor).zip(now.and_then(minor)) else {
         return Ok(Some("the versions of Kubernetes cannot be compared".into()));
     };
     if then > now {
         return Err(format!(
             "nothing was done: the backup is from Kubernetes 1.{then}, and this cluster has 1.{now}. First: \
-             two-node-ha refresh --channel 1.{then}-classic/stable"
+             two-node-ha refresh --channel {}",
+            config.k8s.distribution.channel(then)
         ));
     }
     Ok((now > then + 1).then(|| {
@@ -203,11 +217,27 @@ impl order::Data for Work<'_> {
 
 #[cfg(test)]
 mod tests {
+    use two_node_ha_planner::world::config;
+
     use super::*;
 
     #[test]
+    fn a_silent_snapd_does_not_waive_the_comparison_of_versions() {
+        let why = versions(Some("v1.35.0"), None, &config()).unwrap_err();
+        assert!(why.contains("`snap list k8s`"), "{why}");
+    }
+
+    #[test]
+    fn the_advised_channel_is_one_that_microk8s_has() {
+        let mut config = config();
+        config.k8s.distribution = two_node_ha_config::Distribution::MICROK8S;
+        let why = versions(Some("v1.35.0"), Some("v1.34.2"), &config).unwrap_err();
+        assert!(why.ends_with("--channel 1.35/stable"), "{why}");
+    }
+
+    #[test]
     fn a_backup_of_a_newer_kubernetes_is_refused_and_a_much_older_one_is_warned_of() {
-        let onto_34 = |then| versions(then, Some("v1.34.2"));
+        let onto_34 = |then| versions(then, Some("v1.34.2"), &config());
         let why = onto_34(Some("v1.35.0")).unwrap_err();
         assert!(why.ends_with("--channel 1.35-classic/stable"), "{why}");
         for fits in ["v1.34.9", "v1.33.0"] {

@@ -30,9 +30,13 @@ pub fn picture_of(site: &Site) -> PairStatus {
 
 /// Gathers the status quickly, and again with the long timeout if the verdict depends on an answer that was late.
 pub fn conclusive_picture(site: &Site, within: Duration) -> PairStatus {
-    let quick = picture(site, within);
+    ask_until_conclusive(within, |within| picture(site, within))
+}
+
+fn ask_until_conclusive(within: Duration, ask: impl Fn(Duration) -> PairStatus) -> PairStatus {
+    let quick = ask(within);
     if quick.lacks_an_answer() {
-        picture_of(site)
+        ask(DECISION)
     } else {
         quick
     }
@@ -127,4 +131,26 @@ fn resync(system: &System, name: &str) -> Option<Resync> {
     let after = look()?;
     let apart = u64::try_from(since.elapsed().as_millis()).unwrap_or(u64::MAX);
     Resync::between(&before, &after, apart)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::super::situations::{healthy, late_spare, of, resyncing_agents};
+    use super::*;
+
+    #[test]
+    fn only_a_late_answer_that_decides_is_asked_for_again() {
+        let well_after = |quick: fn() -> PairStatus| {
+            let ask = |within| {
+                if within < DECISION {
+                    quick()
+                } else {
+                    healthy()
+                }
+            };
+            ask_until_conclusive(Duration::from_secs(3), ask).is_well()
+        };
+        assert!(well_after(late_spare));
+        assert!(!well_after(|| of(resyncing_agents())));
+    }
 }

@@ -1,6 +1,6 @@
 //! The state of both nodes and of the cluster, and whether the pair would survive a node failure.
 
-use two_node_ha_config::Config;
+use two_node_ha_config::{Config, Database};
 use two_node_ha_drbd::Resource;
 use two_node_ha_pacemaker as pacemaker;
 use two_node_ha_planner::State;
@@ -8,7 +8,7 @@ use two_node_ha_planner::observation::{Drbd, Mount, Role};
 use two_node_ha_protocol::control::Status;
 
 use super::silence::Silence;
-use crate::datastore::etcd::version::Skew;
+use crate::datastore::etcd::version::{self, Skew};
 use crate::doctor::{START, troubles};
 use crate::quorum::started_alone;
 
@@ -17,6 +17,7 @@ pub const INIT: &str = "`two-node-ha init --ssh root@OTHER`, on one of the two n
                         does";
 
 const OLDER_ETCD: &str = "its etcd is older than the voter's";
+const ETCD_VERSION: &str = "`etcd --version`";
 
 /// One of the two nodes.
 #[derive(Debug, Clone)]
@@ -71,6 +72,7 @@ pub struct PairStatus {
     pub role: String,
     /// The problems, the worst first.
     pub problems: Vec<Problem>,
+    has_etcd: bool,
 }
 
 /// A problem that may need an administrator.
@@ -132,6 +134,7 @@ impl PairStatus {
             resync,
             role: config.pacemaker.failover_resource.clone(),
             problems: Vec::new(),
+            has_etcd: config.k8s.datastore() == Database::Etcd,
         };
         picture.problems = picture.find_problems(config);
         picture
@@ -192,9 +195,21 @@ impl PairStatus {
         Skew::between(one.status.as_ref().ok()?, other.status.as_ref().ok()?)
     }
 
+    /// A node whose agent has answered, but without the version of its etcd.
+    fn with_unknown_etcd(&self) -> Option<&Node> {
+        let is_unknown = |status: &Status| self.has_etcd && !version::is_known(status);
+        let mut nodes = self.nodes.iter();
+        nodes.find(|node| node.status.as_ref().is_ok_and(is_unknown))
+    }
+
     /// Whether the pair is well, or will be once the spare has the voter's version of etcd.
     pub fn is_well_but_for_versions(&self) -> bool {
-        let only_older = |voter: &Node| self.unready(self.other(&voter.name)) == Some(OLDER_ETCD);
+        let only_older = |voter: &Node| {
+            matches!(
+                self.unready(self.other(&voter.name)),
+                None | Some(OLDER_ETCD)
+            ) && matches!(self.missing_answer(), None | Some(ETCD_VERSION))
+        };
         self.is_well()
             || self.outlook().0 == Outlook::Unsettled && self.voter().is_some_and(only_older)
     }
@@ -255,6 +270,7 @@ impl PairStatus {
         let late = self.busy_as(self.peer()) == Some(State::SecondaryRunning);
         late.then_some("its agent")
             .or(self.cluster.is_err().then_some("Pacemaker"))
+            .or(self.with_unknown_etcd().map(|_| ETCD_VERSION))
     }
 
     /// Whether nothing is known to be wrong with the spare, and only an answer is missing.
@@ -394,6 +410,12 @@ impl PairStatus {
             self.skew()
                 .map(|skew| warning(skew.what, Some(skew.remedy))),
         );
+        all.extend(self.with_unknown_etcd().map(|node| Problem {
+            weight: Urgency::Warning,
+            node: Some(node.name.clone()),
+            what: "the version of its etcd is not known".into(),
+            remedy: Some(version::remedy_for_unknown(config)),
+        }));
         match &self.cluster {
             Ok(cluster) => all.extend(
                 troubles(config, cluster)
@@ -525,7 +547,10 @@ mod tests {
     fn with_etcd(mut agents: [Status; 2], voter: &str, spare: &str) -> PairStatus {
         agents[0].etcd_version = Some(voter.into());
         agents[1].etcd_version = Some(spare.into());
-        of(agents)
+        let mut config = two_node_ha_planner::world::config();
+        config.k8s.distribution = two_node_ha_config::Distribution::K8S_ETCD;
+        let PairStatus { nodes, cluster, .. } = of(agents);
+        PairStatus::new(&config, nodes, cluster, None)
     }
 
     fn remedy(pair: &PairStatus) -> Option<&str> {
@@ -565,10 +590,20 @@ mod tests {
     }
 
     #[test]
-    fn patch_versions_and_unknown_versions_of_etcd_are_no_problem() {
-        for spare in ["3.6.4", "unknown"] {
-            let pair = with_etcd(agents(), "3.6.13", spare);
-            assert!(pair.is_well() && remedy(&pair).is_none());
+    fn patch_versions_of_etcd_are_no_problem() {
+        let pair = with_etcd(agents(), "3.6.13", "3.6.4");
+        assert!(pair.is_well() && remedy(&pair).is_none());
+    }
+
+    #[test]
+    fn an_unknown_version_of_etcd_promises_no_takeover_but_allows_a_refresh() {
+        for (voter, spare) in [("3.6.13", "unknown"), ("unknown", "3.6.13")] {
+            let mut pair = with_etcd(agents(), voter, spare);
+            assert!(pair.outlook().1.contains("NOT KNOWN") && !pair.is_well());
+            assert!(remedy(&pair).unwrap().contains("etcd --version"));
+            assert!(pair.is_well_but_for_versions());
+            pair.cluster = Err("late".into());
+            assert!(!pair.is_well_but_for_versions());
         }
     }
 }

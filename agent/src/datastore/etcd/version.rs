@@ -89,6 +89,17 @@ impl Skew {
     }
 }
 
+/// Whether this agent has said which etcd its node has.
+pub fn is_known(status: &Status) -> bool {
+    minor(status).is_some()
+}
+
+/// What to do on a node whose version is not known.
+pub fn remedy_for_unknown(config: &Config) -> String {
+    let snap = &config.k8s.snap;
+    format!("see why `/snap/{snap}/current/bin/etcd --version` fails")
+}
+
 fn minor(status: &Status) -> Option<(u32, u32)> {
     let mut numbers = status.etcd_version.as_ref()?.split('.');
     Some((numbers.next()?.parse().ok()?, numbers.next()?.parse().ok()?))

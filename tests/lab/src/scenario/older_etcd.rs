@@ -6,12 +6,13 @@ use anyhow::{Result, ensure};
 
 pub const SCENARIO: Scenario = Scenario {
     name: "older-etcd",
-    proves: "status and doctor name a spare with an older etcd as the next to refresh, and the voter is not moved there",
+    proves: "status and doctor name a spare with an older etcd as the next to refresh, and the voter is not moved there; an unknown version promises nothing",
     run,
 };
 
 const OLDER: &str = r"cd /snap/k8s/current/bin; mv etcd etcd.real
     printf '#!/bin/sh\necho etcd Version: 3.5.21\n' >etcd; chmod 755 etcd";
+const MUTE: &str = "ln -sf /usr/bin/false /snap/k8s/current/bin/etcd";
 const RESTORE: &str = "cd /snap/k8s/current/bin; mv etcd.real etcd";
 
 fn run(stage: &mut Stage) -> Result<()> {
@@ -27,6 +28,11 @@ fn run(stage: &mut Stage) -> Result<()> {
             "`{command}` says:\n{said}"
         );
         eprint!("{said}");
+    }
+    lab.sh(spare, MUTE, COMMAND)?;
+    for (command, words) in [("status --within 30", "NOT KNOWN"), ("doctor", "compared")] {
+        let said = lab.sh(voter, &format!("! two-node-ha {command} 2>&1"), SETTLE)?;
+        ensure!(said.contains(words), "`{command}` says:\n{said}");
     }
     lab.sh(spare, RESTORE, COMMAND)?;
     lab.sh(voter, "two-node-ha status --within 30", COMMAND)?;
