@@ -135,10 +135,12 @@ fn struck(blows: Vec<Blow>, stage: &mut Stage, story: &Story, record: &mut Recor
     let voter = agent::voter(lab, COMMAND)?;
     let start = Instant::now();
     story.say(format!("{voter} is the voter"));
+    let package = stage.plan.package.as_deref().context("no package")?;
     let struck: Vec<Result<()>> = std::thread::scope(|scope| {
         let begin = |blow: Blow| {
             let scene = Scene {
                 lab,
+                package,
                 voter,
                 dice: blow.dice,
                 story,

@@ -8,6 +8,7 @@ use crate::wait::{self, Seen};
 use anyhow::{Context, Result, ensure};
 use fastrand::Rng;
 use std::ops::Range;
+use std::path::Path;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant, SystemTime};
 
@@ -76,6 +77,8 @@ fn lock<T>(of: &Mutex<T>) -> MutexGuard<'_, T> {
 /// One fault's view of the round.
 pub struct Scene<'a> {
     pub lab: &'a Lab,
+    /// The package under test.
+    pub package: &'a Path,
     /// The voter at the round's start.
     pub voter: Node,
     /// The fault's own random generator.

@@ -147,6 +147,9 @@ pub(super) fn installed(lab: &Lab, node: Node) -> Result<String> {
     Ok(current.trim().to_owned())
 }
 
+/// The revision that the store of snapd's stand-in offers.
+pub(super) const OFFERED: &str = "/var/lib/snapd/lab-offered";
+
 /// Makes the store offer both nodes a newer revision than this node's.
 pub fn offer(lab: &Lab, than: Node) -> Result<String> {
     let now = installed(lab, than)?;
@@ -158,7 +161,7 @@ pub fn offer(lab: &Lab, than: Node) -> Result<String> {
         number.with_context(|| format!("revision {now}"))? + 1
     );
     for node in NODES {
-        lab.write(node, "/var/lib/snapd/lab-offered", next.as_bytes())?;
+        lab.write(node, OFFERED, next.as_bytes())?;
     }
     Ok(next)
 }

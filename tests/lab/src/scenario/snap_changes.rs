@@ -41,6 +41,8 @@ fn wait_for_both(lab: &Lab) -> Result<()> {
     agent::spare(lab, agent::voter(lab, SETTLE)?.peer(), SETTLE).map(drop)
 }
 
+const ETCD: &str = "snap.k8s.etcd.service";
+
 /// The lab's etcd stops before an agent can get in its way. With this drop-in it takes some seconds.
 const SLOW_STOP: &str = "/run/systemd/system/snap.k8s.etcd.service.d/lab-slow.conf";
 
@@ -57,6 +59,11 @@ fn restart(lab: &Lab, node: Node) -> Result<()> {
         &format!("snap restart {}", lab.datastore().snap()),
     )?;
     let after = lab.sh(node, list, COMMAND)?;
+    if after.contains(ETCD) {
+        // A job of which snapd knows nothing. It fails if the agent's start cancels it.
+        wait_for_both(lab)?;
+        lab.run(node, &["systemctl", "stop", ETCD], SETTLE)?;
+    }
     lab.sh(
         node,
         &format!("rm {SLOW_STOP}; systemctl daemon-reload"),
@@ -80,6 +87,7 @@ fn install_and_revert(lab: &Lab, node: Node) -> Result<()> {
         }
     };
     snapd::change(lab, node, &install)?;
+    crate::both(|node| lab.run(node, &["rm", "-f", refreshed::OFFERED], COMMAND))?;
     let new = refreshed::installed(lab, node)?;
     ensure!(new != old, "{node} still has the revision {old}");
     refreshed::all_run_from(lab, node, &new)?;

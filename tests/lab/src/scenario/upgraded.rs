@@ -23,7 +23,12 @@ fn run(stage: &mut Stage) -> Result<()> {
     let lab = &stage.lab;
     let voter = agent::voter(lab, SETTLE)?;
     let scratch = tempfile::tempdir()?;
-    let package = newer(&lab.places().newest_package()?, scratch.path())?;
+    let installed = stage
+        .plan
+        .package
+        .as_ref()
+        .context("the nodes have no package")?;
+    let package = newer(installed, scratch.path())?;
     let writer = Writer::start(lab.status()?.supervisor, "upgraded");
     writer.wait_count(20, COMMAND)?;
     // The spare first, as one would; meanwhile the two nodes have different versions.

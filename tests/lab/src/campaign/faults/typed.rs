@@ -99,7 +99,7 @@ pub const UPGRADED: Fault = Fault {
     does: "the package is installed again, as an upgrade does",
     strike: |scene| {
         let node = scene.any();
-        let package = std::fs::read(scene.lab.places().newest_package()?)?;
+        let package = std::fs::read(scene.package)?;
         scene.say(format!("dpkg --install, on {node}"));
         if scene.lives(
             upgraded::carry(scene.lab, node, &package, "/run/again.deb"),
