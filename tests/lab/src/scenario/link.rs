@@ -32,7 +32,8 @@ pub fn heal(lab: &Lab, node: Node) -> Result<()> {
 }
 
 /// With the lab's long token, DRBD takes ten seconds to see that the link is gone, and as many to try it again.
-const HASTE: &str = "timeout 10; ping-int 2; ping-timeout 5; connect-int 2;";
+/// `timeout` × `ko-count` stays 42 s: a copy before a resync that outlasts it loses the link, and begins again.
+const HASTE: &str = "timeout 10; ko-count 42; ping-int 2; ping-timeout 5; connect-int 2;";
 
 /// Runs the closure while DRBD sees within seconds that its link is gone, or back.
 pub fn hastily<T>(lab: &Lab, run: impl FnOnce() -> Result<T>) -> Result<T> {

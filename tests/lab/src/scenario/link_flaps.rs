@@ -22,6 +22,9 @@ pub const SCENARIO: Scenario = Scenario {
 /// The number of flaps in CI, and in a full-length run.
 const FLAPS: [u32; 2] = [10, 50];
 
+/// The time-out for one flap, with its copy of the volume.
+const FLAP: Duration = Duration::from_secs(90);
+
 fn run(stage: &mut Stage) -> Result<()> {
     let lab = &stage.lab;
     let voter = agent::voter(lab, SETTLE)?;
@@ -74,8 +77,8 @@ fn flaps(lab: &Lab, spare: Node, count: u32) -> Result<()> {
             n=0
             until state | grep -q \"$@\"; do
                 n=$((n + 1))
-                [ $n -lt 1200 ] || {{ echo \"flap $flap: waited for $*, and it is $(state)\" >&2; exit 1; }}
-                sleep 0.05
+                [ $n -lt 400 ] || {{ echo \"flap $flap: waited for $*, and it is $(state)\" >&2; exit 1; }}
+                sleep 0.25
             done
         }}
         for flap in $(seq {count}); do
@@ -86,7 +89,7 @@ fn flaps(lab: &Lab, spare: Node, count: u32) -> Result<()> {
         done"
     );
     link::hastily(lab, || {
-        let result = lab.sh(spare, &script, Duration::from_secs(1200));
+        let result = lab.sh(spare, &script, FLAP * count);
         // A failed flap may leave the link cut.
         let _ = lab.sh(spare, HEAL, COMMAND);
         result.map(drop)
