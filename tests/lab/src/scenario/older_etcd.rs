@@ -10,10 +10,12 @@ pub const SCENARIO: Scenario = Scenario {
     run,
 };
 
-const OLDER: &str = r"cd /snap/k8s/current/bin; mv etcd etcd.real
-    printf '#!/bin/sh\necho etcd Version: 3.5.21\n' >etcd; chmod 755 etcd";
-const MUTE: &str = "ln -sf /usr/bin/false /snap/k8s/current/bin/etcd";
-const RESTORE: &str = "cd /snap/k8s/current/bin; mv etcd.real etcd";
+// By mounts, as the real snapd's /snap is read-only.
+const OLDER: &str = r"printf '#!/bin/sh\necho etcd Version: 3.5.21\n' >/root/etcd; chmod 755 /root/etcd
+    mount --bind /root/etcd /snap/k8s/current/bin/etcd";
+const MUTE: &str = "mount --bind /usr/bin/false /snap/k8s/current/bin/etcd";
+const RESTORE: &str =
+    "cd /snap/k8s/current/bin; umount --lazy etcd; umount --lazy etcd; rm /root/etcd";
 
 fn run(stage: &mut Stage) -> Result<()> {
     let lab = &stage.lab;

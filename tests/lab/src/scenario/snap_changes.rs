@@ -5,6 +5,7 @@ use crate::client::Lab;
 use crate::cluster::Node;
 use crate::demo::writer::Writer;
 use crate::snap::Snapd;
+use crate::wait::{self, Seen};
 use crate::{agent, snapd};
 use anyhow::{Result, ensure};
 use std::time::SystemTime;
@@ -41,6 +42,18 @@ fn wait_for_both(lab: &Lab) -> Result<()> {
     agent::spare(lab, agent::voter(lab, SETTLE)?.peer(), SETTLE).map(drop)
 }
 
+/// After each of its starts k8sd types `snap start`, which cancels a stop job as well.
+fn wait_for_k8sd(lab: &Lab, node: Node) -> Result<()> {
+    let log = "journalctl -q -o cat _SYSTEMD_INVOCATION_ID=$(systemctl show -P InvocationID snap.k8s.k8sd)";
+    wait::until("k8sd to have started the services", SETTLE, || {
+        let said = lab.sh(node, log, COMMAND)?;
+        Ok(match said.contains("successfully started services") {
+            true => Seen::Ready(()),
+            false => Seen::NotYet(said),
+        })
+    })
+}
+
 const ETCD: &str = "snap.k8s.etcd.service";
 
 /// The lab's etcd stops before an agent can get in its way. With this drop-in it takes some seconds.
@@ -62,6 +75,7 @@ fn restart(lab: &Lab, node: Node) -> Result<()> {
     if after.contains(ETCD) {
         // A job of which snapd knows nothing. It fails if the agent's start cancels it.
         wait_for_both(lab)?;
+        wait_for_k8sd(lab, node)?;
         lab.run(node, &["systemctl", "stop", ETCD], SETTLE)?;
     }
     lab.sh(
