@@ -3,7 +3,7 @@
 use std::time::{Duration, SystemTime};
 
 use two_node_ha_command::{Call, Exit, Runner, describe_error};
-use two_node_ha_config::Config;
+use two_node_ha_config::{Config, FloatingAddress};
 use two_node_ha_pacemaker::{Change, query};
 
 use super::cluster::{COMMAND, away, compared, load};
@@ -18,6 +18,9 @@ const BETWEEN: Duration = Duration::from_secs(1);
 ///
 /// If the volume's or the voter's resource is being renamed, the old resource is first stopped on both nodes. Pacemaker
 /// does not know that the new one replaces it, and would mount two file systems on one mount point.
+///
+/// An address is stopped before it is deleted, too. A deleted resource has lost its time-outs and its `on-fail`, so a
+/// stop that took 20 s would have the voter fenced.
 pub fn make(
     runner: &dyn Runner,
     config: &Config,
@@ -31,12 +34,15 @@ pub fn make(
                 .into(),
         );
     }
-    if now.stops.is_empty() {
+    let deleted = now.drifts.iter().filter(|d| d.surplus && d.is_whole());
+    let addresses = deleted.filter_map(|d| d.owner.clone().filter(|id| is_address(id)));
+    let stops: Vec<String> = now.stops.iter().cloned().chain(addresses).collect();
+    if stops.is_empty() {
         return patch(runner, &now.patch);
     }
-    let bans = Bans::new(config, &now.stops);
+    let bans = Bans::new(config, &stops);
     load(runner, &bans.xml)?;
-    let made = stopped(runner, &now.stops)
+    let made = stopped(runner, &stops)
         .and_then(|()| compared(runner, wanted))
         .and_then(|change| patch(runner, &bans.lifted(&change.patch)));
     if made.is_err() {
@@ -44,6 +50,10 @@ pub fn make(
         let _ = patch(runner, &bans.lifted(NOTHING));
     }
     made
+}
+
+fn is_address(resource: &str) -> bool {
+    FloatingAddress::of_resource(resource).is_some()
 }
 
 /// A patch without a change.
@@ -89,10 +99,21 @@ fn stopped(runner: &dyn Runner, resources: &[String]) -> Result<(), String> {
     let mut last = String::new();
     let stopped = wait::until(wait::deadline(STOP), BETWEEN, || {
         let status = query::status(runner).map_err(|error| describe_error(&error))?;
-        let mut active = status.resources.iter().filter(|r| r.active);
+        // In maintenance nothing stops, and an address is in nobody's way.
+        let may_stay = |id: &str| status.maintenance_mode && is_address(id);
+        let mut active = status
+            .resources
+            .iter()
+            .filter(|r| r.active && !may_stay(&r.id));
         let active = active.find(|r| is(&r.id) || r.clone.as_deref().is_some_and(is));
         last = active.map_or_else(String::new, |active| active.id.clone());
-        Ok::<_, String>(active.is_none().then_some(()))
+        if active.is_some_and(|active| active.failed && active.blocked) {
+            return Err(format!(
+                "{last} has failed to stop, and stays in the cluster: `crm_mon -1rf` says why. Then `crm_resource --cleanup \
+                 --resource {last}`, and run this again"
+            ));
+        }
+        Ok(active.is_none().then_some(()))
     })?;
     stopped.ok_or_else(|| {
         format!(
@@ -180,6 +201,36 @@ mod tests {
             *done.lock().unwrap(),
             ["--query", "--modify", "look", "look", "--query", "--patch"]
         );
+    }
+
+    #[test]
+    fn an_address_is_deleted_only_once_it_has_stopped_or_in_maintenance() {
+        let (mut config, paths) = (world::config(), Paths::rooted("/nowhere".into()));
+        let wanted = cluster::wanted(&config, &paths);
+        config.addresses.push(FloatingAddress {
+            ip: [192, 0, 2, 9].into(),
+            prefix: 24,
+            nic: None,
+        });
+        let before = cluster::wanted(&config, &paths);
+        let shown = change(&before, &wanted).unwrap();
+        let deletes = |status: String| {
+            let runner =
+                Scripted::new()
+                    .answer("crm_mon", 0, status)
+                    .answer("cibadmin", 0, before.clone());
+            make(&runner, &config, &wanted, &shown)
+        };
+        let [off, on] = [false, true].map(|active| seen("address_192.0.2.9", active));
+        deletes(off).unwrap();
+        let stuck = on.replace("role=", "failed=\"true\" blocked=\"true\" role=");
+        assert!(
+            deletes(stuck.clone())
+                .unwrap_err()
+                .contains("has failed to stop")
+        );
+        let maintenance = "<summary><cluster_options maintenance-mode=\"true\"/></summary>";
+        deletes(stuck.replace("<summary/>", maintenance)).unwrap();
     }
 
     #[test]
