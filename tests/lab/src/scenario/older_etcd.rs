@@ -32,7 +32,10 @@ fn run(stage: &mut Stage) -> Result<()> {
         eprint!("{said}");
     }
     lab.sh(spare, MUTE, COMMAND)?;
-    for (command, words) in [("status --within 30", "NOT KNOWN"), ("doctor", "compared")] {
+    for (command, words) in [
+        ("status --within 30", "NOT KNOWN"),
+        ("doctor --json", "does not say its version"),
+    ] {
         let said = lab.sh(voter, &format!("! two-node-ha {command} 2>&1"), SETTLE)?;
         ensure!(said.contains(words), "`{command}` says:\n{said}");
     }
