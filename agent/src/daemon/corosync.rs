@@ -106,6 +106,9 @@ impl UnitChecks {
             }
             return;
         }
+        if down == UNITS {
+            kill_leftover_daemons(runner);
+        }
         let start = Call::new("systemctl", COMMAND).args(["start", "--no-block"]);
         match succeed(runner, &start.args(down)) {
             Ok(_) if logged => {}
@@ -115,6 +118,18 @@ impl UnitChecks {
             ),
             Err(why) => tracing::warn!("{units} has ended and cannot be started again: {why}"),
         }
+    }
+}
+
+/// Pacemaker's unit leaves the daemons behind when pacemakerd ends, and those that were just starting outlive Corosync
+/// too. Beside them a new Pacemaker answers no probe, and the cluster then stops the voter on the other node.
+///
+/// While Corosync runs they still do their work, and killing them would have this node fenced.
+fn kill_leftover_daemons(runner: &dyn Runner) {
+    let kill = Call::new("systemctl", COMMAND).args(["kill", "--signal=KILL", UNITS[1]]);
+    // Some versions of systemd fail if there is nothing to kill.
+    if let Err(why) = succeed(runner, &kill) {
+        tracing::debug!("{why}");
     }
 }
 
@@ -198,6 +213,20 @@ mod tests {
                 now += GRACE;
             }
         }
+    }
+
+    #[test]
+    fn pacemakers_daemons_are_killed_first_but_only_on_a_spare_without_corosync() {
+        let verbs = |down: &[&str], is_voter| {
+            let runner = Scripted::new().answer("systemctl", 1, "");
+            UnitChecks::default().start_units(&runner, down, is_voter, "hatwo");
+            let calls = runner.calls();
+            let verbs = calls.iter().filter_map(|call| call.split(' ').nth(1));
+            verbs.collect::<Vec<_>>().join(" ")
+        };
+        assert_eq!(verbs(&UNITS, false), "kill start");
+        assert_eq!(verbs(&UNITS[1..], false), "start");
+        assert_eq!(verbs(&UNITS, true), "");
     }
 
     #[test]

@@ -38,6 +38,9 @@ fn run(stage: &mut Stage) -> Result<()> {
         )
     };
     is("corosync", "ActiveState=active")?;
+    // A daemon of Pacemaker that is just starting does not notice that the others end. Neither does a stopped one.
+    let stays = "until pkill --signal STOP -x pacemaker-attrd; do sleep 0.2; done";
+    lab.sh(spare, stays, SETTLE)?;
     // Corosync cannot start while the directory of its memberships is read-only.
     let read_only = "mount -t tmpfs -o ro tmpfs /var/lib/corosync
         systemctl kill --signal=KILL corosync
@@ -54,6 +57,7 @@ fn run(stage: &mut Stage) -> Result<()> {
     lab.heal()?;
     agent::spare(lab, spare, SETTLE)?;
     is(ROLE, "ActiveState=inactive")?;
+    lab.sh(spare, "! pgrep --runstates T -x pacemaker-attrd", COMMAND)?;
     return_as_spare::in_sync(lab, voter)?;
     stage.check_writes()
 }
