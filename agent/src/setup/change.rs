@@ -99,14 +99,15 @@ fn stopped(runner: &dyn Runner, resources: &[String]) -> Result<(), String> {
     let mut last = String::new();
     let stopped = wait::until(wait::deadline(STOP), BETWEEN, || {
         let status = query::status(runner).map_err(|error| describe_error(&error))?;
-        // In maintenance nothing stops, and an address is in nobody's way.
-        let may_stay = |id: &str| status.maintenance_mode && is_address(id);
-        let mut active = status
-            .resources
-            .iter()
-            .filter(|r| r.active && !may_stay(&r.id));
+        let mut active = status.resources.iter().filter(|r| r.active);
         let active = active.find(|r| is(&r.id) || r.clone.as_deref().is_some_and(is));
         last = active.map_or_else(String::new, |active| active.id.clone());
+        if active.is_some() && status.maintenance_mode {
+            return Err(format!(
+                "Pacemaker's resources were not changed: {last} has to stop first, and in maintenance nothing stops. \
+                 `two-node-ha maintenance off`, and run this again"
+            ));
+        }
         if active.is_some_and(|active| active.failed && active.blocked) {
             return Err(format!(
                 "{last} has failed to stop, and stays in the cluster: `crm_mon -1rf` says why. Then `crm_resource --cleanup \
@@ -204,7 +205,7 @@ mod tests {
     }
 
     #[test]
-    fn an_address_is_deleted_only_once_it_has_stopped_or_in_maintenance() {
+    fn an_address_is_deleted_only_once_it_has_stopped() {
         let (mut config, paths) = (world::config(), Paths::rooted("/nowhere".into()));
         let wanted = cluster::wanted(&config, &paths);
         config.addresses.push(FloatingAddress {
@@ -230,7 +231,8 @@ mod tests {
                 .contains("has failed to stop")
         );
         let maintenance = "<summary><cluster_options maintenance-mode=\"true\"/></summary>";
-        deletes(stuck.replace("<summary/>", maintenance)).unwrap();
+        let why = deletes(stuck.replace("<summary/>", maintenance)).unwrap_err();
+        assert!(why.contains("maintenance off"), "{why}");
     }
 
     #[test]
