@@ -15,14 +15,14 @@ use std::process::{Command, Output, Stdio};
 use real::{Fixture, GENERATIONS};
 use serde_json::Value;
 
-/// A configuration that both released versions accepted.
+/// A configuration that all released versions accepted.
 const CONFIG: &str = include_str!("../../crates/config/tests/released/9ec99dc-guide.toml");
 
 /// The lines of the files with that ending, each with the commit of its version.
 fn released(ending: &str) -> Vec<(&'static str, String)> {
     let dir = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/fixtures/released");
     let mut all = Vec::new();
-    for commit in ["9ec99dc", "dae1d40"] {
+    for commit in ["9ec99dc", "dae1d40", "5f117f05"] {
         let text = fs::read_to_string(dir.join(format!("{commit}.{ending}"))).unwrap();
         all.extend(text.lines().map(|line| (commit, line.to_owned())));
     }
@@ -61,6 +61,11 @@ impl Node {
         let at = |path: &str| self.root.path().join(path).display().to_string();
         let words = line.split(' ').map(|word| match word {
             "GOOD" => at("etc/two-node-ha.toml"),
+            "BACKUP" => concat!(
+                env!("CARGO_MANIFEST_DIR"),
+                "/../crates/backup/tests/fixtures/v1/backup.tar.gz"
+            )
+            .into(),
             "NOTHING" => at("nothing"),
             "DQLITE" => self.sound.dir("state").0.display().to_string(),
             "DAMAGED" => self.damaged.dir("state").0.display().to_string(),
