@@ -262,6 +262,7 @@ pub fn directories(
         own: LogRelation::Within,
         fetched: None,
         struck_off: false,
+        original_end: None,
     }
 }
 

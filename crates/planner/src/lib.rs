@@ -6,6 +6,7 @@
 mod decision;
 mod log;
 pub mod machine;
+pub mod newest;
 pub mod observation;
 pub mod plan;
 pub mod printable;

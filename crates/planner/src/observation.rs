@@ -332,6 +332,9 @@ pub struct Directories {
     pub volume: Contents,
     /// During the initial set-up: whether raft's last configuration makes this node the voter.
     pub original_voter: Option<bool>,
+    /// The index of the last entry in the real directory of such a voter.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub original_end: Option<u64>,
     /// The log in this node's own spare directory.
     #[serde(default)]
     pub spare_log: Log,

@@ -69,6 +69,7 @@ pub fn booted() -> Observation {
         own: LogRelation::Within,
         fetched: None,
         struck_off: false,
+        original_end: None,
         own_member: false,
     };
     let mut journal = Journal::new("haone");

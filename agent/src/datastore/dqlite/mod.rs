@@ -68,6 +68,13 @@ impl Engine for Dqlite {
         let database = self.0;
         let spare = raft_directory(database, &paths.spare(database));
         found.spare_log = log_reader.log(&spare, own_id(paths, config, database));
+        if found.original_voter == Some(true) {
+            let original = raft_directory(database, &paths.state_directory(config, database));
+            found.original_end = log_reader
+                .log(&original, None)
+                .end()
+                .map(|end| end.last.index);
+        }
         found.struck_off = found.leads == LinkTarget::ToSpare
             && (member::is_struck_off(&spare) || members::has_lost_its_settings(paths, config));
     }

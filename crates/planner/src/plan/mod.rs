@@ -12,6 +12,7 @@ mod drain;
 mod etcd_members;
 mod evidence;
 mod health;
+mod leftover_volume;
 mod member;
 mod peer_is_no_voter;
 mod refresh;

@@ -6,8 +6,8 @@ use super::claim::Claim;
 use super::evidence::{self, Evidence};
 use super::peer_is_no_voter::{Verdict, verdict};
 use super::{
-    Decision, State, Step, Target, configuration, doubt, etcd_members, health, stale_constraint,
-    stop_if_needed, suspended_io,
+    Decision, State, Step, Target, configuration, doubt, etcd_members, health, leftover_volume,
+    stale_constraint, stop_if_needed, suspended_io,
 };
 use crate::Database;
 use crate::observation::{
@@ -275,7 +275,7 @@ fn check_movable(
 
 /// Plans for a volume with the databases of a known epoch.
 pub(super) fn with_epoch(o: &Observation, config: &Config, epoch: &Epoch) -> Decision {
-    if let Some(blocked) = check_databases(o, epoch) {
+    if let Some(blocked) = check_databases(o, epoch).or_else(|| leftover_volume::check(o)) {
         return blocked;
     }
     let number = epoch.epoch;

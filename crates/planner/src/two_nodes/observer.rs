@@ -177,6 +177,7 @@ impl NodeView {
             own: seen::LogRelation::Within,
             fetched: None,
             struck_off: false,
+            original_end: None,
             own_member: false,
         };
         // k8sd hands no role over, so its log adds nothing.

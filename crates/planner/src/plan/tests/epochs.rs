@@ -150,3 +150,37 @@ fn a_record_that_names_other_databases_than_the_configuration_blocks() {
         );
     }
 }
+
+#[test]
+fn a_volume_from_before_a_removal_is_not_started() {
+    let is_refused = |o: &Observation| {
+        decide(o)
+            .remedy
+            .is_some_and(|remedy| remedy.contains("earlier set-up"))
+    };
+    let mut o = new_member(true);
+    given_the_volume(&mut o, Known::Present(first_epoch("haone")));
+    // With equal logs it is a first start that was interrupted.
+    for (own, refused) in [(40, false), (41, true)] {
+        each(&mut o, |d| {
+            d.original_end = Some(own);
+            d.volume_log = Log::Ends(End {
+                last: two_node_ha_dqlite::Position { term: 1, index: 40 },
+                voters: Voters {
+                    here: true,
+                    elsewhere: false,
+                },
+            });
+        });
+        assert_eq!(is_refused(&o), refused);
+    }
+    // Pacemaker then tries the other node.
+    let mut o = new_member(false);
+    given_the_volume(&mut o, Known::Present(first_epoch("hatwo")));
+    for (known, refused) in [(1, false), (0, true)] {
+        let mut peer = report(State::SecondaryWait, known);
+        peer.original_voter = Some(true);
+        o.peer_report = Asked::Answer(peer);
+        assert_eq!(is_refused(&o), refused);
+    }
+}

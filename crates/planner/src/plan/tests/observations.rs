@@ -69,6 +69,7 @@ fn directories() -> Vec<Directories> {
                     own: LogRelation::Within,
                     fetched: None,
                     struck_off: false,
+                    original_end: None,
                     own_member: false,
                     leads: leads.clone(),
                     spare: spare.clone(),
