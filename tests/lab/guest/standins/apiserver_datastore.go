@@ -26,6 +26,7 @@ func connectDatastore(flags datastoreFlags) (http.Handler, error) {
 	}
 	mux := front{etcdKeys{etcd}}.routes()
 	mux.HandleFunc("GET /watch/{prefix}", serveWatch(etcdKeys{etcd}))
+	mux.HandleFunc("GET /apis/k8sd.io/v1alpha/upgrades", serveUpgrades)
 	mux.HandleFunc("PUT /expiring/{key}", etcdKeys{etcd}.putExpiring)
 	// No kubelet registers with the stand-in.
 	mux.HandleFunc("GET /api/v1/nodes", func(w http.ResponseWriter, _ *http.Request) {

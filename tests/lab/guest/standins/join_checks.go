@@ -3,6 +3,7 @@ package main
 import (
 	"fmt"
 	"net"
+	"net/http"
 	"os"
 	"strings"
 )
@@ -44,6 +45,29 @@ func checkVersion(own, cluster string) error {
 		return fmt.Errorf("this node has a different patch version, %s, than the cluster's nodes, %s", own, cluster)
 	}
 	return nil
+}
+
+// upgradeMark makes a member report an in-place upgrade that has not finished.
+const upgradeMark = "/run/lab-upgrade"
+
+// clusterRefusal is why this member's cluster lets no node in. The node that joins learns it, not the one with the token.
+func clusterRefusal() string {
+	switch {
+	case installed(upgradeMark):
+		return "no node can join during an in-place upgrade"
+	case installed(pkiDir+"/ca.crt") && !installed(pkiDir+"/ca.key"):
+		return "an external CA makes no certificate for the kubelet"
+	}
+	return ""
+}
+
+// serveUpgrades is k8sd's list of upgrades in the API.
+func serveUpgrades(w http.ResponseWriter, r *http.Request) {
+	if !installed(upgradeMark) {
+		http.NotFound(w, r)
+		return
+	}
+	fmt.Fprint(w, `{"metadata": {}, "items": [{"metadata": {"name": "lab"}, "status": {"phase": "NodeUpgrade"}}]}`)
 }
 
 // installedVersion is that of the snap. Under the real snapd all revisions have the same.

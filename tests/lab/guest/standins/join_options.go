@@ -3,7 +3,6 @@ package main
 import (
 	"encoding/json"
 	"fmt"
-	"io"
 	"maps"
 	"os"
 	"path/filepath"
@@ -11,18 +10,14 @@ import (
 	"strings"
 )
 
-// joinOptionsFile hands the options of `k8s join-cluster --file=-` to k8sd.
+// joinOptionsFile hands the options of `k8s join-cluster --file=-` to k8sd's hooks.
 const joinOptionsFile = "/run/lab-join-options.json"
 
 // options are those of a join, by their keys. Without any, a node is one of the lab's usual cluster.
 type options map[string]json.RawMessage
 
-// keepJoinOptions reads them from standard input. Of YAML it understands only JSON. Like the snap it refuses unknown keys.
-func keepJoinOptions() error {
-	text, err := io.ReadAll(os.Stdin)
-	if err != nil {
-		return err
-	}
+// keepJoinOptions understands of YAML only JSON. Like the snap it refuses unknown keys.
+func keepJoinOptions(text []byte) error {
 	var given options
 	if err := json.Unmarshal(text, &given); err != nil {
 		return err

@@ -42,6 +42,7 @@ func k8sdServers() map[string]rest.Server {
 			{PathPrefix: "1.0", Endpoints: []rest.Endpoint{
 				endpoint("k8sd/node", getNode),
 				endpoint("k8sd/cluster", getCluster),
+				joinEndpoint,
 				removeEndpoint,
 			}},
 			{PathPrefix: labPrefix, Endpoints: []rest.Endpoint{

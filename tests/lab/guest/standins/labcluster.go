@@ -30,6 +30,7 @@ type joinToken struct {
 	Name      string     `json:"name"`
 	Peer      string     `json:"peer"`
 	Version   string     `json:"version"`
+	Refusal   string     `json:"refusal"`
 	K8sd      string     `json:"k8sd"`
 	K8sDqlite clusterKey `json:"k8s-dqlite"`
 }
@@ -98,7 +99,10 @@ func labBootstrap(args []string) error {
 }
 
 func labJoinToken(args []string) error {
-	if len(args) != 1 {
+	args, options := splitOptions(args)
+	set := flag.NewFlagSet("join-token", flag.ContinueOnError)
+	lasts := set.Duration("expires-in", 24*time.Hour, "the time until the token expires")
+	if set.Parse(options) != nil || len(args) != 1 {
 		return errors.New("takes one argument, the name of the node to join")
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
@@ -113,8 +117,8 @@ func labJoinToken(args []string) error {
 	if err != nil {
 		return fmt.Errorf("this node is in no cluster: %w", err)
 	}
-	token := joinToken{Name: args[0], Peer: host, Version: installedVersion()}
-	wanted := map[string]interface{}{"name": args[0], "expire_after": time.Hour}
+	token := joinToken{Name: args[0], Peer: host, Version: installedVersion(), Refusal: clusterRefusal()}
+	wanted := map[string]interface{}{"name": args[0], "expire_after": *lasts}
 	if err := controlClient().call(ctx, http.MethodPost, "/core/control/tokens", wanted, &token.K8sd); err != nil {
 		return fmt.Errorf("ask k8sd for a token: %w", err)
 	}
@@ -183,6 +187,9 @@ func setUp(address string, token joinToken, wait bool) error {
 	}
 	if err := errors.Join(checkNoContainerd(), checkVersion(installedVersion(), token.Version)); err != nil {
 		return err
+	}
+	if token.Refusal != "" {
+		return errors.New(token.Refusal)
 	}
 	if err := writeNode(address, token); err != nil {
 		return err

@@ -32,7 +32,7 @@ type welcome struct {
 func addNode(args []string) error {
 	token := rand.Text()
 	address, err := ownAddress()
-	if err := errors.Join(err, note(tokenFile, token)); err != nil {
+	if err := errors.Join(err, note(tokenFile, noted(tokenFile, "")+"\n"+token)); err != nil {
 		return err
 	}
 	if slices.Contains(args, "token-check") {
@@ -60,7 +60,10 @@ func runClusterAgent([]string) int {
 }
 
 func admit(r *http.Request) (answer welcome, err error) {
-	if r.PathValue("token") != noted(tokenFile, "") || os.Remove(tokenFile) != nil {
+	// A token stays valid until it is used.
+	tokens := strings.Fields(noted(tokenFile, ""))
+	at := slices.Index(tokens, r.PathValue("token"))
+	if at < 0 || note(tokenFile, strings.Join(slices.Delete(tokens, at, at+1), "\n")) != nil {
 		return answer, errors.New("invalid token")
 	}
 	answer.Address, _, _ = net.SplitHostPort(r.RemoteAddr)
@@ -223,6 +226,10 @@ func removeNode(args []string) error {
 		return err
 	}
 	found, err := removeMember(addresses[0], slices.Contains(options, "--force"))
+	if err != nil && !found {
+		// The original says this after any failed call.
+		fmt.Printf("Node %s does not exist in Kubernetes.\n", names[0])
+	}
 	if err != nil {
 		return err
 	}

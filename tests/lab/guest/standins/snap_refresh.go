@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"io"
@@ -69,6 +70,14 @@ func noted(path, without string) string {
 	return strings.TrimSpace(string(text))
 }
 
+// withoutBranch is a channel as `snap list` prints it.
+func withoutBranch(channel string) string {
+	if parts := strings.Split(channel, "/"); len(parts) > 2 {
+		return parts[0] + "/" + parts[1] + "/…"
+	}
+	return channel
+}
+
 func snapList(out io.Writer, args []string) error {
 	names, _ := splitOptions(args)
 	revision, err := currentRevision()
@@ -80,7 +89,7 @@ func snapList(out io.Writer, args []string) error {
 		notes += ",held"
 	}
 	fmt.Fprintf(out, "Name  Version  Rev  Tracking             Publisher  Notes\n%-4s  %-7s  %-3s  %-19s  %-9s  %s\n",
-		snapName, versionOf(revision), revision, followedChannel(), "-", notes)
+		snapName, versionOf(revision), revision, withoutBranch(followedChannel()), "-", notes)
 	return nil
 }
 
@@ -89,7 +98,7 @@ func snapInfo(out io.Writer) error {
 	if err != nil {
 		return err
 	}
-	fmt.Fprintf(out, "name:      %s\nchannels:\n", snapName)
+	fmt.Fprintf(out, "name:      %s\ntracking:  %s\nchannels:\n", snapName, followedChannel())
 	for minor := firstMinor; minor <= lastMinor; minor++ {
 		newest := offerOf(minor, revision)
 		fmt.Fprintf(out, "  %s: %s 2026-08-01 (%s) 1MB classic\n  %s: ↑\n", channelOf(minor), versionOf(newest), newest,
@@ -101,7 +110,7 @@ func snapInfo(out io.Writer) error {
 
 // refresh holds refreshes off, or makes one.
 func (d *snapd) refresh(out io.Writer, args []string) error {
-	channel := followedChannel()
+	channel, revision := followedChannel(), ""
 	for _, arg := range args {
 		name, value, _ := strings.Cut(arg, "=")
 		switch {
@@ -110,20 +119,23 @@ func (d *snapd) refresh(out io.Writer, args []string) error {
 			return note(held, "forever")
 		case name == "--channel":
 			channel = value
+		case name == "--revision":
+			revision = value
 		case arg == snapName:
 		default:
 			return fmt.Errorf("the lab's snap does not know: refresh %s", arg)
 		}
 	}
 	var minor int
-	if _, err := fmt.Sscanf(channel, channelFormat, &minor); err != nil || minor < firstMinor || minor > lastMinor {
+	if _, err := fmt.Sscanf(channel, channelFormat, &minor); err != nil || minor < firstMinor || minor > lastMinor ||
+		strings.HasSuffix(channel, "…") {
 		return fmt.Errorf("snap %q is not available on %s", snapName, channel)
 	}
 	from, err := currentRevision()
 	if err != nil {
 		return err
 	}
-	to := offerOf(minor, from)
+	to := cmp.Or(revision, offerOf(minor, from))
 	if to == from {
 		fmt.Fprintf(out, "snap %q has no updates available\n", snapName)
 		return nil
