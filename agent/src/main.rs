@@ -26,11 +26,11 @@ mod kube;
 mod links;
 mod lock;
 mod logging;
-mod login;
 mod microk8s;
 mod mounts;
 mod notify;
 mod observe;
+mod pair;
 mod peer;
 mod peer_ports;
 mod quorum;
@@ -41,6 +41,7 @@ mod restarts;
 #[cfg(test)]
 mod scripted_systemd;
 mod setup;
+mod shell;
 mod site;
 mod store;
 mod systemd;
@@ -112,9 +113,9 @@ enum Command {
     Agent(Selection),
     /// Hold the voter role for Pacemaker (two-node-ha-k8s-failover.service)
     Failover(commands::failover::Args),
-    /// Do on this node what `init` on the other one asks, by standard input
+    /// Do on this node what a command for both nodes asks, by standard input
     #[command(hide = true)]
-    InitNode,
+    InitNode(commands::init_node::Args),
     /// Whether a service that writes a database may start now (its gate's ExecCondition=)
     #[command(hide = true)]
     Gate(commands::gate::Args),
@@ -169,7 +170,7 @@ fn run(command: &Command) -> ExitCode {
         Command::Check(args) => commands::check::run(args),
         Command::Render(args) => commands::render::run(args),
         Command::Init(args) => commands::init::run(args),
-        Command::InitNode => commands::init::node(),
+        Command::InitNode(args) => commands::init_node::run(args),
         Command::Apply(args) => commands::apply::run(args),
         Command::Doctor(args) => commands::doctor::run(args),
         Command::Status(args) => commands::status::run(args),

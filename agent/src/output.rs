@@ -61,6 +61,10 @@ pub fn err(words: fmt::Arguments<'_>) {
 }
 
 fn say(to: &mut (impl Write + IsTerminal), words: fmt::Arguments<'_>) -> io::Result<()> {
+    // The exploration runs thousands of commands, and the test harness captures only what `print!` writes.
+    if cfg!(test) {
+        return Ok(());
+    }
     match to.is_terminal() {
         true => to.write_all(for_terminal(&words.to_string()).as_bytes()),
         false => to.write_fmt(words),

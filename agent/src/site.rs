@@ -2,14 +2,18 @@
 
 mod agent;
 mod connection;
+mod outside;
 mod peer;
 
 pub use agent::{Agent, changes};
 pub use connection::Connection;
+#[cfg(test)]
+pub use outside::Outside;
+pub use outside::SharedOutside;
 pub use peer::{NoAnswer, PeerAgent};
 
 use crate::datastore::etcd::version::{Skew, is_known};
-use crate::kube::KubeClient;
+use crate::kube::Api;
 use two_node_ha_command::System;
 use two_node_ha_config::{Config, Database, Node};
 use two_node_ha_node::Paths;
@@ -22,8 +26,8 @@ pub struct Site {
     /// This node.
     pub me: Node,
     pub peer: Node,
-    /// Runs programs on this node.
-    pub runner: System,
+    /// Runs programs on this node, and reaches everything else.
+    pub runner: SharedOutside,
 }
 
 impl Site {
@@ -34,7 +38,7 @@ impl Site {
         Ok(Self {
             me: me.clone(),
             peer: peer.clone(),
-            runner: System::rooted(paths.root()),
+            runner: SharedOutside(std::sync::Arc::new(System::rooted(paths.root()))),
             config,
             paths,
         })
@@ -60,7 +64,7 @@ impl Site {
 
     /// The agent of this node.
     pub fn agent(&self) -> Agent<'_> {
-        Agent::new(&self.paths)
+        Agent::new(&self.paths).through(&*self.runner)
     }
 
     /// The difference between the nodes' versions of etcd. Fails if one of them is not known.
@@ -79,13 +83,29 @@ impl Site {
     }
 
     /// The API of Kubernetes.
-    pub fn kube(&self) -> Result<KubeClient, String> {
-        KubeClient::new(&self.runner, &self.config, &self.paths)
+    pub fn kube(&self) -> Result<Box<dyn Api>, String> {
+        self.runner.kube(&self.paths, &self.config)
+    }
+
+    /// Reads the datastore through that node.
+    pub fn read_datastore(&self, node: &Node) -> Result<(), String> {
+        self.runner.read_datastore(&self.paths, &self.config, node)
+    }
+
+    /// The same site with another configuration.
+    pub fn with_config(&self, config: Config) -> Result<Self, String> {
+        Ok(Self {
+            runner: self.runner.clone(),
+            ..Self::new(self.paths.clone(), config)?
+        })
     }
 
     /// The agent of the peer, over the channel that the agents use.
     pub fn peer_agent(&self) -> PeerAgent {
-        PeerAgent::new(&self.config, &self.peer, &self.paths)
+        PeerAgent::with(
+            &self.peer,
+            self.runner.peer(&self.paths, &self.config, &self.peer),
+        )
     }
 }
 

@@ -1,7 +1,22 @@
 //! Waiting for a state.
 
+use std::cell::RefCell;
 use std::thread;
 use std::time::{Duration, Instant};
+
+use two_node_ha_command::Interrupt;
+
+thread_local! {
+    static INTERRUPT: RefCell<Interrupt> = RefCell::default();
+}
+
+/// Does the work. Once the flag is raised, each wait in it ends as if its time were over.
+pub fn unless<T>(interrupt: &Interrupt, work: impl FnOnce() -> T) -> T {
+    let before = INTERRUPT.replace(interrupt.clone());
+    let done = work();
+    INTERRUPT.set(before);
+    done
+}
 
 /// The deadline that is `within` from now. `None` means no limit: the duration overflows the clock.
 pub fn deadline(within: Duration) -> Option<Instant> {
@@ -24,6 +39,16 @@ pub fn until<T, E>(
     until_woken(deadline, |left| thread::sleep(every.min(left)), look)
 }
 
+/// Tries each second until it succeeds, and otherwise returns the last error.
+pub fn until_ok<T>(
+    within: Duration,
+    mut attempt: impl FnMut() -> Result<T, String>,
+) -> Result<T, String> {
+    let mut last = String::new();
+    let look = || Ok::<_, String>(attempt().map_err(|why| last = why).ok());
+    until(deadline(within), Duration::from_secs(1), look)?.ok_or(last)
+}
+
 /// Like [`until`], but calls `pause` with the remaining time between two polls.
 pub fn until_woken<T, E>(
     deadline: Option<Instant>,
@@ -33,7 +58,7 @@ pub fn until_woken<T, E>(
     loop {
         let found = look()?;
         let left = left(deadline);
-        if found.is_some() || left.is_zero() {
+        if found.is_some() || left.is_zero() || INTERRUPT.with_borrow(Interrupt::is_set) {
             return Ok(found);
         }
         pause(left);

@@ -206,3 +206,23 @@ fn a_copy_is_mounted_read_only_and_not_over_what_is_there() {
     assert!(out.contains(&format!("umount {}", at.display())), "{out}");
     assert!(error.contains("is not empty"), "{error}");
 }
+
+#[test]
+fn the_copy_from_before_an_unfinished_resync_stays_while_no_voter_is_known() {
+    let node = Node::new();
+    let made = node.good(&["make"]);
+    let (name, directory) = (
+        made.split(' ').next().unwrap(),
+        made.trim().rsplit(' ').next().unwrap(),
+    );
+    let note = serde_json::json!({"format": 1, "since": 0, "copy": name});
+    fs::write(
+        PathBuf::from(directory).join("r0.unfinished.json"),
+        note.to_string(),
+    )
+    .unwrap();
+    assert!(
+        node.refused(&["drop", "--all", "--yes"])
+            .contains("only whole data")
+    );
+}

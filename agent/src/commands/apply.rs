@@ -15,6 +15,7 @@ use crate::commands::r#move as planned;
 use crate::exit;
 use crate::failure::Failure;
 use crate::k8s::members;
+use crate::pair;
 use crate::setup::cluster::{self, ClusterState};
 use crate::setup::file::{self, State, Wanted};
 use crate::setup::rendered::secret;
@@ -74,6 +75,9 @@ fn go(args: &Args) -> Result<bool, Failure> {
     if let Some(why) = moved_by_hand(&site) {
         return Err(why.into());
     }
+    let _lock = (!args.dry_run)
+        .then(|| pair::lock(&site.paths))
+        .transpose()?;
     let work = Work::find(&site, &chosen.bytes, args.interrupt)?;
     out!("{}", work.describe(&site.config));
     if let Some(lacking) = secret::lacking(&site.config, &site.paths) {

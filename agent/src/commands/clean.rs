@@ -7,13 +7,15 @@ use std::process::ExitCode;
 use two_node_ha_config::Config;
 use two_node_ha_disk::{link, tree};
 use two_node_ha_node::Paths;
+use two_node_ha_planner::newest::Newest;
 
 use super::remove::databases::first_days;
-use super::status::picture::Outlook;
 use super::status::picture_of;
 use super::{Selection, confirmed, finished, site};
 use crate::failure::Failure;
+use crate::pair;
 use crate::raft_repair;
+use crate::site::Site;
 
 /// Delete this node's replaced databases: from the initial set-up, in quarantine, and from before repairs
 ///
@@ -30,23 +32,17 @@ pub struct Args {
 }
 
 pub fn run(args: &Args) -> ExitCode {
-    finished(go(args))
+    finished(site(&args.selection).and_then(|site| go(args, &site)))
 }
 
-fn go(args: &Args) -> Result<(), Failure> {
-    let site = site(&args.selection)?;
+pub(super) fn go(args: &Args, site: &Site) -> Result<(), Failure> {
     let replaced = replaced(&site.paths, &site.config)?;
     if replaced.is_empty() {
         outln!("nothing is kept on this node");
         return Ok(());
     }
-    let (outlook, words) = picture_of(&site).outlook();
-    if outlook != Outlook::Well {
-        return Err(format!(
-            "nothing was deleted: it may still be needed. {words} See `two-node-ha status`"
-        )
-        .into());
-    }
+    let _lock = pair::lock(&site.paths)?;
+    let words = require_two_copies(site)?;
     outln!("{words} These were replaced:");
     let mut all = 0_u64;
     for path in &replaced {
@@ -55,11 +51,24 @@ fn go(args: &Args) -> Result<(), Failure> {
         outln!("{:>7} MiB  {}", bytes.div_ceil(1 << 20), path.display());
     }
     confirmed(args.yes, "Delete them?", "nothing was done")?;
+    require_two_copies(site)?;
     for path in &replaced {
         tree::remove_if_there(path).map_err(|error| of(path, &error))?;
     }
     outln!("{} MiB are free again", all.div_ceil(1 << 20));
     Ok(())
+}
+
+/// Returns the outlook in words.
+fn require_two_copies(site: &Site) -> Result<String, String> {
+    let picture = picture_of(site);
+    let words = picture.outlook().1;
+    if picture.is_well() && picture.newest() == Newest::Copies([true; 2]) {
+        return Ok(words);
+    }
+    Err(format!(
+        "nothing was deleted: it may still be needed. {words} See `two-node-ha status`"
+    ))
 }
 
 fn of(path: &Path, error: &std::io::Error) -> String {

@@ -15,6 +15,7 @@ use super::until_both::until_both;
 use super::{Selection, finished, site, typed};
 use crate::doctor::START;
 use crate::failure::Failure;
+use crate::pair;
 use crate::setup::device::{Answer, ask};
 use crate::site::Site;
 use crate::store::history::keep_drill;
@@ -49,16 +50,17 @@ pub struct Args {
 const FENCING: Duration = Duration::from_secs(120);
 
 pub fn run(command: &Command) -> ExitCode {
+    let (Command::Fencing(args) | Command::Failover(args)) = command;
+    finished(site(&args.selection).and_then(|site| go(command, &site)))
+}
+
+pub(super) fn go(command: &Command, site: &Site) -> Result<(), Failure> {
     let (args, kind) = match command {
         Command::Fencing(args) => (args, Kind::Fencing),
         Command::Failover(args) => (args, Kind::Failover),
     };
-    finished(go(args, kind))
-}
-
-fn go(args: &Args, kind: Kind) -> Result<(), Failure> {
-    let site = site(&args.selection)?;
-    let node = may_begin(&site.config, &picture_of(&site), kind)?;
+    let _lock = pair::lock(&site.paths)?;
+    let node = may_begin(&site.config, &picture_of(site), kind)?;
     let spared = devices_answer(&site.config, &site.runner, &node)?;
     if !spared.is_empty() {
         outln!(
@@ -75,9 +77,11 @@ fn go(args: &Args, kind: Kind) -> Result<(), Failure> {
     );
     if !args.yes {
         typed("Type the name of the node that is cut off: ", &node)?;
+        // The question may have stood for hours.
+        may_begin(&site.config, &picture_of(site), kind)?;
     }
     let within = Duration::from_secs(args.timeout);
-    let held = hold(&site, kind, &node, within);
+    let held = hold(site, kind, &node, within);
     let drill = Drill {
         kind,
         node,

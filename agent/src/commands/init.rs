@@ -1,20 +1,17 @@
-//! `two-node-ha init`, and `init-node`, which it runs on the other node.
+//! `two-node-ha init`
 
-use std::io::{self, Read as _};
 use std::process::ExitCode;
 
-use two_node_ha_command::System;
 use two_node_ha_config::{Config, Database, PATH};
-use two_node_ha_node::Paths;
 
-use super::config_file::hostname;
-use super::{Selection, choose, confirmed, failed, pair};
+use super::remove::guards::require_plain_service;
+use super::status::picture_of;
+use super::{failed, pair};
+use crate::exit;
 use crate::failure::Failure;
-use crate::init::{Plan, carry_out, plan};
-use crate::site::Site;
-use crate::tasks::{Answer, Ask, Here, NodeInterface, NodeState, Overwrite, Task, There};
-use crate::tasks::{answer, configuration};
-use crate::{exit, output};
+use crate::init::{Plan, is_set_up, look, plan};
+use crate::pair::ThisNode;
+use crate::tasks::{NodeState, Overwrite, configuration};
 
 /// Make two nodes of a Kubernetes cluster a highly available pair: once, from one of them.
 ///
@@ -35,61 +32,34 @@ pub struct Args {
     overwrite: Vec<Overwrite>,
 }
 
-/// Maximum size of a request, whose longest part is the configuration.
-const LONGEST: u64 = 8 << 20;
-
 pub fn run(args: &Args) -> ExitCode {
-    match go(args) {
+    match this_node().and_then(|this| go(args, &this)) {
         Ok(true) => ExitCode::SUCCESS,
         Ok(false) => exit::PENDING.into(),
         Err(error) => failed(error),
     }
 }
 
-/// Runs `init`. Returns whether both nodes are set up afterwards.
-fn go(args: &Args) -> Result<bool, Failure> {
-    let paths = Paths::from_env();
-    let chosen = choose(&Selection::default(), &paths)?;
-    if let Some(fallback) = chosen.fallback {
-        return Err(fallback.warning().into());
-    }
-    let toml = String::from_utf8(chosen.bytes).map_err(|error| format!("{PATH}: {error}"))?;
-    let named = chosen.config.k8s.distribution;
-    let (toml, config) = configuration::completed(&paths, toml, chosen.config)?;
-    if config.k8s.distribution != named {
+/// This node, with the distribution that it runs in its configuration.
+fn this_node() -> Result<ThisNode, Failure> {
+    let ThisNode { site, toml, .. } = pair::this_node()?;
+    let (toml, config) = configuration::completed(&site.paths, toml, site.config.clone())?;
+    if config.k8s.distribution != site.config.k8s.distribution {
         let (what, line) = config.k8s.distribution.setting();
         outln!("this cluster runs {what}: {PATH} gets `{line}` in its table [k8s].");
     }
-    let site = Site::new(paths, config)?;
-    let Site {
-        paths,
-        config,
-        peer,
-        ..
-    } = &site;
-    let address = peer.address.to_string();
-    let here = Here {
-        hostname: hostname(paths).map_err(Failure::of)?,
-        paths: paths.clone(),
-        toml: toml.clone(),
-    };
-    let there = There::open(
-        args.options.ssh.as_ref().unwrap_or(&address),
-        peer,
-        paths,
-        &toml,
-    )?;
+    Ok(ThisNode::new(site.with_config(config)?, toml))
+}
+
+/// Runs `init`. Returns whether both nodes are set up afterwards.
+pub(super) fn go(args: &Args, this: &ThisNode) -> Result<bool, Failure> {
+    let config = &this.site.config;
+    let pair = this.meet(args.options.ssh.as_deref())?;
+    let nodes = pair.nodes();
     errln!("checking both nodes …");
-    let seen = [
-        look(&here)?,
-        look(&there).map_err(|why| format!("{}: {why}", peer.name))?,
-    ];
-    if seen[1].node != peer.name {
-        return Err(format!(
-            "--ssh leads to {}, and the other node is {}",
-            seen[1].node, peer.name
-        )
-        .into());
+    let seen = look(&nodes)?;
+    if is_set_up(&seen[1]) && is_set_up(&seen[0]) {
+        pair.require_proof()?;
     }
     let Some(plan) = plan(
         [&seen[0], &seen[1]],
@@ -98,36 +68,40 @@ fn go(args: &Args) -> Result<bool, Failure> {
         !args.no_start,
     )?
     else {
+        pair.require_proof()?;
+        let have_moved =
+            seen.iter().all(|node| node.moved) || picture_of(&this.site).voter().is_some();
+        let state = if have_moved {
+            "both nodes are set up"
+        } else {
+            "Pacemaker has its resources, and the first start has NOT finished"
+        };
         outln!(
-            "both nodes are set up, or Pacemaker is about to: `two-node-ha status` shows the progress, and \
-             `two-node-ha doctor` shows what is missing"
+            "{state}: `two-node-ha status` shows the state, and `two-node-ha doctor` shows what is missing"
         );
-        return Ok(true);
+        return Ok(have_moved);
     };
+    if plan.wipe.contains(&true) {
+        require_plain_service(&this.site).map_err(|why| format!("nothing was changed: {why}"))?;
+    }
     describe(&plan, &seen, config);
-    if args.options.dry_run {
+    let steps: Vec<_> = plan
+        .steps
+        .iter()
+        .map(|(step, words)| (step, words.join("\n     ")))
+        .collect();
+    if !args.options.approve(&steps)? {
         return Ok(false);
     }
-    confirmed(args.options.yes, "Do this?", "nothing was changed")?;
-    let names = seen.each_ref().map(|node| node.node.as_str());
-    carry_out(&plan, names, [&here, &there], &mut |words| {
-        outln!("{words}")
-    })
-    .map_err(|why| format!("{why}\nRun `two-node-ha init` again to resume"))?;
+    nodes
+        .carry_out(&plan, &mut |words| outln!("{words}"))
+        .map_err(|why| format!("{why}\nRun the same command again to resume"))?;
     if args.no_start && !plan.is_set_up() {
         outln!("all is ready; `two-node-ha init` starts it");
         return Ok(false);
     }
     outln!("both nodes are set up. Run `two-node-ha doctor` on each");
     Ok(true)
-}
-
-fn look(node: &dyn NodeInterface) -> Result<NodeState, String> {
-    match node.ask(&Task::Look)? {
-        Answer::State(state) => Ok(*state),
-        // The answer is not printed: it may be a secret.
-        _ => Err("it sent an unexpected answer: install the same two-node-ha on both".into()),
-    }
 }
 
 fn describe(plan: &Plan, seen: &[NodeState; 2], config: &Config) {
@@ -150,37 +124,4 @@ fn describe(plan: &Plan, seen: &[NodeState; 2], config: &Config) {
             );
         }
     }
-    for (number, (_, words)) in plan.steps.iter().enumerate() {
-        for (line, words) in words.iter().enumerate() {
-            match line {
-                0 => outln!("{:>3}  {words}", number + 1),
-                _ => outln!("     {words}"),
-            }
-        }
-    }
-}
-
-/// Does on this node what an `init` on the other one asks.
-pub fn node() -> ExitCode {
-    match asked().and_then(|answer| output::json(&answer)) {
-        Ok(text) => {
-            out!("{text}");
-            ExitCode::SUCCESS
-        }
-        Err(error) => failed(error),
-    }
-}
-
-fn asked() -> Result<Result<Answer, String>, Failure> {
-    let mut text = String::new();
-    io::stdin()
-        .lock()
-        .take(LONGEST)
-        .read_to_string(&mut text)
-        .map_err(|error| format!("reading standard input: {error}"))?;
-    let ask: Ask = serde_json::from_str(&text)
-        .map_err(|error| format!("this is for `two-node-ha init` on the other node: {error}"))?;
-    let paths = Paths::from_env();
-    let hostname = hostname(&paths).map_err(Failure::of)?;
-    Ok(answer(&ask, &hostname, &paths, &System::new()))
 }

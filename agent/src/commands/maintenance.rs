@@ -11,6 +11,7 @@ use super::status::picture_of;
 use super::until_both::until_both;
 use super::{Selection, finished, r#move, site};
 use crate::failure::Failure;
+use crate::pair;
 use crate::site::Site;
 use crate::workloads::drain;
 
@@ -44,24 +45,25 @@ pub struct Args {
 const COMMAND: Duration = Duration::from_secs(60);
 
 pub fn run(command: &Command) -> ExitCode {
-    let (args, on) = match command {
-        Command::On(args) => (args, true),
-        Command::Off(args) => (args, false),
-    };
-    finished(go(args, on))
+    let (Command::On(args) | Command::Off(args)) = command;
+    finished(site(&args.selection).and_then(|site| go(command, &site)))
 }
 
-fn go(args: &Args, on: bool) -> Result<(), Failure> {
-    let site = site(&args.selection)?;
+pub(super) fn go(command: &Command, site: &Site) -> Result<(), Failure> {
+    // The end of a maintenance may be what another command waits for.
+    let (args, on, _lock) = match command {
+        Command::On(args) => (args, true, pair::lock(&site.paths)?),
+        Command::Off(args) => (args, false, None),
+    };
     let within = Duration::from_secs(args.timeout);
     match (&args.target, on) {
-        (Some(node), true) => begin_of_node(&site, node, within),
+        (Some(node), true) => begin_of_node(site, node, within),
         (Some(node), false) => {
             let configured = site.node(node)?;
             standby(&site.runner, node, false)?;
-            uncordon(&site, configured);
+            uncordon(site, configured);
             outln!("{node} is back in service; waiting until either node can take over");
-            until_both(&site, within, PairStatus::is_well)
+            until_both(site, within, PairStatus::is_well)
         }
         (None, true) => {
             maintenance(&site.runner, true)?;
@@ -69,7 +71,7 @@ fn go(args: &Args, on: bool) -> Result<(), Failure> {
                 let cluster = picture.cluster.as_ref();
                 cluster.is_ok_and(|cluster| cluster.maintenance_mode)
             };
-            until_both(&site, within, said)?;
+            until_both(site, within, said)?;
             outln!(
                 "Pacemaker leaves everything as it is, whatever fails: if a node dies now, nobody takes over.\n\
                  Running services keep running. To end it: two-node-ha maintenance off"
@@ -79,7 +81,7 @@ fn go(args: &Args, on: bool) -> Result<(), Failure> {
         (None, false) => {
             maintenance(&site.runner, false)?;
             outln!("Pacemaker manages the cluster again; waiting until either node can take over");
-            until_both(&site, within, PairStatus::is_well)
+            until_both(site, within, PairStatus::is_well)
         }
     }
 }
@@ -139,7 +141,7 @@ pub(super) fn drain_node(site: &Site, node: &Node, within: Duration) -> Option<S
     outln!("draining {}", node.name);
     match site
         .kube()
-        .and_then(|api| drain::drain(&api, node, limit.min(within)))
+        .and_then(|api| drain::drain(&*api, node, limit.min(within)))
     {
         Ok(left) if left.is_empty() => None,
         Ok(left) => Some(format!(
@@ -152,7 +154,7 @@ pub(super) fn drain_node(site: &Site, node: &Node, within: Duration) -> Option<S
 
 pub(super) fn uncordon(site: &Site, node: &Node) {
     let name = &node.name;
-    match site.kube().and_then(|api| drain::uncordon(&api, node)) {
+    match site.kube().and_then(|api| drain::uncordon(&*api, node)) {
         Ok(false) => {}
         Ok(true) => outln!(
             "{name} stays cordoned, since somebody else has cordoned it: {} kubectl uncordon {name}",
@@ -173,6 +175,9 @@ fn successor(picture: &PairStatus, node: &str) -> Result<Option<String>, String>
         ));
     };
     if voter.name != node {
+        picture
+            .require_data_beside(node)
+            .map_err(|why| format!("nothing was changed: {why}"))?;
         return Ok(None);
     }
     match picture.outlook() {

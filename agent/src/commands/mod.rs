@@ -15,6 +15,7 @@ pub mod failover;
 pub mod forwarder;
 pub mod gate;
 pub mod init;
+pub mod init_node;
 pub mod loopdev;
 pub mod maintenance;
 pub mod metrics;
@@ -37,6 +38,9 @@ pub mod verify;
 pub mod voter;
 
 mod config_file;
+#[cfg(test)]
+mod explore;
+mod joining;
 mod pair;
 mod until_both;
 

@@ -3,7 +3,7 @@
 use std::process::ExitCode;
 use std::time::{Duration, Instant};
 
-use two_node_ha_command::{Call, System, succeed};
+use two_node_ha_command::{Call, Runner, succeed};
 use two_node_ha_config::Difference;
 use two_node_ha_planner::State;
 use two_node_ha_planner::observation::{Asked, Drbd, Promotion};
@@ -13,6 +13,7 @@ use two_node_ha_planner::record::Trust;
 use super::{Selection, finished, site};
 use crate::failure::Failure;
 use crate::observe::live;
+use crate::pair;
 use crate::site::{Site, changes};
 use crate::wait::{self, Printed};
 
@@ -37,12 +38,12 @@ const COMMAND: Duration = Duration::from_secs(60);
 const QUIET: Duration = Duration::from_secs(5);
 
 pub fn run(args: &Args) -> ExitCode {
-    finished(go(args))
+    finished(site(&args.selection).and_then(|site| go(args, &site)))
 }
 
-fn go(args: &Args) -> Result<(), Failure> {
-    let site = site(&args.selection)?;
-    to(&site, &args.target, Duration::from_secs(args.timeout))
+pub(super) fn go(args: &Args, site: &Site) -> Result<(), Failure> {
+    let _lock = pair::lock(&site.paths)?;
+    to(site, &args.target, Duration::from_secs(args.timeout))
 }
 
 /// Moves the role to one of the two nodes, waits until it is there, and removes the constraint of the move.
@@ -120,7 +121,7 @@ pub(super) fn clear(site: &Site) -> Result<(), String> {
     crm(&site.runner, &["--clear", "--resource", resource])
 }
 
-fn crm(runner: &System, arguments: &[&str]) -> Result<(), String> {
+fn crm(runner: &dyn Runner, arguments: &[&str]) -> Result<(), String> {
     let call = Call::new("crm_resource", COMMAND).args(arguments);
     succeed(runner, &call).map(drop)
 }
@@ -182,7 +183,7 @@ fn there(site: &Site, target: &str) -> Result<There, Failure> {
 
 /// Prints each change, until the role has arrived and this node has settled.
 pub(super) fn wait(site: &Site, target: &str, deadline: Option<Instant>) -> Result<(), Failure> {
-    let changes = changes(&site.paths);
+    let changes = std::cell::LazyCell::new(|| changes(&site.paths));
     let pause = |left: Duration| {
         let _ = changes.recv_timeout(left.min(QUIET));
     };

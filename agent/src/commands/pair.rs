@@ -1,14 +1,12 @@
-//! Both nodes, for a command that gives them tasks over the administrator's ssh login.
+//! The options, the plan and the configuration of a command that works on both nodes.
 
 use two_node_ha_config::PATH;
 use two_node_ha_node::Paths;
 
-use super::config_file::hostname;
-use super::{Selection, choose, confirmed};
+use super::{Selection, choose, confirmed, site};
 use crate::failure::Failure;
-use crate::lock::{self, Lock};
+use crate::pair::ThisNode;
 use crate::site::Site;
-use crate::tasks::{Here, Nodes, There};
 
 /// The options of every command that works on both nodes.
 #[derive(Debug, Clone, clap::Args)]
@@ -38,91 +36,19 @@ impl Options {
 }
 
 /// This node with its configuration file, which has to be valid, because the other node gets it.
-pub struct ThisNode {
-    pub site: Site,
-    here: Here,
+pub fn this_node() -> Result<ThisNode, Failure> {
+    let paths = Paths::from_env();
+    let chosen = choose(&Selection::default(), &paths)?;
+    if let Some(fallback) = chosen.fallback {
+        return Err(fallback.warning().into());
+    }
+    let toml = String::from_utf8(chosen.bytes).map_err(|error| format!("{PATH}: {error}"))?;
+    Ok(ThisNode::new(Site::new(paths, chosen.config)?, toml))
 }
 
-/// A login on the other node.
-pub struct Pair<'a> {
-    site: &'a Site,
-    here: Here,
-    /// `None`: the other node is left out.
-    there: Option<There>,
-    _lock: Lock,
-}
-
-impl ThisNode {
-    pub fn load() -> Result<Self, Failure> {
-        let paths = Paths::from_env();
-        let chosen = choose(&Selection::default(), &paths)?;
-        if let Some(fallback) = chosen.fallback {
-            return Err(fallback.warning().into());
-        }
-        let here = Here {
-            hostname: hostname(&paths).map_err(Failure::of)?,
-            paths: paths.clone(),
-            toml: String::from_utf8(chosen.bytes).map_err(|error| format!("{PATH}: {error}"))?,
-        };
-        let site = Site::new(paths, chosen.config)?;
-        Ok(Self { site, here })
-    }
-
-    /// Logs in, by default at the other node's address. Fails while another such command runs here.
-    pub fn log_in(&self, destination: Option<&str>) -> Result<Pair<'_>, String> {
-        let Site { paths, peer, .. } = &self.site;
-        let address = peer.address.to_string();
-        let there = There::open(
-            destination.unwrap_or(&address),
-            peer,
-            paths,
-            &self.here.toml,
-        )?;
-        self.with(Some(there))
-    }
-
-    /// This node in both places. Every task may be done twice.
-    pub fn alone(&self) -> Result<Pair<'_>, String> {
-        self.with(None)
-    }
-
-    fn with(&self, there: Option<There>) -> Result<Pair<'_>, String> {
-        let paths = &self.site.paths;
-        let file = paths.run().join("pair.lock");
-        let lock = lock::take(paths, &file)
-            .map_err(|error| format!("locking {}: {error}", file.display()))?
-            .map_err(|other| format!("nothing was done: {other} is working on both nodes"))?;
-        Ok(Pair {
-            site: &self.site,
-            here: self.here.clone(),
-            there,
-            _lock: lock,
-        })
-    }
-}
-
-impl Pair<'_> {
-    /// The configuration that the tasks are about.
-    pub fn toml(&self) -> &str {
-        &self.here.toml
-    }
-
-    /// Makes the tasks from now on about another configuration of the same two nodes.
-    pub fn set_toml(&mut self, toml: &str) {
-        toml.clone_into(&mut self.here.toml);
-        if let Some(there) = &mut self.there {
-            toml.clone_into(&mut there.toml);
-        }
-    }
-
-    /// This node first.
-    pub fn nodes(&self) -> Nodes<'_> {
-        let (site, here) = (self.site, &self.here);
-        match &self.there {
-            Some(there) => Nodes::new([&site.me.name, &site.peer.name], [here, there]),
-            None => Nodes::new([&site.me.name, &site.me.name], [here, here]),
-        }
-    }
+/// This node for a command that only runs programs, and so can do with the configuration that was accepted last.
+pub fn selected_node(selection: &Selection) -> Result<ThisNode, Failure> {
+    Ok(ThisNode::new(site(selection)?, String::new()))
 }
 
 /// Takes the steps, and prints each as it begins.

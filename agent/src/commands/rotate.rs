@@ -6,11 +6,12 @@ use std::time::Duration;
 use two_node_ha_config::{Config, PATH, Transport};
 
 use super::finished;
-use super::pair::{self, ThisNode};
+use super::pair;
 use super::status::picture::PairStatus;
 use super::status::picture_of;
 use super::until_both::until_both;
 use crate::failure::Failure;
+use crate::pair::ThisNode;
 use crate::setup::rendered::secret;
 use crate::tasks::{Answer, Cluster, Configuration, NodeState, Nodes, Task};
 
@@ -38,11 +39,10 @@ enum Step {
 }
 
 pub fn run(args: &Args) -> ExitCode {
-    finished(go(args))
+    finished(pair::this_node().and_then(|this| go(args, &this)))
 }
 
-fn go(args: &Args) -> Result<(), Failure> {
-    let this = ThisNode::load()?;
+pub(super) fn go(args: &Args, this: &ThisNode) -> Result<(), Failure> {
     let site = &this.site;
     let pair = this.log_in(args.options.ssh.as_deref())?;
     let nodes = pair.nodes();

@@ -13,8 +13,8 @@ use two_node_ha_timeline::{ANCHOR, FIELDS, Record, Takeover, picture, rebuild, s
 
 use super::finished;
 use crate::failure::Failure;
-use crate::login::Login;
 use crate::output;
+use crate::pair::RemoteJournal;
 
 /// Show the last takeover: which components it waited for, and how long
 ///
@@ -52,7 +52,7 @@ pub fn run(args: &Args) -> ExitCode {
 fn go(args: &Args) -> Result<(), Failure> {
     let mut journals = vec![Journal::Here];
     if let Some(destination) = &args.ssh {
-        let login = Login::open(destination, &Paths::from_env())?;
+        let login = RemoteJournal::open(destination, &Paths::from_env())?;
         journals.push(Journal::There(login));
         errln!("reading the journals of both nodes …");
     }
@@ -150,7 +150,7 @@ fn read(journals: &[Journal], arguments: &[String]) -> Result<Vec<Record>, Strin
 /// The journal of a node.
 enum Journal {
     Here,
-    There(Login),
+    There(RemoteJournal),
 }
 
 impl Journal {
@@ -169,7 +169,7 @@ impl Journal {
             .collect();
         let mut call = match self {
             Self::Here => Call::new(words[0], READING).args(&words[1..]),
-            Self::There(login) => login.call(&words, READING),
+            Self::There(login) => login.journalctl(&words[1..], READING),
         };
         call.output_limit = LONGEST;
         let output = System::new()

@@ -1,4 +1,4 @@
-//! Asks k8sd over its control socket whether its database is open. `GET /core/1.0` is answered from the node's own
+//! Speaks to k8sd over its control socket. Whether its database is open, `GET /core/1.0` answers from the node's own
 //! state (microcluster, internal/rest/resources/api_1.0.go). That takes 0.15 s, whatever the other members do.
 
 use std::path::Path;
@@ -12,9 +12,6 @@ use super::socket;
 /// The largest answer that is accepted, in bytes.
 const LARGEST: u64 = 1 << 16;
 
-/// With HTTP/1.0 the response is not chunked, and ends when the connection closes.
-const REQUEST: &[u8] = b"GET /core/1.0 HTTP/1.0\r\nHost: control.socket\r\n\r\n";
-
 #[derive(Deserialize)]
 struct Answer {
     metadata: Option<Server>,
@@ -27,10 +24,34 @@ struct Server {
 
 /// Asks the server on `socket`. The error says why there was no answer in time, or what the answer was.
 pub(super) fn ask(socket: &Path, within: Duration) -> Result<(), String> {
+    check_answer(&exchange(socket, "GET /core/1.0", "", within)?)
+}
+
+/// Has k8sd do something. `request` is the method and the path. Returns `false` if there is no such thing.
+pub fn order(socket: &Path, request: &str, json: &str, within: Duration) -> Result<bool, String> {
+    let answer = exchange(socket, request, json, within)?;
+    let (head, body) = answer.split_once("\r\n\r\n").unwrap_or_default();
+    let body: serde_json::Value = serde_json::from_str(body).unwrap_or_default();
+    match head.split_whitespace().nth(1) {
+        Some("200") => Ok(true),
+        Some("404") => Ok(false),
+        _ => Err(body["error"]
+            .as_str()
+            .unwrap_or("k8sd has ended without an answer")
+            .into()),
+    }
+}
+
+fn exchange(socket: &Path, request: &str, json: &str, within: Duration) -> Result<String, String> {
+    // With HTTP/1.0 the response is not chunked, and ends when the connection closes.
+    let request = format!(
+        "{request} HTTP/1.0\r\nHost: control.socket\r\nContent-Type: application/json\r\nContent-Length: {}\r\n\r\n{json}",
+        json.len()
+    );
     let answer = socket::ask(within, async {
         let mut stream = socket::connect(socket).await?;
         let lost = |error: std::io::Error| format!("speaking on {}: {error}", socket.display());
-        stream.write_all(REQUEST).await.map_err(lost)?;
+        stream.write_all(request.as_bytes()).await.map_err(lost)?;
         let mut answer = Vec::new();
         stream
             .take(LARGEST)
@@ -39,7 +60,7 @@ pub(super) fn ask(socket: &Path, within: Duration) -> Result<(), String> {
             .map_err(lost)?;
         Ok(answer)
     })?;
-    check_answer(&String::from_utf8_lossy(&answer))
+    Ok(String::from_utf8_lossy(&answer).into())
 }
 
 fn check_answer(answer: &str) -> Result<(), String> {

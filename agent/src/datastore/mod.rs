@@ -7,7 +7,7 @@ pub mod dqlite;
 mod engine;
 pub mod etcd;
 mod grpc;
-mod k8sd;
+pub mod k8sd;
 pub mod key_store;
 mod local;
 pub mod logs;

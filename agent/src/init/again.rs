@@ -37,6 +37,7 @@ pub(super) fn plan(nodes: [&NodeState; 2], config: &Config) -> Result<Option<Pla
         key: 0,
         secret: whose_secret(nodes),
         overwrite: [false; 2],
+        wipe: [false; 2],
         cluster: false,
         steps,
     }))

@@ -39,6 +39,8 @@ pub struct Plan {
     pub secret: usize,
     /// Whether the backing file or device of each node is overwritten.
     pub overwrite: [bool; 2],
+    /// Whether each node's copy of the volume has older databases, and is emptied.
+    pub wipe: [bool; 2],
     /// Whether Corosync and Pacemaker need a restart: the cluster is not formed yet, or its files or key will change.
     pub cluster: bool,
     /// The steps in their order, each in words.
@@ -85,6 +87,13 @@ pub fn plan(
         );
     }
     refused.extend(two_secrets(nodes, config));
+    refused.extend(nodes[voter].require_two_members(config).err());
+    if nodes[1].is_in_another_cluster_than(nodes[0]) {
+        refused.push(format!(
+            "{}: is in another Kubernetes cluster. Does --ssh lead to the right machine?",
+            nodes[1].node
+        ));
+    }
     if !refused.is_empty() {
         return Err(refused.join("\n"));
     }
@@ -93,6 +102,7 @@ pub fn plan(
         key: usize::from(nodes[0].key.is_none() && nodes[1].key.is_some()),
         secret: whose_secret(nodes),
         overwrite: nodes.map(|node| node.backing.as_ref().is_some_and(holds_data)),
+        wipe: nodes.map(|node| node.leftover),
         cluster: nodes[0].key != nodes[1].key
             || nodes
                 .iter()
@@ -159,6 +169,10 @@ fn in_the_way(node: &NodeState, config: &Config, path: &Path, allowed: bool) -> 
             size >> 20
         )),
         (None, Backing::Device(_)) => all.push(format!("{name}: there is no {shown}")),
+        _ if node.leftover && !allowed => all.push(format!(
+            "{name}: {shown} has the databases of an earlier set-up, or cannot be mounted. They would take the cluster \
+             back to that day. To empty it, and go on with today's: --overwrite {name}:{shown}"
+        )),
         (Some(backing), _) if holds_data(backing) && !allowed => {
             let (Content::FileSystem(what) | Content::Data(what)) = &backing.content else {
                 return all;
@@ -255,7 +269,7 @@ fn steps(
     }
     let words = "let the two agents connect to each other, with ssh keys that allow nothing else";
     steps.push((InitStep::ExchangeKeys, vec![words.to_owned()]));
-    if !volume_is_made(nodes, plan.voter, config) {
+    if plan.wipe.contains(&true) || !volume_is_made(nodes, plan.voter, config) {
         let mut words = Vec::new();
         for (node, overwrite) in nodes.iter().zip(plan.overwrite) {
             let (name, path) = (&node.node, path.display());
@@ -263,7 +277,7 @@ fn steps(
                 (None, Backing::File { size, .. }) => {
                     Some(format!("{name}: make {path}, {} MiB", size >> 20))
                 }
-                _ if overwrite => Some(format!("{name}: OVERWRITE {path}")),
+                _ if overwrite || node.leftover => Some(format!("{name}: OVERWRITE {path}")),
                 _ => None,
             });
         }

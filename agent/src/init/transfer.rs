@@ -3,24 +3,15 @@
 use std::time::Duration;
 
 use super::plan::{InitStep, Plan};
-use crate::tasks::{Answer, Content, NodeInterface, Nodes, Task};
+use crate::tasks::{Answer, Content, Nodes, Task};
 
 /// How long DRBD may take to find the other node.
 const CONNECT: Duration = Duration::from_secs(60);
 
-/// Runs the plan's steps, and reports progress through `say`. After a failure, planning again yields the remaining
-/// steps.
-pub fn carry_out(
-    plan: &Plan,
-    names: [&str; 2],
-    interfaces: [&dyn NodeInterface; 2],
-    say: &mut dyn FnMut(&str),
-) -> Result<(), String> {
-    Nodes::new(names, interfaces).carry_out(plan, say)
-}
-
 impl Nodes<'_> {
-    fn carry_out(&self, plan: &Plan, say: &mut dyn FnMut(&str)) -> Result<(), String> {
+    /// Runs the plan's steps, and reports progress through `say`. After a failure, planning again yields the remaining
+    /// steps.
+    pub fn carry_out(&self, plan: &Plan, say: &mut dyn FnMut(&str)) -> Result<(), String> {
         for (number, (step, words)) in plan.steps.iter().enumerate() {
             say(&format!(
                 "[{}/{}] {}",
@@ -39,11 +30,7 @@ impl Nodes<'_> {
                     let cluster = plan.cluster;
                     self.both(|_| Task::Start { cluster })?;
                 }
-                InitStep::Resources => {
-                    let voter = self.interfaces[plan.voter];
-                    let named = |why| format!("{}: {why}", self.names[plan.voter]);
-                    voter.resources().map_err(named)?;
-                }
+                InitStep::Resources => self.command(plan.voter, &["apply", "--yes"])?,
             }
         }
         Ok(())
@@ -53,6 +40,9 @@ impl Nodes<'_> {
         let below = self.both(|which| Task::Backing {
             overwrite: plan.overwrite[which],
         })?;
+        for which in (0..2).filter(|which| plan.wipe[*which]) {
+            self.ask(which, &Task::Wipe)?;
+        }
         let empty = |answer: &Answer| {
             matches!(answer, Answer::Backing(backing) if backing.content == Content::Zero
                 && backing.drbd.as_ref().is_some_and(|drbd| drbd.just_created))
@@ -80,6 +70,7 @@ mod tests {
     use super::super::plan;
     use super::*;
     use crate::peer::keys::KeyExchange;
+    use crate::tasks::NodeInterface;
     use crate::tasks::{BackingDevice, Cluster, Configuration, NodeState, fresh};
 
     /// Two nodes on which every task works at once, until the power fails.
@@ -153,6 +144,9 @@ mod tests {
 
     impl NodeInterface for Side<'_> {
         fn ask(&self, task: &Task) -> Result<Answer, String> {
+            if let Task::Command(_) = task {
+                return self.resources().map(|()| Answer::Done);
+            }
             let mut world = self.world();
             let (me, other) = (self.0, 1 - self.0);
             if !matches!(task, Task::Look | Task::Replication | Task::Export) {
@@ -267,7 +261,9 @@ mod tests {
             }
             Ok(Answer::Done)
         }
+    }
 
+    impl Side<'_> {
         fn resources(&self) -> Result<(), String> {
             let mut world = self.world();
             world.effect()?;

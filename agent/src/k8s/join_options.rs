@@ -26,6 +26,23 @@ const OF_THE_MEMBER: [&str; 4] = [
 /// The snap makes this file of `conf.d` itself, with the node's address.
 const WEBHOOK: &str = "auth-token-webhook.conf";
 
+/// The ends of the arguments into which the snap puts a node's address.
+const WITH_ADDRESS: [&str; 4] = ["address", "--node-ip", "-client-urls", "-peer-urls"];
+const AUTHORITIES: [&str; 3] = ["ca", "client-ca", "front-proxy-ca"];
+/// With the authorities, the certificates and keys that a join makes.
+const OF_A_JOIN: [&str; 10] = [
+    "apiserver",
+    "apiserver-etcd-client",
+    "apiserver-kubelet-client",
+    "front-proxy-client",
+    "kubelet",
+    "serviceaccount",
+    "etcd/ca",
+    "etcd/client",
+    "etcd/peer",
+    "etcd/server",
+];
+
 type Texts = BTreeMap<String, String>;
 
 #[derive(Debug, Serialize)]
@@ -37,6 +54,19 @@ pub struct JoinOptions {
     containerd_base_dir: Option<String>,
     #[serde(flatten)]
     arguments: BTreeMap<String, Texts>,
+    /// The settings that these options cannot express, without their values, which may be secret.
+    #[serde(skip)]
+    pub uncarried: Vec<String>,
+}
+
+/// The certificates of the authorities that have no key here. k8sd then cannot make a node's certificates.
+pub fn external_authorities(paths: &Paths, config: &Config) -> Vec<String> {
+    let all = AUTHORITIES
+        .iter()
+        .map(|name| config.k8s.pki_dir.join(format!("{name}.crt")));
+    all.filter(|file| paths.at(file).exists() && !paths.at(&file.with_extension("key")).exists())
+        .map(|file| file.display().to_string())
+        .collect()
 }
 
 impl JoinOptions {
@@ -75,7 +105,7 @@ impl JoinOptions {
             .map(|one| one.to_string())
             .collect();
         let names_a_node = |text: &str| addresses.iter().any(|address| has_address(text, address));
-        let mut arguments = BTreeMap::new();
+        let (mut arguments, mut uncarried) = (BTreeMap::new(), BTreeSet::new());
         for service in [
             k8s.distribution.control_plane,
             &[k8s.distribution.datastore.service],
@@ -84,15 +114,37 @@ impl JoinOptions {
         .concat()
         {
             let file = Arguments::read(&paths.at(&k8s.arguments_file(service)))?;
-            let mut kept: Texts = file
-                .all()
-                .map(|(name, value)| (name.into(), value.into()))
-                .collect();
-            kept.retain(|name, value| {
-                !names_a_node(value) && !OF_THE_MEMBER.iter().any(|own| name.starts_with(own))
-            });
+            let mut kept = Texts::new();
+            for (name, value) in file.all() {
+                if OF_THE_MEMBER.iter().any(|own| name.starts_with(own)) {
+                    continue;
+                }
+                if names_a_node(value) {
+                    if !WITH_ADDRESS.iter().any(|end| name.ends_with(end)) {
+                        uncarried
+                            .insert(format!("{service}'s {name}, which names a node's address"));
+                    }
+                } else if kept
+                    .insert(name.into(), value.into())
+                    .is_some_and(|earlier| earlier != value)
+                {
+                    uncarried.insert(format!("{service}'s {name}, but for its last value"));
+                }
+            }
             if !kept.is_empty() {
                 arguments.insert(format!("extra-node-{service}-args"), kept);
+            }
+        }
+        for entry in paths
+            .at(&k8s.arguments_file(""))
+            .read_dir()
+            .into_iter()
+            .flatten()
+            .flatten()
+        {
+            let name = entry.file_name().to_string_lossy().into_owned();
+            if name.ends_with("-env") {
+                uncarried.insert(format!("the file {}", k8s.arguments_file(&name).display()));
             }
         }
         let mut extra_sans = BTreeSet::from_iter(certificates::names(
@@ -105,19 +157,24 @@ impl JoinOptions {
             extra_node_config_files: files(&paths.at(&k8s.arguments_file("conf.d")))?,
             containerd_base_dir: None,
             arguments,
+            uncarried: uncarried.into_iter().collect(),
         })
     }
 
     /// The files of this node that the arguments name, and that no join brings along.
     pub fn other_files(&self, paths: &Paths, config: &Config) -> Vec<PathBuf> {
-        let of_the_snap = [config.k8s.arguments_file(""), config.k8s.pki_dir.clone()];
+        let is_brought = |file: &Path| {
+            let mut made = AUTHORITIES.iter().chain(&OF_A_JOIN);
+            file.parent() == Some(&config.k8s.arguments_file("conf.d"))
+                || made.any(|name| file.with_extension("") == config.k8s.pki_dir.join(name))
+        };
         let values = self.arguments.values().flatten();
         // A log is written by the service, and a kubeconfig by the snap.
         let read =
             values.filter(|(name, _)| !name.contains("log-") && !name.ends_with("kubeconfig"));
         read.map(|(_, value)| PathBuf::from(value))
             .filter(|file| file.is_absolute() && paths.at(file).is_file())
-            .filter(|file| !of_the_snap.iter().any(|own| file.starts_with(own)))
+            .filter(|file| !is_brought(file))
             .collect()
     }
 
@@ -220,6 +277,38 @@ mod tests {
         assert_eq!(
             read(&JoinOptions::to_join_again(&paths, &config).unwrap()),
             wanted
+        );
+    }
+
+    #[test]
+    fn what_a_join_neither_carries_nor_brings_is_named() {
+        let root = tempfile::tempdir().unwrap();
+        let (paths, config) = (Paths::rooted(root.path().into()), etcd_config());
+        let (arguments, pki) = (|name| config.k8s.arguments_file(name), &config.k8s.pki_dir);
+        let server = "--advertise-address=10.0.0.1\n--oidc-issuer-url=https://10.0.0.1\n--service-account-key-file=/old\n\
+                      --service-account-key-file=/etc/kubernetes/pki/serviceaccount.key\n\
+                      --encryption-provider-config=/etc/kubernetes/pki/keys.yaml\n";
+        for (file, text) in [
+            (arguments("kube-apiserver"), server),
+            (arguments("containerd-env"), "HTTPS_PROXY=hunter2"),
+            (pki.join("serviceaccount.key"), ""),
+            (pki.join("keys.yaml"), ""),
+        ] {
+            fs::create_dir_all(paths.at(&file).parent().unwrap()).unwrap();
+            fs::write(paths.at(&file), text).unwrap();
+        }
+        let options = JoinOptions::to_join_again(&paths, &config).unwrap();
+        assert_eq!(
+            options.other_files(&paths, &config),
+            [pki.join("keys.yaml")]
+        );
+        assert_eq!(
+            options.uncarried,
+            [
+                "kube-apiserver's --oidc-issuer-url, which names a node's address",
+                "kube-apiserver's --service-account-key-file, but for its last value",
+                "the file /var/snap/k8s/common/args/containerd-env",
+            ]
         );
     }
 }

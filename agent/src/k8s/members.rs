@@ -2,7 +2,7 @@
 
 use std::net::IpAddr;
 
-use two_node_ha_config::Config;
+use two_node_ha_config::{Config, Database};
 use two_node_ha_dqlite::{NodeInfo, read_cluster, read_info};
 use two_node_ha_node::Paths;
 use two_node_ha_node::database::raft_directory;
@@ -13,16 +13,44 @@ fn address(member: &NodeInfo) -> Option<IpAddr> {
     member.host_port()?.0.parse().ok()
 }
 
-fn directory(paths: &Paths, config: &Config) -> std::path::PathBuf {
+/// The database that has the list of members.
+fn database(config: &Config) -> Database {
     let distribution = config.k8s.distribution;
-    let store = distribution
+    distribution
         .manager
         .as_ref()
-        .unwrap_or(&distribution.datastore);
-    raft_directory(
-        store.database,
-        &paths.state_directory(config, store.database),
+        .unwrap_or(&distribution.datastore)
+        .database
+}
+
+fn directory(paths: &Paths, config: &Config) -> std::path::PathBuf {
+    let database = database(config);
+    raft_directory(database, &paths.state_directory(config, database))
+}
+
+/// The certificate that all members share.
+pub fn certificate(paths: &Paths, config: &Config) -> Option<String> {
+    std::fs::read_to_string(
+        paths
+            .state_directory(config, database(config))
+            .join("cluster.crt"),
     )
+    .ok()
+}
+
+/// Fails unless each of dqlite's databases lists one member. dqlite rewrites these lists twice a minute.
+pub fn require_only_one(paths: &Paths, config: &Config) -> Result<(), String> {
+    config.k8s.dqlite_databases().try_for_each(|database| {
+        let raft = raft_directory(database, &paths.state_directory(config, database));
+        let all = read_cluster(&raft)
+            .map_err(|error| error.to_string())?
+            .unwrap_or_default();
+        if all.len() == 1 {
+            return Ok(());
+        }
+        let all: Vec<_> = all.iter().map(|member| &*member.address).collect();
+        Err(format!("{database} has the members [{}]", all.join(", ")))
+    })
 }
 
 /// `None` if this node is no member.

@@ -1,5 +1,6 @@
 //! Requests to the API server over HTTPS.
 
+use std::net::{IpAddr, SocketAddr};
 use std::time::Duration;
 
 use http::{Method, Request, Response};
@@ -34,6 +35,17 @@ impl KubeClient {
                 config.k8s.kubeconfig.display()
             )
         })
+    }
+
+    /// The same for the API server of the node with this address.
+    pub fn on(self, address: IpAddr) -> Result<Self, String> {
+        let own: http::Uri = self
+            .server
+            .parse()
+            .map_err(|error| format!("{}: {error}", self.server))?;
+        let theirs = SocketAddr::new(address, own.port_u16().unwrap_or(443));
+        let server = format!("{}://{theirs}", own.scheme_str().unwrap_or("https"));
+        Ok(Self { server, ..self })
     }
 
     fn with(credentials: Credentials) -> Option<Self> {

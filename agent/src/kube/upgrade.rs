@@ -29,9 +29,20 @@ struct Status {
 
 /// The name and the phase of the newest upgrade, unless it is completed. Early revisions of the snap keep no records.
 pub fn unfinished(api: &dyn Api) -> Result<Option<String>, ApiError> {
+    all(api).map(newest_unfinished)
+}
+
+/// The same for the newest upgrade that k8sd is still at. It has given up one that has failed.
+pub fn in_progress(api: &dyn Api) -> Result<Option<String>, ApiError> {
+    let mut all = all(api)?;
+    all.retain(|one| !matches!(&*one.status.phase, "Completed" | "Failed"));
+    Ok(newest_unfinished(all))
+}
+
+fn all(api: &dyn Api) -> Result<Vec<Upgrade>, ApiError> {
     match list(api, UPGRADES) {
-        Err(error) if error.status == Some(404) => Ok(None),
-        all => all.map(newest_unfinished),
+        Err(error) if error.status == Some(404) => Ok(Vec::new()),
+        all => all,
     }
 }
 

@@ -22,20 +22,22 @@ pub fn is_alone(state: &Path) -> bool {
     host.is_some_and(|host| host.is_loopback())
 }
 
-/// Takes a node out of dqlite and of Kubernetes, also if that was done before. By its address, MicroK8s finds dqlite's
-/// member even if the Node is gone; it then ends with an error all the same.
-pub fn remove(runner: &dyn Runner, config: &Config, address: IpAddr) -> Result<(), String> {
-    let call = k8s::command(config, SNAP).args(["remove-node", &address.to_string(), "--force"]);
-    let output = runner.run(&call).map_err(|error| error.to_string())?;
-    let said = String::from_utf8_lossy(&output.stdout);
-    if output.success() || said.contains("does not exist in Kubernetes") {
+/// Takes the token of an [`invitation`] out of MicroK8s' list. A join does that too, unless the token has a time limit.
+pub fn revoke(paths: &Paths, config: &Config, invitation: &str) -> Result<(), String> {
+    let file = format!(
+        "/var/snap/{}/current/credentials/cluster-tokens.txt",
+        config.k8s.snap
+    );
+    let failed = |error| format!("changing {file}: {error}");
+    let path = paths.at(Path::new(&file));
+    let all = std::fs::read_to_string(&path).map_err(failed)?;
+    let is_other = |line: &&str| Some(line.trim()) != invitation.split('/').nth(1);
+    let others: String = all.split_inclusive('\n').filter(is_other).collect();
+    if others == all {
         return Ok(());
     }
-    let errors = String::from_utf8_lossy(&output.stderr);
-    Err(format!(
-        "`microk8s remove-node {address} --force` has failed: {}",
-        [said, errors].concat().trim()
-    ))
+    // In place, so that MicroK8s' group keeps the file.
+    std::fs::write(&path, others).map_err(failed)
 }
 
 /// The argument of `microk8s join`, with a new token. `address` is this node's.
@@ -58,7 +60,7 @@ pub fn invitation(
     ))
 }
 
-/// Joins this node. MicroK8s gives it the address from which its request came.
+/// Joins this node. MicroK8s gives it the address from which its request came, and takes the token only as an argument.
 pub fn join(
     runner: &dyn Runner,
     paths: &Paths,

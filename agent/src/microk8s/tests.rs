@@ -175,25 +175,6 @@ fn only_the_snaps_own_lease_times_are_raised_and_given_back() {
 }
 
 #[test]
-fn a_node_that_is_gone_already_counts_as_removed_and_no_other_failure_does() {
-    let config = Installation::new().config;
-    let remove = |said: &str| {
-        let runner =
-            Scripted::new().answer("snap run microk8s remove-node 10.0.0.2 --force", 1, said);
-        membership::remove(&runner, &config, [10, 0, 0, 2].into())
-    };
-    assert_eq!(
-        remove("Node 10.0.0.2 does not exist in Kubernetes."),
-        Ok(())
-    );
-    assert!(
-        remove("Contacting node failed.")
-            .unwrap_err()
-            .contains("Contacting node failed.")
-    );
-}
-
-#[test]
 fn a_join_shows_no_token_and_has_to_end_at_the_configured_address() {
     let node = Installation::new();
     node.write("current/args/cluster-agent", "--bind 0.0.0.0:25001\n");

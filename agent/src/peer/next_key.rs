@@ -39,6 +39,9 @@ pub fn admit(paths: &Paths, peer: &str, from: &[IpAddr], key: &str) -> Result<()
 pub fn put_to_use(paths: &Paths) -> Result<(), String> {
     let (next, key) = (paths.peer_keys().join(NEXT), paths.peer_keys().join(KEY));
     let public = |private: &Path| private.with_extension("pub");
+    if !next.exists() && public(&key).exists() {
+        return Ok(());
+    }
     // ssh-keygen does not sync. And ssh works without a public half, but not with that of another key.
     two_node_ha_disk::effects::sync_all(&paths.peer_keys())
         .and_then(|()| remove_file_if_there(&public(&key)))

@@ -15,8 +15,8 @@ use two_node_ha_config::Config;
 use two_node_ha_node::Paths;
 
 use super::unmount::{Device, Failed, Mount, deepest_first, goes_with, unmount_all, within};
-use crate::login::quoted;
 use crate::mounts::DRBD_MAJOR;
+use crate::shell::quoted;
 
 /// The entry of the runbook.
 pub const SEE: &str = "see two-node-ha-runbook(7), \"The volume is mounted a second time\"";

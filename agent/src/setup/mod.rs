@@ -7,5 +7,6 @@ pub mod dated;
 pub mod device;
 pub mod file;
 pub mod forwarder;
+pub mod offline_volume;
 pub mod rendered;
 pub mod saved_cib;

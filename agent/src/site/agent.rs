@@ -4,6 +4,7 @@ use std::sync::mpsc::{Receiver, channel};
 use std::thread;
 use std::time::Duration;
 
+use two_node_ha_command::System;
 use two_node_ha_node::Paths;
 use two_node_ha_planner::Decision;
 use two_node_ha_planner::observation::Observation;
@@ -13,6 +14,7 @@ use two_node_ha_planner::split_brain::plan::Step;
 use two_node_ha_protocol::control::{Request, Response, Status};
 
 use super::connection::Connection;
+use super::outside::Outside;
 use crate::failure::Failure;
 
 /// Delay between attempts to connect to an unreachable agent.
@@ -23,6 +25,7 @@ const RECONNECT: Duration = Duration::from_secs(1);
 pub struct Agent<'a> {
     paths: &'a Paths,
     within: Option<Duration>,
+    outside: Option<&'a dyn Outside>,
 }
 
 impl<'a> Agent<'a> {
@@ -31,6 +34,14 @@ impl<'a> Agent<'a> {
         Self {
             paths,
             within: None,
+            outside: None,
+        }
+    }
+
+    pub(super) fn through(self, outside: &'a dyn Outside) -> Self {
+        Self {
+            outside: Some(outside),
+            ..self
         }
     }
 
@@ -43,7 +54,10 @@ impl<'a> Agent<'a> {
     }
 
     pub fn status(&self) -> Result<Status, Failure> {
-        self.statuses(false)?.next()
+        match self.ask(&Request::Status)? {
+            Response::Status(status) => Ok(*status),
+            other => Err(unexpected(&other)),
+        }
     }
 
     /// The status now and, with `watch`, again at each change.
@@ -52,7 +66,7 @@ impl<'a> Agent<'a> {
             true => Request::Watch,
             false => Request::Status,
         };
-        self.connect(&request).map(Statuses)
+        Connection::open_within(self.paths, &request, self.within).map(Statuses)
     }
 
     /// The last observation, and the decision from it.
@@ -105,15 +119,9 @@ impl<'a> Agent<'a> {
     }
 
     fn ask(&self, request: &Request) -> Result<Response, Failure> {
-        Ok(self.connect(request)?.answer()?)
-    }
-
-    fn connect(&self, request: &Request) -> Result<Connection, Failure> {
-        let connection = Connection::open(self.paths, request)?;
-        if let Some(within) = self.within {
-            connection.wait_at_most(within)?;
-        }
-        Ok(connection)
+        self.outside
+            .unwrap_or(&System::new())
+            .ask_agent(self.paths, request, self.within)
     }
 }
 

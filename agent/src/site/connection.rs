@@ -15,6 +15,19 @@ pub struct Connection {
 }
 
 impl Connection {
+    /// Opens a connection on which each answer may take this long.
+    pub(super) fn open_within(
+        paths: &Paths,
+        request: &Request,
+        within: Option<Duration>,
+    ) -> Result<Self, Failure> {
+        let connection = Self::open(paths, request)?;
+        if let Some(within) = within {
+            connection.wait_at_most(within)?;
+        }
+        Ok(connection)
+    }
+
     /// Connects and sends the request.
     pub fn open(paths: &Paths, request: &Request) -> Result<Self, Failure> {
         let path = paths.agent_socket();

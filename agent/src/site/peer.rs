@@ -11,7 +11,7 @@ use two_node_ha_planner::split_brain::plan::Step;
 use two_node_ha_protocol::control::Status;
 use two_node_ha_protocol::peer::{Request, Response, VERSION};
 
-use crate::peer::client::{Client, Error, Peer as _};
+use crate::peer::client::{Client, Error, Peer};
 
 /// Why a call to the peer's agent failed.
 #[derive(Debug, thiserror::Error)]
@@ -29,14 +29,18 @@ pub enum NoAnswer {
 #[derive(Debug)]
 pub struct PeerAgent {
     name: String,
-    client: Client,
+    client: Box<dyn Peer>,
 }
 
 impl PeerAgent {
     pub fn new(config: &Config, peer: &Node, paths: &Paths) -> Self {
+        Self::with(peer, Box::new(Client::new(config, peer, paths)))
+    }
+
+    pub(super) fn with(peer: &Node, client: Box<dyn Peer>) -> Self {
         Self {
             name: peer.name.clone(),
-            client: Client::new(config, peer, paths),
+            client,
         }
     }
 

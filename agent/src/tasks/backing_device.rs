@@ -9,6 +9,7 @@ use rustix::fs::{SeekFrom, seek};
 use rustix::io::Errno;
 use serde::{Deserialize, Serialize};
 use two_node_ha_copies::Generation;
+use two_node_ha_disk::effects;
 
 /// Bytes that are read at either end of a device: every file system and volume manager leaves a signature there.
 const END: u64 = 1 << 20;
@@ -68,6 +69,18 @@ impl BackingDevice {
             content,
         }))
     }
+}
+
+/// Zeroes what [`BackingDevice::look`] reads of a device, the beginning last. DRBD's metadata stays.
+pub(super) fn zero_both_ends(file: &File) -> io::Result<()> {
+    let (_, end) = metadata(file, seek(file, SeekFrom::End(0))?)?;
+    let zeros = vec![0; usize::try_from((2 * END).min(end)).unwrap_or(0)];
+    [end.saturating_sub(2 * END), 0]
+        .into_iter()
+        .try_for_each(|at| {
+            effects::write_at(file, &zeros, at)?;
+            effects::sync(file)
+        })
 }
 
 /// Returns DRBD's metadata, if any, and the offset at which the data area ends.

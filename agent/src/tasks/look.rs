@@ -12,7 +12,7 @@ use super::{Cluster, NodeState, Readdressing, configuration, newcomer};
 use crate::backup::hold;
 use crate::doctor::{corosync_reloads_key, preflight};
 use crate::k8s::installed::Installed;
-use crate::k8s::members;
+use crate::k8s::{join_options, members};
 use crate::observe::live;
 use crate::setup::cluster;
 use crate::setup::file::{self, State, Wanted};
@@ -35,9 +35,16 @@ impl Node<'_> {
             }
             _ => true,
         };
+        let installed = Installed::here(self.runner, config);
         Ok(NodeState {
             member: found.iter().any(has_identity),
-            snap: Installed::here(self.runner, config).map(|snap| snap.version),
+            snap: installed.as_ref().map(|snap| snap.version.clone()),
+            revision: installed.map(|snap| snap.revision),
+            leftover: false,
+            members: members::addresses(paths, config),
+            cluster_certificate: members::certificate(paths, config)
+                .map(|text| format!("{:x}", Sha256::digest(text.trim()))),
+            external_authorities: join_options::external_authorities(paths, config),
             missing_addresses: newcomer::lacking(&self.nodes()?.0.addresses()),
             reloads_key: corosync_reloads_key(self.runner),
             rotating: paths.rotating().exists(),

@@ -1,12 +1,15 @@
 //! The tasks by which a node leaves and joins the Kubernetes cluster.
 
+use std::net::SocketAddr;
 use std::time::Duration;
 
 use two_node_ha_command::succeed;
+use two_node_ha_config::Database;
 use two_node_ha_planner::State;
 use two_node_ha_planner::plan::READY_TO_JOIN;
 
 use super::local::Node;
+use crate::datastore::k8sd;
 use crate::k8s::members;
 use crate::microk8s::membership as microk8s;
 use crate::site::PeerAgent;
@@ -14,11 +17,14 @@ use crate::{holder, k8s, lock, wait};
 
 /// The snap waits for a member that is gone for minutes, and its own limit of a join is too short for a slow machine.
 const SNAP: Duration = Duration::from_secs(600);
-/// How long k8sd may take to undo a join.
+/// How long k8sd may take to undo a join or to start, and dqlite to rewrite its list of members.
 const UNDO: Duration = Duration::from_secs(120);
+/// The default of `k8s join-cluster`.
+const K8SD_PORT: u16 = 6400;
 
 impl Node<'_> {
-    /// With `--force` this also succeeds if the node was removed before.
+    /// Only the lists of members show the result. With `--force`, k8sd succeeds whatever has failed, and MicroK8s fails
+    /// if the node was removed before.
     pub(super) fn remove_peer(&self) -> Result<(), String> {
         if !holder::is_held(self.paths).unwrap_or(false) {
             return Err(
@@ -26,12 +32,37 @@ impl Node<'_> {
                     .into(),
             );
         }
+        let (peer, distribution) = (self.nodes()?.1, self.config.k8s.distribution);
+        // By its address, MicroK8s finds dqlite's member even if the Node is gone.
+        let node = if distribution.is_microk8s() {
+            peer.address.to_string()
+        } else {
+            peer.name.clone()
+        };
+        let call = k8s::command(self.config, SNAP).args(["remove-node", &node, "--force"]);
+        let said = succeed(self.runner, &call).err();
+        wait::until_ok(UNDO, || members::require_only_one(self.paths, self.config)).map_err(|why| {
+            format!(
+                "{}, and {why}; see two-node-ha-runbook(7), \"A node cannot leave or join Kubernetes\"",
+                said.unwrap_or_else(|| format!("`{call}` has ended"))
+            )
+        })
+    }
+
+    fn order_k8sd(&self, request: &str, json: &str, within: Duration) -> Result<bool, String> {
+        let socket = self
+            .paths
+            .state_directory(self.config, Database::K8sd)
+            .join("control.socket");
+        k8sd::order(&socket, request, json, within)
+    }
+
+    pub(super) fn revoke_token(&self, token: &str) -> Result<(), String> {
         if self.config.k8s.distribution.is_microk8s() {
-            return microk8s::remove(self.runner, self.config, self.nodes()?.1.address);
+            return microk8s::revoke(self.paths, self.config, token);
         }
-        let call =
-            k8s::command(self.config, SNAP).args(["remove-node", self.names()?.1, "--force"]);
-        succeed(self.runner, &call).map(drop)
+        let request = format!("DELETE /core/1.0/tokens/{}", self.names()?.1.to_lowercase());
+        self.order_k8sd(&request, "", UNDO).map(drop)
     }
 
     /// Waits until the peer's agent has made room for a join.
@@ -56,7 +87,13 @@ impl Node<'_> {
                 self.nodes()?.0.address,
             );
         }
-        let call = k8s::command(self.config, SNAP).args(["get-join-token", &peer.name]);
+        // k8sd would return an earlier token, which may be about to expire.
+        self.revoke_token("")?;
+        let call = k8s::command(self.config, SNAP).args([
+            "get-join-token",
+            &peer.name,
+            "--expires-in=30m",
+        ]);
         let token = succeed(self.runner, &call)?.stdout;
         Ok(String::from_utf8_lossy(&token).trim().to_owned())
     }
@@ -69,19 +106,15 @@ impl Node<'_> {
             .map_err(|error| format!("locking {}: {error}", file.display()))?
             .map_err(|other| format!("{other} is joining it already"))?;
         let node = self.nodes()?.0;
+        let has_joined = || members::own_address(self.paths, self.config) == Some(node.address);
+        if has_joined() {
+            return self.run("sync", &[]);
+        }
         if self.config.k8s.distribution.is_microk8s() {
             microk8s::join(self.runner, self.paths, self.config, token, node.address)?;
             return self.run("sync", &[]);
         }
-        let call = k8s::command(self.config, 2 * SNAP)
-            .args(["join-cluster", token, "--file=-"])
-            .args([
-                format!("--name={}", node.name),
-                format!("--address={}", node.address),
-                format!("--timeout={}s", SNAP.as_secs()),
-            ])
-            .input(options);
-        if let Err(why) = succeed(self.runner, &call) {
+        if let Err(why) = self.join_by_k8sd(token, options) {
             let is_undone = || {
                 Ok::<_, String>(
                     members::own_address(self.paths, self.config)
@@ -92,87 +125,35 @@ impl Node<'_> {
             wait::until(wait::deadline(UNDO), Duration::from_secs(1), is_undone)?;
             return Err(why.replace(token, "TOKEN"));
         }
+        if !has_joined() {
+            return Err("k8sd has ended the join, and is no member; see `journalctl -b -u 'snap.*.k8sd.service'`".into());
+        }
         // The snap syncs neither the certificates nor the arguments that it has written.
         self.run("sync", &[])
+    }
+
+    /// The request of `k8s join-cluster`. That command takes the token only as an argument, which every user can read.
+    fn join_by_k8sd(&self, token: &str, options: &str) -> Result<(), String> {
+        let node = self.nodes()?.0;
+        wait::until_ok(UNDO, || self.order_k8sd("GET /core/1.0/ready", "", UNDO))?;
+        let request = serde_json::json!({
+            "name": node.name,
+            "address": SocketAddr::new(node.address, K8SD_PORT),
+            "token": token,
+            "config": options,
+            "timeout": SNAP.as_secs() * 1_000_000_000,
+        });
+        self.order_k8sd(
+            "POST /1.0/k8sd/cluster/join",
+            &request.to_string(),
+            2 * SNAP,
+        )?
+        .then_some(())
+        .ok_or_else(|| {
+            "this k8sd does not know the request for a join: use `k8s join-cluster`".into()
+        })
     }
 }
 
 #[cfg(test)]
-mod tests {
-    use two_node_ha_command::scripted::Scripted;
-    use two_node_ha_config::Database;
-    use two_node_ha_node::Paths;
-    use two_node_ha_node::database::raft_directory;
-    use two_node_ha_planner::world::{TOML, config};
-
-    use super::*;
-
-    /// Runs a test on haone, whose snap ends with this code.
-    fn on_haone(code: i32, test: impl Fn(&Node<'_>, &Scripted)) {
-        let root = tempfile::tempdir().unwrap();
-        let (paths, runner) = (
-            &Paths::rooted(root.path().into()),
-            &Scripted::new().answer("snap", code, ""),
-        );
-        std::fs::create_dir_all(paths.run()).unwrap();
-        test(
-            &Node {
-                config: &config(),
-                toml: TOML,
-                paths,
-                runner,
-            },
-            runner,
-        );
-    }
-
-    #[test]
-    fn only_the_voter_removes_its_peer() {
-        on_haone(0, |node, runner| {
-            assert!(node.remove_peer().is_err() && runner.calls().is_empty());
-            let _role = holder::take(node.paths).unwrap();
-            node.remove_peer().unwrap();
-            assert_eq!(runner.calls(), ["snap run k8s remove-node hatwo --force"]);
-        });
-    }
-
-    #[test]
-    fn a_join_names_the_configured_address_and_its_failure_does_not_show_the_token() {
-        on_haone(1, |node, runner| {
-            let why = node.join("hunter2", "{}").unwrap_err();
-            assert!(!why.contains("hunter2"), "{why}");
-            let named = format!("--name=haone --address={}", node.config.nodes[0].address);
-            assert!(runner.calls()[0].contains(&named), "{:?}", runner.calls());
-        });
-    }
-
-    #[test]
-    fn a_join_that_has_failed_lasts_until_k8sd_has_undone_it() {
-        on_haone(1, |node, _| {
-            let paths = node.paths;
-            let raft = raft_directory(
-                Database::K8sd,
-                &paths.state_directory(node.config, Database::K8sd),
-            );
-            std::fs::create_dir_all(&raft).unwrap();
-            std::fs::write(
-                raft.join("info.yaml"),
-                "ID: 7\nAddress: 192.0.2.1:6400\nRole: 2\n",
-            )
-            .unwrap();
-            std::thread::scope(|scope| {
-                let k8sd = scope.spawn(|| {
-                    let is_held = || lock::is_held(&paths.joining()).map(|held| held.then_some(()));
-                    let pause = Duration::from_millis(10);
-                    wait::until(wait::deadline(Duration::from_secs(30)), pause, is_held).unwrap();
-                    std::thread::sleep(20 * pause);
-                    let still = is_held().unwrap();
-                    std::fs::remove_dir_all(&raft).unwrap();
-                    still
-                });
-                node.join("hunter2", "{}").unwrap_err();
-                assert_eq!(k8sd.join().unwrap(), Some(()));
-            });
-        });
-    }
-}
+mod tests;

@@ -1,8 +1,9 @@
-//! Tasks that a command gives to both nodes, over the administrator's ssh login. Each may be repeated.
+//! Tasks that a command gives to both nodes. Each may be repeated.
 
 mod addresses;
 mod backing_device;
 pub mod configuration;
+mod leftover;
 mod local;
 mod look;
 mod membership;
@@ -11,7 +12,6 @@ mod node;
 mod nodes;
 mod overwrite;
 mod protocol;
-mod reach;
 mod readdressing;
 mod source_address;
 mod state;
@@ -19,11 +19,10 @@ mod volume;
 
 pub use backing_device::{BackingDevice, Content};
 pub use node::answer;
-pub use nodes::{NodeInterface, Nodes};
+pub use nodes::{HERE, NodeInterface, Nodes, Pending, THERE};
 pub use overwrite::Overwrite;
 pub use protocol::{Answer, Ask, Task};
-pub use reach::{Here, There};
-pub use readdressing::Readdressing;
+pub use readdressing::{KEPT_SETTINGS, Readdressing};
 #[cfg(test)]
 pub use state::fresh;
 pub use state::{Cluster, Configuration, NodeState};

@@ -11,7 +11,7 @@ use two_node_ha_disk::{atomic, effects, remove_file_if_there, rename_new};
 use two_node_ha_node::Paths;
 
 use super::local::{COROSYNC_KEY, Node, part};
-use super::{Answer, Ask, Readdressing, Task, configuration, newcomer};
+use super::{Answer, Ask, Readdressing, Task, configuration, newcomer, readdressing};
 use crate::backup::hold;
 use crate::k8s::join_options::JoinOptions;
 use crate::peer::{keys, next_key};
@@ -27,6 +27,11 @@ pub fn answer(
     paths: &Paths,
     runner: &dyn Runner,
 ) -> Result<Answer, String> {
+    if let Task::Run { words, within } = &ask.task {
+        let (program, arguments) = words.split_first().ok_or("no program is named")?;
+        let output = succeed(runner, &Call::new(program, *within).args(arguments))?;
+        return Ok(Answer::Text(String::from_utf8_lossy(&output.stdout).into()));
+    }
     let here = env!("CARGO_PKG_VERSION");
     if ask.version != here {
         return Err(format!(
@@ -52,6 +57,16 @@ impl Node<'_> {
         let (config, paths, runner) = (self.config, self.paths, self.runner);
         let resource = config.volume.resource.as_str();
         match task {
+            Task::Run { .. } | Task::Command(_) => return Err("only a worker runs that".into()),
+            Task::HasDatabases => return Ok(Answer::Whether(self.has_databases())),
+            Task::Wipe => self.wipe()?,
+            Task::RevokeToken(token) => self.revoke_token(token)?,
+            Task::UncarriedSettings => {
+                return Ok(Answer::Lacking(
+                    JoinOptions::to_join_again(paths, config)?.uncarried,
+                ));
+            }
+            Task::KeepSettings => readdressing::keep_settings(paths, config)?,
             Task::Look => return self.look().map(|found| Answer::State(Box::new(found))),
             Task::Files => self.files()?,
             Task::Secret(secret) => {

@@ -5,12 +5,21 @@ use std::time::{Duration, Instant};
 use super::{Answer, NodeState, Task};
 use crate::wait::{self, Printed};
 
+/// The indexes of [`Nodes`].
+pub const HERE: usize = 0;
+pub const THERE: usize = 1;
+
+/// Waits for the answer to a task that has begun.
+pub type Pending<'a> = Box<dyn FnOnce() -> Result<Answer, String> + 'a>;
+
 /// The interface to a node on which tasks are done.
-pub trait NodeInterface: Sync {
+pub trait NodeInterface {
     fn ask(&self, task: &Task) -> Result<Answer, String>;
 
-    /// Gives Pacemaker its resources, and waits until the databases run on the volume.
-    fn resources(&self) -> Result<(), String>;
+    fn begin(&self, task: &Task) -> Pending<'_> {
+        let answer = self.ask(task);
+        Box::new(|| answer)
+    }
 }
 
 /// The two nodes. The first is the one where the command was typed.
@@ -62,6 +71,18 @@ impl<'a> Nodes<'a> {
             .map(drop)
     }
 
+    /// Runs a program, and returns its output.
+    pub fn run(&self, which: usize, words: &[&str], within: Duration) -> Result<String, String> {
+        let words = words.iter().map(ToString::to_string).collect();
+        self.text(which, &Task::Run { words, within })
+    }
+
+    /// Runs a command of two-node-ha, and prints its output.
+    pub fn command(&self, which: usize, words: &[&str]) -> Result<(), String> {
+        let words = words.iter().map(ToString::to_string).collect();
+        self.ask(which, &Task::Command(words)).map(drop)
+    }
+
     /// The answer to a task that returns a text.
     pub fn text(&self, which: usize, task: &Task) -> Result<String, String> {
         match self.ask(which, task)? {
@@ -99,16 +120,9 @@ impl<'a> Nodes<'a> {
 
     /// Gives both nodes a task at once, and waits for both.
     pub fn both(&self, task: impl Fn(usize) -> Task) -> Result<[Answer; 2], String> {
-        let [one, other] = [task(0), task(1)];
-        let (one, other) = std::thread::scope(|scope| {
-            let other = scope.spawn(|| self.ask(1, &other));
-            let one = self.ask(0, &one);
-            let other = other.join();
-            (
-                one,
-                other.unwrap_or_else(|_| Err("a thread has panicked".into())),
-            )
-        });
+        let begun = [HERE, THERE].map(|which| (which, self.interfaces[which].begin(&task(which))));
+        let [one, other] = begun
+            .map(|(which, answer)| answer().map_err(|why| format!("{}: {why}", self.names[which])));
         match (one, other) {
             (Ok(one), Ok(other)) => Ok([one, other]),
             (Err(one), Err(other)) => Err(format!("{one}\n{other}")),

@@ -2,6 +2,7 @@
 
 use std::net::IpAddr;
 use std::path::PathBuf;
+use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
@@ -11,7 +12,7 @@ use crate::peer::keys::KeyExchange;
 /// A request from the node where the command was typed, on the standard input of `init-node`.
 #[derive(Debug, Serialize, Deserialize)]
 pub struct Ask {
-    /// The sender's two-node-ha version. The receiver must run the same one.
+    /// The sender's two-node-ha version. The receiver must run the same one, except for the first two tasks.
     pub version: String,
     /// The configuration, which the node may not have yet.
     pub toml: String,
@@ -22,6 +23,13 @@ pub struct Ask {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Task {
+    /// Run a program, and return its output. Every version keeps this form.
+    Run {
+        words: Vec<String>,
+        within: Duration,
+    },
+    /// Run two-node-ha with these arguments. Every version keeps this form.
+    Command(Vec<String>),
     /// Report the node's state, and change nothing.
     Look,
     /// Write the configuration and the files that are made from it.
@@ -40,6 +48,10 @@ pub enum Task {
         /// Overwrite the file or device even if it holds data.
         overwrite: bool,
     },
+    /// Report whether the copy of the volume may have the databases of an earlier set-up.
+    HasDatabases,
+    /// Empty such a copy.
+    Wipe,
     /// Connect DRBD.
     Up,
     /// Write DRBD's resource file, and run `drbdadm adjust`.
@@ -70,6 +82,12 @@ pub enum Task {
     RemovePeer,
     /// On the voter: wait until the other node is ready to join, and return the token for it.
     JoinToken,
+    /// Make that token invalid, if no join has used it.
+    RevokeToken(String),
+    /// Return those of the node's settings that a join does not carry.
+    UncarriedSettings,
+    /// Keep a copy of the arguments of the snap's services.
+    KeepSettings,
     /// Return the options with which this node would join again.
     OwnJoinOptions,
     /// Join the Kubernetes cluster.
@@ -110,12 +128,22 @@ pub enum Task {
     ReleaseControlPlane,
 }
 
+impl Task {
+    /// Whether the task goes on when its command has ended. The snap cannot go on with half a join, and without its mark
+    /// nothing would show that the control plane is off.
+    pub fn runs_to_its_end(&self) -> bool {
+        matches!(self, Self::Join { .. } | Self::ReleaseControlPlane)
+    }
+}
+
 /// The answer to a task.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Answer {
     /// The task is done.
     Done,
+    /// Answers [`Task::HasDatabases`].
+    Whether(bool),
     /// Answers [`Task::Look`].
     #[serde(rename = "standing")]
     State(Box<NodeState>),
@@ -125,9 +153,9 @@ pub enum Answer {
     Key(Vec<u8>),
     /// Answers [`Task::NextSshKey`].
     PublicKey(String),
-    /// Answers [`Task::JoinToken`] and [`Task::OwnJoinOptions`].
+    /// Answers [`Task::Run`], [`Task::JoinToken`] and [`Task::OwnJoinOptions`].
     Text(String),
-    /// Answers [`Task::LackingAddresses`] and [`Task::LackingFiles`].
+    /// Answers [`Task::UncarriedSettings`], [`Task::LackingAddresses`] and [`Task::LackingFiles`].
     Lacking(Vec<String>),
     /// Answers [`Task::Export`].
     Bundle(Box<KeyExchange>),

@@ -1,7 +1,9 @@
 //! The record of a change of addresses that has not finished. Both nodes have it, so either can go on.
 
 use serde::{Deserialize, Serialize};
-use two_node_ha_disk::{effects, remove_file_if_there};
+use two_node_ha_command::Interrupt;
+use two_node_ha_config::Config;
+use two_node_ha_disk::{effects, remove_file_if_there, tree};
 use two_node_ha_node::Paths;
 use two_node_ha_versioned::Versioned;
 
@@ -17,6 +19,19 @@ pub struct Readdressing {
     pub options: String,
     /// `None` if Kubernetes had no Node for it.
     pub labelling: Option<Labelling>,
+}
+
+/// Where a node keeps the arguments of its services from before its last move.
+pub const KEPT_SETTINGS: &str = "/var/lib/two-node-ha/args-before-readdress";
+
+pub(super) fn keep_settings(paths: &Paths, config: &Config) -> Result<(), String> {
+    let (from, to) = (
+        paths.at(&config.k8s.arguments_file("")),
+        paths.at(KEPT_SETTINGS.as_ref()),
+    );
+    tree::remove_if_there(&to).map_err(|error| format!("removing {KEPT_SETTINGS}: {error}"))?;
+    let copied = tree::copy(&from, &to, &Interrupt::default(), &mut |_| {});
+    copied.map(drop).map_err(|error| error.to_string())
 }
 
 impl Versioned for Readdressing {

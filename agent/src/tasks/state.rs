@@ -3,6 +3,7 @@
 use std::net::IpAddr;
 
 use serde::{Deserialize, Serialize};
+use two_node_ha_config::Config;
 
 use super::BackingDevice;
 use super::readdressing::Readdressing;
@@ -62,6 +63,46 @@ pub struct NodeState {
     /// The change of addresses that has not finished.
     #[serde(default)]
     pub readdressing: Option<Readdressing>,
+    /// The addresses of the control plane's nodes, as far as this one knows.
+    #[serde(default)]
+    pub members: Vec<IpAddr>,
+    /// A digest of the certificate that all members of one Kubernetes cluster have.
+    #[serde(default)]
+    pub cluster_certificate: Option<String>,
+    /// Whether the copy of the volume has older databases. Only `init` asks, by a task of its own.
+    #[serde(skip)]
+    pub leftover: bool,
+    /// The revision of the snap.
+    #[serde(default)]
+    pub revision: Option<String>,
+    /// The certificate authorities whose key the cluster has not got.
+    #[serde(default)]
+    pub external_authorities: Vec<String>,
+}
+
+impl NodeState {
+    /// Fails if the control plane has a third node, which no command can stop or ask.
+    pub fn require_two_members(&self, config: &Config) -> Result<(), String> {
+        if self.members.len() <= 2 {
+            return Ok(());
+        }
+        let distribution = config.k8s.distribution;
+        Err(format!(
+            "the control plane has {} nodes, and two-node-ha knows two: `{}` lists them, and `{} remove-node` removes one",
+            self.members.len(),
+            distribution.members,
+            distribution.snap
+        ))
+    }
+
+    /// Whether both are members, of different Kubernetes clusters.
+    pub fn is_in_another_cluster_than(&self, other: &Self) -> bool {
+        let both = self
+            .cluster_certificate
+            .as_ref()
+            .zip(other.cluster_certificate.as_ref());
+        self.member && other.member && both.is_some_and(|(own, theirs)| own != theirs)
+    }
 }
 
 /// A node's own configuration file.
@@ -113,5 +154,10 @@ pub fn fresh(node: &str, voter: bool) -> NodeState {
         only_addresses_differ: false,
         member_address: None,
         readdressing: None,
+        members: Vec::new(),
+        leftover: false,
+        cluster_certificate: None,
+        revision: Some("4321".into()),
+        external_authorities: Vec::new(),
     }
 }

@@ -10,14 +10,12 @@ use two_node_ha_config::Backing;
 use two_node_ha_disk::{effects, remove_file_if_there, rename_new};
 use two_node_ha_drbd as drbd;
 
+use super::backing_device::zero_both_ends;
 use super::local::{Node, part};
 use super::{Answer, BackingDevice, Content};
 use crate::observe::live;
 use crate::setup::file::{self, State};
 use crate::setup::rendered::secret;
-
-/// How many bytes to zero at the start of a device to wipe its format signatures.
-const BEGINNING: usize = 1 << 20;
 
 impl Node<'_> {
     /// Updates DRBD's resource file, and applies it if the resource is up. Otherwise DRBD reads it at the next start.
@@ -68,12 +66,9 @@ impl Node<'_> {
             if !overwrite {
                 return Err(format!("{} holds {what}", path.display()));
             }
-            let file = fs::File::options().write(true).open(&path);
-            file.and_then(|file| {
-                effects::write_at(&file, &vec![0; BEGINNING], 0)?;
-                effects::sync(&file)
-            })
-            .map_err(|error| format!("overwriting {}: {error}", path.display()))?;
+            let file = fs::File::options().read(true).write(true).open(&path);
+            file.and_then(|file| zero_both_ends(&file))
+                .map_err(|error| format!("overwriting {}: {error}", path.display()))?;
         }
         let resource = &self.config.volume.resource;
         self.run("drbdadm", &["create-md", "--force", resource])?;

@@ -68,11 +68,11 @@ pub fn uncordon(api: &dyn Api, node: &Node) -> Result<bool, String> {
 
 /// Removes our taints and cordons from both Nodes, where no agent would. A failure is printed as a warning.
 pub fn clean_both(site: &Site) {
-    let both = |api| {
+    let both = |api: Box<dyn Api>| {
         site.config
             .nodes
             .iter()
-            .try_for_each(|node| clean(&api, node))
+            .try_for_each(|node| clean(&*api, node))
     };
     if let Err(why) = site.kube().and_then(both) {
         errln!(

@@ -5,12 +5,11 @@
 
 mod carry_out;
 mod contact;
-mod copy;
+pub(super) mod copy;
+mod life;
 mod pods;
 mod steps;
 
-use std::io::ErrorKind;
-use std::net::{SocketAddr, TcpStream};
 use std::process::ExitCode;
 use std::time::{Duration, Instant};
 
@@ -47,15 +46,11 @@ pub struct Args {
     selection: Selection,
 }
 
-/// Timeout for the TCP probe of the peer. It is ample for a machine in the same rack.
-const KNOCK: Duration = Duration::from_secs(2);
-
 pub fn run(args: &Args) -> ExitCode {
-    finished(go(args))
+    finished(site(&args.selection).and_then(|site| go(args, &site)))
 }
 
-fn go(args: &Args) -> Result<(), Failure> {
-    let site = site(&args.selection)?;
+pub(super) fn go(args: &Args, site: &Site) -> Result<(), Failure> {
     let (here, peer) = (&site.me.name, &site.peer.name);
     if let Some(name) = args.give_up.as_ref().filter(|name| *name != peer) {
         return Err(format!(
@@ -63,18 +58,12 @@ fn go(args: &Args) -> Result<(), Failure> {
         )
         .into());
     }
-    let picture = picture_of(&site);
-    if let Some(sign) = sign_of_life(&picture, peer).or_else(|| answers(&site)) {
-        return Err(format!(
-            "{peer} is alive: {sign}. Nothing was done: two nodes that write independently lose the writes of one \
-             of them. Power {peer} off first"
-        )
-        .into());
-    }
+    let picture = picture_of(site);
+    life::require_none(site, &picture)?;
     if picture.is_voter_here() && !stands_still(&picture) {
-        return pods::only(&site, args.yes, Duration::from_secs(args.timeout));
+        return pods::only(site, args.yes, Duration::from_secs(args.timeout));
     }
-    let Site { config, runner, .. } = &site;
+    let Site { config, runner, .. } = site;
     let mut seen = Seen {
         here: here.clone(),
         peer: peer.clone(),
@@ -90,7 +79,7 @@ fn go(args: &Args) -> Result<(), Failure> {
     for (number, step) in left.iter().enumerate() {
         outln!("  {}. {}", number + 1, steps::explained(*step, &seen));
     }
-    if let Some(consequence) = pods::consequence(&site) {
+    if let Some(consequence) = pods::consequence(site) {
         outln!("\n{consequence}");
     }
     outln!();
@@ -99,17 +88,12 @@ fn go(args: &Args) -> Result<(), Failure> {
         agree(args, &seen).map_err(|why| format!("nothing was done: {why}"))?;
         agreed = true;
     }
-    if !args.yes {
-        typed(
-            &format!("Once {peer}'s power is off, type its name: "),
-            peer,
-        )?;
-    }
+    life::confirm_off(site, args.yes)?;
     let deadline = wait::deadline(Duration::from_secs(args.timeout));
     let older = go_on(runner, config, &mut seen, deadline, given_up, |seen| {
         if agreed { Ok(()) } else { agree(args, seen) }
     })?;
-    until_both(&site, wait::left(deadline), |picture| {
+    until_both(site, wait::left(deadline), |picture| {
         picture.is_voter_here() && !stands_still(picture)
     })?;
     outln!(
@@ -177,67 +161,4 @@ fn go_on(
 fn stands_still(picture: &PairStatus) -> bool {
     let status = picture.me().status.as_ref().ok();
     status.is_none_or(|status| status.drbd.suspended.is_some())
-}
-
-/// The sign that the peer is alive, if there is one.
-fn sign_of_life(picture: &PairStatus, peer: &str) -> Option<&'static str> {
-    let connected = picture.nodes.iter().any(|node| {
-        let status = node.status.as_ref();
-        status.is_ok_and(|status| status.drbd.connected)
-    });
-    let answers = |name: &str| {
-        picture.nodes.iter().any(|node| {
-            let status = node.status.as_ref();
-            node.name == name && status.map_or_else(|silence| silence.answers(), |_| true)
-        })
-    };
-    let cluster = picture.cluster.as_ref().ok();
-    let online = cluster
-        .and_then(|cluster| cluster.node(peer))
-        .is_some_and(|node| node.online);
-    if answers(peer) {
-        Some("its agent answers")
-    } else if connected {
-        Some("DRBD is connected to it")
-    } else if online {
-        Some("Pacemaker lists it as a cluster member")
-    } else {
-        None
-    }
-}
-
-/// Probes the peer's machine over TCP; a refused connection also proves that it is alive. Uses the ssh port, because
-/// the agent's routing rules may block the peer's database ports but never this one.
-fn answers(site: &Site) -> Option<&'static str> {
-    let address = SocketAddr::new(site.peer.address, site.config.peer.ssh_port);
-    let answered = match TcpStream::connect_timeout(&address, KNOCK) {
-        Ok(_) => true,
-        Err(error) => error.kind() == ErrorKind::ConnectionRefused,
-    };
-    answered.then_some("its machine answers on the network")
-}
-
-#[cfg(test)]
-mod tests {
-    use super::super::status::situations::{healthy, on, silent};
-    use super::*;
-
-    #[test]
-    fn any_sign_of_the_peer_shows_that_it_is_alive() {
-        let mut picture = on("haone", healthy());
-        let sign = |picture: &PairStatus| sign_of_life(picture, "hatwo");
-        assert_eq!(sign(&picture), Some("its agent answers"));
-        silent(&mut picture, "hatwo");
-        assert_eq!(sign(&picture), Some("DRBD is connected to it"));
-        let drbd = &mut picture.nodes[0].status.as_mut().unwrap().drbd;
-        drbd.connected = false;
-        assert_eq!(
-            sign(&picture),
-            Some("Pacemaker lists it as a cluster member")
-        );
-        picture.cluster.as_mut().unwrap().nodes[1].online = false;
-        assert_eq!(sign(&picture), None);
-        picture.cluster = Err("Pacemaker does not run here".into());
-        assert_eq!(sign(&picture), None);
-    }
 }

@@ -5,8 +5,7 @@ use std::time::Duration;
 use two_node_ha_config::PodFailover;
 use two_node_ha_planner::workloads::View;
 
-use super::carry_out;
-use crate::commands::typed;
+use super::{carry_out, life};
 use crate::failure::Failure;
 use crate::kube::{node, pod};
 use crate::site::Site;
@@ -37,12 +36,7 @@ pub fn only(site: &Site, yes: bool, within: Duration) -> Result<(), Failure> {
         return Ok(());
     };
     outln!("This node is the voter, but nothing confirms that {peer} is off.\n{consequence}\n");
-    if !yes {
-        typed(
-            &format!("Once {peer}'s power is off, type its name: "),
-            peer,
-        )?;
-    }
+    life::confirm_off(site, yes)?;
     carry_out::confirm(&site.runner, peer)?;
     site.agent().check_workloads()?;
     let marked = wait::until(wait::deadline(within), Duration::from_millis(500), || {
@@ -56,12 +50,12 @@ pub fn only(site: &Site, yes: bool, within: Duration) -> Result<(), Failure> {
 
 fn are_stranded(site: &Site) -> Result<bool, String> {
     let api = site.kube()?;
-    let Some(peer) = node::find(&node::list(&api)?, &site.peer).map(node::NodeObject::view) else {
+    let Some(peer) = node::find(&node::list(&*api)?, &site.peer).map(node::NodeObject::view) else {
         return Ok(false);
     };
     let view = View {
         peer: Some(peer),
-        pods: pod::list(&api)?,
+        pods: pod::list(&*api)?,
         ..View::default()
     };
     Ok(!view.peer_is_tainted() && view.stranded().next().is_some())

@@ -6,7 +6,6 @@
 use std::path::Path;
 use std::time::Duration;
 
-use two_node_ha_command::{Call, succeed};
 use two_node_ha_drbd::{ConnectionState, Resource, query};
 use two_node_ha_planner::record::{Epoch, Journal, Phase};
 use two_node_ha_versioned::Versioned;
@@ -17,10 +16,11 @@ use super::{copies, restore};
 use crate::commands::status::picture::PairStatus;
 use crate::commands::until_both::until_both;
 use crate::failure::Failure;
-use crate::login::Login;
+use crate::pair::ThisNode;
 use crate::site::Site;
 use crate::store::Record;
 use crate::systemd::JOB;
+use crate::tasks::{HERE, Nodes, THERE};
 use crate::wait;
 
 /// The steps of a restore, which run one after the other in this order.
@@ -94,26 +94,33 @@ const STARTS: Duration = Duration::from_secs(900);
 /// Restores a copy on this node, and resynchronises the peer from it. After a failure the next call goes on with the
 /// step that has failed.
 pub fn run(
-    site: &Site,
+    this: &ThisNode,
     name: &str,
     destination: Option<&str>,
     keep: bool,
 ) -> Result<String, Failure> {
+    let site = &this.site;
     let (here, there) = (&site.me, &site.peer);
     let copy = copies(site).get(name).map_err(Failure::of)?;
-    let address = there.address.to_string();
-    let login = Login::open(destination.unwrap_or(&address), &site.paths)?;
+    let pair = this.log_in(destination)?;
     let work = Work {
         site,
-        login: &login,
+        nodes: pair.nodes(),
         forced: !restore::is_a_source(&copy.record),
     };
     let done = site.paths.run().join(format!("restore-{name}"));
-    // If Pacemaker was started after an interrupted restore, DRBD may have overwritten the restored data.
-    let overtaken = work
-        .here(&["systemctl", "is-active", "pacemaker"], QUICK)
-        .is_ok();
-    go_on(&done, overtaken, |step| {
+    for (number, step) in STEPS.iter().enumerate() {
+        outln!("{:>3}  {}", number + 1, step.words(&here.name, &there.name));
+    }
+    let started = [
+        "systemctl",
+        "show",
+        "--value",
+        "--property=ActiveEnterTimestampMonotonic",
+        "pacemaker",
+    ];
+    let starts = [work.here(&started, QUICK)?, work.there(&started, QUICK)?];
+    go_on(&done, starts.each_ref().map(|start| start.trim()), |step| {
         outln!("{}", step.words(&here.name, &there.name));
         let taken = match step {
             RestoreStep::Stop => work.stop(),
@@ -147,25 +154,31 @@ pub fn run(
     ))
 }
 
-/// Runs each unfinished step and records its completion. An interrupted step is repeated. If the cluster has run in the
-/// meantime (`overtaken`), all steps are repeated.
+/// Runs each unfinished step and records its completion. An interrupted step is repeated. `starts` say when Pacemaker was
+/// last started on each node. A start since the interruption may have changed the data, so all steps are repeated.
 fn go_on(
     note: &Path,
-    overtaken: bool,
+    starts: [&str; 2],
     mut take: impl FnMut(RestoreStep) -> Result<(), Failure>,
 ) -> Result<(), Failure> {
-    let done = std::fs::read_to_string(note).unwrap_or_default();
-    let done = match overtaken {
-        true => 0,
-        false => done.trim().parse().unwrap_or(0).min(STEPS.len()),
-    };
+    let noted = std::fs::read_to_string(note).unwrap_or_default();
+    let mut noted = noted.lines();
+    let done = noted
+        .next()
+        .and_then(|done| done.parse().ok())
+        .unwrap_or(0)
+        .min(STEPS.len());
+    let [here, there] = starts.map(|start| noted.next() == Some(start));
+    // A peer that has forgotten its data has nothing to change.
+    let holds = here && (there || STEPS[..done].contains(&RestoreStep::Forget));
+    let done = if holds { done } else { 0 };
     let next = STEPS.get(done);
     if done > 0 && next.is_some_and(|next| next.needs_all_down()) {
         take(RestoreStep::Stop)?;
     }
     for (index, step) in STEPS.into_iter().enumerate().skip(done) {
         take(step)?;
-        std::fs::write(note, (index + 1).to_string())
+        std::fs::write(note, format!("{}\n{}\n", index + 1, starts.join("\n")))
             .map_err(|error| format!("writing {}: {error}", note.display()))?;
     }
     std::fs::remove_file(note)
@@ -174,7 +187,7 @@ fn go_on(
 
 struct Work<'a> {
     site: &'a Site,
-    login: &'a Login,
+    nodes: Nodes<'a>,
     /// Whether promotion needs `--force`, because DRBD did not consider the data current when the copy was made.
     forced: bool,
 }
@@ -185,23 +198,22 @@ impl Work<'_> {
     }
 
     fn here(&self, words: &[&str], within: Duration) -> Result<String, Failure> {
-        self.output(&Call::new(words[0], within).args(&words[1..]))
+        Ok(self.nodes.run(HERE, words, within)?)
     }
 
     fn there(&self, words: &[&str], within: Duration) -> Result<String, Failure> {
-        self.output(&self.login.call(words, within))
+        Ok(self.nodes.run(THERE, words, within)?)
     }
 
-    fn output(&self, call: &Call) -> Result<String, Failure> {
-        let output = succeed(&self.site.runner, call)?;
-        Ok(String::from_utf8_lossy(&output.stdout).into_owned())
-    }
-
-    /// Stops the spare first and the node with the volume last, so that no role moves.
+    /// Stops the spare first and the node with the volume last, so that no role moves. A voter without a disk of its
+    /// own goes first, because it writes to the spare's.
     fn stop(&self) -> Result<(), Failure> {
         let pacemaker = ["systemctl", "stop", "pacemaker"];
         let down = ["drbdadm", "down", self.resource()];
-        if self.state()?.is_some_and(|resource| resource.is_primary()) {
+        let is_needed = |own: Resource| {
+            own.is_uptodate() && (own.is_primary() || own.peer_connected() && !own.peer_uptodate())
+        };
+        if self.state()?.is_some_and(is_needed) {
             self.there(&pacemaker, JOB)?;
             self.there(&down, QUICK)?;
             self.here(&pacemaker, JOB)?;
@@ -305,12 +317,16 @@ impl Work<'_> {
         self.here(&start, JOB)?;
         self.there(&start, JOB)?;
         until_both(self.site, STARTS, PairStatus::is_well)?;
-        // Restart the API servers, whose caches may hold objects that are newer than the restored datastore.
-        let server = [
-            "systemctl",
-            "try-restart",
-            "snap.k8s.kube-apiserver.service",
-        ];
+        // Restart the control planes, whose caches may hold objects that are newer than the restored datastore.
+        let k8s = &self.site.config.k8s;
+        let units: Vec<_> = k8s
+            .distribution
+            .control_plane
+            .iter()
+            .map(|service| k8s.unit(service))
+            .collect();
+        let mut server = vec!["systemctl", "try-restart"];
+        server.extend(units.iter().map(String::as_str));
         self.here(&server, STARTS)?;
         self.there(&server, STARTS)?;
         Ok(())
@@ -368,7 +384,7 @@ mod tests {
         let note = dir.path().join("restore-r0-1");
         for broken in STEPS {
             let mut taken = Vec::new();
-            let failed = go_on(&note, false, |step| {
+            let failed = go_on(&note, ["1", "1"], |step| {
                 taken.push(step);
                 if step == broken {
                     Err("cut off".into())
@@ -379,7 +395,7 @@ mod tests {
             assert_eq!(failed, Err("cut off".into()));
             assert_eq!(taken.last(), Some(&broken));
             let mut rest = Vec::new();
-            go_on(&note, false, |step| {
+            go_on(&note, ["1", "1"], |step| {
                 rest.push(step);
                 Ok(())
             })
@@ -404,14 +420,21 @@ mod tests {
     fn a_restore_that_was_given_up_and_overtaken_by_a_running_cluster_begins_anew() {
         let dir = tempfile::tempdir().unwrap();
         let note = dir.path().join("restore-r0-1");
-        std::fs::write(&note, "7").unwrap();
-        let mut taken = Vec::new();
-        go_on(&note, true, |step| {
-            taken.push(step);
-            Ok(())
-        })
-        .unwrap();
-        assert_eq!(taken, STEPS);
+        for (noted, from) in [
+            ("7", 0),
+            ("7\n1\n2\n", 0),
+            ("3\n2\n1\n", 0),
+            ("7\n2\n1\n", 7),
+        ] {
+            std::fs::write(&note, noted).unwrap();
+            let mut taken = Vec::new();
+            go_on(&note, ["2", "2"], |step| {
+                taken.push(step);
+                Ok(())
+            })
+            .unwrap();
+            assert_eq!(taken, STEPS[from..]);
+        }
     }
 
     #[test]

@@ -5,6 +5,7 @@ use std::fmt::Write as _;
 use two_node_ha_copies::{Copies, Error, holders};
 
 use super::{copies, loops};
+use crate::commands::status::picture_of;
 use crate::failure::Failure;
 use crate::site::Site;
 
@@ -31,9 +32,18 @@ pub fn run(site: &Site, name: Option<&str>, yes: bool) -> Result<String, Failure
     for name in &names {
         in_use(site, &copies, name)?;
     }
+    let needed = listing.unfinished.and_then(|note| note.copy);
+    let needed = needed.filter(|needed| names.contains(needed));
+    if let Some(name) = needed.as_ref().filter(|_| yes) {
+        let newest = picture_of(site).newest();
+        if !newest.may_be_on(0) && !newest.is_on(1) {
+            return Err(format!(
+                "nothing was dropped: {name} is from before a resync that has not finished, and may be the only whole data \
+                 until a voter runs. See `two-node-ha status`"
+            ).into());
+        }
+    }
     if !yes {
-        let needed = listing.unfinished.and_then(|note| note.copy);
-        let needed = needed.filter(|needed| names.contains(needed));
         let warning = needed.map_or_else(String::new, |name| {
             format!("; {name} is from before a resync that is not known to have finished")
         });

@@ -1,6 +1,6 @@
 //! `two-node-ha copies`: the protected copies of this node's data.
 
-mod both;
+pub(super) mod both;
 mod drop;
 mod list;
 mod mount;
@@ -10,13 +10,13 @@ mod restore;
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 
-pub use mount::HARMLESS;
 use progress::Bar;
 use two_node_ha_copies::{Copies, CopyReason, Limits};
 use two_node_ha_loopdev::Host;
 
 use super::{Selection, failed, site};
 use crate::failure::Failure;
+use crate::pair::{self, ThisNode};
 use crate::site::Site;
 
 /// What to do with copies.
@@ -141,8 +141,8 @@ fn go(command: &Command) -> Result<String, Failure> {
         } => {
             let site = site(selection)?;
             match (both, yes) {
-                (false, _) => restore::run(&site, copy, *yes, !*no_copy),
-                (true, true) => both::run(&site, copy, ssh.as_deref(), !*no_copy),
+                (false, _) => { let _lock = pair::lock(&site.paths)?; restore::run(&site, copy, *yes, !*no_copy) }
+                (true, true) => both::run(&ThisNode::new(site, String::new()), copy, ssh.as_deref(), !*no_copy),
                 (true, false) => Err(format!(
                     "this would stop the cluster, put {copy} back on this node, and make the other one follow it: \
                      later writes are discarded, after a copy is made on each node. Add --yes to proceed"

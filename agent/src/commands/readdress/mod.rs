@@ -12,14 +12,15 @@ use std::time::Duration;
 
 use two_node_ha_config::Node;
 
-use super::pair::{self, Pair, ThisNode};
+use super::pair;
 use super::status::picture::PairStatus;
 use super::status::picture_of;
 use super::until_both::until_both;
-use super::{finished, maintenance};
+use super::{finished, joining, maintenance};
 use crate::failure::Failure;
+use crate::pair::{Pair, ThisNode};
 use crate::site::Site;
-use crate::tasks::{Readdressing, Task};
+use crate::tasks::{HERE, KEPT_SETTINGS, NodeState, Nodes, Readdressing, Task};
 use crate::wait;
 use crate::workloads::labelling;
 use change::Change;
@@ -45,11 +46,10 @@ const SETTLE: Duration = Duration::from_secs(900);
 const SOON: Duration = Duration::from_secs(300);
 
 pub fn run(args: &Args) -> ExitCode {
-    finished(go(args))
+    finished(pair::this_node().and_then(|this| go(args, &this)))
 }
 
-fn go(args: &Args) -> Result<(), Failure> {
-    let this = ThisNode::load()?;
+pub(super) fn go(args: &Args, this: &ThisNode) -> Result<(), Failure> {
     let site = &this.site;
     let refused = |why| format!("nothing was done: {why}");
     change::pending(&args.changes, &site.config, &site.me.name).map_err(refused)?;
@@ -63,7 +63,8 @@ fn go(args: &Args) -> Result<(), Failure> {
         return Ok(());
     }
     let stages: Vec<_> = turns.iter().map(|turn| &turn.config).collect();
-    network::check(&pair.nodes(), &stages).map_err(refused)?;
+    network::check(site, &pair.nodes(), &stages).map_err(refused)?;
+    check_joins(site, &pair.nodes(), &seen, &turns).map_err(refused)?;
     let mut steps = Vec::new();
     for turn in &turns {
         steps.extend(
@@ -78,7 +79,7 @@ fn go(args: &Args) -> Result<(), Failure> {
         return Ok(());
     }
     let mut work = Work {
-        site: Site::new(site.paths.clone(), site.config.clone())?,
+        site: site.with_config(site.config.clone())?,
         pair,
         record: seen.into_iter().find_map(|node| node.readdressing),
     };
@@ -94,6 +95,36 @@ fn go(args: &Args) -> Result<(), Failure> {
     Ok(())
 }
 
+/// Fails if a node that is to leave Kubernetes could not join again, and prints what it would lack then.
+fn check_joins(
+    site: &Site,
+    nodes: &Nodes<'_>,
+    seen: &[NodeState; 2],
+    turns: &[Turn],
+) -> Result<(), String> {
+    for node in turns
+        .iter()
+        .filter(|turn| turn.leaves())
+        .map(|turn| turn.node)
+    {
+        if !joining::versions_fit(&seen[0], &seen[1], &site.config) {
+            let [one, other] = seen
+                .each_ref()
+                .map(|node| node.snap.as_deref().unwrap_or("no answer of snapd"));
+            return Err(format!(
+                "a node joins only with the other's version of the snap, and they have {one} and {other}. First: two-node-ha refresh"
+            ));
+        }
+        // A node that has left has no API to ask, and has to come back in any case.
+        if seen[HERE].member {
+            joining::check_cluster(site, &seen[HERE], false)?;
+        }
+        let uncarried = nodes.lacking(node, &Task::UncarriedSettings)?;
+        joining::warn_of_uncarried(nodes.names[node], &uncarried, KEPT_SETTINGS);
+    }
+    Ok(())
+}
+
 struct Work<'a> {
     /// With the configuration that this node has now.
     site: Site,
@@ -105,7 +136,12 @@ impl Work<'_> {
     fn take(&mut self, turn: &Turn, step: Step) -> Result<(), Failure> {
         let node = &[&self.site.me, &self.site.peer][turn.node].clone();
         match step {
-            Step::Drain => self.drain(turn.node, node)?,
+            Step::Drain => {
+                if turn.leaves() {
+                    self.keep_before_leaving(turn.node)?;
+                }
+                self.drain(turn.node, node)?;
+            }
             Step::Standby => maintenance::put_on_standby(&self.site, node, SETTLE)?,
             Step::Leave => self.leave(turn.node)?,
             Step::Links => self.change_links(turn, node)?,
@@ -115,7 +151,7 @@ impl Work<'_> {
                 .join(1 - turn.node, &self.record()?.options)?,
             Step::Finish => {
                 if let Some(saved) = &self.record()?.labelling {
-                    labelling::restore(&self.site.kube()?, node, saved, SETTLE)?;
+                    labelling::restore(&*self.site.kube()?, node, saved, SETTLE)?;
                 }
                 maintenance::uncordon(&self.site, node);
                 until_both(&self.site, SETTLE, PairStatus::is_well)?;
@@ -133,11 +169,19 @@ impl Work<'_> {
             .ok_or("the node's settings were not recorded")
     }
 
+    /// Checks once more: the other node's turn has taken minutes.
+    fn keep_before_leaving(&self, which: usize) -> Result<(), String> {
+        let nodes = self.pair.nodes();
+        let state = nodes.state(which)?;
+        wait::until_ok(SOON, || joining::check_cluster(&self.site, &state, false))?;
+        nodes.ask(which, &Task::KeepSettings).map(drop)
+    }
+
     /// Pods that stay would be deleted with their Node, so they end the command.
     fn drain(&mut self, which: usize, node: &Node) -> Result<(), String> {
         let (site, nodes) = (&self.site, self.pair.nodes());
         let options = nodes.text(which, &Task::OwnJoinOptions)?;
-        let labelling = labelling::read(&site.kube()?, node)?;
+        let labelling = labelling::read(&*site.kube()?, node)?;
         if let Some(why) = labelling
             .as_ref()
             .and_then(|_| maintenance::drain_node(site, node, SETTLE))
@@ -173,7 +217,7 @@ impl Work<'_> {
         let (spare, voter) = (turn.node, 1 - turn.node);
         self.pair.nodes().ask(spare, &Task::StopCluster)?;
         self.pair.set_toml(&turn.toml);
-        self.site = Site::new(self.site.paths.clone(), turn.config.clone())?;
+        self.site = self.site.with_config(turn.config.clone())?;
         let nodes = self.pair.nodes();
         nodes.both(|_| Task::Addresses)?;
         nodes.ask(voter, &Task::ExpectPeer)?;

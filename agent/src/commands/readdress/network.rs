@@ -2,18 +2,15 @@
 
 use std::collections::BTreeSet;
 use std::io;
-use std::net::{IpAddr, SocketAddr};
-use std::time::Duration;
+use std::net::SocketAddr;
 
-use socket2::{Domain, Socket, Type};
 use two_node_ha_config::Config;
 
+use crate::site::Site;
 use crate::tasks::{Nodes, Task};
 
-const CONNECT: Duration = Duration::from_secs(5);
-
 /// `stages` are the configurations that are in force one after the other, as read on this node.
-pub fn check(nodes: &Nodes<'_>, stages: &[&Config]) -> Result<(), String> {
+pub fn check(site: &Site, nodes: &Nodes<'_>, stages: &[&Config]) -> Result<(), String> {
     let (mut addresses, mut links) = ([BTreeSet::new(), BTreeSet::new()], BTreeSet::new());
     for config in stages {
         let Some((me, peer)) = config.this_node().zip(config.peer_node()) else {
@@ -47,21 +44,16 @@ pub fn check(nodes: &Nodes<'_>, stages: &[&Config]) -> Result<(), String> {
         ));
     }
     links.into_iter().try_for_each(|(from, to)| {
-        reach(from, to).map_err(|error| {
+        // A refusal is an answer: DRBD does not listen while it is connected.
+        let reached = match site.runner.connect(Some(from), to) {
+            Err(error) if error.kind() == io::ErrorKind::ConnectionRefused => Ok(()),
+            connected => connected,
+        };
+        reached.map_err(|error| {
             format!(
                 "{to} does not answer {from}: {error}. One node moves before the other, so routes and firewalls have \
                  to let old and new addresses reach each other"
             )
         })
     })
-}
-
-/// A refusal is an answer: DRBD does not listen while it is connected.
-fn reach(from: IpAddr, to: SocketAddr) -> io::Result<()> {
-    let socket = Socket::new(Domain::for_address(to), Type::STREAM, None)?;
-    socket.bind(&SocketAddr::new(from, 0).into())?;
-    match socket.connect_timeout(&to.into(), CONNECT) {
-        Err(error) if error.kind() == io::ErrorKind::ConnectionRefused => Ok(()),
-        connected => connected,
-    }
 }

@@ -35,6 +35,13 @@ pub struct Turn {
     pub steps: Vec<(Step, String)>,
 }
 
+impl Turn {
+    /// Whether the node leaves Kubernetes, and joins again.
+    pub fn leaves(&self) -> bool {
+        self.steps.iter().any(|(step, _)| *step == Step::Leave)
+    }
+}
+
 /// The turns that are left. `nodes` have compared their configuration with `toml`.
 pub fn plan(
     nodes: &[NodeState; 2],
@@ -100,12 +107,7 @@ fn may_go_on(
         let voter = picture
             .voter()
             .filter(|voter| voter.name == nodes[node].node);
-        voter.is_some_and(|voter| {
-            voter
-                .status
-                .as_ref()
-                .is_ok_and(|status| status.drbd.up_to_date)
-        })
+        voter.is_some() && picture.newest().is_on(node)
     };
     if !picture.is_well() && !begun.is_some_and(|moving| works(1 - moving)) {
         return Err(format!("{} See `two-node-ha status`", picture.outlook().1));
@@ -157,7 +159,8 @@ fn steps(
             },
         );
     }
-    if state.cluster != Cluster::Apart {
+    // While one node is out of the cluster, both report that. The other one has its turn when they are together again.
+    if !begun || state.cluster != Cluster::Apart {
         step(
             Step::Standby,
             "put it on standby; if it is the voter, the other node takes over first",

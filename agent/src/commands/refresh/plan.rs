@@ -86,7 +86,8 @@ pub fn steps(
     Ok(steps)
 }
 
-fn allowed(
+/// Fails if the node cannot go to that minor version.
+pub fn allowed(
     distribution: &Distribution,
     node: &str,
     installed: &Installed,

@@ -35,20 +35,11 @@ pub(super) fn has_to_join(site: &Site) -> bool {
         }
 }
 
-/// Fails if this node's first start was interrupted: etcd's data may already be on the volume, and the peer may have
-/// continued from there. `voter` (`--voter`) overrides this, unless the peer's etcd answers.
-pub(super) fn require_no_copy(site: &Site, voter: bool) -> Result<(), String> {
+/// Whether a first start has made this node's member the only one, after which it is copied onto the volume.
+pub(super) fn is_only_member(site: &Site) -> bool {
     let state = site.paths.state_directory(&site.config, Database::Etcd);
-    let is_copied = site.config.k8s.datastore() == Database::Etcd
-        && matches!(Mark::of(&state), Ok(Some(Mark::Only)));
-    if !is_copied || voter && require_voter(site).is_err() {
-        return Ok(());
-    }
-    Err(format!(
-        "nothing was done: the first start was interrupted here, and {0} may have taken etcd over. Start both nodes, and \
-         wait until `two-node-ha status` shows a voter and a spare. If {0} has never been the voter, add --voter",
-        site.peer.name
-    ))
+    site.config.k8s.datastore() == Database::Etcd
+        && matches!(Mark::of(&state), Ok(Some(Mark::Only)))
 }
 
 /// Checks that the voter's etcd answers, because this node has to join it. Called before anything is stopped.
@@ -88,7 +79,7 @@ pub(super) fn join(site: &Site) -> Result<(), String> {
         private_directory(&empty).map_err(failed)?;
     }
     link::restore_directory(&state, &empty).map_err(failed)?;
-    systemctl(&["start", &config.k8s.datastore_unit()], COMMAND)?;
+    systemctl(site, &["start", &config.k8s.datastore_unit()])?;
     let index = retry(COMMAND, || voter.status())?.applied_index;
     let learner = EtcdClient::new(paths, config, &site.me, PATIENCE);
     retry(CATCH_UP, || members::promote(&voter, &learner, index))
@@ -134,7 +125,7 @@ mod tests {
             if let Some(mark) = mark {
                 std::fs::write(state.join(mark.file()), "").unwrap();
             }
-            assert_eq!(require_no_copy(&site, false).is_err(), refused, "{mark:?}");
+            assert_eq!(is_only_member(&site), refused, "{mark:?}");
             assert_eq!(has_to_join(&site), joins, "{mark:?}");
         }
     }

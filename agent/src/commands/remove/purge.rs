@@ -7,15 +7,17 @@ use two_node_ha_config::{Backing, Host};
 use two_node_ha_disk::{remove_file_if_there, tree};
 use two_node_ha_node::Paths;
 
-use super::super::config_file::read;
+use super::super::config_file::{hostname, read};
 use super::super::{finished, typed};
-use super::{COMMAND, apart, databases, systemctl};
+use super::{apart, databases, guards, systemctl};
 use crate::failure::Failure;
+use crate::pair;
 use crate::setup::{dated, saved_cib};
+use crate::site::Site;
 
 /// Delete what `remove` has kept on this node: the volume, older databases and the configuration
 ///
-/// Only after this node has been taken out, and its databases are in their own places again. A volume on a block
+/// Only after this node has been taken out, and its databases work in their own places again. A volume on a block
 /// device stays as it is.
 #[derive(Debug, Clone, clap::Args)]
 pub struct Args {
@@ -25,7 +27,7 @@ pub struct Args {
 }
 
 pub fn run(args: &Args) -> ExitCode {
-    finished(go(args))
+    finished(former_site(Paths::from_env()).and_then(|site| go(args, &site)))
 }
 
 /// The state of the node and the secrets that `remove` has put aside.
@@ -36,8 +38,8 @@ fn remembered(paths: &Paths) -> Result<Vec<PathBuf>, String> {
     Ok(all)
 }
 
-fn go(args: &Args) -> Result<(), Failure> {
-    let paths = Paths::from_env();
+/// This node with the configuration that `remove` has kept.
+pub(in crate::commands) fn former_site(paths: Paths) -> Result<Site, Failure> {
     if !paths.accepted().exists() && dated::kept(&paths.config())?.is_empty() {
         return Err(format!(
             "nothing was deleted: two-node-ha has never run on this node, and nothing is kept. To delete a \
@@ -50,19 +52,24 @@ fn go(args: &Args) -> Result<(), Failure> {
         return Err("nothing was deleted: this node is set up. First: two-node-ha remove".into());
     }
     let configurations = dated::kept(&paths.config())?;
-    let mut remembered = remembered(&paths)?;
     let newest = configurations
         .last()
         .ok_or("nothing is kept on this node")?;
-    let config = read(newest, Host::Any)?.config;
-    if !databases::are_plain(&paths, &config) {
-        return Err(
-            "nothing was deleted: a state directory of the snap is not a directory, and its database may be among \
-             these files"
-                .into(),
-        );
-    }
-    remembered.extend(databases::first_days(&paths, &config)?);
+    let config = read(
+        newest,
+        Host::Hostname(&hostname(&paths).map_err(Failure::of)?),
+    )?
+    .config;
+    Ok(Site::new(paths, config)?)
+}
+
+pub(in crate::commands) fn go(args: &Args, site: &Site) -> Result<(), Failure> {
+    let Site { paths, config, .. } = site;
+    let _lock = pair::lock(paths)?;
+    guards::require_plain_service(site).map_err(|why| format!("nothing was deleted: {why}"))?;
+    let configurations = dated::kept(&paths.config())?;
+    let mut remembered = remembered(paths)?;
+    remembered.extend(databases::first_days(paths, config)?);
     let volume = match &config.volume.backing {
         Backing::File { path, .. } => Some(paths.at(path)).filter(|path| path.exists()),
         Backing::Device(_) => None,
@@ -79,7 +86,7 @@ fn go(args: &Args) -> Result<(), Failure> {
         )?;
     }
     if volume.is_some() {
-        systemctl(&["stop", "two-node-ha-loop@*.service"], COMMAND)?;
+        systemctl(site, &["stop", "two-node-ha-loop@*.service"])?;
     }
     let of = |path: &Path, error: std::io::Error| format!("deleting {}: {error}", path.display());
     // Delete the configurations last: after an interruption, the next `purge` needs them to find the other files.

@@ -7,15 +7,16 @@ use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 use std::time::Duration;
 
-use super::pair::{self, ThisNode};
+use super::pair;
 use super::status::picture::PairStatus;
 use super::status::picture_of;
 use super::until_both::until_both;
-use super::{finished, maintenance};
+use super::{finished, joining, maintenance};
 use crate::failure::Failure;
 use crate::k8s::join_options::JoinOptions;
+use crate::pair::ThisNode;
 use crate::site::Site;
-use crate::tasks::{Answer, NodeState, Nodes, Overwrite, Task};
+use crate::tasks::{Answer, HERE, NodeState, Nodes, Overwrite, THERE, Task};
 use plan::{Seen, Step};
 
 /// Put a new machine, or a new disk, in the place of one that is gone, while the datastore goes on
@@ -44,26 +45,30 @@ const LONGEST: u64 = 1 << 20;
 const CONNECT: Duration = Duration::from_secs(300);
 /// How long the new node may take to become the spare.
 const SETTLE: Duration = Duration::from_secs(900);
-/// The indexes of [`Nodes`].
-const HERE: usize = 0;
-const THERE: usize = 1;
+/// Timeout for `snap refresh`, including the download.
+const DOWNLOAD: Duration = Duration::from_secs(3600);
 
 pub fn run(args: &Args) -> ExitCode {
-    finished(go(args))
+    finished(pair::this_node().and_then(|this| go(args, &this)))
 }
 
-fn go(args: &Args) -> Result<(), Failure> {
-    let this = ThisNode::load()?;
+pub(super) fn go(args: &Args, this: &ThisNode) -> Result<(), Failure> {
     let site = &this.site;
     let name = &site.node(&args.target)?.name;
     may_replace(&picture_of(site), name).map_err(|why| format!("nothing was done: {why}"))?;
-    let pair = this.log_in(args.options.ssh.as_deref()).map_err(|why| {
+    let pair = this.meet(args.options.ssh.as_deref()).map_err(|why| {
         format!("{why}\nIf ssh remembers the host key of the old machine: ssh-keygen -R HOST")
     })?;
     let nodes = pair.nodes();
     errln!("checking both nodes …");
     let [here, there] = nodes.look()?;
     let picture = picture_of(site);
+    // Either the host belongs to a pair, or the real peer is alive.
+    if there.moved && there.key != here.key || picture.peer().state().is_some() {
+        pair.require_proof().map_err(|why| {
+            format!("{why}\nA new machine has to be in no pair, and the old one has to be off: two-node-ha maintenance on {name}")
+        })?;
+    }
     let cluster = picture.cluster.as_ref().map_err(String::clone)?;
     let seen = Seen {
         here: &here,
@@ -77,6 +82,10 @@ fn go(args: &Args) -> Result<(), Failure> {
     if steps.is_empty() {
         outln!("there is nothing to replace: {name} is set up, and has a copy of the volume");
         return Ok(());
+    }
+    if !there.member {
+        joining::check_cluster(site, &here, args.join_config.is_some())
+            .map_err(|why| format!("nothing was done: {why}"))?;
     }
     let is_microk8s = site.config.k8s.distribution.is_microk8s();
     let options = match &args.join_config {
@@ -115,20 +124,14 @@ fn may_replace(picture: &PairStatus, name: &str) -> Result<(), String> {
             "this node is {name}. Run the command on {other}, once that is the voter"
         ));
     }
-    match picture
-        .me()
-        .status
-        .as_ref()
-        .ok()
-        .filter(|_| picture.is_voter_here())
-    {
-        Some(status) if status.drbd.up_to_date && status.drbd.suspended.is_none() => Ok(()),
-        _ => Err(format!(
-            "{other} has to work as the voter, with its own copy of the volume. {} `two-node-ha status` says what to \
-             type; if {name} is off, that is usually `two-node-ha alone`",
-            picture.outlook().1
-        )),
+    if picture.is_voter_here() && picture.newest().is_on(HERE) {
+        return Ok(());
     }
+    Err(format!(
+        "{other} has to work as the voter, with its own copy of the volume. {} `two-node-ha status` says what to \
+             type; if {name} is off, that is usually `two-node-ha alone`",
+        picture.outlook().1
+    ))
 }
 
 fn read_options(file: &Path) -> Result<String, String> {
@@ -145,6 +148,8 @@ fn read_options(file: &Path) -> Result<String, String> {
 /// The settings of this node's control plane, if the new machine has the files that they name.
 fn own_options(site: &Site, nodes: &Nodes<'_>) -> Result<String, String> {
     let options = JoinOptions::for_the_peer(&site.paths, &site.config)?;
+    let kept = format!("{} here", site.config.k8s.arguments_file("").display());
+    joining::warn_of_uncarried(&site.peer.name, &options.uncarried, &kept);
     let files = options.other_files(&site.paths, &site.config);
     match &nodes.lacking(THERE, &Task::LackingFiles(files))?[..] {
         [] => Ok(options.text()),
@@ -173,10 +178,39 @@ struct Work<'a> {
 }
 
 impl Work<'_> {
+    fn match_version(&self) -> Result<(), String> {
+        let (config, name) = (&self.site.config, &self.site.peer.name);
+        let revision = format!(
+            "--revision={}",
+            self.here.revision.as_deref().unwrap_or_default()
+        );
+        let refresh = |option| {
+            self.nodes.run(
+                THERE,
+                &["snap", "refresh", option, &config.k8s.snap],
+                DOWNLOAD,
+            )
+        };
+        let refreshed = refresh("--hold").and_then(|_| refresh(&revision));
+        if joining::versions_fit(self.here, &self.nodes.state(THERE)?, config) {
+            return Ok(());
+        }
+        Err(format!(
+            "{}. To copy the snap from here, see two-node-ha-runbook(7), \"A node cannot leave or join Kubernetes\"",
+            refreshed
+                .err()
+                .unwrap_or_else(|| format!("{name} still has another version"))
+        ))
+    }
+
     fn take(&self, step: Step) -> Result<(), String> {
         let Self { site, nodes, .. } = self;
         let there = |task| nodes.ask(THERE, &task).map(drop);
+        if matches!(step, Step::Leave | Step::Files | Step::Volume { .. }) {
+            may_replace(&picture_of(site), &site.peer.name)?;
+        }
         match step {
+            Step::Version => self.match_version(),
             Step::Leave => nodes.ask(HERE, &Task::RemovePeer).map(drop),
             Step::Files => {
                 there(Task::LeaveOwnCluster)?;
@@ -196,7 +230,13 @@ impl Work<'_> {
                 }
                 Ok(())
             }
-            Step::Key => nodes.share_key(HERE),
+            Step::Key => {
+                // The old machine has died during a rotation: the key in the file may not be in use yet.
+                if self.here.rotating {
+                    nodes.ask(HERE, &Task::ReloadCorosync)?;
+                }
+                nodes.share_key(HERE)
+            }
             Step::Start => {
                 nodes.exchange_keys()?;
                 let cluster = !picture_of(site)

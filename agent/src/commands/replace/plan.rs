@@ -3,12 +3,15 @@
 
 use two_node_ha_config::{Backing, Config, PATH};
 
+use crate::commands::joining::versions_fit;
 use crate::k8s::installed::minor;
 use crate::tasks::{BackingDevice, Cluster, Configuration, Content, NodeState, Overwrite};
 
 /// A step on the way to two nodes. "There" is the machine that becomes the spare.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Step {
+    /// Give the new machine the voter's revision of the snap.
+    Version,
     /// Remove the old machine from Kubernetes.
     Leave,
     /// Give the new machine the configuration, and take away its own cluster.
@@ -56,6 +59,13 @@ pub fn plan(
         return Err(refused.join("\n"));
     }
     let mut steps = Vec::new();
+    if !there.member && !versions_fit(here, there, config) {
+        let [from, to] = [there, here].map(|node| node.snap.as_deref().unwrap_or_default());
+        let words = format!(
+            "{name}: refresh the snap from {from} to {to}, as no other patch version may join"
+        );
+        steps.push((Step::Version, words));
+    }
     if !there.member {
         steps.push((
             Step::Leave,
@@ -64,7 +74,10 @@ pub fn plan(
             ),
         ));
     }
-    if !is_ours {
+    // `remove` leaves the key, so that says nothing about the files.
+    let lacks_files =
+        !is_ours || there.configuration != Configuration::Same || !there.moved && !seen.is_online;
+    if lacks_files {
         steps.push((
             Step::Files,
             format!(
@@ -87,7 +100,7 @@ pub fn plan(
             format!("{name}: take Corosync's key of {}", here.node),
         ));
     }
-    if !there.moved || there.cluster == Cluster::Apart {
+    if lacks_files || !there.moved || there.cluster == Cluster::Apart {
         let words = format!(
             "{name}: exchange the agents' ssh keys; start Corosync, Pacemaker and the agent"
         );
@@ -131,7 +144,7 @@ fn machine_obstacles(seen: &Seen<'_>, config: &Config, is_ours: bool) -> Vec<Str
         );
     }
     // A machine that has the key is the new one, whose Pacemaker may still be starting.
-    if seen.is_online && there.cluster == Cluster::Apart && !is_ours {
+    if seen.is_online && !there.moved && !is_ours {
         all.push(format!(
             "the old machine is still in the cluster: `two-node-ha maintenance on {name}`, and switch it off"
         ));
@@ -141,9 +154,9 @@ fn machine_obstacles(seen: &Seen<'_>, config: &Config, is_ours: bool) -> Vec<Str
             "is set up with other keys. If it is in no other pair: `two-node-ha rotate`".into(),
         );
     }
-    if !there.moved && there.voter == Some(true) {
+    if !there.moved && (there.voter == Some(true) || there.is_in_another_cluster_than(here)) {
         all.push(format!(
-            "is a Kubernetes cluster of its own. If that is not needed: `snap remove --purge {snap}`, and install it \
+            "is in a Kubernetes cluster of its own. If that is not needed: `snap remove --purge {snap}`, and install it \
              again without forming a cluster"
         ));
     }
@@ -294,7 +307,7 @@ mod tests {
             assert!(left.ends_with(&all[done..]), "before {step:?}: {left:?}");
             assert_eq!(left.contains(&EMPTY), done <= 2);
             match step {
-                Leave => {}
+                Step::Version | Leave => {}
                 Files => there.configuration = Configuration::Same,
                 Volume { .. } => there.backing = disk(Content::Zero, Some(true)),
                 Key => there.key = Some("ours".into()),
@@ -312,6 +325,7 @@ mod tests {
     fn a_new_machine_whose_pacemaker_is_starting_is_not_taken_for_the_old_one() {
         let there = NodeState {
             key: Some("ours".into()),
+            configuration: Configuration::Same,
             backing: disk(Content::Zero, Some(true)),
             ..new_machine()
         };

@@ -1,6 +1,6 @@
 //! `two-node-ha restore`: makes the datastore equal to a backup.
 
-mod order;
+pub(super) mod order;
 
 use std::fs::File;
 use std::io::Seek as _;
@@ -9,19 +9,22 @@ use std::process::ExitCode;
 use std::time::{Duration, Instant};
 
 use two_node_ha_backup::{self as backup, Error, Plan};
-use two_node_ha_config::Config;
+use two_node_ha_config::{Config, PATH};
 use two_node_ha_copies::time;
 use two_node_ha_planner::printable::printable;
 
 use super::backup::{describe, open, own_directory};
-use super::pair::{self, ThisNode};
+use super::pair;
+use super::status::picture_of;
 use super::{finished, typed};
 use crate::backup::{hold, make, names};
 use crate::datastore::key_store::Keys;
 use crate::datastore::{Datastore as _, Local, PATIENCE};
 use crate::failure::Failure;
 use crate::k8s::installed::{Installed, minor};
+use crate::pair::ThisNode;
 use crate::site::Site;
+use crate::tasks::{Configuration, HERE, NodeState, THERE};
 use crate::wait;
 use crate::workloads::drain;
 
@@ -47,21 +50,12 @@ const API: Duration = Duration::from_secs(300);
 const PROGRESS: Duration = Duration::from_secs(5);
 
 pub fn run(args: &Args) -> ExitCode {
-    finished(go(args))
+    finished(pair::this_node().and_then(|this| go(args, &this)))
 }
 
-fn go(args: &Args) -> Result<(), Failure> {
-    let this = ThisNode::load()?;
+fn go(args: &Args, this: &ThisNode) -> Result<(), Failure> {
     let site = &this.site;
     let mark = hold::mark(&site.paths)?;
-    // The mark gets its text only after the other node has got one, which keeps its API off if it comes back.
-    if args.here && mark.as_ref().is_none_or(String::is_empty) {
-        return Err(
-            "nothing was done: --here only finishes a restore that has begun to write. A new one \
-                    needs both nodes"
-                .into(),
-        );
-    }
     let work = Work {
         site,
         keys: Keys::new(&site.paths, &site.config),
@@ -91,6 +85,23 @@ fn go(args: &Args) -> Result<(), Failure> {
     if args.options.dry_run {
         return Ok(());
     }
+    let kept = put_into_service(args, this, &work)?;
+    outln!("the backup is restored, and was compared again. The data from before is in {kept}");
+    wait_for_the_api(site)?;
+    // The backup may be from a time when a node was marked as off. Both run now.
+    if !args.here {
+        drain::clean_both(site);
+    }
+    Ok(())
+}
+
+/// Returns where the data from before is kept.
+pub(super) fn put_into_service(
+    args: &Args,
+    this: &ThisNode,
+    data: &dyn order::Data,
+) -> Result<String, Failure> {
+    let site = &this.site;
     let pair = match args.here {
         true => this.alone()?,
         false => this.log_in(args.options.ssh.as_deref())?,
@@ -102,12 +113,53 @@ fn go(args: &Args) -> Result<(), Failure> {
             name,
         )?;
     }
-    let kept = order::restore(&pair.nodes(), &work)?;
-    outln!("the backup is restored, and was compared again. The data from before is in {kept}");
-    wait_for_the_api(site)?;
-    // The backup may be from a time when a node was marked as off. Both run now.
-    if !args.here {
-        drain::clean_both(site);
+    let nodes = pair.nodes();
+    let seen = nodes.look()?;
+    check_nodes(site, &seen, args.here).map_err(|why| format!("nothing was done: {why}"))?;
+    if args.here {
+        // Only the other node's mark could show that nothing was written since this one's.
+        outln!(
+            "what the datastore has now, which may be half a restore, is kept in {}",
+            data.keep()?
+        );
+    }
+    Ok(order::restore(
+        &nodes,
+        seen.map(|node| node.restoring),
+        data,
+    )?)
+}
+
+/// Fails if a control plane could run through the restore (I14).
+fn check_nodes(site: &Site, seen: &[NodeState; 2], is_alone: bool) -> Result<(), String> {
+    let peer = &site.peer.name;
+    seen[HERE].require_two_members(&site.config)?;
+    if seen[THERE].configuration != Configuration::Same {
+        return Err(format!(
+            "{peer} has another {PATH}: make it the same on both nodes"
+        ));
+    }
+    if !is_alone {
+        return Ok(());
+    }
+    // The mark gets its text only after the other node has got one, which keeps its API off if it comes back.
+    if seen[HERE].restoring.as_ref().is_none_or(String::is_empty) {
+        return Err(
+            "--here only finishes a restore that has begun to write. A new one needs both nodes"
+                .into(),
+        );
+    }
+    let picture = picture_of(site);
+    let is_online = picture
+        .cluster
+        .as_ref()?
+        .node(peer)
+        .is_some_and(|node| node.online);
+    if is_online || picture.peer().state().is_some() || !picture.is_voter_here() {
+        return Err(format!(
+            "--here is for a voter whose peer is gone. {} While {peer} runs, leave --here out",
+            picture.outlook().1
+        ));
     }
     Ok(())
 }

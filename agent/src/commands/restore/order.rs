@@ -13,8 +13,12 @@ pub trait Data {
 }
 
 /// Returns where the data from before is kept.
-pub fn restore(nodes: &Nodes<'_>, data: &dyn Data) -> Result<String, String> {
-    let marks = nodes.look()?.map(|node| node.restoring.unwrap_or_default());
+pub fn restore(
+    nodes: &Nodes<'_>,
+    marks: [Option<String>; 2],
+    data: &dyn Data,
+) -> Result<String, String> {
+    let marks = marks.map(Option::unwrap_or_default);
     // With a text in both marks, writes may have been made. With one, the last restore has not begun them or has ended.
     let earlier = Some(marks[0].clone()).filter(|_| !marks.contains(&String::new()));
     let hold = |text: &str| nodes.both(|_| Task::HoldControlPlane(text.to_owned()));
@@ -47,7 +51,7 @@ mod tests {
     use std::sync::Mutex;
 
     use super::*;
-    use crate::tasks::{Answer, NodeInterface, NodeState, fresh};
+    use crate::tasks::{Answer, NodeInterface};
 
     #[derive(Default)]
     struct World {
@@ -89,18 +93,9 @@ mod tests {
             let mark = match task {
                 Task::HoldControlPlane(text) => Some(text.clone()),
                 Task::ReleaseControlPlane => None,
-                _ => {
-                    return Ok(Answer::State(Box::new(NodeState {
-                        restoring: self.1.lock().unwrap().marks[self.0].clone(),
-                        ..fresh(["alpha", "beta"][self.0], false)
-                    })));
-                }
+                _ => panic!("no part of a restore"),
             };
             effect(self.1, |world| world.marks[self.0] = mark).map(|()| Answer::Done)
-        }
-
-        fn resources(&self) -> Result<(), String> {
-            panic!("no part of a restore");
         }
     }
 
@@ -123,8 +118,10 @@ mod tests {
 
     fn run(world: &Mutex<World>) -> Result<String, String> {
         let sides = [Side(0, world), Side(1, world)];
+        let marks = world.lock().unwrap().marks.clone();
         restore(
             &Nodes::new(["alpha", "beta"], [&sides[0], &sides[1]]),
+            marks,
             world,
         )
     }

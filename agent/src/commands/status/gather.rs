@@ -3,7 +3,7 @@
 use std::thread;
 use std::time::{Duration, Instant};
 
-use two_node_ha_command::{System, describe_error};
+use two_node_ha_command::{Runner, describe_error};
 use two_node_ha_drbd::{Resource, query as drbd};
 use two_node_ha_node::Paths;
 use two_node_ha_pacemaker::query as pacemaker;
@@ -120,7 +120,7 @@ fn ask_peer(site: &Site, within: Duration) -> Result<Status, Silence> {
 }
 
 /// Measures a running resync by sampling the out-of-sync amount twice. Both DRBD 8.4 and 9 report that amount.
-fn resync(system: &System, name: &str) -> Option<Resync> {
+fn resync(system: &dyn Runner, name: &str) -> Option<Resync> {
     let look = || -> Option<Resource> {
         let state = drbd::now_within(system, KERNEL).ok()?;
         state.resource(name).cloned()

@@ -3,6 +3,7 @@
 mod gather;
 mod here;
 mod json;
+mod newest;
 pub mod picture;
 mod screen;
 mod silence;

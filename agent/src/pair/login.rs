@@ -9,7 +9,10 @@ use two_node_ha_command::{Call, Runner, System, succeed};
 use two_node_ha_disk::private_directory;
 use two_node_ha_node::Paths;
 
+use super::transport::{Channel, Remote, Transport};
+use super::worker_client::{self, ARGUMENTS};
 use crate::output::each_line;
+use crate::shell::quoted;
 
 /// Name prefix of a connection's control socket. The PID follows.
 const SOCKET: &str = "ssh-";
@@ -20,9 +23,24 @@ const LONGEST: u64 = 1 << 20;
 /// The time for sudo to answer.
 const SUDO: Duration = Duration::from_secs(30);
 
+/// The real transport.
+pub(super) struct Ssh;
+
+impl Transport for Ssh {
+    fn start_worker(&self) -> Result<Box<dyn Channel>, String> {
+        let program = std::env::current_exe().map_err(|error| error.to_string())?;
+        let worker = worker_client::start(Command::new(program).args(ARGUMENTS))?;
+        worker.ok_or_else(|| "two-node-ha was replaced meanwhile: run this again".into())
+    }
+
+    fn log_in(&self, destination: &str, paths: &Paths) -> Result<Box<dyn Remote>, String> {
+        Ok(Box::new(Login::open(destination, paths)?))
+    }
+}
+
 /// One connection for all calls, so that a password is asked for once.
 #[derive(Debug)]
-pub struct Login {
+struct Login {
     destination: String,
     socket: PathBuf,
     root: bool,
@@ -34,7 +52,7 @@ pub struct Login {
 
 impl Login {
     /// Logs in as root, or as a user who may use sudo without a password.
-    pub fn open(destination: &str, paths: &Paths) -> Result<Self, String> {
+    fn open(destination: &str, paths: &Paths) -> Result<Self, String> {
         let run = paths.run();
         private_directory(&run).map_err(|error| format!("creating {}: {error}", run.display()))?;
         for socket in left_behind(&run) {
@@ -96,18 +114,25 @@ impl Login {
         }
         Ok(login)
     }
+}
 
-    /// The host name of the peer.
-    pub fn host(&self) -> &str {
+impl Remote for Login {
+    fn host(&self) -> &str {
         &self.host
     }
 
-    /// A call of a program on the peer, with the rights of root. The arguments arrive unchanged.
-    pub fn call(&self, words: &[&str], deadline: Duration) -> Call {
+    fn start_worker(&self) -> Result<Option<Box<dyn Channel>>, String> {
+        let call = self.call(&[&["two-node-ha"], &ARGUMENTS[..]].concat(), Duration::MAX);
+        worker_client::start(Command::new(call.program).args(call.args))
+    }
+
+    fn call(&self, words: &[&str], deadline: Duration) -> Call {
         let sudo: &[&str] = if self.root { &[] } else { &["sudo", "-n"] };
         let line: Vec<String> = sudo.iter().chain(words).map(|word| quoted(word)).collect();
         Call::new("ssh", deadline)
             .args(["-S".as_ref(), self.socket.as_os_str()])
+            // Without its master, ssh would connect anew, to a host that has proved nothing.
+            .args(["-o", "ProxyCommand=false", "-T"])
             .args(["-o", "BatchMode=yes", &self.destination])
             .args([line.join(" ")])
     }
@@ -160,36 +185,9 @@ fn left_behind(run: &Path) -> Vec<PathBuf> {
     entries.filter(gone).map(|entry| entry.path()).collect()
 }
 
-/// Quotes a word for a shell, so that it stays unchanged.
-pub fn quoted(word: &str) -> String {
-    let plain = |c: char| c.is_ascii_alphanumeric() || "-_=./,:@".contains(c);
-    if !word.is_empty() && word.chars().all(plain) {
-        word.to_owned()
-    } else {
-        format!("'{}'", word.replace('\'', "'\\''"))
-    }
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    #[test]
-    fn a_shell_gives_each_word_back_as_it_was() {
-        for word in [
-            "",
-            "--since=2026-12-24 18:00",
-            "it's",
-            "$HOME;`id`",
-            "a*?\\\"",
-            "-n",
-        ] {
-            let line = format!("printf %s {}", quoted(word));
-            let output = Command::new("sh").args(["-c", &line]).output().unwrap();
-            assert_eq!(String::from_utf8_lossy(&output.stdout), word, "{line}");
-        }
-        assert_eq!(quoted("two-node-ha"), "two-node-ha");
-    }
 
     #[test]
     fn a_login_scripts_output_is_not_taken_for_an_answer() {

@@ -1,0 +1,177 @@
+//! Every command that changes the pair, on either node, in every state of a table, with each option that waives something:
+//! it refuses, or no acknowledged write is lost and at most one voter runs (I15).
+//!
+//! The commands and their tasks are the real ones, on real files. The programs that they run, the agents and ssh are a
+//! model, which takes a write after every change and lets a command do whatever harm it tries.
+
+mod answers;
+mod disk;
+mod login;
+mod machine;
+mod programs;
+mod states;
+mod typing;
+mod world;
+
+use clap::CommandFactory as _;
+
+use states::STATES;
+use typing::Scene;
+
+/// Each command line, with the states in which it has to succeed on at least one node. It is cut anywhere in the first.
+const LINES: &[(&str, &[&str])] = &[
+    (
+        "alone --yes",
+        &["voter dead, not fenced", "spare dead, not fenced"],
+    ),
+    ("alone --yes --give-up haone", &[]),
+    ("init --yes", &["not set up", "well"]),
+    (
+        "init --yes --overwrite haone:/opt/drbd0-backstore --overwrite hatwo:/opt/drbd0-backstore",
+        &["both removed"],
+    ),
+    ("init --dry-run", &[]),
+    (
+        "remove --yes",
+        &["spare removed", "well", "spare dead", "voter removed first"],
+    ),
+    ("remove --yes --voter", &["cluster stopped, spare dead"]),
+    ("purge --yes", &["both removed"]),
+    ("clean --yes", &["well"]),
+    ("move hatwo", &["well"]),
+    ("maintenance on haone", &["well"]),
+    (
+        "maintenance on hatwo",
+        &["well", "spare stale", "spare dead"],
+    ),
+    ("drill fencing --yes", &["well"]),
+    ("drill failover --yes", &["well"]),
+    ("rotate --yes", &["well", "mark of a rotation"]),
+    ("rotate --dry-run", &["well"]),
+    (
+        "refresh --yes --channel 1.35-classic/stable",
+        &["well", "peer of an older version"],
+    ),
+    ("refresh --yes", &["on a branch"]),
+    ("refresh --dry-run", &["well"]),
+    ("refresh --yes --here --channel 1.36-classic/stable", &[]),
+    ("refresh --yes --here --channel 1.32-classic/stable", &[]),
+    (
+        "restore FILE --yes",
+        &["well", "half restored", "old mark of a restore"],
+    ),
+    (
+        "restore FILE --yes --here",
+        &[
+            "half restored, spare dead",
+            "old mark of a restore, spare dead",
+        ],
+    ),
+    (
+        "replace hatwo --yes",
+        &[
+            "new machine of a newer patch",
+            "new machine",
+            "new machine with the key",
+        ],
+    ),
+    (
+        "replace hatwo --yes --overwrite hatwo:/opt/drbd0-backstore",
+        &["new machine"],
+    ),
+    (
+        "readdress 10.0.0.1=10.0.1.1 10.0.0.2=10.0.1.2 --yes",
+        &["well"],
+    ),
+    ("readdress 10.0.0.2=10.0.1.2 --dry-run", &["well"]),
+    (
+        "copies restore COPY --both --yes",
+        &["well", "peer of an older version"],
+    ),
+    ("copies restore COPY --both --yes --no-copy", &["well"]),
+];
+
+/// How many cuts of one command are tried. `TWO_NODE_HA_TEST_ALL=1` tries every one, in every state.
+const CUTS: usize = 16;
+
+#[test]
+fn no_command_does_harm_in_any_state() {
+    let mut faults = Vec::new();
+    for &(state, prepare) in STATES {
+        let mut scene = Scene::new(prepare);
+        for &(line, works_in) in LINES {
+            let runs = [0, 1].map(|node| scene.run(node, line, None));
+            for (node, run) in runs.iter().enumerate() {
+                faults.extend(
+                    run.harm
+                        .iter()
+                        .map(|harm| format!("`{line}` on node {node}, {state}: {harm}")),
+                );
+            }
+            if let ([Err(one), Err(other)], true) =
+                (runs.map(|run| run.result), works_in.contains(&state))
+            {
+                faults.push(format!(
+                    "`{line}`, {state}: refused with {one:?} and {other:?}"
+                ));
+            }
+        }
+    }
+    assert!(faults.is_empty(), "\n{}", faults.join("\n"));
+    let mut named = LINES.iter().flat_map(|(_, works_in)| *works_in);
+    assert!(named.all(|name| STATES.iter().any(|(state, _)| state == name)));
+}
+
+#[test]
+fn a_command_that_is_cut_anywhere_does_no_harm_and_goes_on() {
+    let everywhere = std::env::var_os("TWO_NODE_HA_TEST_ALL").is_some();
+    let mut faults = Vec::new();
+    for &(state, prepare) in STATES {
+        let mut scene = Scene::new(prepare);
+        let lines = LINES
+            .iter()
+            .filter(|(_, works_in)| everywhere || works_in.first() == Some(&state));
+        for (&(line, works_in), node) in lines.flat_map(|line| [(line, 0), (line, 1)]) {
+            let whole = scene.run(node, line, None);
+            let has_to_go_on = whole.result.is_ok() && works_in.contains(&state);
+            let step = if everywhere {
+                1
+            } else {
+                whole.changes / CUTS + 1
+            };
+            for cut in (0..whole.changes).step_by(step) {
+                let again = scene.run(node, line, Some(cut));
+                let fault = again.harm.or(again.result.err().filter(|_| has_to_go_on));
+                faults.extend(fault.map(|fault| {
+                    format!("`{line}` on node {node}, {state}, cut at {cut}: {fault:?}")
+                }));
+            }
+        }
+    }
+    assert!(faults.is_empty(), "\n{}", faults.join("\n"));
+}
+
+#[test]
+fn each_command_is_explored_unless_there_is_a_reason() {
+    let leave_the_pair_alone =
+        "check render doctor status plan timeline backup metrics notify peer completions";
+    let for_units = "loop agent failover init-node gate forwarder";
+    // The planner's explorations and the crash bench have these, and the tests with Pacemaker's own tools those.
+    let (tested_with_the_agent, tested_with_pacemaker) = ("split-brain verify raft", "apply clear");
+    let others = [
+        leave_the_pair_alone,
+        for_units,
+        tested_with_the_agent,
+        tested_with_pacemaker,
+    ]
+    .join(" ");
+    let explored = LINES.iter().filter_map(|(line, _)| line.split(' ').next());
+    let known: Vec<_> = explored.chain(others.split(' ')).collect();
+    for command in crate::Cli::command().get_subcommands() {
+        assert!(
+            known.contains(&command.get_name()),
+            "{}",
+            command.get_name()
+        );
+    }
+}
