@@ -4,7 +4,7 @@ use super::{SETTLE, Stage};
 use crate::client::Lab;
 use crate::cluster::{NODES, Node};
 use crate::{agent, form, up};
-use anyhow::Result;
+use anyhow::{Result, ensure};
 
 /// Gives both nodes their configuration with these lines behind it, or with `None` as it was before.
 pub fn configure(lab: &Lab, more: Option<&str>) -> Result<()> {
@@ -28,6 +28,17 @@ pub fn empty_disks(stage: &Stage, nodes: &[Node]) -> Result<()> {
         up::copy_disk(&system, &disk)?;
         form::grow(&disk, stage.plan.room.beyond)?;
     }
+    Ok(())
+}
+
+/// Types a command that has to fail with these words.
+pub fn expect_refusal(lab: &Lab, node: Node, command: &str, words: &str) -> Result<()> {
+    let said = lab.try_run(node, &["sh", "-c", command], SETTLE)?;
+    eprint!("{}", said.err);
+    ensure!(
+        said.code == 1 && said.err.contains(words),
+        "`{command}` on {node} was to be refused with {words:?}: {said:?}"
+    );
     Ok(())
 }
 

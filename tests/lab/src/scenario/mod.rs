@@ -177,7 +177,7 @@ impl Length {
 
 /// All of them, in the order in which they are taken: what the product is for comes first, and long
 /// ones before short ones, so that all lanes end at about the same time.
-pub static SCENARIOS: [Scenario; 81] = [
+pub static SCENARIOS: [Scenario; 82] = [
     first_start::SCENARIO,
     power_cut::SCENARIO,
     // Before a machine is replaced, which has no old revision.
@@ -225,6 +225,7 @@ pub static SCENARIOS: [Scenario; 81] = [
     applied::SCENARIO,
     maintained::SCENARIO,
     upgraded::SCENARIO,
+    removed::AGAIN,
     removed::SCENARIO,
     last_one::SCENARIO,
     lvm_copies::SCENARIO,

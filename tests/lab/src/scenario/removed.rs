@@ -1,11 +1,12 @@
 //! Removes two-node-ha from both nodes, undoing `init`.
 
-use super::{COMMAND, SETTLE, Scenario, Stage, switch_on};
+use super::administrator::expect_refusal;
+use super::{COMMAND, SETTLE, Scenario, Stage, runbook, switch_on};
 use crate::client::Lab;
 use crate::cluster::{NODES, Node};
 use crate::demo::writer::Writer;
-use crate::{agent, ending, etcd, progress};
-use anyhow::{Result, ensure};
+use crate::{agent, ending, etcd, form, progress};
+use anyhow::Result;
 use std::time::SystemTime;
 
 pub const SCENARIO: Scenario = Scenario {
@@ -14,19 +15,61 @@ pub const SCENARIO: Scenario = Scenario {
     run,
 };
 
+pub const AGAIN: Scenario = Scenario {
+    name: "set-up-again",
+    proves: "`remove --voter` refuses beside a peer that runs, and `init` after `remove` keeps the writes made in between",
+    run: again,
+};
+
+fn again(stage: &mut Stage) -> Result<()> {
+    let lab = &stage.lab;
+    let voter = agent::voter(lab, SETTLE)?;
+    let spare = voter.peer();
+    agent::spare(lab, spare, SETTLE)?;
+    let supervisor = lab.status()?.supervisor;
+    let writer = Writer::start(supervisor, "set-up-again");
+    writer.wait_count(20, COMMAND)?;
+    let insisting = "two-node-ha remove --voter --yes";
+    expect_refusal(lab, voter, insisting, &format!("First, on {spare}"))?;
+    expect_refusal(lab, spare, insisting, "was the spare last")?;
+    remove(lab, spare)?;
+    remove(lab, voter)?;
+    let between = Writer::start(supervisor, "in-between");
+    between.wait_count(20, SETTLE)?;
+    stage.acks.extend(between.stop());
+
+    form::log_in(lab, voter)?;
+    lab.sh(
+        voter,
+        "mv /etc/two-node-ha.toml-[0-9]* /etc/two-node-ha.toml",
+        COMMAND,
+    )?;
+    let mut init = "two-node-ha init --yes".to_owned();
+    for node in NODES {
+        let option = format!(" --overwrite {node}:/opt/drbd0-backstore");
+        expect_refusal(lab, voter, &init, &option)?;
+        init += &option;
+    }
+    eprint!("{}", runbook::typed(lab, voter, &init, 2 * SETTLE)?);
+    form::log_out(lab)?;
+    agent::spare(lab, spare, SETTLE)?;
+    writer.wait_after(SystemTime::now(), SETTLE)?;
+    stage.acks.extend(writer.stop());
+    stage.check_writes()
+}
+
 fn run(stage: &mut Stage) -> Result<()> {
     let lab = &stage.lab;
     let voter = agent::voter(lab, SETTLE)?;
     let spare = voter.peer();
     let writer = Writer::start(lab.status()?.supervisor, "removed");
     writer.wait_count(20, COMMAND)?;
-    let refused = lab.try_run(voter, &["two-node-ha", "remove", "--yes"], COMMAND)?;
-    ensure!(
-        refused.code != 0 && refused.err.contains(&format!("First, on {spare}")),
-        "{voter} was to leave before {spare}: {}{}",
-        refused.out,
-        refused.err
-    );
+    expect_refusal(
+        lab,
+        voter,
+        "two-node-ha remove --yes",
+        &format!("First, on {spare}"),
+    )?;
     remove(lab, spare)?;
     writer.wait_after(SystemTime::now(), SETTLE)?;
     remove(lab, voter)?;

@@ -1,17 +1,18 @@
 //! A machine or a disk is gone for good, and a new one takes its place, by the runbook's literal commands.
 
-use super::administrator::{empty_disks, interrupt};
+use super::administrator::{empty_disks, expect_refusal, interrupt};
 use super::{COMMAND, SETTLE, Scenario, Stage, return_as_spare, runbook};
 use crate::client::Lab;
 use crate::cluster::{NODES, Node};
 use crate::demo::writer::Writer;
-use crate::{agent, form, up};
+use crate::snap::{ApiServer, Datastore, Snapd};
+use crate::{agent, form, snapd, up};
 use anyhow::{Result, ensure};
 use std::time::SystemTime;
 
 pub const MACHINE: Scenario = Scenario {
     name: "replaced",
-    proves: "one command, also if it is killed, makes an empty machine the spare under writes, and that takes over with every write",
+    proves: "one command, also if it is killed, makes an empty machine of a newer patch version the spare under writes, and that takes over with every write",
     run: machine,
 };
 
@@ -47,6 +48,16 @@ fn machine(stage: &mut Stage) -> Result<()> {
     writer.wait_count(20, COMMAND)?;
     let [forget, replace] = commands(gone)?;
     runbook::typed(lab, left, &forget, COMMAND)?;
+    // The real snapd has no store here, and the real API server no records of upgrades.
+    let snap = stage.plan.snap;
+    if snap.snapd == Snapd::StandIn && lab.datastore() != Datastore::Microk8s {
+        snapd::change(lab, gone, "snap refresh k8s --revision=x9")?;
+    }
+    if snap.api_server == ApiServer::StandIn && lab.datastore() != Datastore::Microk8s {
+        let upgrading =
+            format!("touch /run/lab-upgrade; trap 'rm /run/lab-upgrade' EXIT; {replace}");
+        expect_refusal(lab, left, &upgrading, "during an upgrade")?;
+    }
     interrupt(lab, left, &replace, "waiting for DRBD")?;
     finish(lab, left, &replace, epoch)?;
     writer.wait_after(SystemTime::now(), COMMAND)?;

@@ -1,6 +1,6 @@
 //! All keys of the pair are renewed under writes.
 
-use super::administrator::{interrupt, warns};
+use super::administrator::{expect_refusal, interrupt, warns};
 use super::{COMMAND, SETTLE, Scenario, Stage, return_as_spare, runbook};
 use crate::client::Lab;
 use crate::cluster::NODES;
@@ -25,6 +25,17 @@ fn run(stage: &mut Stage) -> Result<()> {
     let writer = Writer::start(before.supervisor, "rotated");
     writer.wait_count(20, COMMAND)?;
     form::log_in(lab, voter)?;
+    // To the command, a node with another agent's key is that of another site.
+    let keys = "cd /var/lib/two-node-ha";
+    let other = "mv peer peer.own; mkdir peer; ssh-keygen -q -t ed25519 -N '' -f peer/id_ed25519";
+    lab.sh(spare, &format!("{keys}; {other}"), COMMAND)?;
+    expect_refusal(lab, voter, ROTATE, "not this pair's")?;
+    lab.sh(
+        spare,
+        &format!("{keys}; rm -r peer; mv peer.own peer"),
+        COMMAND,
+    )?;
+    agent::spare(lab, spare, SETTLE)?;
     interrupt(lab, voter, ROTATE, "[2/3]")?;
     warns(lab, spare, ENTRY, true)?;
     eprint!("{}", runbook::typed(lab, voter, ROTATE, SETTLE)?);
