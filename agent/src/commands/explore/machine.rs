@@ -31,6 +31,8 @@ pub struct Machine {
     pub standby: bool,
     pub drbd: bool,
     pub diskless: bool,
+    /// Its copy counts although the node is taken out.
+    pub is_relied_on: bool,
     pub agent: bool,
     /// The snap's services run.
     pub services: bool,
@@ -61,6 +63,7 @@ impl Machine {
             standby: false,
             drbd: false,
             diskless: false,
+            is_relied_on: false,
             agent: false,
             services: true,
             member: None,

@@ -156,15 +156,9 @@ fn each_command_is_explored_unless_there_is_a_reason() {
     let leave_the_pair_alone =
         "check render doctor status plan timeline backup metrics notify peer completions";
     let for_units = "loop agent failover init-node gate forwarder";
-    // The planner's explorations and the crash bench have these, and the tests with Pacemaker's own tools those.
-    let (tested_with_the_agent, tested_with_pacemaker) = ("split-brain verify raft", "apply clear");
-    let others = [
-        leave_the_pair_alone,
-        for_units,
-        tested_with_the_agent,
-        tested_with_pacemaker,
-    ]
-    .join(" ");
+    // The model has neither a CIB nor logs of raft. These have explorations and tests of their own.
+    let tested_elsewhere = "split-brain verify raft apply clear";
+    let others = [leave_the_pair_alone, for_units, tested_elsewhere].join(" ");
     let explored = LINES.iter().filter_map(|(line, _)| line.split(' ').next());
     let known: Vec<_> = explored.chain(others.split(' ')).collect();
     for command in crate::Cli::command().get_subcommands() {

@@ -2,7 +2,7 @@
 
 use std::fs;
 
-use super::disk::Flags;
+use super::disk::{Flags, Volume};
 use super::machine::Machine;
 use super::typing::typed;
 use super::world::Trouble::{self, *};
@@ -95,6 +95,19 @@ pub const STATES: &[State] = &[
     ("both removed", |on| {
         remove(on, &[1, 0]).world().machines[0].write(two_node_ha_config::PATH, &*TOML)
     }),
+    (
+        "an older version has removed the spare of a dead voter",
+        |on| {
+            let mut world = remove(on, &[1]).world();
+            let data = world.acknowledged;
+            world.machines[1].disk.set_volume(Some(Volume {
+                data,
+                ..Volume::default()
+            }));
+            world.machines[1].is_relied_on = true;
+            world.switch_off(0);
+        },
+    ),
     ("voter removed first", |on| {
         on.world().switch_off(1);
         with(remove(on, &[0]), &[NoStart]).world().boot(1);

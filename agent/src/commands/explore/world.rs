@@ -257,7 +257,8 @@ impl World {
         // A dead machine is gone, and `remove` lists its node's copy for deletion.
         let has_all = |m: &Machine| {
             let volume = m.disk.volume().filter(|_| {
-                m.paths.accepted().exists() && m.disk.flags() != Some(Flags::Inconsistent)
+                (m.is_relied_on || m.paths.accepted().exists())
+                    && m.disk.flags() != Some(Flags::Inconsistent)
             });
             m.is_on
                 && [volume.map(|volume| volume.data), m.plain_data(&self.config)]
