@@ -372,7 +372,8 @@ impl World {
             .iter()
             .for_each(|m| m.disk.set_volume(Some(Volume { data, ..before })));
         let spare = &mut self.machines[1 - voter];
-        if spare.agent && spare.member.is_some() {
+        // An agent may be stopped right after Pacemaker, before it has heard of the next voter.
+        if spare.agent && spare.pacemaker && spare.member.is_some() {
             spare.become_part(&self.config, false, Some(before.epoch));
         }
         Some(before.data)
