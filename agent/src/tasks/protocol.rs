@@ -129,10 +129,13 @@ pub enum Task {
 }
 
 impl Task {
-    /// Whether the task goes on when its command has ended. The snap cannot go on with half a join, and without its mark
-    /// nothing would show that the control plane is off.
+    /// Whether the task goes on when its command has ended. The snap cannot go on with half a join or removal, and
+    /// without its mark nothing would show that the control plane is off.
     pub fn runs_to_its_end(&self) -> bool {
-        matches!(self, Self::Join { .. } | Self::ReleaseControlPlane)
+        matches!(
+            self,
+            Self::Join { .. } | Self::RemovePeer | Self::ReleaseControlPlane
+        )
     }
 }
 

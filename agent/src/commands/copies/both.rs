@@ -171,7 +171,15 @@ fn go_on(
     let [here, there] = starts.map(|start| noted.next() == Some(start));
     // A peer that has forgotten its data has nothing to change.
     let holds = here && (there || STEPS[..done].contains(&RestoreStep::Forget));
-    let done = if holds { done } else { 0 };
+    // The last step starts Pacemaker itself. Much later, the same command means another restore.
+    let age = note
+        .metadata()
+        .and_then(|note| note.modified())
+        .ok()
+        .and_then(|time| time.elapsed().ok());
+    let is_ending =
+        STEPS.get(done) == Some(&RestoreStep::Start) && age.is_some_and(|age| age < 4 * STARTS);
+    let done = if holds || is_ending { done } else { 0 };
     let next = STEPS.get(done);
     if done > 0 && next.is_some_and(|next| next.needs_all_down()) {
         take(RestoreStep::Stop)?;
@@ -420,13 +428,19 @@ mod tests {
     fn a_restore_that_was_given_up_and_overtaken_by_a_running_cluster_begins_anew() {
         let dir = tempfile::tempdir().unwrap();
         let note = dir.path().join("restore-r0-1");
-        for (noted, from) in [
-            ("7", 0),
-            ("7\n1\n2\n", 0),
-            ("3\n2\n1\n", 0),
-            ("7\n2\n1\n", 7),
+        for (noted, hours, from) in [
+            ("6", 0, 0),
+            ("3\n2\n1\n", 0, 0),
+            ("6\n2\n1\n", 0, 6),
+            ("7\n1\n1\n", 0, 7),
+            ("7\n1\n1\n", 2, 0),
         ] {
             std::fs::write(&note, noted).unwrap();
+            let then = std::time::SystemTime::now() - Duration::from_secs(3600 * hours);
+            std::fs::File::open(&note)
+                .unwrap()
+                .set_modified(then)
+                .unwrap();
             let mut taken = Vec::new();
             go_on(&note, ["2", "2"], |step| {
                 taken.push(step);

@@ -35,6 +35,7 @@ impl World {
             {
                 State::SecondaryRunning
             }
+            _ if m.services && !m.has_moved(&self.config) => State::SecondaryRunning,
             _ => State::SecondaryWait,
         };
         let drbd = two_node_ha_drbd::parse_events2(&self.events(node)).unwrap();

@@ -33,7 +33,14 @@ const LINES: &[(&str, &[&str])] = &[
     ("init --dry-run", &[]),
     (
         "remove --yes",
-        &["spare removed", "well", "spare dead", "voter removed first"],
+        &[
+            "spare removed",
+            "well",
+            "spare dead",
+            "voter removed first",
+            "first start has failed",
+            "voter's removal cut between its files",
+        ],
     ),
     ("remove --yes --voter", &["cluster stopped, spare dead"]),
     ("purge --yes", &["both removed"]),

@@ -84,6 +84,9 @@ impl World {
             ["crm_mon", ..] => self.crm_mon(),
             ["cibadmin", ..] if words.contains(&"--query") => "<constraints/>".into(),
             ["drbdsetup", "events2", ..] => self.events(node),
+            ["drbdadm", ..] if !m.at("/etc/drbd.d/r0.res").exists() => {
+                return Some(Err("no resources defined".into()));
+            }
             ["drbdadm", "get-gi", _] => {
                 let bit =
                     |mask| u8::from(m.disk.flags().is_some_and(|flags| flags as u8 & mask != 0));

@@ -8,6 +8,8 @@ use super::typing::typed;
 use super::world::Trouble::{self, *};
 use super::world::{On, TOML, World};
 use crate::pair;
+use crate::setup::dated;
+use crate::setup::rendered::secret;
 use crate::store::Record as _;
 use crate::tasks::Readdressing;
 
@@ -108,6 +110,26 @@ pub const STATES: &[State] = &[
             world.switch_off(0);
         },
     ),
+    ("voter's removal cut between its files", |on| {
+        let m = &mut remove(on, &[1, 0]).world().machines[0];
+        for path in [m.paths.config(), m.paths.state(), m.at(secret::PATH)] {
+            fs::rename(&dated::kept(&path).unwrap()[0], path).unwrap();
+        }
+        m.services = false;
+    }),
+    ("voter dead before the spare has moved", |on| {
+        *on.world() = World::prepared();
+        {
+            let spare = &mut on.world().machines[1];
+            let mut journal = spare.journal();
+            journal.remember_epoch(1);
+            journal.write(&spare.paths.journal()).unwrap();
+            fs::write(spare.paths.accepted(), "").unwrap();
+            spare.agent = false;
+        }
+        on.world().advance();
+        with(on, &[Unfenced]).world().switch_off(0);
+    }),
     ("voter removed first", |on| {
         on.world().switch_off(1);
         with(remove(on, &[0]), &[NoStart]).world().boot(1);
@@ -189,13 +211,14 @@ fn new_machine(on: &On) -> &On {
     on
 }
 
-/// Another site's hatwo, with the same configuration and host key.
+/// Another site's hatwo, with the same configuration, host key and key of Corosync.
 fn add_stranger(on: &On, is_set_up: bool) {
     let mut world = on.world();
     let mut stranger = Machine::new("hatwo", &world.config);
     stranger.member = Some(world.config.nodes[1].address);
     if is_set_up {
         stranger.set_up(&TOML, &world.config, "theirs");
+        stranger.write("/etc/corosync/authkey", "ours");
         stranger.become_part(&world.config, false, Some(1));
     }
     world.machines.push(stranger);

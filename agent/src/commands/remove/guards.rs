@@ -26,13 +26,15 @@ pub(super) fn decide(site: &Site, said_voter: bool) -> Result<Part, String> {
         return Err(hold::WARNING.into());
     }
     let (picture, journal) = (picture_of(site), journal(site)?);
-    let was_spare = picture.me().state() == Some(State::SecondaryRunning)
+    let is_plain = databases::are_plain(paths, config);
+    // Before the first start, every node whose snap runs has that state.
+    let was_spare = !is_plain && picture.me().state() == Some(State::SecondaryRunning)
         || journal
             .spare_epoch
             .values()
             .any(|epoch| *epoch >= journal.highest_epoch);
     let began_as_voter = part::begun(paths)? == Some(Part::Voter) && !was_spare;
-    if databases::are_plain(paths, config) && !began_as_voter && !was_spare {
+    if is_plain && !began_as_voter && !was_spare {
         check_unmoved(site, &picture, &journal, said_voter)?;
         Ok(Part::Unmoved)
     } else if picture.is_voter_here() || began_as_voter || said_voter && !was_spare {
@@ -86,8 +88,8 @@ fn check_unmoved(
             site.peer.name
         ));
     }
-    if has_voter {
-        picture.require_data_beside(&site.me.name)?;
+    if has_voter || journal.highest_epoch > 0 && !is_copied {
+        check_spare(site, picture)?;
     }
     Ok(())
 }
@@ -131,6 +133,8 @@ fn check_voter(site: &Site, picture: &PairStatus, said_voter: bool) -> Result<()
             Some(Freshness::Newest) if drbd(site)?.is_none() => Disk::Ahead,
             Some(Freshness::Newest | Freshness::Whole) => Disk::Current,
             Some(Freshness::Older | Freshness::Partial | Freshness::None) => Disk::Stale,
+            // An interrupted run has copied the databases, and taken DRBD's file away. The epoch is still compared.
+            None if databases::are_plain(&site.paths, &site.config) => return Ok(()),
             None => Disk::Unknown,
         };
     }

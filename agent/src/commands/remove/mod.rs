@@ -107,9 +107,15 @@ pub(super) fn go(args: &Args, this: &ThisNode) -> Result<(), Failure> {
     services
         .start()
         .map_err(|why| format!("{why}. {START} try once more"))?;
-    if part != Part::Unmoved {
-        wait::until_ok(LOAD, || guards::require_plain_service(site))
-            .map_err(|why| format!("this node is taken out, but DELETE NOTHING: {why}"))?;
+    // After a first start that has failed, the datastore may need the other node to be taken out, too.
+    let may_wait = part == Part::Unmoved;
+    if let Err(why) = wait::until_ok(if may_wait { COMMAND } else { LOAD }, || {
+        guards::require_plain_service(site)
+    }) {
+        let words = format!("this node is taken out, but DELETE NOTHING yet: {why}");
+        return may_wait
+            .then(|| errln!("warning: {words}"))
+            .ok_or_else(|| words.into());
     }
     if part == Part::Voter {
         crate::workloads::drain::clean_both(site);

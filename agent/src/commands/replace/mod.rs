@@ -64,7 +64,7 @@ pub(super) fn go(args: &Args, this: &ThisNode) -> Result<(), Failure> {
     let [here, there] = nodes.look()?;
     let picture = picture_of(site);
     // Either the host belongs to a pair, or the real peer is alive.
-    if there.moved && there.key != here.key || picture.peer().state().is_some() {
+    if there.moved || picture.peer().state().is_some() {
         pair.require_proof().map_err(|why| {
             format!("{why}\nA new machine has to be in no pair, and the old one has to be off: two-node-ha maintenance on {name}")
         })?;
