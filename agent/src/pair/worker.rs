@@ -34,22 +34,29 @@ pub fn serve(hostname: &str, paths: &Paths) {
     };
     reply(&Ok(Answer::Done));
     let ended = Interrupt::default();
+    let lines = requests(&ended).into_iter().take_while(|_| !ended.is_set());
+    answer_all(lines, reply, |ask| match &ask.task {
+        Task::Command(words) => run_own_command(words, &ended),
+        task if task.runs_to_its_end() => answer(ask, hostname, paths, &System::new()),
+        _ => wait::unless(&ended, || answer(ask, hostname, paths, &Until(&ended))),
+    });
+}
+
+/// Ends by revoking the tokens that it has handed out.
+fn answer_all(
+    lines: impl Iterator<Item = String>,
+    reply: fn(&Result<Answer, String>),
+    mut take: impl FnMut(&Ask) -> Result<Answer, String>,
+) {
     let mut revocations = Vec::new();
-    for line in requests(&ended) {
-        if ended.is_set() {
-            break;
-        }
+    for line in lines {
         let Ok(ask) = serde_json::from_str::<Ask>(&line) else {
             reply(&Err(
                 "it does not know the request: install the same two-node-ha on both".into(),
             ));
             continue;
         };
-        let answered = match &ask.task {
-            Task::Command(words) => run_own_command(words, &ended),
-            task if task.runs_to_its_end() => answer(&ask, hostname, paths, &System::new()),
-            _ => wait::unless(&ended, || answer(&ask, hostname, paths, &Until(&ended))),
-        };
+        let answered = take(&ask);
         if let (Task::JoinToken, Ok(Answer::Text(token))) = (&ask.task, &answered) {
             let task = Task::RevokeToken(token.clone());
             revocations.push(Ask { task, ..ask });
@@ -57,7 +64,7 @@ pub fn serve(hostname: &str, paths: &Paths) {
         reply(&answered);
     }
     for ask in revocations {
-        if let Err(why) = answer(&ask, hostname, paths, &System::new()) {
+        if let Err(why) = take(&ask) {
             errln!("warning: the token for the join may still be valid: {why}");
         }
     }
@@ -130,5 +137,34 @@ impl Runner for Until<'_> {
 
     fn read(&self, path: &Path) -> io::Result<Vec<u8>> {
         System::new().read(path)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_token_is_revoked_when_the_input_ends_and_not_before() {
+        let lines = ["join-token", "look"]
+            .map(|task| serde_json::json!({"version": "", "toml": "", "task": task}).to_string());
+        let mut taken = Vec::new();
+        answer_all(
+            lines.into_iter(),
+            |_| {},
+            |ask| {
+                taken.push(ask.task.clone());
+                Ok(Answer::Text("hunter2".into()))
+            },
+        );
+        assert_eq!(
+            taken,
+            [
+                Task::JoinToken,
+                Task::Look,
+                Task::RevokeToken("hunter2".into())
+            ]
+        );
+        assert!(taken[2].runs_to_its_end());
     }
 }

@@ -134,7 +134,7 @@ impl Task {
     pub fn runs_to_its_end(&self) -> bool {
         matches!(
             self,
-            Self::Join { .. } | Self::RemovePeer | Self::ReleaseControlPlane
+            Self::Join { .. } | Self::RemovePeer | Self::RevokeToken(_) | Self::ReleaseControlPlane
         )
     }
 }

@@ -121,7 +121,7 @@ fn every_invariant_has_its_tests_and_each_of_them_exists() {
         .collect();
     let rows = table("Invariants");
     let names: Vec<&str> = rows.iter().map(|row| row[0].as_str()).collect();
-    let all: Vec<String> = (1..=14).map(|number| format!("I{number}")).collect();
+    let all: Vec<String> = (1..=15).map(|number| format!("I{number}")).collect();
     assert_eq!(names, all);
     for row in &rows {
         let tests: Vec<&str> = row[2].split('`').skip(1).step_by(2).collect();

@@ -162,3 +162,28 @@ impl Engine for Dqlite {
 pub fn carry_interrupted(context: StepContext<'_>, now: &Epoch, next: u64) -> Result<(), Error> {
     context.carry_interrupted(now, next)
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::act::tests::write_log;
+
+    #[test]
+    fn the_end_of_the_log_is_read_in_the_real_directory_of_a_voter() {
+        let root = tempfile::tempdir().unwrap();
+        let (paths, config) = (
+            Paths::rooted(root.path().into()),
+            two_node_ha_planner::world::config(),
+        );
+        let database = Database::K8sDqlite;
+        let state = paths.state_directory(&config, database);
+        std::fs::create_dir_all(&state).unwrap();
+        write_log(&state, 3, 7);
+        for is_voter in [false, true] {
+            let mut found =
+                two_node_ha_planner::world::new_member(is_voter).databases[&database].clone();
+            Dqlite(database).read_spare_log(&paths, &config, &mut found, &mut LogReader::default());
+            assert_eq!(found.original_end.is_some(), is_voter);
+        }
+    }
+}
