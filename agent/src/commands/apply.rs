@@ -53,15 +53,15 @@ const FIRST: Duration = Duration::from_secs(15 * 60);
 const JOIN: Duration = Duration::from_secs(90);
 
 pub fn run(args: &Args) -> ExitCode {
-    match go(args) {
+    match configured(args).and_then(|(site, bytes)| go(args, &site, &bytes)) {
         Ok(true) => ExitCode::SUCCESS,
         Ok(false) => exit::PENDING.into(),
         Err(error) => failed(error),
     }
 }
 
-/// Runs `apply`. Returns `true` if no change remains pending.
-fn go(args: &Args) -> Result<bool, Failure> {
+/// This node, and the bytes of its configuration.
+fn configured(args: &Args) -> Result<(Site, Vec<u8>), Failure> {
     let paths = Paths::from_env();
     let chosen = choose(&args.selection, &paths)?;
     if let Some(fallback) = chosen.fallback {
@@ -71,14 +71,18 @@ fn go(args: &Args) -> Result<bool, Failure> {
         )
         .into());
     }
-    let site = Site::new(paths, chosen.config)?;
-    if let Some(why) = moved_by_hand(&site) {
+    Ok((Site::new(paths, chosen.config)?, chosen.bytes))
+}
+
+/// Runs `apply`. Returns `true` if no change remains pending.
+pub(super) fn go(args: &Args, site: &Site, bytes: &[u8]) -> Result<bool, Failure> {
+    if let Some(why) = moved_by_hand(site) {
         return Err(why.into());
     }
     let _lock = (!args.dry_run)
         .then(|| pair::lock(&site.paths))
         .transpose()?;
-    let work = Work::find(&site, &chosen.bytes, args.interrupt)?;
+    let work = Work::find(site, bytes, args.interrupt)?;
     out!("{}", work.describe(&site.config));
     if let Some(lacking) = secret::lacking(&site.config, &site.paths) {
         errln!("warning: {lacking}");
@@ -93,7 +97,7 @@ fn go(args: &Args) -> Result<bool, Failure> {
         return Ok(false);
     }
     confirmed(args.yes, "Change this?", "nothing was changed")?;
-    work.carry_out(&site)?;
+    work.carry_out(site)?;
     Ok(work.left.is_empty())
 }
 

@@ -8,6 +8,7 @@ use two_node_ha_config::Config;
 
 use super::{Selection, finished, site};
 use crate::failure::Failure;
+use crate::site::Site;
 
 /// Clear Pacemaker's failure counts, and the constraints left by moves
 ///
@@ -25,11 +26,10 @@ const COMMAND: Duration = Duration::from_secs(60);
 const NOT_CONNECTED: i32 = 102;
 
 pub fn run(args: &Args) -> ExitCode {
-    finished(go(args))
+    finished(site(&args.selection).and_then(|site| go(&site)))
 }
 
-fn go(args: &Args) -> Result<(), Failure> {
-    let site = site(&args.selection)?;
+pub(super) fn go(site: &Site) -> Result<(), Failure> {
     forget(&site.config, &site.runner)?;
     outln!("Pacemaker places the resources again: see `two-node-ha status`");
     Ok(())

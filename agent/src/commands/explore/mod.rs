@@ -45,6 +45,10 @@ const LINES: &[(&str, &[&str])] = &[
     ("remove --yes --voter", &["cluster stopped, spare dead"]),
     ("purge --yes", &["both removed"]),
     ("clean --yes", &["well"]),
+    ("apply --dry-run", &[]),
+    ("apply --yes --interrupt", &["well"]),
+    ("clear", &["well"]),
+    ("maintenance off hatwo", &["well"]),
     ("move hatwo", &["well"]),
     ("maintenance on haone", &["well"]),
     (
@@ -163,8 +167,8 @@ fn each_command_is_explored_unless_there_is_a_reason() {
     let leave_the_pair_alone =
         "check render doctor status plan timeline backup metrics notify peer completions";
     let for_units = "loop agent failover init-node gate forwarder";
-    // The model has neither a CIB nor logs of raft. These have explorations and tests of their own.
-    let tested_elsewhere = "split-brain verify raft apply clear";
+    // These act through the agent, or on raft's files. The planner's explorations and the tests with power cuts have them.
+    let tested_elsewhere = "split-brain verify raft";
     let others = [leave_the_pair_alone, for_units, tested_elsewhere].join(" ");
     let explored = LINES.iter().filter_map(|(line, _)| line.split(' ').next());
     let known: Vec<_> = explored.chain(others.split(' ')).collect();

@@ -9,6 +9,7 @@ use two_node_ha_planner::world::first_epoch;
 
 use super::disk::{Flags, Volume};
 use super::world::{NAMES, On, STRANGER, Trouble, World};
+use crate::setup::cluster;
 use crate::store::Record as _;
 
 const BRANCH: &str = "1.34-classic/stable/fix";
@@ -82,7 +83,10 @@ impl World {
                 return Some(Err("not connected".into()));
             }
             ["crm_mon", ..] => self.crm_mon(),
-            ["cibadmin", ..] if words.contains(&"--query") => "<constraints/>".into(),
+            ["cibadmin", "--query", "--scope", "constraints"] => "<constraints/>".into(),
+            ["cibadmin", ..] if words.contains(&"--query") => {
+                cluster::wanted(&self.config, &m.paths)
+            }
             ["drbdsetup", "events2", ..] => self.events(node),
             ["drbdadm", ..] if !m.at("/etc/drbd.d/r0.res").exists() => {
                 return Some(Err("no resources defined".into()));

@@ -12,8 +12,8 @@ use super::world::{On, World};
 use crate::commands::remove::purge;
 use crate::commands::restore::order::Data;
 use crate::commands::{
-    alone, clean, copies, drill, init, maintenance, r#move, readdress, refresh, remove, replace,
-    restore, rotate,
+    alone, apply, clean, clear, copies, drill, init, maintenance, r#move, readdress, refresh,
+    remove, replace, restore, rotate,
 };
 use crate::failure::Failure;
 use crate::pair::ThisNode;
@@ -24,6 +24,8 @@ use crate::wait;
 #[command(no_binary_name = true)]
 enum Line {
     Alone(alone::Args),
+    Apply(apply::Args),
+    Clear,
     Init(init::Args),
     Remove(remove::Args),
     Purge(purge::Args),
@@ -92,6 +94,7 @@ impl Scene {
             (self.prepare)(&first);
         }
         first.world().begin(cut);
+        first.world().needs_lock = line != "clear" && !line.starts_with("maintenance off");
         first.world().discarded = line.contains("--no-copy").then_some(node);
         let mut result = typed(&on, &line);
         if cut.is_some() {
@@ -183,6 +186,10 @@ fn carry_out(on: &On, line: &str) -> Result<(), Failure> {
     match &line {
         Line::Init(args) => init::go(args, this)?.then_some(()).ok_or("exit 3".into()),
         Line::Alone(args) => alone::go(args, site),
+        Line::Apply(args) => apply::go(args, site, this.toml.as_bytes())?
+            .then_some(())
+            .ok_or("exit 3".into()),
+        Line::Clear => clear::go(site),
         Line::Remove(args) => remove::go(args, this),
         Line::Purge(args) => purge::go(args, site),
         Line::Clean(args) => clean::go(args, site),

@@ -67,6 +67,7 @@ pub struct World {
     pub changes: usize,
     /// How many changes succeed. After those, nothing does.
     pub left: Option<usize>,
+    pub needs_lock: bool,
     pub repeats_tasks: bool,
     /// The first one.
     pub harm: Option<String>,
@@ -131,7 +132,7 @@ impl On {
             self.node == STRANGER,
             "a machine of another pair is changed",
         );
-        let is_locked = world.machines[self.node].lock.is_some();
+        let is_locked = world.needs_lock && world.machines[self.node].lock.is_some();
         world.forbid(is_locked, "a node is changed beside another command");
         if !world.machines[self.node].is_on || self.node == STRANGER {
             return Err("cut".into());
@@ -166,6 +167,7 @@ impl World {
             half_restored: false,
             changes: 0,
             left: None,
+            needs_lock: true,
             repeats_tasks: false,
             harm: None,
         }
