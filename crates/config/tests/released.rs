@@ -71,7 +71,9 @@ fn each_key_and_value_that_a_released_version_accepted_is_accepted() {
     assert!(lists.len() >= 2);
     let mut refused = String::new();
     for (list, text) in lists {
-        assert!(text.lines().count() > 30, "{}", list.display());
+        let only_new_keys = list.ends_with("5f117f05.values");
+        let least = if only_new_keys { 45 } else { 400 };
+        assert!(text.lines().count() > least, "{}", list.display());
         for line in text.lines() {
             let (path, value) = line.split_once(" = ").unwrap();
             if let Err(why) = parse(&with(path, value), line, Host::Any) {
