@@ -113,7 +113,7 @@ impl Actor {
     pub(super) fn start_services(&self, progress: &mut Progress<'_>) -> Result<Outcome, Error> {
         self.require_no_other_job()?;
         if self.is_no_member() {
-            return self.allow_join();
+            return self.allow_join(progress);
         }
         if links::revision::is_unlinked(&self.paths, &self.config) {
             // snapd has started the services of that revision, and the token is still there.
@@ -196,9 +196,9 @@ impl Actor {
         config.k8s.databases().all(is_empty)
     }
 
-    /// Starts only k8sd, so that this node can join a cluster. k8sd never bootstraps a cluster by itself. MicroK8s needs
-    /// only the token.
-    fn allow_join(&self) -> Result<Outcome, Error> {
+    /// Leaves only k8sd running, so that this node can join a cluster. k8sd never bootstraps a cluster by itself.
+    /// MicroK8s needs only the token.
+    fn allow_join(&self, progress: &mut Progress<'_>) -> Result<Outcome, Error> {
         if self.context().pin_volume().is_ok() {
             return Err(Error::guard(
                 "this node is in no Kubernetes cluster, and the volume is mounted here",
@@ -207,15 +207,20 @@ impl Actor {
         let token = self.paths.token();
         disk::atomic::replace_with_mode(&token, b"", 0o644)
             .map_err(Error::io("creating the token", &token))?;
-        if links::forwards(&self.paths, &self.config) {
-            // The join requires etcd's port to be free.
-            self.systemd
-                .stop(&[FORWARDER_UNIT.to_owned()], STOP, &mut || {})?;
+        let Some(manager) = &self.config.k8s.distribution.manager else {
+            return Ok(Outcome::Done);
+        };
+        // The join requires their ports to be free. The datastore is the last: while it runs, this step is repeated.
+        let datastore = vec![self.config.k8s.datastore_unit()];
+        let forwarder = links::forwards(&self.paths, &self.config).then(|| FORWARDER_UNIT.to_owned());
+        for units in [self.other_units(), datastore, forwarder.into_iter().collect()] {
+            let runs = |state| matches!(state, UnitState::Active | UnitState::Changing);
+            let running = self.units_where(units, runs)?;
+            if !running.is_empty() {
+                self.systemd.stop(&running, STOP, &mut || progress("stopping the services of the former member"))?;
+            }
         }
-        let manager = self.config.k8s.distribution.manager.iter();
-        let k8sd: Vec<_> = manager
-            .map(|store| self.config.k8s.unit(store.service))
-            .collect();
+        let k8sd = [self.config.k8s.unit(manager.service)];
         request_start(&*self.systemd, &k8sd, &self.interrupt)?;
         Ok(Outcome::Done)
     }

@@ -372,3 +372,20 @@ fn only_a_spares_k8sd_is_killed() {
         assert_eq!(runs.asked.borrow().contains(&kill), target == Target::Spare);
     }
 }
+
+#[test]
+fn a_removed_node_whose_services_snapd_has_not_stopped_keeps_only_k8sd() {
+    let mut node = Node::new(NOTHING);
+    let (paths, config) = (node.actor.paths.clone(), node.actor.config.clone());
+    for database in config.k8s.databases() {
+        std::fs::remove_file(paths.state_directory(&config, database)).unwrap();
+    }
+    std::fs::create_dir(paths.state_directory(&config, two_node_ha_config::Database::K8sd)).unwrap();
+    let runs = Runs::default();
+    node.actor.systemd = Box::new(runs.clone());
+    node.actor.take(&Step::StartServices, &mut |_| {}).unwrap();
+    for service in &config.k8s.services {
+        let is_stopped = runs.stopped.borrow().contains(&config.k8s.unit(service));
+        assert_eq!(is_stopped, service != "k8sd", "{service}");
+    }
+}

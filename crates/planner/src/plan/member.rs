@@ -69,20 +69,19 @@ pub(super) fn plan(o: &Observation, config: &Config) -> Option<Decision> {
     if !is_empty(k8sd) || !(is_empty(datastore) || datastore.leads == LinkTarget::Nowhere) {
         return None;
     }
-    // `k8s join-cluster` fails while anything listens on etcd's port. The step stops the forwarder.
-    let forwards = !config.k8s.datastore().is_dqlite() && o.services == Services::Running;
-    if !o.services.may_write() || !o.token || forwards {
-        return Some(Decision::act(
-            State::SecondaryWait,
-            vec![Step::StartServices],
-            "this node is in no Kubernetes cluster; k8sd may start, as it is needed to join one",
-        ));
-    }
-    // The removal ends before snapd has stopped the services, and the join needs their ports, too.
-    if o.snap.busy {
+    // The removal ends before snapd has stopped the services, and the join needs their ports.
+    if o.snap.busy && o.token {
         return Some(Decision::wait(
             State::SecondaryWait,
             "this node is in no Kubernetes cluster, and can join one once its services have stopped",
+        ));
+    }
+    // The step stops the forwarder, and the services too: snapd may have refused that, which k8sd only logs.
+    if o.services != Services::Partly || !o.token {
+        return Some(Decision::act(
+            State::SecondaryWait,
+            vec![Step::StartServices],
+            "this node is in no Kubernetes cluster; only k8sd may run, as it is needed to join one",
         ));
     }
     Some(ready_to_join(o, config))

@@ -46,6 +46,13 @@ fn nobody_is_told_to_join_while_snapd_still_stops_the_services() {
 }
 
 #[test]
+fn nobody_is_told_to_join_while_the_old_services_run() {
+    let mut o = removed();
+    o.services = Services::Running;
+    assert_eq!(decide(&o).steps, [Step::StartServices]);
+}
+
+#[test]
 fn k8sd_is_left_alone_only_while_a_removal_is_in_progress() {
     let mut o = spare();
     o.databases.get_mut(&Database::K8sDqlite).unwrap().leads = LinkTarget::Nowhere;
