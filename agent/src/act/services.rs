@@ -212,12 +212,19 @@ impl Actor {
         };
         // The join requires their ports to be free. The datastore is the last: while it runs, this step is repeated.
         let datastore = vec![self.config.k8s.datastore_unit()];
-        let forwarder = links::forwards(&self.paths, &self.config).then(|| FORWARDER_UNIT.to_owned());
-        for units in [self.other_units(), datastore, forwarder.into_iter().collect()] {
+        let forwarder =
+            links::forwards(&self.paths, &self.config).then(|| FORWARDER_UNIT.to_owned());
+        for units in [
+            self.other_units(),
+            datastore,
+            forwarder.into_iter().collect(),
+        ] {
             let runs = |state| matches!(state, UnitState::Active | UnitState::Changing);
             let running = self.units_where(units, runs)?;
             if !running.is_empty() {
-                self.systemd.stop(&running, STOP, &mut || progress("stopping the services of the former member"))?;
+                self.systemd.stop(&running, STOP, &mut || {
+                    progress("stopping the services of the former member")
+                })?;
             }
         }
         let k8sd = [self.config.k8s.unit(manager.service)];

@@ -81,9 +81,13 @@ pub(super) fn go(args: &Args, this: &ThisNode) -> Result<bool, Failure> {
         );
         return Ok(have_moved);
     };
-    if plan.wipe.contains(&true) {
-        require_plain_service(&this.site).map_err(|why| format!("nothing was changed: {why}"))?;
-    }
+    let check_wipe = || {
+        if !plan.wipe.contains(&true) {
+            return Ok(());
+        }
+        require_plain_service(&this.site).map_err(|why| format!("nothing was changed: {why}"))
+    };
+    check_wipe()?;
     describe(&plan, &seen, config);
     let steps: Vec<_> = plan
         .steps
@@ -93,6 +97,8 @@ pub(super) fn go(args: &Args, this: &ThisNode) -> Result<bool, Failure> {
     if !args.options.approve(&steps)? {
         return Ok(false);
     }
+    // The question may have stood for hours.
+    check_wipe()?;
     nodes
         .carry_out(&plan, &mut |words| outln!("{words}"))
         .map_err(|why| format!("{why}\nRun the same command again to resume"))?;

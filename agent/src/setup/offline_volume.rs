@@ -8,6 +8,10 @@ use two_node_ha_config::Config;
 use two_node_ha_disk::private_directory;
 use two_node_ha_node::Paths;
 
+/// Mount options for a file system that the peer may have written: its programs, setuid bits and device files must have
+/// no effect here.
+pub const HARMLESS: &str = "nosuid,nodev,noexec";
+
 const COMMAND: Duration = Duration::from_secs(60);
 
 /// The file system, mounted read-only until this is dropped.
@@ -33,7 +37,7 @@ impl<'a> OfflineVolume<'a> {
             runner,
         };
         let fstype = &config.volume.fstype;
-        let mut options = "ro,nosuid,nodev,noexec".to_owned();
+        let mut options = format!("ro,{HARMLESS}");
         if fstype == "xfs" {
             options += ",nouuid";
         }

@@ -380,7 +380,8 @@ fn a_removed_node_whose_services_snapd_has_not_stopped_keeps_only_k8sd() {
     for database in config.k8s.databases() {
         std::fs::remove_file(paths.state_directory(&config, database)).unwrap();
     }
-    std::fs::create_dir(paths.state_directory(&config, two_node_ha_config::Database::K8sd)).unwrap();
+    std::fs::create_dir(paths.state_directory(&config, two_node_ha_config::Database::K8sd))
+        .unwrap();
     let runs = Runs::default();
     node.actor.systemd = Box::new(runs.clone());
     node.actor.take(&Step::StartServices, &mut |_| {}).unwrap();

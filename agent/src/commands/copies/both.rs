@@ -10,13 +10,13 @@ use two_node_ha_drbd::{ConnectionState, Resource, query};
 use two_node_ha_planner::record::{Epoch, Journal, Phase};
 use two_node_ha_versioned::Versioned;
 
-use super::mount::HARMLESS;
 use super::progress::Bar;
 use super::{copies, restore};
 use crate::commands::status::picture::PairStatus;
 use crate::commands::until_both::until_both;
 use crate::failure::Failure;
 use crate::pair::ThisNode;
+use crate::setup::offline_volume::HARMLESS;
 use crate::site::Site;
 use crate::store::Record;
 use crate::systemd::JOB;

@@ -9,11 +9,8 @@ use two_node_ha_disk as disk;
 
 use super::copies;
 use crate::failure::Failure;
+use crate::setup::offline_volume::HARMLESS;
 use crate::site::Site;
-
-/// Mount options for a file system that the peer may have written: its programs, setuid bits and device files must have
-/// no effect here.
-pub const HARMLESS: &str = "nosuid,nodev,noexec";
 
 /// Timeout for a mount, which reads a superblock.
 const DEADLINE: Duration = Duration::from_secs(60);

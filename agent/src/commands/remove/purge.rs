@@ -3,7 +3,7 @@
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 
-use two_node_ha_config::{Backing, Host};
+use two_node_ha_config::{ACCEPTED_NODE, Backing, Identity};
 use two_node_ha_disk::{remove_file_if_there, tree};
 use two_node_ha_node::Paths;
 
@@ -55,18 +55,22 @@ pub(in crate::commands) fn former_site(paths: Paths) -> Result<Site, Failure> {
     let newest = configurations
         .last()
         .ok_or("nothing is kept on this node")?;
-    let config = read(
-        newest,
-        Host::Hostname(&hostname(&paths).map_err(Failure::of)?),
-    )?
-    .config;
+    // The host may have another name by now.
+    let state = dated::kept(&paths.state())?
+        .pop()
+        .unwrap_or_else(|| paths.state());
+    let former = state.join(Path::new(ACCEPTED_NODE).file_name().unwrap_or_default());
+    let identity = Identity::new(
+        &hostname(&paths).map_err(Failure::of)?,
+        &two_node_ha_config::read(&former, ACCEPTED_NODE),
+    );
+    let config = read(newest, identity.host())?.config;
     Ok(Site::new(paths, config)?)
 }
 
 pub(in crate::commands) fn go(args: &Args, site: &Site) -> Result<(), Failure> {
     let Site { paths, config, .. } = site;
     let _lock = pair::lock(paths)?;
-    guards::require_plain_service(site).map_err(|why| format!("nothing was deleted: {why}"))?;
     let configurations = dated::kept(&paths.config())?;
     let mut remembered = remembered(paths)?;
     remembered.extend(databases::first_days(paths, config)?);
@@ -75,6 +79,12 @@ pub(in crate::commands) fn go(args: &Args, site: &Site) -> Result<(), Failure> {
         Backing::Device(_) => None,
     };
     let files: Vec<&PathBuf> = volume.iter().chain(&configurations).collect();
+    let check = || {
+        guards::require_plain_service(site).map_err(|why| {
+            format!("nothing was deleted: {why}. If the cluster's data is not wanted any more, delete by hand what `remove` has listed")
+        })
+    };
+    check()?;
     for path in files.iter().copied().chain(&remembered) {
         outln!("  {}", path.display());
     }
@@ -84,6 +94,7 @@ pub(in crate::commands) fn go(args: &Args, site: &Site) -> Result<(), Failure> {
             "All of these will be deleted. Type the first one to confirm: ",
             &name,
         )?;
+        check()?;
     }
     if volume.is_some() {
         systemctl(site, &["stop", "two-node-ha-loop@*.service"])?;
@@ -106,6 +117,23 @@ pub(in crate::commands) fn go(args: &Args, site: &Site) -> Result<(), Failure> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_host_that_was_renamed_after_its_removal_is_still_the_node() {
+        let root = tempfile::tempdir().unwrap();
+        let paths = Paths::rooted(root.path().to_path_buf());
+        for (file, text) in [
+            (ACCEPTED_NODE, "hatwo"),
+            (two_node_ha_config::PATH, two_node_ha_planner::world::TOML),
+            ("/proc/sys/kernel/hostname", "other"),
+        ] {
+            let file = paths.at(file.as_ref());
+            std::fs::create_dir_all(file.parent().unwrap()).unwrap();
+            std::fs::write(file, text).unwrap();
+        }
+        apart::put(&paths).unwrap();
+        assert_eq!(former_site(paths).unwrap().me.name, "hatwo");
+    }
 
     #[test]
     fn every_file_with_a_password_that_remove_has_put_aside_is_found() {
