@@ -13,6 +13,9 @@ pub enum Release {
     #[serde(rename = "dae1d40")]
     #[value(name = "dae1d40")]
     Second,
+    #[serde(rename = "5f117f05")]
+    #[value(name = "5f117f05")]
+    Third,
 }
 
 impl Release {
@@ -21,6 +24,7 @@ impl Release {
         match self {
             Self::First => "9ec99dc",
             Self::Second => "dae1d40",
+            Self::Third => "5f117f05",
         }
     }
 
