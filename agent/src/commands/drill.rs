@@ -59,7 +59,7 @@ pub(super) fn go(command: &Command, site: &Site) -> Result<(), Failure> {
         Command::Fencing(args) => (args, Kind::Fencing),
         Command::Failover(args) => (args, Kind::Failover),
     };
-    let _lock = pair::lock(&site.paths)?;
+    let _lock = pair::lock_and_ask_peer(site)?;
     let node = may_begin(&site.config, &picture_of(site), kind)?;
     let spared = devices_answer(&site.config, &site.runner, &node)?;
     if !spared.is_empty() {

@@ -52,6 +52,7 @@ pub fn run(command: &Command) -> ExitCode {
 pub(super) fn go(command: &Command, site: &Site) -> Result<(), Failure> {
     // The end of a maintenance may be what another command waits for.
     let (args, on, _lock) = match command {
+        Command::On(args) if args.target.is_some() => (args, true, pair::lock_and_ask_peer(site)?),
         Command::On(args) => (args, true, pair::lock(&site.paths)?),
         Command::Off(args) => (args, false, None),
     };

@@ -42,7 +42,7 @@ pub fn run(args: &Args) -> ExitCode {
 }
 
 pub(super) fn go(args: &Args, site: &Site) -> Result<(), Failure> {
-    let _lock = pair::lock(&site.paths)?;
+    let _lock = pair::lock_and_ask_peer(site)?;
     to(site, &args.target, Duration::from_secs(args.timeout))
 }
 

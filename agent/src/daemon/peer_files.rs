@@ -80,6 +80,7 @@ pub(super) fn publish(shared: &Shared, report: Report) {
         takeover: None,
         drills: Vec::new(),
         etcd_version: None,
+        locked: false,
         workloads: None,
     };
     shared.publish(status, (o, decision), report);

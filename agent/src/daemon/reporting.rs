@@ -110,6 +110,7 @@ pub(super) fn status(snapshot: &Snapshot) -> Status {
         takeover: None,
         drills: Vec::new(),
         etcd_version: None,
+        locked: false,
         workloads: None,
     }
 }

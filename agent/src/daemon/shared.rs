@@ -26,9 +26,9 @@ use crate::datastore::engine;
 use crate::datastore::etcd::version::InstalledVersion;
 use crate::observe::volume_access::VolumeAccess;
 use crate::peer::server::OfferedFile;
-use crate::reminders;
 use crate::store::history::with_past;
 use crate::workloads::{Situation, WorkloadState};
+use crate::{lock, reminders};
 
 /// How long a release waits for threads that read the volume. They stop at their next file.
 const READERS_END: Duration = Duration::from_secs(2);
@@ -225,6 +225,7 @@ impl Shared {
         status.warnings.extend(reminders);
         Box::new(Status {
             etcd_version: self.etcd.get(&System::new(), &self.paths, &self.config),
+            locked: lock::is_held(&self.paths.pair_lock()).unwrap_or(false),
             ..with_past(status, &self.paths)
         })
     }

@@ -16,7 +16,7 @@ use two_node_ha_command::{Call, succeed};
 use two_node_ha_config::PATH;
 use two_node_ha_node::Paths;
 
-pub use locking::lock;
+pub use locking::{lock, lock_and_ask_peer};
 use login::Ssh;
 pub use transport::{Channel, Remote, Transport};
 

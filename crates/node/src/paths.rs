@@ -100,6 +100,12 @@ impl Paths {
         self.run().join("joining.lock")
     }
 
+    /// Locked by a command that changes the pair.
+    #[must_use]
+    pub fn pair_lock(&self) -> PathBuf {
+        self.run().join("pair.lock")
+    }
+
     /// The record of this node's last backup.
     #[must_use]
     pub fn last_backup(&self) -> PathBuf {

@@ -185,6 +185,9 @@ pub struct Status {
     /// The version of the etcd that is installed on this node, if etcd is the datastore.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub etcd_version: Option<String>,
+    /// Whether a command that changes the pair has this node's lock.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub locked: bool,
     /// On the voter: the peer's pods, if the peer is or was away.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub workloads: Option<Summary>,

@@ -44,6 +44,7 @@ impl World {
             state,
             epoch: journal.highest_epoch,
             drbd: live::drbd_of(Ok(drbd), &self.config),
+            locked: crate::lock::is_held(&m.paths.pair_lock()).unwrap(),
             ..spare
         })
     }

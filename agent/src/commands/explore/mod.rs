@@ -163,6 +163,18 @@ fn a_command_that_is_cut_anywhere_does_no_harm_and_goes_on() {
 }
 
 #[test]
+fn no_node_is_taken_out_of_service_beside_a_command_on_the_other_one() {
+    let locked = STATES
+        .iter()
+        .find(|state| state.0 == "another command runs on hatwo");
+    let mut scene = Scene::new(locked.unwrap().1);
+    for line in ["move hatwo", "drill fencing --yes", "maintenance on hatwo"] {
+        let why = scene.run(0, line, None).result.unwrap_err();
+        assert!(why.contains("another command"), "{line}: {why}");
+    }
+}
+
+#[test]
 fn each_command_is_explored_unless_there_is_a_reason() {
     let leave_the_pair_alone =
         "check render doctor status plan timeline backup metrics notify peer completions";

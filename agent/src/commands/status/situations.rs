@@ -46,6 +46,7 @@ pub fn agents() -> [Status; 2] {
         takeover: None,
         drills: Vec::new(),
         etcd_version: None,
+        locked: false,
         workloads: None,
     };
     let mut voter = Status {

@@ -234,6 +234,7 @@ pub fn status() -> control::Status {
         takeover: None,
         drills: Vec::new(),
         etcd_version: None,
+        locked: false,
         workloads: None,
     }
 }
