@@ -9,16 +9,14 @@
 use std::io;
 use std::path::{Path, PathBuf};
 
+use two_node_ha_datastore::etcd::directory::{self, Mark};
 use two_node_ha_disk::link::{self, PathKind};
+use two_node_ha_host::holder;
+use two_node_ha_host::links::revision::Backend;
+use two_node_ha_host::mounts::{self, Mounted};
+use two_node_ha_host::snap::arguments::Arguments;
 use two_node_ha_node::Paths;
 use two_node_ha_planner::observation::Contents;
-
-use crate::datastore::etcd::directory::{self, Mark};
-use crate::holder;
-use crate::k8s::arguments::Arguments;
-use crate::links::revision::Backend;
-use crate::mounts;
-use crate::mounts::Mounted;
 
 /// Where a state directory leads.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -174,6 +172,9 @@ pub fn judge_etcd(gate: &GateState, state: &Path, arguments: &Arguments) -> Resu
     }
     Err("etcd runs only on the voter, on the volume".into())
 }
+
+#[cfg(test)]
+mod microk8s_tests;
 
 #[cfg(test)]
 mod tests {

@@ -2,12 +2,11 @@
 //! They are read from the disk when somebody asks, so an idle agent stays asleep.
 
 use two_node_ha_config::Config;
+use two_node_ha_host::certificates;
+use two_node_ha_host::store::hold;
+use two_node_ha_host::store::last_backup::LastBackup;
+use two_node_ha_host::store::notified::Memory;
 use two_node_ha_node::Paths;
-
-use crate::backup::hold;
-use crate::backup::last::LastBackup;
-use crate::certificates;
-use crate::notify::memory::Memory;
 
 const ROTATING: &str = "`two-node-ha rotate` is under way, or was interrupted: the nodes may have different keys; see \
                         two-node-ha-runbook(7), \"A rotation of the keys has not finished\"";

@@ -147,14 +147,15 @@ fn drbdadm(runner: &dyn Runner, config: &Config, command: &str) -> Result<(), Er
 
 #[cfg(test)]
 mod tests {
-    use super::*;
-    use crate::act::FailureKind;
-    use crate::act::tests::{config, drbd};
-    use crate::store::Record;
     use two_node_ha_command::Output;
     use two_node_ha_drbd::Handler;
     use two_node_ha_evidence::Evidence;
+    use two_node_ha_host::store::Record;
     use two_node_ha_planner::record::Resolution;
+
+    use super::*;
+    use crate::act::FailureKind;
+    use crate::act::tests::{config, drbd};
 
     /// The paths of a node, with or without the mark.
     struct Node {

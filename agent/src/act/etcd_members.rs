@@ -3,9 +3,9 @@
 use std::time::{Duration, Instant};
 
 use two_node_ha_config::Database;
+use two_node_ha_datastore::etcd::directory::{Mark, is_own_member};
 
 use super::{Actor, Error, Outcome, Progress, files};
-use crate::datastore::etcd::directory::{Mark, is_own_member};
 
 /// Retry interval. etcd refuses a change until its members have been connected for 5 s.
 const PAUSE: Duration = Duration::from_millis(500);

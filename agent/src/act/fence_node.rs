@@ -56,15 +56,15 @@ impl Actor {
 
 #[cfg(test)]
 mod tests {
-    use super::*;
     use std::path::Path;
 
     use two_node_ha_command::scripted::Scripted;
     use two_node_ha_command::{Exit, Output};
+    use two_node_ha_host::peer::client::{self, Peer};
     use two_node_ha_planner::{State, Step, world};
 
+    use super::*;
     use crate::act::tests::{NOTHING, Node};
-    use crate::peer::client::{self, Peer};
 
     const CRM_MON: &str =
         include_str!("../../../crates/pacemaker/tests/fixtures/healthy.3.0.0.xml");

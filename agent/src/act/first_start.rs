@@ -1,16 +1,17 @@
 //! The initial set-up, while the state directories of both nodes are still real directories.
 
-use two_node_ha_disk::{self as disk, tree};
+use two_node_ha_datastore::effect::quarantine::set_aside;
+use two_node_ha_datastore::engine;
+use two_node_ha_disk as disk;
+use two_node_ha_disk::tree;
+use two_node_ha_host::links;
+use two_node_ha_host::store::Record;
 use two_node_ha_planner::Database;
 use two_node_ha_planner::observation::{Contents, Known, LinkTarget};
 use two_node_ha_planner::record::Epoch;
 
 use super::{Actor, Error, Outcome, Progress, files};
-use crate::datastore::engine;
-use crate::effect::quarantine::set_aside;
-use crate::links;
 use crate::observe::live;
-use crate::store::Record;
 
 impl Actor {
     /// Copies both databases of the voter onto the volume. They count as valid only once `epoch.json` is written at the

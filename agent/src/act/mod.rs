@@ -29,29 +29,22 @@ use std::time::Duration;
 
 use two_node_ha_command::{Interrupt, Runner};
 use two_node_ha_config::{Config, Node};
+use two_node_ha_datastore::effect::{StepContext, files};
+use two_node_ha_datastore::etcd::directory::Mark;
+use two_node_ha_datastore::{Datastore, dqlite, engine};
 use two_node_ha_disk as disk;
+use two_node_ha_host::peer::client::Peer;
+use two_node_ha_host::store::Record;
+use two_node_ha_host::systemd::Units;
 use two_node_ha_node::Paths;
-use two_node_ha_node::database::raft_directory;
 use two_node_ha_planner::Database;
 pub use two_node_ha_planner::machine::Outcome;
-use two_node_ha_planner::observation::{Known, LinkTarget, Log};
+use two_node_ha_planner::observation::Known;
 use two_node_ha_planner::record::{Epoch, Journal};
 use two_node_ha_planner::{Step, Target};
 use two_node_ha_protocol::peer::{Request, Response, VERSION};
 
-use crate::datastore::etcd::directory::Mark;
-use crate::datastore::logs::LogReader;
-use crate::datastore::{Datastore, confirm, dqlite, engine};
-use crate::effect::{StepContext, files};
-use crate::links;
-use crate::peer::client::Peer;
-use crate::store::Record;
-use crate::systemd::Units;
-
-pub use crate::effect::{Error, FailureKind, Progress};
-
-/// The failover unit, by which Pacemaker starts and stops the voter.
-pub const FAILOVER_UNIT: &str = "two-node-ha-k8s-failover.service";
+pub use two_node_ha_datastore::effect::{Error, FailureKind, Progress};
 
 /// How long the peer may take to stop its databases. It kills them, so a minute is plenty.
 const PEER_STOP: Duration = Duration::from_secs(60);
@@ -140,11 +133,11 @@ impl Actor {
             Step::FencePeer => self.fence_peer(progress),
             Step::FetchLogs => self.fetch_logs(progress),
             Step::RenewEpoch(epoch) => self.renew_epoch(*epoch),
-            Step::Recover(database) => self.recover(*database, progress),
+            Step::Recover(database) => self.context().recover(*database, progress),
             Step::Rejoin(epoch) => self.rejoin(*epoch, progress),
             Step::StartServices => self.start_services(progress),
             Step::StartRest => self.start_rest(progress),
-            Step::ConfirmVoter => self.confirm_voter(progress),
+            Step::ConfirmVoter => self.context().confirm_voter(&*self.datastore, progress),
         }
     }
 
@@ -286,71 +279,8 @@ impl Actor {
         Ok(Outcome::Done)
     }
 
-    /// Makes this node the only voter of one database on the volume, and records that in `epoch.json`.
-    fn recover(&self, database: Database, progress: &mut Progress<'_>) -> Result<Outcome, Error> {
-        self.context().require_services_stopped()?;
-        let _pin = self.context().pin_volume()?;
-        if links::leads(&self.paths, &self.config, database) != LinkTarget::ToVolume {
-            return Err(Error::guard(format!(
-                "{database} does not lead onto the volume"
-            )));
-        }
-        let mut epoch = self.context().own_epoch()?;
-        engine(database).take_over(self.context(), &mut epoch, progress)?;
-        epoch.mark_recovered(database);
-        epoch.write(&self.paths.epoch(&self.config))?;
-        engine(database).end_takeover(self.context(), &epoch)?;
-        Ok(Outcome::Done)
-    }
-
     fn keep_identity(&self, database: Database) -> Result<Outcome, Error> {
         engine(database).keep_identity(self.context())?;
         Ok(Outcome::Done)
-    }
-
-    fn confirm_voter(&self, progress: &mut Progress<'_>) -> Result<Outcome, Error> {
-        progress("waiting for the voter to answer");
-        let datastore = engine(self.config.k8s.datastore());
-        if !datastore.loads(self.context(), &*self.datastore, progress)? {
-            // `epoch.json` now calls for another recovery, which the planner schedules next.
-            return Ok(Outcome::Done);
-        }
-        let within = self.config.k8s.ready_timeout;
-        confirm::confirm(
-            &*self.datastore,
-            self.config.k8s.distribution,
-            within,
-            &self.interrupt,
-            progress,
-        )?;
-        tracing::info!("the voter on {} works", self.node.name);
-        if let Err(why) = self.datastore.advertise() {
-            tracing::warn!(
-                "etcd still lists its member with the peer's address, so that no node can join: {why}; \
-                 `systemctl restart two-node-ha-k8s` tries again"
-            );
-        }
-        if let Err(error) = self.note_confirmed() {
-            // The voter works whether or not this can be recorded.
-            tracing::warn!("the logs' last indexes could not be recorded on the volume: {error}");
-        }
-        Ok(Outcome::VoterConfirmed)
-    }
-
-    /// Records the last entry of each log, by which an older copy of the volume is recognised later.
-    fn note_confirmed(&self) -> Result<(), Error> {
-        let _pin = self.context().pin_volume()?;
-        let mut epoch = self.context().present_epoch()?;
-        if epoch.owner != self.node.name || !epoch.is_complete() {
-            return Err(Error::guard("the epoch is not this node's"));
-        }
-        for database in self.config.k8s.dqlite_databases() {
-            let raft = raft_directory(database, &self.paths.on_volume(&self.config, database));
-            if let Log::Ends(end) = LogReader::default().log(&raft, None) {
-                epoch.confirmed.insert(database, end.last);
-            }
-        }
-        epoch.write(&self.paths.epoch(&self.config))?;
-        Ok(())
     }
 }

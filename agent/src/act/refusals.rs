@@ -1,13 +1,16 @@
 //! What the guards of the steps refuse, without changing anything; and of which kind each failure is.
 
 use std::collections::BTreeMap;
-use std::fs;
-use std::io;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
+use std::{fs, io};
 
+use two_node_ha_datastore::confirm::{self, Missing};
+use two_node_ha_datastore::raft_repair;
 use two_node_ha_disk as disk;
 use two_node_ha_dqlite::Position;
+use two_node_ha_host::peer::client::{self, Peer};
+use two_node_ha_host::systemd::{self, UnitState};
 use two_node_ha_node::database::raft_directory;
 use two_node_ha_planner::world::first_epoch;
 use two_node_ha_planner::{Database, Step, Target};
@@ -15,10 +18,6 @@ use two_node_ha_protocol::peer::{Request, Response};
 
 use super::tests::{FOREIGN, ID, NOTHING, Node, READ_ONLY, WRITABLE, drbd, write_log};
 use super::{Actor, Error, FailureKind};
-use crate::datastore::confirm::{self, Missing};
-use crate::peer::client::{self, Peer};
-use crate::raft_repair;
-use crate::systemd::{self, UnitState};
 
 const EACH_THAT_NEEDS_STOPPED_SERVICES: [Step; 4] = [
     Step::Flip(Database::K8sd, Target::Volume),
@@ -204,12 +203,12 @@ fn where_the_logs_end_is_noted_in_a_complete_epoch_of_this_nodes_own_and_in_no_o
     half.mark_recovered(Database::K8sd);
     for epoch in [first_epoch("hatwo"), half] {
         node.record(&epoch);
-        let error = node.actor.note_confirmed().unwrap_err();
+        let error = node.actor.context().note_confirmed().unwrap_err();
         assert!(error.to_string().contains("not this node's"), "{error}");
         assert_eq!(node.recorded(), epoch);
     }
     node.record(&first_epoch("haone"));
-    node.actor.note_confirmed().unwrap();
+    node.actor.context().note_confirmed().unwrap();
     let end = Position { term: 3, index: 1 };
     let confirmed = node.recorded().confirmed;
     // k8sd has no log here.

@@ -1,13 +1,13 @@
 //! Prepares a revision of MicroK8s that has not run under two-node-ha yet: the first one, or one that a revert has brought
 //! back.
 
+use two_node_ha_datastore::microk8s::{lease_times, revisions};
 use two_node_ha_disk::link;
+use two_node_ha_host::links::revision::Backend;
 use two_node_ha_planner::Database;
 
 use super::services::STOP;
 use super::{Actor, Error};
-use crate::links::revision::Backend;
-use crate::microk8s::{lease_times, revisions};
 
 impl Actor {
     /// Links the current revision's state directory to the role link. During a refresh there is no current revision; the

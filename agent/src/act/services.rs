@@ -3,20 +3,20 @@
 use std::time::Duration;
 
 use two_node_ha_command::Interrupt;
+use two_node_ha_datastore::effect::Pin;
+use two_node_ha_datastore::engine;
 use two_node_ha_disk as disk;
+use two_node_ha_host::links;
+use two_node_ha_host::snap::{datastore_units, gated_units};
+use two_node_ha_host::systemd::{self, UnitState, Units};
 use two_node_ha_node::FORWARDER_UNIT;
 use two_node_ha_planner::Database;
 use two_node_ha_planner::observation::{Contents, Known, LinkTarget};
 
 use super::{Actor, Error, Outcome, Progress};
-use crate::datastore::engine;
-use crate::effect::Pin;
 use crate::forwarder::control::{self, Mode};
 use crate::forwarder::socket;
-use crate::k8s::{datastore_units, gated_units};
-use crate::links;
 use crate::observe::live;
-use crate::systemd::{self, UnitState, Units};
 
 /// How long a service may take to stop. After the snap's own limit of 30 s systemd kills it.
 pub(super) const STOP: Duration = Duration::from_secs(60);

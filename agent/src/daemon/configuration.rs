@@ -3,9 +3,8 @@
 use std::path::Path;
 
 use two_node_ha_config::{ACCEPTED_NODE, ChosenConfig};
+use two_node_ha_host::store::accepted;
 use two_node_ha_node::Paths;
-
-use crate::store::accepted;
 
 /// Where the agent's configuration comes from, and which node this host is.
 #[derive(Debug)]

@@ -16,9 +16,8 @@ use std::thread;
 use std::time::{Duration, Instant};
 
 use two_node_ha_command::{Call, Runner, System, succeed};
+use two_node_ha_host::holder;
 use two_node_ha_node::Paths;
-
-use crate::holder;
 
 /// The units of both, in the order in which they start.
 pub(super) const UNITS: [&str; 2] = ["corosync.service", "pacemaker.service"];

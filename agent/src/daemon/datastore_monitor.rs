@@ -8,10 +8,9 @@
 use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
+use two_node_ha_datastore::{Datastore, PATIENCE};
 use two_node_ha_planner::Database;
 use two_node_ha_planner::machine::{Input, ReadPolicy as Mode, ReportedAnswers};
-
-use crate::datastore::{Datastore, PATIENCE};
 
 #[derive(Debug)]
 struct State {

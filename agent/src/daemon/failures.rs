@@ -10,9 +10,8 @@
 use std::time::Duration;
 
 use two_node_ha_command::{Call, Runner, describe_error, succeed};
+use two_node_ha_node::FAILOVER_UNIT;
 use two_node_ha_pacemaker::query;
-
-use crate::act::FAILOVER_UNIT;
 
 /// Timeout of Pacemaker's commands.
 const COMMAND: Duration = Duration::from_secs(30);

@@ -10,15 +10,16 @@ use std::time::Duration;
 
 use two_node_ha_command::{Call, Runner, System, describe_error, succeed};
 use two_node_ha_config::Config;
-use two_node_ha_disk::{self as disk, tree};
+use two_node_ha_disk as disk;
+use two_node_ha_disk::tree;
 use two_node_ha_dqlite::{StaleSegment, StaleSegments};
+use two_node_ha_host::store::copies_give_way;
 use two_node_ha_node::Paths;
 use two_node_ha_node::database::raft_directory;
 use two_node_ha_pacemaker::query;
 use two_node_ha_planner::Database;
 
 use crate::observe::volume_access::VolumeAccess;
-use crate::store::copies_give_way;
 
 /// Timeout of Pacemaker's commands: the next read of the datastore waits for them.
 const COMMAND: Duration = Duration::from_secs(10);

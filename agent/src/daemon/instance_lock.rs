@@ -1,9 +1,8 @@
 //! Ensures that one agent runs on a node. Two agents would take the sockets from each other, and each would execute
 //! steps that the other does not know of.
 
+use two_node_ha_host::lock::{self, Lock, LockOwner};
 use two_node_ha_node::Paths;
-
-use crate::lock::{self, Lock, LockOwner};
 
 /// The agent's unit.
 const UNIT: &str = "two-node-ha-k8s.service";

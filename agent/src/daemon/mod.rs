@@ -40,6 +40,23 @@ use std::sync::Arc;
 use std::sync::mpsc::{Receiver, RecvTimeoutError, Sender, channel};
 use std::time::{Duration, Instant, SystemTime};
 
+use two_node_ha_command::{Interrupt, System};
+use two_node_ha_config::{ChosenConfig, Config, Database};
+use two_node_ha_datastore as datastore;
+use two_node_ha_drbd::CopyEvent;
+use two_node_ha_events::Pending;
+use two_node_ha_host::disk_health;
+use two_node_ha_host::peer::client::Client;
+use two_node_ha_host::snap::gated_units;
+use two_node_ha_host::store::{clear_unfinished, journal_or_new};
+use two_node_ha_host::systemd::{BusEvent, Systemd};
+use two_node_ha_node::{FAILOVER_UNIT, FORWARDER_UNIT, Paths};
+use two_node_ha_planner::machine::{Input, Machine, Moment, Ticket};
+use two_node_ha_planner::record::Resolution;
+use two_node_ha_planner::split_brain::plan::Step as Resolving;
+use two_node_ha_protocol::control::Response;
+
+use crate::act::Actor;
 use configuration::ConfigSource;
 use datastore_monitor::DatastoreMonitor;
 use housekeeping::Housekeeping;
@@ -50,26 +67,7 @@ use questions::{QuestionThreads, Questions};
 use reporting::Reporting;
 use shared::Shared;
 use trust::CopyTrust;
-use two_node_ha_command::{Interrupt, System};
-use two_node_ha_config::Database;
-use two_node_ha_config::{ChosenConfig, Config};
-use two_node_ha_drbd::CopyEvent;
-use two_node_ha_events::Pending;
-use two_node_ha_node::FORWARDER_UNIT;
-use two_node_ha_node::Paths;
-use two_node_ha_planner::machine::{Input, Machine, Moment, Ticket};
-use two_node_ha_planner::record::Resolution;
-use two_node_ha_planner::split_brain::plan::Step as Resolving;
-use two_node_ha_protocol::control::Response;
 use worker::{Job, JobResult, Jobs, Worker};
-
-use crate::act::{Actor, FAILOVER_UNIT};
-use crate::datastore;
-use crate::disk_health;
-use crate::k8s::gated_units;
-use crate::peer::client::Client;
-use crate::store::{clear_unfinished, journal_or_new};
-use crate::systemd::{BusEvent, Systemd};
 
 /// A message to the loop.
 #[derive(Debug)]

@@ -3,19 +3,19 @@
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Instant;
 
+use two_node_ha_datastore::logs::LogReader;
 use two_node_ha_drbd::query::CachedQuery;
+use two_node_ha_host::{links, mounts};
+use two_node_ha_node::FAILOVER_UNIT;
 use two_node_ha_pacemaker::lock;
 use two_node_ha_planner::machine::Observed;
 use two_node_ha_planner::observation::{LinkTarget, Mount, Services};
 use two_node_ha_planner::record::Trust;
 
 use super::shared::Shared;
-use crate::act::{Actor, FAILOVER_UNIT};
-use crate::datastore::logs::LogReader;
-use crate::links;
-use crate::mounts;
-use crate::observe::volume::VolumeReader;
-use crate::observe::{live, units, volume};
+use crate::act::Actor;
+use crate::observe::volume::{self, VolumeReader};
+use crate::observe::{live, units};
 
 /// Observes this node. Keeps what the next observation can reuse.
 #[derive(Debug, Default)]

@@ -5,14 +5,14 @@ use std::fs;
 use std::sync::Arc;
 use std::sync::mpsc::{Sender, channel};
 
+use two_node_ha_host::peer::server::OfferedFile;
+use two_node_ha_node::Paths;
 use two_node_ha_planner::report::Report;
 use two_node_ha_planner::{Database, State, world};
 use two_node_ha_protocol::control::Status;
 
 use super::Message;
 use super::shared::Shared;
-use crate::peer::server::OfferedFile;
-use two_node_ha_node::Paths;
 
 /// A report of haone.
 pub(super) fn report(state: State, epoch: u64) -> Report {
@@ -231,7 +231,10 @@ fn only_a_report_that_lets_the_peer_start_its_kubelet_spends_the_fencings() {
     for (state, spends) in [(State::Recovering, false), (State::PrimaryRunning, true)] {
         publish(&shared, report(state, 2));
         shared.workloads.load();
-        crate::peer::server::Agent::answer(&shared, Request::Report { version: VERSION });
+        two_node_ha_host::peer::server::Agent::answer(
+            &shared,
+            Request::Report { version: VERSION },
+        );
         assert_eq!(shared.workloads.had_contact(), spends, "{state}");
     }
 }

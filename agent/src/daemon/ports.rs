@@ -7,10 +7,9 @@ use std::time::Duration;
 
 use two_node_ha_command::System;
 use two_node_ha_config::{Config, Node};
+use two_node_ha_host::peer_ports::{self, Changed, dialled};
 use two_node_ha_node::Paths;
 use two_node_ha_planner::machine::PeerPorts;
-
-use crate::peer_ports::{self, Changed, dialled};
 
 /// Retry and recheck intervals.
 #[derive(Debug, Clone, Copy)]

@@ -8,6 +8,7 @@ use std::time::Duration;
 
 use two_node_ha_command::System;
 use two_node_ha_config::{Config, Facts, Node};
+use two_node_ha_host::peer::client::{Client, Peer};
 use two_node_ha_planner::machine::Input;
 use two_node_ha_planner::report::{Report, digest};
 use two_node_ha_protocol::peer::{Request, Response, VERSION};
@@ -15,7 +16,6 @@ use two_node_ha_protocol::peer::{Request, Response, VERSION};
 use super::shared::Shared;
 use super::{Message, failures, takeover_history};
 use crate::observe::{evidence, live};
-use crate::peer::client::{Client, Peer};
 
 /// Added to ssh's connect timeout, because a peer that is still booting answers slowly.
 const ANSWER_MARGIN: Duration = Duration::from_secs(15);

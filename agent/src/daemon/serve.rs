@@ -11,6 +11,8 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::mpsc::channel;
 use std::time::Duration;
 
+use two_node_ha_host::peer::server;
+use two_node_ha_host::store::Record;
 use two_node_ha_planner::Database;
 use two_node_ha_planner::machine::{Input, may_stop_for};
 use two_node_ha_planner::record::{Epoch, StrayEntries};
@@ -20,8 +22,6 @@ use two_node_ha_protocol::peer::{LONGEST_LINE, Request as PeerRequest, Response 
 use super::Message;
 use super::instance_lock::InstanceLock;
 use super::shared::{Shared, write_line};
-use crate::peer::server;
-use crate::store::Record;
 
 /// The group whose members may forward the peer's requests.
 const PEER_GROUP: &str = "two-node-ha";

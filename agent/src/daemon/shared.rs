@@ -10,25 +10,25 @@ use std::time::Duration;
 use two_node_ha_command::System;
 use two_node_ha_config::{Config, Node};
 use two_node_ha_copies::time;
+use two_node_ha_datastore::dqlite::is_file;
+use two_node_ha_datastore::engine;
+use two_node_ha_datastore::etcd::version::InstalledVersion;
+use two_node_ha_host::lock;
+use two_node_ha_host::peer::server::OfferedFile;
+use two_node_ha_host::store::history::with_past;
 use two_node_ha_node::Paths;
 use two_node_ha_node::database::{is_raft_file, raft_directory};
-use two_node_ha_planner::Database;
-use two_node_ha_planner::Decision;
 use two_node_ha_planner::machine::Input;
 use two_node_ha_planner::observation::{Observation, Request};
 use two_node_ha_planner::report::Report;
+use two_node_ha_planner::{Database, Decision};
 use two_node_ha_protocol::control::{Response, Status};
 
 use super::Message;
 use super::standing::StandingMonitor;
-use crate::datastore::dqlite::is_file;
-use crate::datastore::engine;
-use crate::datastore::etcd::version::InstalledVersion;
 use crate::observe::volume_access::VolumeAccess;
-use crate::peer::server::OfferedFile;
-use crate::store::history::with_past;
+use crate::reminders;
 use crate::workloads::{Situation, WorkloadState};
-use crate::{lock, reminders};
 
 /// How long a release waits for threads that read the volume. They stop at their next file.
 const READERS_END: Duration = Duration::from_secs(2);

@@ -11,6 +11,8 @@ use std::sync::Arc;
 use std::sync::mpsc::{Receiver, channel};
 use std::time::Duration;
 
+use two_node_ha_host::connection::Connection;
+use two_node_ha_host::store::Record;
 use two_node_ha_planner::observation::Request as Wanted;
 use two_node_ha_planner::record::StrayEntries;
 use two_node_ha_planner::world::first_epoch;
@@ -22,8 +24,6 @@ use super::instance_lock::InstanceLock;
 use super::peer_files::{node_with_messages, publish, report};
 use super::shared::Shared;
 use super::{Input, Message, serve};
-use crate::site::Connection;
-use crate::store::Record;
 
 /// How long a test waits for an answer.
 const TIMEOUT: Duration = Duration::from_secs(20);

@@ -12,15 +12,15 @@ use std::time::Duration;
 
 use nix::poll::{PollFd, PollFlags, PollTimeout, poll};
 use nix::sys::signal::{SigSet, Signal};
+use two_node_ha_datastore::Local;
 use two_node_ha_drbd::{CopyTracker, Decision, Event as DrbdEvent, Suspension, Target};
 use two_node_ha_events::Pending;
+use two_node_ha_host::peer::client::Client;
 use two_node_ha_node::Paths;
 use two_node_ha_planner::machine::{FollowUp, Input};
 
 use super::Message;
 use super::shared::Shared;
-use crate::datastore::Local;
-use crate::peer::client::Client;
 
 /// Retry interval for `drbdsetup events2`. It fails while DRBD's module is not loaded, which happens only during boot
 /// and set-up.

@@ -10,11 +10,11 @@ use std::sync::{Condvar, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
 use two_node_ha_config::Config;
+use two_node_ha_datastore::{Datastore, PATIENCE};
+use two_node_ha_host::peer::client::Peer;
 use two_node_ha_node::Paths;
 use two_node_ha_planner::observation::Standing;
 
-use crate::datastore::{Datastore, PATIENCE};
-use crate::peer::client::Peer;
 use inquiry::Inquiry;
 
 /// The pause before the next questions doubles from the first of these to the second.

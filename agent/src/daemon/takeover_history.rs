@@ -5,11 +5,10 @@ use std::time::Duration;
 
 use serde::Deserialize;
 use two_node_ha_command::{Call, Runner, succeed};
+use two_node_ha_host::store::Record;
+use two_node_ha_host::store::history::LastTakeover;
 use two_node_ha_node::Paths;
 use two_node_ha_protocol::history::Takeover;
-
-use crate::store::Record;
-use crate::store::history::LastTakeover;
 
 /// Delay after the takeover before its timeline is reconstructed. By then the services that start after it no longer
 /// compete for the processor, and the journal is complete.

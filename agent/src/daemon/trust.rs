@@ -8,12 +8,12 @@ use std::time::{Duration, SystemTime};
 use two_node_ha_command::Runner;
 use two_node_ha_config::Config;
 use two_node_ha_drbd::{CopyEvent, CopySide, Resource, query};
+use two_node_ha_host::store::{self, Record};
 use two_node_ha_node::Paths;
 use two_node_ha_planner::record::{Doubt, Trust};
 
 use super::Message;
 use super::shared::Shared;
-use crate::store::{self, Record};
 
 /// Timeout of an operator's request, which may have to wait for the worker's current job.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(110);

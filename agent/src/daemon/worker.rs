@@ -9,6 +9,10 @@ use std::sync::mpsc::{Receiver, Sender, channel};
 use std::time::{Duration, Instant, SystemTime};
 
 use two_node_ha_drbd::CopyEvent;
+use two_node_ha_host::store::Record;
+use two_node_ha_host::systemd::UnitState;
+use two_node_ha_host::{disk_health, mounts};
+use two_node_ha_node::FAILOVER_UNIT;
 use two_node_ha_planner::Step;
 use two_node_ha_planner::machine::{Failure, FailureKind, Observed, Outcome, Task, Ticket};
 use two_node_ha_planner::observation::{Mount, Request};
@@ -22,13 +26,9 @@ use super::shared::Shared;
 use super::trust::CopyTrust;
 use crate::act::split_brain::Executor;
 use crate::act::split_brain::copy::Copies;
-use crate::act::{Actor, Error, FAILOVER_UNIT, Progress};
-use crate::disk_health;
-use crate::mounts;
+use crate::act::{Actor, Error, Progress};
 use crate::observe::evidence::SplitBrainEnds;
 use crate::observe::split_brain::NodeContext;
-use crate::store::Record;
-use crate::systemd::UnitState;
 
 /// A job for the worker.
 #[derive(Debug, Clone, PartialEq, Eq)]

@@ -8,13 +8,13 @@ use std::time::Duration;
 use two_node_ha_command::Runner;
 use two_node_ha_drbd::{Resource, query};
 use two_node_ha_evidence::AgentValue;
+use two_node_ha_host::peer::client::{Client, Peer};
 use two_node_ha_node::Paths;
 use two_node_ha_planner::observation::Known;
 use two_node_ha_planner::split_brain::Side;
 use two_node_ha_protocol::peer::{Request, Response, VERSION};
 
 use crate::observe::live;
-use crate::peer::client::{Client, Peer};
 
 /// Timeout for the peer, which has to read its databases' logs.
 const LOGS_TIMEOUT: Duration = Duration::from_secs(60);

@@ -6,8 +6,15 @@ use std::collections::{BTreeMap, BTreeSet, HashMap};
 
 use two_node_ha_command::{Runner, describe_error};
 use two_node_ha_config::Config;
+use two_node_ha_datastore::engine;
+use two_node_ha_datastore::logs::LogReader;
+use two_node_ha_datastore::microk8s::membership;
 use two_node_ha_disk::immutable;
 use two_node_ha_drbd as drbd;
+use two_node_ha_host::links;
+use two_node_ha_host::snap::{datastore_units, gated_units};
+use two_node_ha_host::store::Record;
+use two_node_ha_host::systemd::UnitState;
 use two_node_ha_node::Paths;
 use two_node_ha_planner::Database;
 use two_node_ha_planner::observation::{
@@ -17,13 +24,6 @@ use two_node_ha_planner::observation::{
 use two_node_ha_planner::record::{Epoch, Resolution};
 
 use super::volume::VolumeView;
-use crate::datastore::engine;
-use crate::datastore::logs::LogReader;
-use crate::k8s::{datastore_units, gated_units};
-use crate::links;
-use crate::microk8s::membership;
-use crate::store::Record;
-use crate::systemd::UnitState;
 
 /// The state of the DRBD resource. If it is down or the query fails, the role is `Unknown` and `summary` says why.
 pub fn drbd(runner: &dyn Runner, config: &Config) -> Drbd {

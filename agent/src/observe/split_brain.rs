@@ -8,8 +8,11 @@ use std::time::Duration;
 
 use two_node_ha_command::{Call, Error, Exit, Output, Runner, succeed};
 use two_node_ha_config::Config;
-use two_node_ha_dqlite::{self as dqlite, IsCancelled};
+use two_node_ha_dqlite as dqlite;
+use two_node_ha_dqlite::IsCancelled;
 use two_node_ha_drbd as drbd;
+use two_node_ha_host::mounts;
+use two_node_ha_host::store::{Record, journal_or_new};
 use two_node_ha_node::Paths;
 use two_node_ha_node::database::raft_directory;
 use two_node_ha_planner::Database;
@@ -19,10 +22,8 @@ use two_node_ha_planner::split_brain::ban_id;
 use two_node_ha_planner::split_brain::generation::Generation;
 use two_node_ha_planner::split_brain::side::{Cluster, Disk, Link, Log, Side};
 
-use crate::mounts;
 use crate::observe::live;
 use crate::observe::volume_access::VolumeAccess;
-use crate::store::{Record, journal_or_new};
 use shared_work::SharedWork;
 
 /// Timeout of a program.

@@ -3,12 +3,12 @@
 use std::collections::BTreeSet;
 
 use two_node_ha_config::Config;
+use two_node_ha_host::snap::{datastore_units, gated_units};
+use two_node_ha_host::systemd::{UnitState, Units};
 use two_node_ha_node::FORWARDER_UNIT;
 use two_node_ha_planner::observation::{Services, Snap};
 
 use super::live;
-use crate::k8s::{datastore_units, gated_units};
-use crate::systemd::{UnitState, Units};
 
 /// The state of the units.
 #[derive(Debug, PartialEq, Eq)]
@@ -62,10 +62,10 @@ pub fn observe(systemd: &dyn Units, config: &Config, failover: &str, forwards: b
 
 #[cfg(test)]
 mod tests {
+    use two_node_ha_host::scripted_systemd::ScriptedSystemd;
     use two_node_ha_planner::world::config;
 
     use super::*;
-    use crate::scripted_systemd::ScriptedSystemd;
 
     const FAILOVER: &str = "failover.service";
 

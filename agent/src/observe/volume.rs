@@ -7,11 +7,10 @@ use std::collections::BTreeMap;
 use std::sync::mpsc::{Receiver, RecvTimeoutError, TryRecvError, sync_channel};
 use std::time::{Duration, Instant};
 
+use two_node_ha_datastore::logs::ComparedLogs;
 use two_node_ha_planner::Database;
 use two_node_ha_planner::observation::{Contents, Known, Request};
 use two_node_ha_planner::record::Epoch;
-
-use crate::datastore::logs::ComparedLogs;
 
 /// Timeout of a read. A few small files take milliseconds, and a busy disk takes longer, but not this long.
 pub const PATIENCE: Duration = Duration::from_secs(5);

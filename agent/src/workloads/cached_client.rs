@@ -4,9 +4,8 @@ use std::time::SystemTime;
 
 use two_node_ha_command::System;
 use two_node_ha_config::Config;
+use two_node_ha_kube::KubeClient;
 use two_node_ha_node::Paths;
-
-use crate::kube::KubeClient;
 
 pub(super) struct CachedClient<'a> {
     config: &'a Config,

@@ -4,12 +4,12 @@
 use std::time::Duration;
 
 use two_node_ha_config::{Config, Node};
+use two_node_ha_kube::{Api, lease};
 use two_node_ha_node::Paths;
 use two_node_ha_planner::workloads::IdleLeases;
 
 use super::cached_client::CachedClient;
 use super::state::{Situation, WorkloadState};
-use crate::kube::{Api, lease};
 
 /// More than the 2 s after which a leader renews its lease.
 const BETWEEN: Duration = Duration::from_secs(4);
@@ -60,9 +60,9 @@ fn look(
 #[cfg(test)]
 mod tests {
     use serde_json::json;
+    use two_node_ha_kube::scripted::ScriptedApi;
 
     use super::*;
-    use crate::kube::scripted::ScriptedApi;
 
     #[test]
     fn only_the_voter_releases_the_idle_lease_of_a_peer_that_is_away() {

@@ -1,10 +1,8 @@
-//! Moves the pods of a node that is off, or in maintenance. It works beside the planner's machine, and never delays the
+//! Moves the pods of a node that is off. It works beside the planner's machine, and never delays the
 //! voter: a failure is a warning, and is tried again.
 
 mod cached_client;
-pub mod drain;
 pub mod idle_leases;
-pub mod labelling;
 mod ledger_file;
 mod mover;
 mod state;

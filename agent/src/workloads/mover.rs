@@ -4,14 +4,14 @@ use std::time::{Duration, Instant};
 
 use two_node_ha_command::{Runner, describe_error};
 use two_node_ha_config::{Config, Node, PodFailover};
+use two_node_ha_kube::node::{self, NodeObject};
+use two_node_ha_kube::{Api, ApiError, lease, pod};
 use two_node_ha_pacemaker::query::DEADLINE;
 use two_node_ha_pacemaker::{FenceStatus, PeerMembership, fence};
 use two_node_ha_planner::workloads::{Fencings, View, WorkloadStep, plan};
 
 use super::state::WorkloadState;
 use super::tracker::{PeerPower, Tracker};
-use crate::kube::node::NodeObject;
-use crate::kube::{Api, ApiError, lease, node, pod};
 
 /// How long Pacemaker's answer serves turns that change nothing.
 const ANSWER_LASTS: Duration = Duration::from_secs(10);

@@ -3,12 +3,11 @@ use std::time::{Duration, Instant, SystemTime};
 use serde_json::{Value, json};
 use two_node_ha_command::scripted::Scripted;
 use two_node_ha_config::{Config, Host, parse};
+use two_node_ha_kube::scripted::{ScriptedApi, node, pod};
 use two_node_ha_node::Paths;
 
-use super::drain::{clean, drain, uncordon};
 use super::mover::{Mover, Next};
 use super::state::{Situation, WorkloadState};
-use crate::kube::scripted::{ScriptedApi, node, pod};
 
 const PATCH_BETA: &str = "PATCH /api/v1/nodes/beta";
 const DELETE: &str = "DELETE /api/v1/namespaces/shop/pods/db-0";
@@ -332,61 +331,6 @@ fn a_pod_that_cannot_start_is_named_with_its_reason_until_it_is_ready() {
             state.report().warning
         ),
         (1, None)
-    );
-}
-
-#[test]
-fn a_drain_evicts_only_what_is_replaced_and_names_what_is_left() {
-    let pods = [
-        ("web", "beta", "ReplicaSet"),
-        ("budget", "beta", "ReplicaSet"),
-        ("bare", "beta", ""),
-        ("cni", "beta", "DaemonSet"),
-        ("other", "alpha", "ReplicaSet"),
-    ];
-    let api = ScriptedApi {
-        pods: pods.map(|(name, node, kind)| pod(name, node, kind)).into(),
-        on_request: Some(&|request| request.contains("budget").then_some(429)),
-        ..cluster()
-    };
-    let left = drain(&api, &config().nodes[1], Duration::ZERO).unwrap();
-    assert_eq!(
-        left,
-        [
-            "shop/web: terminating",
-            "shop/budget: refused",
-            "shop/bare: no controller would replace it"
-        ]
-    );
-    assert_eq!(
-        api.requests(),
-        [PATCH_BETA, "POST /api/v1/namespaces/shop/pods/web/eviction"]
-    );
-}
-
-#[test]
-fn the_last_usable_node_is_not_drained_and_a_foreign_cordon_stays() {
-    let [alpha, beta] = &config().nodes;
-    let mut api = cluster();
-    api.nodes[0]["spec"] = json!({"unschedulable": true, "taints": [taint()]});
-    assert!(drain(&api, beta, Duration::ZERO).is_err());
-    assert_eq!(drain(&api, alpha, Duration::ZERO), Ok(Vec::new()));
-    assert_eq!(uncordon(&api, alpha), Ok(true));
-    clean(&api, alpha).unwrap();
-    assert_eq!(api.requests(), [""; 0]);
-
-    api.nodes[0]["metadata"]["annotations"] =
-        json!({"two-node-ha/cordoned": "", "two-node-ha/out-of-service": ""});
-    clean(&api, alpha).unwrap();
-    let specs: Vec<_> = api
-        .changes
-        .take()
-        .into_iter()
-        .map(|(_, patch)| patch["spec"].clone())
-        .collect();
-    assert_eq!(
-        specs,
-        [json!({"taints": []}), json!({"unschedulable": null})]
     );
 }
 

@@ -30,3 +30,6 @@ pub fn forwarder_arguments(config: &two_node_ha_config::Config) -> Option<Vec<St
         format!("--peer={}", config.peer_node()?.address),
     ])
 }
+
+/// The failover unit, by which Pacemaker starts and stops the voter.
+pub const FAILOVER_UNIT: &str = "two-node-ha-k8s-failover.service";

@@ -27,7 +27,7 @@ fn table(heading: &str) -> Vec<Vec<String>> {
 /// All files of the programs and crates whose names have this end.
 fn files(end: &str) -> Vec<PathBuf> {
     let mut found = Vec::new();
-    for directory in ["agent", "crates", "generator", "hooks", "packaging"] {
+    for directory in ["agent", "cli", "crates", "generator", "hooks", "packaging"] {
         walk(&repository().join(directory), end, &mut found);
     }
     found
@@ -108,7 +108,7 @@ fn test_only_code_is_built_into_no_program() {
     }
     assert_eq!(
         made,
-        BTreeSet::from(["power".to_owned(), "world".to_owned()])
+        BTreeSet::from(["power", "testing", "world"].map(str::to_owned))
     );
     assert!(switched_on >= 3, "{switched_on}");
 }

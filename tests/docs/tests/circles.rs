@@ -377,7 +377,7 @@ fn defines(text: &str, item: &str) -> bool {
 
 /// Where the sources of every crate are.
 fn crates() -> Vec<std::path::PathBuf> {
-    let mut all: Vec<_> = ["agent", "generator", "hooks"]
+    let mut all: Vec<_> = ["agent", "cli", "generator", "hooks"]
         .iter()
         .map(|name| repository().join(name).join("src"))
         .collect();

@@ -51,7 +51,7 @@ fn walk(directory: &Path, found: &mut Vec<(u32, String)>) {
 #[test]
 fn the_page_lists_every_version_that_the_code_declares_and_no_other() {
     let mut real = Vec::new();
-    for room in ["agent", "crates", "generator", "hooks"] {
+    for room in ["agent", "cli", "crates", "generator", "hooks"] {
         walk(&repository().join(room), &mut real);
     }
     let mut told: Vec<_> = contracts()

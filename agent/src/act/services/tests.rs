@@ -6,7 +6,11 @@ use std::fs;
 use std::rc::Rc;
 use std::time::Duration;
 
+use two_node_ha_command::Interrupt;
 use two_node_ha_config::Config;
+use two_node_ha_datastore::dqlite::snap_files;
+use two_node_ha_host::scripted_systemd::ScriptedSystemd;
+use two_node_ha_host::systemd::{Error as SystemdError, UnitState, Units};
 use two_node_ha_node::database::raft_directory;
 use two_node_ha_planner::observation::Snap;
 use two_node_ha_planner::world::first_epoch;
@@ -14,9 +18,6 @@ use two_node_ha_planner::{Database, Step, Target};
 
 use super::start_all;
 use crate::act::tests::{NOTHING, Node, WRITABLE};
-use crate::scripted_systemd::ScriptedSystemd;
-use crate::systemd::{Error as SystemdError, UnitState, Units};
-use two_node_ha_command::Interrupt;
 
 #[test]
 fn the_datastore_is_started_first_and_no_other_service_that_does_not_start_fails_the_voter() {
@@ -389,4 +390,28 @@ fn a_removed_node_whose_services_snapd_has_not_stopped_keeps_only_k8sd() {
         let is_stopped = runs.stopped.borrow().contains(&config.k8s.unit(service));
         assert_eq!(is_stopped, service != "k8sd", "{service}");
     }
+}
+
+#[test]
+fn a_spare_whose_k8sd_was_cut_off_in_its_daemon_yaml_starts_with_a_whole_one() {
+    let mut node = Node::new(NOTHING);
+    node.lead_all(Target::Spare);
+    let path = node.spare(Database::K8sd).join("daemon.yaml");
+    fs::write(&path, "name: hao").unwrap();
+    node.actor.take(&Step::StartServices, &mut |_| {}).unwrap();
+    assert_eq!(
+        snap_files::daemon(&fs::read(&path).unwrap())
+            .unwrap()
+            .address,
+        "10.0.0.1:9000"
+    );
+    fs::write(&path, "").unwrap();
+    node.set("k8s-dqlite", UnitState::Active);
+    node.actor.take(&Step::StartRest, &mut |_| {}).unwrap();
+    snap_files::daemon(&fs::read(&path).unwrap()).unwrap();
+    // A file of a running k8sd is not changed.
+    fs::write(&path, "name: hao").unwrap();
+    node.set("k8sd", UnitState::Active);
+    node.actor.take(&Step::StartRest, &mut |_| {}).unwrap();
+    assert_eq!(fs::read_to_string(&path).unwrap(), "name: hao");
 }

@@ -15,6 +15,7 @@ use std::time::Duration;
 use two_node_ha_command::{Call, Interrupt, Runner, succeed};
 use two_node_ha_config::Config;
 use two_node_ha_disk as disk;
+use two_node_ha_host::store::Record;
 use two_node_ha_pacemaker::{ban, ban_against};
 use two_node_ha_planner::observation::{Known, Mount, Role};
 use two_node_ha_planner::record::{CopyMade, Resolution};
@@ -24,9 +25,9 @@ use two_node_ha_planner::split_brain::plan::Step;
 use two_node_ha_planner::split_brain::side::{Cluster, Disk, Link, Side};
 
 use crate::act::Progress;
-use crate::observe::split_brain::{self as sides, Logs, NodeContext};
+use crate::observe::split_brain as sides;
+use crate::observe::split_brain::{Logs, NodeContext};
 use crate::observe::volume_access::VolumeAccess;
-use crate::store::Record;
 
 /// The time limit of a command of DRBD or Pacemaker.
 const COMMAND: Duration = Duration::from_secs(60);

@@ -6,6 +6,7 @@ use std::path::PathBuf;
 use two_node_ha_command::Interrupt;
 use two_node_ha_command::scripted::Scripted;
 use two_node_ha_config::Config;
+use two_node_ha_host::store::Record;
 use two_node_ha_node::Paths;
 use two_node_ha_planner::record::{CopyMade, Resolution};
 use two_node_ha_planner::split_brain::plan::Step;
@@ -14,7 +15,6 @@ use two_node_ha_planner::world;
 use crate::act::Progress;
 use crate::act::split_brain::{Copier, Executor};
 use crate::observe::split_brain::NodeContext;
-use crate::store::Record;
 
 const GENERATION: &str = "AAAAAAAAAAAAAAAA:1111111111111110:0:4:1:1:0:0\n";
 

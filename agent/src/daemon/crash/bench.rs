@@ -16,6 +16,7 @@ use two_node_ha_command::Interrupt;
 use two_node_ha_config::{Config, Distribution, Host, parse};
 use two_node_ha_disk::power;
 use two_node_ha_dqlite::{BOOTSTRAP_ID, NodeInfo, Role, write_cluster, write_info};
+use two_node_ha_host::store::journal_or_new;
 use two_node_ha_node::Paths;
 use two_node_ha_node::database::raft_directory;
 use two_node_ha_planner::Database;
@@ -28,7 +29,6 @@ use crate::daemon::shared::Shared;
 use crate::daemon::trust::CopyTrust;
 use crate::daemon::worker::{Job, Jobs, Worker};
 use crate::daemon::{Daemon, Interfaces, Message};
-use crate::store::journal_or_new;
 
 const TOML: &str = r#"
 node = [{ name = "haone", address = "10.0.0.1" }, { name = "hatwo", address = "10.0.0.2" }]

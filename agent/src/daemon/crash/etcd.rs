@@ -5,13 +5,13 @@ use std::fs::{self, OpenOptions};
 use std::io::Write;
 use std::path::{Path, PathBuf};
 
+use two_node_ha_datastore::etcd::directory::Mark;
+use two_node_ha_host::snap::arguments::Arguments;
 use two_node_ha_planner::Database::Etcd;
 
 use super::bench::{Bench, Node, Running};
 use super::snap;
-use crate::datastore::etcd::directory::Mark;
 use crate::gate;
-use crate::k8s::arguments::Arguments;
 
 const WRITE: &str = "write";
 /// The other member was removed; this one was.

@@ -6,14 +6,13 @@ use std::path::{Path, PathBuf};
 
 use two_node_ha_disk::effects::Change;
 use two_node_ha_disk::link::{PathKind, inspect};
+use two_node_ha_host::store::{Record, takeover_copy};
 use two_node_ha_node::database::raft_directory;
-use two_node_ha_planner::Database;
-use two_node_ha_planner::State;
 use two_node_ha_planner::record::{Epoch, Phase};
+use two_node_ha_planner::{Database, State};
 
 use super::bench::{Bench, Node};
 use super::{etcd, raft};
-use crate::store::{Record, takeover_copy};
 
 /// Checks the invariants after each change by a node that has power.
 pub fn after(bench: &Bench, index: usize, change: &Change<'_>) {

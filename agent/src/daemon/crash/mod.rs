@@ -35,19 +35,18 @@ use std::rc::Rc;
 use std::sync::Arc;
 use std::sync::mpsc::channel;
 
-use bench::{Bench, BenchGuard};
 use two_node_ha_config::Distribution;
 use two_node_ha_disk::effects::Change;
 use two_node_ha_disk::power::{self, Loss};
-use two_node_ha_planner::Database;
+use two_node_ha_host::store::journal_or_new;
 use two_node_ha_planner::machine::Input;
-use two_node_ha_planner::{State, Step};
+use two_node_ha_planner::{Database, State, Step};
 use two_node_ha_protocol::control::{Response, Status};
 
 use super::Message;
 use super::shared::Shared;
 use super::worker::Worker;
-use crate::store::journal_or_new;
+use bench::{Bench, BenchGuard};
 
 /// Where Pacemaker wants the volume, and which nodes have power.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

@@ -9,8 +9,13 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use two_node_ha_command::{Call, Error as CommandError, Exit, Interrupt, Output, Runner};
+use two_node_ha_datastore::Datastore;
 use two_node_ha_disk::effects::{self, Change};
 use two_node_ha_disk::power;
+use two_node_ha_host::peer::client::{Error as PeerError, Peer, read_answer, receive_all};
+use two_node_ha_host::peer::server::{self, Agent as _};
+use two_node_ha_host::systemd::{Error as UnitError, UnitState, Units};
+use two_node_ha_node::FAILOVER_UNIT;
 use two_node_ha_planner::Database;
 use two_node_ha_planner::machine::{Input, PeerPorts};
 use two_node_ha_planner::observation::{PeerNode, Promotion};
@@ -18,15 +23,9 @@ use two_node_ha_protocol::peer::{Request, Response, VERSION};
 
 use super::bench::{Bench, NAMES, Node};
 use super::{pause, refuse, snap};
-use crate::act::FAILOVER_UNIT;
 use crate::daemon::Message;
 use crate::daemon::ports::Ports;
 use crate::daemon::questions::{Questions, lacks_configuration, read_report};
-use crate::datastore::Datastore;
-use crate::peer::client::{Error as PeerError, Peer, read_answer, receive_all};
-use crate::peer::server;
-use crate::peer::server::Agent as _;
-use crate::systemd::{Error as UnitError, UnitState, Units};
 
 /// All interfaces of one node.
 pub struct Outside {

@@ -6,21 +6,19 @@
 //! An agent that pins the volume at that point does not wake: the release kills every process on the volume.
 
 use std::cell::Cell;
-use std::fs;
-use std::io;
 use std::rc::Rc;
+use std::{fs, io};
 
+use two_node_ha_datastore::effect;
 use two_node_ha_disk::effects::Change;
 use two_node_ha_disk::power::{self, Loss};
-use two_node_ha_planner::Database;
-use two_node_ha_planner::State;
+use two_node_ha_planner::{Database, State};
 
 use super::bench::Bench;
 use super::{
     BOTH_ON_FIRST, BOTH_ON_SECOND, Cut, Goal, PrintOnPanic, SECOND_ALONE, after, disk, invariants,
     log, plug_in, snap, step_size,
 };
-use crate::effect;
 
 thread_local! {
     /// The node whose agent is paused now.

@@ -9,6 +9,8 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use two_node_ha_disk::{effects, power};
+use two_node_ha_host::store::{Record, journal_or_new};
+use two_node_ha_host::systemd::Units;
 use two_node_ha_planner::Database;
 use two_node_ha_planner::record::Epoch;
 use two_node_ha_protocol::control::Response;
@@ -18,8 +20,6 @@ use super::handover::handed_over;
 use super::outside::Outside;
 use super::pause::{World, pause_everywhere};
 use super::{BOTH_ON_FIRST, BOTH_ON_SECOND, SECOND_ALONE, after, invariants, raft, snap};
-use crate::store::{Record, journal_or_new};
-use crate::systemd::Units;
 
 const DQLITE: Database = Database::K8sDqlite;
 

@@ -8,6 +8,8 @@ use std::path::{Path, PathBuf};
 
 use two_node_ha_disk::effects;
 use two_node_ha_dqlite::{format_info, identity_trap, inspect, read_info};
+use two_node_ha_host::links::revision::Backend;
+use two_node_ha_host::store::{Record, journal_or_new};
 use two_node_ha_node::database::raft_directory;
 use two_node_ha_planner::Database;
 use two_node_ha_planner::observation::Request;
@@ -16,8 +18,6 @@ use two_node_ha_planner::record::Epoch;
 use super::bench::{Bench, Node, Running};
 use super::{etcd, raft};
 use crate::gate;
-use crate::links::revision::Backend;
-use crate::store::{Record, journal_or_new};
 
 /// The result of a program. The inner error is its refusal, the outer one a cut of the power.
 type Said = io::Result<Result<(), String>>;

@@ -7,8 +7,8 @@ use std::rc::Rc;
 
 use two_node_ha_disk::effects::Change;
 use two_node_ha_disk::power::{self, Loss};
-use two_node_ha_planner::Database;
-use two_node_ha_planner::State;
+use two_node_ha_host::store::Record;
+use two_node_ha_planner::{Database, State};
 
 use super::bench::Bench;
 use super::handover::handed_over;
@@ -17,7 +17,6 @@ use super::{
     BOTH_ON_FIRST, BOTH_ON_SECOND, Goal, PrintOnPanic, SECOND_ALONE, after, disk, invariants, log,
     plug_in, snap, step_size,
 };
-use crate::store::Record;
 
 const PLACES: [&[FileSystem]; 7] = [
     &[FileSystem::Root],

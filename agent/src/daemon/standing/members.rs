@@ -4,13 +4,12 @@ use std::path::Path;
 use std::time::Duration;
 
 use two_node_ha_config::Config;
+use two_node_ha_datastore::dqlite::own_id;
 use two_node_ha_disk::tree;
 use two_node_ha_dqlite::parse_cluster;
+use two_node_ha_host::peer::client::Peer;
 use two_node_ha_node::Paths;
 use two_node_ha_protocol::peer::{Request, Response, VERSION};
-
-use crate::datastore::dqlite::own_id;
-use crate::peer::client::Peer;
 
 /// Added to ssh's connect timeout.
 const TRANSFER: Duration = Duration::from_secs(15);

@@ -2,15 +2,15 @@ use std::path::Path;
 use std::sync::Arc;
 use std::sync::mpsc::channel;
 
+use two_node_ha_datastore::Local;
+use two_node_ha_datastore::dqlite::own_id;
+use two_node_ha_host::peer::client::Error;
 use two_node_ha_planner::Database;
 use two_node_ha_protocol::peer::{Request, Response};
 
 use super::inquiry::K8SD_START;
 use super::*;
 use crate::act::tests::{NOTHING, Node};
-use crate::datastore::Local;
-use crate::datastore::dqlite::own_id;
-use crate::peer::client::Error;
 
 /// A voter whose databases have a member with this ID.
 #[derive(Debug)]

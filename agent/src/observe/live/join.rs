@@ -2,9 +2,8 @@
 
 use std::path::Path;
 
+use two_node_ha_host::lock;
 use two_node_ha_node::Paths;
-
-use crate::lock;
 
 /// Whether `k8s join-cluster`, `k8s bootstrap` or `microk8s join` runs here. Each ends when the node's services are up. A
 /// join of ours also lasts while k8sd undoes it after a failure.

@@ -69,7 +69,7 @@ fn a_node_is_seen_to_be_out_of_the_cluster_then_to_join_it_and_then_to_be_anothe
         assert_eq!(node.seen(database).original, Contents::Joining);
         node.runs("/snap/k8s/18/bin/k8s status");
         fs::create_dir_all(node.paths.run()).unwrap();
-        let ours = crate::lock::take(&node.paths, &node.paths.joining()).unwrap();
+        let ours = two_node_ha_host::lock::take(&node.paths, &node.paths.joining()).unwrap();
         assert_eq!(node.seen(database).original, Contents::Joining);
         drop(ours);
         let seen = node.seen(database);

@@ -20,7 +20,8 @@ command = '{ echo "SENT $SEVERITY"; cat; } >>/run/messages'
 after = "0s"
 interval = "1min""#;
 const CERTIFICATE: &str = "/short.crt";
-const SHORT: &[u8] = include_bytes!("../../../../agent/tests/fixtures/certificates/until-2027.crt");
+const SHORT: &[u8] =
+    include_bytes!("../../../../crates/host/tests/fixtures/certificates/until-2027.crt");
 
 fn run(stage: &mut Stage) -> Result<()> {
     let lab = &stage.lab;

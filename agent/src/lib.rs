@@ -1,0 +1,13 @@
+//! The agent: the daemon that observes this node, asks the planner, and takes its steps.
+
+// Only this program uses the crate, so an item whose name says all has no comment.
+#![allow(missing_docs)]
+#![cfg_attr(not(test), deny(clippy::print_stdout, clippy::print_stderr))]
+
+mod act;
+pub mod daemon;
+pub mod forwarder;
+pub mod gate;
+pub mod observe;
+mod reminders;
+mod workloads;

@@ -1,7 +1,0 @@
-//! What only MicroK8s needs.
-
-pub mod lease_times;
-pub mod membership;
-pub mod revisions;
-#[cfg(test)]
-pub mod tests;

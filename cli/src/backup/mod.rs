@@ -1,0 +1,6 @@
+//! This node's backups. The file's format is in the crate `backup`.
+
+mod make;
+pub mod names;
+
+pub use make::{Made, make};

@@ -1,0 +1,96 @@
+//! Whether anything shows that the peer is alive.
+
+use std::io::ErrorKind;
+use std::net::SocketAddr;
+
+use crate::commands::typed;
+use crate::health::picture::PairStatus;
+use crate::health::picture_of;
+use crate::site::Site;
+
+pub fn require_none(site: &Site, picture: &PairStatus) -> Result<(), String> {
+    let peer = &site.peer.name;
+    let Some(sign) = sign_of_life(picture, peer).or_else(|| answers(site)) else {
+        return Ok(());
+    };
+    Err(format!(
+        "{peer} is alive: {sign}. Nothing was done: two nodes that write independently lose the writes of one of them. \
+         Power {peer} off first"
+    ))
+}
+
+/// Asks the person, and then looks again: the peer may have booted while the question stood.
+pub fn confirm_off(site: &Site, yes: bool) -> Result<(), String> {
+    let peer = &site.peer.name;
+    if yes {
+        return Ok(());
+    }
+    typed(
+        &format!("Once {peer}'s power is off, type its name: "),
+        peer,
+    )?;
+    require_none(site, &picture_of(site))
+}
+
+/// The sign that the peer is alive, if there is one.
+fn sign_of_life(picture: &PairStatus, peer: &str) -> Option<&'static str> {
+    let connected = picture.nodes.iter().any(|node| {
+        let status = node.status.as_ref();
+        status.is_ok_and(|status| status.drbd.connected)
+    });
+    let answers = |name: &str| {
+        picture.nodes.iter().any(|node| {
+            let status = node.status.as_ref();
+            node.name == name && status.map_or_else(|silence| silence.answers(), |_| true)
+        })
+    };
+    let cluster = picture.cluster.as_ref().ok();
+    let online = cluster
+        .and_then(|cluster| cluster.node(peer))
+        .is_some_and(|node| node.online);
+    if answers(peer) {
+        Some("its agent answers")
+    } else if connected {
+        Some("DRBD is connected to it")
+    } else if online {
+        Some("Pacemaker lists it as a cluster member")
+    } else {
+        None
+    }
+}
+
+/// Probes the peer's machine over TCP; a refused connection also proves that it is alive. Uses the ssh port, because
+/// the agent's routing rules may block the peer's database ports but never this one.
+fn answers(site: &Site) -> Option<&'static str> {
+    let address = SocketAddr::new(site.peer.address, site.config.peer.ssh_port);
+    let answered = match site.runner.connect(None, address) {
+        Ok(()) => true,
+        Err(error) => error.kind() == ErrorKind::ConnectionRefused,
+    };
+    answered.then_some("its machine answers on the network")
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::health::situations::{healthy, on, silent};
+
+    #[test]
+    fn any_sign_of_the_peer_shows_that_it_is_alive() {
+        let mut picture = on("haone", healthy());
+        let sign = |picture: &PairStatus| sign_of_life(picture, "hatwo");
+        assert_eq!(sign(&picture), Some("its agent answers"));
+        silent(&mut picture, "hatwo");
+        assert_eq!(sign(&picture), Some("DRBD is connected to it"));
+        let drbd = &mut picture.nodes[0].status.as_mut().unwrap().drbd;
+        drbd.connected = false;
+        assert_eq!(
+            sign(&picture),
+            Some("Pacemaker lists it as a cluster member")
+        );
+        picture.cluster.as_mut().unwrap().nodes[1].online = false;
+        assert_eq!(sign(&picture), None);
+        picture.cluster = Err("Pacemaker does not run here".into());
+        assert_eq!(sign(&picture), None);
+    }
+}

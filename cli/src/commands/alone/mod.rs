@@ -1,0 +1,165 @@
+//! `two-node-ha alone`: a person confirms that the peer is off, if no fence device can.
+//!
+//! This also serves a site whose power returns for one machine only: that machine has no quorum, and does not know
+//! whether its copy of the volume is the newest.
+
+mod carry_out;
+mod contact;
+pub(super) mod copy;
+mod life;
+mod pods;
+mod steps;
+
+use std::process::ExitCode;
+use std::time::{Duration, Instant};
+
+use two_node_ha_command::Runner;
+use two_node_ha_config::Config;
+use two_node_ha_host::wait;
+
+use super::typed;
+use super::until_both::until_both;
+use crate::config_file::{Selection, site};
+use crate::failure::Failure;
+use crate::health::picture::PairStatus;
+use crate::health::{picture_of, quorum};
+use crate::output::finished;
+use crate::site::Site;
+use steps::{AloneStep, Seen};
+
+/// Continue without the other node, after you have made sure that it is off
+///
+/// Use it if the other node is lost and its fence device cannot confirm that it is off: writes are then suspended, this
+/// node does not take over, or the pods do not move. Also use it if both nodes lost power and only this one is back. It
+/// refuses if anything shows that the other node is alive, and shows what it is about to do, and the risk of each step.
+#[derive(Debug, Clone, clap::Args)]
+pub struct Args {
+    /// Do not ask whether the other node is off
+    #[arg(long)]
+    yes: bool,
+    /// Continue from this node's copy of the volume, and lose the writes that only the named peer has
+    #[arg(long, value_name = "NODE")]
+    give_up: Option<String>,
+    /// Stop waiting after this long; the operation continues
+    #[arg(long, value_name = "SECONDS", default_value_t = 600)]
+    timeout: u64,
+    #[command(flatten)]
+    selection: Selection,
+}
+
+pub fn run(args: &Args) -> ExitCode {
+    finished(site(&args.selection).and_then(|site| go(args, &site)))
+}
+
+pub(super) fn go(args: &Args, site: &Site) -> Result<(), Failure> {
+    let (here, peer) = (&site.me.name, &site.peer.name);
+    if let Some(name) = args.give_up.as_ref().filter(|name| *name != peer) {
+        return Err(format!(
+            "nothing was done: --give-up names the other node, {peer}, and not {name}"
+        )
+        .into());
+    }
+    let picture = picture_of(site);
+    life::require_none(site, &picture)?;
+    if picture.is_voter_here() && !stands_still(&picture) {
+        return pods::only(site, args.yes, Duration::from_secs(args.timeout));
+    }
+    let Site { config, runner, .. } = site;
+    let mut seen = Seen {
+        here: here.clone(),
+        peer: peer.clone(),
+        waits: waits(runner)?,
+        copy: copy::look(runner, &config.volume.resource)?,
+        contact: contact::last(runner),
+    };
+    let given_up = args.give_up.is_some();
+    let left = steps::left(&seen, given_up).map_err(|why| format!("nothing was done: {why}"))?;
+    outln!(
+        "{peer} does not respond. That does not prove that it is off: it may run behind a broken network.\n"
+    );
+    for (number, step) in left.iter().enumerate() {
+        outln!("  {}. {}", number + 1, steps::explained(*step, &seen));
+    }
+    if let Some(consequence) = pods::consequence(site) {
+        outln!("\n{consequence}");
+    }
+    outln!();
+    let mut agreed = given_up;
+    if left.contains(&AloneStep::TakeCopy) && !agreed {
+        agree(args, &seen).map_err(|why| format!("nothing was done: {why}"))?;
+        agreed = true;
+    }
+    life::confirm_off(site, args.yes)?;
+    let deadline = wait::deadline(Duration::from_secs(args.timeout));
+    let older = go_on(runner, config, &mut seen, deadline, given_up, |seen| {
+        if agreed { Ok(()) } else { agree(args, seen) }
+    })?;
+    until_both(site, wait::left(deadline), |picture| {
+        picture.is_voter_here() && !stands_still(picture)
+    })?;
+    outln!(
+        "{here} is the voter, and writes continue. {}",
+        steps::afterwards(peer, older)
+    );
+    Ok(())
+}
+
+/// Whether Corosync is waiting for both nodes. Fails if the cluster is not running.
+fn waits(runner: &dyn Runner) -> Result<bool, String> {
+    quorum::waits_for_both(runner).map_err(|why| {
+        format!(
+            "nothing was done: Corosync does not answer ({why}). First: `systemctl start corosync pacemaker`, and then this \
+             command again"
+        )
+    })
+}
+
+/// Asks the person to accept that writes may be lost.
+fn agree(args: &Args, seen: &Seen) -> Result<(), String> {
+    let Seen { here, peer, .. } = seen;
+    if args.yes {
+        return Err(format!(
+            "{here}'s copy of the volume is intact, but {peer}'s may be newer. `--yes` does not accept the loss of \
+             its writes: `two-node-ha alone --yes --give-up {peer}`"
+        ));
+    }
+    let question = format!("To continue from {here}'s copy of the volume, type {here}: ");
+    typed(&question, here)
+}
+
+/// Runs the remaining steps, and returns whether this node's copy was known to be older than the peer's. The copy's
+/// state may be unknown until DRBD is up, so `agreed` can ask the operator for consent at that point.
+fn go_on(
+    runner: &dyn Runner,
+    config: &Config,
+    seen: &mut Seen,
+    deadline: Option<Instant>,
+    given_up: bool,
+    agreed: impl Fn(&Seen) -> Result<(), String>,
+) -> Result<bool, String> {
+    carry_out::confirm(runner, &seen.peer)?;
+    if seen.waits {
+        quorum::cancel_wait_for_all(runner)?;
+        seen.waits = false;
+        outln!("  there is quorum; Pacemaker starts DRBD");
+    }
+    carry_out::drbd_is_up(runner, config, deadline)?;
+    seen.copy = copy::look(runner, &config.volume.resource)?;
+    let older = seen
+        .copy
+        .is_some_and(|copy| copy.worth == copy::Freshness::Older);
+    if steps::left(seen, given_up)?.contains(&AloneStep::TakeCopy) {
+        agreed(seen)?;
+        let worth = seen.copy.map(|copy| copy.worth);
+        carry_out::take_copy(runner, config, &seen.here, worth, given_up)?;
+        carry_out::look_again(runner, config)?;
+        outln!("  DRBD treats this copy as the newest; Pacemaker promotes it");
+    }
+    carry_out::forget_failures(runner, config)?;
+    Ok(older)
+}
+
+fn stands_still(picture: &PairStatus) -> bool {
+    let status = picture.me().status.as_ref().ok();
+    status.is_none_or(|status| status.drbd.suspended.is_some())
+}

@@ -1,0 +1,405 @@
+//! `two-node-ha apply`: brings this node and the cluster in line with the configuration.
+
+use std::fmt::Write as _;
+use std::process::ExitCode;
+use std::time::{Duration, SystemTime};
+
+use two_node_ha_command::{Call, succeed};
+use two_node_ha_config::{Config, Host, PATH, decode, parse};
+use two_node_ha_host::snap::members;
+use two_node_ha_host::systemd::RESTART_OF_THE_AGENT;
+use two_node_ha_host::wait;
+use two_node_ha_node::{FORWARDER_UNIT, Paths};
+use two_node_ha_pacemaker::{Blocker, Change, Drift};
+use two_node_ha_planner::observation::{LinkTarget, original_voter};
+
+use super::confirmed;
+use crate::commands::r#move as planned;
+use crate::config_file::{Selection, choose};
+use crate::failure::Failure;
+use crate::output::failed;
+use crate::setup::cluster::{self, ClusterState};
+use crate::setup::file::{self, State, Wanted};
+use crate::setup::rendered::secret;
+use crate::setup::{change, forwarder};
+use crate::site::Site;
+use crate::{exit, pair};
+
+/// Apply the configuration to this node and the cluster.
+///
+/// Shows what differs, asks, and writes it: the files of DRBD, Corosync and multipathd, and Pacemaker's resources.
+/// Settings of an earlier configuration are removed; settings that others have added stay. The agent continues with
+/// the new configuration. Nothing is stopped or moved: changes that would interrupt the datastore are skipped and
+/// reported, unless --interrupt is given.
+///
+/// Exits with 0 when all is as it should be, with 3 when something is left to do.
+#[derive(Debug, Clone, clap::Args)]
+pub struct Args {
+    /// Show the changes without making them
+    #[arg(long)]
+    dry_run: bool,
+    /// Do not ask
+    #[arg(long)]
+    yes: bool,
+    /// Also make changes for which Pacemaker restarts the volume or the voter
+    #[arg(long)]
+    interrupt: bool,
+    #[command(flatten)]
+    selection: Selection,
+}
+
+/// Timeout for the voter to start after the resources are first loaded into Pacemaker.
+const FIRST: Duration = Duration::from_secs(15 * 60);
+/// How long Pacemaker may take to form the cluster after its start.
+const JOIN: Duration = Duration::from_secs(90);
+
+pub fn run(args: &Args) -> ExitCode {
+    match configured(args).and_then(|(site, bytes)| go(args, &site, &bytes)) {
+        Ok(true) => ExitCode::SUCCESS,
+        Ok(false) => exit::PENDING.into(),
+        Err(error) => failed(error),
+    }
+}
+
+/// This node, and the bytes of its configuration.
+fn configured(args: &Args) -> Result<(Site, Vec<u8>), Failure> {
+    let paths = Paths::from_env();
+    let chosen = choose(&args.selection, &paths)?;
+    if let Some(fallback) = chosen.fallback {
+        return Err(format!(
+            "nothing was applied, because the configuration cannot be used: {}",
+            fallback.warning()
+        )
+        .into());
+    }
+    Ok((Site::new(paths, chosen.config)?, chosen.bytes))
+}
+
+/// Runs `apply`. Returns `true` if no change remains pending.
+pub(super) fn go(args: &Args, site: &Site, bytes: &[u8]) -> Result<bool, Failure> {
+    if let Some(why) = moved_by_hand(site) {
+        return Err(why.into());
+    }
+    let _lock = (!args.dry_run)
+        .then(|| pair::lock(&site.paths))
+        .transpose()?;
+    let work = Work::find(site, bytes, args.interrupt)?;
+    out!("{}", work.describe(&site.config));
+    if let Some(lacking) = secret::lacking(&site.config, &site.paths) {
+        errln!("warning: {lacking}");
+    }
+    if work.is_nothing() {
+        if work.left.is_empty() {
+            outln!("nothing to do: this node matches {PATH}");
+        }
+        return Ok(work.left.is_empty());
+    }
+    if args.dry_run {
+        return Ok(false);
+    }
+    confirmed(args.yes, "Change this?", "nothing was changed")?;
+    work.carry_out(site)?;
+    Ok(work.left.is_empty())
+}
+
+/// Refuses a configuration in which a node no longer has the address under which it is a member of Kubernetes.
+fn moved_by_hand(site: &Site) -> Option<String> {
+    let bytes = std::fs::read(site.paths.accepted()).ok()?;
+    let accepted = parse(decode(&bytes, PATH).ok()?, PATH, Host::Any).ok()?;
+    // An unchanged file needs no look at the members, which may be on a volume that hangs.
+    let is_member = |address| members::addresses(&site.paths, &site.config).contains(&address);
+    let mut changes = String::new();
+    for before in &accepted.nodes {
+        let (old, new) = (before.address, site.node(&before.name).ok()?.address);
+        if old != new && is_member(old) && !is_member(new) {
+            let _ = write!(changes, " {old}={new}");
+        }
+    }
+    (!changes.is_empty()).then(|| {
+        format!(
+            "nothing was applied: Kubernetes knows the nodes by their old addresses. Put those back into {PATH}, and \
+             then `two-node-ha readdress{changes}`; see two-node-ha-runbook(7), \"The nodes get other addresses\""
+        )
+    })
+}
+
+/// What has to change for the system to match the configuration.
+struct Work {
+    files: Vec<(Wanted, State)>,
+    /// The configuration file has changed since the agent accepted it.
+    agent: bool,
+    /// The forwarder runs with the addresses of an earlier configuration.
+    forwarder: bool,
+    /// Both nodes are in the cluster.
+    joined: bool,
+    /// The desired Pacemaker configuration, as CIB XML.
+    xml: String,
+    /// What to load into Pacemaker, if anything.
+    cluster: Option<Load>,
+    /// The changes that are not made, with their reasons.
+    left: Vec<String>,
+}
+
+enum Load {
+    /// Create the resources, which Pacemaker does not have yet.
+    First,
+    /// Update the existing resources.
+    Change(Change),
+}
+
+impl Work {
+    fn find(site: &Site, bytes: &[u8], interrupt: bool) -> Result<Self, String> {
+        let Site { paths, config, .. } = site;
+        let mut files = Vec::new();
+        for wanted in file::wanted(config, paths)? {
+            let state = wanted.state(paths)?;
+            if state != State::Right {
+                files.push((wanted, state));
+            }
+        }
+        let accepted = std::fs::read(paths.accepted()).ok();
+        let mut work = Self {
+            files,
+            // `bytes` is empty with `--config FILE`. The agent does not read that file, so it needs no restart.
+            agent: !bytes.is_empty() && accepted.as_ref().is_some_and(|accepted| accepted != bytes),
+            forwarder: !bytes.is_empty() && forwarder::is_outdated(&site.runner, paths, config),
+            joined: true,
+            xml: cluster::wanted(config, paths),
+            cluster: None,
+            left: Vec::new(),
+        };
+        if accepted.is_none() {
+            work.left.push(
+                "the agent has never run here. Once `two-node-ha peer setup` was done on both nodes: \
+                 `systemctl start two-node-ha-k8s`"
+                    .into(),
+            );
+        }
+        let state = cluster::settled(&site.runner, config, &work.xml, JOIN, |why| {
+            errln!("waiting for the cluster: {why} …");
+        });
+        match state {
+            ClusterState::Away(why) | ClusterState::Forming(why) => {
+                work.joined = false;
+                work.left.push(format!(
+                    "Pacemaker's resources were not checked: {why}. Once `crm_mon -1` shows both nodes online, run \
+                     this again"
+                ));
+            }
+            ClusterState::New => work.cluster = Some(Load::First),
+            ClusterState::Drift(change) => work.change(change, interrupt),
+        }
+        Ok(work)
+    }
+
+    /// Plans the Pacemaker change. If any part of it cannot be made, skips all of it and records why.
+    fn change(&mut self, change: Change, interrupt: bool) {
+        let disturbing: Vec<_> = change.drifts.iter().filter(|d| d.restarts).collect();
+        if !disturbing.is_empty() && !interrupt {
+            self.left.push(format!(
+                "this change makes Pacemaker restart resources that the datastore depends on, so it was skipped; \
+                 `two-node-ha apply --interrupt` does it:\n{}",
+                lines(disturbing)
+            ));
+        } else if !change.held.is_empty() {
+            self.left.extend(change.held.iter().map(held));
+        } else if !change.drifts.is_empty() {
+            self.cluster = Some(Load::Change(change));
+        }
+    }
+
+    fn is_nothing(&self) -> bool {
+        self.files.is_empty() && !self.agent && !self.forwarder && self.cluster.is_none()
+    }
+
+    fn describe(&self, config: &Config) -> String {
+        let mut text = String::new();
+        for (wanted, state) in &self.files {
+            let path = wanted.path.display();
+            let _ = match state {
+                State::Right => Ok(()),
+                State::Missing => writeln!(text, "{path}: is not there"),
+                State::Mode(mode) => writeln!(
+                    text,
+                    "{path}: has mode {mode:04o}, and should have {:04o}",
+                    wanted.mode
+                ),
+                State::Differs(there) => write!(text, "{}", wanted.difference(there)),
+            };
+        }
+        if self.agent {
+            text += "two-node-ha-k8s.service: the agent does not run with this configuration\n";
+        }
+        if self.forwarder {
+            let _ = writeln!(
+                text,
+                "{FORWARDER_UNIT}: runs with the addresses of another configuration"
+            );
+        }
+        match &self.cluster {
+            Some(Load::First) => {
+                let _ = writeln!(
+                    text,
+                    "Pacemaker: has no resource {} yet",
+                    config.pacemaker.fs_resource
+                );
+            }
+            Some(Load::Change(change)) => {
+                text += &format!("Pacemaker:\n{}", lines(&change.drifts));
+                if !change.stops.is_empty() {
+                    let _ = writeln!(
+                        text,
+                        "    stopped first, as it holds the volume or the voter: {}. Until the voter runs again, the API does \
+                         not answer",
+                        change.stops.join(", ")
+                    );
+                }
+            }
+            None => {}
+        }
+        for left in &self.left {
+            let _ = writeln!(text, "left: {}", left.trim_end());
+        }
+        text
+    }
+
+    fn carry_out(&self, site: &Site) -> Result<(), Failure> {
+        let Site {
+            paths,
+            config,
+            runner,
+            ..
+        } = site;
+        for (wanted, _) in &self.files {
+            let kept = wanted.write(paths)?;
+            let kept = kept.map_or(String::new(), |kept| {
+                format!("; the previous file is kept in {}", kept.display())
+            });
+            outln!("{}: written{kept}", wanted.path.display());
+        }
+        let systemctl = |words: &[&str]| {
+            succeed(
+                runner,
+                &Call::new("systemctl", RESTART_OF_THE_AGENT).args(words),
+            )
+        };
+        if self.agent || self.forwarder {
+            systemctl(&["daemon-reload"])?;
+        }
+        if self.forwarder {
+            systemctl(&["restart", FORWARDER_UNIT])?;
+            outln!("{FORWARDER_UNIT}: restarted; the API server connects again");
+        }
+        if self.agent {
+            systemctl(&["restart", "two-node-ha-k8s.service"])?;
+            outln!("two-node-ha-k8s.service: restarted; that moves and stops nothing");
+        }
+        match &self.cluster {
+            None => {}
+            Some(Load::Change(shown)) => {
+                change::make(runner, config, &self.xml, shown)?;
+                outln!("Pacemaker: updated");
+            }
+            Some(Load::First) => first(&self.xml, site)?,
+        }
+        let effect = |file: &Wanted| match &file.first {
+            Some(first) if !self.joined => first.clone(),
+            _ => file.effect.clone(),
+        };
+        let effects: Vec<_> = self.files.iter().map(|(file, _)| effect(file)).collect();
+        if !effects.is_empty() {
+            outln!("for the new files to take effect:");
+        }
+        for effect in effects {
+            outln!("    {effect}");
+        }
+        Ok(())
+    }
+}
+
+/// Loads the resources into Pacemaker for the first time. Must run on the current voter, whose databases move onto the
+/// volume.
+fn first(xml: &str, site: &Site) -> Result<(), Failure> {
+    let (here, peer) = (&site.me.name, &site.peer.name);
+    let (seen, _) = site.agent().plan()?;
+    let unmoved: Vec<_> = seen
+        .databases
+        .values()
+        .filter(|d| d.leads == LinkTarget::Directory)
+        .collect();
+    if !unmoved.is_empty() && original_voter(unmoved) != Some(true) {
+        return Err(format!(
+            "the voter of the databases is {peer}, and Pacemaker starts the voter on the node that runs this \
+             command: run `two-node-ha apply` there"
+        )
+        .into());
+    }
+    outln!("Pacemaker: gets its resources, and begins on {here}");
+    let until = SystemTime::now() + FIRST;
+    let xml = cluster::first_on(xml, &site.config, here, until);
+    cluster::load(&site.runner, &xml)?;
+    let waited = planned::wait(site, here, wait::deadline(FIRST));
+    let cleared = planned::clear(site);
+    waited?;
+    cleared?;
+    outln!("{here} is the voter");
+    Ok(())
+}
+
+/// Tells the operator how to get rid of a constraint that blocks the removal of an obsolete resource.
+fn held(
+    Blocker {
+        constraint,
+        resource,
+    }: &Blocker,
+) -> String {
+    let first = if constraint.starts_with("cli-") {
+        "`two-node-ha clear` removes it".to_owned()
+    } else if constraint.starts_with("drbd-fence-by-handler-") {
+        "it is removed once both copies of the volume are equal".to_owned()
+    } else {
+        format!(
+            "two-node-ha did not create it: `cibadmin --delete --xpath \"//*[@id='{constraint}']\"` removes it"
+        )
+    };
+    format!(
+        "Pacemaker's resources are not changed: {resource} has to be removed, and the constraint {constraint} \
+         refers to it; {first}. Then run this again"
+    )
+}
+
+/// One line for each difference, without values that may be secret.
+fn lines<'a>(drifts: impl IntoIterator<Item = &'a Drift>) -> String {
+    let mut text = String::new();
+    for drift in drifts {
+        let owner = drift.owner.as_deref().unwrap_or("the cluster");
+        let value = |value: &Option<String>| match value {
+            None => "not there".to_owned(),
+            Some(_) if drift.hidden => "…".to_owned(),
+            Some(value) => format!("`{value}`"),
+        };
+        let _ = match (&drift.now, &drift.wanted) {
+            _ if drift.surplus && drift.is_whole() => {
+                writeln!(text, "    {owner}: is no longer wanted, and is removed")
+            }
+            (None, _) if drift.surplus => {
+                writeln!(text, "    {owner}: {} should not be there", drift.what)
+            }
+            (now, _) if drift.surplus => writeln!(
+                text,
+                "    {owner}: {} is {}, and should not be there",
+                drift.what,
+                value(now)
+            ),
+            (None, None) => writeln!(text, "    {owner}: {} is missing", drift.what),
+            (now, wanted) => writeln!(
+                text,
+                "    {owner}: {} is {}, and should be {}",
+                drift.what,
+                value(now),
+                value(wanted)
+            ),
+        };
+    }
+    text
+}

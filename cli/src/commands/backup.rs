@@ -1,0 +1,205 @@
+//! `two-node-ha backup`: the datastore's contents in one file.
+
+use std::fs::File;
+use std::io::{self, IsTerminal as _};
+use std::path::{Path, PathBuf};
+use std::process::{Command, ExitCode};
+use std::time::Duration;
+
+use serde_json::json;
+use two_node_ha_backup::{Contents, KeyStore as _};
+use two_node_ha_copies::time;
+use two_node_ha_datastore::key_store::Keys;
+use two_node_ha_disk::private_directory;
+use two_node_ha_host::store::hold;
+use two_node_ha_host::store::last_backup::LastBackup;
+use two_node_ha_host::wait;
+use two_node_ha_planner::printable::printable;
+
+use crate::backup::{Made, make, names};
+use crate::config_file::{Selection, site};
+use crate::failure::Failure;
+use crate::output::{self, finished};
+use crate::site::Site;
+
+/// Write a backup of the datastore, on either node, without an interruption
+///
+/// It has every write that was acknowledged before the command began, and is read again before it gets its name. Without
+/// FILE it goes to backup.directory, the oldest beyond backup.keep are deleted, and backup.command gets it. A backup
+/// contains every Secret of the cluster, and is not encrypted.
+#[derive(Debug, Clone, clap::Args)]
+pub struct Args {
+    /// A new file, or - for standard output
+    file: Option<PathBuf>,
+    /// Make no backup, but check that FILE is a complete one; this works on any machine
+    #[arg(long, requires = "file")]
+    check: bool,
+    /// Print the result as JSON
+    #[arg(long)]
+    json: bool,
+    /// For the timer: wait for the datastore, and do nothing if backup.schedule is off
+    #[arg(long, conflicts_with = "file", hide = true)]
+    scheduled: bool,
+    #[command(flatten)]
+    selection: Selection,
+}
+
+/// How long a scheduled backup waits for the datastore. One that was missed runs right after the boot.
+const BOOT: Duration = Duration::from_secs(15 * 60);
+
+pub fn run(args: &Args) -> ExitCode {
+    finished(go(args))
+}
+
+fn go(args: &Args) -> Result<(), Failure> {
+    let (file, contents) = match &args.file {
+        Some(file) if args.check => (file.clone(), check(file)?),
+        Some(file) if file == Path::new("-") => return to_standard_output(args),
+        Some(file) => (file.clone(), to_file(&site(&args.selection)?, file)?),
+        None => {
+            let site = site(&args.selection)?;
+            if args.scheduled && !is_time(&site) {
+                return Ok(());
+            }
+            let made = regular(&site);
+            let failure = made.as_ref().err().map(String::as_str);
+            let recorded = LastBackup::record(&site.paths, time::now(), failure);
+            let made = made?;
+            recorded.map_err(Failure::of)?;
+            made
+        }
+    };
+    match args.json {
+        true => {
+            let file = file.to_string_lossy();
+            let result = json!({"format": 1, "file": file, "backup": contents});
+            out!("{}", output::json(&result)?);
+        }
+        false => outln!("{}: {}; checked", file.display(), describe(&contents)),
+    }
+    Ok(())
+}
+
+/// A backup in a few words.
+pub(super) fn describe(contents: &Contents) -> String {
+    let origin = &contents.manifest.origin;
+    let text = format!(
+        "{} keys of the cluster {} ({}, Kubernetes {}), as of {}",
+        contents.keys,
+        origin.cluster,
+        origin.datastore,
+        origin
+            .kubernetes
+            .as_deref()
+            .unwrap_or("of an unknown version"),
+        time::text(origin.time)
+    );
+    printable(&text).into_owned()
+}
+
+fn check(file: &Path) -> Result<Contents, String> {
+    let from: Box<dyn io::Read> = match file == Path::new("-") {
+        true => Box::new(io::stdin()),
+        false => Box::new(open(file)?),
+    };
+    two_node_ha_backup::read(from, |_| Ok(())).map_err(|why| format!("{}: {why}", file.display()))
+}
+
+pub(super) fn open(file: &Path) -> Result<File, String> {
+    File::open(file).map_err(|error| format!("opening {}: {error}", file.display()))
+}
+
+/// Waits for the datastore, unless the schedule was turned off: the timer goes on until the next boot.
+fn is_time(site: &Site) -> bool {
+    if site.config.backup.schedule.period().is_none() {
+        return false;
+    }
+    let keys = Keys::new(&site.paths, &site.config);
+    // If it never answers, the backup says why.
+    let _ = wait::until(wait::deadline(BOOT), Duration::from_secs(5), || {
+        Ok::<_, ()>(keys.revision().ok())
+    });
+    true
+}
+
+/// A backup of a datastore that is not being restored.
+fn whole(site: &Site, directory: &Path) -> Result<Made, String> {
+    let not_restoring = || match hold::mark(&site.paths)? {
+        None => Ok(()),
+        Some(_) => Err(format!("no backup was made: {}", hold::WARNING)),
+    };
+    not_restoring()?;
+    let made = make(site, &Keys::new(&site.paths, &site.config), directory)?;
+    not_restoring()?;
+    Ok(made)
+}
+
+pub(super) fn own_directory(site: &Site) -> Result<PathBuf, String> {
+    let directory = names::directory(site);
+    private_directory(&directory)
+        .map_err(|error| format!("creating {}: {error}", directory.display()))?;
+    Ok(directory)
+}
+
+fn to_file(site: &Site, file: &Path) -> Result<Contents, String> {
+    let name = file.display();
+    let file = std::path::absolute(file).map_err(|error| format!("{name}: {error}"))?;
+    if file.symlink_metadata().is_ok() {
+        return Err(format!(
+            "{name} exists, and was not replaced: name a new file"
+        ));
+    }
+    let mut made = whole(site, file.parent().unwrap_or(Path::new("/")))?;
+    made.keep_as(&file)?;
+    Ok(made.contents)
+}
+
+/// The reader gets nothing before the backup is checked.
+fn to_standard_output(args: &Args) -> Result<(), Failure> {
+    if args.json || io::stdout().is_terminal() {
+        return Err(
+            "`backup -` writes a compressed file: redirect it, and leave out --json".into(),
+        );
+    }
+    let site = site(&args.selection)?;
+    let mut made = whole(&site, &own_directory(&site)?)?;
+    let mut out = io::stdout().lock();
+    io::copy(&mut made.file, &mut out)
+        .and_then(|_| io::Write::flush(&mut out))
+        .map_err(|error| format!("writing the backup to standard output: {error}"))?;
+    errln!("{}; checked", describe(&made.contents));
+    Ok(())
+}
+
+/// A backup by the table `[backup]`.
+fn regular(site: &Site) -> Result<(PathBuf, Contents), String> {
+    let directory = own_directory(site)?;
+    let mut made = whole(site, &directory)?;
+    let file = names::regular(site, made.contents.manifest.origin.time);
+    made.keep_as(&file)?;
+    let deleted = names::prune(site, &file)
+        .map_err(|error| format!("deleting old backups in {}: {error}", directory.display()));
+    for old in deleted.iter().flatten() {
+        errln!("deleted {}", old.display());
+    }
+    if let Some(line) = &site.config.backup.command {
+        hand_over(line, made.file, &file)
+            .map_err(|why| format!("{} was made, but backup.command {why}", file.display()))?;
+    }
+    deleted.map(|_| (file, made.contents))
+}
+
+/// The line may have a password, so it is not an argument, which every user could read.
+fn hand_over(line: &str, backup: File, path: &Path) -> Result<(), String> {
+    let mut command = Command::new("/bin/sh");
+    command
+        .args(["-c", "eval \"$BACKUP_COMMAND\" >&2"])
+        .env("BACKUP_COMMAND", line)
+        .env("BACKUP_NAME", path.file_name().unwrap_or_default())
+        .stdin(backup);
+    match output::run_shown(&mut command) {
+        Ok(status) if status.success() => Ok(()),
+        Ok(status) => Err(format!("has ended with {status}")),
+        Err(error) => Err(format!("cannot be run: {error}")),
+    }
+}

@@ -1,0 +1,96 @@
+//! `two-node-ha clear`: makes Pacemaker forget failures and moves of this project's resources.
+
+use std::process::ExitCode;
+use std::time::Duration;
+
+use two_node_ha_command::{Call, Exit, Runner, describe_error};
+use two_node_ha_config::Config;
+
+use crate::config_file::{Selection, site};
+use crate::failure::Failure;
+use crate::output::finished;
+use crate::site::Site;
+
+/// Clear Pacemaker's failure counts, and the constraints left by moves
+///
+/// After too many failures Pacemaker does not try a node any more, and after a `crm_resource --move` no other one.
+/// Once the cause is gone, this lets it choose again. Constraints that protect the volume stay: a fencing constraint,
+/// and that of a split brain.
+#[derive(Debug, Clone, clap::Args)]
+pub struct Args {
+    #[command(flatten)]
+    selection: Selection,
+}
+
+const COMMAND: Duration = Duration::from_secs(60);
+/// The exit code of Pacemaker's tools while Pacemaker does not run (`CRM_EX_DISCONNECT`).
+const NOT_CONNECTED: i32 = 102;
+
+pub fn run(args: &Args) -> ExitCode {
+    finished(site(&args.selection).and_then(|site| go(&site)))
+}
+
+pub(super) fn go(site: &Site) -> Result<(), Failure> {
+    forget(&site.config, &site.runner)?;
+    outln!("Pacemaker places the resources again: see `two-node-ha status`");
+    Ok(())
+}
+
+/// Clears constraints before failures, so that a resource is tried on the right node.
+fn forget(config: &Config, runner: &dyn Runner) -> Result<(), String> {
+    let names = &config.pacemaker;
+    let addresses: Vec<_> = config
+        .addresses
+        .iter()
+        .map(|address| address.resource())
+        .collect();
+    for what in ["--clear", "--cleanup"] {
+        for resource in [
+            &names.drbd_clone,
+            &names.fs_resource,
+            &names.failover_resource,
+        ]
+        .into_iter()
+        .chain(&addresses)
+        {
+            let call = Call::new("crm_resource", COMMAND).args([what, "--resource", resource]);
+            let output = runner.run(&call).map_err(|error| describe_error(&error))?;
+            if output.exit == Exit::Code(NOT_CONNECTED) {
+                return Err(
+                    "Pacemaker does not run on this node, and only it can clear this state: `systemctl start \
+                     pacemaker`, then run this again; or run this on the other node"
+                        .into(),
+                );
+            }
+            if !output.success() {
+                return Err(output.failure(&call));
+            }
+        }
+    }
+    Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use two_node_ha_command::scripted::Scripted;
+    use two_node_ha_planner::world;
+
+    use super::*;
+
+    #[test]
+    fn each_resource_is_free_to_go_anywhere_before_any_is_tried_again() {
+        let runner = Scripted::new().answer("crm_resource", 0, "");
+        forget(&world::config(), &runner).unwrap();
+        let calls = runner.calls();
+        assert_eq!(calls.len(), 6);
+        assert!(calls[..3].iter().all(|call| call.contains("--clear")));
+        assert!(calls[3..].iter().all(|call| call.contains("--cleanup")));
+    }
+
+    #[test]
+    fn without_pacemaker_the_error_names_the_command_to_run() {
+        let runner = Scripted::new().answer("crm_resource", NOT_CONNECTED, "");
+        let why = forget(&world::config(), &runner).unwrap_err();
+        assert!(why.contains("systemctl start pacemaker"), "{why}");
+    }
+}

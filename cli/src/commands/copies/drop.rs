@@ -1,0 +1,92 @@
+//! `two-node-ha copies drop`
+
+use std::fmt::Write as _;
+
+use two_node_ha_copies::{Copies, Error, holders};
+
+use super::{copies, loops};
+use crate::failure::Failure;
+use crate::health::picture_of;
+use crate::site::Site;
+
+/// Drops one copy, or all copies including the incomplete ones left by a crash.
+pub fn run(site: &Site, name: Option<&str>, yes: bool) -> Result<String, Failure> {
+    let copies = copies(site);
+    let listing = copies.list().map_err(Failure::of)?;
+    let names: Vec<String> = match name {
+        Some(name) => {
+            match copies.get(name) {
+                // A damaged copy can be dropped.
+                Ok(_) | Err(Error::Damaged { .. }) => {}
+                Err(error) => return Err(Failure::of(error)),
+            }
+            vec![name.to_owned()]
+        }
+        None => {
+            let whole = listing.copies.iter().map(|copy| copy.name.clone());
+            whole
+                .chain(listing.damaged.iter().map(|(name, _)| name.clone()))
+                .collect()
+        }
+    };
+    for name in &names {
+        in_use(site, &copies, name)?;
+    }
+    let needed = listing.unfinished.and_then(|note| note.copy);
+    let needed = needed.filter(|needed| names.contains(needed));
+    if let Some(name) = needed.as_ref().filter(|_| yes) {
+        let newest = picture_of(site).newest();
+        if !newest.may_be_on(0) && !newest.is_on(1) {
+            return Err(format!(
+                "nothing was dropped: {name} is from before a resync that has not finished, and may be the only whole data \
+                 until a voter runs. See `two-node-ha status`"
+            ).into());
+        }
+    }
+    if !yes {
+        let warning = needed.map_or_else(String::new, |name| {
+            format!("; {name} is from before a resync that is not known to have finished")
+        });
+        return Err(match names.as_slice() {
+            [] => {
+                "there is nothing to drop; with --yes, leftovers of a crash are removed".to_owned()
+            }
+            names => format!(
+                "this would permanently drop: {}{warning}. Add --yes to proceed",
+                names.join(", ")
+            ),
+        }
+        .into());
+    }
+    let mut text = String::new();
+    for name in &names {
+        copies.drop_copy(name).map_err(Failure::of)?;
+        let _ = writeln!(text, "{name} dropped");
+    }
+    if name.is_none() {
+        copies.drop_leftovers().map_err(Failure::of)?;
+    }
+    Ok(text)
+}
+
+/// Fails if the protected copy is mounted or open. LVM snapshots are skipped, because LVM does this check itself.
+fn in_use(site: &Site, copies: &Copies, name: &str) -> Result<(), Failure> {
+    let Ok(copy) = copies.get(name) else {
+        return Ok(());
+    };
+    if copy.stored.is_none() {
+        return Ok(());
+    }
+    if let Some(device) = loops(site, &copy.path)?.first() {
+        return Err(format!(
+            "{name} is in use by {}, most likely mounted; `findmnt {}` shows where, unmount it first",
+            device.display(),
+            device.display()
+        )
+        .into());
+    }
+    if let Some(holder) = holders(&[&copy.path]).first() {
+        return Err(format!("{name} is open in {} (process {})", holder.name, holder.pid).into());
+    }
+    Ok(())
+}

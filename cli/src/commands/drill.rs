@@ -1,0 +1,265 @@
+//! `two-node-ha drill`: tests fencing and failover while an administrator watches.
+
+use std::cell::RefCell;
+use std::process::ExitCode;
+use std::time::{Duration, Instant};
+
+use two_node_ha_command::{Call, Runner, succeed};
+use two_node_ha_config::{Config, FencingMode};
+use two_node_ha_copies::time;
+use two_node_ha_host::store::history::keep_drill;
+use two_node_ha_protocol::history::{Drill, Kind};
+
+use super::typed;
+use super::until_both::until_both;
+use crate::config_file::{Selection, site};
+use crate::doctor::START;
+use crate::failure::Failure;
+use crate::health::picture::{Outlook, PairStatus};
+use crate::health::picture_of;
+use crate::output::finished;
+use crate::pair;
+use crate::setup::device::{Answer, ask};
+use crate::site::Site;
+
+/// What is tried out.
+#[derive(Debug, Clone, clap::Subcommand)]
+pub enum Command {
+    /// The spare's node: does its fence device work, and does it come back?
+    ///
+    /// Writes continue. Run it on the voter's node.
+    Fencing(Args),
+    /// The voter's node: how long is the API down, and does everything come back?
+    ///
+    /// Run it on the spare's node, which takes over.
+    Failover(Args),
+}
+
+/// Arguments of both.
+#[derive(Debug, Clone, clap::Args)]
+pub struct Args {
+    /// Do not ask
+    #[arg(long)]
+    yes: bool,
+    /// How long the node that is cut off may take until it is the spare
+    #[arg(long, value_name = "SECONDS", default_value_t = 1200)]
+    timeout: u64,
+    #[command(flatten)]
+    selection: Selection,
+}
+
+/// Timeout for fencing. It is long because BMCs are slow and each device is retried.
+const FENCING: Duration = Duration::from_secs(120);
+
+pub fn run(command: &Command) -> ExitCode {
+    let (Command::Fencing(args) | Command::Failover(args)) = command;
+    finished(site(&args.selection).and_then(|site| go(command, &site)))
+}
+
+pub(super) fn go(command: &Command, site: &Site) -> Result<(), Failure> {
+    let (args, kind) = match command {
+        Command::Fencing(args) => (args, Kind::Fencing),
+        Command::Failover(args) => (args, Kind::Failover),
+    };
+    let _lock = pair::lock_and_ask_peer(site)?;
+    let node = may_begin(&site.config, &picture_of(site), kind)?;
+    let spared = devices_answer(&site.config, &site.runner, &node)?;
+    if !spared.is_empty() {
+        outln!(
+            "{} answers, but is not tested: it is the fallback if the others fail.",
+            spared.join(" and ")
+        );
+    }
+    outln!(
+        "{node} is cut off by its fence device, as if its power had failed: whatever runs there ends at once.{}",
+        match kind {
+            Kind::Fencing => " Writes continue here.",
+            Kind::Failover => " Until this node has taken over, the API does not answer.",
+        }
+    );
+    if !args.yes {
+        typed("Type the name of the node that is cut off: ", &node)?;
+        // The question may have stood for hours.
+        may_begin(&site.config, &picture_of(site), kind)?;
+    }
+    let within = Duration::from_secs(args.timeout);
+    let held = hold(site, kind, &node, within);
+    let drill = Drill {
+        kind,
+        node,
+        ended: time::now(),
+        failure: held.as_ref().err().map(ToString::to_string),
+    };
+    keep_drill(&site.paths, drill).map_err(Failure::of)?;
+    outln!("{}", held?);
+    Ok(())
+}
+
+/// Returns the node to fence. Fails if fencing that node could lose anything.
+fn may_begin(config: &Config, picture: &PairStatus, kind: Kind) -> Result<String, String> {
+    let (outlook, words) = picture.outlook();
+    let off = "fencing is off, so there is nothing to test: see fencing in two-node-ha.toml(5)";
+    if config.fencing.mode != FencingMode::Stonith {
+        return Err(off.into());
+    }
+    match &picture.cluster {
+        Ok(cluster) if cluster.stonith_enabled == Some(false) => return Err(off.into()),
+        Ok(_) => {}
+        Err(why) => {
+            return Err(format!(
+                "nothing was done: Pacemaker does not answer here, and fencing needs it: {why}; {START}"
+            ));
+        }
+    }
+    let (Outlook::Well, Some(voter)) = (outlook, picture.voter()) else {
+        return Err(format!(
+            "nothing was done: {words} A drill needs a healthy cluster; see `two-node-ha status`"
+        ));
+    };
+    let spare = picture.other(&voter.name);
+    match (kind, voter.here) {
+        (Kind::Fencing, true) => Ok(spare.name.clone()),
+        (Kind::Failover, false) => Ok(voter.name.clone()),
+        (Kind::Fencing, false) | (Kind::Failover, true) => Err(format!(
+            "this node would be cut off itself. Run it on {}",
+            if voter.here { &spare.name } else { &voter.name }
+        )),
+    }
+}
+
+/// Asks each fence device of the node for its state before the fencing. Returns the devices beyond the first fencing
+/// level, which a drill does not exercise.
+fn devices_answer(config: &Config, runner: &dyn Runner, node: &str) -> Result<Vec<String>, String> {
+    let devices = || config.fencing.devices.iter().filter(|d| d.node == node);
+    for device in devices() {
+        match ask(runner, device) {
+            Answer::On | Answer::Off | Answer::NotAskable => {}
+            Answer::Refused(why) | Answer::Missing(why) => {
+                return Err(format!(
+                    "nothing was done: {} does not say whether {node} is on: {why}. See `two-node-ha doctor`",
+                    device.name
+                ));
+            }
+        }
+    }
+    let first = devices().map(|d| d.level).min();
+    let spared = devices().filter(|d| Some(d.level) != first);
+    Ok(spared.map(|d| d.name.clone()).collect())
+}
+
+/// Has the node fenced, waits until it is back as the spare, and says how long both took.
+fn hold(site: &Site, kind: Kind, node: &str, within: Duration) -> Result<String, Failure> {
+    let began = Instant::now();
+    let seconds = FENCING.as_secs().to_string();
+    let call = Call::new("stonith_admin", FENCING + Duration::from_secs(10)).args([
+        "--reboot",
+        node,
+        "--timeout",
+        &seconds,
+    ]);
+    succeed(&site.runner, &call).map_err(|error| {
+        format!(
+            "{node} was not fenced: {error}. `stonith_admin --verbose --history {node}` shows more"
+        )
+    })?;
+    let fenced = began.elapsed();
+    outln!("{node} is fenced after {:.1} s", fenced.as_secs_f64());
+    let mut text = String::new();
+    if kind == Kind::Failover {
+        let result = RefCell::new(None);
+        until_both(site, within, |picture| {
+            result.replace(takeover(picture));
+            result.borrow().is_some()
+        })?;
+        result.take().transpose()?;
+        text = format!(
+            "took over after {:.1} s (`two-node-ha timeline`); ",
+            began.elapsed().as_secs_f64()
+        );
+    }
+    until_both(site, within, PairStatus::is_well)?;
+    Ok(format!(
+        "passed: {node} was fenced after {:.1} s; {text}it was the spare again after {} s",
+        fenced.as_secs_f64(),
+        began.elapsed().as_secs()
+    ))
+}
+
+/// Whether this node has taken over from the fenced voter; `None` while there is no voter.
+fn takeover(picture: &PairStatus) -> Option<Result<(), String>> {
+    let voter = picture.voter()?;
+    Some(voter.here.then_some(()).ok_or_else(|| format!(
+        "{0} was fenced, but had booted before this node took over, and is the voter again: the takeover is not tested. \
+         `stonith_admin --fence {0}` switches it off instead; switch it on when `two-node-ha status` shows the voter here",
+        voter.name
+    )))
+}
+
+#[cfg(test)]
+mod tests {
+    use two_node_ha_command::scripted::Scripted;
+    use two_node_ha_planner::world;
+
+    use super::*;
+    use crate::health::situations::{healthy, on, resyncing};
+
+    #[test]
+    fn a_drill_cuts_off_the_other_node_and_only_while_all_is_well() {
+        let config = world::config();
+        let begin = |picture: &PairStatus, kind| may_begin(&config, picture, kind);
+        let (voter, spare) = (on("haone", healthy()), on("hatwo", healthy()));
+        assert_eq!(begin(&voter, Kind::Fencing), Ok("hatwo".into()));
+        assert_eq!(begin(&spare, Kind::Failover), Ok("haone".into()));
+        for (picture, kind, there) in [
+            (&voter, Kind::Failover, "hatwo"),
+            (&spare, Kind::Fencing, "haone"),
+        ] {
+            let why = begin(picture, kind).unwrap_err();
+            assert!(why.ends_with(&format!("Run it on {there}")), "{why}");
+        }
+        let why = begin(&on("haone", resyncing()), Kind::Fencing).unwrap_err();
+        assert!(why.starts_with("nothing was done: "), "{why}");
+        let mut unfenced = voter;
+        unfenced.cluster.as_mut().unwrap().stonith_enabled = Some(false);
+        assert!(
+            begin(&unfenced, Kind::Fencing)
+                .unwrap_err()
+                .starts_with("fencing is off")
+        );
+        unfenced.cluster = Err("not connected".into());
+        let why = begin(&unfenced, Kind::Fencing).unwrap_err();
+        assert!(why.contains("not connected"), "{why}");
+    }
+
+    #[test]
+    fn each_device_of_the_node_has_to_answer_before_one_is_used() {
+        let more = "[[fencing.device]]\nnode = \"beta\"\nagent = \"fence_y\"\nlevel = 2\n";
+        let text = format!("{}{more}", two_node_ha_sample::FENCED);
+        let config = two_node_ha_config::parse(&text, "t", two_node_ha_config::Host::Any).unwrap();
+        let runner = |code| {
+            let known = Scripted::new().answer("fence_x", 0, "");
+            known.answer("fence_y", code, "")
+        };
+        let spared = devices_answer(&config, &runner(2), "beta");
+        assert_eq!(spared, Ok(vec!["fence_beta-2".to_owned()]));
+        let why = devices_answer(&config, &runner(1), "beta").unwrap_err();
+        assert!(why.contains("fence_beta-2 does not say"), "{why}");
+        assert_eq!(devices_answer(&config, &runner(1), "alpha"), Ok(Vec::new()));
+    }
+
+    #[test]
+    fn a_voter_that_boots_faster_than_the_takeover_ends_the_drill() {
+        use crate::health::situations as pair;
+        assert!(
+            takeover(&pair::healthy())
+                .unwrap()
+                .unwrap_err()
+                .contains("the takeover is not tested")
+        );
+        assert_eq!(takeover(&pair::on("haone", pair::healthy())), Some(Ok(())));
+        assert!(pair::healthy().is_well());
+        let mut fenced = pair::healthy();
+        pair::silent(&mut fenced, "haone");
+        assert_eq!((takeover(&fenced), fenced.is_well()), (None, false));
+    }
+}

@@ -1,0 +1,151 @@
+//! What the agents, Kubernetes and the network answer.
+
+use std::io;
+use std::net::{IpAddr, SocketAddr};
+use std::path::Path;
+use std::time::Duration;
+
+use two_node_ha_agent::observe::live;
+use two_node_ha_config::{Config, Node};
+use two_node_ha_host::peer::client::{Error, Peer};
+use two_node_ha_kube::{Api, ApiError};
+use two_node_ha_node::Paths;
+use two_node_ha_planner::observation::Asked;
+use two_node_ha_planner::{State, world};
+use two_node_ha_protocol::control::{Request, Response, Status};
+use two_node_ha_protocol::peer;
+
+use super::world::{NAMES, On, Trouble, World};
+use crate::failure::Failure;
+use crate::health::situations::agents;
+use crate::site::Outside;
+
+impl World {
+    fn status(&self, node: usize) -> Option<Status> {
+        let m = Some(&self.machines[node]).filter(|m| m.agent)?;
+        let ([_, spare], journal) = (agents(), m.journal());
+        // A spare goes on running while it waits for its voter.
+        let state = match self.voter {
+            Some(voter) if voter == node => State::PrimaryRunning,
+            _ if m.member.is_none() => State::Blocked,
+            _ if journal
+                .spare_epoch
+                .values()
+                .any(|epoch| *epoch == journal.highest_epoch) =>
+            {
+                State::SecondaryRunning
+            }
+            _ if m.services && !m.has_moved(&self.config) => State::SecondaryRunning,
+            _ => State::SecondaryWait,
+        };
+        let drbd = two_node_ha_drbd::parse_events2(&self.events(node)).unwrap();
+        Some(Status {
+            node: m.name.into(),
+            state,
+            epoch: journal.highest_epoch,
+            drbd: live::drbd_of(Ok(drbd), &self.config),
+            locked: two_node_ha_host::lock::is_held(&m.paths.pair_lock()).unwrap(),
+            ..spare
+        })
+    }
+}
+
+impl Outside for On {
+    fn ask_agent(
+        &self,
+        _: &Paths,
+        request: &Request,
+        _: Option<Duration>,
+    ) -> Result<Response, Failure> {
+        let status = self
+            .world()
+            .status(self.node)
+            .ok_or("the agent does not run")?;
+        if matches!(request, Request::Status) {
+            return Ok(Response::Status(status.into()));
+        }
+        let mut seen = world::booted();
+        let mut decision = two_node_ha_planner::plan(&seen, &self.world().config);
+        (seen.node, decision.state, decision.settled) = (status.node, status.state, true);
+        if let Some(theirs) = self.world().status(1 - self.node) {
+            let mut report = world::report(theirs.state, theirs.epoch);
+            report.node = theirs.node;
+            seen.peer_report = Asked::Answer(report);
+        }
+        Ok(Response::Plan {
+            observation: seen.into(),
+            decision: decision.into(),
+        })
+    }
+
+    fn peer(&self, _: &Paths, _: &Config, _: &Node) -> Box<dyn Peer> {
+        Box::new(self.at(1 - self.node))
+    }
+
+    fn kube(&self, _: &Paths, _: &Config) -> Result<Box<dyn Api>, String> {
+        Ok(Box::new(self.clone()))
+    }
+
+    fn read_datastore(&self, _: &Paths, _: &Config, node: &Node) -> Result<(), String> {
+        let world = self.world();
+        let runs = world.machines[usize::from(node.name == NAMES[1])].services;
+        runs.then(|| world.require_service()).ok_or("refused")?
+    }
+
+    fn connect(&self, _: Option<IpAddr>, to: SocketAddr) -> io::Result<()> {
+        let world = self.world();
+        match &world.machines[1 - self.node] {
+            peer if !peer.is_on
+                || world.has(Trouble::NoReplication) && to.port() == world.config.drbd.port =>
+            {
+                Err(io::ErrorKind::TimedOut.into())
+            }
+            peer if peer.drbd && !world.is_connected() => Ok(()),
+            _ => Err(io::ErrorKind::ConnectionRefused.into()),
+        }
+    }
+}
+
+impl Peer for On {
+    fn ask(&self, _: &peer::Request, _: Duration) -> Result<peer::Response, Error> {
+        let world = self.world();
+        let status = world
+            .status(self.node)
+            .filter(|_| !world.has(Trouble::NoChannel));
+        let silent = Error::Ssh {
+            host: NAMES[self.node].into(),
+            complaint: "timed out".into(),
+        };
+        status
+            .map(|status| peer::Response::Status(status.into()))
+            .ok_or(silent)
+    }
+
+    fn fetch(&self, _: &peer::Request, _: &Path, _: Duration) -> Result<peer::Response, Error> {
+        panic!("no command fetches");
+    }
+}
+
+impl Api for On {
+    fn get(&self, path: &str, _: &[(&str, &str)]) -> Result<Vec<u8>, ApiError> {
+        let world = self.world();
+        if world.has(Trouble::NoApi) || world.machines[self.node].member.is_none() {
+            return Err(ApiError {
+                request: path.into(),
+                status: None,
+                why: "refused".into(),
+            });
+        }
+        let upgrade = r#"{"metadata": {"name": "it"}, "status": {"phase": "NodeUpgrade"}}"#;
+        let items = if path.ends_with("upgrades") && world.has(Trouble::Upgrade) {
+            upgrade
+        } else {
+            ""
+        };
+        Ok(format!(r#"{{"metadata": {{}}, "items": [{items}]}}"#).into())
+    }
+
+    fn change(&self, _: http::Method, path: &str, _: &serde_json::Value) -> Result<(), ApiError> {
+        panic!("there is no {path}");
+    }
+}

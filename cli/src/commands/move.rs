@@ -1,0 +1,268 @@
+//! `two-node-ha move NODE`: a planned move of the voter, through Pacemaker.
+
+use std::process::ExitCode;
+use std::time::{Duration, Instant};
+
+use two_node_ha_agent::observe::live;
+use two_node_ha_command::{Call, Runner, succeed};
+use two_node_ha_config::Difference;
+use two_node_ha_host::wait::{self, Printed};
+use two_node_ha_planner::State;
+use two_node_ha_planner::observation::{Asked, Drbd, Promotion};
+use two_node_ha_planner::plan::configuration;
+use two_node_ha_planner::record::Trust;
+
+use crate::config_file::{Selection, site};
+use crate::failure::Failure;
+use crate::output::finished;
+use crate::pair;
+use crate::site::{Site, changes};
+
+/// Arguments of `move`.
+#[derive(Debug, Clone, clap::Args)]
+pub struct Args {
+    /// The node that is to be the voter
+    #[arg(value_name = "NODE")]
+    target: String,
+    /// Stop waiting after this long; the move continues
+    #[arg(long, value_name = "SECONDS", default_value_t = 300)]
+    timeout: u64,
+    #[command(flatten)]
+    selection: Selection,
+}
+
+/// Lifetime of the move's constraint, so that it expires if this command is interrupted.
+const LIFETIME: &str = "PT15M";
+/// How long a command of Pacemaker's may take.
+const COMMAND: Duration = Duration::from_secs(60);
+/// Polling interval, used while the agent signals no status change.
+const QUIET: Duration = Duration::from_secs(5);
+
+pub fn run(args: &Args) -> ExitCode {
+    finished(site(&args.selection).and_then(|site| go(args, &site)))
+}
+
+pub(super) fn go(args: &Args, site: &Site) -> Result<(), Failure> {
+    let _lock = pair::lock_and_ask_peer(site)?;
+    to(site, &args.target, Duration::from_secs(args.timeout))
+}
+
+/// Moves the role to one of the two nodes, waits until it is there, and removes the constraint of the move.
+pub(super) fn to(site: &Site, target: &str, within: Duration) -> Result<(), Failure> {
+    let other = site.other(target)?;
+    let deadline = wait::deadline(within);
+    let now = there(site, target)?;
+    if now.arrived {
+        outln!("{target} is the voter already");
+        return Ok(());
+    }
+    if let Some(refused) = now.configured_apart.or(now.doubted) {
+        return Err(refused.into());
+    }
+    match site.etcd_skew() {
+        Ok(Some(skew)) if skew.shuts_out(target) => {
+            return Err(format!("nothing was moved: {}. {}", skew.what, skew.remedy).into());
+        }
+        Ok(_) => {}
+        // A move may be the cure for a voter whose snap is broken.
+        Err(why) => errln!("warning: the nodes' versions of etcd are not compared: {why}"),
+    }
+    let Site { config, runner, .. } = site;
+    promotable(
+        &live::drbd(runner, config),
+        &live::promotion(runner, &config.volume.resource, target, &other.name)?,
+        target,
+    )?;
+    let resource = &config.pacemaker.fs_resource;
+    outln!("telling Pacemaker to move {resource} to {target}");
+    crm(
+        runner,
+        &[
+            "--move",
+            "--resource",
+            resource,
+            "--node",
+            target,
+            "--lifetime",
+            LIFETIME,
+        ],
+    )?;
+    let waited = wait(site, target, deadline);
+    // The constraint must not decide the next failover, whether the move has succeeded or not.
+    let cleared = clear(site);
+    waited?;
+    cleared?;
+    outln!("{target} is the voter");
+    Ok(())
+}
+
+/// Refuses a move that cannot succeed. This check runs before Pacemaker stops the current voter.
+fn promotable(drbd: &Drbd, promotion: &Promotion, target: &str) -> Result<(), String> {
+    if !drbd.connected {
+        return Err(format!(
+            "DRBD is not connected ({}), so {target} could take over old data only; nothing was \
+             moved. Bring the other node up first; after a failure of the voter Pacemaker moves the \
+             role by itself",
+            drbd.summary
+        ));
+    }
+    match promotion {
+        Promotion::Allowed | Promotion::PeerForbidden(_) => Ok(()),
+        Promotion::Forbidden(id) => Err(format!(
+            "the constraint {id} keeps Pacemaker from promoting {target}, and nothing was moved. It is removed when \
+             the resync is over: `two-node-ha status` on {target} then says settled; see two-node-ha-runbook(7), \
+             \"A constraint keeps a node from being promoted\""
+        )),
+    }
+}
+
+/// Removes the constraint of a move.
+pub(super) fn clear(site: &Site) -> Result<(), String> {
+    let resource = &site.config.pacemaker.fs_resource;
+    crm(&site.runner, &["--clear", "--resource", resource])
+}
+
+fn crm(runner: &dyn Runner, arguments: &[&str]) -> Result<(), String> {
+    let call = Call::new("crm_resource", COMMAND).args(arguments);
+    succeed(runner, &call).map(drop)
+}
+
+/// How far the move is, as this node's agent observes it.
+struct There {
+    arrived: bool,
+    words: String,
+    /// The error to report if the nodes' configurations differ so much that the target would refuse the role.
+    configured_apart: Option<String>,
+    /// Why the target would refuse the role because of its copy of the volume.
+    doubted: Option<String>,
+}
+
+fn doubted(trust: &Trust, target: &str) -> Option<String> {
+    let doubt = trust.doubt.as_ref()?;
+    let concerned = doubt.copy.as_ref().is_none_or(|copy| copy == target);
+    concerned.then(|| {
+        format!(
+            "{target}'s copy of the volume may lack acknowledged writes, although DRBD considers it current, and \
+             nothing was moved. `two-node-ha status` says why; see two-node-ha-runbook(7), \"The copies may differ\""
+        )
+    })
+}
+
+fn configured_apart(differences: &[Difference], peer: &str) -> Option<String> {
+    let matter: Vec<_> = differences.iter().filter(|d| d.matters).collect();
+    (!matter.is_empty()).then(|| {
+        format!(
+            "the two nodes run with different configurations, and nothing was moved: {}. Make \
+             /etc/two-node-ha.toml the same on both; see two-node-ha-runbook(7), \
+             \"The configurations differ\"",
+            configuration::in_words(matter.into_iter(), peer)
+        )
+    })
+}
+
+fn there(site: &Site, target: &str) -> Result<There, Failure> {
+    let (seen, decision) = site.agent().plan()?;
+    let peer_is_voter =
+        matches!(&seen.peer_report, Asked::Answer(report) if report.voter && report.node == target);
+    let arrived = if seen.node == target {
+        decision.state == State::PrimaryRunning
+    } else {
+        peer_is_voter && decision.state == State::SecondaryRunning && decision.settled
+    };
+    Ok(There {
+        arrived,
+        words: format!(
+            "{}: {} ({})",
+            seen.node,
+            decision.state,
+            decision.reasons.join("; ")
+        ),
+        configured_apart: configured_apart(&seen.differences, &seen.peer),
+        doubted: doubted(&seen.trust, target),
+    })
+}
+
+/// Prints each change, until the role has arrived and this node has settled.
+pub(super) fn wait(site: &Site, target: &str, deadline: Option<Instant>) -> Result<(), Failure> {
+    let changes = std::cell::LazyCell::new(|| changes(&site.paths));
+    let pause = |left: Duration| {
+        let _ = changes.recv_timeout(left.min(QUIET));
+    };
+    let mut printed = Printed::default();
+    let arrived = wait::until_woken(deadline, pause, || {
+        let now = there(site, target)?;
+        if printed.is_new(&now.words) {
+            outln!("  {}", now.words);
+        }
+        Ok::<_, Failure>(now.arrived.then_some(()))
+    })?;
+    arrived.ok_or_else(|| {
+        format!(
+            "{target} is not the voter yet; look at `crm_mon -1rf` and at `two-node-ha status` \
+             on both nodes"
+        )
+        .into()
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use two_node_ha_planner::observation::Role;
+
+    fn drbd(connected: bool) -> Drbd {
+        Drbd {
+            role: Role::Primary,
+            up_to_date: true,
+            connected,
+            equal: connected,
+            peer_role: Role::Secondary,
+            suspended: None,
+            alone: false,
+            seeking: true,
+            summary: "Primary UpToDate, peer Connecting".into(),
+        }
+    }
+
+    #[test]
+    fn a_move_between_two_configurations_is_refused_where_the_difference_matters() {
+        let mut difference = Difference {
+            key: "volume.mount_point".into(),
+            mine: "/mnt/a".into(),
+            theirs: "/mnt/b".into(),
+            matters: false,
+        };
+        assert_eq!(configured_apart(&[], "hatwo"), None);
+        assert_eq!(
+            configured_apart(std::slice::from_ref(&difference), "hatwo"),
+            None
+        );
+        difference.matters = true;
+        let error = configured_apart(&[difference], "hatwo").unwrap();
+        assert!(error.contains("/mnt/b on hatwo"), "{error}");
+    }
+
+    #[test]
+    fn a_move_onto_a_copy_that_may_lack_writes_is_refused_and_one_off_it_is_not() {
+        let mut trust = Trust::default();
+        assert_eq!(doubted(&trust, "hatwo"), None);
+        trust.note_skipped_resync("hatwo", 7);
+        assert!(doubted(&trust, "hatwo").is_some());
+        assert_eq!(doubted(&trust, "haone"), None);
+        trust.doubt.as_mut().unwrap().copy = None;
+        assert!(doubted(&trust, "haone").is_some());
+    }
+
+    #[test]
+    fn a_move_to_a_node_that_cannot_be_promoted_is_refused_with_the_reason() {
+        assert_eq!(
+            promotable(&drbd(true), &Promotion::Allowed, "hatwo"),
+            Ok(())
+        );
+        let error = promotable(&drbd(false), &Promotion::Allowed, "hatwo").unwrap_err();
+        assert!(error.contains("not connected (Primary UpToDate"), "{error}");
+        let forbidden = Promotion::Forbidden("drbd-fence-by-handler-r0-x".into());
+        let error = promotable(&drbd(true), &forbidden, "hatwo").unwrap_err();
+        assert!(error.contains("drbd-fence-by-handler-r0-x"), "{error}");
+    }
+}

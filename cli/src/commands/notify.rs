@@ -1,0 +1,196 @@
+//! `two-node-ha notify`: tells a person what `status` says.
+
+mod send;
+
+use std::process::ExitCode;
+
+use two_node_ha_host::store::notified::{Memory, Trouble, UNDELIVERED};
+use two_node_ha_node::Paths;
+use two_node_ha_planner::printable::printable;
+
+use crate::commands::notify::send::{Message, send};
+use crate::config_file::{Selection, choose};
+use crate::failure::Failure;
+use crate::health::picture::{Outlook, PairStatus, Problem, Urgency};
+use crate::health::picture_of;
+use crate::output::finished;
+use crate::site::Site;
+
+/// Tell a person if something is wrong, by notify.command and notify.webhook
+///
+/// A timer runs this each minute. A message has the text of `status`, and is sent only if one is due.
+#[derive(Debug, Clone, clap::Args)]
+pub struct Args {
+    /// Send a test message now, with the current state
+    #[arg(long)]
+    test: bool,
+    #[command(flatten)]
+    selection: Selection,
+}
+
+pub fn run(args: &Args) -> ExitCode {
+    finished(go(args))
+}
+
+fn go(args: &Args) -> Result<(), Failure> {
+    let paths = Paths::from_env();
+    // `load` would warn of a broken file each minute. The message has the agent's warning.
+    let config = choose(&args.selection, &paths)?.config;
+    let site = Site::new(paths, config)?;
+    let (paths, settings) = (&site.paths, &site.config.notify);
+    if !settings.is_on() {
+        return match args.test {
+            true => Err("nothing was sent: set `command` or `webhook` in the table [notify] of the configuration, \
+                         on both nodes, and run `two-node-ha apply`; see two-node-ha(8), section NOTIFICATIONS".into()),
+            // The timer goes on after the keys are removed.
+            false => Ok(()),
+        };
+    }
+    let (picture, now) = (picture_of(&site), uptime()?);
+    let (trouble, mut memory) = (trouble(&picture), Memory::of(paths));
+    let mut failures = Vec::new();
+    if args.test || memory.is_due(trouble.as_ref(), is_in_charge(&picture), now, settings) {
+        let message = message(&site.config.cluster.name, &picture, args.test);
+        for (way, result) in send(&message, settings, paths, &site.runner) {
+            match result {
+                Ok(()) => {
+                    outln!("sent by {way}: {}", message.subject);
+                    if !args.test {
+                        memory.note_sent(trouble.clone(), now);
+                    }
+                }
+                Err(why) => failures.push(format!("{way}: {why}")),
+            }
+        }
+        memory.failure = (!failures.is_empty()).then(|| failures.join("; "));
+    }
+    memory
+        .keep(paths)
+        .map_err(|error| format!("writing {}: {error}", paths.notified().display()))?;
+    match memory.warning() {
+        Some(warning) if !failures.is_empty() => Err(warning.into()),
+        _ => Ok(()),
+    }
+}
+
+/// Seconds since the boot, which no change of the clock disturbs.
+fn uptime() -> Result<u64, String> {
+    let text = std::fs::read_to_string("/proc/uptime").unwrap_or_default();
+    let seconds = text.split('.').next().and_then(|whole| whole.parse().ok());
+    seconds.ok_or_else(|| "cannot read /proc/uptime".into())
+}
+
+/// The voter reports for both nodes, unless its agent is silent or its messages do not arrive.
+fn is_in_charge(picture: &PairStatus) -> bool {
+    let voter = picture.voter().filter(|voter| !voter.here);
+    let status = voter.and_then(|voter| voter.status.as_ref().ok());
+    status.is_none_or(|status| {
+        status
+            .warnings
+            .iter()
+            .any(|one| one.starts_with(UNDELIVERED))
+    })
+}
+
+fn trouble(picture: &PairStatus) -> Option<Trouble> {
+    let (outlook, summary) = picture.outlook();
+    let lasting = |problem: &&Problem| problem.weight != Urgency::Busy;
+    let problems = picture.problems.iter().filter(lasting);
+    // Without numbers, which count seconds and percent.
+    let topics = problems
+        .map(line)
+        .chain((outlook != Outlook::Well).then_some(summary))
+        .map(|text| text.replace(|c: char| c.is_ascii_digit(), ""));
+    let trouble = Trouble {
+        urgent: matches!(outlook, Outlook::Blocked | Outlook::NoAgent) || picture.voter().is_none(),
+        topics: topics.collect(),
+    };
+    (!trouble.topics.is_empty()).then_some(trouble)
+}
+
+fn line(problem: &Problem) -> String {
+    let node = problem.node.as_deref().unwrap_or("both nodes");
+    format!("{node}: {}", printable(&problem.what))
+}
+
+fn message(cluster: &str, picture: &PairStatus, test: bool) -> Message {
+    let severity = match trouble(picture) {
+        _ if test => "test",
+        Some(trouble) if trouble.urgent => "blocked",
+        Some(_) => "warning",
+        None => "well",
+    };
+    let node = picture.me().name.clone();
+    let subject = format!("two-node-ha {cluster}, {severity}: {}", picture.outlook().1);
+    let mut text = format!("{subject}\n\n");
+    for problem in &picture.problems {
+        text += &format!("{}\n", line(problem));
+        if let Some(remedy) = &problem.remedy {
+            text += &format!("  -> {}\n", printable(remedy));
+        }
+    }
+    text += &format!("Sent by {node}. `two-node-ha status` shows the state now.\n");
+    Message {
+        cluster: cluster.to_owned(),
+        node,
+        severity,
+        subject,
+        text,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use two_node_ha_planner::State;
+
+    use super::*;
+    use crate::health::situations::{agents, healthy, of, on, resyncing, silent};
+
+    fn warned(warning: &str) -> PairStatus {
+        let mut agents = agents();
+        agents[0].warnings.push(warning.into());
+        of(agents)
+    }
+
+    #[test]
+    fn a_warning_is_a_trouble_and_stays_the_same_one_while_it_counts() {
+        assert_eq!(trouble(&healthy()), None);
+        assert!(!trouble(&resyncing()).unwrap().urgent);
+        let counted = trouble(&warned("for 9 s")).unwrap();
+        assert_eq!(Some(&counted), trouble(&warned("for 61 s")).as_ref());
+        assert_ne!(Some(&counted), trouble(&warned("since 9 s")).as_ref());
+    }
+
+    #[test]
+    fn a_message_has_the_reason_and_the_remedy_of_the_status_and_no_escape_sequence() {
+        let mut agents = agents();
+        agents[1].state = State::Blocked;
+        agents[1].reasons = vec!["it is \x1b[2Jstuck".into()];
+        agents[1].remedy = Some("type this".into());
+        let message = message("ha", &on("haone", of(agents)), false);
+        assert_eq!(
+            message.subject,
+            "two-node-ha ha, blocked: haone is the voter. hatwo CANNOT TAKE OVER: it is blocked."
+        );
+        let text = message.text;
+        assert!(
+            text.contains("stuck\n  -> type this\n") && !text.contains('\x1b'),
+            "{text}"
+        );
+    }
+
+    #[test]
+    fn the_spare_reports_only_if_the_voter_cannot() {
+        assert!(is_in_charge(&on("haone", healthy())));
+        let mut spare = on("hatwo", healthy());
+        assert!(!is_in_charge(&spare));
+        silent(&mut spare, "haone");
+        assert!(is_in_charge(&spare));
+        let mut memory = Memory::default();
+        memory.failure = Some("no route".into());
+        assert!(is_in_charge(&on(
+            "hatwo",
+            warned(&memory.warning().unwrap())
+        )));
+    }
+}

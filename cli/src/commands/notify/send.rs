@@ -1,0 +1,163 @@
+//! Sends a message by the configured command and webhook. Both may contain secrets, so no error quotes them.
+
+use std::path::Path;
+use std::time::Duration;
+
+use serde::Serialize;
+use tokio_rustls::rustls::pki_types::CertificateDer;
+use tokio_rustls::rustls::pki_types::pem::PemObject as _;
+use two_node_ha_command as command;
+use two_node_ha_command::{Call, Runner};
+use two_node_ha_config::Notify;
+use two_node_ha_kube::Credentials;
+use two_node_ha_node::Paths;
+use two_node_ha_planner::printable::printable;
+use ureq::tls::{Certificate, RootCerts, TlsConfig};
+
+const WITHIN: Duration = Duration::from_secs(60);
+/// The authorities that Debian and Ubuntu trust, with the administrator's own.
+const AUTHORITIES: &str = "/etc/ssl/certs/ca-certificates.crt";
+
+/// One message. A webhook gets it as JSON.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize)]
+pub struct Message {
+    pub cluster: String,
+    /// The sender.
+    pub node: String,
+    /// `blocked`, `warning`, `well` or `test`.
+    pub severity: &'static str,
+    /// One line.
+    pub subject: String,
+    /// The whole message, which begins with the subject.
+    pub text: String,
+}
+
+/// Tries each way that is configured. Returns their keys with their results.
+pub fn send(
+    message: &Message,
+    settings: &Notify,
+    paths: &Paths,
+    runner: &dyn Runner,
+) -> Vec<(&'static str, Result<(), String>)> {
+    let (command, webhook) = (settings.command.as_ref(), settings.webhook.as_ref());
+    let all = [
+        command.map(|line| ("notify.command", run(line, message, runner))),
+        webhook.map(|url| ("notify.webhook", post(url, message, paths))),
+    ];
+    all.into_iter().flatten().collect()
+}
+
+/// The message is never part of the line, so the shell does not interpret it.
+fn run(line: &str, message: &Message, runner: &dyn Runner) -> Result<(), String> {
+    let call = Call::new("/bin/sh", WITHIN)
+        .args(["-c", "eval \"$NOTIFY_COMMAND\""])
+        .env("NOTIFY_COMMAND", line)
+        .env("HOME", "/root")
+        .env("SUBJECT", &message.subject)
+        .env("SEVERITY", message.severity)
+        .input(message.text.as_str());
+    command::succeed(runner, &call)
+        .map(drop)
+        .map_err(|why| printable(&why.replace(&call.to_string(), "the command")).into_owned())
+}
+
+fn post(url: &str, message: &Message, paths: &Paths) -> Result<(), String> {
+    let mut tls =
+        TlsConfig::builder().unversioned_rustls_crypto_provider(Credentials::cryptography());
+    let mut proxy = None;
+    if url.starts_with("https:") {
+        proxy = ureq::Proxy::try_from_env();
+        tls = tls.root_certs(authorities(&paths.at(Path::new(AUTHORITIES)))?);
+    }
+    let agent: ureq::Agent = ureq::Agent::config_builder()
+        .tls_config(tls.build())
+        .proxy(proxy)
+        // A redirect would turn the POST into a GET without the message.
+        .max_redirects(0)
+        .http_status_as_error(false)
+        .timeout_global(Some(WITHIN))
+        .user_agent("two-node-ha")
+        .build()
+        .into();
+    let body = serde_json::to_string(message).map_err(|error| error.to_string())?;
+    let answer = agent.post(url).content_type("application/json").send(body);
+    match answer.map(|answer| answer.status()) {
+        Ok(status) if status.is_success() => Ok(()),
+        Ok(status) => Err(format!("the server has answered {status}")),
+        Err(ureq::Error::BadUri(_) | ureq::Error::Http(_)) => Err("it is not a valid URL".into()),
+        Err(error) => Err(printable(&error.to_string()).into_owned()),
+    }
+}
+
+fn authorities(file: &Path) -> Result<RootCerts, String> {
+    let pem = std::fs::read(file).map_err(|error| {
+        format!("reading {AUTHORITIES}: {error}; `apt-get install ca-certificates` makes it")
+    })?;
+    let all = CertificateDer::pem_slice_iter(&pem).map_while(Result::ok);
+    let all: Vec<_> = all
+        .map(|der| Certificate::from_der(&der).to_owned())
+        .collect();
+    Ok(RootCerts::new_with_certs(&all))
+}
+
+#[cfg(test)]
+mod tests {
+    use std::io::{Read as _, Write as _};
+    use std::net::TcpListener;
+
+    use two_node_ha_command::System;
+
+    use super::*;
+
+    fn message() -> Message {
+        Message {
+            cluster: "ha".into(),
+            node: "haone".into(),
+            severity: "warning",
+            subject: "$(false) `false` \"; exit 9".into(),
+            text: "two\nlines".into(),
+        }
+    }
+
+    #[test]
+    fn a_command_gets_the_message_as_text_and_its_failure_does_not_quote_it() {
+        let dir = tempfile::tempdir().unwrap();
+        let file = dir.path().join("got");
+        let line = format!(
+            "{{ echo \"$SEVERITY $SUBJECT\"; cat; }} >{}",
+            file.display()
+        );
+        run(&line, &message(), &System::new()).unwrap();
+        let got = std::fs::read_to_string(file).unwrap();
+        assert_eq!(got, format!("warning {}\ntwo\nlines", message().subject));
+        let failing = "TOKEN=hunter2; echo no route >&2; exit 7";
+        let why = run(failing, &message(), &System::new()).unwrap_err();
+        assert!(
+            why.contains("no route") && !why.contains("hunter2"),
+            "{why}"
+        );
+    }
+
+    #[test]
+    fn a_webhook_gets_json_and_only_a_success_counts() {
+        for (status, arrives) in [(204, true), (302, false), (500, false)] {
+            let listener = TcpListener::bind("127.0.0.1:0").unwrap();
+            let url = format!("http://{}/hunter2", listener.local_addr().unwrap());
+            let server = std::thread::spawn(move || {
+                let (mut stream, mut got) = (listener.accept().unwrap().0, Vec::new());
+                while !got.ends_with(b"}") {
+                    let mut byte = [0];
+                    stream.read_exact(&mut byte).unwrap();
+                    got.extend(byte);
+                }
+                write!(stream, "HTTP/1.1 {status} X\r\ncontent-length: 0\r\n\r\n").unwrap();
+                String::from_utf8(got).unwrap()
+            });
+            let posted = post(&url, &message(), &Paths::rooted("/nowhere".into()));
+            assert_eq!(posted.is_ok(), arrives, "{posted:?}");
+            assert!(!format!("{posted:?}").contains("hunter2"));
+            let got = server.join().unwrap();
+            assert!(got.starts_with("POST /hunter2 ") && got.ends_with(r#""text":"two\nlines"}"#));
+        }
+    }
+}

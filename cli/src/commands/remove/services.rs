@@ -1,0 +1,74 @@
+//! Stops all that two-node-ha has run on this node, and starts the snap by itself.
+
+use std::time::Duration;
+
+use two_node_ha_host::snap::{datastore_units, gated_units};
+use two_node_ha_host::systemd::JOB;
+use two_node_ha_node::FORWARDER_UNIT;
+
+use super::guards;
+use crate::site::Site;
+use crate::tasks::{HERE, Nodes};
+
+const COMMAND: Duration = Duration::from_secs(60);
+
+pub(super) struct Services<'a> {
+    pub site: &'a Site,
+    pub nodes: Nodes<'a>,
+}
+
+impl Services<'_> {
+    /// Stops the cluster, DRBD, the agent and the snap's services. Pacemaker goes first, so that the agent stops a
+    /// voter as in a failover, without a handover.
+    pub(super) fn stop(&self) -> Result<(), String> {
+        outln!("stopping Pacemaker and Corosync");
+        self.systemctl(
+            &["disable", "--now", "pacemaker.service", "corosync.service"],
+            &[],
+        )?;
+        if guards::drbd(self.site)?.is_some() {
+            let down = ["drbdadm", "down", &self.site.config.volume.resource];
+            self.nodes.run(HERE, &down, COMMAND)?;
+        }
+        outln!("stopping the agent and the snap's services");
+        self.systemctl(&["stop", "two-node-ha-k8s.service"], &[])?;
+        self.systemctl(&["stop", FORWARDER_UNIT, "two-node-ha-*.timer"], &[])?;
+        let mut units = self.of_the_snap()?;
+        units.reverse();
+        if !units.is_empty() {
+            self.systemctl(&["stop"], &units)?;
+        }
+        Ok(())
+    }
+
+    /// Starts the snap's services, whose gates are gone with the configuration.
+    pub(super) fn start(&self) -> Result<(), String> {
+        outln!("starting the snap's services");
+        self.systemctl(&["daemon-reload"], &[])?;
+        let units = self.of_the_snap()?;
+        if !units.is_empty() {
+            // This fails for a unit that systemd has unloaded, and such a one has no limit of starts to forget.
+            let _ = self.systemctl(&["reset-failed"], &units);
+            self.systemctl(&["start"], &units)?;
+        }
+        Ok(())
+    }
+
+    /// The services of the snap that this node has, in the order of their start.
+    fn of_the_snap(&self) -> Result<Vec<String>, String> {
+        let config = &self.site.config;
+        let (mut units, mut rest) = (datastore_units(config), gated_units(config));
+        rest.retain(|unit| !units.contains(unit));
+        units.extend(rest);
+        let states = self.systemctl(&["show", "--value", "--property=LoadState"], &units)?;
+        let mut states = states.split_whitespace();
+        units.retain(|_| !matches!(states.next(), Some("not-found" | "masked")));
+        Ok(units)
+    }
+
+    fn systemctl(&self, words: &[&str], units: &[String]) -> Result<String, String> {
+        let units: Vec<&str> = units.iter().map(String::as_str).collect();
+        self.nodes
+            .run(HERE, &[&["systemctl"], words, &units].concat(), JOB)
+    }
+}

@@ -1,0 +1,283 @@
+//! `two-node-ha replace`: from one node that runs to two, with a new machine or a new disk.
+
+mod plan;
+
+use std::io::Read as _;
+use std::path::{Path, PathBuf};
+use std::process::ExitCode;
+use std::time::Duration;
+
+use two_node_ha_host::snap::join_options::JoinOptions;
+
+use super::until_both::until_both;
+use super::{joining, maintenance, pair};
+use crate::failure::Failure;
+use crate::health::picture::PairStatus;
+use crate::health::picture_of;
+use crate::output::finished;
+use crate::pair::ThisNode;
+use crate::site::Site;
+use crate::tasks::{Answer, HERE, NodeState, Nodes, Overwrite, THERE, Task};
+use plan::{Seen, Step};
+
+/// Put a new machine, or a new disk, in the place of one that is gone, while the datastore goes on
+///
+/// Run it on the voter. A new machine needs the old one's name and addresses, this package, and the snap, freshly installed and
+/// in no cluster. The command logs in there by ssh, shows its steps, and asks. If it is
+/// interrupted, run it again. A device or file that holds data is overwritten only if --overwrite names it.
+#[derive(Debug, Clone, clap::Args)]
+pub struct Args {
+    /// The node whose machine or disk is new
+    #[arg(value_name = "NODE")]
+    target: String,
+    #[command(flatten)]
+    options: pair::Options,
+    /// The options for `k8s join-cluster --file`; by default the settings of this node's control plane
+    #[arg(long, value_name = "FILE")]
+    join_config: Option<PathBuf>,
+    /// Overwrite the volume's backing device or file there, even if it holds data
+    #[arg(long, value_name = "NODE:PATH")]
+    overwrite: Vec<Overwrite>,
+}
+
+/// The largest `--join-config`.
+const LONGEST: u64 = 1 << 20;
+/// How long the new node may take to join Pacemaker's cluster, and to start DRBD.
+const CONNECT: Duration = Duration::from_secs(300);
+/// How long the new node may take to become the spare.
+const SETTLE: Duration = Duration::from_secs(900);
+/// Timeout for `snap refresh`, including the download.
+const DOWNLOAD: Duration = Duration::from_secs(3600);
+
+pub fn run(args: &Args) -> ExitCode {
+    finished(pair::this_node().and_then(|this| go(args, &this)))
+}
+
+pub(super) fn go(args: &Args, this: &ThisNode) -> Result<(), Failure> {
+    let site = &this.site;
+    let name = &site.node(&args.target)?.name;
+    may_replace(&picture_of(site), name).map_err(|why| format!("nothing was done: {why}"))?;
+    let pair = this.meet(args.options.ssh.as_deref()).map_err(|why| {
+        format!("{why}\nIf ssh remembers the host key of the old machine: ssh-keygen -R HOST")
+    })?;
+    let nodes = pair.nodes();
+    errln!("checking both nodes …");
+    let [here, there] = nodes.look()?;
+    let picture = picture_of(site);
+    // Either the host belongs to a pair, or the real peer is alive.
+    if there.moved || picture.peer().state().is_some() {
+        pair.require_proof().map_err(|why| {
+            format!("{why}\nA new machine has to be in no pair, and the old one has to be off: two-node-ha maintenance on {name}")
+        })?;
+    }
+    let cluster = picture.cluster.as_ref().map_err(String::clone)?;
+    let seen = Seen {
+        here: &here,
+        there: &there,
+        is_online: cluster.node(name).is_some_and(|node| node.online),
+        is_copied: site.agent().status()?.drbd.equal,
+        volume: volume_size(site)?,
+    };
+    let steps = plan::plan(&seen, &site.config, &args.overwrite)
+        .map_err(|why| format!("nothing was done:\n{why}"))?;
+    if steps.is_empty() {
+        outln!("there is nothing to replace: {name} is set up, and has a copy of the volume");
+        return Ok(());
+    }
+    if !there.member {
+        joining::check_cluster(site, &here, args.join_config.is_some())
+            .map_err(|why| format!("nothing was done: {why}"))?;
+    }
+    let is_microk8s = site.config.k8s.distribution.is_microk8s();
+    let options = match &args.join_config {
+        Some(_) if is_microk8s => {
+            return Err("nothing was done: `microk8s join` takes no options from a file; leave --join-config out".into());
+        }
+        Some(file) => read_options(file)?,
+        None if there.member || is_microk8s => String::new(),
+        None => own_options(site, &nodes)?,
+    };
+    outln!("{} stays the voter, and goes on meanwhile.", site.me.name);
+    if !args.options.approve(&steps)? {
+        return Ok(());
+    }
+    let work = Work {
+        site,
+        nodes,
+        here: &here,
+        was_set_up: there.moved,
+        options,
+    };
+    pair::take(&steps, |step| work.take(*step))
+        .map_err(|why| format!("{why}\nRun the same command again to resume"))?;
+    until_both(site, SETTLE, PairStatus::is_well)?;
+    outln!(
+        "{name} is the spare. Run `two-node-ha doctor` on each node: it also tries the fence devices"
+    );
+    Ok(())
+}
+
+/// The data has to be here, on a disk of this node.
+fn may_replace(picture: &PairStatus, name: &str) -> Result<(), String> {
+    let other = &picture.other(name).name;
+    if picture.me().name == name {
+        return Err(format!(
+            "this node is {name}. Run the command on {other}, once that is the voter"
+        ));
+    }
+    if picture.is_voter_here() && picture.newest().is_on(HERE) {
+        return Ok(());
+    }
+    Err(format!(
+        "{other} has to work as the voter, with its own copy of the volume. {} `two-node-ha status` says what to \
+             type; if {name} is off, that is usually `two-node-ha alone`",
+        picture.outlook().1
+    ))
+}
+
+fn read_options(file: &Path) -> Result<String, String> {
+    let mut text = String::new();
+    std::fs::File::open(file)
+        .and_then(|opened| opened.take(LONGEST + 1).read_to_string(&mut text))
+        .map_err(|error| format!("reading {}: {error}", file.display()))?;
+    match text.len() as u64 > LONGEST {
+        true => Err(format!("{} is longer than {LONGEST} bytes", file.display())),
+        false => Ok(text),
+    }
+}
+
+/// The settings of this node's control plane, if the new machine has the files that they name.
+fn own_options(site: &Site, nodes: &Nodes<'_>) -> Result<String, String> {
+    let options = JoinOptions::for_the_peer(&site.paths, &site.config)?;
+    let kept = format!("{} here", site.config.k8s.arguments_file("").display());
+    joining::warn_of_uncarried(&site.peer.name, &options.uncarried, &kept);
+    let files = options.other_files(&site.paths, &site.config);
+    match &nodes.lacking(THERE, &Task::LackingFiles(files))?[..] {
+        [] => Ok(options.text()),
+        lacking => Err(format!(
+            "nothing was done: the control plane here reads {}. Copy that to {}, or name other settings with --join-config",
+            lacking.join(", "),
+            site.peer.name
+        )),
+    }
+}
+
+fn volume_size(site: &Site) -> Result<u64, String> {
+    let file = format!("/sys/block/drbd{}/size", site.config.volume.minor);
+    let text = std::fs::read_to_string(site.paths.at(Path::new(&file)));
+    let sectors = text.ok().and_then(|text| text.trim().parse::<u64>().ok());
+    Ok(512 * sectors.ok_or_else(|| format!("cannot read the volume's size from {file}"))?)
+}
+
+struct Work<'a> {
+    site: &'a Site,
+    nodes: Nodes<'a>,
+    here: &'a NodeState,
+    /// Whether only the disk is new there.
+    was_set_up: bool,
+    options: String,
+}
+
+impl Work<'_> {
+    fn match_version(&self) -> Result<(), String> {
+        let (config, name) = (&self.site.config, &self.site.peer.name);
+        let revision = format!(
+            "--revision={}",
+            self.here.revision.as_deref().unwrap_or_default()
+        );
+        let refresh = |option| {
+            self.nodes.run(
+                THERE,
+                &["snap", "refresh", option, &config.k8s.snap],
+                DOWNLOAD,
+            )
+        };
+        let refreshed = refresh("--hold").and_then(|_| refresh(&revision));
+        if joining::versions_fit(self.here, &self.nodes.state(THERE)?, config) {
+            return Ok(());
+        }
+        Err(format!(
+            "{}. To copy the snap from here, see two-node-ha-runbook(7), \"A node cannot leave or join Kubernetes\"",
+            refreshed
+                .err()
+                .unwrap_or_else(|| format!("{name} still has another version"))
+        ))
+    }
+
+    fn take(&self, step: Step) -> Result<(), String> {
+        let Self { site, nodes, .. } = self;
+        let there = |task| nodes.ask(THERE, &task).map(drop);
+        if matches!(step, Step::Leave | Step::Files | Step::Volume { .. }) {
+            may_replace(&picture_of(site), &site.peer.name)?;
+        }
+        match step {
+            Step::Version => self.match_version(),
+            Step::Leave => nodes.ask(HERE, &Task::RemovePeer).map(drop),
+            Step::Files => {
+                there(Task::LeaveOwnCluster)?;
+                nodes.share_secret(HERE)?;
+                // A pair that an older version has set up has had no secret so far.
+                if !self.here.asks {
+                    nodes.ask(HERE, &Task::Adjust)?;
+                }
+                there(Task::Files)
+            }
+            Step::Volume { overwrite } => {
+                let Answer::Backing(made) = nodes.ask(THERE, &Task::Backing { overwrite })? else {
+                    return Err(nodes.nonsense(THERE));
+                };
+                if overwrite && made.drbd.is_some_and(|copy| !copy.just_created) {
+                    there(Task::ForgetCopy)?;
+                }
+                Ok(())
+            }
+            Step::Key => {
+                // The old machine has died during a rotation: the key in the file may not be in use yet.
+                if self.here.rotating {
+                    nodes.ask(HERE, &Task::ReloadCorosync)?;
+                }
+                nodes.share_key(HERE)
+            }
+            Step::Start => {
+                nodes.exchange_keys()?;
+                let cluster = !picture_of(site)
+                    .cluster?
+                    .node(&site.peer.name)
+                    .is_some_and(|node| node.online);
+                let voter = site.agent().status().map_err(|why| why.to_string())?;
+                there(Task::AdoptEpoch(voter.epoch))?;
+                there(Task::Start { cluster })
+            }
+            Step::Copy => {
+                // This connects a DRBD that has given up, and attaches a new disk. On a new machine Pacemaker is at it.
+                nodes.ask(HERE, &Task::Adjust)?;
+                if self.was_set_up {
+                    there(Task::Adjust)?;
+                }
+                maintenance::take_in(site, &site.peer)?;
+                maintenance::uncordon(site, &site.peer);
+                let say = &mut |words: &str| outln!("{words}");
+                nodes.wait_until_connected(HERE, CONNECT, say)?;
+                nodes.wait_until_equal(HERE, say)
+            }
+            Step::Join => nodes.join(HERE, &self.options),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::health::situations::{healthy, on};
+
+    #[test]
+    fn only_a_voter_with_its_own_copy_replaces_and_only_the_other_node() {
+        assert_eq!(may_replace(&on("haone", healthy()), "hatwo"), Ok(()));
+        let why = may_replace(&on("haone", healthy()), "haone").unwrap_err();
+        assert!(why.contains("Run the command on hatwo"), "{why}");
+        assert!(may_replace(&on("hatwo", healthy()), "haone").is_err());
+        let mut diskless = on("haone", healthy());
+        diskless.nodes[0].status.as_mut().unwrap().drbd.up_to_date = false;
+        assert!(may_replace(&diskless, "hatwo").is_err());
+    }
+}

@@ -1,0 +1,199 @@
+//! `two-node-ha timeline`: shows what a takeover waited for, from the journals of the nodes.
+
+use std::path::PathBuf;
+use std::process::ExitCode;
+use std::time::Duration;
+
+use serde_json::json;
+use two_node_ha_command::{Call, Runner, System};
+use two_node_ha_copies::time;
+use two_node_ha_disk::atomic::replace_with_mode;
+use two_node_ha_node::Paths;
+use two_node_ha_timeline::{ANCHOR, FIELDS, Record, Takeover, picture, rebuild, senders, text};
+
+use crate::failure::Failure;
+use crate::output::{self, finished};
+use crate::pair::RemoteJournal;
+
+/// Show the last takeover: which components it waited for, and how long
+///
+/// It is rebuilt from this node's journal, from the first sign of trouble, or of a move, to a voter that works.
+/// The other node's part needs --ssh.
+#[derive(Debug, Clone, clap::Args)]
+pub struct Args {
+    /// All takeovers since then, as `journalctl --since` takes it: yesterday, -2d, "2026-12-24 18:00"
+    #[arg(long, value_name = "WHEN")]
+    since: Option<String>,
+    /// Read the other node's journal as well; ssh logs in there, as root or with sudo
+    #[arg(long, value_name = "DESTINATION")]
+    ssh: Option<String>,
+    /// Draw the last one into this file, as SVG
+    #[arg(long, value_name = "FILE")]
+    svg: Option<PathBuf>,
+    /// As JSON, for programs
+    #[arg(long)]
+    json: bool,
+}
+
+/// The version of what `--json` prints.
+const FORMAT: u32 = 1;
+/// How long the reading of a journal may take: it may have gigabytes, on a busy disk.
+const READING: Duration = Duration::from_secs(120);
+/// Maximum size of journalctl's output, in bytes.
+const LONGEST: usize = 128 << 20;
+/// The seconds before and after a takeover from which records are read.
+const AROUND: f64 = 1800.0;
+
+pub fn run(args: &Args) -> ExitCode {
+    finished(go(args))
+}
+
+fn go(args: &Args) -> Result<(), Failure> {
+    let mut journals = vec![Journal::Here];
+    if let Some(destination) = &args.ssh {
+        let login = RemoteJournal::open(destination, &Paths::from_env())?;
+        journals.push(Journal::There(login));
+        errln!("reading the journals of both nodes …");
+    }
+    let takeovers = takeovers(&journals, args.since.as_deref())?;
+    let Some(last) = takeovers.last() else {
+        return Err(none(args).into());
+    };
+    if args.json {
+        let takeovers: Vec<_> = takeovers.iter().map(Takeover::json).collect();
+        let all = json!({ "format": FORMAT, "takeovers": takeovers });
+        out!("{}", output::json(&all)?);
+    } else {
+        let texts: Vec<_> = takeovers.iter().map(|one| text(one, &began(one))).collect();
+        out!("{}", texts.join("\n"));
+    }
+    if let Some(path) = &args.svg {
+        let svg = picture(last, &began(last));
+        replace_with_mode(path, svg.as_bytes(), 0o644)
+            .map_err(|error| format!("writing {}: {error}", path.display()))?;
+    }
+    Ok(())
+}
+
+/// The reason why no takeover was found, and where else to look.
+fn none(args: &Args) -> String {
+    let since = args.since.as_ref().map(|when| format!(" since {when}"));
+    let since = since.unwrap_or_default();
+    let mut text = match args.ssh {
+        Some(_) => format!("neither node has taken over{since}, according to its journal"),
+        None => format!(
+            "this node has not taken over{since}, according to its journal; --ssh DESTINATION reads the other \
+             one's, too"
+        ),
+    };
+    if !nix::unistd::geteuid().is_root() {
+        text += ". Only root and the group systemd-journal can read all of it";
+    }
+    text
+}
+
+fn began(takeover: &Takeover) -> String {
+    time::text(takeover.began() as u64)
+}
+
+/// The last takeover, or all takeovers after `since`, in chronological order.
+fn takeovers(journals: &[Journal], since: Option<&str>) -> Result<Vec<Takeover>, String> {
+    let mut begun = read(journals, &begun(since))?;
+    if since.is_none() {
+        begun.drain(..begun.len().saturating_sub(1));
+    }
+    let mut takeovers: Vec<Takeover> = Vec::new();
+    for anchor in &begun {
+        // A retried takeover logs several start records. Skip those that fall within the previous takeover.
+        let over = |last: &Takeover| {
+            last.node == anchor.node && anchor.at <= last.began() + last.seconds()
+        };
+        if !takeovers.last().is_some_and(over) {
+            takeovers.push(rebuild(anchor, &read(journals, &around(anchor))?));
+        }
+    }
+    Ok(takeovers)
+}
+
+/// The journalctl arguments that select the start record of each takeover. They match on indexed fields, which is fast.
+fn begun(since: Option<&str>) -> Vec<String> {
+    let mut arguments = ANCHOR.map(str::to_owned).to_vec();
+    arguments.extend(since.map(|when| format!("--since={when}")));
+    arguments
+}
+
+fn around(anchor: &Record) -> Vec<String> {
+    let mut arguments = vec![
+        format!("--since=@{:.6}", anchor.at - AROUND),
+        format!("--until=@{:.6}", anchor.at + AROUND),
+    ];
+    arguments.extend(senders());
+    arguments
+}
+
+/// The records of all journals, in chronological order.
+fn read(journals: &[Journal], arguments: &[String]) -> Result<Vec<Record>, String> {
+    let mut records = Vec::new();
+    for journal in journals {
+        let text = journal.read(arguments)?;
+        records.extend(
+            String::from_utf8_lossy(&text)
+                .lines()
+                .filter_map(Record::read),
+        );
+    }
+    records.sort_by(|a, b| a.at.total_cmp(&b.at));
+    Ok(records)
+}
+
+/// The journal of a node.
+enum Journal {
+    Here,
+    There(RemoteJournal),
+}
+
+impl Journal {
+    fn read(&self, arguments: &[String]) -> Result<Vec<u8>, String> {
+        let fields = format!("--output-fields={FIELDS}");
+        let fixed = [
+            "journalctl",
+            "--quiet",
+            "--no-pager",
+            "--output=json",
+            &fields,
+        ];
+        let words: Vec<&str> = fixed
+            .into_iter()
+            .chain(arguments.iter().map(String::as_str))
+            .collect();
+        let mut call = match self {
+            Self::Here => Call::new(words[0], READING).args(&words[1..]),
+            Self::There(login) => login.journalctl(&words[1..], READING),
+        };
+        call.output_limit = LONGEST;
+        let output = System::new()
+            .run(&call)
+            .map_err(|error| two_node_ha_command::describe_error(&error))?;
+        // journalctl ends with 1 and prints no error if it finds nothing.
+        if output.success() || output.stderr.is_empty() {
+            Ok(output.stdout)
+        } else {
+            Err(output.failure(&call))
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_takeover_is_looked_for_by_the_journals_index_and_since_a_time_if_one_is_given() {
+        let anchor = [
+            "TWO_NODE_HA_STEP=BeginEpoch",
+            "_SYSTEMD_UNIT=two-node-ha-k8s.service",
+        ];
+        assert_eq!(begun(None), anchor);
+        assert_eq!(begun(Some("-2d")), [&anchor[..], &["--since=-2d"]].concat());
+    }
+}

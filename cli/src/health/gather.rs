@@ -1,0 +1,156 @@
+//! Queries both agents, Pacemaker and DRBD concurrently, each with a timeout.
+
+use std::thread;
+use std::time::{Duration, Instant};
+
+use two_node_ha_agent::observe::live;
+use two_node_ha_command::{Runner, describe_error};
+use two_node_ha_drbd::{Resource, query as drbd};
+use two_node_ha_host::mounts;
+use two_node_ha_host::peer::client::Error;
+use two_node_ha_node::Paths;
+use two_node_ha_pacemaker::query as pacemaker;
+use two_node_ha_protocol::control::Status;
+
+use super::picture::{Node, PairStatus, Resync};
+use super::silence::Silence;
+use crate::site::{NoAnswer, Site};
+
+/// Timeout for a DRBD query. It is short because the kernel module either answers at once or hangs.
+const KERNEL: Duration = Duration::from_millis(2500);
+/// Query timeout for commands that act on the status. It is long so that a busy node is not mistaken for a dead one.
+const DECISION: Duration = Duration::from_secs(15);
+/// Interval between the two DRBD samples from which the resync speed is computed.
+const APART: Duration = Duration::from_secs(1);
+
+/// Gathers the status of both nodes with the long timeout, for a command that acts on the result.
+pub fn picture_of(site: &Site) -> PairStatus {
+    picture(site, DECISION)
+}
+
+/// Gathers the status quickly, and again with the long timeout if the verdict depends on an answer that was late.
+pub fn conclusive_picture(site: &Site, within: Duration) -> PairStatus {
+    ask_until_conclusive(within, |within| picture(site, within))
+}
+
+fn ask_until_conclusive(within: Duration, ask: impl Fn(Duration) -> PairStatus) -> PairStatus {
+    let quick = ask(within);
+    if quick.lacks_an_answer() {
+        ask(DECISION)
+    } else {
+        quick
+    }
+}
+
+/// Gathers the status of both nodes from the answers that arrive in time.
+pub fn picture(site: &Site, within: Duration) -> PairStatus {
+    let Site { paths, config, .. } = site;
+    let (own, theirs, cluster, resync) = thread::scope(|scope| {
+        let theirs = scope.spawn(|| ask_peer(site, within));
+        let cluster = scope.spawn(|| {
+            let status = pacemaker::status_within(&site.runner, within);
+            status.map_err(|error| describe_error(&error))
+        });
+        let own = site.agent().within(within).status();
+        let syncs = own
+            .as_ref()
+            .map_or(true, |own| own.drbd.connected && !own.drbd.equal);
+        let resync = syncs
+            .then(|| resync(&site.runner, &config.volume.resource))
+            .flatten();
+        let panicked = |_| Err(Silence::from(PANICKED));
+        let cluster = cluster.join().unwrap_or_else(|_| Err(PANICKED.to_owned()));
+        (own, theirs.join().unwrap_or_else(panicked), cluster, resync)
+    });
+    let seen = own.is_err().then(|| {
+        let drbd = live::drbd(&site.runner, config);
+        (drbd, mounts::of_volume(paths, config).ok())
+    });
+    let mut nodes = [
+        Node {
+            name: site.me.name.clone(),
+            here: true,
+            status: own.map_err(|why| match never_set_up(paths) {
+                true => Silence::NotSetUp,
+                false => why.to_string().into(),
+            }),
+            seen,
+        },
+        Node {
+            name: site.peer.name.clone(),
+            here: false,
+            status: theirs,
+            seen: None,
+        },
+    ];
+    // Use the order of the configuration, so that the columns are the same on both nodes.
+    if config.nodes[0].name == site.peer.name {
+        nodes.reverse();
+    }
+    PairStatus::new(config, nodes, cluster, resync)
+}
+
+/// Whether the agent has never run on this node. Its first start leaves an accepted configuration and a journal.
+pub fn never_set_up(paths: &Paths) -> bool {
+    !paths.accepted().exists() && !paths.journal().exists()
+}
+
+const PANICKED: &str = "the question ended without an answer";
+
+fn ask_peer(site: &Site, within: Duration) -> Result<Status, Silence> {
+    let began = Instant::now();
+    let peer = site.peer_agent();
+    peer.status(within).map_err(|why| match why {
+        // An older agent does not know the `Status` request, so fall back to the shorter `Report`.
+        NoAnswer::Refused { reason, .. } if reason.contains("this is no request") => {
+            let left = within.saturating_sub(began.elapsed());
+            Silence::Older(peer.report(left).ok().map(Box::new))
+        }
+        NoAnswer::Refused { reason, .. } => format!("its agent answers: {reason}").into(),
+        NoAnswer::Unexpected { response, .. } => {
+            format!("its agent answered with {response}").into()
+        }
+        // After a short timeout the agent may just be busy. After the full `DECISION` timeout it counts as unreachable.
+        NoAnswer::Failed(Error::Slow { .. }) if within < DECISION => Silence::NotYet(format!(
+            "its agent has not answered within {:.1} s",
+            within.as_secs_f32()
+        )),
+        NoAnswer::Failed(error) => format!("its agent does not answer: {error}").into(),
+    })
+}
+
+/// Measures a running resync by sampling the out-of-sync amount twice. Both DRBD 8.4 and 9 report that amount.
+fn resync(system: &dyn Runner, name: &str) -> Option<Resync> {
+    let look = || -> Option<Resource> {
+        let state = drbd::now_within(system, KERNEL).ok()?;
+        state.resource(name).cloned()
+    };
+    let before = look().filter(Resource::resyncing)?;
+    let since = Instant::now();
+    thread::sleep(APART);
+    let after = look()?;
+    let apart = u64::try_from(since.elapsed().as_millis()).unwrap_or(u64::MAX);
+    Resync::between(&before, &after, apart)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::super::situations::{healthy, late_spare, of, resyncing_agents};
+    use super::*;
+
+    #[test]
+    fn only_a_late_answer_that_decides_is_asked_for_again() {
+        let well_after = |quick: fn() -> PairStatus| {
+            let ask = |within| {
+                if within < DECISION {
+                    quick()
+                } else {
+                    healthy()
+                }
+            };
+            ask_until_conclusive(Duration::from_secs(3), ask).is_well()
+        };
+        assert!(well_after(late_spare));
+        assert!(!well_after(|| of(resyncing_agents())));
+    }
+}

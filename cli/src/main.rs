@@ -1,0 +1,209 @@
+//! `two-node-ha`: the agent and the operator's commands.
+
+// The standard print macros panic on a closed pipe: see `output`.
+#![cfg_attr(not(test), deny(clippy::print_stdout, clippy::print_stderr))]
+
+#[macro_use]
+mod output;
+
+mod backup;
+mod commands;
+mod config_file;
+mod doctor;
+mod exit;
+mod failure;
+mod health;
+mod init;
+mod pair;
+mod setup;
+mod site;
+mod tasks;
+mod units;
+mod workloads;
+
+use std::ffi::OsString;
+use std::process::ExitCode;
+
+use clap::{CommandFactory, Parser, Subcommand};
+use config_file::Selection;
+
+/// High availability for Canonical Kubernetes on two nodes.
+#[derive(Debug, Parser)]
+#[command(name = "two-node-ha", version)]
+struct Cli {
+    #[command(subcommand)]
+    command: Command,
+}
+
+#[derive(Debug, Subcommand)]
+enum Command {
+    Check(commands::check::Args),
+    Render(commands::render::Args),
+    Init(commands::init::Args),
+    Apply(commands::apply::Args),
+    Doctor(commands::doctor::Args),
+    Status(commands::status::Args),
+    /// What the agent is about to do, and why
+    Plan(commands::plan::Args),
+    /// Move the voter to a node, as planned and without losing a write
+    Move(commands::r#move::Args),
+    /// Take a node out of service for a while, or stop Pacemaker from managing both
+    #[command(subcommand)]
+    Maintenance(commands::maintenance::Command),
+    Refresh(commands::refresh::Args),
+    Backup(commands::backup::Args),
+    Restore(commands::restore::Args),
+    Replace(commands::replace::Args),
+    Readdress(commands::readdress::Args),
+    Rotate(commands::rotate::Args),
+    /// Really fence a node, with its fence device, and report the result
+    #[command(subcommand)]
+    Drill(commands::drill::Command),
+    Alone(commands::alone::Args),
+    Timeline(commands::timeline::Args),
+    Verify(commands::verify::Args),
+    Clear(commands::clear::Args),
+    Clean(commands::clean::Args),
+    Remove(commands::remove::Args),
+    Purge(commands::remove::purge::Args),
+    Metrics(commands::metrics::Args),
+    Notify(commands::notify::Args),
+    /// The channel between the two agents
+    #[command(subcommand)]
+    Peer(commands::peer::Command),
+    /// Inspect, verify and repair a dqlite state directory
+    #[command(subcommand)]
+    Raft(commands::raft::Command),
+    /// Show and resolve a split brain
+    #[command(subcommand)]
+    SplitBrain(commands::split_brain::Command),
+    /// Copies of this node's data from before it was overwritten
+    #[command(subcommand)]
+    Copies(commands::copies::Command),
+    Loop(units::loopdev::Args),
+    /// Run the agent (two-node-ha-k8s.service)
+    Agent(Selection),
+    /// Hold the voter role for Pacemaker (two-node-ha-k8s-failover.service)
+    Failover(units::failover::Args),
+    /// Do on this node what a command for both nodes asks, by standard input
+    #[command(hide = true)]
+    InitNode(commands::init_node::Args),
+    /// Whether a service that writes a database may start now (its gate's ExecCondition=)
+    #[command(hide = true)]
+    Gate(units::gate::Args),
+    /// The forwarder in front of the datastore (two-node-ha-forwarder.service)
+    #[command(hide = true, subcommand)]
+    Forwarder(units::forwarder::Command),
+    /// Print completions for a shell
+    #[command(hide = true)]
+    Completions(commands::completions::Args),
+}
+
+fn main() -> ExitCode {
+    // Pacemaker runs the program under another name, and clap does not know its arguments.
+    if let Some(action) = units::voter::called(std::env::args_os()) {
+        return units::voter::run(action.as_ref());
+    }
+    let cli = Cli::parse_from(in_order(std::env::args_os()));
+    output::ended(run(&cli.command))
+}
+
+/// Moves `--config` and `--node` behind the command that they are options of. They may be typed before it, as in the
+/// manual.
+fn in_order(words: impl IntoIterator<Item = OsString>) -> Vec<OsString> {
+    let mut words = words.into_iter();
+    let mut line: Vec<OsString> = words.next().into_iter().collect();
+    let mut before = Vec::new();
+    while let Some(word) = words.next() {
+        let text = word.to_string_lossy().into_owned();
+        match text.as_str() {
+            "--config" | "--node" => {
+                before.push(word);
+                before.extend(words.next());
+            }
+            _ if text.starts_with("--config=") || text.starts_with("--node=") => before.push(word),
+            _ => {
+                line.push(word);
+                break;
+            }
+        }
+    }
+    line.extend(words);
+    let end = line
+        .iter()
+        .position(|word| word == "--")
+        .unwrap_or(line.len());
+    line.splice(end..end, before);
+    line
+}
+
+fn run(command: &Command) -> ExitCode {
+    match command {
+        Command::Check(args) => commands::check::run(args),
+        Command::Render(args) => commands::render::run(args),
+        Command::Init(args) => commands::init::run(args),
+        Command::InitNode(args) => commands::init_node::run(args),
+        Command::Apply(args) => commands::apply::run(args),
+        Command::Doctor(args) => commands::doctor::run(args),
+        Command::Status(args) => commands::status::run(args),
+        Command::Plan(args) => commands::plan::run(args),
+        Command::Move(args) => commands::r#move::run(args),
+        Command::Maintenance(command) => commands::maintenance::run(command),
+        Command::Refresh(args) => commands::refresh::run(args),
+        Command::Backup(args) => commands::backup::run(args),
+        Command::Restore(args) => commands::restore::run(args),
+        Command::Replace(args) => commands::replace::run(args),
+        Command::Readdress(args) => commands::readdress::run(args),
+        Command::Rotate(args) => commands::rotate::run(args),
+        Command::Drill(command) => commands::drill::run(command),
+        Command::Alone(args) => commands::alone::run(args),
+        Command::Timeline(args) => commands::timeline::run(args),
+        Command::Verify(args) => commands::verify::run(args),
+        Command::Clear(args) => commands::clear::run(args),
+        Command::Clean(args) => commands::clean::run(args),
+        Command::Remove(args) => commands::remove::run(args),
+        Command::Purge(args) => commands::remove::purge::run(args),
+        Command::Metrics(args) => commands::metrics::run(args),
+        Command::Notify(args) => commands::notify::run(args),
+        Command::Peer(command) => commands::peer::run(command),
+        Command::Raft(command) => commands::raft::run(command),
+        Command::SplitBrain(command) => commands::split_brain::run(command),
+        Command::Copies(command) => commands::copies::run(command),
+        Command::Loop(args) => units::loopdev::run(args),
+        Command::Agent(selection) => units::agent::run(selection),
+        Command::Failover(args) => units::failover::run(args),
+        Command::Forwarder(command) => units::forwarder::run(command),
+        Command::Gate(args) => units::gate::run(args),
+        Command::Completions(args) => commands::completions::run(args, &mut Cli::command()),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_command_line_makes_sense_to_clap() {
+        Cli::command().debug_assert();
+    }
+
+    #[test]
+    fn the_configuration_may_be_named_before_the_command_and_behind_it() {
+        for (typed, meant) in [
+            ("ha --config F status --json", "ha status --json --config F"),
+            (
+                "ha --node=one --config=F plan",
+                "ha plan --node=one --config=F",
+            ),
+            ("ha status --config F", "ha status --config F"),
+            ("ha --version", "ha --version"),
+            ("ha --config", "ha --config"),
+            ("ha --config F move -- two", "ha move --config F -- two"),
+        ] {
+            let line = in_order(typed.split(' ').map(OsString::from));
+            assert_eq!(line.join("".as_ref()), *meant.replace(' ', ""), "{typed}");
+        }
+        let line = "two-node-ha --config /f status --here";
+        Cli::try_parse_from(in_order(line.split(' ').map(OsString::from))).unwrap();
+    }
+}

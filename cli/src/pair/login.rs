@@ -1,0 +1,216 @@
+//! An ssh login on the peer for commands of an administrator. The agents use a channel of their own (`peer`).
+
+use std::io::{BufRead as _, BufReader, Read};
+use std::path::{Path, PathBuf};
+use std::process::{Child, Command, Stdio};
+use std::time::Duration;
+
+use two_node_ha_command::{Call, Runner, System, succeed};
+use two_node_ha_disk::private_directory;
+use two_node_ha_host::shell::quoted;
+use two_node_ha_node::Paths;
+
+use super::transport::{Channel, Remote, Transport};
+use super::worker_client::{self, ARGUMENTS};
+use crate::output::each_line;
+
+/// Name prefix of a connection's control socket. The PID follows.
+const SOCKET: &str = "ssh-";
+/// A marker line that separates the output of the peer's login scripts from that of our command.
+const GREETING: &str = "two-node-ha-login";
+/// The limit for the output of a login script, in bytes.
+const LONGEST: u64 = 1 << 20;
+/// The time for sudo to answer.
+const SUDO: Duration = Duration::from_secs(30);
+
+/// The real transport.
+pub(super) struct Ssh;
+
+impl Transport for Ssh {
+    fn start_worker(&self) -> Result<Box<dyn Channel>, String> {
+        let program = std::env::current_exe().map_err(|error| error.to_string())?;
+        let worker = worker_client::start(Command::new(program).args(ARGUMENTS))?;
+        worker.ok_or_else(|| "two-node-ha was replaced meanwhile: run this again".into())
+    }
+
+    fn log_in(&self, destination: &str, paths: &Paths) -> Result<Box<dyn Remote>, String> {
+        Ok(Box::new(Login::open(destination, paths)?))
+    }
+}
+
+/// One connection for all calls, so that a password is asked for once.
+#[derive(Debug)]
+struct Login {
+    destination: String,
+    socket: PathBuf,
+    root: bool,
+    host: String,
+    /// The ssh master process. The remote program waits for EOF on its input, which arrives however this process exits,
+    /// so no login is left behind.
+    master: Child,
+}
+
+impl Login {
+    /// Logs in as root, or as a user who may use sudo without a password.
+    fn open(destination: &str, paths: &Paths) -> Result<Self, String> {
+        let run = paths.run();
+        private_directory(&run).map_err(|error| format!("creating {}: {error}", run.display()))?;
+        for socket in left_behind(&run) {
+            close(&socket, destination);
+        }
+        // The socket belongs to this process: another command may have a login of its own.
+        let socket = run.join(format!("{SOCKET}{}", std::process::id()));
+        let mut master = Command::new("ssh")
+            .args(["-o", "ControlMaster=yes", "-o", "ControlPersist=no"])
+            .args(["-o", "ConnectTimeout=10"])
+            // A command may take hours. ssh ends after two minutes without an answer of the peer's sshd.
+            .args([
+                "-o",
+                "ServerAliveInterval=15",
+                "-o",
+                "ServerAliveCountMax=8",
+            ])
+            .arg("-S")
+            .arg(&socket)
+            .args(["--", destination])
+            .arg(format!("echo {GREETING}; id -u; uname -n; exec cat"))
+            .stdin(Stdio::piped())
+            .stdout(Stdio::piped())
+            .stderr(Stdio::piped())
+            .spawn()
+            .map_err(|error| format!("running ssh: {error}"))?;
+        // ssh asks for a password on the terminal itself.
+        let complaints = master.stderr.take();
+        let complaining =
+            std::thread::spawn(move || each_line(complaints, |line| errln!("{line}")));
+        let greeted = master.stdout.take().and_then(greeted);
+        // From here on, dropping `Login` closes the connection on any failure.
+        let (user, host) = greeted.clone().unwrap_or_default();
+        let login = Self {
+            destination: destination.to_owned(),
+            socket,
+            root: user == "0",
+            host,
+            master,
+        };
+        if greeted.is_none() {
+            drop(login);
+            // Let ssh's own error, which has the reason, be printed before ours.
+            let _ = complaining.join();
+            return Err(format!(
+                "`ssh {destination}` does not log in. Only this command needs the login, as root or as a user who \
+                 may use sudo without a password: --ssh USER@HOST. `ssh {destination} id`, run by hand, shows what \
+                 is missing"
+            ));
+        }
+        if !login.root {
+            succeed(&System::new(), &login.call(&["true"], SUDO)).map_err(|why| {
+                format!(
+                    "`ssh {destination}` logs in as a user who may not use sudo without a password: --ssh root@{}, \
+                     or allow it there, with `visudo` ({why})",
+                    login.host
+                )
+            })?;
+        }
+        Ok(login)
+    }
+}
+
+impl Remote for Login {
+    fn host(&self) -> &str {
+        &self.host
+    }
+
+    fn start_worker(&self) -> Result<Option<Box<dyn Channel>>, String> {
+        let call = self.call(&[&["two-node-ha"], &ARGUMENTS[..]].concat(), Duration::MAX);
+        worker_client::start(Command::new(call.program).args(call.args))
+    }
+
+    fn call(&self, words: &[&str], deadline: Duration) -> Call {
+        let sudo: &[&str] = if self.root { &[] } else { &["sudo", "-n"] };
+        let line: Vec<String> = sudo.iter().chain(words).map(|word| quoted(word)).collect();
+        Call::new("ssh", deadline)
+            .args(["-S".as_ref(), self.socket.as_os_str()])
+            // Without its master, ssh would connect anew, to a host that has proved nothing.
+            .args(["-o", "ProxyCommand=false", "-T"])
+            .args(["-o", "BatchMode=yes", &self.destination])
+            .args([line.join(" ")])
+    }
+}
+
+impl Drop for Login {
+    fn drop(&mut self) {
+        drop(self.master.stdin.take());
+        close(&self.socket, &self.destination);
+        // `close` has no effect if ssh has not created its control socket yet.
+        let _ = self.master.kill();
+        let _ = self.master.wait();
+    }
+}
+
+/// Reads the UID and the host name, which follow the greeting. The output of a login script comes before it, and is
+/// skipped.
+fn greeted(from: impl Read) -> Option<(String, String)> {
+    let lines = BufReader::new(from.take(LONGEST)).lines();
+    let mut lines = lines
+        .map_while(Result::ok)
+        .map(|line| line.trim().to_owned());
+    lines.find(|line| line == GREETING)?;
+    Some((lines.next()?, lines.next()?))
+}
+
+/// Ends the connection behind this socket.
+fn close(socket: &Path, destination: &str) {
+    let call = Call::new("ssh", Duration::from_secs(10))
+        .args([
+            "-O".as_ref(),
+            "exit".as_ref(),
+            "-S".as_ref(),
+            socket.as_os_str(),
+        ])
+        .args([destination]);
+    // A failure has no consequence: the connection ends by itself.
+    let _ = System::new().run(&call);
+    let _ = std::fs::remove_file(socket);
+}
+
+/// The sockets of commands that were killed.
+fn left_behind(run: &Path) -> Vec<PathBuf> {
+    let entries = std::fs::read_dir(run).into_iter().flatten().flatten();
+    let gone = |entry: &std::fs::DirEntry| {
+        let name = entry.file_name();
+        let process = name.to_str().and_then(|name| name.strip_prefix(SOCKET));
+        process.is_some_and(|process| !Path::new("/proc").join(process).exists())
+    };
+    entries.filter(gone).map(|entry| entry.path()).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_login_scripts_output_is_not_taken_for_an_answer() {
+        let said = |text: &str| greeted(text.as_bytes());
+        let answer = Some(("0".to_owned(), "hatwo".to_owned()));
+        assert_eq!(said("two-node-ha-login\n0\nhatwo\n"), answer);
+        assert_eq!(
+            said("Welcome!\n1000\ntwo-node-ha-login\n0\nhatwo\nmore"),
+            answer
+        );
+        for silent in ["", "0\nhatwo\n", "two-node-ha-login\n0\n"] {
+            assert_eq!(said(silent), None, "{silent}");
+        }
+    }
+
+    #[test]
+    fn the_connection_of_a_command_that_was_killed_is_known_from_that_of_one_that_runs() {
+        let run = tempfile::tempdir().unwrap();
+        let ours = format!("{SOCKET}{}", std::process::id());
+        // More than Linux has numbers for.
+        for name in [ours.as_str(), "ssh-99999999", "agent.sock"] {
+            std::fs::write(run.path().join(name), "").unwrap();
+        }
+        assert_eq!(left_behind(run.path()), [run.path().join("ssh-99999999")]);
+    }
+}

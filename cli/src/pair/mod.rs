@@ -1,0 +1,217 @@
+//! The one way in which a command works on both nodes.
+//!
+//! Only this module has a login. A [`Pair`] exists once the host has proved to be the peer and both nodes are locked, and
+//! all work is done by a [worker] on each node, which ends with the command.
+
+mod identity;
+mod locking;
+mod login;
+mod transport;
+pub mod worker;
+mod worker_client;
+
+use std::time::Duration;
+
+use two_node_ha_command::{Call, succeed};
+use two_node_ha_config::PATH;
+use two_node_ha_node::Paths;
+
+pub use locking::{lock, lock_and_ask_peer};
+use login::Ssh;
+pub use transport::{Channel, Remote, Transport};
+
+use two_node_ha_host::systemd::JOB;
+
+use crate::site::Site;
+use crate::tasks::{Answer, Ask, NodeInterface, Nodes, Pending, Task};
+
+/// The node where the command was typed.
+pub struct ThisNode {
+    pub site: Site,
+    /// The text of the configuration. It is empty for a command that only runs programs.
+    pub toml: String,
+    pub transport: Box<dyn Transport>,
+}
+
+/// Both nodes, locked.
+pub struct Pair<'a> {
+    site: &'a Site,
+    here: End<'a>,
+    /// `None`: the other node is left out.
+    there: Option<End<'a>>,
+    /// Why the other host is not known to be the peer.
+    unproven: Option<String>,
+}
+
+struct End<'a> {
+    site: &'a Site,
+    toml: String,
+    /// `None` on a peer whose version has no worker.
+    worker: Option<Box<dyn Channel>>,
+    /// Ends after the worker.
+    login: Option<Box<dyn Remote>>,
+}
+
+impl ThisNode {
+    pub fn new(site: Site, toml: String) -> Self {
+        Self {
+            site,
+            toml,
+            transport: Box::new(Ssh),
+        }
+    }
+
+    /// Logs in to the peer, by default at its address.
+    pub fn log_in(&self, destination: Option<&str>) -> Result<Pair<'_>, String> {
+        self.open(destination, false)
+    }
+
+    /// The same for a machine that need not be of this pair yet. Prints whom it has reached.
+    pub fn meet(&self, destination: Option<&str>) -> Result<Pair<'_>, String> {
+        self.open(destination, true)
+    }
+
+    /// This node in both places. Every task may be done twice.
+    pub fn alone(&self) -> Result<Pair<'_>, String> {
+        let worker = self.transport.start_worker()?;
+        Ok(Pair {
+            site: &self.site,
+            here: self.end(Some(worker), None),
+            there: None,
+            unproven: None,
+        })
+    }
+
+    fn end(&self, worker: Option<Box<dyn Channel>>, login: Option<Box<dyn Remote>>) -> End<'_> {
+        End {
+            site: &self.site,
+            toml: self.toml.clone(),
+            worker,
+            login,
+        }
+    }
+
+    fn open(&self, destination: Option<&str>, may_be_new: bool) -> Result<Pair<'_>, String> {
+        let Site { paths, peer, .. } = &self.site;
+        let (name, address) = (&peer.name, peer.address.to_string());
+        let destination = destination.unwrap_or(&address);
+        let mut pair = self.alone()?;
+        let login = self.transport.log_in(destination, paths)?;
+        if login.host() != peer.hostname {
+            return Err(format!(
+                "`ssh {destination}` leads to {}, and the other node is {}: nothing was sent there. --ssh root@{address} \
+                 selects the right host; if the host has another name now, correct its [[node]] in {PATH}",
+                login.host(),
+                peer.hostname,
+            ));
+        }
+        pair.unproven = identity::prove(&self.site, &*login).err().map(|why| {
+            format!(
+                "nothing was done: `ssh {destination}` leads to a host that is not this pair's {name}: {why}. It is {}. \
+                 If it is the right one, its keys are lost: see two-node-ha-runbook(7), \"The other node does not answer\"",
+                identity::describe(&self.site, &*login)
+            )
+        });
+        if !may_be_new {
+            pair.require_proof()?;
+        } else if !pair.is_proven() {
+            let reached = identity::describe(&self.site, &*login);
+            outln!("`ssh {destination}` has reached {reached}.");
+        }
+        let worker = login.start_worker();
+        let worker = worker.map_err(|why| format!("{name}: {why}"))?;
+        if worker.is_none() {
+            errln!(
+                "warning: {name} has an older two-node-ha, and is not locked: type no command there meanwhile"
+            );
+        }
+        pair.there = Some(self.end(worker, Some(login)));
+        Ok(pair)
+    }
+}
+
+impl Pair<'_> {
+    /// Whether the other host has proved to be the peer.
+    pub fn is_proven(&self) -> bool {
+        self.unproven.is_none()
+    }
+
+    pub fn require_proof(&self) -> Result<(), String> {
+        self.unproven.clone().map_or(Ok(()), Err)
+    }
+
+    /// The configuration that the tasks are about.
+    pub fn toml(&self) -> &str {
+        &self.here.toml
+    }
+
+    /// Makes the tasks from now on about another configuration of the same two nodes.
+    pub fn set_toml(&mut self, toml: &str) {
+        for end in self.there.iter_mut().chain([&mut self.here]) {
+            toml.clone_into(&mut end.toml);
+        }
+    }
+
+    /// This node first.
+    pub fn nodes(&self) -> Nodes<'_> {
+        let (site, here) = (self.site, &self.here);
+        match &self.there {
+            Some(there) => Nodes::new([&site.me.name, &site.peer.name], [here, there]),
+            None => Nodes::new([&site.me.name, &site.me.name], [here, here]),
+        }
+    }
+}
+
+impl End<'_> {
+    /// A peer of an older version still runs programs, so that its snap can be refreshed and a copy restored.
+    fn ask_without_worker(&self, task: &Task) -> Result<Answer, String> {
+        let other_version = "it has an older two-node-ha: install the same on both";
+        let login = self.login.as_ref().ok_or(other_version)?;
+        let run = |first: &[&str], words: &[String], within| {
+            let words = words.iter().map(String::as_str);
+            let words: Vec<&str> = first.iter().copied().chain(words).collect();
+            let output = succeed(&self.site.runner, &login.call(&words, within))?;
+            Ok::<_, String>(String::from_utf8_lossy(&output.stdout).into_owned())
+        };
+        match task {
+            Task::Run { words, within } => run(&[], words, *within).map(Answer::Text),
+            Task::Command(words) => {
+                out!("{}", run(&["two-node-ha"], words, 2 * JOB)?);
+                Ok(Answer::Done)
+            }
+            _ => Err(other_version.into()),
+        }
+    }
+}
+
+impl NodeInterface for End<'_> {
+    fn ask(&self, task: &Task) -> Result<Answer, String> {
+        self.begin(task)()
+    }
+
+    fn begin(&self, task: &Task) -> Pending<'_> {
+        let Some(worker) = &self.worker else {
+            let answer = self.ask_without_worker(task);
+            return Box::new(|| answer);
+        };
+        let sent = worker.send(&Ask {
+            version: env!("CARGO_PKG_VERSION").into(),
+            toml: self.toml.clone(),
+            task: task.clone(),
+        });
+        Box::new(move || sent.and_then(|()| worker.receive()))
+    }
+}
+
+/// A login that can only read systemd's journal, and so needs neither a proof nor a lock.
+pub struct RemoteJournal(Box<dyn Remote>);
+
+impl RemoteJournal {
+    pub fn open(destination: &str, paths: &Paths) -> Result<Self, String> {
+        Ssh.log_in(destination, paths).map(Self)
+    }
+
+    pub fn journalctl(&self, arguments: &[&str], within: Duration) -> Call {
+        self.0.call(&[&["journalctl"], arguments].concat(), within)
+    }
+}

@@ -1,0 +1,106 @@
+//! The client for the peer's agent.
+
+use std::time::Duration;
+
+use two_node_ha_config::{Config, Node};
+use two_node_ha_host::peer::client::{Client, Error, Peer};
+use two_node_ha_node::Paths;
+use two_node_ha_planner::record::Resolution;
+use two_node_ha_planner::report::Report;
+use two_node_ha_planner::split_brain::Side;
+use two_node_ha_planner::split_brain::plan::Step;
+use two_node_ha_protocol::control::Status;
+use two_node_ha_protocol::peer::{Request, Response, VERSION};
+
+/// Why a call to the peer's agent failed.
+#[derive(Debug, thiserror::Error)]
+pub enum NoAnswer {
+    #[error("{peer} answers: {reason}")]
+    Refused { peer: String, reason: String },
+    /// The response has the wrong type for this call.
+    #[error("{peer} answered with {response}")]
+    Unexpected { peer: String, response: String },
+    #[error(transparent)]
+    Failed(#[from] Error),
+}
+
+/// The agent of the peer.
+#[derive(Debug)]
+pub struct PeerAgent {
+    name: String,
+    client: Box<dyn Peer>,
+}
+
+impl PeerAgent {
+    pub fn new(config: &Config, peer: &Node, paths: &Paths) -> Self {
+        Self::with(peer, Box::new(Client::new(config, peer, paths)))
+    }
+
+    pub(super) fn with(peer: &Node, client: Box<dyn Peer>) -> Self {
+        Self {
+            name: peer.name.clone(),
+            client,
+        }
+    }
+
+    pub fn status(&self, within: Duration) -> Result<Status, NoAnswer> {
+        match self.ask(&Request::Status { version: VERSION }, within)? {
+            Response::Status(status) => Ok(*status),
+            other => Err(self.unexpected(&other)),
+        }
+    }
+
+    pub fn report(&self, within: Duration) -> Result<Report, NoAnswer> {
+        match self.ask(&Request::Report { version: VERSION }, within)? {
+            Response::Report(report) => Ok(report),
+            other => Err(self.unexpected(&other)),
+        }
+    }
+
+    /// The peer as one side of a split brain, with the databases' logs if they are wanted.
+    pub fn side(&self, logs: bool, within: Duration) -> Result<Side, NoAnswer> {
+        let request = Request::Side {
+            version: VERSION,
+            logs,
+        };
+        match self.ask(&request, within)? {
+            Response::Side(side) => Ok(*side),
+            other => Err(self.unexpected(&other)),
+        }
+    }
+
+    /// Has the agent take a step of a split brain's resolution.
+    pub fn resolve(
+        &self,
+        step: &Step,
+        resolution: &Resolution,
+        within: Duration,
+    ) -> Result<(), NoAnswer> {
+        let request = Request::Resolve {
+            version: VERSION,
+            step: step.clone(),
+            resolution: resolution.clone(),
+        };
+        match self.ask(&request, within)? {
+            Response::Taken => Ok(()),
+            other => Err(self.unexpected(&other)),
+        }
+    }
+
+    fn ask(&self, request: &Request, within: Duration) -> Result<Response, NoAnswer> {
+        match self.client.ask(request, within)? {
+            Response::Refused { reason } => Err(NoAnswer::Refused {
+                peer: self.name.clone(),
+                reason,
+            }),
+            response => Ok(response),
+        }
+    }
+
+    fn unexpected(&self, response: &Response) -> NoAnswer {
+        NoAnswer::Unexpected {
+            peer: self.name.clone(),
+            response: format!("{response:?}"),
+        }
+    }
+}

@@ -1,0 +1,246 @@
+//! Tasks for both nodes at once, and what several commands do with them.
+
+use std::time::{Duration, Instant};
+
+use two_node_ha_host::wait::{self, Printed};
+
+use super::{Answer, NodeState, Task};
+
+/// The indexes of [`Nodes`].
+pub const HERE: usize = 0;
+pub const THERE: usize = 1;
+
+/// Waits for the answer to a task that has begun.
+pub type Pending<'a> = Box<dyn FnOnce() -> Result<Answer, String> + 'a>;
+
+/// The interface to a node on which tasks are done.
+pub trait NodeInterface {
+    fn ask(&self, task: &Task) -> Result<Answer, String>;
+
+    fn begin(&self, task: &Task) -> Pending<'_> {
+        let answer = self.ask(task);
+        Box::new(|| answer)
+    }
+}
+
+/// The two nodes. The first is the one where the command was typed.
+pub struct Nodes<'a> {
+    pub names: [&'a str; 2],
+    pub interfaces: [&'a dyn NodeInterface; 2],
+    /// Interval for polling DRBD.
+    pub pause: Duration,
+}
+
+impl<'a> Nodes<'a> {
+    pub fn new(names: [&'a str; 2], interfaces: [&'a dyn NodeInterface; 2]) -> Self {
+        Self {
+            names,
+            interfaces,
+            pause: Duration::from_secs(1),
+        }
+    }
+
+    /// The state of both nodes.
+    pub fn look(&self) -> Result<[NodeState; 2], String> {
+        match self.both(|_| Task::Look)? {
+            [Answer::State(one), Answer::State(other)] => Ok([*one, *other]),
+            _ => Err(self.nonsense(1)),
+        }
+    }
+
+    /// The state of one node.
+    pub fn state(&self, which: usize) -> Result<NodeState, String> {
+        match self.ask(which, &Task::Look)? {
+            Answer::State(state) => Ok(*state),
+            _ => Err(self.nonsense(which)),
+        }
+    }
+
+    /// Gives the other node this one's secret for DRBD.
+    pub fn share_secret(&self, from: usize) -> Result<(), String> {
+        let Answer::Secret(secret) = self.ask(from, &Task::Secret(None))? else {
+            return Err(self.nonsense(from));
+        };
+        self.ask(1 - from, &Task::Secret(Some(secret))).map(drop)
+    }
+
+    /// Has the voter let the other node join Kubernetes.
+    pub fn join(&self, voter: usize, options: &str) -> Result<(), String> {
+        let token = self.text(voter, &Task::JoinToken)?;
+        let options = options.to_owned();
+        self.ask(1 - voter, &Task::Join { token, options })
+            .map(drop)
+    }
+
+    /// Runs a program, and returns its output.
+    pub fn run(&self, which: usize, words: &[&str], within: Duration) -> Result<String, String> {
+        let words = words.iter().map(ToString::to_string).collect();
+        self.text(which, &Task::Run { words, within })
+    }
+
+    /// Runs a command of two-node-ha, and prints its output.
+    pub fn command(&self, which: usize, words: &[&str]) -> Result<(), String> {
+        let words = words.iter().map(ToString::to_string).collect();
+        self.ask(which, &Task::Command(words)).map(drop)
+    }
+
+    /// The answer to a task that returns a text.
+    pub fn text(&self, which: usize, task: &Task) -> Result<String, String> {
+        match self.ask(which, task)? {
+            Answer::Text(text) => Ok(text),
+            _ => Err(self.nonsense(which)),
+        }
+    }
+
+    /// The answer to a task that returns what the node lacks.
+    pub fn lacking(&self, which: usize, task: &Task) -> Result<Vec<String>, String> {
+        match self.ask(which, task)? {
+            Answer::Lacking(all) => Ok(all),
+            _ => Err(self.nonsense(which)),
+        }
+    }
+
+    /// Gives the other node this one's key for Corosync.
+    pub fn share_key(&self, from: usize) -> Result<(), String> {
+        let Answer::Key(key) = self.ask(from, &Task::Key(None))? else {
+            return Err(self.nonsense(from));
+        };
+        self.ask(1 - from, &Task::Key(Some(key))).map(drop)
+    }
+
+    /// Has both DRBDs take the secret. If the link drops between the two nodes' changes, the node that already requires
+    /// it stops connecting. The second pass reconnects that node, and otherwise changes nothing.
+    pub fn adjust(&self) -> Result<(), String> {
+        (0..2).try_for_each(|_| self.both(|_| Task::Adjust).map(drop))
+    }
+
+    pub fn ask(&self, which: usize, task: &Task) -> Result<Answer, String> {
+        let answer = self.interfaces[which].ask(task);
+        answer.map_err(|why| format!("{}: {why}", self.names[which]))
+    }
+
+    /// Gives both nodes a task at once, and waits for both.
+    pub fn both(&self, task: impl Fn(usize) -> Task) -> Result<[Answer; 2], String> {
+        let begun = [HERE, THERE].map(|which| (which, self.interfaces[which].begin(&task(which))));
+        let [one, other] = begun
+            .map(|(which, answer)| answer().map_err(|why| format!("{}: {why}", self.names[which])));
+        match (one, other) {
+            (Ok(one), Ok(other)) => Ok([one, other]),
+            (Err(one), Err(other)) => Err(format!("{one}\n{other}")),
+            (Err(why), Ok(_)) | (Ok(_), Err(why)) => Err(why),
+        }
+    }
+
+    pub fn nonsense(&self, which: usize) -> String {
+        let name = self.names[which];
+        format!("{name} sent an unexpected answer: install the same two-node-ha on both")
+    }
+
+    pub fn exchange_keys(&self) -> Result<(), String> {
+        let [Answer::Bundle(one), Answer::Bundle(other)] = self.both(|_| Task::Export)? else {
+            return Err(self.nonsense(0));
+        };
+        let bundles = [other, one];
+        self.both(|which| Task::Import(bundles[which].clone()))
+            .map(drop)
+    }
+
+    pub fn wait_until_connected(
+        &self,
+        which: usize,
+        within: Duration,
+        say: &mut dyn FnMut(&str),
+    ) -> Result<(), String> {
+        self.wait(
+            which,
+            "to find the other node",
+            Some(within),
+            |is| is.connected,
+            say,
+        )
+    }
+
+    pub fn wait_until_equal(&self, which: usize, say: &mut dyn FnMut(&str)) -> Result<(), String> {
+        self.wait(which, "to copy the volume", None, |is| is.equal, say)
+    }
+
+    fn wait(
+        &self,
+        which: usize,
+        what: &str,
+        within: Option<Duration>,
+        arrived: impl Fn(&Replication) -> bool,
+        say: &mut dyn FnMut(&str),
+    ) -> Result<(), String> {
+        let mut first = None;
+        let mut last = String::new();
+        let mut printed = Printed::default();
+        let over = wait::until(within.and_then(wait::deadline), self.pause, || {
+            let Answer::Replication {
+                connected,
+                equal,
+                done,
+                summary,
+            } = self.ask(which, &Task::Replication)?
+            else {
+                return Err(self.nonsense(which));
+            };
+            if arrived(&Replication { connected, equal }) {
+                return Ok(Some(()));
+            }
+            last = summary;
+            let words = match done {
+                Some(done) if !equal => {
+                    let (at, from) = *first.get_or_insert((Instant::now(), done));
+                    let left = left(done - from, 100.0 - done, at.elapsed());
+                    let left = left.map_or(String::new(), |left| format!(", {left} left"));
+                    format!("      {done:.0} % are copied{left}")
+                }
+                _ => format!("      waiting for DRBD {what}"),
+            };
+            if printed.is_new(&words) {
+                say(&words);
+            }
+            Ok(None)
+        })?;
+        over.ok_or_else(|| {
+            format!(
+                "{}: DRBD has failed {what} ({last}). Is the port of drbd.port open between the nodes? `journalctl \
+                 -k` on both says more",
+                self.names[which]
+            )
+        })
+    }
+}
+
+/// The states of DRBD that are waited for.
+struct Replication {
+    connected: bool,
+    equal: bool,
+}
+
+/// Estimates the remaining time from the rate so far.
+fn left(done: f32, rest: f32, took: Duration) -> Option<String> {
+    (done > 0.5).then(|| {
+        let left = took.mul_f32((rest / done).max(0.0)).as_secs();
+        match left {
+            0..90 => format!("{left} s"),
+            90..5400 => format!("{} min", left / 60),
+            _ => format!("{} h", left / 3600),
+        }
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_remainder_is_shown_in_a_readable_unit() {
+        let left = |done, rest, seconds| left(done, rest, Duration::from_secs(seconds));
+        assert_eq!(left(0.1, 99.9, 10), None);
+        assert_eq!(left(50.0, 50.0, 30).unwrap(), "30 s");
+        assert_eq!(left(10.0, 90.0, 60).unwrap(), "9 min");
+        assert_eq!(left(1.0, 99.0, 600).unwrap(), "16 h");
+    }
+}

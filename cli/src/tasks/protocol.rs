@@ -1,0 +1,179 @@
+//! The tasks, and the answers to them.
+
+use std::net::IpAddr;
+use std::path::PathBuf;
+use std::time::Duration;
+
+use serde::{Deserialize, Serialize};
+use two_node_ha_host::peer::keys::KeyExchange;
+
+use super::{BackingDevice, NodeState, Readdressing};
+
+/// A request from the node where the command was typed, on the standard input of `init-node`.
+#[derive(Debug, Serialize, Deserialize)]
+pub struct Ask {
+    /// The sender's two-node-ha version. The receiver must run the same one, except for the first two tasks.
+    pub version: String,
+    /// The configuration, which the node may not have yet.
+    pub toml: String,
+    pub task: Task,
+}
+
+/// A task that a node executes locally. Every task is idempotent.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum Task {
+    /// Run a program, and return its output. Every version keeps this form.
+    Run {
+        words: Vec<String>,
+        within: Duration,
+    },
+    /// Run two-node-ha with these arguments. Every version keeps this form.
+    Command(Vec<String>),
+    /// Report the node's state, and change nothing.
+    Look,
+    /// Write the configuration and the files that are made from it.
+    Files,
+    /// Store this secret for DRBD. With `None`, return the node's own secret, generating it if needed.
+    Secret(Option<String>),
+    /// Store this key for Corosync. With `None`, return the node's own key, generating it if needed.
+    Key(Option<Vec<u8>>),
+    /// Return the node's keys for the channel between the agents.
+    Export,
+    /// Accept the peer's keys for that channel.
+    Import(Box<KeyExchange>),
+    /// Make the backing file or device of the volume, with DRBD's metadata.
+    #[serde(rename = "beneath")]
+    Backing {
+        /// Overwrite the file or device even if it holds data.
+        overwrite: bool,
+    },
+    /// Report whether the copy of the volume may have the databases of an earlier set-up.
+    HasDatabases,
+    /// Empty such a copy.
+    Wipe,
+    /// Connect DRBD.
+    Up,
+    /// Write DRBD's resource file, and run `drbdadm adjust`.
+    Adjust,
+    /// Report the state of DRBD.
+    Replication,
+    /// Synchronise the peer's copy from this node's copy.
+    Equal {
+        /// Both copies are empty, and therefore equal already.
+        nothing_to_copy: bool,
+    },
+    /// Make the file system on the volume.
+    FileSystem,
+    /// Stop DRBD, which Pacemaker starts from here on.
+    Down,
+    /// Start the agent.
+    Start {
+        /// Whether Corosync and Pacemaker are restarted, too.
+        cluster: bool,
+    },
+    /// Stop Corosync and Pacemaker, and put Pacemaker's resources aside.
+    LeaveOwnCluster,
+    /// Stop the agent and note the voter's epoch in the journal, if that knows none.
+    AdoptEpoch(u64),
+    /// Give the backing device new metadata, unless DRBD uses it.
+    ForgetCopy,
+    /// On the voter: remove the other node from the Kubernetes cluster.
+    RemovePeer,
+    /// On the voter: wait until the other node is ready to join, and return the token for it.
+    JoinToken,
+    /// Make that token invalid, if no join has used it.
+    RevokeToken(String),
+    /// Return those of the node's settings that a join does not carry.
+    UncarriedSettings,
+    /// Keep a copy of the arguments of the snap's services.
+    KeepSettings,
+    /// Return the options with which this node would join again.
+    OwnJoinOptions,
+    /// Join the Kubernetes cluster.
+    Join {
+        token: String,
+        /// The content of the file for `k8s join-cluster --file`.
+        options: String,
+    },
+    /// Return those of these addresses that no interface has.
+    LackingAddresses(Vec<IpAddr>),
+    /// Return those of these files that do not exist.
+    LackingFiles(Vec<PathBuf>),
+    /// Write or remove the record of an unfinished change of addresses.
+    Readdressing(Option<Box<Readdressing>>),
+    /// On the spare: stop Corosync and Pacemaker.
+    StopCluster,
+    /// Take a configuration with other addresses, and write the files that are made from it.
+    Addresses,
+    /// On the voter: have Corosync and DRBD wait for the other node at its configured addresses.
+    ExpectPeer,
+    /// Add or remove a route by which connections to the other node come from the configured address.
+    RouteToPeer(bool),
+    /// Restart the agent, and the forwarder if it has other addresses than the configuration.
+    RestartAgent,
+    /// Set or remove the mark of an unfinished rotation.
+    Rotating(bool),
+    /// Make the agent's next ssh key.
+    NextSshKey,
+    /// Admit this key of the peer's agent, too.
+    AdmitSshKey(String),
+    /// Put the agent's next ssh key into use.
+    UseNextSshKey,
+    /// Have Corosync read its key again, on all members.
+    ReloadCorosync,
+    /// Stop the control plane, and keep it off by a mark with this text.
+    HoldControlPlane(String),
+    /// Remove that mark, and start the control plane.
+    ReleaseControlPlane,
+}
+
+impl Task {
+    /// Whether the task goes on when its command has ended. The snap cannot go on with half a join or removal, and
+    /// without its mark nothing would show that the control plane is off.
+    pub fn runs_to_its_end(&self) -> bool {
+        matches!(
+            self,
+            Self::Join { .. } | Self::RemovePeer | Self::RevokeToken(_) | Self::ReleaseControlPlane
+        )
+    }
+}
+
+/// The answer to a task.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum Answer {
+    /// The task is done.
+    Done,
+    /// Answers [`Task::HasDatabases`].
+    Whether(bool),
+    /// Answers [`Task::Look`].
+    #[serde(rename = "standing")]
+    State(Box<NodeState>),
+    /// Answers [`Task::Secret`].
+    Secret(String),
+    /// Answers [`Task::Key`].
+    Key(Vec<u8>),
+    /// Answers [`Task::NextSshKey`].
+    PublicKey(String),
+    /// Answers [`Task::Run`], [`Task::JoinToken`] and [`Task::OwnJoinOptions`].
+    Text(String),
+    /// Answers [`Task::UncarriedSettings`], [`Task::LackingAddresses`] and [`Task::LackingFiles`].
+    Lacking(Vec<String>),
+    /// Answers [`Task::Export`].
+    Bundle(Box<KeyExchange>),
+    /// Answers [`Task::Backing`].
+    #[serde(rename = "ground")]
+    Backing(BackingDevice),
+    /// Answers [`Task::Replication`].
+    Replication {
+        /// Whether DRBD is connected to the peer.
+        connected: bool,
+        /// Whether both copies are the same.
+        equal: bool,
+        /// How much of a resync is done, in percent.
+        done: Option<f32>,
+        /// The state in words.
+        summary: String,
+    },
+}

@@ -1,0 +1,78 @@
+//! `two-node-ha gate`: the condition of each service that writes a database (`ExecCondition=` of the generator's gate).
+//! Administrators use `status`, which says more.
+
+use std::path::PathBuf;
+use std::process::ExitCode;
+
+use two_node_ha_agent::forwarder::control::{self, Mode};
+use two_node_ha_agent::gate;
+use two_node_ha_host::links::revision::Backend;
+use two_node_ha_host::snap::arguments::Arguments;
+use two_node_ha_node::Paths;
+
+use crate::exit;
+
+/// Arguments of `gate`.
+#[derive(Debug, clap::Args)]
+pub struct Args {
+    /// The service's state directory
+    #[arg(long, value_name = "DIRECTORY")]
+    database: Option<PathBuf>,
+    /// The service opens this directory in the snap's revision, which has to be a link to the other
+    #[arg(
+        long,
+        value_name = "DIRECTORY",
+        requires = "database",
+        conflicts_with = "etcd"
+    )]
+    in_revision: Option<PathBuf>,
+    /// The minor number of the volume's DRBD device
+    #[arg(long, value_name = "N")]
+    minor: Option<u32>,
+    /// The service is etcd, with the arguments in this file
+    #[arg(long, value_name = "FILE", requires = "database")]
+    etcd: Option<PathBuf>,
+}
+
+/// Exit 0 lets the service start. Exit 1 makes systemd skip it (systemd.service(5), `ExecCondition=`). An error in the
+/// check itself also exits with 1.
+pub fn run(args: &Args) -> ExitCode {
+    let paths = Paths::from_env();
+    let view = gate::observe(&paths, args.database.as_deref(), args.minor);
+    let judged = view
+        .map_err(|error| format!("cannot check whether it may start: {error}"))
+        .and_then(
+            |view| match args.database.as_ref().zip(args.etcd.as_ref()) {
+                None => match args.database.as_ref().zip(args.in_revision.as_ref()) {
+                    Some((role_link, directory)) => {
+                        let [role_link, directory] =
+                            [role_link, directory].map(|path| paths.at(path));
+                        gate::judge_in_revision(
+                            &view,
+                            &Backend {
+                                directory,
+                                role_link,
+                            },
+                        )
+                    }
+                    None => view.judge(),
+                },
+                Some((state, file)) => {
+                    gate::judge_etcd(&view, &paths.at(state), &Arguments::read(&paths.at(file))?)?;
+                    // Ask the forwarder to free etcd's port. Only log a failure, which must not keep etcd from
+                    // starting.
+                    if let Err(why) = control::send(&paths.forwarder_socket(), Mode::GiveWay) {
+                        errln!("{why}");
+                    }
+                    Ok(())
+                }
+            },
+        );
+    match judged {
+        Ok(()) => ExitCode::SUCCESS,
+        Err(why) => {
+            errln!("not started: {why}; see two-node-ha-runbook(7), \"A service may not start\"");
+            exit::FAILURE.into()
+        }
+    }
+}

@@ -1,0 +1,10 @@
+//! What systemd and Pacemaker call. People type none of it, except to look for a fault.
+
+pub mod agent;
+pub mod failover;
+pub mod forwarder;
+pub mod gate;
+pub mod loopdev;
+pub mod voter;
+
+mod logging;

@@ -1,0 +1,187 @@
+//! Takes the pods off a node that runs, for maintenance, and lets it have pods again.
+
+use std::time::Duration;
+
+use two_node_ha_config::Node;
+use two_node_ha_host::wait::{self, Printed};
+use two_node_ha_kube::node::{self, NodeObject};
+use two_node_ha_kube::{Api, ApiError, pod};
+use two_node_ha_planner::workloads::{Controller, Pod, unmark};
+
+use crate::site::Site;
+
+const PAUSE: Duration = Duration::from_secs(1);
+/// How long the API may be away, as it is during a move of the voter.
+const API_TIMEOUT: Duration = Duration::from_secs(30);
+
+/// Cordons the node and evicts its pods. Returns those that are left, each with its reason.
+///
+/// Disruption budgets are respected. Pods of DaemonSets stay, and so does a pod that nothing would replace.
+pub fn drain(api: &dyn Api, node: &Node, within: Duration) -> Result<Vec<String>, String> {
+    let nodes = retried(|| node::list(api))?;
+    let name = node::find(&nodes, node)
+        .ok_or("Kubernetes has no node of that name")?
+        .name();
+    if !nodes
+        .iter()
+        .any(|other| other.name() != name && other.takes_pods())
+    {
+        return Err("every other node is cordoned or not ready".into());
+    }
+    change(api, node, |object| object.cordon(api))?;
+    outln!("{name} is cordoned");
+    let (mut left, mut printed) = (Vec::new(), Printed::default());
+    wait::until(wait::deadline(within), PAUSE, || {
+        let mut pods = retried(|| pod::list(api))?;
+        pods.retain(|pod| {
+            pod.node == name && !pod.finished && pod.controller != Controller::OfNode
+        });
+        left = pods
+            .iter()
+            .map(|pod| format!("{pod}: {}", evict(api, pod)))
+            .collect();
+        let leaving = pods.iter().filter_map(Pod::replaced_by).count();
+        if leaving > 0 && printed.is_new(&format!("pods that have yet to leave {name}: {leaving}"))
+        {
+            outln!("{}", printed.last());
+        }
+        Ok::<_, ApiError>((leaving == 0).then_some(()))
+    })?;
+    Ok(left)
+}
+
+/// Evicts a pod if that is due, and says why it is still there.
+fn evict(api: &dyn Api, pod: &Pod) -> String {
+    if pod.controller == Controller::None {
+        return "no controller would replace it".into();
+    }
+    match pod.terminating.is_none().then(|| pod::evict(api, pod)) {
+        Some(Err(error)) if !error.is_outdated() => error.why,
+        _ => "terminating".into(),
+    }
+}
+
+/// Uncordons the node if [`drain`] has cordoned it. Returns whether it stays cordoned by somebody else.
+pub fn uncordon(api: &dyn Api, node: &Node) -> Result<bool, String> {
+    Ok(change(api, node, |object| object.uncordon(api))?)
+}
+
+/// Removes our taints and cordons from both Nodes, where no agent would. A failure is printed as a warning.
+pub fn clean_both(site: &Site) {
+    let both = |api: Box<dyn Api>| {
+        site.config
+            .nodes
+            .iter()
+            .try_for_each(|node| clean(&*api, node))
+    };
+    if let Err(why) = site.kube().and_then(both) {
+        errln!(
+            "warning: a node may still be tainted or cordoned: {why}; see two-node-ha-runbook(7), \"Pods do not move\""
+        );
+    }
+}
+
+/// Removes everything of ours from the node.
+pub fn clean(api: &dyn Api, node: &Node) -> Result<(), String> {
+    change(api, node, |object| match unmark(&object.view()) {
+        Some(_) => object.set_mark(api, None),
+        None => Ok(()),
+    })?;
+    uncordon(api, node).map(drop)
+}
+
+/// Reads a node and changes it, again after a conflict. A node that Kubernetes lacks needs no change.
+fn change<T: Default>(
+    api: &dyn Api,
+    node: &Node,
+    change: impl Fn(&NodeObject) -> Result<T, ApiError>,
+) -> Result<T, ApiError> {
+    retried(|| node::find(&node::list(api)?, node).map_or_else(|| Ok(T::default()), &change))
+}
+
+pub(super) fn retried<T>(request: impl Fn() -> Result<T, ApiError>) -> Result<T, ApiError> {
+    let answer = wait::until(wait::deadline(API_TIMEOUT), PAUSE, || match request() {
+        Err(error) if matches!(error.status, None | Some(409 | 429 | 500..)) => Ok(None),
+        answer => answer.map(Some),
+    });
+    answer?.map_or_else(request, Ok)
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+    use two_node_ha_config::{Config, Host, parse};
+    use two_node_ha_kube::scripted::{ScriptedApi, node, pod};
+
+    use super::{Duration, clean, drain, uncordon};
+
+    fn config() -> Config {
+        parse(two_node_ha_sample::FENCED, "sample", Host::Node("alpha")).unwrap()
+    }
+
+    fn cluster<'a>() -> ScriptedApi<'a> {
+        ScriptedApi {
+            nodes: vec![node("alpha"), node("beta")],
+            ..ScriptedApi::default()
+        }
+    }
+
+    #[test]
+    fn a_drain_evicts_only_what_is_replaced_and_names_what_is_left() {
+        let pods = [
+            ("web", "beta", "ReplicaSet"),
+            ("budget", "beta", "ReplicaSet"),
+            ("bare", "beta", ""),
+            ("cni", "beta", "DaemonSet"),
+            ("other", "alpha", "ReplicaSet"),
+        ];
+        let api = ScriptedApi {
+            pods: pods.map(|(name, node, kind)| pod(name, node, kind)).into(),
+            on_request: Some(&|request| request.contains("budget").then_some(429)),
+            ..cluster()
+        };
+        let left = drain(&api, &config().nodes[1], Duration::ZERO).unwrap();
+        assert_eq!(
+            left,
+            [
+                "shop/web: terminating",
+                "shop/budget: refused",
+                "shop/bare: no controller would replace it"
+            ]
+        );
+        assert_eq!(
+            api.requests(),
+            [
+                "PATCH /api/v1/nodes/beta",
+                "POST /api/v1/namespaces/shop/pods/web/eviction"
+            ]
+        );
+    }
+
+    #[test]
+    fn the_last_usable_node_is_not_drained_and_a_foreign_cordon_stays() {
+        let [alpha, beta] = &config().nodes;
+        let mut api = cluster();
+        let taint = json!({"key": "node.kubernetes.io/out-of-service", "value": "nodeshutdown", "effect": "NoExecute"});
+        api.nodes[0]["spec"] = json!({"unschedulable": true, "taints": [taint]});
+        assert!(drain(&api, beta, Duration::ZERO).is_err());
+        assert_eq!(drain(&api, alpha, Duration::ZERO), Ok(Vec::new()));
+        assert_eq!(uncordon(&api, alpha), Ok(true));
+        clean(&api, alpha).unwrap();
+        assert_eq!(api.requests(), [""; 0]);
+
+        api.nodes[0]["metadata"]["annotations"] =
+            json!({"two-node-ha/cordoned": "", "two-node-ha/out-of-service": ""});
+        clean(&api, alpha).unwrap();
+        let specs: Vec<_> = api
+            .changes
+            .take()
+            .into_iter()
+            .map(|(_, patch)| patch["spec"].clone())
+            .collect();
+        assert_eq!(
+            specs,
+            [json!({"taints": []}), json!({"unschedulable": null})]
+        );
+    }
+}

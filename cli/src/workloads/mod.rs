@@ -1,0 +1,4 @@
+//! What commands do to the Nodes and pods of Kubernetes.
+
+pub mod drain;
+pub mod labelling;

@@ -1,0 +1,24 @@
+//! This machine: systemd, the snap, mounts and locks, the records on its disk, and the channel to its peer.
+
+// Only this program uses the crate, so an item whose name says all has no comment.
+#![allow(missing_docs)]
+#![cfg_attr(not(test), deny(clippy::print_stdout, clippy::print_stderr))]
+
+pub mod certificates;
+pub mod connection;
+pub mod disk_health;
+pub mod holder;
+pub mod links;
+pub mod lock;
+pub mod mounts;
+pub mod peer;
+pub mod peer_ports;
+pub mod release;
+mod restarts;
+#[cfg(any(test, feature = "testing"))]
+pub mod scripted_systemd;
+pub mod shell;
+pub mod snap;
+pub mod store;
+pub mod systemd;
+pub mod wait;

@@ -1,0 +1,40 @@
+//! The snap and the units of its services. The crate `datastore` asks whether the databases answer.
+
+pub mod arguments;
+pub mod installed;
+pub mod join_options;
+pub mod members;
+pub mod revision;
+pub mod snapd;
+#[cfg(any(test, feature = "testing"))]
+pub mod testing;
+
+use std::time::Duration;
+
+use two_node_ha_command::Call;
+use two_node_ha_config::Config;
+
+/// The command `k8s` or `microk8s`, without its arguments yet. /snap/bin is not in every PATH.
+pub fn command(config: &Config, within: Duration) -> Call {
+    Call::new("snap", within).args(["run", &config.k8s.snap])
+}
+
+/// The units of all services of the snap, in the order of their start.
+pub fn gated_units(config: &Config) -> Vec<String> {
+    config
+        .k8s
+        .services
+        .iter()
+        .map(|service| config.k8s.unit(service))
+        .collect()
+}
+
+/// The units that write a database, in the order of their start. The datastore is the first, because everything else
+/// waits for it.
+pub fn datastore_units(config: &Config) -> Vec<String> {
+    let k8s = &config.k8s;
+    let datastore = config.k8s.distribution.datastore.service;
+    let rest = k8s.datastore_services.iter().map(String::as_str);
+    let all = std::iter::once(datastore).chain(rest.filter(|service| *service != datastore));
+    all.map(|service| k8s.unit(service)).collect()
+}

@@ -1,0 +1,21 @@
+//! The API of Kubernetes, through the server and the credentials of `k8s.kubeconfig`.
+
+// Only this program uses the crate, so an item whose name says all has no comment.
+#![allow(missing_docs)]
+#![cfg_attr(not(test), deny(clippy::print_stdout, clippy::print_stderr))]
+
+pub mod address_pool;
+mod api;
+mod client;
+mod credentials;
+pub mod lease;
+mod metadata;
+pub mod node;
+pub mod pod;
+#[cfg(any(test, feature = "testing"))]
+pub mod scripted;
+pub mod upgrade;
+
+pub use api::{Api, ApiError};
+pub use client::KubeClient;
+pub use credentials::Credentials;
