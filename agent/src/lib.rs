@@ -9,5 +9,4 @@ pub mod daemon;
 pub mod forwarder;
 pub mod gate;
 pub mod observe;
-mod reminders;
 mod workloads;

@@ -196,3 +196,50 @@ tests:
         eval_time: 90m
         exp_samples:
           - { labels: '{alertname="TwoNodeHaCertificateExpires", instance="hatwo"}', value: 1 }
+
+  - name: a condition of each severity raises its alert, and the older metrics beside it raise no second one
+    interval: 1m
+    input_series:
+      - { series: 'two_node_ha_can_take_over{instance="haone"}', values: "0x30" }
+      - { series: 'two_node_ha_warnings{instance="haone"}', values: "3x30" }
+      - { series: 'two_node_ha_settled{instance="haone"}', values: "0x30" }
+      - { series: 'two_node_ha_condition{instance="haone", id="etcd-alarm", severity="blocked"}', values: "1x30" }
+      - { series: 'two_node_ha_condition{instance="haone", id="cannot-fence", severity="degraded"}', values: "1x30" }
+      - { series: 'two_node_ha_condition{instance="haone", id="spare-late", severity="unknown"}', values: "1x30" }
+      - { series: 'two_node_ha_condition{instance="haone", id="backup-failed", severity="warning"}', values: "1x30" }
+      - { series: 'two_node_ha_condition{instance="haone", id="busy", severity="busy"}', values: "1x30" }
+    promql_expr_test:
+      - expr: count by (alertname, id, severity) (ALERTS{alertstate="firing"})
+        eval_time: 20m
+        exp_samples:
+          - { labels: '{alertname="TwoNodeHaBlocked", id="etcd-alarm", severity="critical"}', value: 1 }
+          - { labels: '{alertname="TwoNodeHaCannotTakeOver", id="cannot-fence", severity="warning"}', value: 1 }
+          - { labels: '{alertname="TwoNodeHaCannotTakeOver", id="spare-late", severity="warning"}', value: 1 }
+          - { labels: '{alertname="TwoNodeHaWarnings", id="backup-failed", severity="warning"}', value: 1 }
+          - { labels: '{alertname="TwoNodeHaNotSettled", id="busy", severity="warning"}', value: 1 }
+
+  - name: a node that is switched off for maintenance is no surprise
+    interval: 1m
+    input_series:
+      - { series: 'two_node_ha_can_take_over{instance="haone"}', values: "0x30" }
+      - { series: 'two_node_ha_condition{instance="haone", id="standby", severity="degraded"}', values: "1x30" }
+      - { series: 'two_node_ha_condition{instance="haone", id="node-away", severity="degraded"}', values: "1x30" }
+    promql_expr_test:
+      - expr: count(ALERTS)
+        eval_time: 20m
+        exp_samples: []
+
+  - name: a spare that keeps failing in other ways is told after five minutes
+    interval: 1m
+    input_series:
+      - { series: 'two_node_ha_can_take_over{instance="haone"}', values: "1 0x10" }
+      - { series: 'two_node_ha_condition{instance="haone", id="node-away", severity="degraded"}', values: "_ 1x3 stale" }
+      - { series: 'two_node_ha_condition{instance="haone", id="copy-behind", severity="degraded"}', values: "_x5 1x5" }
+    promql_expr_test:
+      - expr: count(ALERTS)
+        eval_time: 4m
+        exp_samples: []
+      - expr: count by (alertname, id) (ALERTS{alertstate="firing"})
+        eval_time: 7m
+        exp_samples:
+          - { labels: '{alertname="TwoNodeHaCannotTakeOver", id="copy-behind"}', value: 1 }

@@ -58,39 +58,65 @@ groups:
             or has failed to start it too often.
           action: crm_mon -1rf; two-node-ha status
 
+      # The conditions of `two-node-ha status`, by their severity. A node with an older version has no such list, and no
+      # two_node_ha_can_take_over; its agent's state counts instead.
+
       - alert: TwoNodeHaBlocked
-        expr: two_node_ha_state{state="blocked"} == 1
+        expr: >-
+          two_node_ha_condition{severity="blocked"}
+          or (two_node_ha_state{state="blocked"} == 1 unless on (instance) two_node_ha_can_take_over)
         for: 1m
         labels:
           severity: critical
         annotations:
-          summary: The agent on {{ $labels.instance }} is blocked.
+          summary: 'A person has to act, as {{ $labels.instance }} sees it{{ with $labels.id }}: {{ . }}{{ end }}.'
           description: >-
-            To go on could lose data, or cannot work, and a person has to look. The agent says why, and what
-            to do.
+            To go on could lose data, or cannot work.
+            {{ with $labels.runbook }}See two-node-ha-runbook(7), "{{ . }}".{{ end }}
+          action: two-node-ha status
+
+      # After five minutes, also if the reason keeps changing. Planned work has its own alerts, after hours.
+      - alert: TwoNodeHaCannotTakeOver
+        expr: >-
+          (two_node_ha_condition{severity="degraded"} or two_node_ha_condition{severity="unknown"})
+          and on (instance) max_over_time(two_node_ha_can_take_over[5m]) == 0
+          and on (instance) two_node_ha_can_take_over offset 5m == 0
+          unless on (instance) two_node_ha_condition{id=~"standby|maintenance"}
+        labels:
+          severity: warning
+        annotations:
+          summary: 'The spare cannot take over, as {{ $labels.instance }} sees it: {{ $labels.id }}.'
+          description: >-
+            If the voter fails now, the API may stay away until a person comes.
+            See two-node-ha-runbook(7), "{{ $labels.runbook }}".
+          action: two-node-ha status
+
+      - alert: TwoNodeHaWarnings
+        expr: >-
+          two_node_ha_condition{severity="warning"}
+          or (two_node_ha_warnings > 0 unless on (instance) two_node_ha_can_take_over)
+        for: 15m
+        labels:
+          severity: warning
+        annotations:
+          summary: '{{ $labels.instance }} has a warning{{ with $labels.id }}: {{ . }}{{ end }}.'
+          description: >-
+            Something is not as it should be, although it stops nothing.
+            {{ with $labels.runbook }}See two-node-ha-runbook(7), "{{ . }}".{{ end }}
           action: two-node-ha status
 
       - alert: TwoNodeHaNotSettled
         expr: >-
-          two_node_ha_settled == 0
-          unless on (instance) two_node_ha_state{state="blocked"} == 1
+          two_node_ha_condition{severity="busy"}
+          or (two_node_ha_settled == 0
+          unless on (instance) (two_node_ha_state{state="blocked"} == 1 or two_node_ha_can_take_over))
         for: 15m
         labels:
           severity: warning
         annotations:
-          summary: The agent on {{ $labels.instance }} does not settle.
+          summary: An agent does not settle, as {{ $labels.instance }} sees it.
           description: A takeover, or the return of a node, takes longer than it should.
           action: two-node-ha status; two-node-ha plan
-
-      - alert: TwoNodeHaWarnings
-        expr: two_node_ha_warnings > 0
-        for: 15m
-        labels:
-          severity: warning
-        annotations:
-          summary: The agent on {{ $labels.instance }} has {{ $value }} warning(s).
-          description: Something is not as it should be, although it stops nothing.
-          action: two-node-ha status
 
       - alert: TwoNodeHaTakenOver
         expr: changes(two_node_ha_epoch[15m]) > 0

@@ -67,6 +67,7 @@ pub(super) fn publish(shared: &Shared, report: Report) {
         settled: true,
         reasons: Vec::new(),
         warnings: Vec::new(),
+        conditions: Vec::new(),
         remedy: None,
         doing: None,
         epoch: report.epoch,

@@ -85,6 +85,7 @@ pub(super) fn status(snapshot: &Snapshot) -> Status {
         settled: d.settled,
         reasons: d.reasons.clone(),
         warnings: d.warnings.clone(),
+        conditions: d.conditions.clone(),
         remedy: d.remedy.clone(),
         doing: snapshot.doing.as_ref().map(|doing| doing.describe(&o.node)),
         epoch: o.journal.highest_epoch,

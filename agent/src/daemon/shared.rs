@@ -12,22 +12,24 @@ use two_node_ha_config::{Config, Node};
 use two_node_ha_copies::time;
 use two_node_ha_datastore::dqlite::is_file;
 use two_node_ha_datastore::engine;
+use two_node_ha_datastore::etcd::alarms::{self, Alarms};
+use two_node_ha_datastore::etcd::client::EtcdClient;
 use two_node_ha_datastore::etcd::version::InstalledVersion;
-use two_node_ha_host::lock;
 use two_node_ha_host::peer::server::OfferedFile;
 use two_node_ha_host::store::history::with_past;
+use two_node_ha_host::{conditions, lock};
 use two_node_ha_node::Paths;
 use two_node_ha_node::database::{is_raft_file, raft_directory};
+use two_node_ha_planner::condition::Condition;
 use two_node_ha_planner::machine::Input;
-use two_node_ha_planner::observation::{Observation, Request};
+use two_node_ha_planner::observation::{Mount, Observation, Request};
 use two_node_ha_planner::report::Report;
-use two_node_ha_planner::{Database, Decision};
+use two_node_ha_planner::{Database, Decision, State};
 use two_node_ha_protocol::control::{Response, Status};
 
 use super::Message;
 use super::standing::StandingMonitor;
 use crate::observe::volume_access::VolumeAccess;
-use crate::reminders;
 use crate::workloads::{Situation, WorkloadState};
 
 /// How long a release waits for threads that read the volume. They stop at their next file.
@@ -63,6 +65,7 @@ pub struct Shared {
     pub workloads: WorkloadState,
     pub standing: StandingMonitor,
     etcd: InstalledVersion,
+    alarms: Alarms,
     messages: Sender<Message>,
     inner: Mutex<Inner>,
     changed: Condvar,
@@ -78,6 +81,7 @@ impl Shared {
             volume: VolumeAccess::default(),
             standing: StandingMonitor::default(),
             etcd: InstalledVersion::default(),
+            alarms: Alarms::default(),
             messages,
             inner: Mutex::default(),
             changed: Condvar::new(),
@@ -221,13 +225,29 @@ impl Shared {
     /// Adds the parts of a status that are read only when a client asks for it.
     pub fn complete(&self, mut status: Status) -> Box<Status> {
         self.workloads.complete(&mut status);
-        let reminders = reminders::warnings(&self.paths, &self.config, time::now());
-        status.warnings.extend(reminders);
+        for condition in self.find_conditions(&status) {
+            status.raise(condition);
+        }
         Box::new(Status {
             etcd_version: self.etcd.get(&System::new(), &self.paths, &self.config),
             locked: lock::is_held(&self.paths.pair_lock()).unwrap_or(false),
             ..with_past(status, &self.paths)
         })
+    }
+
+    /// The conditions on which no decision depends.
+    fn find_conditions(&self, status: &Status) -> Vec<Condition> {
+        // A look at a suspended volume may hang.
+        let works = status.mount == Mount::ReadWrite && status.drbd.suspended.is_none();
+        let permit = works.then(|| self.volume.permit()).flatten();
+        let mut all = conditions::find(&self.paths, &self.config, permit.is_some(), time::now());
+        drop(permit);
+        let has_etcd = self.config.k8s.datastore() == Database::Etcd;
+        if has_etcd && works && status.state == State::PrimaryRunning {
+            let etcd = EtcdClient::new(&self.paths, &self.config, &self.node, alarms::LIMIT);
+            all.extend(self.alarms.check(&etcd));
+        }
+        all
     }
 
     /// Waits for a status newer than the generation `seen`.

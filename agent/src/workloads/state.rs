@@ -4,6 +4,7 @@ use std::sync::{Condvar, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use two_node_ha_node::Paths;
+use two_node_ha_planner::condition::Condition;
 use two_node_ha_planner::workloads::{Fencings, Ledger, Summary};
 use two_node_ha_protocol::control::Status;
 
@@ -22,7 +23,7 @@ pub struct Situation {
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub(super) struct PodReport {
     pub summary: Option<Summary>,
-    pub warning: Option<String>,
+    pub warning: Option<Condition>,
 }
 
 #[derive(Debug)]
@@ -90,7 +91,9 @@ impl WorkloadState {
     pub fn complete(&self, status: &mut Status) {
         let report = self.report();
         status.workloads = report.summary;
-        status.warnings.extend(report.warning);
+        if let Some(condition) = report.warning {
+            status.raise(condition);
+        }
     }
 
     pub(super) fn situation(&self) -> Situation {

@@ -5,6 +5,7 @@ use two_node_ha_command::scripted::Scripted;
 use two_node_ha_config::{Config, Host, parse};
 use two_node_ha_kube::scripted::{ScriptedApi, node, pod};
 use two_node_ha_node::Paths;
+use two_node_ha_planner::condition::expect_raised;
 
 use super::mover::{Mover, Next};
 use super::state::{Situation, WorkloadState};
@@ -136,10 +137,8 @@ fn a_clean_leave_or_a_failed_fencing_changes_nothing_and_names_alone() {
             .turn(&api, Instant::now());
         assert_eq!(api.requests(), [""; 0]);
         assert!(
-            state
-                .report()
-                .warning
-                .unwrap()
+            expect_raised("pods-do-not-move", state.report().warning.as_slice())
+                .to_string()
                 .contains("`two-node-ha alone`")
         );
     }
@@ -279,10 +278,8 @@ fn a_taint_that_stays_on_a_returned_node_is_a_warning_and_its_removal_ends_the_t
     let later = began + Duration::from_secs(120);
     assert_eq!(mover.turn(&api, later), Next::Later);
     assert!(
-        state
-            .report()
-            .warning
-            .unwrap()
+        expect_raised("pods-do-not-move", state.report().warning.as_slice())
+            .to_string()
             .contains("cannot be removed: PATCH /api/v1/nodes/beta: refused")
     );
 
@@ -316,10 +313,8 @@ fn a_pod_that_cannot_start_is_named_with_its_reason_until_it_is_ready() {
         ["shop/db-0: no\\nroom"]
     );
     assert!(
-        state
-            .report()
-            .warning
-            .unwrap()
+        expect_raised("pods-do-not-move", state.report().warning.as_slice())
+            .to_string()
             .starts_with("not all pods of beta")
     );
 

@@ -2,6 +2,7 @@
 
 use std::time::{Duration, Instant};
 
+use two_node_ha_planner::condition::{Condition, Kind};
 use two_node_ha_planner::workloads::{Progress, Summary, View, unmark};
 
 use super::state::PodReport;
@@ -9,7 +10,7 @@ use super::state::PodReport;
 /// How long pods may take to move, and the API to answer, before that is a warning.
 const PATIENCE: Duration = Duration::from_secs(120);
 
-const SEE: &str = "see two-node-ha-runbook(7), \"Pods do not move\"";
+const STUCK: Kind = Kind::warning("pods-do-not-move", "Pods do not move");
 
 /// What is known about the peer.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -38,7 +39,7 @@ pub(super) struct Tracker<'a> {
     /// That move and its beginning, until the last pod is ready.
     moving: Option<(Progress, Instant)>,
     summary: Summary,
-    warning: Option<String>,
+    warning: Option<Condition>,
     /// Whether a node had our mark in the last view.
     marked: bool,
     failing_since: Option<Instant>,
@@ -98,12 +99,16 @@ impl<'a> Tracker<'a> {
         let stranded = view.stranded().count();
         self.warning = if *power == PeerPower::Unconfirmed && stranded > 0 {
             self.summary.waiting = stranded;
-            Some(format!(
-                "{peer} is not in the cluster, and nothing confirms that it is off, so its pods are not moved. If its \
-                 power is off: `two-node-ha alone`; {SEE}"
-            ))
+            let what = format!(
+                "{peer} is not in the cluster, and nothing confirms that it is off, so its pods are not moved"
+            );
+            Some(
+                STUCK
+                    .raise(what)
+                    .with_remedy("if its power is off: `two-node-ha alone`"),
+            )
         } else if self.summary.waiting > 0 && !self.is_moving(now) {
-            Some(format!("not all pods of {peer} are ready again; {SEE}"))
+            Some(STUCK.raise(format!("not all pods of {peer} are ready again")))
         } else {
             None
         };
@@ -149,13 +154,12 @@ impl<'a> Tracker<'a> {
             return true;
         }
         self.warning = match (peer_is_away, self.marked) {
-            (true, _) => Some(format!(
-                "the pods of {} cannot be moved: {why}; {SEE}",
-                self.peer
-            )),
-            (false, true) => Some(format!(
-                "a node is back, and its taint out-of-service cannot be removed: {why}; {SEE}"
-            )),
+            (true, _) => {
+                Some(STUCK.raise(format!("the pods of {} cannot be moved: {why}", self.peer)))
+            }
+            (false, true) => Some(STUCK.raise(format!(
+                "a node is back, and its taint out-of-service cannot be removed: {why}"
+            ))),
             (false, false) => None,
         };
         false

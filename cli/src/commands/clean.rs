@@ -65,7 +65,7 @@ pub(super) fn go(args: &Args, site: &Site) -> Result<(), Failure> {
 fn require_two_copies(site: &Site) -> Result<String, String> {
     let picture = picture_of(site);
     let words = picture.outlook().1;
-    if picture.is_well() && picture.newest() == Newest::Copies([true; 2]) {
+    if picture.has_spare() && picture.newest() == Newest::Copies([true; 2]) {
         return Ok(words);
     }
     Err(format!(

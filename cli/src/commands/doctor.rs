@@ -5,21 +5,21 @@ use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 
 use two_node_ha_config::{Config, PATH};
-use two_node_ha_datastore::etcd::version::is_known;
 use two_node_ha_node::Paths;
 
 use crate::config_file::{identity, located, read};
-use crate::doctor::{Finding, Grade, Node, examine, is_begun};
+use crate::doctor::{Finding, Grade, Node, add_conditions, examine, is_begun};
 use crate::exit;
 use crate::failure::Failure;
+use crate::health::picture_of;
 use crate::output::{self, failed, wrapped};
 use crate::site::Site;
 use crate::tasks::configuration;
 
 /// Check everything that a failover needs, and say what to type if something is missing.
 ///
-/// It checks the machine, the set-up made from the configuration, and the running services. It covers only this node,
-/// so run it on both. Nothing is changed.
+/// It checks this node's machine, the set-up made from the configuration, and the running services, so run it on both
+/// nodes. It also shows the conditions that `status` has. Nothing is changed.
 ///
 /// Exits with 0 when all is well, with 3 when something is worth a look, with 4 when something does not
 /// work.
@@ -87,11 +87,10 @@ fn found(args: &Args) -> Result<Vec<Finding>, Failure> {
         .collect();
     let config = as_init_would_have_it(&paths, &file, parsed.config);
     let site = Site::new(paths, config)?;
+    let pair = is_begun(&site.config, &site.paths).then(|| picture_of(&site));
     let agent = site.agent().status();
     let within = site.config.peer.connect_timeout.saturating_mul(2);
     let peer = site.peer_agent().report(within);
-    // Other checks name a silent agent, and an unknown version here.
-    let skew = (peer.is_ok() && agent.as_ref().is_ok_and(is_known)).then(|| site.etcd_skew());
     let mut all = examine(&Node {
         config: &site.config,
         paths: &site.paths,
@@ -100,10 +99,9 @@ fn found(args: &Args) -> Result<Vec<Finding>, Failure> {
         agent: &agent.map(Box::new).map_err(|why| why.to_string()),
         peer: &peer.map(Box::new).map_err(|why| why.to_string()),
     });
-    all.extend(skew.and_then(|skew| match skew {
-        Ok(skew) => skew.map(Finding::from),
-        Err(why) => Some(Finding::uncompared_etcd(&why)),
-    }));
+    if let Some(pair) = &pair {
+        add_conditions(&mut all, pair);
+    }
     Ok(all)
 }
 
@@ -113,7 +111,8 @@ fn width() -> usize {
     size.map_or(usize::MAX, |(width, _)| usize::from(width.0).max(60))
 }
 
-fn line(finding: &Finding, width: usize) -> String {
+/// A finding as it is printed.
+pub fn line(finding: &Finding, width: usize) -> String {
     let grade = match finding.grade {
         Grade::Good => "ok",
         Grade::Warning => "look",
@@ -143,6 +142,7 @@ mod tests {
             remedy: Some(
                 "`apt-get install linux-modules-extra` and then `modprobe drbd`, as root".into(),
             ),
+            condition: None,
         };
         for width in [70, 80, 100] {
             let text = line(&finding, width);

@@ -10,7 +10,7 @@ use super::r#move;
 use super::until_both::until_both;
 use crate::config_file::{Selection, site};
 use crate::failure::Failure;
-use crate::health::picture::{Outlook, PairStatus};
+use crate::health::picture::PairStatus;
 use crate::health::picture_of;
 use crate::output::finished;
 use crate::pair;
@@ -66,7 +66,7 @@ pub(super) fn go(command: &Command, site: &Site) -> Result<(), Failure> {
             standby(&site.runner, node, false)?;
             uncordon(site, configured);
             outln!("{node} is back in service; waiting until either node can take over");
-            until_both(site, within, PairStatus::is_well)
+            until_both(site, within, PairStatus::has_spare)
         }
         (None, true) => {
             maintenance(&site.runner, true)?;
@@ -84,7 +84,7 @@ pub(super) fn go(command: &Command, site: &Site) -> Result<(), Failure> {
         (None, false) => {
             maintenance(&site.runner, false)?;
             outln!("Pacemaker manages the cluster again; waiting until either node can take over");
-            until_both(site, within, PairStatus::is_well)
+            until_both(site, within, PairStatus::has_spare)
         }
     }
 }
@@ -183,12 +183,13 @@ fn successor(picture: &PairStatus, node: &str) -> Result<Option<String>, String>
             .map_err(|why| format!("nothing was changed: {why}"))?;
         return Ok(None);
     }
-    match picture.outlook() {
-        (Outlook::Well, _) => Ok(Some(picture.other(node).name.clone())),
-        (_, words) => Err(format!(
+    if !picture.has_spare() {
+        let words = picture.outlook().1;
+        return Err(format!(
             "nothing was changed: {words} See `two-node-ha status`"
-        )),
+        ));
     }
+    Ok(Some(picture.other(node).name.clone()))
 }
 
 /// Whether the node is on standby, and Pacemaker runs nothing there.

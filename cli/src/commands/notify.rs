@@ -6,13 +6,14 @@ use std::process::ExitCode;
 
 use two_node_ha_host::store::notified::{Memory, Trouble, UNDELIVERED};
 use two_node_ha_node::Paths;
+use two_node_ha_planner::condition::{Condition, Severity};
 use two_node_ha_planner::printable::printable;
 
 use crate::commands::notify::send::{Message, send};
 use crate::config_file::{Selection, choose};
 use crate::failure::Failure;
-use crate::health::picture::{Outlook, PairStatus, Problem, Urgency};
-use crate::health::picture_of;
+use crate::health::picture::PairStatus;
+use crate::health::{Outlook, picture_of};
 use crate::output::finished;
 use crate::site::Site;
 
@@ -67,8 +68,8 @@ fn go(args: &Args) -> Result<(), Failure> {
     memory
         .keep(paths)
         .map_err(|error| format!("writing {}: {error}", paths.notified().display()))?;
-    match memory.warning() {
-        Some(warning) if !failures.is_empty() => Err(warning.into()),
+    match memory.condition() {
+        Some(condition) if !failures.is_empty() => Err(condition.to_string().into()),
         _ => Ok(()),
     }
 }
@@ -82,38 +83,31 @@ fn uptime() -> Result<u64, String> {
 
 /// The voter reports for both nodes, unless its agent is silent or its messages do not arrive.
 fn is_in_charge(picture: &PairStatus) -> bool {
-    let voter = picture.voter().filter(|voter| !voter.here);
-    let status = voter.and_then(|voter| voter.status.as_ref().ok());
-    status.is_none_or(|status| {
-        status
-            .warnings
-            .iter()
-            .any(|one| one.starts_with(UNDELIVERED))
-    })
+    let Some(voter) = picture
+        .voter()
+        .filter(|voter| !voter.here && voter.status.is_ok())
+    else {
+        return true;
+    };
+    let is_voters = |one: &Condition| one.node.as_ref().is_none_or(|node| *node == voter.name);
+    let all = picture.conditions();
+    all.iter().any(|one| one.is(UNDELIVERED) && is_voters(one))
 }
 
 fn trouble(picture: &PairStatus) -> Option<Trouble> {
-    let (outlook, summary) = picture.outlook();
-    let lasting = |problem: &&Problem| problem.weight != Urgency::Busy;
-    let problems = picture.problems.iter().filter(lasting);
-    // Without numbers, which count seconds and percent.
-    let topics = problems
-        .map(line)
-        .chain((outlook != Outlook::Well).then_some(summary))
-        .map(|text| text.replace(|c: char| c.is_ascii_digit(), ""));
-    let trouble = Trouble {
+    let mut lasting = picture.conditions();
+    lasting.retain(|condition| condition.severity != Severity::Busy);
+    // Without the text, which counts seconds and percent.
+    let topic = |one: &Condition| format!("{} {:?} {}", one.id, one.node, one.runbook);
+    let outlook = picture.outlook().0;
+    (!lasting.is_empty()).then(|| Trouble {
         urgent: matches!(outlook, Outlook::Blocked | Outlook::NoAgent) || picture.voter().is_none(),
-        topics: topics.collect(),
-    };
-    (!trouble.topics.is_empty()).then_some(trouble)
+        topics: lasting.iter().map(topic).collect(),
+    })
 }
 
-fn line(problem: &Problem) -> String {
-    let node = problem.node.as_deref().unwrap_or("both nodes");
-    format!("{node}: {}", printable(&problem.what))
-}
-
-fn message(cluster: &str, picture: &PairStatus, test: bool) -> Message {
+/// What a person is sent about this state.
+pub fn message(cluster: &str, picture: &PairStatus, test: bool) -> Message {
     let severity = match trouble(picture) {
         _ if test => "test",
         Some(trouble) if trouble.urgent => "blocked",
@@ -121,13 +115,14 @@ fn message(cluster: &str, picture: &PairStatus, test: bool) -> Message {
         None => "well",
     };
     let node = picture.me().name.clone();
-    let subject = format!("two-node-ha {cluster}, {severity}: {}", picture.outlook().1);
+    let subject = format!(
+        "two-node-ha {cluster}, {severity}: {}",
+        printable(&picture.outlook().1)
+    );
     let mut text = format!("{subject}\n\n");
-    for problem in &picture.problems {
-        text += &format!("{}\n", line(problem));
-        if let Some(remedy) = &problem.remedy {
-            text += &format!("  -> {}\n", printable(remedy));
-        }
+    for condition in picture.conditions() {
+        let (what, advice) = (condition.describe(), condition.advice());
+        text += &format!("{}\n  -> {}\n", printable(&what), printable(&advice));
     }
     text += &format!("Sent by {node}. `two-node-ha status` shows the state now.\n");
     Message {
@@ -146,19 +141,32 @@ mod tests {
     use super::*;
     use crate::health::situations::{agents, healthy, of, on, resyncing, silent};
 
-    fn warned(warning: &str) -> PairStatus {
+    fn warned(condition: Condition) -> PairStatus {
         let mut agents = agents();
-        agents[0].warnings.push(warning.into());
+        agents[0].raise(condition);
         of(agents)
     }
 
+    fn undelivered(why: &str) -> Condition {
+        let mut memory = Memory::default();
+        memory.failure = Some(why.into());
+        memory.condition().unwrap()
+    }
+
     #[test]
-    fn a_warning_is_a_trouble_and_stays_the_same_one_while_it_counts() {
+    fn a_condition_is_a_trouble_and_stays_the_same_one_whatever_its_text() {
         assert_eq!(trouble(&healthy()), None);
         assert!(!trouble(&resyncing()).unwrap().urgent);
-        let counted = trouble(&warned("for 9 s")).unwrap();
-        assert_eq!(Some(&counted), trouble(&warned("for 61 s")).as_ref());
-        assert_ne!(Some(&counted), trouble(&warned("since 9 s")).as_ref());
+        let first = trouble(&warned(undelivered("no route"))).unwrap();
+        assert_eq!(
+            Some(&first),
+            trouble(&warned(undelivered("refused"))).as_ref()
+        );
+        let other = Condition {
+            id: "other".into(),
+            ..undelivered("no route")
+        };
+        assert_ne!(Some(&first), trouble(&warned(other)).as_ref());
     }
 
     #[test]
@@ -174,7 +182,7 @@ mod tests {
         );
         let text = message.text;
         assert!(
-            text.contains("stuck\n  -> type this\n") && !text.contains('\x1b'),
+            text.contains("stuck\n  -> type this; see") && !text.contains('\x1b'),
             "{text}"
         );
     }
@@ -186,11 +194,10 @@ mod tests {
         assert!(!is_in_charge(&spare));
         silent(&mut spare, "haone");
         assert!(is_in_charge(&spare));
-        let mut memory = Memory::default();
-        memory.failure = Some("no route".into());
-        assert!(is_in_charge(&on(
-            "hatwo",
-            warned(&memory.warning().unwrap())
-        )));
+        let mut spare = warned(undelivered("no route"));
+        assert!(is_in_charge(&spare));
+        // An older voter says it only in words.
+        spare.nodes[0].status.as_mut().unwrap().conditions.clear();
+        assert!(is_in_charge(&spare));
     }
 }

@@ -58,7 +58,7 @@ pub(super) fn go(args: &Args, this: &ThisNode) -> Result<(), Failure> {
         .map_err(|why| {
             format!("{why}\nThe nodes may have different keys now: run `two-node-ha rotate` again")
         })?;
-    until_both(site, SETTLE, PairStatus::is_well)?;
+    until_both(site, SETTLE, PairStatus::has_spare)?;
     outln!("all keys are new");
     Ok(())
 }
@@ -70,7 +70,7 @@ fn plan(
 ) -> Result<Vec<(Step, String)>, String> {
     // Different keys may be why the pair is not well.
     let resumed = nodes.iter().any(|node| node.rotating);
-    if !resumed && !picture.is_well() {
+    if !resumed && !picture.has_spare() {
         return Err(format!("{} See `two-node-ha status`", picture.outlook().1));
     }
     for node in nodes {

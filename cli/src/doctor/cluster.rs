@@ -9,41 +9,22 @@ use two_node_ha_pacemaker::{ManualConstraint, query};
 use two_node_ha_planner::State;
 use two_node_ha_protocol::history::Drill;
 
-use super::members::{START, troubles};
 use super::{Finding, Node};
 use crate::setup::cluster::{self, ClusterState};
 
 pub(super) fn examine(node: &Node<'_>) -> Vec<Finding> {
-    let mut all = vec![members(node), resources(node)];
+    let mut all = vec![resources(node)];
     all.extend(constraints(node));
-    all.extend([drbd(node), agent(node), peer(node)]);
+    all.push(drbd(node));
+    all.extend(agent(node));
+    all.push(peer(node));
     all.extend(
         node.agent
             .as_ref()
             .ok()
-            .map(|status| drills(&status.drills)),
+            .and_then(|status| drills(&status.drills)),
     );
     all
-}
-
-fn members(node: &Node<'_>) -> Finding {
-    const CHECK: &str = "cluster";
-    let status = match query::status(node.runner) {
-        Ok(status) => status,
-        Err(error) => {
-            let why = describe_error(&error);
-            let remedy = if matches!(error, query::Error::NotRunning(_)) {
-                START
-            } else {
-                "run this again; `systemctl status corosync pacemaker` shows whether they run"
-            };
-            return Finding::bad(CHECK, why, remedy);
-        }
-    };
-    match troubles(node.config, &status).into_iter().next() {
-        Some(worst) => worst,
-        None => Finding::good(CHECK, "both nodes are in it, and nothing has failed"),
-    }
 }
 
 fn resources(node: &Node<'_>) -> Finding {
@@ -77,7 +58,7 @@ fn constraints(node: &Node<'_>) -> Option<Finding> {
     const CHECK: &str = "constraints";
     let left = match query::manual_constraints(node.runner) {
         Ok(left) => left,
-        // The check of the members says so.
+        // That is a condition.
         Err(query::Error::NotRunning(_)) => return None,
         Err(error) => return Some(Finding::unanswered(CHECK, &describe_error(&error))),
     };
@@ -118,28 +99,11 @@ fn drbd(node: &Node<'_>) -> Finding {
     }
 }
 
-fn agent(node: &Node<'_>) -> Finding {
-    const CHECK: &str = "agent";
-    let status = match node.agent {
-        Ok(status) => status,
-        Err(why) => {
-            let remedy = "systemctl start two-node-ha-k8s";
-            return Finding::bad(CHECK, why.clone(), remedy);
-        }
-    };
-    let reasons = || status.reasons.join("; ");
-    match (&status.remedy, status.warnings.first()) {
-        (remedy, _) if status.state == State::Blocked => {
-            let remedy = remedy.clone().unwrap_or_else(|| "two-node-ha plan".into());
-            Finding::bad(CHECK, format!("blocked: {}", reasons()), remedy)
-        }
-        (_, Some(warning)) => Finding::warning(CHECK, warning.clone(), "two-node-ha status"),
-        (_, None) if !status.settled => {
-            let found = format!("{}, in progress: {}", status.state, reasons());
-            Finding::warning(CHECK, found, "two-node-ha status --watch")
-        }
-        (_, None) => Finding::good(CHECK, format!("{}: {}", status.state, reasons())),
-    }
+/// The agent's state. Whatever is wrong with it is a condition, which takes the place of this finding.
+fn agent(node: &Node<'_>) -> Option<Finding> {
+    let status = node.agent.as_ref().ok()?;
+    let found = format!("{}: {}", status.state, status.reasons.join("; "));
+    Some(Finding::good("agent", found))
 }
 
 fn peer(node: &Node<'_>) -> Finding {
@@ -160,28 +124,20 @@ fn peer(node: &Node<'_>) -> Finding {
     }
 }
 
-/// Reports the drills started from this node. Having run no drill is not a fault.
-fn drills(drills: &[Drill]) -> Finding {
-    const CHECK: &str = "drills";
-    let told = |drill: &Drill| {
-        let when = format_ago(drill.ended, SystemTime::now());
-        format!("{}, with {} cut off, {when}", drill.kind, drill.node)
+/// The last drill that was started from this node. One that has failed is a condition, and having run none is no fault.
+fn drills(drills: &[Drill]) -> Option<Finding> {
+    let found = match drills.iter().max_by_key(|drill| drill.ended) {
+        Some(last) if last.failure.is_some() => return None,
+        Some(last) => {
+            let when = format_ago(last.ended, SystemTime::now());
+            format!("{}, with {} cut off, {when}: passed", last.kind, last.node)
+        }
+        None => {
+            "none was run from here; `two-node-ha drill failover` tests all of the above at once"
+                .into()
+        }
     };
-    let failure = drills
-        .iter()
-        .find_map(|drill| Some((drill, drill.failure.as_ref()?)));
-    match (failure, drills.iter().max_by_key(|drill| drill.ended)) {
-        (Some((drill, why)), _) => Finding::warning(
-            CHECK,
-            format!("{}: it failed: {why}", told(drill)),
-            format!("two-node-ha drill {}, once the cause is gone", drill.kind),
-        ),
-        (None, Some(last)) => Finding::good(CHECK, format!("{}: passed", told(last))),
-        (None, None) => Finding::good(
-            CHECK,
-            "none was run from here; `two-node-ha drill failover` tests all of the above at once",
-        ),
-    }
+    Some(Finding::good("drills", found))
 }
 
 #[cfg(test)]
@@ -240,56 +196,37 @@ mod tests {
     }
 
     #[test]
-    fn a_drill_that_failed_is_reported_until_one_of_its_kind_has_passed() {
+    fn only_a_drill_that_has_passed_is_called_so() {
         let drill = |kind, failure: Option<&str>| Drill {
             kind,
             node: "hatwo".into(),
             ended: 1_700_000_000,
             failure: failure.map(str::to_owned),
         };
-        let none = drills(&[]);
-        assert_eq!(none.grade, Good);
-        let passed = drills(&[drill(Kind::Fencing, None)]);
-        assert_eq!(passed.grade, Good);
+        assert_eq!(drills(&[]).unwrap().grade, Good);
+        let passed = drills(&[drill(Kind::Fencing, None)]).unwrap();
         assert!(passed.found.ends_with("days ago: passed"), "{passed:?}");
-        let failed = drills(&[
-            drill(Kind::Fencing, None),
-            drill(Kind::Failover, Some("nobody took over")),
-        ]);
-        assert_eq!(failed.grade, Warning);
-        assert!(failed.found.ends_with("nobody took over"), "{failed:?}");
-        assert!(
-            failed
-                .remedy
-                .unwrap()
-                .starts_with("two-node-ha drill failover")
+        assert_eq!(
+            drills(&[drill(Kind::Failover, Some("nobody took over"))]),
+            None
         );
     }
 
     #[test]
     fn a_cluster_is_healthy_or_the_finding_names_a_command() {
         let well = examined("", "", "");
-        for check in ["cluster", "resources", "constraints"] {
+        for check in ["resources", "constraints"] {
             assert_eq!(of(&well, check), (Good, String::new()));
         }
-        for check in ["agent", "peer"] {
-            assert_eq!(of(&well, check).0, Bad);
-        }
+        assert_eq!(of(&well, "peer").0, Bad);
         let away = examined("online=\"true\"", "online=\"false\"", "");
-        assert!(of(&away, "cluster").1.contains("authkey"));
         assert_eq!(of(&away, "resources").0, Warning);
-        let maintenance = examined(
-            "maintenance-mode=\"false\"",
-            "maintenance-mode=\"true\"",
-            "",
-        );
-        assert!(of(&maintenance, "cluster").1.contains("maintenance off"));
         let moved = examined("", "", "<rsc_location id=\"cli-ban-fs_res-on-haone\"/>");
         assert_eq!(of(&moved, "constraints").1, "two-node-ha clear");
     }
 
     #[test]
-    fn a_pacemaker_that_does_not_answer_is_neither_stopped_nor_free_of_constraints() {
+    fn a_pacemaker_that_does_not_answer_is_not_free_of_constraints() {
         let node = Node {
             config: &world::config(),
             paths: &Paths::rooted("/nowhere".into()),
@@ -299,7 +236,6 @@ mod tests {
             peer: &Err(String::new()),
         };
         assert_eq!(constraints(&node).unwrap().grade, Warning);
-        assert_ne!(members(&node).remedy.unwrap(), START);
     }
 
     #[test]

@@ -8,7 +8,6 @@ use two_node_ha_datastore::PATIENCE;
 use two_node_ha_datastore::etcd::client::{EtcdClient, Member, MemberStatus, Membership};
 use two_node_ha_datastore::etcd::members::url_address;
 use two_node_ha_datastore::etcd::snap;
-use two_node_ha_datastore::etcd::version::{Skew, remedy_for_unknown};
 use two_node_ha_node::FORWARDER_UNIT;
 
 use super::{Finding, Node};
@@ -16,11 +15,9 @@ use super::{Finding, Node};
 /// Room for etcd's write-ahead log: five retained files, the current one and a preallocated one, of 64 MB each.
 const SMALLEST_VOLUME: u64 = 512 << 20;
 
-const VERSION: &str = "etcd version";
-
 /// Compares the arguments that the snap has given etcd with the configuration.
 pub(super) fn set_up(node: &Node<'_>) -> Option<Finding> {
-    const CHECK: &str = "datastore";
+    const CHECK: &str = super::DATASTORE;
     let (paths, config) = (node.paths, node.config);
     if config.k8s.distribution.is_microk8s() {
         return None;
@@ -114,39 +111,7 @@ pub(super) fn running(node: &Node<'_>) -> Vec<Finding> {
             Err(why) => Finding::bad("etcd", format!("does not answer: {why}"), format!("`two-node-ha status` shows whether a voter runs; TCP port {} has to be open between the nodes", config.k8s.etcd_port)),
         }
     });
-    let unknown = node
-        .agent
-        .as_ref()
-        .is_ok_and(|status| status.etcd_version.is_none());
-    let version = unknown.then(|| {
-        Finding::warning(
-            VERSION,
-            "is not known, and so is not compared with the peer's",
-            remedy_for_unknown(config),
-        )
-    });
-    [forwarder]
-        .into_iter()
-        .chain(member)
-        .chain(version)
-        .collect()
-}
-
-impl Finding {
-    /// The nodes' versions of etcd could not be compared.
-    pub fn uncompared_etcd(why: &str) -> Self {
-        let found = format!("is not compared with the peer's: {why}");
-        Self::warning(VERSION, found, "two-node-ha doctor, on both nodes")
-    }
-}
-
-impl From<Skew> for Finding {
-    fn from(skew: Skew) -> Self {
-        match skew.older_is_voter {
-            true => Self::warning(VERSION, skew.what, skew.remedy),
-            false => Self::bad(VERSION, skew.what, skew.remedy),
-        }
-    }
+    [forwarder].into_iter().chain(member).collect()
 }
 
 fn judge(voter: &two_node_ha_config::Node, status: &MemberStatus, members: &[Member]) -> Finding {

@@ -4,6 +4,7 @@ use std::path::Path;
 use std::time::Duration;
 
 use two_node_ha_command::{Call, Runner, succeed};
+use two_node_ha_host::conditions::check_handlers;
 
 use super::{Finding, Node, etcd};
 
@@ -87,6 +88,9 @@ fn drbd(node: &Node<'_>) -> Finding {
     let loaded = node.paths.at(Path::new("/proc/drbd")).exists()
         || node.paths.at(Path::new("/sys/module/drbd")).exists();
     let call = Call::new("modinfo", QUICK).args(["--field", "version", "drbd"]);
+    if let Some(condition) = check_handlers(node.paths) {
+        return Finding::bad(CHECK, &condition.what, condition.advice());
+    }
     if loaded {
         return Finding::good(CHECK, "loaded");
     }
@@ -197,7 +201,7 @@ fn clock(node: &Node<'_>) -> Finding {
 }
 
 fn snap(node: &Node<'_>) -> Finding {
-    const CHECK: &str = "k8s snap";
+    const CHECK: &str = super::SNAP;
     let name = &node.config.k8s.snap;
     let distribution = node.config.k8s.distribution;
     let call = Call::new("snap", SNAPD).args(["list", name]);

@@ -1,31 +1,33 @@
 //! Health checks of a node, which work both before and after the initial set-up.
 //!
+//! The checks look at the installation, which takes too long for `status`. What is wrong with the running pair comes from
+//! the list of conditions.
+//!
 //! Checks are read-only. Each returns a finding, with a remedy if there is a problem. A check that cannot run reports
 //! why.
 
 mod address;
 mod certificates;
 mod cluster;
+mod conditions;
 mod etcd;
 mod machine;
-mod members;
 mod microk8s;
-mod mounts;
 mod real_time;
 mod secrets;
 mod setup;
 mod software;
-mod space;
 mod workloads;
 
-pub use members::{START, troubles};
+pub use conditions::add_conditions;
 
 use std::time::Duration;
 
-use serde::Serialize;
+use serde::{Deserialize, Serialize};
 use two_node_ha_command::{Call, Error, Output, Runner, describe_error};
 use two_node_ha_config::Config;
 use two_node_ha_node::Paths;
+use two_node_ha_planner::condition::Condition;
 use two_node_ha_planner::report::Report;
 use two_node_ha_protocol::control::Status;
 
@@ -50,6 +52,9 @@ pub struct Finding {
     pub found: String,
     /// The remedy, if there is a problem.
     pub remedy: Option<String>,
+    /// The condition that this finding shows.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub condition: Option<Condition>,
 }
 
 impl Finding {
@@ -59,6 +64,7 @@ impl Finding {
             grade: Grade::Good,
             found: found.into(),
             remedy: None,
+            condition: None,
         }
     }
 
@@ -137,8 +143,21 @@ pub fn corosync_reloads_key(runner: &dyn Runner) -> bool {
     machine::corosync_version(runner) >= [3, 1, 0]
 }
 
-/// The problems of a machine before its set-up, each with its remedy.
-pub fn preflight(config: &Config, paths: &Paths, runner: &dyn Runner) -> Vec<String> {
+/// The check of the snap's installation and version.
+pub const SNAP: &str = "k8s snap";
+/// The check of the datastore that the snap has set up.
+pub const DATASTORE: &str = "datastore";
+
+/// A check that a machine fails before its set-up.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Lack {
+    pub check: String,
+    /// What is wrong, and the remedy.
+    pub words: String,
+}
+
+/// The problems of a machine before its set-up.
+pub fn preflight(config: &Config, paths: &Paths, runner: &dyn Runner) -> Vec<Lack> {
     let nobody = "nothing is set up yet";
     let all = machine::examine(&Node {
         config,
@@ -151,7 +170,10 @@ pub fn preflight(config: &Config, paths: &Paths, runner: &dyn Runner) -> Vec<Str
     let bad = all.into_iter().filter(|found| found.grade == Grade::Bad);
     bad.map(|found| {
         let remedy = found.remedy.unwrap_or_default();
-        format!("{} {}: {remedy}", found.check, found.found)
+        Lack {
+            check: found.check.into(),
+            words: format!("{} {}: {remedy}", found.check, found.found),
+        }
     })
     .collect()
 }
@@ -185,12 +207,10 @@ pub fn examine(node: &Node<'_>) -> Vec<Finding> {
     all.extend(setup::examine(node));
     all.extend(secrets::examine(node));
     all.extend(certificates::examine(node));
-    all.extend(space::examine(node));
     all.extend(software::examine(node));
     all.extend(microk8s::running(node));
     all.extend(cluster::examine(node));
     all.extend(etcd::running(node));
-    all.extend(mounts::examine(node));
     all.extend(workloads::examine(node));
     all.extend(address::examine(node));
     all

@@ -4,16 +4,17 @@ use std::thread;
 use std::time::{Duration, Instant};
 
 use two_node_ha_agent::observe::live;
-use two_node_ha_command::{Runner, describe_error};
+use two_node_ha_command::Runner;
+use two_node_ha_copies::time;
 use two_node_ha_drbd::{Resource, query as drbd};
-use two_node_ha_host::mounts;
 use two_node_ha_host::peer::client::Error;
+use two_node_ha_host::{conditions, mounts};
 use two_node_ha_node::Paths;
 use two_node_ha_pacemaker::query as pacemaker;
 use two_node_ha_protocol::control::Status;
 
-use super::picture::{Node, PairStatus, Resync};
-use super::silence::Silence;
+use super::picture::{Node, PairStatus, Resync, Seen};
+use super::silence::{NoCluster, Silence};
 use crate::site::{NoAnswer, Site};
 
 /// Timeout for a DRBD query. It is short because the kernel module either answers at once or hangs.
@@ -49,7 +50,7 @@ pub fn picture(site: &Site, within: Duration) -> PairStatus {
         let theirs = scope.spawn(|| ask_peer(site, within));
         let cluster = scope.spawn(|| {
             let status = pacemaker::status_within(&site.runner, within);
-            status.map_err(|error| describe_error(&error))
+            status.map_err(NoCluster::from)
         });
         let own = site.agent().within(within).status();
         let syncs = own
@@ -59,12 +60,15 @@ pub fn picture(site: &Site, within: Duration) -> PairStatus {
             .then(|| resync(&site.runner, &config.volume.resource))
             .flatten();
         let panicked = |_| Err(Silence::from(PANICKED));
-        let cluster = cluster.join().unwrap_or_else(|_| Err(PANICKED.to_owned()));
+        let cluster = cluster
+            .join()
+            .unwrap_or_else(|_| Err(NoCluster::Silent(PANICKED.into())));
         (own, theirs.join().unwrap_or_else(panicked), cluster, resync)
     });
-    let seen = own.is_err().then(|| {
-        let drbd = live::drbd(&site.runner, config);
-        (drbd, mounts::of_volume(paths, config).ok())
+    let seen = own.is_err().then(|| Seen {
+        drbd: live::drbd(&site.runner, config),
+        mount: mounts::of_volume(paths, config).ok(),
+        conditions: conditions::find(paths, config, false, time::now()),
     });
     let mut nodes = [
         Node {
@@ -87,7 +91,12 @@ pub fn picture(site: &Site, within: Duration) -> PairStatus {
     if config.nodes[0].name == site.peer.name {
         nodes.reverse();
     }
-    PairStatus::new(config, nodes, cluster, resync)
+    PairStatus {
+        nodes,
+        cluster,
+        resync,
+        config: config.clone(),
+    }
 }
 
 /// Whether the agent has never run on this node. Its first start leaves an accepted configuration and a journal.

@@ -1,7 +1,11 @@
 //! The state of both nodes, and what is wrong with it.
 
+#[cfg(test)]
+mod channels;
+pub mod conditions;
 pub mod gather;
 mod newest;
+mod outlook;
 pub mod picture;
 pub mod quorum;
 pub mod silence;
@@ -9,3 +13,4 @@ pub mod silence;
 pub mod situations;
 
 pub use gather::picture_of;
+pub use outlook::Outlook;

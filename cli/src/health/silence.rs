@@ -2,6 +2,8 @@
 
 use std::fmt;
 
+use two_node_ha_command::describe_error;
+use two_node_ha_pacemaker::query;
 use two_node_ha_planner::State;
 use two_node_ha_planner::report::Report;
 
@@ -71,5 +73,26 @@ impl From<String> for Silence {
 impl From<&str> for Silence {
     fn from(why: &str) -> Self {
         Self::NoAnswer(why.to_owned())
+    }
+}
+
+/// Why there is no status of Pacemaker.
+#[derive(Debug, Clone, thiserror::Error)]
+pub enum NoCluster {
+    /// It does not run on this node.
+    #[error("{0}")]
+    Stopped(String),
+    /// It may run, and its answer is late or cannot be read.
+    #[error("{0}")]
+    Silent(String),
+}
+
+impl From<query::Error> for NoCluster {
+    fn from(error: query::Error) -> Self {
+        let why = describe_error(&error);
+        match error {
+            query::Error::NotRunning(_) => Self::Stopped(why),
+            query::Error::Call(_) | query::Error::Answer { .. } => Self::Silent(why),
+        }
     }
 }

@@ -33,6 +33,7 @@ pub fn agents() -> [Status; 2] {
         settled: true,
         reasons: vec!["the spare of haone's epoch 4 runs here".into()],
         warnings: Vec::new(),
+        conditions: Vec::new(),
         remedy: None,
         doing: None,
         epoch: 4,
@@ -87,7 +88,7 @@ pub fn resyncing_agents() -> [Status; 2] {
     spare.reasons = vec!["waiting for DRBD to bring this node's copy up to date".into()];
     voter.warnings = vec![
         "hatwo's copy of the volume is not current yet: until DRBD has brought it up to date, writes reach only \
-         this node's disk, and hatwo cannot take over"
+         this node's disk, and hatwo cannot take over; see two-node-ha-runbook(7), \"The volume has no replica\""
             .into(),
     ];
     [voter, spare]
@@ -102,7 +103,12 @@ pub fn of(agents: [Status; 2]) -> PairStatus {
     });
     let cluster = HEALTHY.replace("alpha", "haone").replace("beta", "hatwo");
     let cluster = parse_crm_mon(&cluster).unwrap();
-    PairStatus::new(&world::config(), nodes, Ok(cluster), None)
+    PairStatus {
+        nodes,
+        cluster: Ok(cluster),
+        resync: None,
+        config: world::config(),
+    }
 }
 
 /// All is well, as hatwo sees it.

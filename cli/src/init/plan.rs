@@ -71,7 +71,7 @@ pub fn plan(
         refused.extend(
             node.lacks
                 .iter()
-                .map(|lack| format!("{}: {lack}", node.node)),
+                .map(|lack| format!("{}: {}", node.node, lack.words)),
         );
         refused.extend(in_the_way(node, config, path, allowed(node)));
     }
@@ -416,7 +416,10 @@ pub(super) mod tests {
     #[test]
     fn all_obstacles_are_reported_at_once() {
         let one = NodeState {
-            lacks: vec!["corosync is not installed: apt-get install corosync".into()],
+            lacks: vec![crate::doctor::Lack {
+                check: "corosync".into(),
+                words: "corosync is not installed: apt-get install corosync".into(),
+            }],
             free: 1 << 20,
             key: Some("one".into()),
             secret: Some("one".into()),

@@ -9,7 +9,6 @@ use two_node_ha_datastore::k8sd;
 use two_node_ha_datastore::microk8s::membership as microk8s;
 use two_node_ha_host::snap::{self, members};
 use two_node_ha_host::{holder, lock, wait};
-use two_node_ha_planner::State;
 use two_node_ha_planner::plan::READY_TO_JOIN;
 
 use super::local::Node;
@@ -75,8 +74,9 @@ impl Node<'_> {
             last = status
                 .as_ref()
                 .map_or_else(ToString::to_string, |status| status.reasons.join("; "));
-            let blocked = status.is_ok_and(|status| status.state == State::Blocked);
-            Ok::<_, String>((blocked && last.contains(READY_TO_JOIN)).then_some(()))
+            let is_ready = status
+                .is_ok_and(|status| status.conditions.iter().any(|one| one.is(READY_TO_JOIN)));
+            Ok::<_, String>(is_ready.then_some(()))
         })?;
         ready.ok_or_else(|| format!("{} is not ready to join: {last}", peer.name))?;
         if self.config.k8s.distribution.is_microk8s() {

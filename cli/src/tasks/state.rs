@@ -7,6 +7,7 @@ use two_node_ha_config::Config;
 
 use super::BackingDevice;
 use super::readdressing::Readdressing;
+use crate::doctor::Lack;
 
 /// The state of a node, from which the plan is made.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
@@ -14,7 +15,7 @@ pub struct NodeState {
     /// The node's name in the configuration.
     pub node: String,
     /// The problems of the machine, each with its remedy.
-    pub lacks: Vec<String>,
+    pub lacks: Vec<Lack>,
     /// The node's own configuration file.
     pub configuration: Configuration,
     /// The files that are to be written.

@@ -23,8 +23,6 @@ const LONGEST: u64 = 1 << 20;
 /// So many files are named in a warning.
 const NAMED: usize = 8;
 
-pub const REMEDY: &str = "see two-node-ha-runbook(7), \"A certificate expires\"";
-
 /// The files that `k8s refresh-certs` renews.
 const REFRESHED: [&str; 9] = [
     "admin.conf",

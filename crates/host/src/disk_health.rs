@@ -7,6 +7,10 @@ use std::path::{Path, PathBuf};
 use two_node_ha_config::Config;
 use two_node_ha_disk::space::{Fault, check};
 use two_node_ha_node::Paths;
+use two_node_ha_planner::condition::{Condition, Kind};
+
+/// A file system of this node takes no writes.
+pub const DISK_FULL: Kind = Kind::degraded("disk-full", "A file system is full");
 
 /// A file system that is full, out of inodes or read-only.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -16,6 +20,18 @@ pub struct DiskTrouble {
     /// Whether the file system is the volume.
     pub volume: bool,
     pub fault: Fault,
+}
+
+impl DiskTrouble {
+    /// A node whose own disk takes no writes cannot record a takeover. The volume would be as full on the other node.
+    pub fn condition(&self) -> Condition {
+        let kind = if self.volume {
+            Kind::warning("volume-full", "A file system is full")
+        } else {
+            DISK_FULL
+        };
+        kind.raise(self.to_string())
+    }
 }
 
 impl std::fmt::Display for DiskTrouble {

@@ -5,6 +5,7 @@
 #![cfg_attr(not(test), deny(clippy::print_stdout, clippy::print_stderr))]
 
 pub mod certificates;
+pub mod conditions;
 pub mod connection;
 pub mod disk_health;
 pub mod holder;

@@ -125,6 +125,17 @@ pub struct FailedOperation {
     pub last_change: Option<String>,
 }
 
+impl FailedOperation {
+    /// The operation, and the agent's reason if it has given one.
+    #[must_use]
+    pub fn describe(&self) -> String {
+        match self.exit_reason.as_str() {
+            "" => format!("{} has failed", self.operation),
+            reason => format!("{} has failed: {reason}", self.operation),
+        }
+    }
+}
+
 /// The result of a fencing.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum FenceStatus {

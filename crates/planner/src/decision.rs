@@ -2,6 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 
+use crate::condition::Condition;
 use crate::step::Step;
 
 /// The state of a node, as `status` shows it.
@@ -74,8 +75,11 @@ pub struct Decision {
     pub steps: Vec<Step>,
     /// The reasons for the decision, as sentences.
     pub reasons: Vec<String>,
-    /// Problems that do not stop this node.
+    /// The problems that do not stop this node, each as one line.
     pub warnings: Vec<String>,
+    /// Those problems, and the reason of a block if commands have to recognise it.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub conditions: Vec<Condition>,
     /// The remedy for the operator; set only in [`State::Blocked`].
     pub remedy: Option<String>,
     /// Whether the agent reports a [`State::Blocked`] to Pacemaker at once. The flag is set if the peer may be able to
@@ -125,6 +129,7 @@ impl Decision {
             steps,
             reasons: vec![reason],
             warnings: Vec::new(),
+            conditions: Vec::new(),
             remedy,
             only_here: false,
             settled,
@@ -137,8 +142,13 @@ impl Decision {
         self
     }
 
-    pub(crate) fn warning(mut self, warning: impl Into<String>) -> Self {
-        self.warnings.push(warning.into());
+    pub(crate) fn warn(&mut self, condition: Condition) {
+        self.warnings.push(condition.to_string());
+        self.conditions.push(condition);
+    }
+
+    pub(crate) fn warning(mut self, condition: Condition) -> Self {
+        self.warn(condition);
         self
     }
 

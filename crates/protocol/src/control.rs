@@ -2,6 +2,7 @@
 //! connection. A hold lasts as long as its connection.
 
 use serde::{Deserialize, Serialize};
+use two_node_ha_planner::condition::Condition;
 use two_node_ha_planner::observation::{Drbd, Mount, Observation, Request as Wanted, Services};
 use two_node_ha_planner::record::{Resolution, Trust};
 use two_node_ha_planner::split_brain::Side;
@@ -136,6 +137,12 @@ impl Status {
     /// `drbd.suspended`, DRBD's own term; both are read. An older command still shows a new agent's status correctly,
     /// because the status also describes the suspension in its text fields.
     pub const VERSION: u32 = 2;
+
+    /// Adds a condition, and its line for those who read only `warnings`.
+    pub fn raise(&mut self, condition: Condition) {
+        self.warnings.push(condition.to_string());
+        self.conditions.push(condition);
+    }
 }
 
 /// The status of the agent and its node.
@@ -153,8 +160,11 @@ pub struct Status {
     pub settled: bool,
     /// The reasons for the state.
     pub reasons: Vec<String>,
-    /// Warnings.
+    /// The conditions that do not stop the agent, each as one line.
     pub warnings: Vec<String>,
+    /// What the agent finds wrong with its node. Older agents send only `warnings`.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub conditions: Vec<Condition>,
     /// The remedy, if the agent is blocked.
     pub remedy: Option<String>,
     /// The current action.

@@ -12,8 +12,8 @@ const MOST: [(&str, u32); 6] = [
     ("two-node-ha-k8s-failover.service", 43),
     // No mount namespace, because that would keep the backing file in use.
     ("two-node-ha-loop@.service", 38),
-    // This service runs drbdsetup and crm_mon, which only read.
-    ("two-node-ha-metrics.service", 55),
+    // This service runs drbdsetup and crm_mon, which only read, and ssh.
+    ("two-node-ha-metrics.service", 60),
     // This service runs drbdadm, as the agent does.
     ("two-node-ha-verify.service", 66),
     // This service runs the snap's programs, drbdadm, LVM and ssh, and watches mounts.

@@ -56,6 +56,43 @@ pub fn sources() -> Vec<(PathBuf, String)> {
     found.into_iter().map(text).collect()
 }
 
+/// A kind of condition, as the sources declare it.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
+pub struct ConditionKind {
+    /// Its id.
+    pub id: String,
+    /// The name of its severity.
+    pub severity: String,
+    /// Its entry of the runbook.
+    pub entry: String,
+}
+
+/// Every call of a constructor of `Kind`, sorted by the id.
+///
+/// # Panics
+/// Where its arguments are not two literals.
+#[must_use]
+pub fn conditions() -> Vec<ConditionKind> {
+    let mut all = Vec::new();
+    for (file, text) in sources() {
+        for severity in ["blocked", "degraded", "unknown", "warning", "busy"] {
+            for call in text.split(&format!("Kind::{severity}(")).skip(1) {
+                let parts: Vec<&str> = call.splitn(5, '"').map(str::trim).collect();
+                let ["", id, ",", entry, _] = parts[..] else {
+                    panic!("{}: the id and the entry are not literals", file.display());
+                };
+                all.push(ConditionKind {
+                    id: id.into(),
+                    severity: severity.into(),
+                    entry: entry.into(),
+                });
+            }
+        }
+    }
+    all.sort();
+    all
+}
+
 /// Every `.rs` file below a directory.
 fn below(directory: &Path, found: &mut Vec<PathBuf>) {
     let entries = match std::fs::read_dir(directory) {

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use two_node_ha_docs::{read, sources};
+use two_node_ha_docs::{conditions, read, sources};
 
 const PAGE: &str = "man/two-node-ha-runbook.7";
 const CATALOG: &str = "packaging/two-node-ha.catalog";
@@ -13,9 +13,16 @@ const SEE: &str = "see two-node-ha-runbook(7), \"";
 /// What the programs say, and `journalctl -x` for them: each file with its text.
 fn messages() -> Vec<(String, String)> {
     let sources = sources().into_iter();
+    // This file makes the reference from a condition's entry.
+    let sources = sources.filter(|(file, _)| !file.ends_with("planner/src/condition.rs"));
     let mut all: Vec<_> = sources
         .map(|(file, text)| (file.display().to_string(), text))
         .collect();
+    all.extend(
+        conditions()
+            .into_iter()
+            .map(|kind| (kind.id, format!("{SEE}{}\"", kind.entry))),
+    );
     all.push((CATALOG.to_owned(), read(CATALOG)));
     all
 }

@@ -90,7 +90,9 @@ mod tests {
         );
         picture.cluster.as_mut().unwrap().nodes[1].online = false;
         assert_eq!(sign(&picture), None);
-        picture.cluster = Err("Pacemaker does not run here".into());
+        picture.cluster = Err(crate::health::silence::NoCluster::Stopped(
+            "Pacemaker does not run here".into(),
+        ));
         assert_eq!(sign(&picture), None);
     }
 }

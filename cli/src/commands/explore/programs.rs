@@ -280,9 +280,17 @@ impl World {
                 m.name, m.pacemaker, m.standby
             )
         };
+        let device = |device: &two_node_ha_config::FenceDevice| {
+            format!(
+                r#"<resource id="{}" resource_agent="stonith:fence_lab" role="Started" active="true" failed="false"/>"#,
+                device.name
+            )
+        };
+        let devices: String = self.config.fencing.devices.iter().map(device).collect();
         format!(
             "<pacemaker-result api-version=\"2.30\" request=\"crm_mon\"><summary><current_dc present=\"true\" name=\"haone\" \
-             with_quorum=\"true\"/></summary><nodes>{}</nodes><resources/><status code=\"0\" message=\"OK\"/></pacemaker-result>",
+             with_quorum=\"true\"/></summary><nodes>{}</nodes><resources>{devices}</resources>\
+             <status code=\"0\" message=\"OK\"/></pacemaker-result>",
             self.machines[..2].iter().map(node).collect::<String>()
         )
     }

@@ -1,31 +1,29 @@
 //! `two-node-ha metrics`: this node's state for Prometheus.
 
-mod text;
+pub mod text;
 
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 use std::sync::mpsc::{self, Receiver};
 use std::time::{Duration, Instant};
 
-use two_node_ha_command::System;
-use two_node_ha_config::Config;
 use two_node_ha_copies::time;
 use two_node_ha_disk::atomic::replace_with_mode;
 use two_node_ha_drbd as drbd;
 use two_node_ha_host::store::last_backup::LastBackup;
 use two_node_ha_host::{certificates, mounts};
 use two_node_ha_node::Paths;
-use two_node_ha_pacemaker as pacemaker;
 
 use crate::config_file::{Selection, choose};
+use crate::health::gather;
 use crate::output::failed;
-use crate::site::Agent;
+use crate::site::Site;
 use text::Seen;
 
 /// Print this node's state as metrics for Prometheus
 ///
-/// In the text format of OpenMetrics, from the agent, DRBD and Pacemaker. One that does not answer within 3
-/// seconds is left out, and `two_node_ha_up` says so.
+/// In the text format of OpenMetrics, from both agents, DRBD and Pacemaker. They include the conditions that
+/// `status` shows. A source that does not answer in time is left out, and `two_node_ha_up` says so.
 #[derive(Debug, Clone, clap::Args)]
 pub struct Args {
     /// Write the metrics to this file atomically, for the node exporter to read, instead of printing them
@@ -35,7 +33,7 @@ pub struct Args {
     selection: Selection,
 }
 
-/// Timeout for each source (agent, DRBD, Pacemaker). It is short so that one slow source does not delay the metrics of
+/// Timeout for each source (agents, DRBD, Pacemaker). It is short so that one slow source does not delay the metrics of
 /// the others; the next run retries it soon.
 const PATIENCE: Duration = Duration::from_secs(3);
 /// Extra time for killing a program that has timed out.
@@ -49,7 +47,11 @@ pub fn run(args: &Args) -> ExitCode {
         Ok(chosen) => chosen.config,
         Err(unusable) => return failed(unusable.for_standard_error()),
     };
-    let text = text::text(&look(&config, &paths));
+    let site = match Site::new(paths, config) {
+        Ok(site) => site,
+        Err(why) => return failed(why),
+    };
+    let text = text::text(&look(&site));
     match &args.output {
         None => out!("{text}"),
         Some(file) => {
@@ -79,29 +81,20 @@ fn replace(file: &Path, text: &str) -> Result<(), String> {
 }
 
 /// The state of this node, as far as its sources answer in time.
-fn look<'a>(config: &'a Config, paths: &Paths) -> Seen<'a> {
-    let system = System::rooted(paths.at("/".as_ref()));
+fn look(site: &Site) -> Seen<'static> {
+    let Site { paths, config, .. } = site;
     let until = Instant::now() + PATIENCE + MARGIN;
-    let agent = ask({
-        let paths = paths.clone();
-        move || Agent::new(&paths).status().ok()
-    });
-    let pacemaker = ask({
-        let system = system.clone();
-        move || pacemaker::query::status_within(&system, PATIENCE).ok()
-    });
-    let drbd = ask(move || drbd::query::now_within(&system, PATIENCE).ok());
+    let runner = site.runner.clone();
+    let drbd = ask(move || drbd::query::now_within(&runner, PATIENCE).ok());
     Seen {
         version: env!("CARGO_PKG_VERSION"),
-        config,
         at: time::now(),
         mount: mounts::of_volume(paths, config).ok(),
         certificate: certificates::all(paths, config)
             .first()
             .map(|first| first.at),
         backup: LastBackup::of(paths).succeeded,
-        agent: answer(&agent, until),
-        pacemaker: answer(&pacemaker, until),
+        pair: gather::conclusive_picture(site, PATIENCE),
         drbd: answer(&drbd, until)
             .and_then(|state| state.resource(&config.volume.resource).cloned()),
     }
@@ -142,8 +135,7 @@ mod tests {
         fs::write(root.path().join("proc/self/mountinfo"), "").unwrap();
 
         let began = Instant::now();
-        let config = world::config();
-        let text = text::text(&look(&config, &paths));
+        let text = text::text(&look(&Site::new(paths, world::config()).unwrap()));
         let took = began.elapsed();
         assert!(took < PATIENCE + 4 * MARGIN, "{took:?}");
         for line in [

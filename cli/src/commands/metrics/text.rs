@@ -4,29 +4,29 @@
 //! exporter's textfile collector reads. All metrics are gauges, because the older format rejects OpenMetrics'
 //! `stateset` and `info` types. It treats `# EOF` as a comment.
 
+use std::collections::BTreeSet;
 use std::fmt::{Display, Write as _};
 
 use two_node_ha_config::Config;
 use two_node_ha_drbd::Resource;
 use two_node_ha_pacemaker::{FenceStatus, Status as Cluster};
 use two_node_ha_planner::State;
+use two_node_ha_planner::condition::Condition;
 use two_node_ha_planner::observation::{Mount, Services};
 use two_node_ha_protocol::control::Status;
+
+use crate::health::picture::PairStatus;
 
 /// The state of a node. A source that has not answered is `None`.
 pub struct Seen<'a> {
     /// The version of this program.
     pub version: &'a str,
-    /// The names of nodes and resources.
-    pub config: &'a Config,
     /// The time of collection, in Unix seconds.
     pub at: u64,
-    /// What the agent says.
-    pub agent: Option<Status>,
+    /// What the agents and Pacemaker say.
+    pub pair: PairStatus,
     /// The state of the volume's DRBD resource.
     pub drbd: Option<Resource>,
-    /// What Pacemaker says.
-    pub pacemaker: Option<Cluster>,
     /// What is mounted where the volume belongs.
     pub mount: Option<Mount>,
     /// When the first certificate expires, in Unix seconds.
@@ -35,9 +35,12 @@ pub struct Seen<'a> {
     pub backup: Option<u64>,
 }
 
-/// All metrics. A label has one of a few fixed values, never the name of a node or a text from elsewhere.
+/// All metrics. A label has one of a few fixed values, never the name of a node or a message.
 pub fn text(seen: &Seen<'_>) -> String {
     let mut out = Text(String::new());
+    let config = &seen.pair.config;
+    let status = seen.pair.me().status.as_ref().ok();
+    let cluster = seen.pair.cluster.as_ref().ok();
     out.family(
         "build_info",
         "The version of two-node-ha that collected these metrics.",
@@ -48,7 +51,7 @@ pub fn text(seen: &Seen<'_>) -> String {
         "datastore_info",
         "The datastore of Kubernetes.",
         "datastore",
-        [(seen.config.k8s.datastore().name(), 1)],
+        [(config.k8s.datastore().name(), 1)],
     );
     out.value(
         "observed_timestamp_seconds",
@@ -60,9 +63,9 @@ pub fn text(seen: &Seen<'_>) -> String {
         "Whether the agent, DRBD's resource and Pacemaker have answered here.",
         "source",
         [
-            ("agent", seen.agent.is_some()),
+            ("agent", status.is_some()),
             ("drbd", seen.drbd.is_some()),
-            ("pacemaker", seen.pacemaker.is_some()),
+            ("pacemaker", cluster.is_some()),
         ],
     );
     out.value(
@@ -75,7 +78,8 @@ pub fn text(seen: &Seen<'_>) -> String {
         "When this node last made a backup in its directory, and backup.command took it.",
         seen.backup,
     );
-    if let Some(status) = &seen.agent {
+    conditions(&mut out, &seen.pair);
+    if let Some(status) = status {
         agent(&mut out, status);
     }
     if let Some(mount) = &seen.mount {
@@ -94,10 +98,44 @@ pub fn text(seen: &Seen<'_>) -> String {
     if let Some(resource) = &seen.drbd {
         drbd(&mut out, resource);
     }
-    if let Some(cluster) = &seen.pacemaker {
-        pacemaker(&mut out, cluster, seen.config);
+    if let Some(cluster) = cluster {
+        pacemaker(&mut out, cluster, config);
     }
     out.0 + "# EOF\n"
+}
+
+fn conditions(out: &mut Text, pair: &PairStatus) {
+    let all = pair.conditions();
+    out.flag(
+        "can_take_over",
+        "Whether one node is the voter, and the other can take over.",
+        Some(pair.is_well()),
+    );
+    out.head(
+        "condition",
+        "1 for each condition that `two-node-ha status` has.",
+    );
+    // The node exporter drops a whole file in which a series stands twice.
+    let series: BTreeSet<_> = all.iter().map(|one| labels(one, &pair.me().name)).collect();
+    for labels in series {
+        let _ = writeln!(out.0, "two_node_ha_condition{{{labels}}} 1");
+    }
+}
+
+/// The id and the entry may come from the other node.
+fn labels(condition: &Condition, me: &str) -> String {
+    let plain = |text: &str| text.replace(|c: char| c.is_control() || c == '"' || c == '\\', " ");
+    let node = match condition.node.as_deref() {
+        None => "both",
+        Some(node) if node == me => "here",
+        Some(_) => "peer",
+    };
+    format!(
+        "id=\"{}\",node=\"{node}\",runbook=\"{}\",severity=\"{}\"",
+        plain(&condition.id),
+        plain(&condition.runbook),
+        condition.severity.name()
+    )
 }
 
 fn agent(out: &mut Text, status: &Status) {
@@ -123,7 +161,7 @@ fn agent(out: &mut Text, status: &Status) {
     );
     out.value(
         "warnings",
-        "How many warnings `two-node-ha status` has.",
+        "How many warnings the agent here has.",
         Some(status.warnings.len()),
     );
     out.value(
@@ -335,6 +373,7 @@ mod tests {
     use two_node_ha_planner::world;
 
     use super::*;
+    use crate::health::situations::{healthy, on, silent};
 
     /// `two-node-ha status --json` of an agent, without what no metric says.
     const STATUS: &str = r#"{"format": 2, "node": "haone", "peer": "hatwo", "state": "primary-running",
@@ -405,13 +444,14 @@ exists -
         );
         let config = world::config();
         let drbd = parse_events2(RESYNC).unwrap();
+        let mut pair = on("haone", healthy());
+        pair.nodes[0].status = Ok(serde_json::from_str(STATUS).unwrap());
+        pair.cluster = Ok(cluster(&config));
         let seen = Seen {
             version: "1.2.3",
-            config: &config,
             at: 1_796_000_000,
-            agent: Some(serde_json::from_str(STATUS).unwrap()),
+            pair,
             drbd: drbd.resource("r0").cloned(),
-            pacemaker: Some(cluster(&config)),
             mount: Some(Mount::ReadWrite),
             certificate: Some(1_827_000_000),
             backup: Some(1_795_990_000),
@@ -425,15 +465,15 @@ exists -
 
     #[test]
     fn an_unknown_metric_is_omitted_and_never_zero() {
-        let config = world::config();
+        let mut pair = healthy();
+        silent(&mut pair, "hatwo");
+        // An election: nobody can say who has quorum.
+        pair.cluster = Ok(Cluster::default());
         let seen = Seen {
             version: "1.2.3",
-            config: &config,
             at: 0,
-            agent: None,
+            pair,
             drbd: None,
-            // An election: nobody can say who has quorum.
-            pacemaker: Some(Cluster::default()),
             mount: None,
             certificate: None,
             backup: None,

@@ -154,7 +154,7 @@ impl Work<'_> {
                     labelling::restore(&*self.site.kube()?, node, saved, SETTLE)?;
                 }
                 maintenance::uncordon(&self.site, node);
-                until_both(&self.site, SETTLE, PairStatus::is_well)?;
+                until_both(&self.site, SETTLE, PairStatus::has_spare)?;
                 let nodes = self.pair.nodes();
                 nodes.both(|_| Task::RouteToPeer(false))?;
                 nodes.both(|_| Task::Readdressing(None))?;

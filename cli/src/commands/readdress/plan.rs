@@ -109,7 +109,7 @@ fn may_go_on(
             .filter(|voter| voter.name == nodes[node].node);
         voter.is_some() && picture.newest().is_on(node)
     };
-    if !picture.is_well() && !begun.is_some_and(|moving| works(1 - moving)) {
+    if !picture.has_spare() && !begun.is_some_and(|moving| works(1 - moving)) {
         return Err(format!("{} See `two-node-ha status`", picture.outlook().1));
     }
     for node in nodes {

@@ -141,7 +141,7 @@ fn has(node: &str, snap: &Installed) -> String {
 fn roles(picture: &PairStatus) -> Result<[String; 2], String> {
     let (_, words) = picture.outlook();
     match picture.voter() {
-        Some(voter) if picture.is_well_but_for_versions() => {
+        Some(voter) if picture.has_spare_but_for_versions() => {
             Ok([voter.name.clone(), picture.other(&voter.name).name.clone()])
         }
         _ => Err(format!(
@@ -183,7 +183,7 @@ impl Work<'_> {
                 RefreshStep::Refresh(node) => self.refresh(node, &stage.channel, timeout)?,
                 RefreshStep::Move(node) => r#move::to(self.site, node, within)?,
             }
-            until_both(self.site, within, PairStatus::is_well_but_for_versions)?;
+            until_both(self.site, within, PairStatus::has_spare_but_for_versions)?;
         }
         Ok(())
     }

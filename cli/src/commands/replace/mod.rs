@@ -70,7 +70,7 @@ pub(super) fn go(args: &Args, this: &ThisNode) -> Result<(), Failure> {
             format!("{why}\nA new machine has to be in no pair, and the old one has to be off: two-node-ha maintenance on {name}")
         })?;
     }
-    let cluster = picture.cluster.as_ref().map_err(String::clone)?;
+    let cluster = picture.cluster.as_ref().map_err(ToString::to_string)?;
     let seen = Seen {
         here: &here,
         there: &there,
@@ -110,7 +110,7 @@ pub(super) fn go(args: &Args, this: &ThisNode) -> Result<(), Failure> {
     };
     pair::take(&steps, |step| work.take(*step))
         .map_err(|why| format!("{why}\nRun the same command again to resume"))?;
-    until_both(site, SETTLE, PairStatus::is_well)?;
+    until_both(site, SETTLE, PairStatus::has_spare)?;
     outln!(
         "{name} is the spare. Run `two-node-ha doctor` on each node: it also tries the fence devices"
     );

@@ -5,6 +5,7 @@ use two_node_ha_config::{Backing, Config, PATH};
 use two_node_ha_host::snap::installed::minor;
 
 use crate::commands::joining::versions_fit;
+use crate::doctor::{DATASTORE, Lack, SNAP};
 use crate::tasks::{BackingDevice, Cluster, Configuration, Content, NodeState, Overwrite};
 
 /// A step on the way to two nodes. "There" is the machine that becomes the spare.
@@ -132,11 +133,9 @@ fn machine_obstacles(seen: &Seen<'_>, config: &Config, is_ours: bool) -> Vec<Str
     let Seen { here, there, .. } = *seen;
     let (name, snap) = (&there.node, &config.k8s.snap);
     // The snap is checked below, and sets its datastore up when it joins.
-    let is_early = |lack: &str| {
-        lack.starts_with("k8s snap ") || !there.member && lack.starts_with("datastore ")
-    };
-    let mut all = there.lacks.clone();
-    all.retain(|lack| !is_early(lack));
+    let is_early = |lack: &Lack| lack.check == SNAP || !there.member && lack.check == DATASTORE;
+    let lacks = there.lacks.iter().filter(|lack| !is_early(lack));
+    let mut all: Vec<_> = lacks.map(|lack| lack.words.clone()).collect();
     if here.restoring.is_some() {
         all.push(
             "would serve half a restore: finish that first; see two-node-ha-runbook(7), \"A restore has not finished\""
@@ -385,7 +384,12 @@ mod tests {
         type Fault = fn(&mut NodeState);
         let faults: [(Fault, &str); 8] = [
             (
-                |node| node.lacks.push("no corosync".into()),
+                |node| {
+                    node.lacks.push(Lack {
+                        check: "corosync".into(),
+                        words: "no corosync".into(),
+                    })
+                },
                 "hatwo: no corosync",
             ),
             (|node| node.moved = true, "other keys"),

@@ -154,7 +154,8 @@ fn check_nodes(site: &Site, seen: &[NodeState; 2], is_alone: bool) -> Result<(),
     let picture = picture_of(site);
     let is_online = picture
         .cluster
-        .as_ref()?
+        .as_ref()
+        .map_err(ToString::to_string)?
         .node(peer)
         .is_some_and(|node| node.online);
     if is_online || picture.peer().state().is_some() || !picture.is_voter_here() {

@@ -1,9 +1,10 @@
 //! The state of both nodes as JSON.
 
 use serde_json::{Map, Value, json};
+use two_node_ha_planner::condition::Severity;
 use two_node_ha_protocol::control::Status;
 
-use crate::health::picture::{PairStatus, Urgency};
+use crate::health::picture::PairStatus;
 
 /// The version of the JSON of `two-node-ha status --json`. Versions 1 and 2 describe one node alone, as `--here` still
 /// does. Their fields are still there beside those of version 3.
@@ -39,19 +40,20 @@ pub fn of(picture: &PairStatus) -> Value {
             "silent": node.status.as_ref().err().map(ToString::to_string),
         })
     });
-    let problems: Vec<Value> = picture
-        .problems
+    let conditions = picture.conditions();
+    // The same list, in the form that older scripts read.
+    let problems: Vec<Value> = conditions
         .iter()
-        .map(|problem| {
+        .map(|condition| {
             json!({
-                "weight": match problem.weight {
-                    Urgency::Blocked => "blocked",
-                    Urgency::Warning => "warning",
-                    Urgency::Busy => "busy",
+                "weight": match condition.severity {
+                    Severity::Blocked => "blocked",
+                    Severity::Degraded | Severity::Unknown | Severity::Warning => "warning",
+                    Severity::Busy => "busy",
                 },
-                "node": problem.node,
-                "what": problem.what,
-                "remedy": problem.remedy,
+                "node": condition.node,
+                "what": condition.what,
+                "remedy": condition.advice(),
             })
         })
         .collect();
@@ -59,7 +61,7 @@ pub fn of(picture: &PairStatus) -> Value {
         let online = cluster.nodes.iter().filter(|node| node.online);
         json!({
             "online": online.map(|node| &node.name).collect::<Vec<_>>(),
-            "voter_role": cluster.active_on(&picture.role),
+            "voter_role": picture.node_with_role(),
             "maintenance": cluster.maintenance_mode,
             "fencing": cluster.stonith_enabled,
             "failures": cluster.failures.len(),
@@ -77,6 +79,7 @@ pub fn of(picture: &PairStatus) -> Value {
         ("format", json!(VERSION)),
         ("outlook", json!(outlook.name())),
         ("summary", json!(words)),
+        ("conditions", json!(conditions)),
         ("problems", json!(problems)),
         ("nodes", json!(nodes)),
         ("cluster", json!(cluster)),

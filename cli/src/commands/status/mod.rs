@@ -8,14 +8,14 @@ use std::io::{IsTerminal as _, stdout};
 use std::process::ExitCode;
 use std::time::{Duration, SystemTime};
 
-use two_node_ha_host::release::SecondMount;
 use two_node_ha_node::Paths;
 
 use crate::config_file::{Selection, choose, warn_beside};
 use crate::exit;
 use crate::failure::Failure;
-use crate::health::gather;
-use crate::health::picture::{INIT, Outlook, PairStatus};
+use crate::health::conditions::INIT;
+use crate::health::picture::PairStatus;
+use crate::health::{Outlook, gather};
 use crate::output::{self, failed};
 use crate::site::{Site, changes};
 use screen::{Look, patience, screen};
@@ -83,9 +83,6 @@ fn both(args: &Args, paths: &Paths) -> Result<ExitCode, Failure> {
     let mut picture = args.gather(&site);
     let said = picture.me().status.as_ref().ok();
     warn_beside(paths, said.map_or(&[], |status| &status.warnings));
-    if let Some(second) = SecondMount::here(&site.config, paths) {
-        errln!("warning: {}: {}", second.outlook(), second.remedy());
-    }
     if args.watch {
         picture = watch(args, &site, picture)?;
     } else {
@@ -99,7 +96,7 @@ fn both(args: &Args, paths: &Paths) -> Result<ExitCode, Failure> {
     })
 }
 
-fn text(as_json: bool, picture: &PairStatus) -> Result<String, Failure> {
+pub fn text(as_json: bool, picture: &PairStatus) -> Result<String, Failure> {
     match as_json {
         true => output::json(&json::of(picture)),
         false => Ok(screen(picture, look(), SystemTime::now())),

@@ -1,16 +1,18 @@
-//! The state of both nodes as text: the problems first, with their remedies.
+//! The state of both nodes as text: the conditions first, with their remedies.
 
 use std::fmt::Write as _;
 use std::time::{Duration, SystemTime};
 
 use two_node_ha_config::{FloatingAddress, format_ago};
 use two_node_ha_pacemaker::FenceStatus;
+use two_node_ha_planner::condition::Severity;
 use two_node_ha_planner::observation::{Mount, Services};
 use two_node_ha_protocol::control::Status;
 use two_node_ha_protocol::history::Kind;
 
 use super::here::{compared, mounted};
-use crate::health::picture::{Node, Outlook, PairStatus, Urgency};
+use crate::health::Outlook;
+use crate::health::picture::{Node, PairStatus};
 use crate::health::silence::Silence;
 use crate::output::wrapped;
 
@@ -33,22 +35,33 @@ pub fn screen(picture: &PairStatus, look: Look, now: SystemTime) -> String {
         Outlook::Blocked | Outlook::NoAgent => RED,
     };
     let mut text = format!("{}\n", look.painted(&words, colour));
-    for problem in &picture.problems {
-        let (label, colour) = match problem.weight {
-            Urgency::Blocked => ("BLOCKED", RED),
-            Urgency::Warning => ("warning", YELLOW),
-            Urgency::Busy => ("busy", BOLD),
+    let conditions = picture.conditions();
+    for condition in &conditions {
+        let (label, colour) = match condition.severity {
+            Severity::Blocked => ("BLOCKED", RED),
+            Severity::Degraded => ("DEGRADED", YELLOW),
+            Severity::Unknown => ("unknown", YELLOW),
+            Severity::Warning => ("warning", YELLOW),
+            Severity::Busy => ("busy", BOLD),
         };
-        let node = problem.node.as_ref().map(|node| format!("{node}: "));
-        let what = node.unwrap_or_default() + &problem.what;
         let first = look.painted(&format!("{label:<LABEL$}"), colour);
-        text += &format!("\n{first}{}", wrapped(&what, look.width, LABEL));
-        if let Some(remedy) = &problem.remedy {
-            let label = format!("\n{:<LABEL$}", "      do:");
-            text += &(label + &wrapped(remedy, look.width, LABEL));
+        text += &format!(
+            "\n{first}{}",
+            wrapped(&condition.describe(), look.width, LABEL)
+        );
+        // What passes by itself needs no reading.
+        if condition.severity != Severity::Busy || condition.remedy.is_some() {
+            let lines = condition
+                .remedy
+                .clone()
+                .into_iter()
+                .chain([condition.reference()]);
+            for (label, line) in ["      do:", ""].into_iter().zip(lines) {
+                text += &format!("\n{label:<LABEL$}{}", wrapped(&line, look.width, LABEL));
+            }
         }
     }
-    if !picture.problems.is_empty() {
+    if !conditions.is_empty() {
         text += "\n";
     }
     text += "\n";
@@ -76,7 +89,7 @@ fn table(picture: &PairStatus, look: Look) -> String {
         Some(match (member.online, member.standby) {
             (false, _) => "offline",
             (true, true) => "online, on standby",
-            (true, false) if cluster.active_on(&picture.role) == Some(&node.name) => {
+            (true, false) if picture.node_with_role() == Some(&node.name) => {
                 "online, has the voter's role"
             }
             (true, false) => "online",
@@ -151,7 +164,7 @@ fn services(status: &Status) -> String {
 fn volume(node: &Node) -> String {
     let (drbd, mount) = match (&node.status, &node.seen) {
         (Ok(status), _) => (&status.drbd, Some(&status.mount)),
-        (Err(_), Some((drbd, mount))) => (drbd, mount.as_ref()),
+        (Err(_), Some(seen)) => (&seen.drbd, seen.mount.as_ref()),
         (Err(_), None) => return "-".into(),
     };
     // Keep only the role and disk state. The rest of the summary describes the connection, which both nodes share.

@@ -1,6 +1,7 @@
 //! etcd: one member, whose data directory is on the volume. The voter runs it with its own arguments and certificates,
 //! and etcd recovers from a crash by itself. The spare runs no member.
 
+pub mod alarms;
 pub mod client;
 pub mod directory;
 pub mod members;

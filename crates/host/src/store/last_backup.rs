@@ -4,6 +4,7 @@ use serde::{Deserialize, Serialize};
 use two_node_ha_config::Schedule;
 use two_node_ha_copies::time;
 use two_node_ha_node::Paths;
+use two_node_ha_planner::condition::{Condition, Kind};
 use two_node_ha_planner::printable::printable;
 use two_node_ha_versioned::Versioned;
 
@@ -43,7 +44,7 @@ impl LastBackup {
     }
 
     /// Warns if the last backup has failed, or if two in a row were missed.
-    pub fn warning(&self, schedule: Schedule, now: u64) -> Option<String> {
+    pub fn condition(&self, schedule: Schedule, now: u64) -> Option<Condition> {
         let allowed = 2 * schedule.period()?.as_secs() + GRACE;
         let overdue = self
             .succeeded
@@ -52,9 +53,7 @@ impl LastBackup {
             Some(why) => format!("the last backup has failed: {why}"),
             None => format!("no backup was made since {}", time::text(overdue?)),
         };
-        Some(format!(
-            "{what}; see two-node-ha-runbook(7), \"A backup has failed\""
-        ))
+        Some(Kind::warning("backup-failed", "A backup has failed").raise(what))
     }
 }
 
@@ -69,7 +68,7 @@ mod tests {
         let root = tempfile::tempdir().unwrap();
         let paths = Paths::rooted(root.path().into());
         std::fs::create_dir_all(paths.state()).unwrap();
-        let warning = |schedule, now| LastBackup::of(&paths).warning(schedule, now);
+        let warning = |schedule, now| Some(LastBackup::of(&paths).condition(schedule, now)?.what);
         assert_eq!(warning(Schedule::Daily, 1 << 40), None);
         LastBackup::record(&paths, 1000, None).unwrap();
         assert_eq!(warning(Schedule::Hourly, 1000 + 3 * 3600), None);

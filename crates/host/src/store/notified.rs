@@ -7,9 +7,14 @@ use serde::{Deserialize, Serialize};
 use two_node_ha_config::Notify;
 use two_node_ha_disk::{atomic, private_directory};
 use two_node_ha_node::Paths;
+use two_node_ha_planner::condition::{Condition, Kind};
 
-/// How the warning begins by which the peer learns that it has to report in this node's place.
-pub const UNDELIVERED: &str = "a notification could not be sent";
+/// By this condition the peer learns that it has to report in this node's place.
+pub const UNDELIVERED: Kind =
+    Kind::warning("notification-failed", "A notification could not be sent");
+
+/// How its warning begins. Older versions know it by that alone.
+pub const UNDELIVERED_WORDS: &str = "a notification could not be sent";
 
 /// What is wrong.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -45,11 +50,9 @@ impl Memory {
         atomic::replace(&paths.notified(), &serde_json::to_vec(self)?)
     }
 
-    pub fn warning(&self) -> Option<String> {
-        Some(format!(
-            "{UNDELIVERED}: {}; see two-node-ha-runbook(7), \"A notification could not be sent\"",
-            self.failure.as_ref()?
-        ))
+    pub fn condition(&self) -> Option<Condition> {
+        let why = self.failure.as_ref()?;
+        Some(UNDELIVERED.raise(format!("{UNDELIVERED_WORDS}: {why}")))
     }
 
     /// Notes the state, and returns whether to report it. A node that is not `in_charge` reports only the end of what

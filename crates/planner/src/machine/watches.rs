@@ -9,12 +9,13 @@
 use two_node_ha_config::Config;
 
 use super::Machine;
+use crate::condition::Kind;
 use crate::decision::{Decision, State};
 use crate::observation::{MissingServices, Observation, Request, Services};
 use crate::plan::plan;
 use crate::step::Step;
 
-const SEE: &str = "see two-node-ha-runbook(7), \"The datastore does not answer\"";
+const DEAD: Kind = Kind::warning("watches-dead", "The datastore does not answer");
 
 /// The state of k8s-dqlite's watches.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Hash)]
@@ -69,9 +70,9 @@ impl Machine {
             o.node
         );
         if self.reads.watches.restarted {
-            return decision.warning(format!(
-                "{said}. It was restarted for that, which has not helped, and is left alone; {SEE}"
-            ));
+            return decision.warning(DEAD.raise(format!(
+                "{said}. It was restarted for that, which has not helped, and is left alone"
+            )));
         }
         // k8s-dqlite is stopped only if it would be started again at once.
         let stopped = Observation {
@@ -97,10 +98,10 @@ impl Machine {
                     settled: false,
                     ..decision
                 };
-                return later.warning(format!(
-                    "{said}. It needs a restart, which is not possible at the moment: {}; {SEE}",
+                return later.warning(DEAD.raise(format!(
+                    "{said}. It needs a restart, which is not possible at the moment: {}",
                     then.reasons.join("; ")
-                ));
+                )));
             }
         }
         let state = match o.request {

@@ -3,6 +3,7 @@
 use two_node_ha_config::Difference;
 
 use super::Decision;
+use crate::condition::Kind;
 use crate::observation::{Asked, Observation};
 
 /// The number of differences that a message lists. A longer list would add nothing useful.
@@ -11,7 +12,8 @@ const MOST: usize = 4;
 /// Adds warnings about the configurations, whatever the decision is.
 pub(super) fn warn(o: &Observation, decision: &mut Decision) {
     if let Some(trouble) = &o.configuration {
-        decision.warnings.push(trouble.clone());
+        let kind = Kind::warning("configuration-unusable", "The configuration cannot be used");
+        decision.warn(kind.raise(trouble));
     }
     if !o.differences.is_empty() {
         let consequence = if critical(o).is_empty() {
@@ -19,11 +21,14 @@ pub(super) fn warn(o: &Observation, decision: &mut Decision) {
         } else {
             ", and while they do the role is not taken over from a live node"
         };
-        decision.warnings.push(format!(
-            "the two nodes' configurations differ{consequence}: {}. {}",
-            in_words(o.differences.iter(), &o.peer),
-            remedy(&o.peer)
-        ));
+        decision.warn(
+            Kind::warning("configurations-differ", "The configurations differ")
+                .raise(format!(
+                    "the two nodes' configurations differ{consequence}: {}",
+                    in_words(o.differences.iter(), &o.peer)
+                ))
+                .with_remedy(remedy(&o.peer)),
+        );
     }
 }
 

@@ -1,6 +1,7 @@
 //! Copies of the volume that may differ although DRBD says that they are the same.
 
 use super::Decision;
+use crate::condition::Kind;
 use crate::observation::Observation;
 use crate::record::Doubt;
 
@@ -35,12 +36,14 @@ pub(super) fn warn(o: &Observation, decision: &mut Decision) {
         Some(copy) => format!("{copy} does not take over with it"),
         None => "neither node takes over with its own".to_owned(),
     };
-    decision.warnings.push(format!(
-        "the copies of the volume may differ, although DRBD considers them the same: {}, and {whose}. What to type: \
-         {}; see two-node-ha-runbook(7), \"The copies may differ\"",
-        why(o, doubt),
-        remedy(o, doubt)
-    ));
+    decision.warn(
+        Kind::warning("copies-may-differ", "The copies may differ")
+            .raise(format!(
+                "the copies of the volume may differ, although DRBD considers them the same: {}, and {whose}",
+                why(o, doubt)
+            ))
+            .with_remedy(remedy(o, doubt)),
+    );
 }
 
 fn why(o: &Observation, doubt: &Doubt) -> String {

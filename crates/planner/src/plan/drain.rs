@@ -1,6 +1,7 @@
 //! Leaves the volume: before Pacemaker unmounts it, or after the failover unit has died.
 
 use super::{Decision, State, Step, Target, stop_if_needed, suspended_io};
+use crate::condition::Kind;
 use crate::observation::{LinkTarget, Mount, Observation, Request};
 
 pub(super) fn plan(o: &Observation) -> Decision {
@@ -44,10 +45,10 @@ pub(super) fn plan(o: &Observation) -> Decision {
 /// be skipped safely. After the unmount, a leftover link points into an empty, immutable directory. A leftover token
 /// lets no service start unless the failover unit holds the role.
 fn leave_without_disk(o: &Observation, why: &str) -> Decision {
-    let warning = format!(
+    let warning = Kind::warning("released-without-disk", "A file system is full").raise(format!(
         "{why}. The k8s services are stopped, so the volume is released anyway; until this node's own disk can be \
-         written again nothing starts here; see two-node-ha-runbook(7), \"A file system is full\""
-    );
+         written again nothing starts here"
+    ));
     let decision = match o.request {
         Request::Release => Decision::act(
             State::Draining,

@@ -7,6 +7,7 @@
 use two_node_ha_config::Config;
 
 use super::{Decision, suspended_io};
+use crate::condition::Kind;
 use crate::observation::Observation;
 
 /// The voter has failed after this many reads in a row without an answer. A single miss may come from a short overload,
@@ -41,12 +42,13 @@ pub(super) fn warn(o: &Observation, decision: &mut Decision) {
         && o.is_running_voter()
         && !suspended_io::is_suspended(o)
     {
-        decision.warnings.push(format!(
+        let kind = Kind::warning("datastore-slow", "The datastore does not answer");
+        decision.warn(kind.raise(format!(
             "the datastore did not answer when it was read ({} of {MISSES} times in a row that make \
-             the voter fail): {}; see two-node-ha-runbook(7), \"The datastore does not answer\"",
+             the voter fail): {}",
             o.health.misses,
             last_miss(o)
-        ));
+        )));
     }
 }
 

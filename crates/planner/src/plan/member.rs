@@ -11,10 +11,12 @@ use two_node_ha_config::Config;
 
 use super::{Decision, State, Step};
 use crate::Database;
+use crate::condition::Kind;
 use crate::observation::{Contents, Directories, LinkTarget, Observation, Services, Standing};
 
-/// The reason of a blocked node on which the snap's command to join can be typed now.
-pub const READY_TO_JOIN: &str = "this node is in no Kubernetes cluster, and cannot take over";
+/// A blocked node on which the snap's command to join can be typed now.
+pub const READY_TO_JOIN: Kind =
+    Kind::blocked("ready-to-join", "This node is in no Kubernetes cluster");
 
 /// Whether the snap's command to join a cluster is running here.
 pub(super) fn is_joining(o: &Observation) -> bool {
@@ -100,13 +102,12 @@ fn ready_to_join(o: &Observation, config: &Config) -> Decision {
             "on {peer}: `k8s get-join-token {node}`; here: `k8s join-cluster TOKEN --name={node}{address}`"
         ),
     };
-    Decision::blocked(
-        READY_TO_JOIN,
-        format!(
-            "{commands}. Then it becomes the spare by itself; see two-node-ha-runbook(7), \
-             \"This node is in no Kubernetes cluster\""
-        ),
-    )
+    let condition = READY_TO_JOIN
+        .raise("this node is in no Kubernetes cluster, and cannot take over")
+        .with_remedy(format!("{commands}. Then it becomes the spare by itself"));
+    let mut decision = Decision::blocked(&condition.what, condition.advice());
+    decision.conditions.push(condition);
+    decision
 }
 
 /// Blocks a running spare that is not a member any more, because it was removed while it was off, or its join has

@@ -29,6 +29,7 @@ use two_node_ha_config::Config;
 
 pub use member::READY_TO_JOIN;
 
+use crate::condition::Kind;
 use crate::decision::{Decision, State};
 use crate::step::{Step, Target};
 
@@ -94,9 +95,7 @@ fn warn_of_last_failure(o: &Observation, decision: &mut Decision) {
     if let Some(why) = o.last_failure.as_ref().filter(|_| !decision.settled) {
         let mut said = decision.reasons.iter().chain(&decision.warnings);
         if !said.any(|said| said.contains(why)) {
-            decision.warnings.push(format!(
-                "{why}; see two-node-ha-runbook(7), \"A step has failed\""
-            ));
+            decision.warn(Kind::warning("step-failed", "A step has failed").raise(why));
         }
     }
 }

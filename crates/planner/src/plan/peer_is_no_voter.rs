@@ -3,6 +3,7 @@
 use two_node_ha_config::{Config, FencingMode};
 
 use super::{Decision, State, Step};
+use crate::condition::Kind;
 use crate::observation::{Asked, Observation, PeerNode};
 use crate::record::Epoch;
 
@@ -122,7 +123,11 @@ fn online_and_silent(o: &Observation, config: &Config, epoch: &Epoch, why: &str)
                 limit.as_secs()
             ),
         )
-        .warning(format!("{silent}. What to look at: {look}")));
+        .warning(
+            Kind::warning("takeover-waits-for-peer", "The other node does not answer")
+                .raise(&silent)
+                .with_remedy(look),
+        ));
     }
     not(Decision::act(
         State::PrimaryPrep,

@@ -8,6 +8,7 @@
 use two_node_ha_config::Config;
 
 use super::{Decision, State, Step, rest};
+use crate::condition::Kind;
 use crate::observation::{Observation, Request, Services};
 
 /// Leaves the services to snapd during a refresh, and restarts those that still run from the old revision after it.
@@ -40,11 +41,11 @@ fn leave_to_snapd(o: &Observation, decision: &mut Decision) {
         }
         return;
     }
-    decision.warnings.push(
+    let kind = Kind::warning("snap-refreshing", "The snap is being refreshed");
+    decision.warn(kind.raise(
         "snapd is refreshing the snap: the services that it stops are left alone until it has started them \
-         again (`snap changes`); see two-node-ha-runbook(7), \"The snap is being refreshed\""
-            .into(),
-    );
+         again (`snap changes`)",
+    ));
 }
 
 fn needs_the_snap(step: &Step) -> bool {
@@ -82,12 +83,17 @@ fn restart_outdated(o: &Observation, config: &Config, decision: &mut Decision) {
     let names: Vec<&str> = o.snap.outdated.iter().map(String::as_str).collect();
     let names = names.join(", ");
     if decision.state == State::PrimaryRunning {
-        decision.warnings.push(format!(
-            "still running from a revision of the snap that is not the installed one: {names}. A restart here \
-             interrupts the datastore, so you choose when: `two-node-ha move {}` moves the role to the other node \
-             and restarts them; see two-node-ha-runbook(7), \"A service runs from an old revision\"",
-            o.peer
-        ));
+        decision.warn(
+            Kind::warning("old-revision", "A service runs from an old revision")
+                .raise(format!(
+                    "still running from a revision of the snap that is not the installed one: {names}. A restart \
+                     here interrupts the datastore, so you choose when"
+                ))
+                .with_remedy(format!(
+                    "`two-node-ha move {}` moves the role to the other node and restarts them",
+                    o.peer
+                )),
+        );
         return;
     }
     let is_spare = o.request == Request::None && decision.steps.is_empty();

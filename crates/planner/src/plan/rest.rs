@@ -2,6 +2,7 @@
 //! backoff. Their failure never changes a node's role. That includes k8sd: the datastore accepts writes without it.
 
 use super::{Decision, State, Step, evidence, member, spare};
+use crate::condition::Kind;
 use crate::observation::{Asked, LinkTarget, Mount, Observation, Request, Services};
 
 /// Warns of the services that do not run, and starts them if they may run and there is nothing else to do.
@@ -24,12 +25,14 @@ pub(super) fn plan(o: &Observation, decision: &mut Decision) {
         .iter()
         .map(|name| format!("-u 'snap.*.{name}.service'"))
         .collect();
-    decision.warnings.push(format!(
-        "{subject} {verb} not run, or not for long, although the datastore does: the agent keeps trying to start \
-         the missing services (`journalctl -b {}`); see two-node-ha-runbook(7), \"A service of the snap does not \
-         run\"",
-        units.join(" ")
-    ));
+    decision.warn(
+        Kind::warning("services-down", "A service of the snap does not run")
+            .raise(format!(
+                "{subject} {verb} not run, or not for long, although the datastore does: the agent keeps trying to \
+                 start the missing services"
+            ))
+            .with_remedy(format!("`journalctl -b {}`", units.join(" "))),
+    );
     if o.rest.due && decision.steps.is_empty() && may_start(o, decision) {
         decision.steps.push(Step::StartRest);
         decision.settled = false;

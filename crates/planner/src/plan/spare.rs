@@ -8,6 +8,7 @@ use super::{
     stale_constraint, stop_if_needed, suspended_io,
 };
 use crate::Database;
+use crate::condition::Kind;
 use crate::observation::{
     Asked, Contents, End, LinkTarget, Mount, MountPoint, Observation, Promotion, Role, Services,
     Standing,
@@ -125,6 +126,7 @@ pub(super) fn is_confirmed_by_volume(o: &Observation, report: &Report) -> bool {
 /// over for ever. Until both copies are equal nothing here is changed for that epoch. Once they are, a takeover reads
 /// the real epoch from the volume.
 fn follow_implausible_epoch(o: &Observation, config: &Config, report: &Report) -> Decision {
+    let kind = Kind::warning("epoch-not-trusted", "The epoch is not trusted");
     let said = format!(
         "{} says that it runs a voter of epoch {}, and this node knows {}",
         o.peer, report.epoch, o.journal.highest_epoch
@@ -133,26 +135,24 @@ fn follow_implausible_epoch(o: &Observation, config: &Config, report: &Report) -
         let warning = format!(
             "{said}: that is too far ahead to be trusted without the volume. Until both copies of it are equal ({}) \
              nothing here is changed for it, and an older volume is not taken over. If this node's disk is new, or \
-             was restored, this is expected; otherwise look at both nodes' `two-node-ha status`; see \
-             two-node-ha-runbook(7), \"The epoch is not trusted\"",
+             was restored, this is expected; otherwise look at both nodes' `two-node-ha status`",
             o.drbd.summary
         );
         return Decision::wait(
             waiting_state(o),
             format!("{said}; this node waits until both copies of the volume are equal"),
         )
-        .warning(warning);
+        .warning(kind.raise(warning));
     }
     let decision = become_spare(o, config, report.epoch);
     // A node that knows no epoch is new, and needs no warning.
     if o.journal.highest_epoch == 0 {
         return decision;
     }
-    decision.warning(format!(
+    decision.warning(kind.raise(format!(
         "{said}. It is not remembered: the record on the volume says which it is once that is mounted here. Unless \
-         this node was restored from a backup, look at both nodes' `two-node-ha status`; see \
-         two-node-ha-runbook(7), \"The epoch is not trusted\""
-    ))
+         this node was restored from a backup, look at both nodes' `two-node-ha status`"
+    )))
 }
 
 /// Makes this node the spare of this epoch.
@@ -326,9 +326,9 @@ fn wait_until_fetched(o: &Observation, database: Database, end: &End) -> Decisio
     let warning = format!(
         "the voter role of {database} was handed over to this node's own disk, which is not replicated (k8s-dqlite \
          on {0} was asked to stop). The agent on {0} copies the entries written here, up to index {index}, onto the \
-         volume and becomes the voter again. Until then a loss of this node loses writes; see \
-         two-node-ha-runbook(7), \"The role was handed over\"",
+         volume and becomes the voter again. Until then a loss of this node loses writes",
         o.peer
     );
-    Decision::wait(State::Syncing, reason).warning(warning)
+    let kind = Kind::warning("role-handed-over", "The role was handed over");
+    Decision::wait(State::Syncing, reason).warning(kind.raise(warning))
 }

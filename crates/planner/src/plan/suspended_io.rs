@@ -11,7 +11,11 @@
 
 use super::claim::Claim;
 use super::{Decision, State, Step};
+use crate::condition::Kind;
 use crate::observation::{Asked, FencePeer, Known, Observation, PeerNode, Suspended};
+
+/// The suspension does not end by itself.
+const STUCK: Kind = Kind::warning("suspension-lasts", "All writes are suspended");
 
 /// The decision while the volume's I/O is suspended; `None` if it is not.
 pub(super) fn plan(o: &Observation, resource: &str) -> Option<Decision> {
@@ -29,18 +33,22 @@ pub(super) fn plan(o: &Observation, resource: &str) -> Option<Decision> {
     }
     match &o.drbd.suspended {
         Some(Suspended::Fencing) => Some(await_fence_peer(o, state, resource)),
-        Some(Suspended::Other(why)) => Some(
-            Decision::wait(state, format!("all writes are suspended: {why}")).warning(format!(
-                "all writes are suspended: {why}. `drbdadm status` and `journalctl -k` show more; `drbdadm \
-                 resume-io {resource}` undoes `drbdadm suspend-io`; see two-node-ha-runbook(7), \
-                 \"All writes are suspended\""
-            )),
-        ),
+        Some(Suspended::Other(why)) => {
+            let reason = format!("all writes are suspended: {why}");
+            let warning = STUCK.raise(&reason).with_remedy(format!(
+                "`drbdadm status` and `journalctl -k` show more; `drbdadm resume-io {resource}` undoes `drbdadm \
+                 suspend-io`"
+            ));
+            Some(Decision::wait(state, reason).warning(warning))
+        }
         None if o.volume_silent => Some(
             Decision::wait(state, "the volume does not answer").warning(
-                "the volume does not answer: DRBD may be about to find out that it has lost its peer, or the disk \
-                 below it does not work. `drbdadm status` and `journalctl -k` show more; see \
-                 two-node-ha-runbook(7), \"All writes are suspended\"",
+                Kind::warning("volume-silent", "All writes are suspended")
+                    .raise(
+                        "the volume does not answer: DRBD may be about to find out that it has lost its peer, or the \
+                         disk below it does not work",
+                    )
+                    .with_remedy("`drbdadm status` and `journalctl -k` show more"),
             ),
         ),
         None => None,
@@ -129,10 +137,12 @@ fn await_fence_peer(o: &Observation, state: State, resource: &str) -> Decision {
         FencePeer::Idle => {}
     }
     if o.drbd.alone {
-        return Decision::wait(state, lost.clone()).warning(format!(
-            "{lost}, and no longer tries to connect (StandAlone): somebody has disconnected it. `drbdadm connect \
-             {resource}` ends that; see two-node-ha-runbook(7), \"All writes are suspended\""
-        ));
+        let warning = STUCK
+            .raise(format!(
+                "{lost}, and no longer tries to connect (StandAlone): somebody has disconnected it"
+            ))
+            .with_remedy(format!("`drbdadm connect {resource}` ends that"));
+        return Decision::wait(state, lost).warning(warning);
     }
     let unanswered =
         format!("{lost}, and fence-peer could not confirm that this node may continue");
@@ -167,11 +177,16 @@ fn peer_not_fenced(o: &Observation, state: State, unanswered: &str) -> Decision 
     } else {
         Decision::wait(state, reason)
     };
-    decision.warning(format!(
-        "{unanswered}: {peer} is lost and has not been fenced. `stonith_admin --verbose --history {peer}` shows \
-         why. DRBD is made to ask again as soon as it is fenced. If you have made sure that {peer} is powered off: \
-         `two-node-ha alone`; see two-node-ha-runbook(7), \"All writes are suspended\""
-    ))
+    decision.warning(
+        STUCK
+            .raise(format!(
+                "{unanswered}: {peer} is lost and has not been fenced. DRBD is made to ask again as soon as it is fenced"
+            ))
+            .with_remedy(format!(
+                "`stonith_admin --verbose --history {peer}` shows why. If you have made sure that {peer} is powered \
+                 off: `two-node-ha alone`"
+            )),
+    )
 }
 
 fn peer_not_known(state: State, unanswered: &str, why: &str) -> Decision {

@@ -3,56 +3,71 @@
 use two_node_ha_config::{Config, FencingMode};
 
 use super::{Decision, health, suspended_io};
+use crate::condition::{Condition, Kind};
 use crate::observation::{MountPoint, Observation, SplitBrain, Standing};
+
+const SPLIT_BRAIN: Kind = Kind::warning("split-brain", "There is a split brain");
 
 /// Adds warnings of problems that do not stop this node.
 pub(super) fn warn(o: &Observation, config: &Config, decision: &mut Decision) {
     if o.mount_point == MountPoint::HoldsFiles {
-        decision.warnings.push(format!(
-            "there are files in {} while nothing is mounted there; the volume will hide them. \
-             Nothing here needs them: look at them and move them away; see two-node-ha-runbook(7), \
-             \"Something else is at the mount point\"",
-            config.volume.mount_point.display()
-        ));
+        decision.warn(
+            Kind::warning(
+                "mount-point-not-empty",
+                "Something else is at the mount point",
+            )
+            .raise(format!(
+                "there are files in {} while nothing is mounted there; the volume will hide them",
+                config.volume.mount_point.display()
+            ))
+            .with_remedy("nothing here needs them: look at them and move them away"),
+        );
     }
     // A takeover needs no k8sd, and may be the cure if the voter's is at fault.
     if let Standing::WithoutK8sd(why) = &o.standing {
-        decision.warnings.push(format!(
-            "k8sd on this spare does not become ready, so the command `k8s` does not work here: {why} (`journalctl -b \
-             -u 'snap.*.k8sd.service'`, on both nodes); see two-node-ha-runbook(7), \"A service of the snap does not \
-             run\""
-        ));
+        decision.warn(
+            Kind::warning("k8sd-not-ready", "A service of the snap does not run")
+                .raise(format!(
+                    "k8sd on this spare does not become ready, so the command `k8s` does not work here: {why}"
+                ))
+                .with_remedy("`journalctl -b -u 'snap.*.k8sd.service'`, on both nodes"),
+        );
     }
     health::warn(o, decision);
-    decision
-        .warnings
-        .extend(no_replica(o, &config.volume.resource));
+    if let Some(condition) = no_replica(o, &config.volume.resource) {
+        decision.warn(condition);
+    }
     match &o.split_brain {
         None => {}
-        Some(SplitBrain::Reported) => decision.warnings.push(
-            "SPLIT BRAIN: both nodes have written to their copy of the volume, and DRBD has cut the \
-             connection. Nothing is discarded: `two-node-ha split-brain show` compares the two; see \
-             two-node-ha-runbook(7), \"There is a split brain\""
-                .into(),
+        Some(SplitBrain::Reported) => decision.warn(
+            SPLIT_BRAIN
+                .raise(
+                    "SPLIT BRAIN: both nodes have written to their copy of the volume, and DRBD has cut the \
+                     connection. Nothing is discarded",
+                )
+                .with_remedy("`two-node-ha split-brain show` compares the two"),
         ),
-        Some(SplitBrain::Resolving(winner)) => decision.warnings.push(format!(
-            "the resolution of a split brain is under way: `two-node-ha split-brain resolve --keep {winner}` \
-             resumes it, and Pacemaker does not promote the other node before its end; see two-node-ha-runbook(7), \
-             \"There is a split brain\""
-        )),
+        Some(SplitBrain::Resolving(winner)) => decision.warn(
+            SPLIT_BRAIN
+                .raise(
+                    "the resolution of a split brain is under way, and Pacemaker does not promote the other node \
+                     before its end",
+                )
+                .with_remedy(format!("`two-node-ha split-brain resolve --keep {winner}` resumes it")),
+        ),
     }
     if config.fencing.mode != FencingMode::Stonith && config.fencing.promote_without_fencing {
-        decision.warnings.push(
+        let kind = Kind::warning("promote-without-fencing", "There is no fence device");
+        decision.warn(kind.raise(
             "fencing.promote_without_fencing is on: after a partition both nodes may accept \
-             writes, and one side's will be lost; see two-node-ha-runbook(7), \"There is no fence device\""
-                .into(),
-        );
+             writes, and one side's will be lost",
+        ));
     }
 }
 
 /// Warns of a voter whose writes reach only one disk. The text leaves DRBD's states out, since each change of them
 /// would be logged as a new warning.
-fn no_replica(o: &Observation, resource: &str) -> Option<String> {
+fn no_replica(o: &Observation, resource: &str) -> Option<Condition> {
     let drbd = &o.drbd;
     // Suspended I/O and a split brain have their own warnings.
     if !o.is_running_voter()
@@ -84,7 +99,5 @@ fn no_replica(o: &Observation, resource: &str) -> Option<String> {
              {peer} cannot take over"
         )
     };
-    Some(format!(
-        "{text}; see two-node-ha-runbook(7), \"The volume has no replica\""
-    ))
+    Some(Kind::warning("no-replica", "The volume has no replica").raise(text))
 }

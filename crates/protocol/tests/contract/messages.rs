@@ -211,6 +211,7 @@ pub fn status() -> control::Status {
         settled: false,
         reasons: vec!["every write stands still".into()],
         warnings: vec!["fencing is off".into()],
+        conditions: Vec::new(),
         remedy: Some("drbdadm status".into()),
         doing: Some("start the k8s services".into()),
         epoch: 7,

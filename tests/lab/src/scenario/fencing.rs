@@ -10,10 +10,10 @@ use two_node_ha_drbd::Decision;
 /// A `[hooks]` line that makes fence-peer give up soon.
 pub const DEADLINE: &str = "fence_peer_deadline = \"20s\"";
 
-const BREAK: &str = "mv /usr/sbin/fence_lab /usr/sbin/fence_lab.real
+pub const BREAK: &str = "mv /usr/sbin/fence_lab /usr/sbin/fence_lab.real
     printf '#!/bin/sh\\necho out of order >&2\\nexit 1\\n' >/usr/sbin/fence_lab
     chmod 755 /usr/sbin/fence_lab";
-const MEND: &str =
+pub const MEND: &str =
     "! [ -e /usr/sbin/fence_lab.real ] || mv /usr/sbin/fence_lab.real /usr/sbin/fence_lab";
 
 /// Runs the closure while no fence agent works, on a node whose fence-peer soon gives up. The closure must leave both

@@ -11,6 +11,7 @@ mod back_at_once;
 mod backed_up;
 mod boot_delay;
 mod broken_config;
+mod cannot_take_over;
 mod constraint_only;
 mod copies_differ;
 mod copy_refused;
@@ -177,7 +178,7 @@ impl Length {
 
 /// All of them, in the order in which they are taken: what the product is for comes first, and long
 /// ones before short ones, so that all lanes end at about the same time.
-pub static SCENARIOS: [Scenario; 82] = [
+pub static SCENARIOS: [Scenario; 83] = [
     first_start::SCENARIO,
     power_cut::SCENARIO,
     // Before a machine is replaced, which has no old revision.
@@ -222,6 +223,7 @@ pub static SCENARIOS: [Scenario; 82] = [
     services_gated::SCENARIO,
     forwarder_killed::SCENARIO,
     older_etcd::SCENARIO,
+    cannot_take_over::SCENARIO,
     applied::SCENARIO,
     maintained::SCENARIO,
     upgraded::SCENARIO,
@@ -276,6 +278,7 @@ const ONLY_ON: &[(&str, &[Datastore])] = &[
     (left_behind::SCENARIO.name, DQLITE),
     (dead_watches::SCENARIO.name, DQLITE),
     (older_etcd::SCENARIO.name, &[Datastore::Etcd]),
+    (cannot_take_over::SCENARIO.name, &[Datastore::Etcd]),
     (k8sd_never_up::SCENARIO.name, K8S_SNAP),
     (services_gated::SCENARIO.name, K8S_SNAP),
     (joined_anew::SCENARIO.name, K8S_SNAP),

@@ -11,7 +11,7 @@ pub const SCENARIO: Scenario = Scenario {
 };
 
 // By mounts, as the real snapd's /snap is read-only.
-const OLDER: &str = r"printf '#!/bin/sh\necho etcd Version: 3.5.21\n' >/root/etcd; chmod 755 /root/etcd
+pub const OLDER: &str = r"printf '#!/bin/sh\necho etcd Version: 3.5.21\n' >/root/etcd; chmod 755 /root/etcd
     mount --bind /root/etcd /snap/k8s/current/bin/etcd";
 const MUTE: &str = "mount --bind /usr/bin/false /snap/k8s/current/bin/etcd";
 const RESTORE: &str =

@@ -9,7 +9,8 @@ use two_node_ha_planner::record::Doubt;
 use two_node_ha_planner::{State, world};
 
 use super::*;
-use crate::health::picture::Resync;
+use crate::health::picture::{Resync, Seen};
+use crate::health::silence::NoCluster;
 use crate::health::situations::{NOW, agents, resyncing_agents};
 
 macro_rules! cluster {
@@ -40,22 +41,33 @@ fn is_golden(
     let node = |name: &str, status: Result<Status, Silence>| Node {
         name: name.into(),
         here: name == "hatwo",
-        seen: (status.is_err() && name == "hatwo").then(|| (agents()[1].drbd.clone(), None)),
+        seen: (status.is_err() && name == "hatwo").then(|| Seen {
+            drbd: agents()[1].drbd.clone(),
+            mount: None,
+            conditions: Vec::new(),
+        }),
         status,
     };
-    let cluster = cluster.map_err(str::to_owned).map(|text| {
-        // Where one is away, it is beta.
-        let away = text.matches("online=\"false\"").count() == 1;
-        let (alpha, beta) = if away {
-            ("hatwo", "haone")
-        } else {
-            ("haone", "hatwo")
-        };
-        let text = text.replace("alpha", alpha).replace("beta", beta);
-        parse_crm_mon(&text).unwrap()
-    });
+    let cluster = cluster
+        .map_err(|why| NoCluster::Stopped(why.into()))
+        .map(|text| {
+            // Where one is away, it is beta.
+            let away = text.matches("online=\"false\"").count() == 1;
+            let (alpha, beta) = if away {
+                ("hatwo", "haone")
+            } else {
+                ("haone", "hatwo")
+            };
+            let text = text.replace("alpha", alpha).replace("beta", beta);
+            parse_crm_mon(&text).unwrap()
+        });
     let nodes = [node("haone", one), node("hatwo", two)];
-    let picture = PairStatus::new(&world::config(), nodes, cluster, resync);
+    let picture = PairStatus {
+        nodes,
+        cluster,
+        resync,
+        config: world::config(),
+    };
     let look = Look {
         width: 100,
         colour: false,
@@ -179,8 +191,8 @@ fn screens_of_a_pair_that_needs_a_person() {
     let [mut voter, spare] = agents();
     voter.drbd.suspended = Some(Suspended::Fencing);
     voter.warnings = vec![
-        "ALL WRITES ARE SUSPENDED: hatwo is lost and has not been fenced. If you have made sure that hatwo is \
-         powered off: `two-node-ha alone`"
+        "hatwo is lost and has not been fenced. If you have made sure that hatwo is powered off: `two-node-ha \
+         alone`; see two-node-ha-runbook(7), \"All writes are suspended\""
             .into(),
     ];
     let both = [Ok(voter), Ok(spare)];
@@ -206,8 +218,8 @@ fn screens_of_a_pair_that_needs_a_person() {
     });
     let mut spare = spare;
     spare.trust = voter.trust.clone();
-    let warning =
-        "hatwo's copy of the volume differs in 12 KiB; on the voter: `two-node-ha verify --mend`";
+    let warning = "hatwo's copy of the volume differs in 12 KiB; on the voter: `two-node-ha verify --mend`; see \
+         two-node-ha-runbook(7), \"The copies may differ\"";
     voter.warnings = vec![warning.into()];
     spare.warnings = vec![warning.into()];
     let both = [Ok(voter), Ok(spare)];

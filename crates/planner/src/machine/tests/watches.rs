@@ -1,6 +1,7 @@
 //! The restart of a k8s-dqlite whose watches are dead.
 
 use super::*;
+use crate::condition::expect_raised;
 
 const DEAD: &str = "a watch was told nothing";
 
@@ -81,7 +82,8 @@ fn dead_watches_restart_k8s_dqlite_once_until_they_were_alive_again() {
         machine.handle(are(machine.reads.round, Err(DEAD)), NOW);
         let then = observe(&mut machine, &o, NOW);
         assert_eq!(begun_task(&then), None);
-        let warnings = snapshots(&then).pop().unwrap().decision.warnings.join(" ");
+        let decision = &snapshots(&then).pop().unwrap().decision;
+        let warnings = expect_raised("watches-dead", &decision.conditions).what;
         assert!(warnings.contains("which has not helped"), "{warnings}");
         machine.handle(are(machine.reads.round, Err(DEAD)), NOW);
         assert_eq!(machine.poll(NOW), None, "nor is it said again");

@@ -3,6 +3,7 @@
 use two_node_ha_config::FencingMode;
 use two_node_ha_dqlite::Position;
 
+use crate::condition::expect_raised;
 use crate::observation::*;
 use crate::record::{Epoch, Phase};
 use crate::report::{Report, SpareLog};
@@ -305,6 +306,7 @@ fn a_node_that_is_not_where_it_should_be_says_once_what_has_kept_it_from_there()
         all.filter(|said| said.contains(why)).count()
     };
     assert_eq!(told(&o), 1);
+    expect_raised("step-failed", &decide(&o).conditions);
     o.failure = Some(why.into());
     assert_eq!(told(&o), 1, "as its reason");
     let mut settled = spare();

@@ -3,6 +3,7 @@
 use two_node_ha_config::Difference;
 
 use super::observations::every_observation;
+use crate::condition::expect_raised;
 use crate::observation::*;
 use crate::world::*;
 use crate::{Decision, State, Step, Target, plan};
@@ -142,7 +143,11 @@ fn a_difference_that_cannot_lead_to_two_voters_is_a_warning_and_no_more() {
     let after = decide(&o);
     assert_eq!(before.steps, after.steps);
     assert_eq!(after.warnings.len(), 1);
-    assert!(!after.warnings[0].contains("not taken over"));
+    assert!(
+        !expect_raised("configurations-differ", &after.conditions)
+            .what
+            .contains("not taken over")
+    );
 }
 
 #[test]
@@ -164,7 +169,10 @@ fn every_decision_reports_the_configurations_errors() {
         let mut o = taking_over();
         o.request = request;
         o.configuration = Some("it is broken".into());
-        assert_eq!(decide(&o).warnings, ["it is broken"]);
+        assert_eq!(
+            expect_raised("configuration-unusable", &decide(&o).conditions).what,
+            "it is broken"
+        );
     }
 }
 
@@ -198,6 +206,7 @@ fn a_difference_keeps_a_node_from_becoming_what_it_is_not_and_changes_nothing_el
         let lives = matches!(o.peer_report, Asked::Answer(_));
         assert!(!(lives && makes(&with, &o)), "{o:#?}\n{with:#?}");
         assert_eq!(with.warnings.len(), without.warnings.len() + 1);
+        with.conditions.clone_from(&without.conditions);
         with.warnings.clone_from(&without.warnings);
         if with == without {
             left += 1;

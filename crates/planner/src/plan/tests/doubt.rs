@@ -1,5 +1,6 @@
 //! Copies of the volume that may differ although DRBD says that they are the same.
 
+use crate::condition::expect_raised;
 use crate::observation::*;
 use crate::record::{Doubt, Epoch, Trust};
 use crate::world::*;
@@ -112,7 +113,7 @@ fn found_differences_are_repaired_from_the_good_copy() {
     for (copy, on) in [("haone", "on hatwo"), ("hatwo", "on haone")] {
         let mut o = voter();
         o.trust = doubt(Some(copy), Some(12));
-        let warnings = decide(&o).warnings.join("\n");
+        let warnings = expect_raised("copies-may-differ", &decide(&o).conditions).to_string();
         assert!(
             warnings.contains(&format!("`two-node-ha verify --mend` {on}")),
             "{warnings}"

@@ -1,5 +1,6 @@
 //! Epochs that the peer reports.
 
+use crate::condition::expect_raised;
 use crate::observation::*;
 use crate::record::Epoch;
 use crate::world::*;
@@ -36,6 +37,9 @@ fn an_epoch_that_a_peer_has_reported_is_remembered_one_step_ahead_and_no_further
             // A new node with an equal copy of the volume has nothing to warn of.
             let loud = d.warnings.iter().any(|warning| warning.contains(&words));
             assert_eq!(loud, !(known == 0 && equal), "{d:?}");
+            if loud {
+                expect_raised("epoch-not-trusted", &d.conditions);
+            }
         }
     }
     // An epoch never exceeds the maximum.

@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use two_node_ha_dqlite::Position;
 
 use crate::Database;
+use crate::condition::expect_raised;
 use crate::observation::*;
 use crate::record::Phase;
 use crate::report::{Report, SpareLog};
@@ -264,7 +265,11 @@ fn a_spare_that_raft_made_a_voter_says_so_and_is_not_started_again() {
     datastore(&mut o).spare_log = Log::Ends(end(90, true, false));
     let decision = decide(&o);
     assert!(decision.steps.is_empty() && !decision.settled);
-    assert!(decision.warnings.join(" ").contains("not replicated"));
+    assert!(
+        expect_raised("role-handed-over", &decision.conditions)
+            .what
+            .contains("not replicated")
+    );
     (o.services, o.token) = (Services::Running, true);
     let decision = decide(&o);
     assert!(!decision.settled && !decision.warnings.is_empty());

@@ -1,6 +1,7 @@
 //! A voter that runs and does not answer.
 
 use super::observations::every_observation;
+use crate::condition::expect_raised;
 use crate::observation::*;
 use crate::world::*;
 use crate::{Decision, State, Step, plan};
@@ -46,6 +47,7 @@ fn a_voter_whose_datastore_does_not_answer_fails_after_three_misses_in_a_row_and
         let [warning] = &decision.warnings[..] else {
             panic!("{decision:#?}");
         };
+        expect_raised("datastore-slow", &decision.conditions);
         assert!(warning.contains(&format!("{misses} of 3")), "{warning}");
         assert!(warning.contains("nothing within 5.0 s"), "{warning}");
     }
@@ -174,8 +176,19 @@ fn a_voter_without_a_replica_says_on_whose_disk_the_writes_are_and_what_to_type(
         let [warning] = &decision.warnings[..] else {
             panic!("{decision:#?}");
         };
+        expect_raised("no-replica", &decision.conditions);
         assert!(warning.contains(words), "{warning}");
     }
+}
+
+#[test]
+fn a_silent_volume_and_a_split_brain_are_conditions_of_a_running_voter() {
+    let mut o = voter();
+    o.volume_silent = true;
+    expect_raised("volume-silent", &decide(&o).conditions);
+    o.split_brain = Some(crate::observation::SplitBrain::Reported);
+    let split = expect_raised("split-brain", &decide(&o).conditions);
+    assert!(split.advice().contains("split-brain show"), "{split}");
 }
 
 #[test]

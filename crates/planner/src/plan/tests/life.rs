@@ -3,6 +3,7 @@
 
 use crate::Database::{K8sDqlite, K8sd};
 use crate::Target::{Spare, Volume};
+use crate::condition::expect_raised;
 use crate::observation::*;
 use crate::world::*;
 use crate::{State, Step};
@@ -137,7 +138,11 @@ fn a_node_whose_own_disk_is_unwritable_is_off_the_volume_once_nothing_runs_there
     // Neither a remaining token nor a link that cannot be changed delays the release.
     let decision = decide(&o);
     assert_eq!(decision.steps, [Step::ReportReleased]);
-    assert!(decision.warnings[0].contains("the disk is full"));
+    assert!(
+        expect_raised("released-without-disk", &decision.conditions)
+            .what
+            .contains("the disk is full")
+    );
     o.request = Request::None;
     o.services = Services::Partly;
     assert_eq!(decide(&o).steps[0], Step::StopServices);
@@ -406,7 +411,9 @@ fn a_voter_whose_writes_are_suspended_says_so_and_goes_on_once_its_peer_is_down(
     let decision = decide(&o);
     assert!(decision.steps.is_empty());
     assert!(
-        decision.warnings[0].contains("`two-node-ha alone`"),
+        expect_raised("suspension-lasts", &decision.conditions)
+            .advice()
+            .contains("`two-node-ha alone`"),
         "{decision:?}"
     );
     // The peer was fenced, or the operator has confirmed that it is off.

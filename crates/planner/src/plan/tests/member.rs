@@ -1,5 +1,6 @@
 //! A node that is removed from the Kubernetes cluster, and joined again.
 
+use crate::condition::expect_raised;
 use crate::observation::*;
 use crate::world::*;
 use crate::{Database, State, Step};
@@ -143,7 +144,7 @@ fn a_new_microk8s_and_one_that_was_removed_are_told_to_join() {
         on_microk8s(true, alone),
         on_microk8s(true, |d| d.struck_off = true),
     ] {
-        assert_eq!(decision.reasons, [crate::plan::READY_TO_JOIN]);
+        expect_raised("ready-to-join", &decision.conditions);
         assert!(
             decision
                 .remedy
@@ -191,5 +192,6 @@ fn a_spare_with_sound_files_is_ready_only_once_the_voter_has_named_it_as_a_membe
     let remedy = with(Standing::Removed).remedy.unwrap();
     assert!(remedy.contains("removed while it was off"), "{remedy}");
     let warns = with(Standing::WithoutK8sd("not open".into()));
-    assert!(warns.settled && warns.warnings[0].contains("does not become ready"));
+    assert!(warns.settled);
+    expect_raised("k8sd-not-ready", &warns.conditions);
 }

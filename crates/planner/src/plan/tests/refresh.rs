@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 
 use super::exhaustive::invariants;
 use super::observations::every_observation;
+use crate::condition::expect_raised;
 use crate::observation::*;
 use crate::world::*;
 use crate::{State, Step, plan};
@@ -45,7 +46,7 @@ fn services_stopped_for_a_refresh_are_left_to_snapd_on_both_nodes() {
         let decision = decide(&o);
         assert_eq!(decision.steps, [], "{decision:#?}");
         assert!(!decision.settled);
-        let said = decision.warnings.join("; ");
+        let said = expect_raised("snap-refreshing", &decision.conditions).what;
         assert!(said.contains("snapd is refreshing the snap"), "{said}");
     }
 }
@@ -96,7 +97,7 @@ fn a_voter_is_not_restarted_for_an_old_revision_and_says_what_does_it() {
         (decision.steps.as_slice(), decision.settled),
         (&[][..], true)
     );
-    let said = decision.warnings.join("; ");
+    let said = expect_raised("old-revision", &decision.conditions).to_string();
     assert!(said.contains("k8s-dqlite, kube-apiserver"), "{said}");
     assert!(said.contains("`two-node-ha move hatwo`"), "{said}");
 }

@@ -1,5 +1,6 @@
 //! Cases in which the planner refuses to go on, because it could destroy data.
 
+use crate::condition::expect_raised;
 use crate::observation::*;
 use crate::record::Epoch;
 use crate::world::*;
@@ -66,7 +67,7 @@ fn a_lost_peer_is_passed_over_only_by_the_operators_policy_and_loudly() {
     let decision = plan(&o, &config);
     assert_eq!(decision.state, State::Recovering);
     assert!(decision.reasons.join(" ").contains("NOT SAFE"));
-    assert!(!decision.warnings.is_empty());
+    expect_raised("promote-without-fencing", &decision.conditions);
 }
 
 #[test]
@@ -183,7 +184,9 @@ fn files_under_the_mount_point_are_reported_and_left() {
     o.mount_point = MountPoint::HoldsFiles;
     let decision = decide(&o);
     assert!(
-        decision.warnings.join(" ").contains("/mnt/drbd0"),
+        expect_raised("mount-point-not-empty", &decision.conditions)
+            .what
+            .contains("/mnt/drbd0"),
         "{decision:?}"
     );
 }

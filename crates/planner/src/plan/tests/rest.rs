@@ -2,6 +2,7 @@
 
 use super::exhaustive::invariants;
 use super::observations::every_observation;
+use crate::condition::expect_raised;
 use crate::observation::*;
 use crate::world::*;
 use crate::{Database, State, Step, plan};
@@ -42,7 +43,7 @@ fn a_stopped_service_is_reported_and_restarted_without_changing_the_role() {
             let decision = decide(&o);
             assert_eq!((decision.state, decision.settled), (before.state, !due));
             assert_eq!(decision.steps, steps);
-            let said = decision.warnings.join("; ");
+            let said = expect_raised("services-down", &decision.conditions).to_string();
             for words in [
                 "the service k8sd of the snap does not run",
                 "journalctl -b -u 'snap.*.k8sd.service'",
@@ -93,6 +94,7 @@ fn whatever_is_down_no_decision_breaks_an_invariant_and_none_waits_for_it() {
             with.steps.clear();
             with.settled = without.settled;
         }
+        with.conditions.clone_from(&without.conditions);
         with.warnings.clone_from(&without.warnings);
         assert_eq!(with, without, "it changes what is none of its business");
     });

@@ -2,6 +2,7 @@
 
 use two_node_ha_config::FencingMode;
 
+use crate::condition::expect_raised;
 use crate::observation::*;
 use crate::record::Epoch;
 use crate::world::*;
@@ -28,7 +29,7 @@ fn a_peer_that_is_in_the_cluster_and_silent_is_waited_for_and_then_fenced() {
     assert_eq!(decision.state, State::PrimaryPrep);
     assert!(decision.steps.is_empty() && !decision.settled);
     assert!(words(&decision).contains("fenced if that lasts for 60 s"));
-    assert!(!decision.warnings.is_empty());
+    expect_raised("takeover-waits-for-peer", &decision.conditions);
     o.peer_silent_too_long = true;
     let decision = decide(&o);
     assert_eq!(decision.steps, [Step::FencePeer]);

@@ -1,0 +1,122 @@
+//! What a node's agent says is wrong, or why it says nothing.
+
+use two_node_ha_host::store::notified::{UNDELIVERED, UNDELIVERED_WORDS};
+use two_node_ha_planner::State;
+use two_node_ha_planner::condition::{Condition, Kind, Severity};
+use two_node_ha_protocol::control::Status;
+use two_node_ha_protocol::history::Drill;
+
+use crate::health::picture::{Node, PairStatus};
+use crate::health::silence::Silence;
+
+/// The command for a node where nothing was set up.
+pub const INIT: &str = "`two-node-ha init --ssh root@OTHER`, on one of the two nodes: it sets both up, and shows first what it \
+                        does";
+
+const BLOCKED: Kind = Kind::blocked("blocked", "A node is blocked");
+
+pub(super) fn find(pair: &PairStatus, node: &Node) -> Vec<Condition> {
+    let mut all = match &node.status {
+        Ok(status) => read_status(status),
+        Err(silence) => explain_silence(pair, node, silence),
+    };
+    all.extend(node.seen.iter().flat_map(|seen| seen.conditions.clone()));
+    all.into_iter().map(|one| one.on(&node.name)).collect()
+}
+
+fn read_status(status: &Status) -> Vec<Condition> {
+    let mut all = Vec::new();
+    let reasons = status.reasons.join("; ");
+    let busy = Kind::busy("busy", "A node is busy");
+    if status.state == State::Blocked {
+        let names_its_block = |one: &Condition| one.severity == Severity::Blocked;
+        if !status.conditions.iter().any(names_its_block) {
+            let remedy = status.remedy.as_deref().unwrap_or("two-node-ha plan");
+            all.push(BLOCKED.raise(reasons).with_remedy(remedy));
+        }
+    } else if let Some(doing) = &status.doing {
+        all.push(busy.raise(format!("{reasons}: it is about to {doing}")));
+    } else if !status.settled {
+        all.push(busy.raise(reasons));
+    }
+    if status.conditions.is_empty() {
+        all.extend(status.warnings.iter().map(|text| read_older_warning(text)));
+    }
+    all.extend(status.conditions.iter().cloned());
+    all.extend(status.drills.iter().filter_map(check_drill));
+    all
+}
+
+/// An agent of an older version sends only texts, which no longer change.
+fn read_older_warning(text: &str) -> Condition {
+    if text.starts_with(UNDELIVERED_WORDS) {
+        return UNDELIVERED.raise(text);
+    }
+    Kind::warning("older-agent-warns", "A newer version is to be installed").raise(text)
+}
+
+fn check_drill(drill: &Drill) -> Option<Condition> {
+    let (kind, why) = (drill.kind, drill.failure.as_ref()?);
+    let what = format!(
+        "the last drill {kind}, with {} cut off, has failed: {why}",
+        drill.node
+    );
+    let condition = Kind::warning("drill-failed", "A drill has failed").raise(what);
+    Some(condition.with_remedy(format!("two-node-ha drill {kind}, once the cause is gone")))
+}
+
+fn explain_silence(pair: &PairStatus, node: &Node, silence: &Silence) -> Vec<Condition> {
+    if let Some(state) = pair.busy_as(node) {
+        return vec![describe_late(pair, silence, state)];
+    }
+    let silent = Kind::degraded("agent-silent", "The agent does not answer");
+    let condition = match silence {
+        Silence::NotSetUp => Kind::degraded("not-set-up", "The first start does not begin")
+            .raise(silence.to_string())
+            .with_remedy(INIT),
+        Silence::Older(_) => {
+            let older = Kind::warning("older-version", "A newer version is to be installed")
+                .raise(silence.to_string())
+                .with_remedy("install the same two-node-ha there; until then `two-node-ha status` there shows the details");
+            let is_blocked = silence.state() == Some(State::Blocked);
+            let blocked = is_blocked.then(|| {
+                BLOCKED
+                    .raise("it is blocked")
+                    .with_remedy("there: two-node-ha status")
+            });
+            return blocked.into_iter().chain([older]).collect();
+        }
+        // The error about the local agent includes a remedy.
+        _ if node.here => silent.raise(format!("its agent does not answer: {silence}")),
+        _ if pair.is_away(node) => return Vec::new(),
+        _ => Kind::degraded("peer-silent", "The other node does not answer")
+            .raise(silence.to_string())
+            .with_remedy("there: systemctl status two-node-ha-k8s"),
+    };
+    vec![condition]
+}
+
+/// A node that is alive, and has not answered in time. DRBD does not show whether a spare is blocked.
+fn describe_late(pair: &PairStatus, silence: &Silence, state: State) -> Condition {
+    let (kind, role) = match state {
+        State::PrimaryRunning => (Kind::busy("voter-late", "A node is busy"), "has the volume"),
+        _ => (
+            Kind::unknown("spare-late", "A node is busy"),
+            "has a copy of the volume",
+        ),
+    };
+    // `peer_state` may not name a state, because a voter queries its peer only when a decision needs the answer.
+    let heard = pair.here().map(|here| here.peer_state.as_str());
+    let heard = heard
+        .filter(|words| {
+            State::ALL
+                .iter()
+                .any(|state| words.starts_with(state.name()))
+        })
+        .map(|words| format!("; it last reported that it was {words}"));
+    kind.raise(format!(
+        "{silence}, and is busy: DRBD is connected to it, and it {role}{}",
+        heard.unwrap_or_default()
+    ))
+    .with_remedy("two-node-ha status --within 20")
+}

@@ -1,0 +1,59 @@
+//! The one list of what is wrong with the pair. Each agent finds the conditions of its own node. Those that take both
+//! nodes, or Pacemaker, are found here.
+
+mod agents;
+mod cluster;
+mod fencing;
+mod roles;
+#[cfg(test)]
+mod tests;
+
+use two_node_ha_planner::condition::{Condition, Severity};
+
+use super::picture::PairStatus;
+pub use agents::INIT;
+pub use cluster::START;
+pub use fencing::{CANNOT_FENCE, FENCING_OFF};
+pub use roles::{ETCD_VERSION_UNKNOWN, OLDER_ETCD};
+
+impl PairStatus {
+    /// All that is wrong, the worst first.
+    pub fn conditions(&self) -> Vec<Condition> {
+        if let Some(node) = self.not_set_up() {
+            // All other conditions follow from this one.
+            return agents::find(self, node);
+        }
+        let mut found = cluster::find(self);
+        found.extend(fencing::find(self));
+        found.extend(self.nodes.iter().flat_map(|node| agents::find(self, node)));
+        found.extend(roles::find(self));
+        let mut all = merge_equal(found);
+        // The voter has nothing to take over.
+        let voter = self.acting_voter().map(|voter| &voter.name);
+        for condition in &mut all {
+            let is_voters = voter.is_some() && condition.node.as_ref() == voter;
+            if is_voters && condition.severity == Severity::Degraded {
+                condition.severity = Severity::Warning;
+            }
+        }
+        all.sort_by_key(|condition| condition.severity);
+        all
+    }
+}
+
+/// What both nodes have is one condition, without a node.
+fn merge_equal(found: Vec<Condition>) -> Vec<Condition> {
+    let mut all: Vec<Condition> = Vec::new();
+    for condition in found {
+        let is_same = |other: &&mut Condition| {
+            (&other.id, &other.what, &other.remedy)
+                == (&condition.id, &condition.what, &condition.remedy)
+        };
+        match all.iter_mut().find(is_same) {
+            Some(other) if other.node != condition.node => other.node = None,
+            Some(_) => {}
+            None => all.push(condition),
+        }
+    }
+    all
+}

@@ -1,0 +1,114 @@
+//! Whether a voter accepts writes, and whether the other node is a spare that could open its data.
+
+use two_node_ha_config::Database;
+use two_node_ha_datastore::etcd::version::{self, Skew};
+use two_node_ha_planner::State;
+use two_node_ha_planner::condition::{Condition, Kind};
+
+use crate::health::picture::{Node, PairStatus};
+
+/// A node's etcd could not open the database once the other node's has run it.
+pub const OLDER_ETCD: Kind =
+    Kind::degraded("older-etcd", "The nodes have different versions of etcd");
+
+/// An agent has answered, but without the version of its etcd.
+pub const ETCD_VERSION_UNKNOWN: Kind = Kind::unknown(
+    "etcd-version-unknown",
+    "The nodes have different versions of etcd",
+);
+
+pub(super) fn find(pair: &PairStatus) -> Vec<Condition> {
+    let mut all = Vec::new();
+    match pair.acting_voter() {
+        Some(voter) => {
+            let spare = pair.other(&voter.name);
+            all.extend(check_writes(voter));
+            all.extend(check_spare(pair, spare).map(|one| one.on(&spare.name)));
+        }
+        None => all.push(
+            Kind::degraded("no-voter", "There is no voter")
+                .raise("no node is known to be the voter"),
+        ),
+    }
+    all.extend(compare_etcd(pair));
+    all
+}
+
+fn check_writes(voter: &Node) -> Option<Condition> {
+    voter.status.as_ref().ok()?.drbd.suspended.as_ref()?;
+    let kind = Kind::blocked("writes-suspended", "All writes are suspended");
+    Some(kind.raise("all writes are suspended").on(&voter.name))
+}
+
+/// The first reason why the spare is not ready. One that is away, on standby, silent or blocked has its condition already.
+fn check_spare(pair: &PairStatus, spare: &Node) -> Option<Condition> {
+    let member = pair
+        .cluster
+        .as_ref()
+        .ok()
+        .and_then(|cluster| cluster.node(&spare.name));
+    let state = spare.state().or_else(|| pair.busy_as(spare));
+    let is_silent = state.is_none() && spare.status.as_ref().is_err_and(|why| !why.answers());
+    if pair.is_away(spare)
+        || member.is_some_and(|node| node.standby)
+        || is_silent
+        || state == Some(State::Blocked)
+    {
+        return None;
+    }
+    // Without the spare's status, the voter's view of DRBD counts, and any doubt.
+    let own = spare.status.as_ref().ok();
+    let status = own.or(pair.here())?;
+    let is_doubted = status.trust.doubt.as_ref().is_some_and(|doubt| {
+        own.is_none() || doubt.copy.as_ref().is_none_or(|copy| *copy == spare.name)
+    });
+    let not_ready = Kind::degraded("spare-not-ready", "A node is busy");
+    Some(if !status.drbd.connected {
+        Kind::degraded("copy-disconnected", "The volume has no replica")
+            .raise("DRBD is not connected")
+            .with_remedy(format!(
+                "`drbdadm status {}`, on both nodes",
+                pair.config.volume.resource
+            ))
+    } else if !status.drbd.equal {
+        Kind::degraded("copy-behind", "The volume has no replica")
+            .raise("its copy of the volume is not up to date yet")
+    } else if is_doubted {
+        Kind::degraded("copy-in-doubt", "The copies may differ")
+            .raise("its copy of the volume may lack writes")
+    } else if state.is_none() {
+        not_ready.raise("its agent is an older version and does not report its state")
+    } else if state != Some(State::SecondaryRunning) || own.is_some_and(|own| !own.settled) {
+        not_ready.raise("it is not the spare yet")
+    } else {
+        return None;
+    })
+}
+
+fn compare_etcd(pair: &PairStatus) -> Vec<Condition> {
+    let statuses = pair
+        .nodes
+        .iter()
+        .filter_map(|node| node.status.as_ref().ok());
+    let statuses: Vec<_> = statuses.collect();
+    let mut all = Vec::new();
+    if let [one, other] = statuses[..] {
+        all.extend(Skew::between(one, other).map(|skew| {
+            let newer = &pair.other(&skew.older).name;
+            OLDER_ETCD
+                .raise(format!("its etcd is older than {newer}'s: {}", skew.what))
+                .with_remedy(skew.remedy)
+                .on(&skew.older)
+        }));
+    }
+    if pair.config.k8s.datastore() == Database::Etcd {
+        let unknown = statuses.iter().filter(|status| !version::is_known(status));
+        all.extend(unknown.map(|status| {
+            ETCD_VERSION_UNKNOWN
+                .raise(format!("etcd on {} does not say its version", status.node))
+                .with_remedy(version::remedy_for_unknown(&pair.config))
+                .on(&status.node)
+        }));
+    }
+    all
+}

@@ -1,0 +1,312 @@
+use two_node_ha_pacemaker::{FailedOperation, FenceEvent, FenceStatus, ResourceInstance};
+use two_node_ha_planner::condition::expect_raised;
+use two_node_ha_planner::observation::{Role, Suspended};
+use two_node_ha_planner::record::Doubt;
+use two_node_ha_planner::{State, world};
+use two_node_ha_protocol::control::Status;
+
+use super::*;
+use crate::health::Outlook;
+use crate::health::silence::{NoCluster, Silence};
+use crate::health::situations::{healthy, late_spare, on, resyncing, silent};
+
+/// The healthy pair, as hatwo sees it, after a change.
+fn changed(change: impl FnOnce(&mut PairStatus)) -> PairStatus {
+    let mut pair = healthy();
+    change(&mut pair);
+    pair
+}
+
+fn with_agent(node: usize, change: impl FnOnce(&mut Status)) -> PairStatus {
+    changed(|pair| change(pair.nodes[node].status.as_mut().unwrap()))
+}
+
+fn with_cluster(change: impl FnOnce(&mut two_node_ha_pacemaker::Status)) -> PairStatus {
+    changed(|pair| change(pair.cluster.as_mut().unwrap()))
+}
+
+fn resource<'a>(
+    cluster: &'a mut two_node_ha_pacemaker::Status,
+    id: &str,
+) -> &'a mut ResourceInstance {
+    cluster
+        .resources
+        .iter_mut()
+        .find(|one| one.id == id)
+        .unwrap()
+}
+
+fn failure(operation: &str, node: &str) -> FailedOperation {
+    FailedOperation {
+        operation: operation.into(),
+        node: node.into(),
+        exit_code: 1,
+        exit_reason: "no route".into(),
+        status: "complete".into(),
+        last_change: None,
+    }
+}
+
+#[test]
+fn a_healthy_pair_has_no_condition() {
+    assert_eq!(healthy().conditions(), []);
+}
+
+#[test]
+fn a_spare_that_cannot_fence_the_voter_cannot_take_over_but_the_role_can_be_moved() {
+    let stopped = with_cluster(|cluster| resource(cluster, "fence_haone").active = false);
+    let failed = with_cluster(|cluster| {
+        resource(cluster, "fence_haone").failed = true;
+        cluster
+            .failures
+            .push(failure("fence_haone_monitor_60000", "hatwo"));
+    });
+    let deleted = with_cluster(|cluster| cluster.resources.retain(|one| one.id != "fence_haone"));
+    let renamed = with_cluster(|cluster| resource(cluster, "fence_haone").id = "bmc".into());
+    assert!(renamed.is_well());
+    for (pair, why) in [
+        (stopped, "does not run"),
+        (deleted, "does not run"),
+        (failed, "no route"),
+    ] {
+        let all = pair.conditions();
+        assert!(expect_raised("cannot-fence", &all).what.ends_with(why));
+        assert_eq!(all.len(), 1, "{all:#?}");
+        let words = "haone is the voter. hatwo CANNOT TAKE OVER: it cannot fence haone.";
+        assert_eq!(pair.outlook(), (Outlook::Unsettled, words.into()));
+        assert!(pair.has_spare());
+    }
+}
+
+#[test]
+fn a_voter_that_cannot_fence_the_spare_is_a_warning() {
+    let pair = with_cluster(|cluster| resource(cluster, "fence_hatwo").active = false);
+    let condition = expect_raised("cannot-fence", &pair.conditions());
+    assert_eq!(condition.severity, Severity::Warning);
+    assert!(pair.is_well());
+}
+
+#[test]
+fn a_dead_device_is_made_up_for_by_another_level_and_not_by_its_own() {
+    for (level, can_take_over) in [(2, true), (1, false)] {
+        let mut pair = with_cluster(|cluster| {
+            let mut second = resource(cluster, "fence_haone").clone();
+            second.id = "outlet".into();
+            cluster.resources.push(second);
+            resource(cluster, "fence_haone").active = false;
+        });
+        let devices = &mut pair.config.fencing.devices;
+        let mut second = devices[0].clone();
+        (second.name, second.level) = ("outlet".into(), level);
+        devices.push(second);
+        assert_eq!(pair.is_well(), can_take_over);
+        assert_eq!(pair.conditions().len(), 1);
+    }
+}
+
+#[test]
+fn a_device_that_runs_again_and_a_fencing_that_has_failed_are_warnings() {
+    let pair = with_cluster(|cluster| {
+        cluster
+            .failures
+            .push(failure("fence_haone_monitor_60000", "hatwo"));
+        cluster.fence_history.push(FenceEvent {
+            target: "haone".into(),
+            action: "reboot".into(),
+            status: FenceStatus::Failed,
+            client: String::new(),
+            origin: String::new(),
+            delegate: None,
+            completed: None,
+            reason: None,
+        });
+    });
+    let all = pair.conditions();
+    expect_raised("fence-device-failed", &all);
+    expect_raised("fencing-failed", &all);
+    assert!(pair.is_well() && all.len() == 2, "{all:#?}");
+}
+
+#[test]
+fn fencing_that_is_off_counts_only_against_the_configuration() {
+    let mut pair = with_cluster(|cluster| cluster.stonith_enabled = Some(false));
+    expect_raised("fencing-off", &pair.conditions());
+    assert!(!pair.is_well() && pair.has_spare());
+    pair.config.fencing.mode = two_node_ha_config::FencingMode::Constraint;
+    assert!(pair.is_well());
+}
+
+#[test]
+fn a_node_that_is_out_of_service_has_one_condition_and_not_its_consequences() {
+    let mut pair = with_cluster(|cluster| {
+        cluster.nodes[1].standby = true;
+        resource(cluster, "fence_haone").active = false;
+    });
+    pair.nodes[1].status.as_mut().unwrap().drbd.connected = false;
+    let all = pair.conditions();
+    assert_eq!(all, [expect_raised("standby", &all)]);
+
+    let mut pair = on(
+        "haone",
+        with_cluster(|cluster| cluster.nodes[1].online = false),
+    );
+    silent(&mut pair, "hatwo");
+    let all = pair.conditions();
+    assert_eq!(all, [expect_raised("node-away", &all)]);
+    assert!(!pair.has_spare());
+    pair.cluster.as_mut().unwrap().with_quorum = Some(false);
+    expect_raised("started-alone", &pair.conditions());
+
+    let pair = with_cluster(|cluster| cluster.maintenance_mode = true);
+    expect_raised("maintenance", &pair.conditions());
+}
+
+#[test]
+fn a_failed_operation_and_an_address_that_is_down_are_warnings() {
+    let pair = with_cluster(|cluster| {
+        cluster.failures.push(failure("fs_res_start_0", "hatwo"));
+        let mut address = resource(cluster, "fence_haone").clone();
+        (address.id, address.active) = ("address_192.0.2.100".into(), false);
+        cluster.resources.push(address);
+    });
+    let all = pair.conditions();
+    expect_raised("operation-failed", &all);
+    assert!(
+        expect_raised("address-down", &all)
+            .what
+            .contains("192.0.2.100")
+    );
+    assert!(pair.is_well());
+}
+
+#[test]
+fn only_a_pacemaker_that_is_stopped_is_to_be_started() {
+    let with = |why| changed(|pair| pair.cluster = Err(why)).conditions();
+    let stopped = expect_raised(
+        "pacemaker-stopped",
+        &with(NoCluster::Stopped(String::new())),
+    );
+    assert_eq!(stopped.remedy.unwrap(), START);
+    let silent = expect_raised(
+        "pacemaker-silent",
+        &with(NoCluster::Silent("not running".into())),
+    );
+    assert_ne!(silent.remedy.unwrap(), START);
+}
+
+#[test]
+fn a_spare_is_ready_only_with_a_current_copy_that_is_trusted() {
+    let apart = with_agent(1, |spare| spare.drbd.connected = false);
+    expect_raised("copy-disconnected", &apart.conditions());
+    expect_raised("copy-behind", &resyncing().conditions());
+    let doubted = |copy: &str| {
+        with_agent(1, |spare| {
+            spare.trust.doubt = Some(Doubt {
+                mark: 1,
+                copy: Some(copy.into()),
+                found_kib: None,
+                by_verification: true,
+            });
+        })
+    };
+    expect_raised("copy-in-doubt", &doubted("hatwo").conditions());
+    assert!(doubted("haone").is_well());
+    let starting = with_agent(1, |spare| spare.settled = false);
+    expect_raised("spare-not-ready", &starting.conditions());
+    expect_raised("busy", &starting.conditions());
+    for pair in [apart, resyncing(), doubted("hatwo"), starting] {
+        assert!(!pair.has_spare_but_for_versions());
+    }
+}
+
+#[test]
+fn a_pair_without_a_voter_or_without_writes_is_never_well() {
+    let none = with_agent(0, |voter| voter.state = State::SecondaryWait);
+    expect_raised("no-voter", &none.conditions());
+    let suspended = with_agent(0, |voter| voter.drbd.suspended = Some(Suspended::Fencing));
+    expect_raised("writes-suspended", &suspended.conditions());
+    assert!(!none.has_spare() && !suspended.has_spare());
+}
+
+#[test]
+fn a_block_is_listed_once_whether_or_not_the_agent_names_it() {
+    let mut pair = with_agent(1, |spare| spare.state = State::Blocked);
+    let all = pair.conditions();
+    assert_eq!(all, [expect_raised("blocked", &all)]);
+    let ready = two_node_ha_planner::plan::READY_TO_JOIN.raise("no member");
+    pair.nodes[1]
+        .status
+        .as_mut()
+        .unwrap()
+        .conditions
+        .push(ready.clone());
+    assert_eq!(pair.conditions(), [ready.on("hatwo")]);
+}
+
+#[test]
+fn each_silence_of_an_agent_is_a_condition() {
+    let mute = |name| changed(|pair| silent(pair, name)).conditions();
+    expect_raised("agent-silent", &mute("hatwo"));
+    expect_raised("peer-silent", &mute("haone"));
+    let new = changed(|pair| pair.nodes[1].status = Err(Silence::NotSetUp)).conditions();
+    assert_eq!(new, [expect_raised("not-set-up", &new)]);
+    expect_raised("spare-late", &late_spare().conditions());
+    let mut pair = with_agent(1, |spare| spare.drbd.peer_role = Role::Primary);
+    pair.nodes[0].status = Err(Silence::NotYet("late".into()));
+    expect_raised("voter-late", &pair.conditions());
+    assert!(pair.is_well());
+}
+
+#[test]
+fn an_older_agent_is_understood_as_far_as_it_speaks() {
+    let older = |state: Option<State>| {
+        let mut pair = on("haone", healthy());
+        let report = state.map(|state| Box::new(world::report(state, 4)));
+        pair.nodes[1].status = Err(Silence::Older(report));
+        expect_raised("older-version", &pair.conditions());
+        pair.outlook().0
+    };
+    assert_eq!(older(Some(State::SecondaryRunning)), Outlook::Well);
+    assert_eq!(older(Some(State::Blocked)), Outlook::Blocked);
+    assert_eq!(older(None), Outlook::Unsettled);
+    let text = "it is late; see two-node-ha-runbook(7), \"A backup has failed\"";
+    let pair = with_agent(0, |voter| voter.warnings.push(text.into()));
+    assert_eq!(
+        expect_raised("older-agent-warns", &pair.conditions()).to_string(),
+        text
+    );
+}
+
+#[test]
+fn a_full_disk_of_the_spare_does_not_stop_the_command_that_cleans_it() {
+    let full = two_node_ha_host::disk_health::DISK_FULL.raise("full");
+    let pair = with_agent(1, |spare| spare.raise(full));
+    assert!(!pair.is_well() && pair.has_spare());
+}
+
+#[test]
+fn a_failed_drill_stays_a_warning() {
+    let pair = with_agent(0, |voter| {
+        voter.drills[0].failure = Some("it stayed on".into())
+    });
+    let drill = expect_raised("drill-failed", &pair.conditions());
+    assert!(
+        drill.advice().starts_with("two-node-ha drill fencing"),
+        "{drill}"
+    );
+}
+
+#[test]
+fn what_both_nodes_have_is_one_condition_and_still_keeps_the_spare_from_taking_over() {
+    let pair = changed(|pair| {
+        for node in &mut pair.nodes {
+            let off = two_node_ha_host::conditions::HANDLERS_OFF.raise("off");
+            node.status.as_mut().unwrap().raise(off);
+        }
+    });
+    let all = pair.conditions();
+    assert!(
+        all.len() == 1 && all[0].node.is_none() && !pair.is_well(),
+        "{all:#?}"
+    );
+}
