@@ -4,6 +4,10 @@
 //! header, or a known public key with a simple value. Other lines are reduced to their key or hidden. The diff for unit
 //! files and systemd's journal has no values and no unknown keys.
 
+use std::time::{Duration, Instant};
+
+use similar::{Algorithm, DiffTag, capture_diff_slices_deadline};
+
 use crate::keys::{KEYS, Key};
 use crate::readable_passwords::is_password;
 use crate::source::{is_header, is_header_of_ours, key_of};
@@ -20,8 +24,8 @@ pub(crate) enum Audience {
 /// Maximum number of lines shown. A longer diff only means that the whole file was replaced.
 const MAX_LINES: usize = 40;
 
-/// Maximum number of lines for the quadratic diff algorithm. A longer changed region is shown as entirely replaced.
-const MAX_ALIGNED_LINES: usize = 400;
+/// How long the shortest diff is looked for; the boot may be waiting. After that a longer one is shown.
+const PATIENCE: Duration = Duration::from_millis(200);
 
 /// Each deleted line as `- 12 | line`, each new one as `+ 12 | line`.
 pub(crate) fn lines(before: &[u8], after: &[u8], readers: Audience) -> Vec<String> {
@@ -31,25 +35,13 @@ pub(crate) fn lines(before: &[u8], after: &[u8], readers: Audience) -> Vec<Strin
     );
     let old: Vec<&str> = before.lines().collect();
     let new: Vec<&str> = after.lines().collect();
-    let head = old.iter().zip(&new).take_while(|(a, b)| a == b).count();
-    let tail = old[head..]
-        .iter()
-        .rev()
-        .zip(new[head..].iter().rev())
-        .take_while(|(a, b)| a == b)
-        .count();
-    let (old, new) = (&old[head..old.len() - tail], &new[head..new.len() - tail]);
     let mut out = Vec::new();
-    for change in changes(old, new) {
+    for change in changes(&old, &new) {
         let (sign, at, line) = match change {
             Change::Gone(at) => ('-', at, old[at]),
             Change::New(at) => ('+', at, new[at]),
         };
-        out.push(format!(
-            "{sign}{:4} | {}",
-            head + at + 1,
-            shown(line, readers)
-        ));
+        out.push(format!("{sign}{:4} | {}", at + 1, shown(line, readers)));
     }
     if out.len() > MAX_LINES {
         let more = out.len() - MAX_LINES;
@@ -65,39 +57,17 @@ enum Change {
     New(usize),
 }
 
-/// The lines outside the longest common subsequence.
 fn changes(old: &[&str], new: &[&str]) -> Vec<Change> {
-    if old.len() > MAX_ALIGNED_LINES || new.len() > MAX_ALIGNED_LINES {
-        let gone = (0..old.len()).map(Change::Gone);
-        return gone.chain((0..new.len()).map(Change::New)).collect();
-    }
-    // `common[i][j]`: how many lines `old[i..]` and `new[j..]` have in common.
-    let width = new.len() + 1;
-    let mut common = vec![0_u16; (old.len() + 1) * width];
-    for i in (0..old.len()).rev() {
-        for j in (0..new.len()).rev() {
-            common[i * width + j] = if old[i] == new[j] {
-                common[(i + 1) * width + j + 1] + 1
-            } else {
-                common[(i + 1) * width + j].max(common[i * width + j + 1])
-            };
-        }
-    }
-    let (mut i, mut j, mut out) = (0, 0, Vec::new());
-    while i < old.len() || j < new.len() {
-        if i < old.len() && j < new.len() && old[i] == new[j] {
-            (i, j) = (i + 1, j + 1);
-        } else if j == new.len()
-            || i < old.len() && common[(i + 1) * width + j] >= common[i * width + j + 1]
-        {
-            out.push(Change::Gone(i));
-            i += 1;
-        } else {
-            out.push(Change::New(j));
-            j += 1;
-        }
-    }
-    out
+    let deadline = Instant::now().checked_add(PATIENCE);
+    let all = capture_diff_slices_deadline(Algorithm::Myers, old, new, deadline);
+    let differing = all.iter().filter(|part| part.tag() != DiffTag::Equal);
+    differing
+        .flat_map(|part| {
+            part.old_range()
+                .map(Change::Gone)
+                .chain(part.new_range().map(Change::New))
+        })
+        .collect()
 }
 
 /// Redacts a line for the given audience.

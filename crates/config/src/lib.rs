@@ -65,5 +65,5 @@ pub use parse::{Parsed, parse, parse_with_warnings, readable};
 pub use places::{ACCEPTED, ACCEPTED_NODE, PATH, PEER_HOME, STATE};
 pub use readable_passwords::readable_passwords;
 pub use schema::*;
-pub use units::{format_ago, format_duration, format_size, format_time};
+pub use units::{format_ago, format_duration, format_rfc3339, format_size, format_time};
 pub use upkeep::{Backup, Notify, Schedule};

@@ -227,9 +227,9 @@ impl Change {
 
 /// Converts a time in the form of RFC 3339 to seconds since 1970.
 fn seconds(text: &str) -> Option<i64> {
-    let number = |from: usize, to: usize| text.get(from..to)?.parse::<i64>().ok();
-    let (year, month, day) = (number(0, 4)?, number(5, 7)?, number(8, 10)?);
-    let clock = number(11, 13)? * 3600 + number(14, 16)? * 60 + number(17, 19)?;
+    // humantime knows only UTC.
+    let local = humantime::parse_rfc3339_weak(text.get(..19)?).ok()?;
+    let local = i64::try_from(local.duration_since(UNIX_EPOCH).ok()?.as_secs()).ok()?;
     let zone = text
         .get(19..)?
         .trim_start_matches(|c: char| c == '.' || c.is_ascii_digit());
@@ -242,14 +242,7 @@ fn seconds(text: &str) -> Option<i64> {
         }
         _ => return None,
     };
-    // The year is counted from March, so that the leap day is its last day.
-    let (year, month) = if month > 2 {
-        (year, month - 3)
-    } else {
-        (year - 1, month + 9)
-    };
-    let days = year * 365 + year / 4 - year / 100 + year / 400 + (month * 153 + 2) / 5 + day - 1;
-    Some((days - 719_468) * 86_400 + clock - offset)
+    Some(local - offset)
 }
 
 #[cfg(test)]
