@@ -5,10 +5,9 @@ use std::time::Duration;
 
 use two_node_ha_command::succeed;
 use two_node_ha_config::Database;
-use two_node_ha_datastore::k8sd;
 use two_node_ha_datastore::microk8s::membership as microk8s;
 use two_node_ha_host::snap::{self, members};
-use two_node_ha_host::{holder, lock, wait};
+use two_node_ha_host::{holder, http, lock, wait};
 use two_node_ha_planner::plan::READY_TO_JOIN;
 
 use super::local::Node;
@@ -53,7 +52,14 @@ impl Node<'_> {
             .paths
             .state_directory(self.config, Database::K8sd)
             .join("control.socket");
-        k8sd::order(&socket, request, json, within)
+        let response = http::ask(&socket, request, json, within)?;
+        let body: serde_json::Value = serde_json::from_slice(&response.body).unwrap_or_default();
+        match (response.status, body["error"].as_str()) {
+            (200, _) => Ok(true),
+            (404, _) => Ok(false),
+            (_, Some(why)) => Err(why.into()),
+            (status, None) => Err(format!("k8sd has answered with status {status}")),
+        }
     }
 
     pub(super) fn revoke_token(&self, token: &str) -> Result<(), String> {

@@ -12,7 +12,7 @@ pub mod effect;
 mod engine;
 pub mod etcd;
 mod grpc;
-pub mod k8sd;
+mod k8sd;
 pub mod key_store;
 mod local;
 pub mod logs;

@@ -9,6 +9,7 @@ pub mod conditions;
 pub mod connection;
 pub mod disk_health;
 pub mod holder;
+pub mod http;
 pub mod links;
 pub mod lock;
 pub mod mounts;

@@ -4,8 +4,6 @@
 //! signs (snapd's inhibition lock, missing units, a missing `current` link) appear only after the services have
 //! stopped.
 
-mod question;
-
 use std::io::ErrorKind;
 use std::path::Path;
 use std::sync::{Mutex, PoisonError};
@@ -15,8 +13,8 @@ use serde::Deserialize;
 use two_node_ha_config::Config;
 use two_node_ha_node::Paths;
 
+use crate::http::{self, Pending, Response};
 use crate::links::revision::is_unlinked;
-use question::Question;
 
 const SOCKET: &str = "/run/snapd.socket";
 /// How long an answer is waited for. snapd usually takes milliseconds, but seconds while it has systemd reload, and a
@@ -47,7 +45,7 @@ struct Heard {
     /// The last answer, and when it was asked for.
     last: Option<(Instant, Vec<Change>)>,
     /// The question that snapd has not answered yet, and when it was asked.
-    open: Option<(Instant, Question)>,
+    open: Option<(Instant, Pending)>,
     /// Since when no question was answered in time.
     silent_since: Option<Instant>,
 }
@@ -149,30 +147,28 @@ impl Snapd {
 impl Heard {
     /// Takes a late answer, and asks anew. While a question is open, this fails without waiting.
     fn ask(&mut self, socket: &Path, at: Instant) -> std::io::Result<()> {
-        self.receive()?;
+        self.receive(Duration::ZERO)?;
         let wait = self.silent_since.map_or(WAIT, |_| WAIT_AGAIN);
-        self.open = Some((at, Question::send(socket, wait)?));
-        self.receive()
+        let request = "GET /v2/changes?select=in-progress";
+        self.open = Some((at, http::send(socket, request, "", wait)?));
+        self.receive(wait)
     }
 
-    fn receive(&mut self) -> std::io::Result<()> {
+    fn receive(&mut self, within: Duration) -> std::io::Result<()> {
         let Some((asked, mut question)) = self.open.take() else {
             return Ok(());
         };
-        let Some(answer) = question.read()? else {
+        let Some(response) = question.receive(within)? else {
             self.open = Some((asked, question));
             return Err(ErrorKind::TimedOut.into());
         };
-        self.last = Some((asked, changes(&answer)?));
+        self.last = Some((asked, changes(response)?));
         Ok(())
     }
 }
 
-/// The changes in snapd's HTTP response.
-fn changes(answer: &[u8]) -> std::io::Result<Vec<Change>> {
-    let head = answer.windows(4).position(|four| four == b"\r\n\r\n");
-    let body = head.map_or(&answer[..0], |head| &answer[head + 4..]);
-    Ok(serde_json::from_slice::<Answer>(body)?.result)
+fn changes(response: Response) -> std::io::Result<Vec<Change>> {
+    Ok(serde_json::from_slice::<Answer>(&response.into_success()?)?.result)
 }
 
 /// What these changes do to `snap`. `now` is the Unix time.
@@ -292,6 +288,10 @@ mod tests {
         request.find(|line| line.as_ref().unwrap().is_empty());
         stream.write_all(said.as_bytes()).unwrap();
         stream.shutdown(std::net::Shutdown::Both).unwrap();
+    }
+
+    fn changes(answer: &[u8]) -> std::io::Result<Vec<Change>> {
+        super::changes(Response::parse(answer)?)
     }
 
     fn is_refreshing(answer: &[u8], snap: &str, end: End, now: i64) -> bool {
@@ -422,7 +422,7 @@ mod tests {
         reply(&listener, &recent(&answer("Done", "Do", "k8s")));
         listener.accept().expect_err("one question at a time");
         assert_eq!(after(SILENCE), Work::Refresh, "a late answer counts");
-        reply(&listener, "HTTP/1.0 500 no\r\n\r\nno");
+        reply(&listener, "HTTP/1.0 500 no\r\n\r\n{}");
         assert_eq!(after(SILENCE), Work::Refresh, "and outlasts a failure");
         assert_eq!(after(ANSWER_LASTS), Work::None);
     }
