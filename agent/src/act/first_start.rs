@@ -37,7 +37,7 @@ impl Actor {
         }
         let private = self.paths.private_on_volume(&self.config);
         files::private_directory(&private)?;
-        if self.config.k8s.distribution.is_microk8s() {
+        if self.config.k8s.distribution.shares_files {
             // MicroK8s gives the files to its group, whose number may be another group's on the peer (I10).
             let top = self.paths.mount_point(&self.config);
             disk::effects::set_mode(&top, 0o700).map_err(Error::io("making private", &top))?;

@@ -36,7 +36,7 @@ impl Actor {
     /// must not keep the datastore from starting; `doctor` reports it.
     pub(super) fn raise_lease_times(&self) {
         let k8s = &self.config.k8s;
-        if !k8s.distribution.is_microk8s() {
+        if !k8s.distribution.has_kubelite {
             return;
         }
         match lease_times::raise(&self.paths, &self.config) {

@@ -222,7 +222,7 @@ pub fn run(chosen: ChosenConfig, paths: Paths) -> Result<(), String> {
     sources::watch_mounts(sender.clone())?;
     let drbd_process = sources::watch_drbd(&config.volume.resource, sender.clone())?;
     sources::watch_hooks(&paths, sender.clone())?;
-    if config.k8s.distribution.is_microk8s() {
+    if config.k8s.distribution.begins_alone {
         sources::watch_members(&paths, sender.clone())?;
     }
     // Save the configuration as the last known good one only now that the agent has started with it.
@@ -448,7 +448,7 @@ impl Daemon {
 
 fn start_workloads(shared: Arc<Shared>) -> Result<(), String> {
     shared.workloads.load();
-    if shared.config.k8s.distribution.is_microk8s() {
+    if shared.config.k8s.distribution.has_kubelite {
         let shared = Arc::clone(&shared);
         let run = move || {
             crate::workloads::idle_leases::run(&shared.config, &shared.paths, &shared.workloads)

@@ -8,10 +8,10 @@ use two_node_ha_command::{Runner, describe_error};
 use two_node_ha_config::Config;
 use two_node_ha_datastore::engine;
 use two_node_ha_datastore::logs::LogReader;
-use two_node_ha_datastore::microk8s::membership;
 use two_node_ha_disk::immutable;
 use two_node_ha_drbd as drbd;
 use two_node_ha_host::links;
+use two_node_ha_host::snap::membership::microk8s;
 use two_node_ha_host::snap::{datastore_units, gated_units};
 use two_node_ha_host::store::Record;
 use two_node_ha_host::systemd::UnitState;
@@ -231,12 +231,12 @@ pub fn directories(
     let engine = engine(database);
     let leads = links::leads(paths, config, database);
     let state = paths.state_directory(config, database);
-    let is_microk8s = config.k8s.distribution.is_microk8s();
+    let begins_alone = config.k8s.distribution.begins_alone;
     let (original, original_voter) = match leads {
         // `microk8s join` begins while the link is still there.
-        LinkTarget::ToSpare if is_microk8s && join::is_running(paths) => (Contents::Joining, None),
+        LinkTarget::ToSpare if begins_alone && join::is_running(paths) => (Contents::Joining, None),
         LinkTarget::Directory if join::is_running(paths) => (Contents::Joining, None),
-        LinkTarget::Directory if is_microk8s && membership::is_alone(&state) => {
+        LinkTarget::Directory if begins_alone && microk8s::is_alone(&state) => {
             (Contents::NoMember, None)
         }
         LinkTarget::Directory => engine.original(&state),

@@ -120,7 +120,7 @@ fn describe(plan: &Plan, seen: &[NodeState; 2], config: &Config) {
             seen[plan.voter].node,
             config.volume.mount_point.display()
         );
-        if config.k8s.distribution.is_microk8s() {
+        if config.k8s.distribution.has_kubelite {
             outln!(
                 "kubelite gets longer leases on both nodes, and is restarted; see two-node-ha-microk8s(7)."
             );

@@ -1,7 +1,7 @@
 //! What the snap demands of a node that joins. k8sd checks it at the end of the join, when the node has long been removed.
 
 use two_node_ha_config::Config;
-use two_node_ha_host::snap::installed::minor;
+use two_node_ha_host::snap::membership;
 use two_node_ha_kube::upgrade;
 
 use crate::site::Site;
@@ -9,12 +9,10 @@ use crate::tasks::NodeState;
 
 const ENTRY: &str = "see two-node-ha-runbook(7), \"A node cannot leave or join Kubernetes\"";
 
-/// Whether the versions are known, and let one node join the other. MicroK8s does not compare the patch versions.
+/// Whether the versions are known, and let one node join the other.
 pub fn versions_fit(one: &NodeState, other: &NodeState, config: &Config) -> bool {
     let both = one.snap.as_deref().zip(other.snap.as_deref());
-    both.is_some_and(|(one, other)| {
-        one == other || config.k8s.distribution.is_microk8s() && minor(one) == minor(other)
-    })
+    both.is_some_and(|(one, other)| membership::of(config).accepts_versions(one, other))
 }
 
 /// Fails if the cluster of `member` would let no node in. `with_options`: the administrator's own, which may have

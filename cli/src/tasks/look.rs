@@ -7,7 +7,8 @@ use sha2::{Digest as _, Sha256};
 use two_node_ha_agent::observe::live;
 use two_node_ha_disk::space;
 use two_node_ha_host::snap::installed::Installed;
-use two_node_ha_host::snap::{join_options, members};
+use two_node_ha_host::snap::members;
+use two_node_ha_host::snap::membership::k8s::join_options;
 use two_node_ha_host::store::hold;
 use two_node_ha_planner::observation::{Contents, Directories, LinkTarget, original_voter};
 

@@ -8,7 +8,7 @@ use two_node_ha_command::{Call, Runner, succeed};
 use two_node_ha_config::{Host, decode, parse_with_warnings};
 use two_node_ha_disk::{atomic, effects, remove_file_if_there, rename_new};
 use two_node_ha_host::peer::{keys, next_key};
-use two_node_ha_host::snap::join_options::JoinOptions;
+use two_node_ha_host::snap::membership::k8s::join_options::JoinOptions;
 use two_node_ha_host::store::hold;
 use two_node_ha_host::systemd::{JOB, RESTART_OF_THE_AGENT};
 use two_node_ha_node::Paths;
@@ -109,14 +109,7 @@ impl Node<'_> {
             Task::ForgetCopy => self.forget_copy()?,
             Task::RemovePeer => self.remove_peer()?,
             Task::JoinToken => return self.join_token().map(Answer::Text),
-            Task::OwnJoinOptions if config.k8s.distribution.is_microk8s() => {
-                return Ok(Answer::Text(String::new()));
-            }
-            Task::OwnJoinOptions => {
-                return Ok(Answer::Text(
-                    JoinOptions::to_join_again(paths, config)?.text(),
-                ));
-            }
+            Task::OwnJoinOptions => return self.own_join_options().map(Answer::Text),
             Task::Join { token, options } => self.join(token, options)?,
             Task::LackingAddresses(all) => {
                 let lacking = newcomer::lacking(all);

@@ -13,6 +13,17 @@ pub struct Distribution {
     pub snap: &'static str,
     /// The command that shows the nodes of the cluster.
     pub members: &'static str,
+    /// The command by which a node joins a cluster.
+    pub join: &'static str,
+    /// Whether a node that has joined nobody runs a cluster of its own. A removal then leaves its directories alone, and
+    /// the join replaces them.
+    pub begins_alone: bool,
+    /// Whether one process runs the control plane and the kubelet, and ends when it loses a lease.
+    pub has_kubelite: bool,
+    /// Whether the snap's wrapper sleeps before it starts the datastore.
+    pub pauses_datastore: bool,
+    /// Whether the snap gives the datastore's files to a group.
+    pub shares_files: bool,
     /// The supported snap tracks, as Kubernetes minor versions: `31..=35` means 1.31 to 1.35.
     pub tracks: RangeInclusive<u32>,
     /// The suffix after `1.N` in the name of a stable channel.
@@ -84,6 +95,11 @@ impl Distribution {
         title: "Canonical Kubernetes",
         snap: "k8s",
         members: "k8s status",
+        join: "k8s join-cluster",
+        begins_alone: false,
+        has_kubelite: false,
+        pauses_datastore: false,
+        shares_files: false,
         tracks: 31..=35,
         channel_suffix: "-classic/stable",
         services: &[
@@ -156,6 +172,11 @@ impl Distribution {
         snap: "microk8s",
         // `microk8s status` leaves a spare out.
         members: "microk8s kubectl get nodes",
+        join: "microk8s join",
+        begins_alone: true,
+        has_kubelite: true,
+        pauses_datastore: true,
+        shares_files: true,
         tracks: 28..=36,
         channel_suffix: "/stable",
         services: &[

@@ -1,7 +1,6 @@
 //! What only MicroK8s needs.
 
 pub mod lease_times;
-pub mod membership;
 pub mod revisions;
 #[cfg(test)]
 mod tests;

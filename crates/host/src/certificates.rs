@@ -69,11 +69,12 @@ pub fn all(paths: &Paths, config: &Config) -> Vec<Expiry> {
     let pki = paths.at(&k8s.pki_dir);
     let mut places = vec![(pki.join("etcd"), "crt"), (pki, "crt")];
     places.extend(k8s.dqlite_databases().map(|one| (paths.spare(one), "crt")));
-    let ending = if k8s.distribution.is_microk8s() {
-        "config"
-    } else {
-        "conf"
-    };
+    let ending = k8s
+        .distribution
+        .kubeconfig
+        .rsplit('.')
+        .next()
+        .unwrap_or_default();
     places.extend(k8s.kubeconfig.parent().map(|dir| (paths.at(dir), ending)));
     let mut all = Vec::new();
     for (directory, extension) in places {

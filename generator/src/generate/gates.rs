@@ -110,7 +110,7 @@ pub fn write(tree: &mut Tree, services: &Services<'_>, origin: Origin<'_>) {
             gate(service, datastore, services, origin),
         );
     }
-    if services.distribution.is_microk8s() {
+    if services.distribution.pauses_datastore {
         tree.file(no_pause_file(services), [HEADER, NO_PAUSE_TEXT].concat());
     }
 }
@@ -190,7 +190,7 @@ fn gate(service: &str, datastore: bool, services: &Services<'_>, origin: Origin<
         unit.comment("The command above has made the forwarder give its port to etcd. This one gives it back.");
         unit.set("ExecStopPost", "-+/usr/bin/two-node-ha forwarder listen");
     }
-    if is_killed && services.distribution.is_microk8s() {
+    if is_killed && services.distribution.pauses_datastore {
         unit.comment("The snap's wrapper would add 6 s to every takeover.");
         let file = no_pause_file(services);
         unit.set(

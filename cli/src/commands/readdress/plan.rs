@@ -3,6 +3,7 @@
 use std::net::IpAddr;
 
 use two_node_ha_config::{Config, Host, PATH, decode, parse, with_addresses};
+use two_node_ha_host::snap::membership;
 
 use super::change::{self, Change};
 use crate::health::picture::PairStatus;
@@ -68,7 +69,8 @@ pub fn plan(
         let config = read(&toml)?;
         let target = [config.this_node(), config.peer_node()][node]
             .ok_or("this host is neither of the two nodes")?;
-        if config.k8s.distribution.is_microk8s() && state.member_address != Some(target.address) {
+        if !membership::of(&config).takes_options() && state.member_address != Some(target.address)
+        {
             return Err(
                 "on MicroK8s this command changes only drbd_address and corosync_addresses; see two-node-ha-microk8s(7), \
                  section LIMITS"

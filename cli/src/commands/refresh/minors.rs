@@ -90,7 +90,7 @@ pub fn describe(distribution: &Distribution, stages: &[Stage]) -> String {
         text += &format!("{} offers {offers}\n", stage.channel);
         for (minor, needs) in NEEDS
             .iter()
-            .filter(|(minor, _)| stage.begins == Some(*minor) && !distribution.is_microk8s())
+            .filter(|(minor, _)| stage.begins == Some(*minor) && distribution.manager.is_some())
         {
             text += &format!("note on 1.{minor}: {needs}\n");
         }

@@ -7,7 +7,8 @@ use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 use std::time::Duration;
 
-use two_node_ha_host::snap::join_options::JoinOptions;
+use two_node_ha_host::snap::membership;
+use two_node_ha_host::snap::membership::k8s::join_options::JoinOptions;
 
 use super::until_both::until_both;
 use super::{joining, maintenance, pair};
@@ -88,13 +89,13 @@ pub(super) fn go(args: &Args, this: &ThisNode) -> Result<(), Failure> {
         joining::check_cluster(site, &here, args.join_config.is_some())
             .map_err(|why| format!("nothing was done: {why}"))?;
     }
-    let is_microk8s = site.config.k8s.distribution.is_microk8s();
+    let takes_options = membership::of(&site.config).takes_options();
     let options = match &args.join_config {
-        Some(_) if is_microk8s => {
+        Some(_) if !takes_options => {
             return Err("nothing was done: `microk8s join` takes no options from a file; leave --join-config out".into());
         }
         Some(file) => read_options(file)?,
-        None if there.member || is_microk8s => String::new(),
+        None if there.member || !takes_options => String::new(),
         None => own_options(site, &nodes)?,
     };
     outln!("{} stays the voter, and goes on meanwhile.", site.me.name);
@@ -241,7 +242,8 @@ impl Work<'_> {
             Step::Start => {
                 nodes.exchange_keys()?;
                 let cluster = !picture_of(site)
-                    .cluster?
+                    .cluster
+                    .map_err(|why| why.to_string())?
                     .node(&site.peer.name)
                     .is_some_and(|node| node.online);
                 let voter = site.agent().status().map_err(|why| why.to_string())?;

@@ -3,6 +3,7 @@
 
 use two_node_ha_config::{Backing, Config, PATH};
 use two_node_ha_host::snap::installed::minor;
+use two_node_ha_host::snap::membership;
 
 use crate::commands::joining::versions_fit;
 use crate::doctor::{DATASTORE, Lack, SNAP};
@@ -114,13 +115,8 @@ pub fn plan(
         ));
     }
     if !there.member {
-        let risk = match config.k8s.datastore().is_dqlite() {
-            true if config.k8s.distribution.is_microk8s() => {
-                "; what its own MicroK8s holds is moved to backend.backup"
-            }
-            true => "",
-            false => "; for some seconds, every write needs both nodes",
-        };
+        let caveat = membership::of(config).caveat(config);
+        let risk = caveat.map_or_else(String::new, |caveat| format!("; {caveat}"));
         steps.push((
             Step::Join,
             format!("{name}: join Kubernetes, and become the spare{risk}"),

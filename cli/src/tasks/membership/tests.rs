@@ -6,7 +6,7 @@ use std::thread;
 
 use two_node_ha_command::Interrupt;
 use two_node_ha_command::scripted::Scripted;
-use two_node_ha_config::{Config, Distribution};
+use two_node_ha_config::{Config, Database, Distribution};
 use two_node_ha_node::Paths;
 use two_node_ha_node::database::raft_directory;
 use two_node_ha_planner::world::{TOML, config};

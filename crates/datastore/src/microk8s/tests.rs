@@ -2,8 +2,9 @@ use std::fs;
 use std::os::unix::fs::PermissionsExt as _;
 
 use two_node_ha_command::scripted::Scripted;
+use two_node_ha_host::snap::membership::{self, Here};
 
-use super::{lease_times, membership};
+use super::lease_times;
 use crate::testing::microk8s::{Installation, LEADER};
 
 #[test]
@@ -41,17 +42,29 @@ fn a_join_shows_no_token_and_has_to_end_at_the_configured_address() {
         0,
         "secret/check\n",
     );
-    let invitation =
-        membership::invitation(&runner, &node.paths, &node.config, [10, 0, 0, 2].into()).unwrap();
+    let [one, two] = &node.config.nodes;
+    let here = Here {
+        config: &node.config,
+        paths: &node.paths,
+        runner: &runner,
+        node: two,
+        peer: one,
+    };
+    let microk8s = membership::of(&node.config);
+    let invitation = microk8s.invite(here).unwrap();
     assert_eq!(invitation, "10.0.0.2:25001/secret/check");
     let join = |code, last: u8| {
-        let runner = Scripted::new().answer("snap run microk8s join", code, "");
-        membership::join(
-            &runner,
-            &node.paths,
-            &node.config,
+        let runner = &Scripted::new().answer("snap run microk8s join", code, "");
+        let mut node = one.clone();
+        node.address = [10, 0, 0, last].into();
+        microk8s.join(
+            Here {
+                runner,
+                node: &node,
+                ..here
+            },
             &invitation,
-            [10, 0, 0, last].into(),
+            "",
         )
     };
     assert!(!join(1, 1).unwrap_err().contains("secret"));

@@ -27,13 +27,9 @@ pub(super) fn is_joining(o: &Observation) -> bool {
 
 /// The decision while this node is not a member of the cluster; `None` once it is.
 pub(super) fn plan(o: &Observation, config: &Config) -> Option<Decision> {
-    let is_microk8s = config.k8s.distribution.is_microk8s();
+    let distribution = config.k8s.distribution;
     if is_joining(o) {
-        let join = if is_microk8s {
-            "microk8s join"
-        } else {
-            "k8s join-cluster"
-        };
+        let join = distribution.join;
         return Some(Decision::wait(
             State::Syncing,
             format!(
@@ -44,7 +40,7 @@ pub(super) fn plan(o: &Observation, config: &Config) -> Option<Decision> {
     let is_empty =
         |d: &Directories| d.leads == LinkTarget::Directory && d.original == Contents::NoMember;
     let datastore = o.databases.get(&config.k8s.datastore())?;
-    if is_microk8s {
+    if distribution.begins_alone {
         return is_empty(datastore).then(|| match o.token {
             true => ready_to_join(o, config),
             false => Decision::act(
@@ -115,7 +111,7 @@ fn ready_to_join(o: &Observation, config: &Config) -> Decision {
 pub(super) fn struck_off(o: &Observation, config: &Config) -> Option<Decision> {
     let removed = o.standing == Standing::Removed || o.databases.values().any(|d| d.struck_off);
     removed.then(|| {
-        if config.k8s.distribution.is_microk8s() {
+        if config.k8s.distribution.begins_alone {
             return ready_to_join(o, config);
         }
         Decision::blocked(

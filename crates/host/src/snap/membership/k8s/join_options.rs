@@ -11,8 +11,8 @@ use serde::Serialize;
 use two_node_ha_config::{Config, Node};
 use two_node_ha_node::Paths;
 
-use super::arguments::Arguments;
 use crate::certificates;
+use crate::snap::arguments::Arguments;
 
 /// The services whose arguments may differ from machine to machine.
 const OF_THE_MACHINE: [&str; 3] = ["kubelet", "kube-proxy", "containerd"];
@@ -249,7 +249,7 @@ mod tests {
             ("/var/log/audit".into(), ""),
             (
                 config.k8s.pki_dir.join("apiserver.crt"),
-                include_str!("../../tests/fixtures/certificates/with-names.crt"),
+                include_str!("../../../../tests/fixtures/certificates/with-names.crt"),
             ),
         ] {
             fs::create_dir_all(paths.at(&file).parent().unwrap()).unwrap();

@@ -1,0 +1,112 @@
+//! How a node of Canonical Kubernetes leaves and joins the cluster.
+
+pub mod join_options;
+
+use std::net::SocketAddr;
+use std::time::Duration;
+
+use two_node_ha_command::succeed;
+use two_node_ha_config::{Config, Database, Node};
+
+use super::{Here, Membership, SNAP};
+use crate::snap::{self, members};
+use crate::{http, wait};
+use join_options::JoinOptions;
+
+/// How long k8sd may take to undo a join, or to start.
+const UNDO: Duration = Duration::from_secs(120);
+/// The default of `k8s join-cluster`.
+const K8SD_PORT: u16 = 6400;
+
+/// Membership by the snap's daemon.
+pub(super) struct K8sd;
+
+impl Membership for K8sd {
+    fn name_for_removal(&self, node: &Node) -> String {
+        node.name.clone()
+    }
+
+    fn invite(&self, here: Here<'_>) -> Result<String, String> {
+        // k8sd would return an earlier token, which may be about to expire.
+        self.revoke(here, "")?;
+        let call = snap::command(here.config, SNAP).args([
+            "get-join-token",
+            &here.peer.name,
+            "--expires-in=30m",
+        ]);
+        let token = succeed(here.runner, &call)?.stdout;
+        Ok(String::from_utf8_lossy(&token).trim().to_owned())
+    }
+
+    fn revoke(&self, here: Here<'_>, _token: &str) -> Result<(), String> {
+        let request = format!("DELETE /core/1.0/tokens/{}", here.peer.name.to_lowercase());
+        order(here, &request, "", UNDO).map(drop)
+    }
+
+    /// k8sd undoes a join that has failed only after it has answered, and this waits for that.
+    fn join(&self, here: Here<'_>, token: &str, options: &str) -> Result<(), String> {
+        let own_address = || members::own_address(here.paths, here.config);
+        if let Err(why) = request_join(here, token, options) {
+            let is_undone = || Ok::<_, String>(own_address().is_none().then_some(()));
+            wait::until(wait::deadline(UNDO), Duration::from_secs(1), is_undone)?;
+            return Err(why.replace(token, "TOKEN"));
+        }
+        if own_address() != Some(here.node.address) {
+            return Err("k8sd has ended the join, and is no member; see `journalctl -b -u 'snap.*.k8sd.service'`".into());
+        }
+        Ok(())
+    }
+
+    fn own_options(&self, here: Here<'_>) -> Result<String, String> {
+        Ok(JoinOptions::to_join_again(here.paths, here.config)?.text())
+    }
+
+    fn takes_options(&self) -> bool {
+        true
+    }
+
+    fn accepts_versions(&self, one: &str, other: &str) -> bool {
+        one == other
+    }
+
+    fn caveat(&self, config: &Config) -> Option<&'static str> {
+        let has_etcd = config.k8s.datastore() == Database::Etcd;
+        has_etcd.then_some("for some seconds, every write needs both nodes")
+    }
+}
+
+/// The request of `k8s join-cluster`. That command takes the token only as an argument, which every user can read.
+fn request_join(here: Here<'_>, token: &str, options: &str) -> Result<(), String> {
+    wait::until_ok(UNDO, || order(here, "GET /core/1.0/ready", "", UNDO))?;
+    let request = serde_json::json!({
+        "name": here.node.name,
+        "address": SocketAddr::new(here.node.address, K8SD_PORT),
+        "token": token,
+        "config": options,
+        "timeout": SNAP.as_secs() * 1_000_000_000,
+    });
+    order(
+        here,
+        "POST /1.0/k8sd/cluster/join",
+        &request.to_string(),
+        2 * SNAP,
+    )?
+    .then_some(())
+    .ok_or_else(|| "this k8sd does not know the request for a join: use `k8s join-cluster`".into())
+}
+
+/// Has k8sd do something. `request` is the method and the path. Returns `false` if there is no such thing.
+fn order(here: Here<'_>, request: &str, json: &str, within: Duration) -> Result<bool, String> {
+    let socket = here
+        .paths
+        .state_directory(here.config, Database::K8sd)
+        .join("control.socket");
+    let response = http::ask(&socket, request, json, within)?;
+    let body: serde_json::Value = serde_json::from_slice(&response.body).unwrap_or_default();
+    match (response.status, body["error"].as_str()) {
+        (200, _) => Ok(true),
+        (404, _) => Ok(false),
+        (_, Some(why)) => Err(why.into()),
+        (status, None) => Err(format!("k8sd has answered with status {status}")),
+    }
+}
