@@ -13,6 +13,7 @@ mod doctor;
 mod exit;
 mod failure;
 mod health;
+mod help;
 mod init;
 mod pair;
 mod setup;
@@ -24,10 +25,10 @@ mod workloads;
 use std::ffi::OsString;
 use std::process::ExitCode;
 
-use clap::{CommandFactory, Parser, Subcommand};
+use clap::{CommandFactory, FromArgMatches, Parser, Subcommand};
 use config_file::Selection;
 
-/// High availability for Canonical Kubernetes on two nodes.
+/// High availability for Canonical Kubernetes and MicroK8s on two nodes.
 #[derive(Debug, Parser)]
 #[command(name = "two-node-ha", version)]
 struct Cli {
@@ -43,7 +44,7 @@ enum Command {
     Apply(commands::apply::Args),
     Doctor(commands::doctor::Args),
     Status(commands::status::Args),
-    /// What the agent is about to do, and why
+    /// Show what the agent is about to do, and why
     Plan(commands::plan::Args),
     /// Move the voter to a node, as planned and without losing a write
     Move(commands::r#move::Args),
@@ -68,7 +69,7 @@ enum Command {
     Purge(commands::remove::purge::Args),
     Metrics(commands::metrics::Args),
     Notify(commands::notify::Args),
-    /// The channel between the two agents
+    /// Set up the channel between the two agents
     #[command(subcommand)]
     Peer(commands::peer::Command),
     /// Inspect, verify and repair a dqlite state directory
@@ -77,13 +78,16 @@ enum Command {
     /// Show and resolve a split brain
     #[command(subcommand)]
     SplitBrain(commands::split_brain::Command),
-    /// Copies of this node's data from before it was overwritten
+    /// List, mount and restore copies of the volume from before a resync
     #[command(subcommand)]
     Copies(commands::copies::Command),
+    #[command(hide = true)]
     Loop(units::loopdev::Args),
     /// Run the agent (two-node-ha-k8s.service)
+    #[command(hide = true)]
     Agent(Selection),
     /// Hold the voter role for Pacemaker (two-node-ha-k8s-failover.service)
+    #[command(hide = true)]
     Failover(units::failover::Args),
     /// Do on this node what a command for both nodes asks, by standard input
     #[command(hide = true)]
@@ -104,7 +108,8 @@ fn main() -> ExitCode {
     if let Some(action) = units::voter::called(std::env::args_os()) {
         return units::voter::run(action.as_ref());
     }
-    let cli = Cli::parse_from(in_order(std::env::args_os()));
+    let matches = help::grouped(Cli::command()).get_matches_from(in_order(std::env::args_os()));
+    let cli = Cli::from_arg_matches(&matches).unwrap_or_else(|error| error.exit());
     output::ended(run(&cli.command))
 }
 

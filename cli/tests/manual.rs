@@ -32,10 +32,10 @@ fn commands(path: &[&str]) -> Vec<String> {
     let mut names = Vec::new();
     let mut inside = false;
     for line in help.lines() {
-        if line == "Commands:" {
-            inside = true;
-        } else if inside && line.is_empty() {
-            break;
+        if !line.starts_with(' ') {
+            // The first page has its commands below several headings.
+            let is_group = path.is_empty() && line.ends_with(':') && line != "Options:";
+            inside = is_group || line == "Commands:";
         } else if inside {
             // What is indented further goes on with the line above.
             let entry = line.strip_prefix("  ");

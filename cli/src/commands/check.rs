@@ -17,7 +17,7 @@ use crate::output::{self, failed};
 use crate::setup::found;
 use crate::setup::rendered::secret;
 
-/// Checks a configuration file and says what it means.
+/// Check a configuration file, and say what it means.
 ///
 /// Errors and warnings go to standard error, each with its line; exits with 0 if there is no error,
 /// else with 1.
@@ -32,10 +32,10 @@ pub struct Args {
     /// The node to check it as, if it is not this host.
     #[arg(long, value_name = "NAME", env = "TWO_NODE_HA_NODE")]
     node: Option<String>,
-    /// Prints one JSON object to standard output instead.
+    /// Print one JSON object to standard output instead.
     #[arg(long)]
     json: bool,
-    /// Prints the file as well, without its secrets and comments: for a report.
+    /// Print the file as well, without its secrets and comments: for a report.
     #[arg(long, conflicts_with = "json")]
     show: bool,
     /// Whether an agent would start here: with the installed file, or the one that was accepted last.

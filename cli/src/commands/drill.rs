@@ -7,6 +7,7 @@ use std::time::{Duration, Instant};
 use two_node_ha_command::{Call, Runner, succeed};
 use two_node_ha_config::{Config, FencingMode};
 use two_node_ha_copies::time;
+use two_node_ha_host::conditions::HANDLERS_OFF;
 use two_node_ha_host::store::history::keep_drill;
 use two_node_ha_protocol::history::{Drill, Kind};
 
@@ -26,11 +27,11 @@ use crate::site::Site;
 /// What is tried out.
 #[derive(Debug, Clone, clap::Subcommand)]
 pub enum Command {
-    /// The spare's node: does its fence device work, and does it come back?
+    /// Fence the spare's node, to see that its fence device works and that it comes back
     ///
     /// Writes continue. Run it on the voter's node.
     Fencing(Args),
-    /// The voter's node: how long is the API down, and does everything come back?
+    /// Fence the voter's node, to see how long the API is down and that everything comes back
     ///
     /// Run it on the spare's node, which takes over.
     Failover(Args),
@@ -117,6 +118,14 @@ fn may_begin(config: &Config, picture: &PairStatus, kind: Kind) -> Result<String
             "nothing was done: {words} A drill needs a healthy cluster; see `two-node-ha status`"
         ));
     };
+    // A voter without its handlers would keep all writes suspended once its spare is fenced.
+    if let Some(off) = picture.conditions().iter().find(|one| one.is(HANDLERS_OFF)) {
+        return Err(format!(
+            "nothing was done: {}; {}",
+            off.describe(),
+            off.advice()
+        ));
+    }
     let spare = picture.other(&voter.name);
     match (kind, voter.here) {
         (Kind::Fencing, true) => Ok(spare.name.clone()),
@@ -178,7 +187,7 @@ fn hold(site: &Site, kind: Kind, node: &str, within: Duration) -> Result<String,
             began.elapsed().as_secs_f64()
         );
     }
-    until_both(site, within, PairStatus::is_well)?;
+    until_both(site, within, PairStatus::has_spare)?;
     Ok(format!(
         "passed: {node} was fenced after {:.1} s; {text}it was the spare again after {} s",
         fenced.as_secs_f64(),
@@ -202,7 +211,17 @@ mod tests {
     use two_node_ha_planner::world;
 
     use super::*;
+    use crate::health::situations;
     use crate::health::situations::{healthy, on, resyncing};
+
+    #[test]
+    fn no_drill_begins_on_a_voter_whose_drbd_calls_no_handler() {
+        let mut agents = situations::agents();
+        agents[0].raise(HANDLERS_OFF.raise("no handler"));
+        let picture = situations::on("haone", situations::of(agents));
+        let why = may_begin(&picture.config, &picture, Kind::Fencing).unwrap_err();
+        assert!(why.contains("haone: no handler"), "{why}");
+    }
 
     #[test]
     fn a_drill_cuts_off_the_other_node_and_only_while_all_is_well() {
@@ -227,7 +246,9 @@ mod tests {
                 .unwrap_err()
                 .starts_with("fencing is off")
         );
-        unfenced.cluster = Err("not connected".into());
+        unfenced.cluster = Err(crate::health::silence::NoCluster::Stopped(
+            "not connected".into(),
+        ));
         let why = begin(&unfenced, Kind::Fencing).unwrap_err();
         assert!(why.contains("not connected"), "{why}");
     }

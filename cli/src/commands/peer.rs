@@ -26,7 +26,8 @@ pub enum Command {
     Check(Selection),
     /// Allow this node's connections to the peer's databases again
     OpenPorts,
-    /// Carry the peer's requests to the agent (the forced command; not for people)
+    /// Carry the peer's requests to the agent (the forced command of ssh)
+    #[command(hide = true)]
     Serve,
 }
 

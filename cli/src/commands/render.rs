@@ -19,7 +19,7 @@ use crate::failure::Failure;
 use crate::output::failed;
 use crate::setup::rendered::{self, secret};
 
-/// Prints what DRBD, Corosync, Pacemaker or multipathd needs, from the configuration.
+/// Print what DRBD, Corosync, Pacemaker or multipathd needs, from the configuration.
 ///
 /// Nothing is changed; the first lines of the output say where it belongs.
 #[derive(Debug, clap::Args)]
@@ -43,16 +43,16 @@ const HIDDEN: &str = "HIDDEN";
 /// The program that the output is for.
 #[derive(Debug, clap::Subcommand)]
 enum Component {
-    /// A resource file for /etc/drbd.d.
+    /// Print the resource file for /etc/drbd.d.
     Drbd {
         /// For which DRBD. `auto` asks the running kernel, and takes 8.4, which every mainline kernel
         /// has, if it does not know.
         #[arg(long, value_enum, default_value_t = Drbd::Auto)]
         drbd: Drbd,
     },
-    /// /etc/corosync/corosync.conf.
+    /// Print /etc/corosync/corosync.conf.
     Corosync,
-    /// The cluster's resources and constraints.
+    /// Print the cluster's resources and constraints.
     Pacemaker {
         /// How to write them.
         #[arg(long, value_enum, default_value_t = Format::CibXml)]
@@ -62,7 +62,7 @@ enum Component {
         #[arg(long, value_enum, default_value_t = Agents::Auto)]
         resource_agents: Agents,
     },
-    /// A file for /etc/multipath/conf.d.
+    /// Print a file for /etc/multipath/conf.d.
     Multipath,
 }
 
