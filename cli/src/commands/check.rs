@@ -1,12 +1,12 @@
 //! `two-node-ha check [FILE]`: whether a configuration is valid, and what it means.
 
-use std::fmt::Write as _;
+mod summary;
+
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 
 use two_node_ha_config::{
-    Backing, Config, Diagnostics, Distribution, FencingMode, FileContent, Host, Parsed, Transport,
-    format_size, readable_passwords, without_secrets,
+    Config, Diagnostics, FileContent, Host, Parsed, readable_passwords, without_secrets,
 };
 use two_node_ha_node::Paths;
 
@@ -90,7 +90,8 @@ pub fn run(args: &Args) -> ExitCode {
     let summary = match (&result, found) {
         (Ok(parsed), _) => {
             let unnamed = found::unnamed(&paths, &parsed.config).filter(|_| installed);
-            describe(&parsed.config, hostname.as_deref()) + &kubernetes(&parsed.config, unnamed)
+            summary::describe(&parsed.config, hostname.as_deref())
+                + &summary::kubernetes(&parsed.config, unnamed)
         }
         (Err(Refused::Unreadable { why, .. }), _) => why.clone(),
         (Err(Refused::Invalid(d)), _) => count(d),
@@ -179,7 +180,7 @@ fn as_the_agent(args: &Args, paths: &Paths) -> ExitCode {
     };
     match load(&selection, paths) {
         Ok(config) => {
-            outln!("{}", describe(&config, None));
+            outln!("{}", summary::describe(&config, None));
             ExitCode::SUCCESS
         }
         Err(why) => failed(why),
@@ -194,80 +195,5 @@ fn count(d: &Diagnostics) -> String {
     if warnings > 0 {
         out += &format!(", {}", many(warnings, "warning"));
     }
-    out
-}
-
-/// The line on the distribution. `unnamed` is the one that this node runs, if the file does not name it.
-fn kubernetes(config: &Config, unnamed: Option<&Distribution>) -> String {
-    let distribution = unnamed.unwrap_or(config.k8s.distribution);
-    let added = unnamed.map_or(String::new(), |found| {
-        format!("; `two-node-ha init` adds {}", found.setting().1)
-    });
-    format!(
-        "\n    kubernetes: {} with {}{added}",
-        distribution.title, distribution.datastore.database
-    )
-}
-
-/// What a configuration means, in a few lines.
-fn describe(c: &Config, hostname: Option<&str>) -> String {
-    let mut out = format!("ok: cluster {}", c.cluster.name);
-    for (i, node) in c.nodes.iter().enumerate() {
-        out += if i == 0 { ", " } else { " + " };
-        out += &format!("{} {}", node.name, node.address);
-        if node.drbd_address != node.address {
-            out += &format!(" (DRBD {})", node.drbd_address);
-        }
-    }
-    let this = match (c.this_node(), hostname) {
-        (Some(node), _) => format!("this host is {}", node.name),
-        (None, Some(name)) => format!("this host, {name}, is neither"),
-        (None, None) => "this host's name is not known".to_owned(),
-    };
-    let v = &c.volume;
-    let backing = match &v.backing {
-        Backing::File {
-            path,
-            symlink,
-            size,
-            ..
-        } => format!(
-            "file {} of {} as {}",
-            path.display(),
-            format_size(*size),
-            symlink.display()
-        ),
-        Backing::Device(device) => format!("device {}", device.display()),
-    };
-    let fencing = match c.fencing.mode {
-        FencingMode::Stonith => {
-            let devices = c
-                .fencing
-                .devices
-                .iter()
-                .map(|d| format!("{} for {}", d.agent, d.node));
-            format!("stonith by {}", devices.collect::<Vec<_>>().join(", "))
-        }
-        FencingMode::Constraint => "by DRBD's constraint only".to_owned(),
-        FencingMode::None => "none".to_owned(),
-    };
-    let corosync = match c.corosync.transport {
-        Transport::Knet => format!(
-            "knet, {} and {}",
-            c.corosync.crypto_cipher, c.corosync.crypto_hash
-        ),
-        Transport::Udpu => "udpu in clear text".to_owned(),
-    };
-    let links = c.nodes[0].corosync_addresses.len();
-    let plural = if links == 1 { "" } else { "s" };
-    let _ = write!(
-        out,
-        ", {this}\n    volume: DRBD {} {} over {backing}, {} on {}\n    corosync: {corosync}, {links} link{plural}, port {}\n    fencing: {fencing}",
-        v.resource,
-        v.device.display(),
-        v.fstype,
-        v.mount_point.display(),
-        c.corosync.port,
-    );
     out
 }

@@ -1,6 +1,10 @@
 //! Characters that look like others, or are invisible. Word processors, web pages and chats put them in place of the
 //! characters that TOML needs.
 
+use std::fmt;
+
+const INVISIBLE: &str = "an invisible character";
+
 /// A look-alike or invisible character.
 pub(crate) struct Confusable {
     pub(crate) character: char,
@@ -10,6 +14,41 @@ pub(crate) struct Confusable {
     pub(crate) help: &'static str,
 }
 
+impl Confusable {
+    fn of(character: char) -> Option<Self> {
+        let (name, help) = named(character)?;
+        Some(Self {
+            character,
+            name,
+            help,
+        })
+    }
+
+    /// Whether it shows as nothing, or as a space.
+    pub(crate) fn is_blank(&self) -> bool {
+        self.character.is_whitespace() || self.name == INVISIBLE
+    }
+}
+
+impl fmt::Display for Confusable {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{} (U+{:04X})", self.name, u32::from(self.character))
+    }
+}
+
+/// Finds the first confusable character of a value, and its position.
+pub(crate) fn find(text: &str) -> Option<(usize, Confusable)> {
+    // Emoji and several scripts join their characters by U+200C and U+200D.
+    let joins = |at: usize, c| {
+        matches!(c, '\u{200C}' | '\u{200D}')
+            && text[..at].ends_with(|before: char| !before.is_ascii())
+    };
+    let mut others = text
+        .char_indices()
+        .filter(|(at, c)| !c.is_ascii() && !joins(*at, *c));
+    others.find_map(|(at, c)| Some((at, Confusable::of(c)?)))
+}
+
 /// Finds the first confusable character of a line, and its position. Ignores characters in comments, and in properly
 /// closed strings; in an unclosed string, one may have been meant as the closing quote.
 pub(crate) fn first(line: &str) -> Option<(usize, Confusable)> {
@@ -17,18 +56,7 @@ pub(crate) fn first(line: &str) -> Option<(usize, Confusable)> {
     // The first confusable character in the most recently opened string.
     let mut inside = None;
     for (at, c) in line.char_indices() {
-        let odd = || {
-            let (name, help) = named(c)?;
-            let character = c;
-            Some((
-                at,
-                Confusable {
-                    character,
-                    name,
-                    help,
-                },
-            ))
-        };
+        let odd = || Some((at, Confusable::of(c)?));
         match (within, c) {
             (Some(quote), c) if c == quote => (within, inside) = (None, None),
             (Some(_), _) => inside = inside.or_else(odd),
@@ -60,15 +88,12 @@ fn named(c: char) -> Option<(&'static str, &'static str)> {
         | '\u{200B}'..='\u{200F}'
         | '\u{2060}'..='\u{2064}'
         | '\u{AD}'
-        | '\u{202A}'..='\u{202E}' => (
-            "an invisible character",
-            "delete it; retyping the line is the surest way",
-        ),
+        | '\u{202A}'..='\u{202E}' => (INVISIBLE, "delete it; retyping the line is the surest way"),
         '\u{2010}'..='\u{2015}' | '\u{2212}' | '\u{FF0D}' => {
             ("a dash that is not a plain one", "type a plain one: -")
         }
         '\u{FF1D}' => ("an equals sign of full width", "type a plain one: ="),
-        '\u{2028}' | '\u{2029}' | '\u{85}' => (
+        '\r' | '\u{2028}' | '\u{2029}' | '\u{85}' => (
             "an end of line that TOML does not know",
             "delete it, and press enter",
         ),

@@ -25,7 +25,7 @@ pub fn decode<'a>(bytes: &'a [u8], name: &str) -> Result<&'a str, Diagnostics> {
         utf_16(bytes).or_else(|| zero(bytes)),
         std::str::from_utf8(bytes),
     ) {
-        (None, Ok(text)) => return Ok(text),
+        (None, Ok(text)) => return check_line_ends(text, name),
         (Some(fault), _) => fault,
         (None, Err(error)) => {
             let at = error.valid_up_to();
@@ -52,6 +52,21 @@ pub fn decode<'a>(bytes: &'a [u8], name: &str) -> Result<&'a str, Diagnostics> {
     let d = Diagnostic::new(Severity::Error, at, fault.message, fault.public).not_understood();
     let d = d.with(None, Some(help));
     Err(Diagnostics::new(name, &Source::new(text), vec![d]))
+}
+
+/// Refuses a file whose lines all end in CR alone. To TOML it is one line, whose errors would mislead.
+fn check_line_ends<'a>(text: &'a str, name: &str) -> Result<&'a str, Diagnostics> {
+    let Some(at) = text.find('\r').filter(|_| !text.trim_end().contains('\n')) else {
+        return Ok(text);
+    };
+    if text[at..].starts_with("\r\n") {
+        return Ok(text);
+    }
+    let message = "the lines end in CR alone, and TOML needs LF or CRLF";
+    let help = "save it with Unix line ends, in the editor or by: sed -i 's/\\r/\\n/g' FILE";
+    let d = Diagnostic::new(Severity::Error, at..at, message.into(), message).not_understood();
+    let d = d.with(None, Some(help.into()));
+    Err(Diagnostics::new(name, &Source::new(&text[..at]), vec![d]))
 }
 
 /// UTF-16 is recognised by its byte order mark, or by a zero in every other byte.

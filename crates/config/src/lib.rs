@@ -41,6 +41,7 @@ mod readable_passwords;
 mod reader;
 mod rules;
 mod schema;
+mod shell_line;
 mod source;
 mod suggest;
 mod syntax;

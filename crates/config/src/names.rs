@@ -407,12 +407,14 @@ pub(crate) fn backing_file(text: &str) -> Result<(), Fault> {
         return Err(Fault::from(format!("`{text}` is a device, not a file"))
             .help("a device belongs in backing_device"));
     }
-    const NOT_KEPT: [&str; 5] = ["/proc", "/run", "/sys", "/tmp", "/var/tmp"];
     if let Some(dir) = NOT_KEPT.iter().find(|dir| within(text, dir)) {
         return Err(format!("`{text}`: files in {dir} are not persistent").into());
     }
     fits_a_unit(text, "two-node-ha-loop@", ".service")
 }
+
+/// The directories whose files do not last.
+pub(crate) const NOT_KEPT: [&str; 5] = ["/proc", "/run", "/sys", "/tmp", "/var/tmp"];
 
 /// Requires the suffix `.prom`: the node exporter's textfile collector ignores all other files.
 pub(crate) fn textfile(text: &str) -> Result<(), Fault> {

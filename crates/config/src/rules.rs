@@ -3,6 +3,7 @@
 
 pub(crate) mod devices;
 pub(crate) mod floors;
+mod futile;
 pub(crate) mod host;
 mod lasting;
 pub(crate) mod network;
@@ -30,6 +31,7 @@ pub(crate) fn check(r: &mut Reader<'_>, c: &Config) {
     resync_rates(r, c);
     copies(r, c);
     warnings(r, c);
+    futile::warn(r, c);
 }
 
 /// Reports a node count other than two, at the first surplus node or at the end of the file.
@@ -208,6 +210,7 @@ fn fencing(r: &mut Reader<'_>, c: &Config) {
     }
     if c.fencing.mode == FencingMode::Stonith
         && named
+        && r.absence_is_error("fencing.device")
         && r.usable(&["fencing.mode", "fencing.device.node", "node.name"])
     {
         let lacking: Vec<_> = c

@@ -110,11 +110,7 @@ fn diagnostic(
     if let Some((at, confusable)) = confusable::first(line) {
         let start = source.line_span(source.line_of(span.start)).start + at;
         let span = start..start + confusable.character.len_utf8();
-        let message = format!(
-            "not TOML: {} (U+{:04X})",
-            confusable.name,
-            u32::from(confusable.character)
-        );
+        let message = format!("not TOML: {confusable}");
         let d = Diagnostic::new(Severity::Error, span, message, NOT_TOML).not_understood();
         return d.with(key, Some(confusable.help.to_owned()));
     }

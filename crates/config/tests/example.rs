@@ -179,6 +179,7 @@ fn every_key_is_in_the_example() {
 fn a_key_that_is_off_by_default_is_valid_when_it_is_set() {
     let text = read()
         .replace("backing_file = ", "#backing_file = ")
+        .replace("#schedule = ", "schedule = ")
         .replace("\n## ", "\n");
     let c = config(&text);
     assert!(matches!(c.volume.backing, Backing::Device(_)));

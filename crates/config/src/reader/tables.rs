@@ -22,6 +22,15 @@ impl Reader<'_> {
                 continue;
             }
             let close = suggest::closest(text, TABLES.iter().map(|t| t.name));
+            // `[[device]]` and `[[fence.device]]` lack the outer table, or misspell it.
+            let mut inner = value
+                .get_ref()
+                .as_table()
+                .into_iter()
+                .flat_map(|table| table.keys());
+            let close = close
+                .or_else(|| closest_inner_table(text))
+                .or_else(|| inner.find_map(|key| closest_inner_table(key.get_ref())));
             self.misspelt.extend(close);
             let help = close
                 .map(|t| format!("did you mean `{t}`?"))
@@ -155,9 +164,11 @@ impl Reader<'_> {
             } else if !is_table(name, text) && !self.is_full() {
                 let close = suggest::closest(text, keys.iter().map(Key::name));
                 let meant = keys.iter().find(|key| Some(key.name()) == close);
-                self.misspelt.extend(meant.map(|key| key.path));
+                let table = closest_inner_table(text).filter(|t| t.starts_with(name));
+                self.misspelt.extend(meant.map(|key| key.path).or(table));
                 let help = close
                     .map(|k| format!("did you mean `{k}`?"))
+                    .or_else(|| table.map(|t| format!("did you mean `{}`?", header(t))))
                     .or_else(|| self.elsewhere(text, name))
                     .unwrap_or_else(|| {
                         let all: Vec<_> = keys.iter().map(Key::name).collect();
@@ -201,4 +212,12 @@ fn is_table(parent: &str, name: &str) -> bool {
     TABLES
         .iter()
         .any(|t| t.name.split_once('.') == Some((parent, name)))
+}
+
+/// The table within another one whose last part this name most likely was meant to be.
+fn closest_inner_table(name: &str) -> Option<&'static str> {
+    TABLES.iter().map(|t| t.name).find(|path| {
+        let inner = path.split_once('.').map(|(_, inner)| inner);
+        suggest::closest(name, inner.into_iter()).is_some()
+    })
 }

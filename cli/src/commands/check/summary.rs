@@ -1,0 +1,148 @@
+//! What a valid configuration means, in a few lines. No command and no webhook is shown: they may contain secrets.
+
+use std::fmt::Write as _;
+
+use two_node_ha_config::{
+    Backing, Config, Distribution, FenceDevice, FencingMode, Transport, format_duration,
+    format_size,
+};
+
+/// The line on the distribution. `unnamed` is the one that this node runs, if the file does not name it.
+pub fn kubernetes(config: &Config, unnamed: Option<&Distribution>) -> String {
+    let distribution = unnamed.unwrap_or(config.k8s.distribution);
+    let added = unnamed.map_or(String::new(), |found| {
+        format!("; `two-node-ha init` adds {}", found.setting().1)
+    });
+    format!(
+        "\n    kubernetes: {} with {}{added}",
+        distribution.title, distribution.datastore.database
+    )
+}
+
+/// What a configuration means, in a few lines.
+pub fn describe(c: &Config, hostname: Option<&str>) -> String {
+    let mut out = format!("ok: cluster {}", c.cluster.name);
+    for (i, node) in c.nodes.iter().enumerate() {
+        out += if i == 0 { ", " } else { " + " };
+        out += &format!("{} {}", node.name, node.address);
+        if node.drbd_address != node.address {
+            out += &format!(" (DRBD {})", node.drbd_address);
+        }
+    }
+    let this = match (c.this_node(), hostname) {
+        (Some(node), _) => format!("this host is {}", node.name),
+        (None, Some(name)) => format!("this host, {name}, is neither"),
+        (None, None) => "this host's name is not known".to_owned(),
+    };
+    let v = &c.volume;
+    let backing = match &v.backing {
+        Backing::File {
+            path,
+            symlink,
+            size,
+            ..
+        } => format!(
+            "file {} of {} as {}",
+            path.display(),
+            format_size(*size),
+            symlink.display()
+        ),
+        Backing::Device(device) => format!("device {}", device.display()),
+    };
+    let fencing = match c.fencing.mode {
+        FencingMode::Stonith => {
+            let nodes = c.nodes.each_ref().map(|node| levels(c, &node.name));
+            format!("stonith by {}", nodes.join("; "))
+        }
+        FencingMode::Constraint => "by DRBD's constraint only".to_owned(),
+        FencingMode::None => "none".to_owned(),
+    };
+    let corosync = match c.corosync.transport {
+        Transport::Knet => format!(
+            "knet, {} and {}",
+            c.corosync.crypto_cipher, c.corosync.crypto_hash
+        ),
+        Transport::Udpu => "udpu in clear text".to_owned(),
+    };
+    let links = c.nodes[0].corosync_addresses.len();
+    let plural = if links == 1 { "" } else { "s" };
+    let _ = write!(
+        out,
+        ", {this}\n    volume: DRBD {} {} over {backing}, {} on {}\n    corosync: {corosync}, {links} link{plural}, port {}\n    fencing: {fencing}",
+        v.resource,
+        v.device.display(),
+        v.fstype,
+        v.mount_point.display(),
+        c.corosync.port,
+    );
+    let _ = write!(
+        out,
+        "\n    addresses: {}\n    backups: {}\n    notifications: {}",
+        addresses(c),
+        backups(c),
+        notifications(c)
+    );
+    out
+}
+
+/// The devices of a node, in the order in which they are tried.
+fn levels(c: &Config, node: &str) -> String {
+    let mut devices: Vec<_> = c
+        .fencing
+        .devices
+        .iter()
+        .filter(|d| d.node == node)
+        .collect();
+    devices.sort_by_key(|device| device.level);
+    let agents = |level: &[&FenceDevice]| {
+        let agents: Vec<_> = level.iter().map(|device| device.agent.as_str()).collect();
+        agents.join(" AND ")
+    };
+    let levels: Vec<_> = devices
+        .chunk_by(|a, b| a.level == b.level)
+        .map(agents)
+        .collect();
+    format!("{} for {node}", levels.join(", or else "))
+}
+
+fn addresses(c: &Config) -> String {
+    let all = c.addresses.iter().map(|address| {
+        let nic = address.nic.as_ref().map(|nic| format!(" on {nic}"));
+        format!(
+            "{}/{}{}",
+            address.ip,
+            address.prefix,
+            nic.unwrap_or_default()
+        )
+    });
+    match all.collect::<Vec<_>>().join(", ") {
+        all if all.is_empty() => "none follows the voter".into(),
+        all => all,
+    }
+}
+
+fn backups(c: &Config) -> String {
+    let backup = &c.backup;
+    let Some(when) = backup.schedule.calendar() else {
+        return "off".into();
+    };
+    let elsewhere = match backup.command {
+        Some(_) => "and to backup.command",
+        None => "and nowhere else",
+    };
+    format!(
+        "{when}, the last {} in {}, {elsewhere}",
+        backup.keep,
+        backup.directory.display()
+    )
+}
+
+fn notifications(c: &Config) -> String {
+    let ways = match (&c.notify.command, &c.notify.webhook) {
+        (None, None) => return "off".into(),
+        (Some(_), None) => "notify.command",
+        (None, Some(_)) => "notify.webhook",
+        (Some(_), Some(_)) => "notify.command and notify.webhook",
+    };
+    format!("by {ways}, after {}", format_duration(c.notify.after))
+}
