@@ -120,6 +120,9 @@ fn describe(plan: &Plan, seen: &[NodeState; 2], config: &Config) {
             seen[plan.voter].node,
             config.volume.mount_point.display()
         );
+        for words in config.describe_pulled_plugs() {
+            outln!("With this fencing, {words}.");
+        }
         if config.k8s.distribution.has_kubelite {
             outln!(
                 "kubelite gets longer leases on both nodes, and is restarted; see two-node-ha-microk8s(7)."

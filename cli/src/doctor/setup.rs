@@ -4,7 +4,7 @@ use std::fs;
 use std::os::unix::fs::MetadataExt as _;
 use std::path::Path;
 
-use two_node_ha_config::{Backing, FenceDevice, FencingMode};
+use two_node_ha_config::{Backing, FenceDevice, FencingMode, PulledPlug};
 
 use super::{Finding, Node};
 use crate::setup::device::{Answer, ask};
@@ -14,6 +14,7 @@ pub(super) fn examine(node: &Node<'_>) -> Vec<Finding> {
     let mut all = vec![configuration(node), programs(node), files(node), key(node)];
     all.extend(backing_file(node));
     all.extend(fencing(node));
+    all.extend(check_pulled_plug(node));
     all.extend(watchdog(node));
     all
 }
@@ -145,6 +146,26 @@ fn fencing(node: &Node<'_>) -> Vec<Finding> {
     all.iter()
         .map(|(device, answer)| answers(node, device, answer, runs(&device.node)))
         .collect()
+}
+
+/// Without fence devices, the check of those has said it.
+fn check_pulled_plug(node: &Node<'_>) -> Option<Finding> {
+    const CHECK: &str = "pulled plug";
+    let config = node.config;
+    let found = config.describe_pulled_plugs().join("; ");
+    let all = config
+        .nodes
+        .iter()
+        .map(|one| config.fencing.pulled_plug(&one.name));
+    match all.max()? {
+        PulledPlug::GoesOn | PulledPlug::Depends => Some(Finding::good(CHECK, found)),
+        PulledPlug::Stops => Some(Finding::warning(
+            CHECK,
+            found,
+            "add a switched outlet as a [[fencing.device]] with level = 2; see two-node-ha.toml(5), FENCE DEVICES",
+        )),
+        PulledPlug::Waits => None,
+    }
 }
 
 const FENCE_DEVICE: &str = "fence device";
@@ -382,5 +403,25 @@ mod tests {
         assert!(check("named programs").1.contains("k8s.kubectl_path"));
         fs::write(at("/etc/corosync/corosync.conf"), "by hand").unwrap();
         assert!(check("written files").1.contains("apply"));
+    }
+
+    #[test]
+    fn a_node_that_only_its_controller_can_fence_is_worth_a_look() {
+        for (agent, grade) in [
+            ("fence_ipmilan", super::super::Grade::Warning),
+            ("fence_apc", super::super::Grade::Good),
+        ] {
+            let mut config = two_node_ha_planner::world::config();
+            config.fencing.devices[1].agent = agent.into();
+            let found = check_pulled_plug(&Node {
+                config: &config,
+                paths: &two_node_ha_node::Paths::rooted("/nowhere".into()),
+                runner: &two_node_ha_command::scripted::Scripted::new(),
+                unsafe_choices: &[],
+                agent: &Err(String::new()),
+                peer: &Err(String::new()),
+            });
+            assert_eq!(found.unwrap().grade, grade);
+        }
     }
 }

@@ -6,7 +6,7 @@ use two_node_ha_host::disk_health::DISK_FULL;
 use two_node_ha_planner::State;
 use two_node_ha_planner::condition::{Condition, Kind, Severity};
 
-use super::conditions::{CANNOT_FENCE, ETCD_VERSION_UNKNOWN, FENCING_OFF, OLDER_ETCD};
+use super::conditions::{CANNOT_FENCE, ETCD_VERSION_UNKNOWN, FENCING_OFF, OLDER_ETCD, UNFENCED};
 use super::picture::{Node, PairStatus};
 
 /// The conditions that do not stop planned work, which may be how they are mended.
@@ -42,6 +42,11 @@ impl PairStatus {
     pub fn outlook(&self) -> (Outlook, String) {
         let all = self.conditions();
         let words = match self.acting_voter() {
+            _ if all.iter().any(|condition| condition.is(UNFENCED)) => format!(
+                "`two-node-ha alone` goes on without {0}, once you have made sure that it is off: {0} is lost, and \
+                 CANNOT BE FENCED.",
+                self.peer().name
+            ),
             Some(voter) => self.summarise(voter, &all),
             None => self.summarise_without_voter(),
         };

@@ -25,6 +25,7 @@ fn a_valid_file_is_summarized_and_exits_with_0() {
         "ok: cluster ha, haone 192.0.2.1 + hatwo 192.0.2.2, this host is hatwo",
         "file /opt/drbd0-backstore of 2000MiB",
         "fence_ipmilan for haone",
+        "pulled plug: if a node loses its power, ALL WRITES STOP",
         "addresses: none follows the voter\n    backups: off\n    notifications: off",
     ] {
         assert!(said.contains(words), "{said}");
@@ -34,7 +35,7 @@ fn a_valid_file_is_summarized_and_exits_with_0() {
 #[test]
 fn the_summary_has_the_levels_and_what_is_switched_on_without_its_secrets() {
     let device = |level| {
-        format!("[[fencing.device]]\nnode = \"alpha\"\nagent = \"fence_pdu\"\nlevel = {level}\n")
+        format!("[[fencing.device]]\nnode = \"alpha\"\nagent = \"fence_wti\"\nlevel = {level}\n")
     };
     let more = "[[address]]\nip = \"192.0.2.100/24\"\nnic = \"eth1\"\n\
                 [backup]\nschedule = \"daily\"\ncommand = \"put hunter2\"\n\
@@ -52,7 +53,8 @@ fn the_summary_has_the_levels_and_what_is_switched_on_without_its_secrets() {
     let out = two_node_ha(&["check", file.path().to_str().unwrap()]);
     let said = text(&out.stdout);
     for words in [
-        ", or else fence_pdu AND fence_pdu for alpha; ",
+        ", or else fence_wti AND fence_wti for alpha; ",
+        "pulled plug: if beta loses its power, ",
         "addresses: 192.0.2.100/24 on eth1\n",
         "backups: daily, the last 7 in /var/backups/two-node-ha, and to backup.command\n",
         "notifications: by notify.webhook, after 5min\n",

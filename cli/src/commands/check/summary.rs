@@ -75,6 +75,9 @@ pub fn describe(c: &Config, hostname: Option<&str>) -> String {
         v.mount_point.display(),
         c.corosync.port,
     );
+    for words in c.describe_pulled_plugs() {
+        let _ = write!(out, "\n    pulled plug: {words}");
+    }
     let _ = write!(
         out,
         "\n    addresses: {}\n    backups: {}\n    notifications: {}",

@@ -4,13 +4,16 @@ use two_node_ha_config::{FenceDevice, FencingMode};
 use two_node_ha_pacemaker::{FailedOperation, FenceStatus, ResourceInstance, Status};
 use two_node_ha_planner::condition::{Condition, Kind};
 
-use crate::health::picture::PairStatus;
+use crate::health::picture::{Node, PairStatus};
 
 /// No fencing level of the other node works.
 pub const CANNOT_FENCE: Kind = Kind::degraded("cannot-fence", "A fence device does not work");
 
 /// The configuration has fence devices, and Pacemaker uses none.
 pub const FENCING_OFF: Kind = Kind::degraded("fencing-off", "A fence device does not work");
+
+/// A node is lost, and its fencing has failed.
+pub const UNFENCED: Kind = Kind::blocked("unfenced", "The other node has not been fenced");
 
 pub(super) fn find(pair: &PairStatus) -> Vec<Condition> {
     let Ok(status) = &pair.cluster else {
@@ -23,12 +26,35 @@ pub(super) fn find(pair: &PairStatus) -> Vec<Condition> {
         all.push(FENCING_OFF.raise(what).with_remedy("two-node-ha apply"));
     }
     for target in &pair.nodes {
+        // Clearing the failures, as the others advise, would not help then.
+        if let Some(unfenced) = check_lost(status, target) {
+            all.push(unfenced);
+            continue;
+        }
         if has_devices {
             all.extend(check_devices(pair, status, &target.name));
         }
         all.extend(check_last_fencing(status, &target.name));
     }
     all
+}
+
+/// Pacemaker keeps trying, so the newest fencing that has ended counts.
+fn check_lost(status: &Status, node: &Node) -> Option<Condition> {
+    let name = &node.name;
+    let mut ended = status
+        .fence_history
+        .iter()
+        .filter(|event| event.status != FenceStatus::Pending);
+    let has_failed = ended.find(|event| event.target == *name)?.status == FenceStatus::Failed;
+    // A node that still answers is not off.
+    let is_lost = status.node(name)?.unclean && !node.here && node.state().is_none();
+    (is_lost && has_failed).then(|| {
+        UNFENCED
+            .raise("it is lost, and its fencing has failed: a management controller loses its power with its machine")
+            .with_remedy(format!("make sure that {name} is off; then, here: two-node-ha alone"))
+            .on(name)
+    })
 }
 
 /// Whether this operation is one of the device's.

@@ -13,7 +13,7 @@ use two_node_ha_planner::condition::{Condition, Severity};
 use super::picture::PairStatus;
 pub use agents::INIT;
 pub use cluster::START;
-pub use fencing::{CANNOT_FENCE, FENCING_OFF};
+pub use fencing::{CANNOT_FENCE, FENCING_OFF, UNFENCED};
 pub use roles::{ETCD_VERSION_UNKNOWN, OLDER_ETCD};
 
 impl PairStatus {

@@ -47,6 +47,50 @@ fn failure(operation: &str, node: &str) -> FailedOperation {
     }
 }
 
+fn fencing_of_haone(status: FenceStatus) -> FenceEvent {
+    FenceEvent {
+        target: "haone".into(),
+        action: "reboot".into(),
+        status,
+        client: String::new(),
+        origin: String::new(),
+        delegate: None,
+        completed: None,
+        reason: None,
+    }
+}
+
+#[test]
+fn status_begins_with_alone_only_once_the_fencing_of_a_lost_and_silent_node_has_failed() {
+    use FenceStatus::{Failed, Pending, Success};
+    let lost = |history: &[FenceStatus], unclean| {
+        with_cluster(|cluster| {
+            (cluster.nodes[0].online, cluster.nodes[0].unclean) = (false, unclean);
+            cluster.fence_history = history.iter().cloned().map(fencing_of_haone).collect();
+        })
+    };
+    let names_alone = |mut pair: PairStatus| {
+        silent(&mut pair, "haone");
+        pair.outlook().1.starts_with("`two-node-ha alone`")
+    };
+    assert!(names_alone(lost(&[Failed], true)) && names_alone(lost(&[Pending, Failed], true)));
+    assert!(
+        !names_alone(lost(&[Pending], true))
+            && !names_alone(lost(&[Pending, Success, Failed], true))
+    );
+    assert!(!names_alone(lost(&[Failed], false)));
+    let mut pair = lost(&[Failed], true);
+    assert!(!pair.outlook().1.contains("alone"), "its agent answers");
+    silent(&mut pair, "haone");
+    let all = pair.conditions();
+    assert_eq!(all[0], expect_raised("unfenced", &all));
+    assert!(
+        all.iter().all(|one| !one.advice().contains("--cleanup")),
+        "{all:#?}"
+    );
+    assert_eq!(pair.outlook().0, Outlook::Blocked);
+}
+
 #[test]
 fn a_healthy_pair_has_no_condition() {
     assert_eq!(healthy().conditions(), []);
@@ -110,16 +154,9 @@ fn a_device_that_runs_again_and_a_fencing_that_has_failed_are_warnings() {
         cluster
             .failures
             .push(failure("fence_haone_monitor_60000", "hatwo"));
-        cluster.fence_history.push(FenceEvent {
-            target: "haone".into(),
-            action: "reboot".into(),
-            status: FenceStatus::Failed,
-            client: String::new(),
-            origin: String::new(),
-            delegate: None,
-            completed: None,
-            reason: None,
-        });
+        cluster
+            .fence_history
+            .push(fencing_of_haone(FenceStatus::Failed));
     });
     let all = pair.conditions();
     expect_raised("fence-device-failed", &all);

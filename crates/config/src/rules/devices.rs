@@ -10,7 +10,7 @@ use crate::schema::{Config, FenceDevice, Fencing, FencingMode};
 
 /// Fence agents that talk to a BMC, whose address identifies the target machine. Many other agents reach several
 /// machines through one address, such as that of a power strip or a hypervisor.
-const OF_ONE_MACHINE: [&str; 12] = [
+pub(crate) const OF_ONE_MACHINE: [&str; 12] = [
     "fence_amt",
     "fence_amt_ws",
     "fence_idrac",

@@ -97,7 +97,7 @@ fn check_channels(lab: &Lab, voter: Node, fault: &Fault<'_>) -> Result<()> {
 }
 
 /// Waits until `status` has this exit code, and these words in its first line.
-fn wait_for_status(lab: &Lab, node: Node, code: i32, words: &str) -> Result<String> {
+pub fn wait_for_status(lab: &Lab, node: Node, code: i32, words: &str) -> Result<String> {
     wait::until(
         &format!("status on {node} to say {words:?}"),
         SETTLE,

@@ -85,6 +85,7 @@ mod stranger;
 mod stubborn;
 pub mod two_outlets;
 mod typo;
+mod unplugged;
 pub mod upgraded;
 mod volume_left;
 mod wedged;
@@ -178,7 +179,7 @@ impl Length {
 
 /// All of them, in the order in which they are taken: what the product is for comes first, and long
 /// ones before short ones, so that all lanes end at about the same time.
-pub static SCENARIOS: [Scenario; 83] = [
+pub static SCENARIOS: [Scenario; 84] = [
     first_start::SCENARIO,
     power_cut::SCENARIO,
     // Before a machine is replaced, which has no old revision.
@@ -250,6 +251,7 @@ pub static SCENARIOS: [Scenario; 83] = [
     second_link::SCENARIO,
     two_outlets::SCENARIO,
     left_alone::SCENARIO,
+    unplugged::SCENARIO,
     back_at_once::SCENARIO,
     kubelite::OUTLIVES,
     kubelite::LEASES,
