@@ -208,8 +208,10 @@ fn fencing(r: &mut Reader<'_>, c: &Config) {
             r.error_at("fencing.device.node", i, fault);
         }
     }
+    if !named {
+        r.mark_unusable("fencing.device.node", 0);
+    }
     if c.fencing.mode == FencingMode::Stonith
-        && named
         && r.absence_is_error("fencing.device")
         && r.usable(&["fencing.mode", "fencing.device.node", "node.name"])
     {

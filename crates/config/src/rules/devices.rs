@@ -138,7 +138,11 @@ pub(crate) fn warnings(r: &mut Reader<'_>, c: &Config) {
     }
     pods_stay(r, c);
     let alike = c.nodes[0].name == c.nodes[1].name;
-    if fencing.mode != FencingMode::Stonith || fencing.devices.len() < 2 || alike {
+    if fencing.mode != FencingMode::Stonith
+        || fencing.devices.len() < 2
+        || alike
+        || !r.usable(&["fencing.device.node"])
+    {
         return;
     }
     // The longest delay among a node's devices counts.
