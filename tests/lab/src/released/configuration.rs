@@ -26,7 +26,7 @@ fn for_the_lab(example: &str) -> Result<String> {
     let mut device = 0;
     for line in example.lines() {
         let line = default_of(line).unwrap_or(line);
-        let (key, value) = line.split_once(" = ").unwrap_or((line, ""));
+        let key = line.split(" = ").next().unwrap_or(line);
         let node = NODES[usize::from(device == 2)];
         text += &match key {
             "agent" => {
@@ -37,14 +37,20 @@ fn for_the_lab(example: &str) -> Result<String> {
             "size" => "size = \"192MiB\"".to_owned(),
             "token" => "token = \"10s\"".to_owned(),
             "delay" => "delay = \"1s\"".to_owned(),
-            _ if value.contains("10.0.0.") => line.replace("10.0.0.", "10.77.0."),
-            _ => line.to_owned(),
+            _ => line
+                .replace("10.0.0.", "10.77.0.")
+                .replace("192.0.2.", "10.77.0."),
         };
         text.push('\n');
     }
     ensure!(
         device == 2,
         "the example has {device} fence devices, and not one for each node"
+    );
+    let mut addresses = text.lines().filter(|line| line.starts_with("address = "));
+    ensure!(
+        addresses.all(|line| line.contains("10.77.0.")),
+        "a node of the example has an address outside the lab"
     );
     Ok(text)
 }
@@ -76,6 +82,9 @@ mod tests {
              [[fencing.device]]\nagent = \"fence_lab\"\nparams = { port = \"haone\" }\n\
              [[fencing.device]]\nagent = \"fence_lab\"\nparams = { port = \"hatwo\" }\n"
         );
+        let with = |network| for_the_lab(&example.replace("10.0.0.", network));
+        assert_eq!(with("192.0.2.").unwrap(), text);
+        assert!(with("203.0.113.").is_err());
         assert!(for_the_lab("").is_err());
     }
 }
