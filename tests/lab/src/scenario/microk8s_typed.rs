@@ -4,6 +4,7 @@ use super::{COMMAND, SETTLE, Scenario, Stage, runbook};
 use crate::client::Lab;
 use crate::cluster::Node;
 use crate::demo::writer::Writer;
+use crate::wait::{self, Seen};
 use crate::{agent, microk8s};
 use anyhow::{Result, ensure};
 use std::time::SystemTime;
@@ -99,6 +100,20 @@ fn join(lab: &Lab, voter: Node) -> Result<()> {
             .is_some_and(|remedy| remedy.contains("microk8s add-node"))
     };
     agent::wait_for(lab, spare, "the advice to join", SETTLE, says)?;
+    // The cluster agent refuses a node that is in this file, which dqlite rewrites twice a minute.
+    wait::until(
+        "the voter's list of members to lack the spare",
+        SETTLE,
+        || {
+            let file = "/var/snap/microk8s/current/var/kubernetes/backend/cluster.yaml";
+            let members = lab.read(voter, file)?.unwrap_or_default();
+            Ok(if members.contains(&format!("{}:", spare.address())) {
+                Seen::NotYet(members)
+            } else {
+                Seen::Ready(())
+            })
+        },
+    )?;
     runbook::typed(lab, spare, &microk8s::join_command(lab, voter)?, SETTLE)?;
     agent::spare(lab, spare, SETTLE)?;
     let left = lab.sh(
