@@ -5,6 +5,7 @@ use std::path::Path;
 
 use two_node_ha_config::{Backing, Database, PATH, format_size};
 use two_node_ha_datastore::PATIENCE;
+use two_node_ha_datastore::etcd::alarms;
 use two_node_ha_datastore::etcd::client::{EtcdClient, Member, MemberStatus, Membership};
 use two_node_ha_datastore::etcd::members::url_address;
 use two_node_ha_datastore::etcd::snap;
@@ -122,12 +123,8 @@ fn judge(voter: &two_node_ha_config::Node, status: &MemberStatus, members: &[Mem
             "see two-node-ha-runbook(7), \"etcd has two members\"",
         );
     };
-    if !status.alarms.is_empty() {
-        return Finding::bad(
-            "etcd",
-            format!("reports {:?}", status.alarms),
-            "see two-node-ha-runbook(7), \"etcd refuses writes or does not start\"",
-        );
+    if let Some(alarm) = alarms::describe(&status.alarms) {
+        return Finding::bad("etcd", &alarm.what, alarm.advice());
     }
     if !member
         .peer_urls

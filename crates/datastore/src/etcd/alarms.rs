@@ -26,11 +26,15 @@ impl Alarms {
         if let Ok(status) = answer {
             *known = status.alarms;
         }
-        (!known.is_empty()).then(|| {
-            let alarms = known.join(", ");
-            ALARM.raise(format!("etcd refuses writes: {}", printable(alarms.trim())))
-        })
+        describe(&known)
     }
+}
+
+/// The condition of an etcd with these alarms.
+pub fn describe(alarms: &[String]) -> Option<Condition> {
+    let text = alarms.join(", ");
+    (!alarms.is_empty())
+        .then(|| ALARM.raise(format!("etcd refuses writes: {}", printable(text.trim()))))
 }
 
 #[cfg(test)]
