@@ -7,6 +7,8 @@ use crate::tasks::{Answer, Content, Nodes, Task};
 
 /// How long DRBD may take to find the other node.
 const CONNECT: Duration = Duration::from_secs(60);
+/// How long Pacemaker may take to have both nodes online.
+const JOIN: Duration = Duration::from_secs(300);
 
 impl Nodes<'_> {
     /// Runs the plan's steps, and reports progress through `say`. After a failure, planning again yields the remaining
@@ -29,6 +31,7 @@ impl Nodes<'_> {
                 InitStep::Start => {
                     let cluster = plan.cluster;
                     self.both(|_| Task::Start { cluster })?;
+                    self.wait_until_joined(plan.voter, JOIN)?;
                 }
                 InitStep::Resources => self.command(plan.voter, &["apply", "--yes"])?,
             }
@@ -91,6 +94,8 @@ mod tests {
         backing: Option<BackingDevice>,
         up: bool,
         started: bool,
+        /// After its start, the peer looks so many times before it sees this node online.
+        joining: usize,
         loaded: bool,
         formatted: usize,
     }
@@ -154,6 +159,9 @@ mod tests {
             let both_up = world.nodes.iter().all(|node| node.up);
             match task {
                 Task::Look => {
+                    let peer = &mut world.nodes[other];
+                    let has_joined = peer.started && peer.joining == 0;
+                    peer.joining = peer.joining.saturating_sub(1);
                     let node = &world.nodes[me];
                     return Ok(Answer::State(Box::new(NodeState {
                         node: ["alpha", "beta"][me].into(),
@@ -167,6 +175,7 @@ mod tests {
                         moved: node.loaded,
                         cluster: match node.loaded {
                             true => Cluster::Loaded,
+                            false if has_joined && node.started => Cluster::Joined,
                             false => Cluster::Apart,
                         },
                         backing: node.backing.clone(),
@@ -252,7 +261,8 @@ mod tests {
                 }
                 Task::Down => world.nodes[me].up = false,
                 Task::Start { cluster } => {
-                    assert!(*cluster, "it was never formed");
+                    assert!(*cluster || world.nodes[me].started, "it was never formed");
+                    world.nodes[me].joining = if *cluster { 3 } else { 0 };
                     assert!(!both_up, "the volume is Pacemaker's");
                     world.nodes[me].started = true;
                 }
@@ -272,6 +282,7 @@ mod tests {
                     .iter()
                     .all(|node| node.started && node.knows && !node.up)
             );
+            assert_eq!(world.nodes[0].joining, 0, "the spare is not online yet");
             assert_eq!(world.nodes[0].key, world.nodes[1].key);
             assert_eq!(world.nodes[0].secret, world.nodes[1].secret);
             for node in &mut world.nodes {

@@ -4,7 +4,7 @@ use std::time::{Duration, Instant};
 
 use two_node_ha_host::wait::{self, Printed};
 
-use super::{Answer, NodeState, Task};
+use super::{Answer, Cluster, NodeState, Task};
 
 /// The indexes of [`Nodes`].
 pub const HERE: usize = 0;
@@ -143,6 +143,20 @@ impl<'a> Nodes<'a> {
         let bundles = [other, one];
         self.both(|which| Task::Import(bundles[which].clone()))
             .map(drop)
+    }
+
+    /// Waits until Pacemaker has both nodes online. One of them may have elected itself before the other has started.
+    pub fn wait_until_joined(&self, which: usize, within: Duration) -> Result<(), String> {
+        let joined = wait::until(wait::deadline(within), self.pause, || {
+            Ok::<_, String>((self.state(which)?.cluster != Cluster::Apart).then_some(()))
+        })?;
+        joined.ok_or_else(|| {
+            format!(
+                "{} has not joined Pacemaker's cluster. Is corosync.port open between the nodes? `journalctl -u corosync \
+                 -u pacemaker` on both says more",
+                self.names[1 - which]
+            )
+        })
     }
 
     pub fn wait_until_connected(
