@@ -153,16 +153,13 @@ fn check_pulled_plug(node: &Node<'_>) -> Option<Finding> {
     const CHECK: &str = "pulled plug";
     let config = node.config;
     let found = config.describe_pulled_plugs().join("; ");
-    let all = config
-        .nodes
-        .iter()
-        .map(|one| config.fencing.pulled_plug(&one.name));
+    let all = config.nodes.iter().map(|one| config.pulled_plug(&one.name));
     match all.max()? {
         PulledPlug::GoesOn | PulledPlug::Depends => Some(Finding::good(CHECK, found)),
         PulledPlug::Stops => Some(Finding::warning(
             CHECK,
             found,
-            "add a switched outlet as a [[fencing.device]] with level = 2; see two-node-ha.toml(5), FENCE DEVICES",
+            "add a [witness], or a switched outlet as a [[fencing.device]] with level = 2; see two-node-ha.toml(5), FENCE DEVICES",
         )),
         PulledPlug::Waits => None,
     }

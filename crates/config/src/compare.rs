@@ -14,6 +14,7 @@ use serde::{Deserialize, Serialize};
 use crate::parse::REMOUNT_RO_ON_ERROR;
 use crate::schema::{Backing, Config};
 use crate::units::{format_duration, format_size};
+use crate::witness::Witness;
 
 /// A flat configuration: the path of each key and its value as text, defaults included. Nodes and fence devices are
 /// identified by their names: `node.haone.address`.
@@ -42,6 +43,7 @@ pub fn facts(config: &Config) -> Facts {
     replication(&mut facts, config);
     cluster(&mut facts, config);
     fencing(&mut facts, config);
+    witness(&mut facts, config);
     k8s(&mut facts, config);
     agents(&mut facts, config);
     application(&mut facts, config);
@@ -244,6 +246,18 @@ fn fencing(facts: &mut Collected, config: &Config) {
         facts.put(key("level"), device.level);
         facts.put(key("delay"), format_duration(device.delay));
     }
+}
+
+fn witness(facts: &mut Collected, config: &Config) {
+    let mut put = |key, words: fn(&Witness) -> String| {
+        facts.put(key, optional(config.witness.as_ref(), words));
+    };
+    put("witness.address", |w| w.address.to_string());
+    put("witness.port", |w| w.port.to_string());
+    put("witness.timeout", |w| format_duration(w.timeout));
+    put("witness.watchdog", |w| {
+        optional(w.watchdog.as_ref(), |path| path.display().to_string())
+    });
 }
 
 fn k8s(facts: &mut Collected, config: &Config) {

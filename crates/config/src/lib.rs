@@ -49,6 +49,7 @@ mod syntax;
 pub mod times;
 mod units;
 mod upkeep;
+mod witness;
 
 pub use accepted::{ChosenConfig, ConfigError, Fallback, NoUsableConfig, choose};
 pub use add_setting::add_setting;
@@ -70,3 +71,4 @@ pub use readable_passwords::readable_passwords;
 pub use schema::*;
 pub use units::{format_ago, format_duration, format_rfc3339, format_size, format_time};
 pub use upkeep::{Backup, Notify, Schedule};
+pub use witness::Witness;

@@ -17,7 +17,7 @@ use crate::schema::{
 };
 use crate::source::Source;
 use crate::upkeep::Schedule;
-use crate::{application, k8s, names, rules, syntax, upkeep};
+use crate::{application, k8s, names, rules, syntax, upkeep, witness};
 
 /// Must be above Corosync's `join`, which is 50 ms.
 const MIN_CONSENSUS: Duration = Duration::from_millis(100);
@@ -109,6 +109,7 @@ pub(crate) fn build<'t>(
     let pacemaker = section(r, "pacemaker");
     let pacemaker = self::pacemaker(r, &pacemaker);
     let fencing = self::fencing(r, root);
+    let witness = witness::read(r, root, corosync.token);
     let k8s = section(r, "k8s");
     let k8s = k8s::read(r, &k8s);
     if let Backing::File { size, .. } = &mut volume.backing {
@@ -140,6 +141,7 @@ pub(crate) fn build<'t>(
         corosync,
         pacemaker,
         fencing,
+        witness,
         k8s,
         peer,
         agent,

@@ -1,5 +1,5 @@
-//! What follows when a node loses its power. The other one goes on only once a fence device confirms that, and a device
-//! can do so only if it has a power supply of its own.
+//! What follows when a node loses its power. The other one goes on only with a witness, or once a fence device confirms
+//! that. A device can do so only if it has a power supply of its own.
 
 use crate::rules::devices::OF_ONE_MACHINE;
 use crate::schema::{Config, FenceDevice, Fencing, FencingMode};
@@ -47,9 +47,7 @@ impl PulledPlug {
 }
 
 impl Fencing {
-    /// What follows when this node loses its power, by a pulled plug, a dead power supply or a dead board.
-    #[must_use]
-    pub fn pulled_plug(&self, node: &str) -> PulledPlug {
+    fn pulled_plug(&self, node: &str) -> PulledPlug {
         if self.mode != FencingMode::Stonith {
             return if self.promote_without_fencing {
                 PulledPlug::GoesOn
@@ -66,13 +64,22 @@ impl Fencing {
 }
 
 impl Config {
-    /// One sentence on what follows when a node loses its power, or two if the nodes differ.
+    /// What follows when this node loses its power, by a pulled plug, a dead power supply or a dead board.
+    #[must_use]
+    pub fn pulled_plug(&self, node: &str) -> PulledPlug {
+        match self.witness {
+            Some(_) => PulledPlug::GoesOn,
+            None => self.fencing.pulled_plug(node),
+        }
+    }
+
+    /// One sentence on what follows when a node loses its power, or two if the nodes differ, and one for the witness.
     #[must_use]
     pub fn describe_pulled_plugs(&self) -> Vec<String> {
         let [one, other] = self
             .nodes
             .each_ref()
-            .map(|node| (node.name.as_str(), self.fencing.pulled_plug(&node.name)));
+            .map(|node| (node.name.as_str(), self.pulled_plug(&node.name)));
         let all = if one.1 == other.1 {
             vec![("a node", one.1)]
         } else {
@@ -81,7 +88,10 @@ impl Config {
         let words = |(who, then): (&str, PulledPlug)| {
             format!("if {who} loses its power, {}", then.describe())
         };
-        all.into_iter().map(words).collect()
+        let witness = self.witness.as_ref().map(|_| {
+            "if the witness does, nothing happens; but if a node is off as well, the other one is reset".to_owned()
+        });
+        all.into_iter().map(words).chain(witness).collect()
     }
 }
 

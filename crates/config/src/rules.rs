@@ -14,7 +14,7 @@ use std::path::Path;
 
 use crate::reader::{Fault, Reader};
 use crate::schema::{AfterSb, Config, FencingMode, LossAction, NoCopyPolicy, Transport};
-use crate::suggest;
+use crate::{suggest, witness};
 
 /// Applies all rules, with the warnings.
 pub(crate) fn check(r: &mut Reader<'_>, c: &Config) {
@@ -26,6 +26,7 @@ pub(crate) fn check(r: &mut Reader<'_>, c: &Config) {
     corosync(r, c);
     fencing(r, c);
     devices::check(r, c);
+    witness::check(r, c);
     services(r, c);
     losses(r, c);
     resync_rates(r, c);
@@ -212,6 +213,8 @@ fn fencing(r: &mut Reader<'_>, c: &Config) {
         r.mark_unusable("fencing.device.node", 0);
     }
     if c.fencing.mode == FencingMode::Stonith
+        && c.witness.is_none()
+        && r.absence_is_error("witness")
         && r.absence_is_error("fencing.device")
         && r.usable(&["fencing.mode", "fencing.device.node", "node.name"])
     {
@@ -226,7 +229,7 @@ fn fencing(r: &mut Reader<'_>, c: &Config) {
                 "no fence device can power off {}",
                 lacking.join(" or ")
             ))
-            .help("add a [[fencing.device]] with `node` and `agent` for each; or set mode = \"constraint\" in [fencing], and read what that costs");
+            .help("add a [[fencing.device]] with `node` and `agent` for each, or a [witness]; or set mode = \"constraint\" in [fencing], and read what that costs");
             r.error_at("fencing.mode", 0, fault);
         }
     }

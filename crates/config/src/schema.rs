@@ -12,6 +12,7 @@ use crate::application::{FloatingAddress, Workloads};
 use crate::database::Database;
 use crate::distribution::Distribution;
 use crate::upkeep::{Backup, Notify, Schedule};
+use crate::witness::Witness;
 
 /// Tells the parser how to find the local node among the two configured ones.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -52,6 +53,8 @@ pub struct Config {
     pub pacemaker: Pacemaker,
     /// `[fencing]`
     pub fencing: Fencing,
+    /// `[witness]`
+    pub witness: Option<Witness>,
     /// `[k8s]`
     pub k8s: K8s,
     /// `[peer]`

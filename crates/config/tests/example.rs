@@ -72,7 +72,9 @@ fn key_lines(key: &Key, index: usize) -> String {
     } else if value.is_none() {
         return out;
     }
-    match (value, key.default.or(key.derived.map(|_| key.example))) {
+    // Without its table, a default is an example, too.
+    let default = key.default.or(key.derived.map(|_| key.example));
+    match (value, default.filter(|_| key.table() != "witness")) {
         (Some(value), _) => out += &format!("{} = {value}\n", key.name()),
         (None, Some(default)) => out += &format!("#{} = {default}\n", key.name()),
         (None, None) => out += &format!("## {} = {}\n", key.name(), key.example),
@@ -90,6 +92,8 @@ fn example() -> String {
             let name = table.name;
             out += &if optional {
                 format!("## [[{name}]]\n")
+            } else if name == "witness" {
+                format!("## [{name}]\n")
             } else if table.array {
                 format!("{}[[{name}]]\n", if index > 0 { "\n" } else { "" })
             } else {

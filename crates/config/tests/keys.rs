@@ -29,6 +29,7 @@ fn base() -> Vec<Part<'static>> {
             &[("node", "hatwo"), ("agent", "fence_ipmilan")],
         ),
         part("address", &[("ip", "10.0.0.100/24")]),
+        part("witness", &[("address", "10.0.0.200")]),
     ]
 }
 
@@ -68,7 +69,9 @@ fn with(key: &Key, value: String) -> String {
 /// A valid value that is not the default.
 fn other(key: &Key) -> String {
     match key.path {
-        "node.address" | "node.drbd_address" => return "\"10.0.0.9\"".into(),
+        "node.address" | "node.drbd_address" | "witness.address" => return "\"10.0.0.9\"".into(),
+        "witness.watchdog" => return "\"/dev/watchdog1\"".into(),
+        "witness.timeout" => return "\"12s\"".into(),
         "node.corosync_addresses" => return "[\"10.0.0.9\"]".into(),
         "node.id" => return "9".into(),
         "node.hostname" => return "\"other\"".into(),
@@ -142,6 +145,9 @@ fn every_key_is_read_and_changes_the_configuration() {
             // This contradicts a value of the base.
             Err(d) if key.path == "fencing.promote_without_fencing" => {
                 assert!(d.to_string().contains("contradicts"), "{d}");
+            }
+            Err(d) if ["fencing.mode", "pacemaker.no_quorum_policy"].contains(&key.path) => {
+                assert!(d.to_string().contains("a witness"), "{d}");
             }
             // The only other value needs a second key.
             Err(d) if key.path == "drbd.after_sb_2pri" => {

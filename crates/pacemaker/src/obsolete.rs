@@ -171,7 +171,9 @@ impl<'a, 'i> Obsolete<'a, 'i> {
     }
 
     fn is_our_level(&self, level: Element<'_, '_>, former: &HashSet<&str>) -> bool {
-        devices(level).all(|device| self.wanted.contains(device) || former.contains(device))
+        let target = level.attribute("target").unwrap_or_default();
+        level.attribute("id") == Some(&format!("fl-{target}-watchdog"))
+            || devices(level).all(|device| self.wanted.contains(device) || former.contains(device))
     }
 
     fn constraints(&self) -> impl Iterator<Item = Element<'a, 'i>> {

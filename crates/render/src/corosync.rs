@@ -1,7 +1,8 @@
 //! `corosync.conf`.
 
-use two_node_ha_config::{Config, Node, Transport};
+use two_node_ha_config::{Config, Node, Transport, Witness};
 
+use super::witness::PROGRAM;
 use super::{family, header};
 
 /// The address family of all links, if they have the same one.
@@ -78,12 +79,48 @@ pub fn render_nodes(c: &Config, nodes: &[&Node]) -> String {
             node.name, node.id
         );
     }
-    // two_node implies wait_for_all: after a start, a node waits until it has seen the other one once.
-    // last_man_standing has no effect with two nodes, and auto_tie_breaker would disable two_node.
-    out += "}\n\n\
-            quorum {\n    provider: corosync_votequorum\n    two_node: 1\n}\n\n\
-            logging {\n    to_logfile: no\n    to_syslog: yes\n    to_stderr: no\n}\n";
-    out
+    out += "}\n\nquorum {\n    provider: corosync_votequorum\n";
+    out += &match &c.witness {
+        Some(witness) => quorum_device(witness),
+        // two_node implies wait_for_all: after a start, a node waits until it has seen the other one once.
+        // last_man_standing has no effect with two nodes, and auto_tie_breaker would disable two_node.
+        None => "    two_node: 1\n".to_owned(),
+    };
+    out + "}\n\nlogging {\n    to_logfile: no\n    to_syslog: yes\n    to_stderr: no\n}\n"
+}
+
+/// If both nodes reach the witness and not each other, the heuristic decides. On a tie the vote stays where it is, so a
+/// node that boots cannot take it from the one that works.
+fn quorum_device(witness: &Witness) -> String {
+    let [silence, vote, heuristic] = [
+        witness.silence(),
+        witness.vote_wait(),
+        witness.heuristic_wait(),
+    ]
+    .map(|time| time.as_millis());
+    let Witness { address, port, .. } = witness;
+    format!(
+        "    device {{
+        model: net
+        votes: 1
+        timeout: {silence}
+        sync_timeout: {vote}
+        net {{
+            host: {address}
+            port: {port}
+            tls: required
+            algorithm: ffsplit
+            keep_active_partition_tie_breaker: on
+        }}
+        heuristics {{
+            mode: sync
+            timeout: {heuristic}
+            sync_timeout: {heuristic}
+            exec_prefer: {PROGRAM} witness prefer
+        }}
+    }}
+"
+    )
 }
 
 #[cfg(test)]

@@ -1,10 +1,11 @@
-//! Renders the configuration files of DRBD, Corosync, Pacemaker and multipathd from the one configuration. Every
+//! Renders the configuration files of DRBD, Corosync, Pacemaker, sbd and multipathd from the one configuration. Every
 //! renderer is a pure function: the same configuration gives the same bytes on either node.
 
 pub mod corosync;
 pub mod drbd;
 pub mod multipath;
 pub mod pacemaker;
+pub mod witness;
 
 use std::net::IpAddr;
 

@@ -207,7 +207,11 @@ pub const TABLES: &[Table] = &[
     ),
     tables(
         "fencing.device",
-        "A device that powers a node off. With mode = \"stonith\" each node needs one.",
+        "A device that powers a node off. With mode = \"stonith\" each node needs one, unless there is a witness.",
+    ),
+    table(
+        "witness",
+        "A third machine that decides which node goes on; the other one is reset by its watchdog. There is none by default.",
     ),
     table("k8s", "The snap, its services and its directories."),
     table("peer", "The ssh channel between the two agents."),

@@ -138,7 +138,9 @@ pub(crate) fn warnings(r: &mut Reader<'_>, c: &Config) {
     }
     pods_stay(r, c);
     let alike = c.nodes[0].name == c.nodes[1].name;
+    // With a witness, only the node that has its vote fences.
     if fencing.mode != FencingMode::Stonith
+        || c.witness.is_some()
         || fencing.devices.len() < 2
         || alike
         || !r.usable(&["fencing.device.node"])

@@ -17,6 +17,9 @@ use super::{
 /// value would do.
 pub(super) const PRIORITY: &str = "10";
 
+/// The device that Pacemaker's fencer has by itself once `stonith-watchdog-timeout` is set.
+pub(super) const WATCHDOG: &str = "watchdog";
+
 /// The devices of a node in the order in which Pacemaker uses them.
 fn in_order<'a>(c: &'a Config, node: &str) -> Vec<&'a FenceDevice> {
     let of_node = c.fencing.devices.iter().filter(|d| d.node == node);
@@ -26,16 +29,19 @@ fn in_order<'a>(c: &'a Config, node: &str) -> Vec<&'a FenceDevice> {
 }
 
 /// The fencing levels of each node with several devices. A node with one device needs none, and omitting them leaves
-/// the CIB of existing clusters unchanged.
+/// the CIB of existing clusters unchanged. With a witness the watchdog counts as the last device: without a level,
+/// Pacemaker uses it only for a node that has no other.
 pub(super) fn levels(c: &Config) -> Vec<FencingLevel> {
     let mut all = Vec::new();
     for node in &c.nodes {
         let devices = in_order(c, &node.name);
-        if devices.len() < 2 {
+        if devices.len() + usize::from(c.witness.is_some()) < 2 {
             continue;
         }
         // The levels are numbered from 1 without a gap: crmsh has no syntax for any other numbers.
+        let mut next = 1;
         for (index, level) in (1_u32..).zip(devices.chunk_by(|a, b| a.level == b.level)) {
+            next = index + 1;
             all.push(FencingLevel {
                 // pcs gives the level the same id.
                 id: format!("fl-{}-{index}", node.name),
@@ -44,6 +50,12 @@ pub(super) fn levels(c: &Config) -> Vec<FencingLevel> {
                 devices: level.iter().map(|device| device.name.clone()).collect(),
             });
         }
+        all.extend(c.witness.as_ref().map(|_| FencingLevel {
+            id: format!("fl-{}-{WATCHDOG}", node.name),
+            node: node.name.clone(),
+            index: next,
+            devices: vec![WATCHDOG.to_owned()],
+        }));
     }
     all
 }

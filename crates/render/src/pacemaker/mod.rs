@@ -257,13 +257,22 @@ pub fn model(c: &Config, unmounting: Unmounting) -> Model {
         resources.push(address::resource(c, floating));
         constraints.push(address::with_voter(c, floating));
     }
+    // A node that outlived the loss of its quorum could win it back, while its peer counts it as reset.
+    let without_quorum = match c.witness {
+        Some(_) => "suicide",
+        None => &p.no_quorum_policy,
+    };
     let mut properties = vec![
         pair("stonith-enabled", stonith.to_string()),
-        pair("no-quorum-policy", p.no_quorum_policy.as_str()),
+        pair("no-quorum-policy", without_quorum),
         pair("start-failure-is-fatal", "false"),
         pair("load-threshold", LOAD_THRESHOLD),
         pair("node-action-limit", NODE_ACTION_LIMIT),
     ];
+    if let Some(witness) = &c.witness {
+        let wait = time(witness.fencing_wait());
+        properties.push(pair("stonith-watchdog-timeout", wait));
+    }
     let mut levels = Vec::new();
     if stonith {
         constraints.extend(fencing::never_on_target(c));

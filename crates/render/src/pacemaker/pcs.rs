@@ -69,7 +69,11 @@ pub fn render(m: &Model) -> String {
     }
     for level in &m.levels {
         let devices = level.devices.join(" ");
-        let words = format!("stonith level add {} {} {devices}", level.index, level.node);
+        let mut words = format!("stonith level add {} {} {devices}", level.index, level.node);
+        // pcs knows only devices that are resources.
+        if level.id.ends_with(super::fencing::WATCHDOG) {
+            words += &format!(" id={} --force", level.id);
+        }
         line(&mut out, &words, |_| {});
     }
     line(&mut out, "property set", |out| {

@@ -369,7 +369,8 @@ pub(super) const KEYS: &[Key] = &[
         "What a node without quorum does. `ignore` lets both nodes start separately.",
     )
     .more(
-        "One of two nodes keeps its quorum when the other one is lost, so `stop` costs nothing.",
+        "One of two nodes keeps its quorum when the other one is lost, so `stop` costs nothing. \
+         With a witness, a node that loses its quorum is reset instead.",
     )
     .default("\"stop\"")
     .script("property no-quorum-policy=ignore"),
@@ -463,4 +464,31 @@ pub(super) const KEYS: &[Key] = &[
         "Of several devices of a node, the longest delay counts, once.",
     )
     .default("\"0\""),
+    // [witness]
+    key(
+        "witness.address",
+        Address,
+        "The machine that runs corosync-qnetd. With it, fence devices are optional.",
+    )
+    .more(
+        "`two-node-ha init` or `two-node-ha apply` sets it up. Each pair of one witness needs a \
+         cluster.name of its own. See two-node-ha-witness(7).",
+    )
+    .optional("\"192.0.2.9\""),
+    key("witness.port", PORT, "The TCP port of corosync-qnetd.").default("5403"),
+    key("witness.watchdog", Path, "The device of the watchdog.").derived(
+        "the first hardware watchdog that is free, or else softdog",
+        "\"/dev/watchdog0\"",
+    ),
+    key(
+        "witness.timeout",
+        Duration,
+        "After this time the watchdog resets a node that hangs; after twice as long a lost node counts \
+         as fenced.",
+    )
+    .more(
+        "From 5s to 25s. The witness has to answer within 0.4 times this. A longer time bears a worse \
+         network, and makes a takeover longer.",
+    )
+    .derived("corosync.token and 5s", "\"8s\""),
 ];

@@ -1,0 +1,217 @@
+//! `[witness]`: a third vote for the quorum, with a watchdog on each node.
+
+use std::net::{IpAddr, SocketAddr};
+use std::path::PathBuf;
+use std::time::Duration;
+
+use toml::de::DeTable;
+
+use crate::reader::{Fault, Reader};
+use crate::schema::{Config, FencingMode};
+
+const SHORTEST: Duration = Duration::from_secs(5);
+/// The fencer has to end its wait within Pacemaker's `stonith-timeout` of a minute.
+const LONGEST: Duration = Duration::from_secs(25);
+
+/// `[witness]`
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Witness {
+    /// The machine that runs corosync-qnetd.
+    pub address: IpAddr,
+    /// Its port.
+    pub port: u16,
+    /// The watchdog's device. Default: the best one that a node has at its start.
+    pub watchdog: Option<PathBuf>,
+    /// The watchdog's time-out, in whole seconds. The other times follow from it.
+    pub timeout: Duration,
+}
+
+impl Witness {
+    /// Where corosync-qnetd listens.
+    #[must_use]
+    pub fn endpoint(&self) -> SocketAddr {
+        SocketAddr::new(self.address, self.port)
+    }
+
+    /// The quorum device's `timeout`. The witness gives a silent node up after 1.2 times this.
+    #[must_use]
+    pub fn silence(&self) -> Duration {
+        self.timeout / 2
+    }
+
+    /// How long a new membership waits for the vote. That outlasts the witness's wait for a dead node. Corosync answers
+    /// nobody meanwhile, so it has to end before the watchdog's time-out.
+    #[must_use]
+    pub fn vote_wait(&self) -> Duration {
+        self.timeout * 3 / 4
+    }
+
+    /// How long a node may take to say whether it should win.
+    #[must_use]
+    pub fn heuristic_wait(&self) -> Duration {
+        self.timeout / 4
+    }
+
+    /// After this time a lost node counts as reset: it has waited for the vote in vain, and its watchdog has fired.
+    #[must_use]
+    pub fn fencing_wait(&self) -> Duration {
+        self.timeout * 2
+    }
+}
+
+pub(crate) fn read<'t>(
+    r: &mut Reader<'_>,
+    root: &'t DeTable<'t>,
+    token: Duration,
+) -> Option<Witness> {
+    root.get("witness")?;
+    let s = r.section(Some(root), "witness");
+    let (address, port) = (r.address(&s, "address"), r.port(&s, "port"));
+    if !r.given("witness.address", 0) && r.absence_is_error("witness.address") {
+        let fault = Fault::from("[witness] has no `address`")
+            .help("write the IP address of the machine that runs corosync-qnetd");
+        r.error_at("witness.address", 0, fault);
+    }
+    let watchdog = r.path(&s, "watchdog", device);
+    let timeout = r.duration(&s, "timeout", SHORTEST, LONGEST);
+    let timeout = timeout.unwrap_or((token + SHORTEST).min(LONGEST));
+    // An error in the address is not to be followed by others about missing fence devices.
+    let address = address.unwrap_or(IpAddr::from([0; 4]));
+    Some(Witness {
+        address,
+        port: port.unwrap_or_default(),
+        watchdog,
+        timeout: Duration::from_secs(timeout.as_secs() + u64::from(timeout.subsec_nanos() > 0)),
+    })
+}
+
+/// The path goes into a unit and into a file for the shell.
+fn device(text: &str) -> Result<(), Fault> {
+    let is_plain = |c: char| c.is_ascii_alphanumeric() || matches!(c, '/' | '-' | '_' | '.');
+    if text.starts_with("/dev/") && text != "/dev/null" && text.chars().all(is_plain) {
+        return Ok(());
+    }
+    Err(Fault::from(format!("`{text}` is not a watchdog's device"))
+        .help("such as \"/dev/watchdog0\"; `sbd query-watchdog` lists them"))
+}
+
+/// The rules between the witness and other tables.
+pub(crate) fn check(r: &mut Reader<'_>, c: &Config) {
+    let Some(witness) = &c.witness else { return };
+    let ip = witness.address;
+    let is_of_node = c.nodes.iter().any(|node| node.addresses().contains(&ip));
+    let is_floating = c.addresses.iter().any(|floating| floating.ip == ip);
+    if (is_of_node || is_floating) && !ip.is_unspecified() {
+        let fault = Fault::from(format!("{ip} is an address of the pair itself"))
+            .help("the witness has to be a third machine, with a power supply of its own");
+        r.error_at("witness.address", 0, fault);
+    }
+    if c.fencing.mode != FencingMode::Stonith {
+        let fault = Fault::from("a witness needs mode = \"stonith\"")
+            .help("remove this line: the watchdog fences, also without a [[fencing.device]]");
+        r.error_at("fencing.mode", 0, fault);
+    }
+    if c.pacemaker.no_quorum_policy == "ignore" {
+        let fault = Fault::from("with a witness, a node without quorum must not go on");
+        r.error_at(
+            "pacemaker.no_quorum_policy",
+            0,
+            fault.help("remove this line"),
+        );
+    }
+    for (index, device) in c.fencing.devices.iter().enumerate() {
+        if device.agent == "fence_sbd" {
+            let fault = Fault::from("a witness runs sbd without a disk, and fence_sbd needs one");
+            r.error_at(
+                "fencing.device.agent",
+                index,
+                fault.help("remove one of the two"),
+            );
+        }
+        if device.name == "watchdog" {
+            let fault = Fault::from("`watchdog` is Pacemaker's name for the witness's fencing");
+            r.error_at(
+                "fencing.device.name",
+                index,
+                fault.help("choose another name"),
+            );
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use crate::{Host, PulledPlug, parse, parse_with_warnings};
+
+    const PAIR: &str = r#"
+        node = [{ name = "haone", address = "192.0.2.1" }, { name = "hatwo", address = "192.0.2.2" }]
+        volume.backing_file = "/opt/drbd0-backstore"
+    "#;
+
+    #[test]
+    fn an_address_is_enough_for_a_pair_that_survives_a_pulled_plug() {
+        let text = format!("{PAIR}witness.address = \"192.0.2.9\"");
+        let parsed = parse_with_warnings(&text, "t", Host::Any).unwrap();
+        assert_eq!(parsed.warnings.to_string(), "");
+        assert_eq!(parsed.config.pulled_plug("haone"), PulledPlug::GoesOn);
+        let witness = parsed.config.witness.unwrap();
+        assert_eq!(witness.endpoint().to_string(), "192.0.2.9:5403");
+        assert_eq!(witness.timeout.as_secs(), 8);
+    }
+
+    #[test]
+    fn the_times_keep_their_order_for_every_token_and_time_out() {
+        let tokens = ["1s", "2500ms", "10s", "1min"].map(|t| format!("corosync.token = \"{t}\""));
+        let given = ["5s", "7300ms", "25s"].map(|t| format!("witness.timeout = \"{t}\""));
+        for line in tokens.iter().chain(&given) {
+            let text = format!("{PAIR}witness.address = \"192.0.2.9\"\n{line}");
+            let w = parse(&text, "t", Host::Any).unwrap().witness.unwrap();
+            assert_eq!(w.timeout.subsec_nanos(), 0, "{line}");
+            assert!(w.silence() * 6 / 5 < w.vote_wait(), "{line}");
+            assert!(w.heuristic_wait() < w.vote_wait(), "{line}");
+            assert!(w.vote_wait() < w.timeout, "{line}");
+            assert!(w.vote_wait() + w.timeout < w.fencing_wait(), "{line}");
+            assert!(w.fencing_wait().as_secs() < 60, "{line}");
+        }
+    }
+
+    #[test]
+    fn what_would_defeat_the_witness_is_one_error() {
+        let at = "witness.address = \"192.0.2.9\"\n";
+        let device = |more| format!("{at}fencing.device = [{{ node = \"haone\", {more} }}]");
+        for (lines, words) in [
+            ("[witness]".to_owned(), "has no `address`"),
+            ("witness.address = \"qnetd\"".into(), "qnetd"),
+            (
+                "witness.address = \"192.0.2.2\"".into(),
+                "of the pair itself",
+            ),
+            (
+                format!("{at}address = [{{ ip = \"192.0.2.9/24\" }}]"),
+                "of the pair itself",
+            ),
+            (format!("{at}fencing.mode = \"constraint\""), "needs mode"),
+            (
+                format!("{at}pacemaker.no_quorum_policy = \"ignore\""),
+                "must not go on",
+            ),
+            (
+                format!("{at}witness.watchdog = \"/dev/null\""),
+                "not a watchdog's",
+            ),
+            (
+                format!("{at}witness.watchdog = \"/dev/$(x)\""),
+                "not a watchdog's",
+            ),
+            (device("agent = \"fence_sbd\""), "needs one"),
+            (
+                device("agent = \"fence_x\", name = \"watchdog\""),
+                "Pacemaker's name",
+            ),
+        ] {
+            let errors = parse(&format!("{PAIR}{lines}"), "t", Host::Any).unwrap_err();
+            assert!(errors.to_string().contains(words), "{lines}: {errors}");
+            assert_eq!(errors.errors(), 1, "{lines}: {errors}");
+        }
+    }
+}
