@@ -98,6 +98,9 @@ enum Command {
     /// The forwarder in front of the datastore (two-node-ha-forwarder.service)
     #[command(hide = true, subcommand)]
     Forwarder(units::forwarder::Command),
+    /// What sbd and the quorum device call on a node with a witness
+    #[command(hide = true, subcommand)]
+    Witness(units::witness::Command),
     /// Print completions for a shell
     #[command(hide = true)]
     Completions(commands::completions::Args),
@@ -179,6 +182,7 @@ fn run(command: &Command) -> ExitCode {
         Command::Failover(args) => units::failover::run(args),
         Command::Forwarder(command) => units::forwarder::run(command),
         Command::Gate(args) => units::gate::run(args),
+        Command::Witness(command) => units::witness::run(command),
         Command::Completions(args) => commands::completions::run(args, &mut Cli::command()),
     }
 }

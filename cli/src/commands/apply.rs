@@ -1,5 +1,7 @@
 //! `two-node-ha apply`: brings this node and the cluster in line with the configuration.
 
+mod witness;
+
 use std::fmt::Write as _;
 use std::process::ExitCode;
 use std::time::{Duration, SystemTime};
@@ -32,15 +34,19 @@ use crate::{exit, pair};
 /// the new configuration. Nothing is stopped or moved: changes that would interrupt the datastore are skipped and
 /// reported, unless --interrupt is given.
 ///
+/// A witness is added, changed or removed on both nodes at once, with a login by ssh on the other node and on the witness.
+///
 /// Exits with 0 when all is as it should be, with 3 when something is left to do.
 #[derive(Debug, Clone, clap::Args)]
 pub struct Args {
-    /// Show the changes without making them
+    #[command(flatten)]
+    options: super::pair::Options,
+    /// How ssh reaches the witness, as root or with sudo; its address by default
+    #[arg(long, value_name = "DESTINATION")]
+    witness_ssh: Option<String>,
+    /// Set the witness up again, with a new certificate: after its machine was installed anew
     #[arg(long)]
-    dry_run: bool,
-    /// Do not ask
-    #[arg(long)]
-    yes: bool,
+    renew_witness: bool,
     /// Also make changes for which Pacemaker restarts the volume or the voter
     #[arg(long)]
     interrupt: bool,
@@ -80,7 +86,13 @@ pub(super) fn go(args: &Args, site: &Site, bytes: &[u8]) -> Result<bool, Failure
     if let Some(why) = moved_by_hand(site) {
         return Err(why.into());
     }
-    let _lock = (!args.dry_run)
+    if args.renew_witness && site.config.witness.is_none() {
+        return Err(format!("nothing was applied: {PATH} has no [witness]").into());
+    }
+    if args.renew_witness || crate::setup::witness::is_unapplied(&site.config, &site.paths) {
+        return witness::change(args, site, bytes);
+    }
+    let _lock = (!args.options.dry_run)
         .then(|| pair::lock(&site.paths))
         .transpose()?;
     let work = Work::find(site, bytes, args.interrupt)?;
@@ -94,10 +106,10 @@ pub(super) fn go(args: &Args, site: &Site, bytes: &[u8]) -> Result<bool, Failure
         }
         return Ok(work.left.is_empty());
     }
-    if args.dry_run {
+    if args.options.dry_run {
         return Ok(false);
     }
-    confirmed(args.yes, "Change this?", "nothing was changed")?;
+    confirmed(args.options.yes, "Change this?", "nothing was changed")?;
     work.carry_out(site)?;
     Ok(work.left.is_empty())
 }

@@ -5,10 +5,12 @@ use std::process::ExitCode;
 use std::time::{Duration, Instant};
 
 use two_node_ha_command::{Call, Runner, succeed};
-use two_node_ha_config::{Config, FencingMode};
+use two_node_ha_config::{Config, FencingMode, PulledPlug};
 use two_node_ha_copies::time;
 use two_node_ha_host::conditions::HANDLERS_OFF;
 use two_node_ha_host::store::history::keep_drill;
+use two_node_ha_host::wait;
+use two_node_ha_pacemaker::{Node, query};
 use two_node_ha_protocol::history::{Drill, Kind};
 
 use super::typed;
@@ -43,6 +45,9 @@ pub struct Args {
     /// Do not ask
     #[arg(long)]
     yes: bool,
+    /// Wait for you to pull the node's plug, in place of fencing it
+    #[arg(long)]
+    unplug: bool,
     /// How long the node that is cut off may take until it is the spare
     #[arg(long, value_name = "SECONDS", default_value_t = 1200)]
     timeout: u64,
@@ -65,27 +70,18 @@ pub(super) fn go(command: &Command, site: &Site) -> Result<(), Failure> {
     };
     let _lock = pair::lock_and_ask_peer(site)?;
     let node = may_begin(&site.config, &picture_of(site), kind)?;
-    let spared = devices_answer(&site.config, &site.runner, &node)?;
-    if !spared.is_empty() {
-        outln!(
-            "{} answers, but is not tested: it is the fallback if the others fail.",
-            spared.join(" and ")
-        );
+    if args.unplug {
+        require_survival(&site.config, &node)?;
+    } else {
+        announce(site, kind, &node)?;
     }
-    outln!(
-        "{node} is cut off by its fence device, as if its power had failed: whatever runs there ends at once.{}",
-        match kind {
-            Kind::Fencing => " Writes continue here.",
-            Kind::Failover => " Until this node has taken over, the API does not answer.",
-        }
-    );
     if !args.yes {
         typed("Type the name of the node that is cut off: ", &node)?;
         // The question may have stood for hours.
         may_begin(&site.config, &picture_of(site), kind)?;
     }
     let within = Duration::from_secs(args.timeout);
-    let held = hold(site, kind, &node, within);
+    let held = hold(site, kind, &node, within, args.unplug);
     let drill = Drill {
         kind,
         node,
@@ -95,6 +91,48 @@ pub(super) fn go(command: &Command, site: &Site) -> Result<(), Failure> {
     keep_drill(&site.paths, drill).map_err(Failure::of)?;
     outln!("{}", held?);
     Ok(())
+}
+
+fn announce(site: &Site, kind: Kind, node: &str) -> Result<(), String> {
+    let config = &site.config;
+    let spared = devices_answer(config, &site.runner, node)?;
+    if !spared.is_empty() {
+        outln!(
+            "{} answers, but is not tested: it is the fallback if the others fail.",
+            spared.join(" and ")
+        );
+    }
+    let has_device = config.fencing.devices.iter().any(|one| one.node == node);
+    outln!(
+        "{node} is {}, as if its power had failed: whatever runs there ends at once.{}",
+        if has_device {
+            "cut off by its fence device"
+        } else {
+            "reset by sbd"
+        },
+        match kind {
+            Kind::Fencing => " Writes continue here.",
+            Kind::Failover => " Until this node has taken over, the API does not answer.",
+        }
+    );
+    Ok(())
+}
+
+/// A drill is not to stop the writes for good.
+fn require_survival(config: &Config, node: &str) -> Result<(), String> {
+    match config.pulled_plug(node) {
+        PulledPlug::GoesOn => Ok(()),
+        PulledPlug::Depends => {
+            outln!(
+                "If {node}'s fence device loses its power, too, all writes stop until you plug it in again."
+            );
+            Ok(())
+        }
+        PulledPlug::Stops | PulledPlug::Waits => Err(format!(
+            "nothing was done, since the result is known: {}. Add a [witness], or a switched outlet",
+            config.describe_pulled_plugs().join("; ")
+        )),
+    }
 }
 
 /// Returns the node to fence. Fails if fencing that node could lose anything.
@@ -157,9 +195,7 @@ fn devices_answer(config: &Config, runner: &dyn Runner, node: &str) -> Result<Ve
     Ok(spared.map(|d| d.name.clone()).collect())
 }
 
-/// Has the node fenced, waits until it is back as the spare, and says how long both took.
-fn hold(site: &Site, kind: Kind, node: &str, within: Duration) -> Result<String, Failure> {
-    let began = Instant::now();
+fn fence(site: &Site, node: &str) -> Result<(), String> {
     let seconds = FENCING.as_secs().to_string();
     let call = Call::new("stonith_admin", FENCING + Duration::from_secs(10)).args([
         "--reboot",
@@ -167,11 +203,51 @@ fn hold(site: &Site, kind: Kind, node: &str, within: Duration) -> Result<String,
         "--timeout",
         &seconds,
     ]);
-    succeed(&site.runner, &call).map_err(|error| {
+    succeed(&site.runner, &call).map(drop).map_err(|error| {
         format!(
             "{node} was not fenced: {error}. `stonith_admin --verbose --history {node}` shows more"
         )
+    })
+}
+
+/// Waits until the node has left the cluster and Pacemaker counts it as off. Returns when its loss was noticed.
+fn await_unplugging(site: &Site, node: &str, within: Duration) -> Result<Instant, String> {
+    let wait_for = |within, failure: String, wanted: fn(&Node) -> bool| {
+        let seen = wait::until(wait::deadline(within), Duration::from_millis(500), || {
+            // Pacemaker's tools do not answer while it elects a new DC.
+            let status = query::status(&site.runner).ok();
+            Ok::<_, String>(status.filter(|all| all.node(node).is_some_and(wanted)))
+        })?;
+        seen.map(drop).ok_or(failure)
+    };
+    outln!("Pull all power plugs of {node} now.");
+    wait_for(within, format!("{node} has stayed in the cluster"), |one| {
+        !one.online || one.unclean
     })?;
+    let lost = Instant::now();
+    outln!("{node} is lost; the seconds count from here");
+    let stuck = format!(
+        "{node} was not fenced, and ALL WRITES HAVE STOPPED: plug it in again, or `two-node-ha alone`"
+    );
+    wait_for(FENCING, stuck, |one| !one.unclean)?;
+    Ok(lost)
+}
+
+/// Has the node fenced, waits until it is back as the spare, and says how long both took.
+fn hold(
+    site: &Site,
+    kind: Kind,
+    node: &str,
+    within: Duration,
+    unplug: bool,
+) -> Result<String, Failure> {
+    let began = if unplug {
+        await_unplugging(site, node, within)?
+    } else {
+        let began = Instant::now();
+        fence(site, node)?;
+        began
+    };
     let fenced = began.elapsed();
     outln!("{node} is fenced after {:.1} s", fenced.as_secs_f64());
     let mut text = String::new();
@@ -186,6 +262,9 @@ fn hold(site: &Site, kind: Kind, node: &str, within: Duration) -> Result<String,
             "took over after {:.1} s (`two-node-ha timeline`); ",
             began.elapsed().as_secs_f64()
         );
+    }
+    if unplug {
+        outln!("Plug {node} in again, and switch it on.");
     }
     until_both(site, within, PairStatus::has_spare)?;
     Ok(format!(

@@ -9,7 +9,7 @@ use super::remove::guards::require_plain_service;
 use crate::exit;
 use crate::failure::Failure;
 use crate::health::picture_of;
-use crate::init::{Plan, is_set_up, look, plan};
+use crate::init::{InitStep, Plan, is_set_up, look, plan};
 use crate::output::failed;
 use crate::pair::ThisNode;
 use crate::tasks::{NodeState, Overwrite, configuration};
@@ -25,6 +25,9 @@ use crate::tasks::{NodeState, Overwrite, configuration};
 pub struct Args {
     #[command(flatten)]
     options: pair::Options,
+    /// How ssh reaches the witness, as root or with sudo; its address by default
+    #[arg(long, value_name = "DESTINATION")]
+    witness_ssh: Option<String>,
     /// Prepare everything, but start neither the cluster nor the agents
     #[arg(long)]
     no_start: bool,
@@ -62,7 +65,7 @@ pub(super) fn go(args: &Args, this: &ThisNode) -> Result<bool, Failure> {
     if is_set_up(&seen[1]) && is_set_up(&seen[0]) {
         pair.require_proof()?;
     }
-    let Some(plan) = plan(
+    let Some(mut plan) = plan(
         [&seen[0], &seen[1]],
         config,
         &args.overwrite,
@@ -89,6 +92,18 @@ pub(super) fn go(args: &Args, this: &ThisNode) -> Result<bool, Failure> {
         require_plain_service(&this.site).map_err(|why| format!("nothing was changed: {why}"))
     };
     check_wipe()?;
+    let witness = match plan.is_set_up() {
+        true => None,
+        false => this
+            .meet_witness(args.witness_ssh.as_deref(), &nodes, &seen[0])
+            .map_err(|why| format!("nothing was changed: {why}"))?,
+    };
+    if let Some(witness) = &witness {
+        plan.steps
+            .insert(0, (InitStep::Witness, vec![witness.describe()]));
+        // A quorum device that runs has read another certificate.
+        plan.cluster = true;
+    }
     describe(&plan, &seen, config);
     let steps: Vec<_> = plan
         .steps
@@ -101,7 +116,7 @@ pub(super) fn go(args: &Args, this: &ThisNode) -> Result<bool, Failure> {
     // The question may have stood for hours.
     check_wipe()?;
     nodes
-        .carry_out(&plan, &mut |words| outln!("{words}"))
+        .carry_out(&plan, witness.as_ref(), &mut |words| outln!("{words}"))
         .map_err(|why| format!("{why}\nRun the same command again to resume"))?;
     if args.no_start && !plan.is_set_up() {
         outln!("all is ready; `two-node-ha init` starts it");

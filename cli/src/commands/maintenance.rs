@@ -177,6 +177,9 @@ fn successor(picture: &PairStatus, node: &str) -> Result<Option<String>, String>
             picture.outlook().1
         ));
     };
+    picture
+        .require_vote_without(node)
+        .map_err(|why| format!("nothing was changed: {why}"))?;
     if voter.name != node {
         picture
             .require_data_beside(node)
@@ -212,7 +215,7 @@ fn standby(runner: &dyn Runner, node: &str, on: bool) -> Result<(), String> {
     succeed(runner, &call).map(drop)
 }
 
-fn maintenance(runner: &dyn Runner, on: bool) -> Result<(), String> {
+pub(super) fn maintenance(runner: &dyn Runner, on: bool) -> Result<(), String> {
     let call = Call::new("crm_attribute", COMMAND);
     let call = call.args(["--type", "crm_config", "--name", "maintenance-mode"]);
     let call = match on {

@@ -17,6 +17,7 @@ mod real_time;
 mod secrets;
 mod setup;
 mod software;
+mod witness;
 mod workloads;
 
 pub use conditions::add_conditions;
@@ -148,6 +149,9 @@ pub const SNAP: &str = "k8s snap";
 /// The check of the datastore that the snap has set up.
 pub const DATASTORE: &str = "datastore";
 
+/// The check of what a node needs for a witness.
+pub const WITNESS: &str = "witness";
+
 /// A check that a machine fails before its set-up.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Lack {
@@ -159,15 +163,18 @@ pub struct Lack {
 /// The problems of a machine before its set-up.
 pub fn preflight(config: &Config, paths: &Paths, runner: &dyn Runner) -> Vec<Lack> {
     let nobody = "nothing is set up yet";
-    let all = machine::examine(&Node {
+    let node = Node {
         config,
         paths,
         runner,
         unsafe_choices: &[],
         agent: &Err(nobody.into()),
         peer: &Err(nobody.into()),
-    });
-    let bad = all.into_iter().filter(|found| found.grade == Grade::Bad);
+    };
+    let all = machine::examine(&node).into_iter();
+    let bad = all
+        .chain(witness::check_machine(&node))
+        .filter(|found| found.grade == Grade::Bad);
     bad.map(|found| {
         let remedy = found.remedy.unwrap_or_default();
         Lack {
@@ -196,6 +203,7 @@ pub fn examine(node: &Node<'_>) -> Vec<Finding> {
             "two-node-ha init, on one of the nodes, once the other checks pass",
         )];
         all.extend(machine::examine(node));
+        all.extend(witness::check_machine(node));
         all.extend(real_time::examine(node));
         all.extend(setup::examine(node));
         all.extend(secrets::examine(node));
@@ -206,6 +214,7 @@ pub fn examine(node: &Node<'_>) -> Vec<Finding> {
     all.extend(real_time::examine(node));
     all.extend(setup::examine(node));
     all.extend(secrets::examine(node));
+    all.extend(witness::examine(node));
     all.extend(certificates::examine(node));
     all.extend(software::examine(node));
     all.extend(microk8s::running(node));

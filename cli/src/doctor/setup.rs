@@ -210,7 +210,7 @@ fn watchdog(node: &Node<'_>) -> Option<Finding> {
         "/usr/lib/systemd/system/sbd.service",
         "/lib/systemd/system/sbd.service",
     ];
-    if !units.iter().any(|unit| at(unit).exists()) {
+    if node.config.witness.is_some() || !units.iter().any(|unit| at(unit).exists()) {
         return None;
     }
     let says = |question: &str, answer: &str| {
@@ -231,14 +231,14 @@ fn watchdog(node: &Node<'_>) -> Option<Finding> {
         None => Finding::bad(
             CHECK,
             "it runs without a shared disk, and resets this node as soon as the other one is lost",
-            "systemctl disable sbd, on both nodes, and reboot each while it is the spare; or name a disk that both \
+            "add a [witness]; or systemctl disable sbd, on both nodes, and reboot each while it is the spare; or name a disk that both \
              reach as SBD_DEVICE in /etc/default/sbd: see two-node-ha.toml(5), FENCE DEVICES",
         ),
     })
 }
 
 /// Parses `SBD_DEVICE="/dev/x;/dev/y"` as a shell would.
-fn sbd_disk(settings: &str) -> Option<String> {
+pub(super) fn sbd_disk(settings: &str) -> Option<String> {
     let lines = settings.lines().map(str::trim);
     let value = lines
         .filter_map(|line| line.strip_prefix("SBD_DEVICE="))

@@ -13,8 +13,10 @@ use two_node_ha_node::Paths;
 use two_node_ha_pacemaker::query as pacemaker;
 use two_node_ha_protocol::control::Status;
 
-use super::picture::{Node, PairStatus, Resync, Seen};
+use super::picture::{Node, PairStatus, Resync, Seen, WitnessState};
+use super::quorum::Votes;
 use super::silence::{NoCluster, Silence};
+use crate::setup::witness::is_unapplied;
 use crate::site::{NoAnswer, Site};
 
 /// Timeout for a DRBD query. It is short because the kernel module either answers at once or hangs.
@@ -95,8 +97,17 @@ pub fn picture(site: &Site, within: Duration) -> PairStatus {
         nodes,
         cluster,
         resync,
+        witness: witness(site, within),
         config: config.clone(),
     }
+}
+
+fn witness(site: &Site, within: Duration) -> Option<WitnessState> {
+    if is_unapplied(&site.config, &site.paths) {
+        return Some(WitnessState::Unapplied);
+    }
+    let ask = |_| WitnessState::Asked(Votes::ask(&site.runner, within));
+    site.config.witness.as_ref().map(ask)
 }
 
 /// Whether the agent has never run on this node. Its first start leaves an accepted configuration and a journal.

@@ -6,11 +6,22 @@ use two_node_ha_host::disk_health::DISK_FULL;
 use two_node_ha_planner::State;
 use two_node_ha_planner::condition::{Condition, Kind, Severity};
 
-use super::conditions::{CANNOT_FENCE, ETCD_VERSION_UNKNOWN, FENCING_OFF, OLDER_ETCD, UNFENCED};
+use super::conditions::{
+    CANNOT_FENCE, ETCD_VERSION_UNKNOWN, FENCING_OFF, OLDER_ETCD, UNFENCED, WITNESS_AWAY,
+    WITNESS_UNAPPLIED,
+};
 use super::picture::{Node, PairStatus};
 
 /// The conditions that do not stop planned work, which may be how they are mended.
-const ALLOW_PLANNED_WORK: [Kind; 5] = [CANNOT_FENCE, FENCING_OFF, HANDLERS_OFF, ALARM, DISK_FULL];
+const ALLOW_PLANNED_WORK: [Kind; 7] = [
+    CANNOT_FENCE,
+    FENCING_OFF,
+    HANDLERS_OFF,
+    ALARM,
+    DISK_FULL,
+    WITNESS_AWAY,
+    WITNESS_UNAPPLIED,
+];
 
 /// Whether the pair would survive a node failure now.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

@@ -9,7 +9,7 @@ use two_node_ha_planner::observation::{Drbd, Mount, Role};
 use two_node_ha_protocol::control::Status;
 
 use super::silence::{NoCluster, Silence};
-use crate::health::quorum::started_alone;
+use crate::health::quorum::{Votes, started_alone};
 
 /// One of the two nodes.
 #[derive(Debug, Clone)]
@@ -68,7 +68,17 @@ pub struct PairStatus {
     /// The status from Pacemaker, or the reason why there is none.
     pub cluster: Result<pacemaker::Status, NoCluster>,
     pub resync: Option<Resync>,
+    pub witness: Option<WitnessState>,
     pub config: Config,
+}
+
+/// The state of a witness that is configured, or that this node still has.
+#[derive(Debug)]
+pub enum WitnessState {
+    /// `apply` has yet to add, change or remove it.
+    Unapplied,
+    /// Corosync's votes, or the reason why they are not known.
+    Asked(Result<Votes, String>),
 }
 
 impl PairStatus {

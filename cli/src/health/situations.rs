@@ -104,6 +104,7 @@ pub fn of(agents: [Status; 2]) -> PairStatus {
     let cluster = HEALTHY.replace("alpha", "haone").replace("beta", "hatwo");
     let cluster = parse_crm_mon(&cluster).unwrap();
     PairStatus {
+        witness: None,
         nodes,
         cluster: Ok(cluster),
         resync: None,

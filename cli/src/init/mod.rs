@@ -9,7 +9,7 @@ mod transfer;
 
 use two_node_ha_config::Config;
 
-pub use plan::Plan;
+pub use plan::{InitStep, Plan};
 
 use crate::tasks::{Answer, Cluster, Content, NodeState, Nodes, Overwrite, Task};
 

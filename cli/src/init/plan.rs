@@ -10,6 +10,8 @@ use crate::tasks::{BackingDevice, Cluster, Configuration, Content, NodeState, Ov
 /// A step of the set-up. Each one covers both nodes.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum InitStep {
+    /// The certificate by which the witness knows the pair.
+    Witness,
     /// The secret that the two DRBDs share.
     Secret,
     /// The configuration, and the files made from it.

@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use super::plan::{InitStep, Plan};
+use crate::pair::WitnessHost;
 use crate::tasks::{Answer, Content, Nodes, Task};
 
 /// How long DRBD may take to find the other node.
@@ -13,7 +14,12 @@ const JOIN: Duration = Duration::from_secs(300);
 impl Nodes<'_> {
     /// Runs the plan's steps, and reports progress through `say`. After a failure, planning again yields the remaining
     /// steps.
-    pub fn carry_out(&self, plan: &Plan, say: &mut dyn FnMut(&str)) -> Result<(), String> {
+    pub fn carry_out(
+        &self,
+        plan: &Plan,
+        witness: Option<&WitnessHost<'_>>,
+        say: &mut dyn FnMut(&str),
+    ) -> Result<(), String> {
         for (number, (step, words)) in plan.steps.iter().enumerate() {
             say(&format!(
                 "[{}/{}] {}",
@@ -22,6 +28,7 @@ impl Nodes<'_> {
                 words.join("; ")
             ));
             match step {
+                InitStep::Witness => witness.iter().try_for_each(|host| host.admit(self))?,
                 InitStep::Secret => self.share_secret(plan.secret)?,
                 InitStep::Adjust => self.adjust()?,
                 InitStep::Files => self.both(|_| Task::Files).map(drop)?,
@@ -308,7 +315,7 @@ mod tests {
             interfaces: [&sides[0], &sides[1]],
             pause: Duration::ZERO,
         };
-        nodes.carry_out(&plan, &mut |_| {}).map(|()| true)
+        nodes.carry_out(&plan, None, &mut |_| {}).map(|()| true)
     }
 
     #[test]

@@ -3,6 +3,7 @@
 use std::io::{BufRead as _, BufReader, Read};
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
+use std::sync::atomic::{AtomicU32, Ordering};
 use std::time::Duration;
 
 use two_node_ha_command::{Call, Runner, System, succeed};
@@ -14,7 +15,7 @@ use super::transport::{Channel, Remote, Transport};
 use super::worker_client::{self, ARGUMENTS};
 use crate::output::each_line;
 
-/// Name prefix of a connection's control socket. The PID follows.
+/// Name prefix of a connection's control socket. The PID follows, and after a dot a number for each login.
 const SOCKET: &str = "ssh-";
 /// A marker line that separates the output of the peer's login scripts from that of our command.
 const GREETING: &str = "two-node-ha-login";
@@ -22,6 +23,9 @@ const GREETING: &str = "two-node-ha-login";
 const LONGEST: u64 = 1 << 20;
 /// The time for sudo to answer.
 const SUDO: Duration = Duration::from_secs(30);
+
+/// How many logins this process has opened.
+static LOGINS: AtomicU32 = AtomicU32::new(0);
 
 /// The real transport.
 pub(super) struct Ssh;
@@ -59,7 +63,11 @@ impl Login {
             close(&socket, destination);
         }
         // The socket belongs to this process: another command may have a login of its own.
-        let socket = run.join(format!("{SOCKET}{}", std::process::id()));
+        let socket = run.join(format!(
+            "{SOCKET}{}.{}",
+            std::process::id(),
+            LOGINS.fetch_add(1, Ordering::Relaxed)
+        ));
         let mut master = Command::new("ssh")
             .args(["-o", "ControlMaster=yes", "-o", "ControlPersist=no"])
             .args(["-o", "ConnectTimeout=10"])
@@ -180,6 +188,7 @@ fn left_behind(run: &Path) -> Vec<PathBuf> {
     let gone = |entry: &std::fs::DirEntry| {
         let name = entry.file_name();
         let process = name.to_str().and_then(|name| name.strip_prefix(SOCKET));
+        let process = process.and_then(|rest| rest.split('.').next());
         process.is_some_and(|process| !Path::new("/proc").join(process).exists())
     };
     entries.filter(gone).map(|entry| entry.path()).collect()
@@ -206,7 +215,7 @@ mod tests {
     #[test]
     fn the_connection_of_a_command_that_was_killed_is_known_from_that_of_one_that_runs() {
         let run = tempfile::tempdir().unwrap();
-        let ours = format!("{SOCKET}{}", std::process::id());
+        let ours = format!("{SOCKET}{}.1", std::process::id());
         // More than Linux has numbers for.
         for name in [ours.as_str(), "ssh-99999999", "agent.sock"] {
             std::fs::write(run.path().join(name), "").unwrap();

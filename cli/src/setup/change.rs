@@ -5,7 +5,7 @@ use std::time::{Duration, SystemTime};
 use two_node_ha_command::{Call, Exit, Runner, describe_error};
 use two_node_ha_config::{Config, FloatingAddress};
 use two_node_ha_host::wait;
-use two_node_ha_pacemaker::{Change, query};
+use two_node_ha_pacemaker::{Change, Drift, query};
 
 use super::cluster::{COMMAND, away, compared, load};
 
@@ -34,8 +34,8 @@ pub fn make(
                 .into(),
         );
     }
-    let deleted = now.drifts.iter().filter(|d| d.surplus && d.is_whole());
-    let addresses = deleted.filter_map(|d| d.owner.clone().filter(|id| is_address(id)));
+    let deleted = now.drifts.iter().filter(|drift| stops_address(drift));
+    let addresses = deleted.filter_map(|drift| drift.owner.clone());
     let stops: Vec<String> = now.stops.iter().cloned().chain(addresses).collect();
     if stops.is_empty() {
         return patch(runner, &now.patch);
@@ -52,8 +52,13 @@ pub fn make(
     made
 }
 
-fn is_address(resource: &str) -> bool {
-    FloatingAddress::of_resource(resource).is_some()
+/// Whether this deletes a floating address.
+pub fn stops_address(drift: &Drift) -> bool {
+    let address = drift
+        .owner
+        .as_deref()
+        .and_then(FloatingAddress::of_resource);
+    drift.surplus && drift.is_whole() && address.is_some()
 }
 
 /// A patch without a change.

@@ -1,4 +1,4 @@
-//! The files that DRBD, Corosync and multipathd read.
+//! The files that DRBD, Corosync, sbd and multipathd read.
 
 use std::fs;
 use std::io;
@@ -80,6 +80,7 @@ pub fn corosync(config: &Config) -> Wanted {
 /// The files that this node needs, with this secret for DRBD.
 pub fn wanted_with(config: &Config, paths: &Paths, secret: Option<&str>) -> Vec<Wanted> {
     let mut files = vec![resource(config, secret), corosync(config)];
+    files.extend(super::witness::files(config));
     let installed = |path: &&str| paths.at(Path::new(path)).exists();
     if ["/usr/sbin/multipathd", "/sbin/multipathd"]
         .iter()
@@ -144,25 +145,6 @@ impl Wanted {
         Ok(kept)
     }
 
-    /// Removes the file if this project has written it, and restores the file from before.
-    pub fn take_back(&self, paths: &Paths) -> Result<(), String> {
-        let path = paths.at(&self.path);
-        let taking = |error: io::Error| format!("taking {} away: {error}", path.display());
-        match fs::read(&path) {
-            Ok(content) if is_ours(&content) => {}
-            // Keep a file that this project did not write.
-            Ok(_) => return Ok(()),
-            Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(()),
-            Err(error) => return Err(taking(error)),
-        }
-        let kept = original(&path);
-        match kept.exists() {
-            true => two_node_ha_disk::rename(&kept, &path),
-            false => two_node_ha_disk::remove_file_if_there(&path),
-        }
-        .map_err(taking)
-    }
-
     fn keep(&self, path: &Path) -> Result<Option<PathBuf>, String> {
         let kept = original(path);
         let keeping = |error: io::Error| format!("keeping {}: {error}", path.display());
@@ -178,6 +160,24 @@ impl Wanted {
         let made = atomic::create_like(&kept, &content, &meta).map_err(keeping)?;
         Ok(made.then_some(kept))
     }
+}
+
+/// Removes the file if this project has written it, and restores the file from before.
+pub fn take_back(path: &Path) -> Result<(), String> {
+    let taking = |error: io::Error| format!("taking {} away: {error}", path.display());
+    match fs::read(path) {
+        Ok(content) if is_ours(&content) => {}
+        // Keep a file that this project did not write.
+        Ok(_) => return Ok(()),
+        Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(()),
+        Err(error) => return Err(taking(error)),
+    }
+    let kept = original(path);
+    match kept.exists() {
+        true => two_node_ha_disk::rename(&kept, path),
+        false => two_node_ha_disk::remove_file_if_there(path),
+    }
+    .map_err(taking)
 }
 
 /// The path of the original file's backup.
@@ -262,12 +262,12 @@ mod tests {
         for file in &files {
             let path = paths.at(&file.path);
             file.write(&paths).unwrap();
-            file.take_back(&paths).unwrap();
+            take_back(&paths.at(&file.path)).unwrap();
             assert_eq!(file.state(&paths), Ok(State::Missing));
             fs::write(&path, "by hand").unwrap();
             file.write(&paths).unwrap();
             for _ in 0..2 {
-                file.take_back(&paths).unwrap();
+                take_back(&paths.at(&file.path)).unwrap();
                 assert_eq!(fs::read_to_string(&path).unwrap(), "by hand");
             }
         }

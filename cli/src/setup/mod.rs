@@ -11,3 +11,5 @@ pub mod found;
 pub mod offline_volume;
 pub mod rendered;
 pub mod saved_cib;
+pub mod watchdog;
+pub mod witness;

@@ -49,6 +49,7 @@ impl Node<'_> {
             missing_addresses: newcomer::lacking(&self.nodes()?.0.addresses()),
             reloads_key: corosync_reloads_key(self.runner),
             rotating: paths.rotating().exists(),
+            changing_witness: paths.changing_witness().exists(),
             restoring: hold::mark(paths)?,
             readdressing: Readdressing::of(paths)?,
             only_addresses_differ: configuration::differs_at_most_in_addresses(paths, self.toml),

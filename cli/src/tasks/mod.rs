@@ -16,6 +16,7 @@ mod readdressing;
 mod source_address;
 mod state;
 mod volume;
+mod witness;
 
 pub use backing_device::{BackingDevice, Content};
 pub use node::answer;

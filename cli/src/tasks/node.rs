@@ -15,7 +15,9 @@ use two_node_ha_node::Paths;
 
 use super::local::{COROSYNC_KEY, Node, part};
 use super::{Answer, Ask, Readdressing, Task, configuration, newcomer, readdressing};
+use crate::commands::remove::databases::have_moved;
 use crate::setup::rendered::secret;
+use crate::setup::witness::{self, Certificate};
 
 const COMMAND: Duration = Duration::from_secs(120);
 
@@ -132,7 +134,14 @@ impl Node<'_> {
             Task::ExpectPeer => self.expect_peer()?,
             Task::RouteToPeer(wanted) => self.route_to_peer(*wanted)?,
             Task::RestartAgent => self.restart_agent()?,
-            Task::Rotating(on) => self.mark_rotation(*on)?,
+            Task::Rotating(on) => self.mark(&paths.rotating(), *on)?,
+            Task::ChangingWitness(on) => self.mark(&paths.changing_witness(), *on)?,
+            Task::Certificate(Some(given)) => given.write(paths)?,
+            Task::Certificate(None) => return Certificate::read(paths).map(Answer::Certificate),
+            Task::ReachWitness => self.reach_witness()?,
+            Task::Unmanage => self.unmanage()?,
+            Task::StopPacemaker => self.stop_pacemaker()?,
+            Task::SwitchWitness => self.switch_witness()?,
             Task::NextSshKey => {
                 return next_key::make(paths, self.names()?.0, runner).map(Answer::PublicKey);
             }
@@ -148,17 +157,27 @@ impl Node<'_> {
         Ok(Answer::Done)
     }
 
-    fn mark_rotation(&self, on: bool) -> Result<(), String> {
-        let mark = self.paths.rotating();
+    fn mark(&self, mark: &Path, on: bool) -> Result<(), String> {
         let done = match on {
-            true => atomic::replace(&mark, b""),
-            false => remove_file_if_there(&mark)
+            true => atomic::replace(mark, b""),
+            false => remove_file_if_there(mark)
                 .and_then(|()| effects::sync_directory(&self.paths.state())),
         };
         done.map_err(|error| format!("changing {}: {error}", mark.display()))
     }
 
     fn files(&self) -> Result<(), String> {
+        // The other node would keep its quorum as it is, and so would a Corosync that runs here.
+        if have_moved(self.paths, self.config) && witness::is_unapplied(self.config, self.paths) {
+            return Err("its witness is not the configured one. First: two-node-ha apply".into());
+        }
+        self.write_files()
+    }
+
+    pub(super) fn write_files(&self) -> Result<(), String> {
+        if self.config.witness.is_none() {
+            witness::take_back(self.paths, self.runner)?;
+        }
         configuration::install(self.paths, self.toml)?;
         let secret = secret::wanted(self.config, self.paths)?;
         for file in self.wrong_files(secret.as_deref())? {
@@ -212,6 +231,9 @@ impl Node<'_> {
         run("snap", COMMAND, &["refresh", "--hold", snap])?;
         // An earlier `remove` may have disabled both units.
         run("systemctl", COMMAND, &["enable", "corosync", "pacemaker"])?;
+        if self.config.witness.is_some() {
+            witness::enable(self.runner)?;
+        }
         if cluster {
             run("systemctl", JOB, &["restart", "corosync", "pacemaker"])?;
         }

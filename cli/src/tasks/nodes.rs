@@ -108,6 +108,14 @@ impl<'a> Nodes<'a> {
         self.ask(1 - from, &Task::Key(Some(key))).map(drop)
     }
 
+    /// Gives the other node this one's certificate for the witness.
+    pub fn share_certificate(&self, from: usize) -> Result<(), String> {
+        let Answer::Certificate(own) = self.ask(from, &Task::Certificate(None))? else {
+            return Err(self.nonsense(from));
+        };
+        self.ask(1 - from, &Task::Certificate(Some(own))).map(drop)
+    }
+
     /// Has both DRBDs take the secret. If the link drops between the two nodes' changes, the node that already requires
     /// it stops connecting. The second pass reconnects that node, and otherwise changes nothing.
     pub fn adjust(&self) -> Result<(), String> {

@@ -8,6 +8,7 @@ use serde::{Deserialize, Serialize};
 use two_node_ha_host::peer::keys::KeyExchange;
 
 use super::{BackingDevice, NodeState, Readdressing};
+use crate::setup::witness::Certificate;
 
 /// A request from the node where the command was typed, on the standard input of `init-node`.
 #[derive(Debug, Serialize, Deserialize)]
@@ -126,6 +127,18 @@ pub enum Task {
     HoldControlPlane(String),
     /// Remove that mark, and start the control plane.
     ReleaseControlPlane,
+    /// Store this certificate for the witness. With `None`, return the node's own.
+    Certificate(Option<Certificate>),
+    /// Fail unless the witness accepts a connection.
+    ReachWitness,
+    /// Set or remove the mark of an unfinished change of the witness.
+    ChangingWitness(bool),
+    /// Have Pacemaker leave all resources and nodes alone, if it runs here.
+    Unmanage,
+    /// Stop Pacemaker, and leave the resources running.
+    StopPacemaker,
+    /// Stop Corosync, and write the files with the configured witness, or without one.
+    SwitchWitness,
 }
 
 impl Task {
@@ -154,6 +167,8 @@ pub enum Answer {
     Secret(String),
     /// Answers [`Task::Key`].
     Key(Vec<u8>),
+    /// Answers [`Task::Certificate`].
+    Certificate(Certificate),
     /// Answers [`Task::NextSshKey`].
     PublicKey(String),
     /// Answers [`Task::Run`], [`Task::JoinToken`] and [`Task::OwnJoinOptions`].

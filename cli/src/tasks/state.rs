@@ -52,6 +52,9 @@ pub struct NodeState {
     /// Whether a rotation of the keys has not finished.
     #[serde(default)]
     pub rotating: bool,
+    /// Whether a change of the witness has not finished.
+    #[serde(default)]
+    pub changing_witness: bool,
     /// The text in the mark of a restore that has not finished.
     #[serde(default)]
     pub restoring: Option<String>,
@@ -151,6 +154,7 @@ pub fn fresh(node: &str, voter: bool) -> NodeState {
         missing_addresses: Vec::new(),
         reloads_key: true,
         rotating: false,
+        changing_witness: false,
         restoring: None,
         only_addresses_differ: false,
         member_address: None,

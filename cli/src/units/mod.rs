@@ -6,5 +6,6 @@ pub mod forwarder;
 pub mod gate;
 pub mod loopdev;
 pub mod voter;
+pub mod witness;
 
 mod logging;

@@ -87,6 +87,12 @@ impl Paths {
         self.state().join("rotating")
     }
 
+    /// The file that exists while `two-node-ha apply` adds, changes or removes the witness.
+    #[must_use]
+    pub fn changing_witness(&self) -> PathBuf {
+        self.state().join("changing-witness")
+    }
+
     /// The record of a `two-node-ha readdress` that has not finished. It may have secrets, and the plugin of sos
     /// collects every name with `.json`.
     #[must_use]
@@ -255,6 +261,12 @@ impl Paths {
     #[must_use]
     pub fn own_disconnect(&self) -> PathBuf {
         self.run().join("drbd.disconnected")
+    }
+
+    /// An empty file that exists if the peer's copy was not up to date when DRBD was last connected.
+    #[must_use]
+    pub fn peer_without_copy(&self) -> PathBuf {
+        self.run().join("peer-without-copy")
     }
 
     /// The record of damage in a database on the volume that could not be repaired.

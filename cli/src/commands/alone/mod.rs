@@ -5,7 +5,7 @@
 
 mod carry_out;
 mod contact;
-pub(super) mod copy;
+pub mod copy;
 mod life;
 mod pods;
 mod steps;
@@ -68,7 +68,7 @@ pub(super) fn go(args: &Args, site: &Site) -> Result<(), Failure> {
     let mut seen = Seen {
         here: here.clone(),
         peer: peer.clone(),
-        waits: waits(runner)?,
+        waits: waits(runner, config)?,
         copy: copy::look(runner, &config.volume.resource)?,
         contact: contact::last(runner),
     };
@@ -105,8 +105,8 @@ pub(super) fn go(args: &Args, site: &Site) -> Result<(), Failure> {
 }
 
 /// Whether Corosync is waiting for both nodes. Fails if the cluster is not running.
-fn waits(runner: &dyn Runner) -> Result<bool, String> {
-    quorum::waits_for_both(runner).map_err(|why| {
+fn waits(runner: &dyn Runner, config: &Config) -> Result<bool, String> {
+    quorum::waits_for_both(runner, config).map_err(|why| {
         format!(
             "nothing was done: Corosync does not answer ({why}). First: `systemctl start corosync pacemaker`, and then this \
              command again"
@@ -139,7 +139,7 @@ fn go_on(
 ) -> Result<bool, String> {
     carry_out::confirm(runner, &seen.peer)?;
     if seen.waits {
-        quorum::cancel_wait_for_all(runner)?;
+        quorum::stop_waiting(runner, config)?;
         seen.waits = false;
         outln!("  there is quorum; Pacemaker starts DRBD");
     }

@@ -75,6 +75,13 @@ pub fn describe(c: &Config, hostname: Option<&str>) -> String {
         v.mount_point.display(),
         c.corosync.port,
     );
+    if let Some(witness) = &c.witness {
+        let (at, wait) = (witness.endpoint(), witness.fencing_wait().as_secs());
+        let _ = write!(
+            out,
+            "\n    witness: {at}; a lost node counts as reset after {wait} s"
+        );
+    }
     for words in c.describe_pulled_plugs() {
         let _ = write!(out, "\n    pulled plug: {words}");
     }
@@ -104,6 +111,7 @@ fn levels(c: &Config, node: &str) -> String {
     let levels: Vec<_> = devices
         .chunk_by(|a, b| a.level == b.level)
         .map(agents)
+        .chain(c.witness.as_ref().map(|_| "the watchdog".to_owned()))
         .collect();
     format!("{} for {node}", levels.join(", or else "))
 }

@@ -1,7 +1,7 @@
 //! `two-node-ha remove`: reverses `init`, one node after the other.
 
 mod apart;
-pub(super) mod databases;
+pub mod databases;
 mod etcd;
 pub(super) mod guards;
 mod part;
@@ -26,7 +26,7 @@ use crate::health::picture_of;
 use crate::output::finished;
 use crate::pair::ThisNode;
 use crate::setup::offline_volume::OfflineVolume;
-use crate::setup::{dated, file};
+use crate::setup::{dated, file, witness};
 use crate::site::Site;
 use part::Part;
 use services::Services;
@@ -186,8 +186,9 @@ fn take_off_the_volume(site: &Site) -> Result<(), String> {
 fn put_aside(site: &Site) -> Result<Vec<PathBuf>, String> {
     let Site { paths, config, .. } = site;
     databases::unmark(paths, config)?;
+    witness::take_back(paths, &site.runner)?;
     for file in file::wanted(config, paths)? {
-        file.take_back(paths)?;
+        file::take_back(&paths.at(&file.path))?;
     }
     let point = apart::give_back(&paths.mount_point(config))?;
     let mut kept = apart::put(paths)?;

@@ -17,6 +17,7 @@ use crate::health::picture::PairStatus;
 use crate::health::picture_of;
 use crate::output::finished;
 use crate::pair::ThisNode;
+use crate::setup::witness;
 use crate::site::Site;
 use crate::tasks::{Answer, HERE, NodeState, Nodes, Overwrite, THERE, Task};
 use plan::{Seen, Step};
@@ -57,6 +58,9 @@ pub fn run(args: &Args) -> ExitCode {
 pub(super) fn go(args: &Args, this: &ThisNode) -> Result<(), Failure> {
     let site = &this.site;
     let name = &site.node(&args.target)?.name;
+    if witness::is_unapplied(&site.config, &site.paths) {
+        return Err("nothing was done: the configured [witness] is not the one that this node has. Put the table back as it was".into());
+    }
     may_replace(&picture_of(site), name).map_err(|why| format!("nothing was done: {why}"))?;
     let pair = this.meet(args.options.ssh.as_deref()).map_err(|why| {
         format!("{why}\nIf ssh remembers the host key of the old machine: ssh-keygen -R HOST")
@@ -220,6 +224,9 @@ impl Work<'_> {
                 // A pair that an older version has set up has had no secret so far.
                 if !self.here.asks {
                     nodes.ask(HERE, &Task::Adjust)?;
+                }
+                if site.config.witness.is_some() {
+                    nodes.share_certificate(HERE)?;
                 }
                 there(Task::Files)
             }

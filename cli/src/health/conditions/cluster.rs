@@ -48,10 +48,14 @@ fn find_absent_nodes(config: &Config, status: &Status) -> Vec<Condition> {
     let mut all = Vec::new();
     for away in names.filter(|name| !status.node(name).is_some_and(|node| node.online)) {
         if started_alone(status) {
+            let or = config
+                .witness
+                .as_ref()
+                .map_or("", |_| " or the witness votes");
             all.push(
                 Kind::degraded("started-alone", "A node has started alone")
                     .raise(format!(
-                        "the cluster waits for both nodes after a start, and has no quorum: until {away} joins, \
+                        "the cluster waits for both nodes after a start, and has no quorum: until {away} joins{or}, \
                          nothing is started, and nobody is the voter"
                     ))
                     .with_remedy(format!("switch {away} on. If that is not possible: `two-node-ha alone`, here")),

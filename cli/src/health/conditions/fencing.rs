@@ -84,7 +84,8 @@ fn check_devices(pair: &PairStatus, status: &Status, target: &str) -> Vec<Condit
     // A failure expires before the next start has failed, so a device that is stopped counts without one.
     let is_down = |device: &FenceDevice| may_run && !is_running(pair, status, device);
     let level_fails = |level| devices.iter().any(|one| one.level == level && is_down(one));
-    let cannot_fence = devices.iter().all(|device| level_fails(device.level));
+    let cannot_fence =
+        pair.config.witness.is_none() && devices.iter().all(|device| level_fails(device.level));
     let affected = devices
         .iter()
         .filter(|one| is_down(one) || failure(one).is_some());

@@ -7,6 +7,7 @@ mod fencing;
 mod roles;
 #[cfg(test)]
 mod tests;
+mod witness;
 
 use two_node_ha_planner::condition::{Condition, Severity};
 
@@ -15,6 +16,7 @@ pub use agents::INIT;
 pub use cluster::START;
 pub use fencing::{CANNOT_FENCE, FENCING_OFF, UNFENCED};
 pub use roles::{ETCD_VERSION_UNKNOWN, OLDER_ETCD};
+pub use witness::{WITNESS_AWAY, WITNESS_UNAPPLIED};
 
 impl PairStatus {
     /// All that is wrong, the worst first.
@@ -23,7 +25,8 @@ impl PairStatus {
             // All other conditions follow from this one.
             return agents::find(self, node);
         }
-        let mut found = cluster::find(self);
+        let mut found = witness::find(self);
+        found.extend(cluster::find(self));
         found.extend(fencing::find(self));
         found.extend(self.nodes.iter().flat_map(|node| agents::find(self, node)));
         found.extend(roles::find(self));

@@ -66,6 +66,7 @@ fn is_golden(
         nodes,
         cluster,
         resync,
+        witness: None,
         config: world::config(),
     };
     let look = Look {

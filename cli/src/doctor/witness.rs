@@ -1,0 +1,156 @@
+//! Checks of a node that has a witness, or is to get one.
+
+use std::fs;
+use std::path::Path;
+use std::time::Duration;
+
+use two_node_ha_command::Call;
+use two_node_ha_render::witness::{PATHS, WATCHDOG_LINK};
+
+use super::setup::sbd_disk;
+use super::{Finding, Node, WITNESS};
+use crate::setup::watchdog;
+use crate::setup::witness::Certificate;
+
+const WATCHDOG: &str = "watchdog";
+
+pub(super) fn examine(node: &Node<'_>) -> Vec<Finding> {
+    let mut all: Vec<_> = check_machine(node).into_iter().collect();
+    if !all.is_empty() {
+        all.extend(check_certificate(node));
+        all.push(check_watchdog(node));
+    }
+    all
+}
+
+/// What has to be there before the set-up.
+pub(super) fn check_machine(node: &Node<'_>) -> Option<Finding> {
+    let witness = node.config.witness.as_ref()?;
+    let exists = |path: &Path| node.paths.at(path).exists();
+    let programs = ["/usr/sbin/corosync-qdevice", "/usr/sbin/sbd"];
+    if !programs.iter().all(|program| exists(Path::new(program))) {
+        return Some(Finding::bad(
+            WITNESS,
+            "needs corosync-qdevice and sbd",
+            "apt-get install corosync-qdevice sbd; that enables sbd, so go on before the next reboot",
+        ));
+    }
+    let settings = fs::read_to_string(node.paths.at(Path::new(PATHS[0])));
+    if let Some(disk) = settings.ok().as_deref().and_then(sbd_disk) {
+        return Some(Finding::bad(
+            WITNESS,
+            format!("needs sbd without a disk, and it has {disk}"),
+            format!(
+                "remove SBD_DEVICE from {}, or do without [witness]",
+                PATHS[0]
+            ),
+        ));
+    }
+    let softdog = Call::new("modprobe", Duration::from_secs(10)).args(["--dry-run", "softdog"]);
+    let has_watchdog = match &witness.watchdog {
+        Some(device) => exists(device),
+        None => {
+            watchdog::find_free(node.paths).is_some()
+                || node.paths.at(Path::new(WATCHDOG_LINK)).is_symlink()
+                || node.output(&softdog).is_some()
+        }
+    };
+    Some(match has_watchdog {
+        true => Finding::good(WITNESS, "its programs are installed"),
+        false => Finding::bad(
+            WITNESS,
+            "needs a watchdog, and there is none",
+            "load its driver; `sbd query-watchdog` lists the devices for witness.watchdog",
+        ),
+    })
+}
+
+fn check_certificate(node: &Node<'_>) -> Option<Finding> {
+    (!Certificate::exists(node.paths)).then(|| {
+        Finding::bad(
+            "witness tls",
+            "this node has no certificate for the witness",
+            "two-node-ha apply --renew-witness",
+        )
+    })
+}
+
+fn check_watchdog(node: &Node<'_>) -> Finding {
+    let runs = match node.ask_systemd("is-active", "sbd.service") {
+        Ok(answer) => answer.is_some(),
+        Err(why) => return Finding::unanswered(WATCHDOG, &why),
+    };
+    let device = fs::read_link(node.paths.at(Path::new(WATCHDOG_LINK))).ok();
+    let Some(device) = device.filter(|_| runs) else {
+        return Finding::bad(
+            WATCHDOG,
+            "sbd does not run",
+            "`journalctl -u sbd` says why; it starts with Corosync",
+        );
+    };
+    let is_softdog = |one: &watchdog::Watchdog| one.device == device && !one.is_hardware;
+    let limit = match watchdog::list(node.paths).iter().any(is_softdog) {
+        true => {
+            ", which is softdog: it does not reset a kernel that hangs, or a virtual machine that is paused"
+        }
+        false => "",
+    };
+    Finding::good(WATCHDOG, format!("sbd has {}{limit}", device.display()))
+}
+
+#[cfg(test)]
+mod tests {
+    use two_node_ha_command::scripted::Scripted;
+    use two_node_ha_node::Paths;
+
+    use super::*;
+    use crate::doctor::Grade;
+    use crate::setup::witness::tests::{certificate, config};
+
+    #[test]
+    fn each_thing_that_a_node_lacks_for_its_witness_is_named_in_turn() {
+        let root = tempfile::tempdir().unwrap();
+        let paths = Paths::rooted(root.path().into());
+        let runner =
+            Scripted::new()
+                .answer("modprobe", 1, "")
+                .answer("systemctl is-active", 0, "active\n");
+        let all = || {
+            examine(&Node {
+                config: &config(""),
+                paths: &paths,
+                runner: &runner,
+                unsafe_choices: &[],
+                agent: &Err(String::new()),
+                peer: &Err(String::new()),
+            })
+        };
+        let expect = |words: &str| {
+            let first = all()
+                .into_iter()
+                .find(|one| one.grade == Grade::Bad)
+                .unwrap();
+            assert!(first.found.contains(words), "{words}: {}", first.found);
+        };
+        let write = |path: &str, text: &str| {
+            let path = paths.at(Path::new(path));
+            fs::create_dir_all(path.parent().unwrap()).unwrap();
+            fs::write(path, text).unwrap();
+        };
+        expect("needs corosync-qdevice and sbd");
+        write("/usr/sbin/sbd", "");
+        write("/usr/sbin/corosync-qdevice", "");
+        write("/etc/default/sbd", "SBD_DEVICE=/dev/sdx");
+        expect("it has /dev/sdx");
+        write("/etc/default/sbd", "");
+        expect("needs a watchdog");
+        watchdog::tests::add(root.path(), 0, "Software Watchdog", "inactive");
+        expect("no certificate");
+        certificate().write(&paths).unwrap();
+        expect("sbd does not run");
+        write("/run/other", "");
+        std::os::unix::fs::symlink("/dev/watchdog0", paths.at(Path::new(WATCHDOG_LINK))).unwrap();
+        assert!(all().iter().all(|one| one.grade != Grade::Bad));
+        assert!(all()[1].found.contains("is softdog"));
+    }
+}

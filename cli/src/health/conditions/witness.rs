@@ -1,0 +1,142 @@
+//! Whether each node would keep its quorum without the other.
+
+use two_node_ha_planner::condition::{Condition, Kind};
+
+use crate::health::picture::{PairStatus, WitnessState};
+
+/// The witness does not vote for a member of the cluster.
+pub const WITNESS_AWAY: Kind = Kind::degraded("witness-away", "The witness is away");
+
+/// The configuration has another witness than the cluster.
+pub const WITNESS_UNAPPLIED: Kind = Kind::degraded(
+    "witness-unapplied",
+    "A change of the witness has not finished",
+);
+
+/// The conditions have no node: those of the voter would count as warnings.
+pub(super) fn find(pair: &PairStatus) -> Vec<Condition> {
+    let votes = match &pair.witness {
+        None => return Vec::new(),
+        Some(WitnessState::Unapplied) => {
+            let what =
+                "the witness is not as configured: its change has not begun, or not finished";
+            return vec![
+                WITNESS_UNAPPLIED
+                    .raise(what)
+                    .with_remedy("two-node-ha apply"),
+            ];
+        }
+        // A Corosync that has ended is a condition already.
+        Some(WitnessState::Asked(Err(_))) if pair.cluster.is_err() => return Vec::new(),
+        Some(WitnessState::Asked(Err(why))) => {
+            return vec![
+                Kind::unknown("witness-unknown", "The witness is away")
+                    .raise(format!(
+                        "Corosync has not said whether the witness votes: {why}"
+                    ))
+                    .with_remedy("run this again; `corosync-quorumtool` shows the votes"),
+            ];
+        }
+        Some(WitnessState::Asked(Ok(votes))) => votes,
+    };
+    let lacks = |id| {
+        votes
+            .members
+            .iter()
+            .any(|one| one.id == id && !one.has_witness)
+    };
+    let nodes = pair.config.nodes.iter().filter(|node| lacks(node.id));
+    let names: Vec<_> = nodes.map(|node| node.name.as_str()).collect();
+    let Some(witness) = pair.config.witness.as_ref().filter(|_| !names.is_empty()) else {
+        return Vec::new();
+    };
+    vec![
+        WITNESS_AWAY
+            .raise(format!(
+                "the witness does not vote for {}: a node without its vote is reset when the other one goes",
+                names.join(" and ")
+            ))
+            .with_remedy(format!(
+                "see whether corosync-qnetd runs at {}; `journalctl -u corosync-qdevice` on {} says more",
+                witness.endpoint(),
+                names[0]
+            )),
+    ]
+}
+
+impl PairStatus {
+    /// Fails if the other node might be reset when this one leaves the cluster.
+    pub fn require_vote_without(&self, leaving: &str) -> Result<(), String> {
+        let is_member = |name| {
+            self.cluster
+                .as_ref()
+                .is_ok_and(|all| all.node(name).is_some_and(|node| node.online))
+        };
+        let staying = &self.other(leaving).name;
+        match find(self).first() {
+            Some(found) if is_member(leaving) && is_member(staying) => Err(format!(
+                "{staying} could be reset when {leaving} leaves the cluster, because {}; {}",
+                found.headline(),
+                found.advice()
+            )),
+            _ => Ok(()),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use two_node_ha_planner::condition::expect_raised;
+
+    use super::*;
+    use crate::health::quorum::{Member, Votes};
+    use crate::health::situations::healthy;
+
+    fn with(state: WitnessState) -> PairStatus {
+        let mut pair = healthy();
+        pair.config.witness = crate::setup::witness::tests::config("").witness;
+        pair.witness = Some(state);
+        pair
+    }
+
+    fn voting(for_each: [bool; 2]) -> PairStatus {
+        let members = (1..)
+            .zip(for_each)
+            .map(|(id, has_witness)| Member { id, has_witness });
+        with(WitnessState::Asked(Ok(Votes {
+            quorate: true,
+            members: members.collect(),
+        })))
+    }
+
+    #[test]
+    fn without_the_vote_for_either_node_the_role_may_move_and_no_node_may_leave() {
+        assert!(voting([true, true]).is_well());
+        assert_eq!(voting([true, true]).require_vote_without("hatwo"), Ok(()));
+        for votes in [[false, true], [true, false], [false, false]] {
+            let mut pair = voting(votes);
+            expect_raised("witness-away", &pair.conditions());
+            assert!(!pair.is_well() && pair.has_spare());
+            assert!(
+                pair.require_vote_without("hatwo")
+                    .unwrap_err()
+                    .contains("haone could be reset")
+            );
+            pair.cluster.as_mut().unwrap().nodes[1].online = false;
+            assert_eq!(pair.require_vote_without("hatwo"), Ok(()), "it has left");
+        }
+    }
+
+    #[test]
+    fn a_witness_that_is_not_applied_or_not_known_is_not_relied_on() {
+        let (unapplied, unknown) = (
+            with(WitnessState::Unapplied),
+            with(WitnessState::Asked(Err("late".into()))),
+        );
+        expect_raised("witness-unapplied", &unapplied.conditions());
+        expect_raised("witness-unknown", &unknown.conditions());
+        for pair in [unapplied, unknown] {
+            assert!(!pair.is_well() && pair.require_vote_without("haone").is_err());
+        }
+    }
+}

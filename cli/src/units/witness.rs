@@ -1,0 +1,66 @@
+//! `two-node-ha witness`: what sbd's unit and the quorum device call.
+
+use std::path::{Path, PathBuf};
+use std::process::ExitCode;
+
+use two_node_ha_command::System;
+use two_node_ha_disk::remove_file_if_there;
+use two_node_ha_drbd::Resource;
+use two_node_ha_node::Paths;
+use two_node_ha_render::witness::WATCHDOG_LINK;
+
+use crate::commands::alone::copy::{self, Freshness};
+use crate::config_file::{Selection, site};
+use crate::failure::Failure;
+use crate::output::{failed, finished};
+use crate::setup::watchdog;
+
+#[derive(Debug, Clone, clap::Subcommand)]
+pub enum Command {
+    /// Link the watchdog that sbd is to use
+    Watchdog {
+        /// By default the first hardware watchdog that is free, or else softdog
+        device: Option<PathBuf>,
+    },
+    /// Exit with 0 if this node should win when the nodes lose each other
+    Prefer(Selection),
+}
+
+pub fn run(command: &Command) -> ExitCode {
+    match command {
+        Command::Watchdog { device } => finished(link(&Paths::from_env(), device.as_deref())),
+        Command::Prefer(selection) => match is_preferred(selection) {
+            Ok(true) => ExitCode::SUCCESS,
+            Ok(false) => ExitCode::FAILURE,
+            Err(error) => failed(error),
+        },
+    }
+}
+
+fn link(paths: &Paths, device: Option<&Path>) -> Result<(), Failure> {
+    let device = match device {
+        Some(device) => device.to_owned(),
+        None => watchdog::provide(paths, &System::new())?,
+    };
+    let link = paths.at(Path::new(WATCHDOG_LINK));
+    remove_file_if_there(&link)
+        .and_then(|()| std::os::unix::fs::symlink(&device, &link))
+        .map_err(|error| format!("linking {}: {error}", link.display()))?;
+    outln!("sbd uses {}", device.display());
+    Ok(())
+}
+
+fn is_preferred(selection: &Selection) -> Result<bool, Failure> {
+    let site = site(selection)?;
+    let name = &site.config.volume.resource;
+    Ok(match copy::attached(&site.runner, name)? {
+        Some(resource) => should_win(&resource, site.paths.peer_without_copy().exists()),
+        // Pacemaker starts DRBD only with a quorum.
+        None => copy::look(&site.runner, name)?.is_some_and(|copy| copy.worth == Freshness::Newest),
+    })
+}
+
+/// The voter wins, unless only the spare has a good copy.
+fn should_win(resource: &Resource, peer_without_copy: bool) -> bool {
+    resource.is_uptodate() && (resource.is_primary() || peer_without_copy)
+}
