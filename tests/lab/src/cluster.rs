@@ -2,17 +2,22 @@
 
 use anyhow::{Result, bail};
 
-/// One of the two nodes.
+/// One of the two nodes, or the third machine.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Node {
     /// The first, `haone`.
     One,
     /// The second, `hatwo`.
     Two,
+    /// `witness`, which is off unless the pair has one.
+    Witness,
 }
 
 /// Both, in order.
 pub const NODES: [Node; 2] = [Node::One, Node::Two];
+
+/// The nodes and the witness.
+pub const MACHINES: [Node; 3] = [Node::One, Node::Two, Node::Witness];
 
 /// Networks between the nodes. Each has a bridge `labK`, taps `labK-N` and guest interfaces `vecK`;
 /// all that the nodes do goes over the first, unless a scenario configures the second.
@@ -31,22 +36,24 @@ impl Node {
         match self {
             Self::One => "haone",
             Self::Two => "hatwo",
+            Self::Witness => "witness",
         }
     }
 
-    /// 1 or 2: last byte of its addresses.
+    /// The last byte of its addresses.
     #[must_use]
     pub const fn number(self) -> u8 {
         match self {
             Self::One => 1,
             Self::Two => 2,
+            Self::Witness => 99,
         }
     }
 
-    /// 0 or 1.
+    /// Its place in [`MACHINES`].
     #[must_use]
     pub const fn index(self) -> usize {
-        self.number() as usize - 1
+        self as usize
     }
 
     /// The other node.
@@ -54,7 +61,7 @@ impl Node {
     pub const fn peer(self) -> Self {
         match self {
             Self::One => Self::Two,
-            Self::Two => Self::One,
+            Self::Two | Self::Witness => Self::One,
         }
     }
 
@@ -66,7 +73,7 @@ impl Node {
 
     /// The node of that name.
     pub fn parse(name: &str) -> Result<Self> {
-        NODES.into_iter().find(|n| n.name() == name).map_or_else(
+        MACHINES.into_iter().find(|n| n.name() == name).map_or_else(
             || {
                 bail!(
                     "no node is called {name:?}: there are {} and {}",

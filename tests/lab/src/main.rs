@@ -47,6 +47,7 @@ mod supervisor;
 mod trouble;
 mod up;
 mod wait;
+mod witness;
 
 use std::process::ExitCode;
 

@@ -1,7 +1,7 @@
 //! The network of an instance: one bridge for each link and one tap for each node, in a network
 //! namespace without a name, which ends with the supervisor.
 
-use crate::cluster::{HOST_BYTE, LINKS, NODES, Node, PREFIX};
+use crate::cluster::{HOST_BYTE, LINKS, MACHINES, NODES, Node, PREFIX};
 use crate::host;
 use anyhow::{Context, Result, bail};
 use std::fs::File;
@@ -34,7 +34,7 @@ pub fn build() -> Result<()> {
         ))?;
         ip(&format!("addr add {net}.{HOST_BYTE}/{PREFIX} dev {bridge}"))?;
         ip(&format!("link set {bridge} up"))?;
-        for node in NODES {
+        for node in MACHINES {
             let tap = tap(node, link);
             ip(&format!("tuntap add dev {tap} mode tap vnet_hdr"))?;
             ip(&format!("link set {tap} master {bridge} up"))?;
@@ -48,14 +48,14 @@ pub fn unplug(node: Node) -> Result<()> {
     (0..LINKS.len()).try_for_each(|link| ip(&format!("link set {} nomaster", tap(node, link))))
 }
 
-/// Cuts the nodes from each other; both are still reached by the host.
+/// Cuts the nodes from each other; both still reach the host and the witness.
 pub fn isolate() -> Result<()> {
     set_isolation("on")
 }
 
 /// Ends every partition.
 pub fn heal() -> Result<()> {
-    for node in NODES {
+    for node in MACHINES {
         for link in 0..LINKS.len() {
             ip(&format!(
                 "link set {} master {}",

@@ -112,4 +112,7 @@ pub struct Snap {
     /// Whether an application runs in real containers. The whole control plane is then real, too.
     #[serde(default)]
     pub workloads: bool,
+    /// Whether the pair has a witness in place of its fence devices.
+    #[serde(default)]
+    pub witness: bool,
 }

@@ -9,7 +9,7 @@ use crate::snap::{ApiServer, Datastore, Snap, Snapd};
 use crate::supervisor::protocol::Spec;
 use crate::supervisor::try_lock;
 use crate::wait::{self, Seen};
-use crate::{artefacts, form, host, progress};
+use crate::{artefacts, form, host, progress, witness};
 use anyhow::{Context, Result, bail};
 use serde::{Deserialize, Serialize};
 use std::fs;
@@ -128,7 +128,12 @@ pub fn prepare(places: &Places, plan: &Plan) -> Result<(image::Kernel, [PathBuf;
 pub fn bring(places: &Places, plan: &Plan) -> Result<Lab> {
     let (kernel, disks) = prepare(places, plan)?;
     let lab = lay_out(places, plan, &kernel, [&disks[0], &disks[1]])?;
-    boot(&lab, &NODES).inspect_err(|_| artefacts::collect(&lab, &places.name))?;
+    boot(&lab, &NODES)
+        .and_then(|()| match plan.snap.witness {
+            true => witness::prepare(&lab, plan),
+            false => Ok(()),
+        })
+        .inspect_err(|_| artefacts::collect(&lab, &places.name))?;
     Ok(lab)
 }
 
@@ -197,7 +202,7 @@ pub fn copy_disk(from: &Path, to: &Path) -> Result<()> {
 }
 
 /// This program, where the nodes find it: it is their hands and their fence agent, too.
-fn install_hands(to: &Path) -> Result<()> {
+pub fn install_hands(to: &Path) -> Result<()> {
     // As `host::SELF`, but for another program to open.
     let own = PathBuf::from(format!("/proc/{}/exe", std::process::id()));
     // Smaller is faster: the nodes read it page by page through hostfs.

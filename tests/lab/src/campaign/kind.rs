@@ -14,6 +14,9 @@ pub struct Kind {
     pub suite: Suite,
     /// Whether the real control plane runs an application.
     pub workloads: bool,
+    /// Whether the pair has a witness in place of fence devices.
+    #[serde(default)]
+    pub witness: bool,
     /// The version that has set the cluster up. Each round begins with the upgrade from it.
     #[serde(default)]
     pub from: Option<Release>,
@@ -39,6 +42,7 @@ impl Kind {
             datastore,
             suite,
             workloads: false,
+            witness: false,
             from: None,
         }
     }
@@ -62,6 +66,7 @@ impl Kind {
     pub const fn of(suite: Suite, snap: Snap) -> Self {
         Self {
             workloads: snap.workloads,
+            witness: snap.witness,
             ..Self::new(snap.datastore, suite)
         }
     }
@@ -102,6 +107,9 @@ impl std::fmt::Display for Kind {
         write!(f, "{}, {}", self.datastore, self.suite.name())?;
         if self.workloads {
             f.write_str(", workloads")?;
+        }
+        if self.witness {
+            f.write_str(", witness")?;
         }
         self.from
             .map_or(Ok(()), |from| write!(f, ", from {}", from.commit()))

@@ -230,6 +230,9 @@ fn directory(places: &Places, wish: &Wish, asked: Kind) -> PathBuf {
     if asked.workloads {
         faults += "-workloads";
     }
+    if asked.witness {
+        faults += "-witness";
+    }
     if wish.size > 1 {
         faults += &format!("-{}-mb", wish.size);
     }

@@ -31,6 +31,9 @@ pub struct UpArgs {
     /// workloads`, and in the demo on etcd without --api-server]
     #[arg(long, conflicts_with = "api_server")]
     pub workloads: bool,
+    /// A third machine as the witness, and no fence device
+    #[arg(long, conflicts_with = "bare")]
+    pub witness: bool,
     /// Memory of each node in MiB [default: 768, with a real API server 1536]
     #[arg(long, value_name = "MIB")]
     pub memory: Option<u32>,
@@ -78,6 +81,7 @@ pub fn snap(places: &Places, args: &UpArgs) -> Snap {
         api_server,
         snapd: args.snapd,
         workloads: args.workloads,
+        witness: args.witness,
     }
 }
 

@@ -1,15 +1,23 @@
 //! The fence agent in a node: Pacemaker's side of it. The other side is the supervisor, which ends
 //! the kernel of the node that it is asked about and answers only once that kernel is dead. A node also has two
 //! outlets, `haone/a` and `haone/b`: it dies with the second of them.
+//!
+//! A device for the node itself is its management controller, and has no power while the node has none, unless it has the
+//! parameter `outlet`.
 
 use super::guest::FENCE_SOCKET;
+use crate::cluster::Node;
 use anyhow::{Context, Result, bail};
 use std::collections::HashMap;
 use std::io::{BufRead as _, BufReader, Write as _};
 use std::os::unix::net::UnixStream;
+use std::time::Duration;
 
 /// Outlets that no fence agent in this node can switch, one a line: a power strip that does not obey.
 pub const DEAD_OUTLETS: &str = "/run/lab-dead-outlets";
+
+/// How long `fence_ipmilan` 4.12 takes to give up a controller that does not answer.
+const GIVING_UP: Duration = Duration::from_secs(20);
 
 const METADATA: &str = r#"<?xml version="1.0" ?>
 <resource-agent name="fence_lab" shortdesc="Ends the kernel of a node of the lab">
@@ -21,6 +29,9 @@ const METADATA: &str = r#"<?xml version="1.0" ?>
   </parameter>
   <parameter name="port" unique="0" required="0">
     <content type="string"/><shortdesc lang="en">The node, or one of its outlets: haone/a</shortdesc>
+  </parameter>
+  <parameter name="outlet" unique="0" required="0">
+    <content type="boolean"/><shortdesc lang="en">The device has a power supply of its own</shortdesc>
   </parameter>
 </parameters>
 <actions>
@@ -60,6 +71,17 @@ pub fn main(args: &[String]) -> Result<i32> {
             return Ok(1);
         }
     }
+    let is_controller = Node::parse(target).is_ok() && !options.contains_key("outlet");
+    if is_controller && ask("powered", target)? != 0 {
+        std::thread::sleep(GIVING_UP);
+        eprintln!("ERROR: Connection timed out");
+        return Ok(1);
+    }
+    ask(action, target)
+}
+
+/// Has the supervisor do it, and prints its words.
+fn ask(action: &str, target: &str) -> Result<i32> {
     let mut socket = UnixStream::connect(FENCE_SOCKET)
         .with_context(|| format!("reach the lab at {FENCE_SOCKET}"))?;
     writeln!(socket, "{action} {target}").context("ask the lab")?;

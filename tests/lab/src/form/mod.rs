@@ -212,8 +212,12 @@ pub fn log_in(lab: &Lab, from: Node) -> Result<()> {
         ssh-keygen -q -t ed25519 -N '' -f /root/.ssh/id_ed25519
         cat /root/.ssh/id_ed25519.pub";
     let key = lab.sh(from, make, STEP)?;
-    lab.sh(from.peer(), "mkdir -p -m 0700 /root/.ssh", STEP)?;
-    lab.write(from.peer(), "/root/.ssh/authorized_keys", key.as_bytes())
+    let witness = lab.status()?.witness.on.then_some(Node::Witness);
+    for to in witness.into_iter().chain([from.peer()]) {
+        lab.sh(to, "mkdir -p -m 0700 /root/.ssh", STEP)?;
+        lab.write(to, "/root/.ssh/authorized_keys", key.as_bytes())?;
+    }
+    Ok(())
 }
 
 /// The same is over: the agents have a way of their own.

@@ -24,6 +24,9 @@ const VOTER: Duration = Duration::from_secs(420);
 /// # Errors
 /// When Pacemaker does not take them.
 pub fn first_start(lab: &Lab) -> Result<()> {
+    if lab.snap().witness {
+        return first_init(lab);
+    }
     progress::step("waiting for the cluster manager", || {
         wait::quietly("a designated controller", STEP, || {
             let output = lab.try_run(Node::One, &["crmadmin", "-D", "-q", "-t", "5s"], STEP)?;

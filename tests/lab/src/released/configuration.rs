@@ -33,7 +33,7 @@ fn for_the_lab(example: &str) -> Result<String> {
                 device += 1;
                 "agent = \"fence_lab\"".to_owned()
             }
-            "params" => format!("params = {{ port = \"{node}\" }}"),
+            "params" => format!("params = {{ port = \"{node}\", outlet = \"yes\" }}"),
             "size" => "size = \"192MiB\"".to_owned(),
             "token" => "token = \"10s\"".to_owned(),
             "delay" => "delay = \"1s\"".to_owned(),
@@ -79,8 +79,8 @@ mod tests {
         assert_eq!(
             text,
             "# Text.\nkey_1 = \"a\"\n## off = 1\naddress = \"10.77.0.1\"\n\
-             [[fencing.device]]\nagent = \"fence_lab\"\nparams = { port = \"haone\" }\n\
-             [[fencing.device]]\nagent = \"fence_lab\"\nparams = { port = \"hatwo\" }\n"
+             [[fencing.device]]\nagent = \"fence_lab\"\nparams = { port = \"haone\", outlet = \"yes\" }\n\
+             [[fencing.device]]\nagent = \"fence_lab\"\nparams = { port = \"hatwo\", outlet = \"yes\" }\n"
         );
         let with = |network| for_the_lab(&example.replace("10.0.0.", network));
         assert_eq!(with("192.0.2.").unwrap(), text);

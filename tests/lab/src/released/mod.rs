@@ -108,7 +108,7 @@ pub fn one_at_a_time(
         progress::step(&format!("today's package on {node}"), || install(node))?;
         match node {
             Node::One => agent::wait_for(lab, node, "the voter", SETTLE, Status::is_voter)?,
-            Node::Two => agent::spare(lab, node, SETTLE)?,
+            _ => agent::spare(lab, node, SETTLE)?,
         };
         ensure!(
             before == database(lab, node)?,

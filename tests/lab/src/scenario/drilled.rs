@@ -14,6 +14,58 @@ pub const SCENARIO: Scenario = Scenario {
     run,
 };
 
+pub const UNPLUGGED: Scenario = Scenario {
+    name: "drill-unplugged",
+    proves: "with a witness, a drill has sbd reset the spare, and another one times the voter's pulled plug",
+    run: with_witness,
+};
+
+fn with_witness(stage: &mut Stage) -> Result<()> {
+    let lab = &stage.lab;
+    let voter = agent::voter(lab, SETTLE)?;
+    let writer = super::witness_decides::start_writer(stage)?;
+    lab.auto_boot(true)?;
+    let said = lab.run(
+        voter,
+        &["two-node-ha", "drill", "fencing", "--yes"],
+        SETTLE * 2,
+    );
+    lab.auto_boot(false)?;
+    eprint!("{}", said?);
+    let until = |words| {
+        lab.sh(
+            voter.peer(),
+            &format!("until grep '{words}' /run/drill; do sleep 0.2; done"),
+            SETTLE,
+        )
+    };
+    let said = std::thread::scope(|scope| {
+        let hands = scope.spawn(|| {
+            until("^Pull")?;
+            lab.cut(voter)?;
+            until("^Plug")?;
+            super::switch_on(lab, voter)
+        });
+        let said = lab.sh(
+            voter.peer(),
+            "two-node-ha drill failover --unplug --yes >/run/drill; cat /run/drill; rm /run/drill",
+            SETTLE * 2,
+        );
+        ensure!(
+            matches!(hands.join(), Ok(Ok(()))),
+            "nobody has pulled the plug: {said:?}"
+        );
+        said
+    })?;
+    eprint!("{said}");
+    ensure!(
+        said.contains("passed: ") && said.contains("took over"),
+        "the drill has not passed"
+    );
+    stage.acks.extend(writer.stop());
+    stage.check_writes()
+}
+
 fn run(stage: &mut Stage) -> Result<()> {
     let voter = agent::voter(&stage.lab, SETTLE)?;
     let held = hold(stage, voter);

@@ -89,6 +89,10 @@ mod unplugged;
 pub mod upgraded;
 mod volume_left;
 mod wedged;
+mod witness_added;
+mod witness_decides;
+mod witness_shared;
+mod witness_stale;
 mod zones;
 
 pub use lone_voter::neighbours;
@@ -136,6 +140,15 @@ impl Scenario {
         if NEED_STORE.contains(&self.name) && snap.snapd == Snapd::Real {
             return Some("it needs a store, which only snapd's stand-in has".to_owned());
         }
+        if NEED_WITNESS.contains(&self.name) && !snap.witness {
+            return Some("it needs --witness".to_owned());
+        }
+        if snap.witness
+            && !NEED_WITNESS.contains(&self.name)
+            && !ALSO_WITH_WITNESS.contains(&self.name)
+        {
+            return Some("it is written for fence devices".to_owned());
+        }
         (NEED_WORKLOADS.contains(&self.name) && !snap.workloads)
             .then(|| "it needs --workloads".to_owned())
     }
@@ -179,7 +192,7 @@ impl Length {
 
 /// All of them, in the order in which they are taken: what the product is for comes first, and long
 /// ones before short ones, so that all lanes end at about the same time.
-pub static SCENARIOS: [Scenario; 84] = [
+pub static SCENARIOS: [Scenario; 95] = [
     first_start::SCENARIO,
     power_cut::SCENARIO,
     // Before a machine is replaced, which has no old revision.
@@ -252,6 +265,17 @@ pub static SCENARIOS: [Scenario; 84] = [
     two_outlets::SCENARIO,
     left_alone::SCENARIO,
     unplugged::SCENARIO,
+    witness_decides::VOTER,
+    witness_decides::SPARE,
+    witness_decides::CABLES,
+    witness_decides::LINK,
+    witness_decides::AWAY,
+    witness_decides::FAR,
+    witness_stale::STALE,
+    witness_stale::LAST,
+    witness_shared::SCENARIO,
+    drilled::UNPLUGGED,
+    witness_added::SCENARIO,
     back_at_once::SCENARIO,
     kubelite::OUTLIVES,
     kubelite::LEASES,
@@ -306,6 +330,37 @@ const NEED_WORKLOADS: [&str; 10] = [
     drained::SCENARIO.name,
     address::SCENARIO.name,
     expired::SCENARIO.name,
+];
+
+/// Scenarios about the witness. They are skipped in a lab without one.
+const NEED_WITNESS: [&str; 10] = [
+    witness_decides::VOTER.name,
+    witness_decides::SPARE.name,
+    witness_decides::CABLES.name,
+    witness_decides::LINK.name,
+    witness_decides::AWAY.name,
+    witness_decides::FAR.name,
+    witness_stale::STALE.name,
+    witness_stale::LAST.name,
+    witness_shared::SCENARIO.name,
+    drilled::UNPLUGGED.name,
+];
+
+/// The other scenarios that run in a lab with a witness.
+const ALSO_WITH_WITNESS: [&str; 13] = [
+    first_start::SCENARIO.name,
+    handover::SCENARIO.name,
+    move_back::SCENARIO.name,
+    maintained::SCENARIO.name,
+    rotated::SCENARIO.name,
+    readdressed::SCENARIO.name,
+    replaced::MACHINE.name,
+    removed::SCENARIO.name,
+    removed::AGAIN.name,
+    left_alone::SCENARIO.name,
+    upgraded::SCENARIO.name,
+    corosync_ended::SCENARIO.name,
+    pods_move::SCENARIO.name,
 ];
 
 /// Scenarios with `two-node-ha refresh`. They are skipped under the real snapd.

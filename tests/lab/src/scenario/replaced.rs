@@ -39,6 +39,9 @@ fn machine(stage: &mut Stage) -> Result<()> {
     empty_disks(stage, &[gone])?;
     let lab = &stage.lab;
     up::boot(lab, &[gone])?;
+    if lab.snap().witness {
+        crate::witness::install_on_node(lab, &stage.plan, gone)?;
+    }
     let key = lab.run(left, &["cat", "/root/.ssh/id_ed25519.pub"], COMMAND)?;
     lab.sh(gone, "mkdir -p -m 0700 /root/.ssh", COMMAND)?;
     lab.write(gone, "/root/.ssh/authorized_keys", key.as_bytes())?;

@@ -1,10 +1,9 @@
 //! A node loses its power, and its fence device with it, as a management controller does.
 
-use super::{COMMAND, SETTLE, Scenario, Stage, cannot_take_over, return_as_spare};
-use crate::agent;
+use super::{SETTLE, Scenario, Stage, cannot_take_over, return_as_spare, two_outlets};
 use crate::cluster::Node;
-use crate::control::fence::DEAD_OUTLETS;
 use crate::demo::writer::Writer;
+use crate::{agent, witness};
 use anyhow::{Result, ensure};
 use std::time::{Duration, SystemTime};
 
@@ -14,14 +13,24 @@ pub const SCENARIO: Scenario = Scenario {
     run,
 };
 
+/// Fence devices that have the power of their nodes.
+pub const CONTROLLERS: &str = r#"[fencing]
+device = [
+    { agent = "fence_lab", node = "haone", params = { port = "haone" }, delay = "1s" },
+    { agent = "fence_lab", node = "hatwo", params = { port = "hatwo" } },
+]
+"#;
+
 fn run(stage: &mut Stage) -> Result<()> {
     let voter = agent::voter(&stage.lab, SETTLE)?;
+    let usual = stage.lab.read(voter, witness::TOML)?.unwrap_or_default();
+    two_outlets::apply(&stage.lab, &witness::with_fencing(&usual, CONTROLLERS)?)?;
     unplug(stage, voter, "voter-unplugged")?;
     if stage.length.choose(0, 1) == 1 {
         // It has returned as the spare.
         unplug(stage, voter, "spare-unplugged")?;
     }
-    Ok(())
+    two_outlets::apply(&stage.lab, &usual)
 }
 
 fn unplug(stage: &mut Stage, dead: Node, name: &str) -> Result<()> {
@@ -29,7 +38,6 @@ fn unplug(stage: &mut Stage, dead: Node, name: &str) -> Result<()> {
     let before = lab.status()?;
     let writer = Writer::start(before.supervisor, name);
     writer.wait_count(20, Duration::from_secs(120))?;
-    lab.write(left, DEAD_OUTLETS, dead.name().as_bytes())?;
     let cut = lab.cut(dead)?;
     let alone = format!("`two-node-ha alone` goes on without {dead}");
     eprint!(
@@ -49,7 +57,6 @@ fn unplug(stage: &mut Stage, dead: Node, name: &str) -> Result<()> {
     writer.wait_after(SystemTime::now(), SETTLE)?;
     stage.acks.extend(writer.stop());
     let lab = &stage.lab;
-    lab.run(left, &["rm", DEAD_OUTLETS], COMMAND)?;
     return_as_spare::switch_on(lab, dead)?;
     agent::spare(lab, dead, SETTLE)?;
     super::whole_again(lab, left, &before, 0)?;

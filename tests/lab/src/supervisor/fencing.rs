@@ -89,6 +89,7 @@ fn obey(shared: &Arc<Shared>, by: Node, action: &str, target: &str) -> Result<i3
                 2
             });
         }
+        ("powered", None) => return Ok(shared.facts().unplugged.contains(&node).into()),
         ("on", None) => boot(),
         ("on", Some(outlet)) => {
             let auto_boot = {

@@ -6,7 +6,7 @@ pub mod machine;
 pub mod protocol;
 mod requests;
 
-use crate::cluster::{NODES, Node};
+use crate::cluster::{MACHINES, Node};
 use crate::net;
 use crate::wait::{self, Seen};
 use anyhow::{Context, Result};
@@ -24,7 +24,7 @@ use std::time::Duration;
 /// What all threads of the supervisor share.
 pub struct Shared {
     spec: Spec,
-    machines: [Machine; 2],
+    machines: [Machine; 3],
     orders: Sender<Order>,
     facts: Mutex<Facts>,
 }
@@ -35,6 +35,8 @@ struct Facts {
     partition: Option<String>,
     fencings: Vec<Fencing>,
     outlets: fencing::Outlets,
+    /// The machines whose plug is pulled.
+    unplugged: std::collections::BTreeSet<Node>,
 }
 
 /// A request to the main thread.
@@ -80,7 +82,7 @@ pub fn main(dir: &Path) -> Result<()> {
 
     let (orders, inbox) = channel();
     let shared = Arc::new(Shared {
-        machines: NODES.map(Machine::new),
+        machines: MACHINES.map(Machine::new),
         orders: orders.clone(),
         facts: Mutex::new(Facts::default()),
         spec,
@@ -166,6 +168,7 @@ fn listen(socket: &Path) -> Result<UnixListener> {
 fn boot(shared: &Arc<Shared>, node: Node, words: &[String]) -> Result<()> {
     let (child, line) = shared.machine(node).start(&shared.spec, words)?;
     shared.facts().outlets.reset(node);
+    shared.facts().unplugged.remove(&node);
     let shared = Arc::clone(shared);
     std::thread::spawn(move || {
         let by = Arc::clone(&shared);

@@ -73,6 +73,8 @@ pub struct Status {
     pub supervisor: u32,
     /// Both nodes, in order.
     pub nodes: Vec<NodeStatus>,
+    /// The third machine.
+    pub witness: NodeStatus,
     /// The partition in force, in words.
     pub partition: Option<String>,
     /// Whether a fenced or rebooting node is started again.
@@ -159,6 +161,6 @@ impl Status {
     /// The node's part.
     #[must_use]
     pub fn node(&self, node: Node) -> &NodeStatus {
-        &self.nodes[node.index()]
+        self.nodes.get(node.index()).unwrap_or(&self.witness)
     }
 }

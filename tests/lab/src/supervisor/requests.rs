@@ -41,6 +41,7 @@ fn status(shared: &Shared) -> Status {
     Status {
         supervisor: std::process::id(),
         nodes: NODES.iter().map(|n| shared.machine(*n).status()).collect(),
+        witness: shared.machine(Node::Witness).status(),
         partition: facts.partition.clone(),
         auto_boot: facts.auto_boot,
         fencings: facts.fencings.clone(),
@@ -57,7 +58,11 @@ fn obey(shared: &Arc<Shared>, request: Request) -> Result<()> {
                 .map_err(|_| anyhow!("the lab is ending"))?;
             answered.recv().map_err(|_| anyhow!("the lab is ending"))?
         }
-        Request::Cut(node) => shared.machine(Node::parse(&node)?).cut(),
+        Request::Cut(node) => {
+            let node = Node::parse(&node)?;
+            shared.facts().unplugged.insert(node);
+            shared.machine(node).cut()
+        }
         Request::WaitOff(node) => {
             shared.machine(Node::parse(&node)?).wait_off();
             Ok(())

@@ -8,6 +8,7 @@ mod processes;
 mod system;
 mod typed;
 mod upkeep;
+mod witness;
 
 use super::kind::Kind;
 use super::scene::Scene;
@@ -90,6 +91,12 @@ pub static FAULTS: [Fault; 41] = [
 /// Faults that need the real control plane.
 static WITH_WORKLOADS: [Fault; 3] = [evidence::LEFT, evidence::FROZEN, upkeep::EXPIRED];
 
+/// Faults of the witness.
+static WITH_WITNESS: [Fault; 3] = [witness::CUT, witness::RESTARTED, witness::UNREACHED];
+
+/// Faults that need a fence device.
+const WITH_DEVICES: [Fault; 2] = [power::FENCED_BACK, power::DEAD_OUTLET];
+
 /// Faults after an upgrade: in each the new version takes over, or boots, with what the old one has stored.
 const AFTER_UPGRADE: [Fault; 3] = [power::VOTER_CUT, power::BOTH_CUT, typed::MOVED];
 
@@ -106,14 +113,16 @@ pub fn usual(kind: Kind) -> Vec<String> {
     });
     FAULTS
         .iter()
+        .filter(|fault| !kind.witness || WITH_DEVICES.iter().all(|one| one.name != fault.name))
         .chain(more)
+        .chain(WITH_WITNESS.iter().filter(|_| kind.witness))
         .map(|fault| fault.name.to_owned())
         .collect()
 }
 
 /// All faults.
 pub fn known() -> impl Iterator<Item = &'static Fault> {
-    FAULTS.iter().chain(&WITH_WORKLOADS)
+    FAULTS.iter().chain(&WITH_WORKLOADS).chain(&WITH_WITNESS)
 }
 
 /// The named faults, or the usual ones. The error for an unknown name lists the known ones.

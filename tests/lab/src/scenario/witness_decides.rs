@@ -1,0 +1,173 @@
+//! A pair with a witness loses a node, a link, or the witness. Nobody types.
+
+use super::{SETTLE, Scenario, Stage, cannot_take_over, switch_on, whole_again};
+use crate::client::Lab;
+use crate::cluster::{NODES, Node};
+use crate::demo::writer::Writer;
+use crate::journal::epoch;
+use crate::scenario::administrator::expect_refusal;
+use crate::{agent, witness};
+use anyhow::{Context, Result, ensure};
+use std::time::{Duration, SystemTime};
+
+pub const VOTER: Scenario = Scenario {
+    name: "plug-of-voter",
+    proves: "with a witness and no fence device, the spare takes over from a voter whose plug is pulled",
+    run: |stage| repeat(stage, Fault::PlugOfVoter),
+};
+
+pub const SPARE: Scenario = Scenario {
+    name: "plug-of-spare",
+    proves: "the voter goes on without a spare whose plug is pulled",
+    run: |stage| repeat(stage, Fault::PlugOfSpare),
+};
+
+pub const CABLES: Scenario = Scenario {
+    name: "cables-of-voter",
+    proves: "a voter that loses its cables has reset itself before the spare writes",
+    run: |stage| repeat(stage, Fault::CablesOfVoter),
+};
+
+pub const LINK: Scenario = Scenario {
+    name: "link-alone",
+    proves: "if only the link between the nodes fails, the voter survives, whichever node it is, also when the spare boots again",
+    run: |stage| {
+        for _ in 0..stage.length.choose(2, 5) {
+            suffer(stage, Fault::Link)?;
+            let voter = agent::voter(&stage.lab, SETTLE)?;
+            stage
+                .lab
+                .run(voter, &["two-node-ha", "move", voter.peer().name()], SETTLE)?;
+        }
+        Ok(())
+    },
+};
+
+pub const AWAY: Scenario = Scenario {
+    name: "witness-away",
+    proves: "without the witness nothing stops and nobody is reset; status says so, and no node is taken into maintenance",
+    run: |stage| (0..stage.length.choose(1, 5)).try_for_each(|_| lose_witness(stage)),
+};
+
+pub const FAR: Scenario = Scenario {
+    name: "witness-far",
+    proves: "a witness that is 100 ms away, with 5 % loss, decides all the same",
+    run: |stage| {
+        let netem = "tc qdisc replace dev vec0 root netem delay 100ms loss 5%";
+        stage.lab.sh(Node::Witness, netem, SETTLE)?;
+        suffer(stage, Fault::PlugOfVoter)?;
+        suffer(stage, Fault::Link)?;
+        stage
+            .lab
+            .sh(Node::Witness, "tc qdisc del dev vec0 root", SETTLE)
+            .map(drop)
+    },
+};
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Fault {
+    PlugOfVoter,
+    PlugOfSpare,
+    CablesOfVoter,
+    Link,
+}
+
+fn repeat(stage: &mut Stage, fault: Fault) -> Result<()> {
+    (0..stage.length.choose(1, 5)).try_for_each(|_| suffer(stage, fault).map(drop))
+}
+
+/// Injects the fault under writes, and makes the pair whole again. Returns the time until the first write.
+pub fn suffer(stage: &mut Stage, fault: Fault) -> Result<Duration> {
+    let lab = &stage.lab;
+    let voter = agent::voter(lab, SETTLE)?;
+    cannot_take_over::wait_for_status(lab, voter, 0, "can take over")?;
+    let before = lab.status()?;
+    let writer = start_writer(stage)?;
+    let loser = match fault {
+        Fault::PlugOfVoter | Fault::CablesOfVoter => voter,
+        Fault::PlugOfSpare | Fault::Link => voter.peer(),
+    };
+    match fault {
+        Fault::PlugOfVoter | Fault::PlugOfSpare => drop(lab.cut(loser)?),
+        Fault::CablesOfVoter => lab.partition(Some(loser))?,
+        Fault::Link => lab.partition(None)?,
+    }
+    let struck = SystemTime::now();
+    let first = writer.wait_after(struck, SETTLE)?;
+    let took = first.acked.duration_since(struck)?;
+    let now = lab.status()?;
+    let ended = now.node(loser).ends.get(before.node(loser).ends.len());
+    let ended = *ended.with_context(|| format!("{loser} runs on, and {} has written", first.by))?;
+    eprintln!(
+        "{fault:?}: {loser} was down after {:.1} s, and the first write came after {:.1} s",
+        (ended - epoch(struck)).max(0.0),
+        took.as_secs_f64()
+    );
+    ensure!(
+        ended < epoch(first.acked),
+        "a write was acknowledged while {loser} ran"
+    );
+    switch_on(lab, loser)?;
+    if fault == Fault::Link {
+        // It has asked the witness for the vote by now, and must not get it.
+        let asked = "until corosync-qdevice-tool -sv | grep 'Poll timer running:.*no cast vote\\|Poll timer running:.*Yes$'; do sleep 1; done";
+        lab.sh(loser, asked, SETTLE)?;
+        writer.wait_after(SystemTime::now(), SETTLE)?;
+    }
+    lab.heal()?;
+    let acks = writer.stop();
+    whole_again(lab, loser.peer(), &now, 0)?;
+    let boots = lab.status()?.node(loser.peer()).boots;
+    ensure!(
+        boots == before.node(loser.peer()).boots,
+        "{} was reset, too",
+        loser.peer()
+    );
+    stage.acks.extend(acks);
+    stage.check_writes()?;
+    Ok(took)
+}
+
+/// A stream of writes that has begun, with keys of its own.
+pub fn start_writer(stage: &Stage) -> Result<Writer> {
+    let prefix = format!("witness{}", stage.acks.len());
+    let writer = Writer::paced(
+        stage.lab.status()?.supervisor,
+        &prefix,
+        Duration::from_millis(100),
+    );
+    writer.wait_count(10, SETTLE)?;
+    Ok(writer)
+}
+
+/// How often each node has started.
+pub fn boots(lab: &Lab) -> Result<[u32; 2]> {
+    let status = lab.status()?;
+    ensure!(status.nodes.iter().all(|node| node.on), "a node is off");
+    Ok(NODES.map(|node| status.node(node).boots))
+}
+
+fn lose_witness(stage: &mut Stage) -> Result<()> {
+    let lab = &stage.lab;
+    let (voter, before) = (agent::voter(lab, SETTLE)?, boots(lab)?);
+    let epoch = agent::status(lab, voter)?.epoch;
+    let writer = start_writer(stage)?;
+    lab.cut(Node::Witness)?;
+    witness::wait_for_votes(lab, false)?;
+    eprint!(
+        "{}",
+        cannot_take_over::wait_for_status(lab, voter, 4, "the witness does not vote")?
+    );
+    let command = format!("two-node-ha maintenance on {}", voter.peer());
+    expect_refusal(lab, voter, &command, "could be reset")?;
+    writer.wait_after(SystemTime::now(), SETTLE)?;
+    witness::switch_on(lab)?;
+    cannot_take_over::wait_for_status(lab, voter, 0, "can take over")?;
+    ensure!(boots(lab)? == before, "a node was reset");
+    ensure!(
+        agent::status(lab, voter)?.epoch == epoch,
+        "the voter was started again"
+    );
+    stage.acks.extend(writer.stop());
+    stage.check_writes()
+}

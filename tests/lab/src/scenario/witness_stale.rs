@@ -1,0 +1,110 @@
+//! Both nodes of a pair with a witness lose their power, and one comes back.
+
+use super::witness_decides::start_writer;
+use super::{SETTLE, Scenario, Stage, switch_on, whole_again};
+use crate::client::Lab;
+use crate::cluster::Node;
+use crate::demo::writer::missing;
+use crate::wait::{self, Seen};
+use crate::{agent, drbd, witness};
+use anyhow::{Result, ensure};
+use std::time::SystemTime;
+
+pub const STALE: Scenario = Scenario {
+    name: "stale-alone",
+    proves: "a node with old data that starts alone has a quorum, is not promoted, and says why; the one with the newest data goes on by itself",
+    run: start_each_alone,
+};
+
+pub const LAST: Scenario = Scenario {
+    name: "last-machine",
+    proves: "a node that has lost its peer and the witness is reset, and goes on after `alone`",
+    run: lose_both_others,
+};
+
+fn start_each_alone(stage: &mut Stage) -> Result<()> {
+    let lab = &stage.lab;
+    let (stale, before) = (agent::voter(lab, SETTLE)?, lab.status()?);
+    let newest = stale.peer();
+    let writer = start_writer(stage)?;
+    writer.wait_after(lab.cut(stale)?, SETTLE)?;
+    lab.cut(newest)?;
+    let acks = writer.stop();
+
+    switch_on(lab, stale)?;
+    wait_for_refusal(lab, stale)?;
+    lab.cut(stale)?;
+    switch_on(lab, newest)?;
+    agent::wait_for(lab, newest, "the voter", SETTLE, agent::Status::is_voter)?;
+    ensure!(
+        missing(before.supervisor, newest, &acks)?.is_empty(),
+        "{newest} lacks writes"
+    );
+    switch_on(lab, stale)?;
+    whole_again(lab, newest, &before, 0)?;
+    stage.acks.extend(acks);
+    stage.check_writes()
+}
+
+/// Waits until Pacemaker has a quorum and nothing left to do, and checks that the node is not promoted and says why.
+fn wait_for_refusal(lab: &Lab, node: Node) -> Result<()> {
+    let idle = "corosync-quorumtool && crm_mon -1 | grep Unpromoted && crm_resource --wait";
+    wait::until("Pacemaker to have started DRBD", SETTLE, || {
+        let said = lab.try_run(node, &["sh", "-c", idle], SETTLE)?;
+        Ok(if said.code == 0 {
+            Seen::Ready(())
+        } else {
+            Seen::NotYet(said.out + &said.err)
+        })
+    })?;
+    let role = lab.run(node, &["drbdadm", "role", "r0"], SETTLE)?;
+    ensure!(
+        role.starts_with("Secondary"),
+        "{node} was promoted: {}",
+        drbd::seen(lab, node)?
+    );
+    let said = lab.try_run(node, &["two-node-ha", "status"], SETTLE)?.out;
+    eprint!("{said}");
+    let words = said.split_whitespace().collect::<Vec<_>>().join(" ");
+    ensure!(
+        words.contains("may be newer") && words.contains("two-node-ha alone"),
+        "status does not say why {node} waits"
+    );
+    Ok(())
+}
+
+fn lose_both_others(stage: &mut Stage) -> Result<()> {
+    let lab = &stage.lab;
+    let (last, before) = (agent::voter(lab, SETTLE)?, lab.status()?);
+    let writer = start_writer(stage)?;
+    lab.cut(Node::Witness)?;
+    lab.cut(last.peer())?;
+    lab.wait_off(last, SETTLE)?;
+    switch_on(lab, last)?;
+    lab.sh(last, "until crmadmin --dc_lookup; do sleep 1; done", SETTLE)?;
+    eprint!(
+        "{}",
+        lab.try_run(last, &["two-node-ha", "status"], SETTLE)?.out
+    );
+    let alone = [
+        "two-node-ha",
+        "alone",
+        "--yes",
+        "--give-up",
+        last.peer().name(),
+    ];
+    eprint!("{}", lab.run(last, &alone, SETTLE)?);
+    writer.wait_after(SystemTime::now(), SETTLE)?;
+    let boots = lab.status()?.node(last).boots;
+    switch_on(lab, last.peer())?;
+    witness::switch_on(lab)?;
+    let acks = writer.stop();
+    whole_again(lab, last, &before, 0)?;
+    witness::wait_for_votes(lab, true)?;
+    ensure!(
+        lab.status()?.node(last).boots == boots,
+        "{last} was reset again"
+    );
+    stage.acks.extend(acks);
+    stage.check_writes()
+}

@@ -1,0 +1,113 @@
+//! The third machine, and what the administrator installs for it.
+
+use crate::client::Lab;
+use crate::cluster::{NODES, Node};
+use crate::scenario::{COMMAND, SETTLE};
+use crate::wait::{self, Seen};
+use crate::{both, image, progress, up};
+use anyhow::{Context, Result};
+use std::fs;
+
+pub const TOML: &str = "/etc/two-node-ha.toml";
+
+/// The witness boots from the nodes' image, and runs none of their services.
+const BOOT: [&str; 4] = [
+    "systemd.mask=corosync.service",
+    "systemd.mask=pacemaker.service",
+    "systemd.mask=snapd.service",
+    "systemd.mask=snapd.socket",
+];
+
+/// The table that gives a pair this witness.
+#[must_use]
+pub fn table() -> String {
+    format!("[witness]\naddress = \"{}\"\n", Node::Witness.address())
+}
+
+/// Installs everything, and configures nodes that have not started yet with a witness in place of their fence devices.
+pub fn prepare(lab: &Lab, plan: &up::Plan) -> Result<()> {
+    install(lab, plan)?;
+    let usual = lab.read(Node::One, TOML)?.unwrap_or_default();
+    configure(lab, &with_fencing(&usual, &table())?)
+}
+
+/// The configuration with this text in place of its fencing, which is its end.
+pub fn with_fencing(toml: &str, fencing: &str) -> Result<String> {
+    let start = toml.find("[witness]").or_else(|| toml.find("[fencing]"));
+    Ok(format!(
+        "{}{fencing}",
+        &toml[..start.context("the configuration has no fencing")?]
+    ))
+}
+
+/// Gives both nodes this configuration.
+pub fn configure(lab: &Lab, toml: &str) -> Result<()> {
+    both(|node| lab.write(node, TOML, toml.as_bytes())).map(drop)
+}
+
+/// Boots a new witness, and installs Debian's packages on all three machines.
+pub fn install(lab: &Lab, plan: &up::Plan) -> Result<()> {
+    progress::step("installing the witness", || {
+        let (places, name) = (lab.places(), Node::Witness.name());
+        lab.cut(Node::Witness)?;
+        let bin = places.host_dir(name).join("bin");
+        fs::create_dir_all(&bin).with_context(|| format!("make {}", bin.display()))?;
+        up::install_hands(&bin.join("lab"))?;
+        up::copy_disk(
+            &up::images(places, plan)?.1,
+            &places.node(name).join("disk.img"),
+        )?;
+        lab.boot(Node::Witness, &BOOT)?;
+        both(|node| install_on_node(lab, plan, node))?;
+        up::hands(lab, Node::Witness)?;
+        up::settled(lab, Node::Witness)?;
+        install_packages(lab, plan, Node::Witness, &["corosync-qnetd"])
+    })
+}
+
+/// Installs what a node needs for a witness.
+pub fn install_on_node(lab: &Lab, plan: &up::Plan, node: Node) -> Result<()> {
+    install_packages(lab, plan, node, &["corosync-qdevice", "sbd"])
+}
+
+/// With their scripts, as apt would.
+pub fn install_packages(lab: &Lab, plan: &up::Plan, node: Node, names: &[&str]) -> Result<()> {
+    let places = lab.places();
+    let debs = image::debs(places, &image::base(places, plan.suite)?, names)?;
+    let shared = places.host_dir(node.name()).join("debs");
+    fs::create_dir_all(&shared).with_context(|| format!("make {}", shared.display()))?;
+    for entry in fs::read_dir(&debs)? {
+        let entry = entry?;
+        fs::copy(entry.path(), shared.join(entry.file_name()))?;
+    }
+    let install =
+        "DEBIAN_FRONTEND=noninteractive dpkg --skip-same-version -i /host/debs/*.deb; sync";
+    lab.sh(node, install, SETTLE).map(drop)
+}
+
+/// Switches the witness on, if it is off.
+pub fn switch_on(lab: &Lab) -> Result<()> {
+    match lab.status()?.witness.on {
+        true => Ok(()),
+        false => up::boot_with(lab, &[Node::Witness], &BOOT),
+    }
+}
+
+/// Waits until the witness votes for both nodes, or for neither.
+pub fn wait_for_votes(lab: &Lab, wanted: bool) -> Result<()> {
+    wait::until(
+        &format!("the witness's votes to be {wanted}"),
+        SETTLE,
+        || {
+            let said = lab
+                .try_run(NODES[0], &["corosync-quorumtool"], COMMAND)?
+                .out;
+            Ok(
+                match said.matches(" A,V,").count() == 2 * usize::from(wanted) {
+                    true => Seen::Ready(()),
+                    false => Seen::NotYet(said),
+                },
+            )
+        },
+    )
+}
