@@ -15,6 +15,7 @@ mod housekeeping;
 mod instance_lock;
 mod notify;
 mod observer;
+mod peer_copy;
 #[cfg(test)]
 mod peer_files;
 mod ports;
@@ -220,7 +221,7 @@ pub fn run(chosen: ChosenConfig, paths: Paths) -> Result<(), String> {
     start_workloads(Arc::clone(&shared))?;
     serve::start(&shared, &instance_lock)?;
     sources::watch_mounts(sender.clone())?;
-    let drbd_process = sources::watch_drbd(&config.volume.resource, sender.clone())?;
+    let drbd_process = sources::watch_drbd(&paths, &config.volume.resource, sender.clone())?;
     sources::watch_hooks(&paths, sender.clone())?;
     if config.k8s.distribution.begins_alone {
         sources::watch_members(&paths, sender.clone())?;

@@ -20,6 +20,7 @@ use two_node_ha_node::Paths;
 use two_node_ha_planner::machine::{FollowUp, Input};
 
 use super::Message;
+use super::peer_copy::PeerCopy;
 use super::shared::Shared;
 
 /// Retry interval for `drbdsetup events2`. It fails while DRBD's module is not loaded, which happens only during boot
@@ -160,10 +161,14 @@ fn messages_for(line: &str, resource: &str, copies: &mut CopyTracker) -> Vec<Mes
 
 /// Follows `drbdsetup events2`; each line triggers an observation. Polling would not do: a skipped resync, which may
 /// leave a copy without some writes, shows only in the sequence of events.
-pub fn watch_drbd(resource: &str, messages: Sender<Message>) -> Result<DrbdProcess, String> {
+pub fn watch_drbd(
+    paths: &Paths,
+    resource: &str,
+    messages: Sender<Message>,
+) -> Result<DrbdProcess, String> {
     let program = DrbdProcess::default();
     let running = program.clone();
-    let resource = resource.to_owned();
+    let (paths, resource) = (paths.clone(), resource.to_owned());
     spawn("drbd", move || {
         loop {
             let child = Command::new("drbdsetup")
@@ -181,7 +186,9 @@ pub fn watch_drbd(resource: &str, messages: Sender<Message>) -> Result<DrbdProce
                     *running.lock() = Some(child);
                     if let Some(stdout) = stdout {
                         let mut copies = CopyTracker::new(&resource);
+                        let mut peer_copy = PeerCopy::new(&paths, &resource);
                         for line in BufReader::new(stdout).lines().map_while(Result::ok) {
+                            peer_copy.follow(&line);
                             for message in messages_for(&line, &resource, &mut copies) {
                                 if messages.send(message).is_err() {
                                     running.end();
