@@ -15,6 +15,7 @@ use two_node_ha_drbd::request::HandlerRequest;
 use two_node_ha_fence::answer::{Code, ResyncCode};
 
 const HOSTNAME: &str = "/proc/sys/kernel/hostname";
+const COROSYNC: &str = "/etc/corosync/corosync.conf";
 
 /// The settings, or the defaults if no configuration can be used.
 #[derive(Debug, Clone)]
@@ -102,6 +103,15 @@ impl Settings {
         self.config
             .as_ref()
             .map_or(FencingMode::Stonith, |config| config.fencing.mode)
+    }
+
+    /// Whether the pair has a witness. Without a configuration, Corosync's quorum device shows it.
+    pub fn has_witness(&self, root: &Root) -> bool {
+        match &self.config {
+            Some(config) => config.witness.is_some(),
+            None => std::fs::read_to_string(root.path(COROSYNC))
+                .is_ok_and(|text| text.lines().any(|line| line.trim() == "model: net")),
+        }
     }
 
     /// The names of this node and of the peer in Pacemaker; `None` if it is not known which of the two nodes this host

@@ -19,6 +19,9 @@
 //!   the link was last up. No timestamps are needed for that: the link cannot come up before the peer joins, and the
 //!   CIB shows whether it has joined since ([`View::returns`]). The handler checks the CIB, then the fencer's history,
 //!   then the CIB again.
+//! - With a witness, a node that boots alone has a quorum, and its CIB may be of any age. That CIB may also replace
+//!   the peer's when they meet. So a constraint, or the lack of one, says nothing about a copy that is only Consistent,
+//!   and nothing is claimed for such a copy without a person's consent.
 //! - Code 5 is an assumption without evidence. It needs `fencing.mode = "constraint"`.
 //! - Nothing is waited for beyond the deadline. The code is then 1, and suspended I/O stays suspended.
 //! - Pacemaker fences a lost peer. If it has not begun after [`FENCING_START_LIMIT`], fence-peer asks the fencer
@@ -197,9 +200,16 @@ fn decide_by_cluster(s: &Situation<'_>, disks: &Disks) -> Next {
     if !view.quorum {
         return wait(s, "this partition has no quorum".into());
     }
+    let is_current = disks.data() == Data::UpToDate;
+    let trusts_cib = !subject.witness || subject.consent;
     // A constraint from before this call shows that this node's data was the newest.
-    let has_newest_data = disks.data() == Data::UpToDate || (mine && s.done.found);
+    let has_newest_data = is_current || (trusts_cib && mine && s.done.found);
     match view.peer {
+        PeerMembership::Online if !is_current && !trusts_cib => broken(
+            Decision::Stale,
+            level(s, disks),
+            reasons::not_compared(subject, disks),
+        ),
         PeerMembership::Online => online(s, view, mine),
         PeerMembership::CleanOffline => down(s, view, disks, mine, has_newest_data),
         PeerMembership::UncleanOffline | PeerMembership::Pending | PeerMembership::Unknown => {
@@ -221,7 +231,8 @@ fn decide_by_cluster(s: &Situation<'_>, disks: &Disks) -> Next {
 }
 
 /// Decides for an online peer: only the replication link is down, or the cluster has not yet detected a larger failure.
-/// Data that is only Consistent is sufficient: if the peer had better data, Pacemaker would have promoted the peer.
+/// Without a witness, data that is only Consistent is sufficient: if the peer had better data, Pacemaker would have
+/// promoted the peer.
 fn online(s: &Situation<'_>, view: &View, mine: bool) -> Next {
     if !mine {
         return place(s);

@@ -94,6 +94,17 @@ pub fn stale(subject: &Subject, disks: &Disks) -> String {
     )
 }
 
+/// The peer is in the cluster, and DRBD has not compared the copies.
+pub fn not_compared(subject: &Subject, disks: &Disks) -> String {
+    let Subject { resource, peer, .. } = subject;
+    format!(
+        "DRBD has not reached {peer}, and this node's data is only {}: {peer}'s may be newer, so this node must not \
+         be promoted; answered 1. If that lasts, look at the replication link and at `drbdadm status {resource}` on \
+         both nodes",
+        Disks::words(&disks.local)
+    )
+}
+
 /// Pacemaker does not run on this node.
 pub fn no_cluster(s: &Situation<'_>, why: &str) -> String {
     format!(

@@ -15,6 +15,10 @@ pub struct Subject {
     pub peer: String,
     /// `fencing.mode`
     pub mode: FencingMode,
+    /// Whether the pair has a witness, with which a node that boots alone has a quorum.
+    pub witness: bool,
+    /// Whether a person accepts this node's copy as the newest ([`two_node_ha_pacemaker::consent`]).
+    pub consent: bool,
 }
 
 /// The CIB at one time, reduced to one resource and its two nodes.

@@ -14,6 +14,7 @@
 mod ban;
 mod change;
 mod cib;
+pub mod consent;
 mod constraint;
 mod drift;
 pub mod fence;

@@ -17,7 +17,7 @@ use std::time::Duration;
 use two_node_ha_command::Runner;
 use two_node_ha_drbd::Decision;
 use two_node_ha_node::RUN;
-use two_node_ha_pacemaker::lock;
+use two_node_ha_pacemaker::{consent, lock};
 
 use self::run::Run;
 use crate::call::Call;
@@ -114,6 +114,8 @@ fn subject(call: &Call, settings: &Settings, programs: &Programs) -> Result<Subj
         None => (host, request.peer.names.first().cloned()),
     };
     Ok(Subject {
+        witness: settings.has_witness(&call.root),
+        consent: consent::is_given(&call.root.path(RUN), &resource),
         resource,
         me,
         peer: peer.ok_or("neither /etc/two-node-ha.toml nor DRBD provides the peer's name")?,

@@ -186,6 +186,8 @@ impl Case {
                 true => FencingMode::Stonith,
                 false => FencingMode::Constraint,
             },
+            witness: false,
+            consent: false,
         };
         let seen = call.seen.expect("it has looked");
         let view = View {

@@ -24,6 +24,8 @@ fn subject(mode: FencingMode) -> Subject {
         me: "alpha".into(),
         peer: "beta".into(),
         mode,
+        witness: false,
+        consent: false,
     }
 }
 

@@ -50,6 +50,8 @@ pub(super) fn case(view: View) -> Case {
             me: "alpha".into(),
             peer: "beta".into(),
             mode: FencingMode::Stonith,
+            witness: false,
+            consent: false,
         },
         disks: Disks {
             local: vec![DiskState::UpToDate],

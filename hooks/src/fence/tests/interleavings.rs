@@ -156,6 +156,8 @@ fn decided(rules: Rules, seen: &Seen, up: bool) -> Deed {
             me: "alpha".into(),
             peer: "beta".into(),
             mode: rules.mode,
+            witness: false,
+            consent: false,
         },
         disks: &disks,
         cluster: &Cluster::Seen(View {

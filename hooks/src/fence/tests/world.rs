@@ -228,6 +228,8 @@ impl World {
             me: "alpha".into(),
             peer: "beta".into(),
             mode: self.mode,
+            witness: false,
+            consent: false,
         };
         let mut done = Done::default();
         let mut deeds = Vec::new();

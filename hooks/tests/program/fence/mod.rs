@@ -5,3 +5,4 @@ mod constraints;
 mod deadlines;
 mod evidence;
 mod node;
+mod witness;

@@ -57,6 +57,15 @@ impl Node {
         node
     }
 
+    /// A node of a pair with a witness.
+    pub fn with_witness() -> Self {
+        let node = Self::new("stonith", "20s");
+        let config = fs::read_to_string(node.path("etc/two-node-ha.toml")).unwrap();
+        let witness = "[witness]\naddress = \"192.0.2.9\"\n";
+        node.file("etc/two-node-ha.toml", &format!("{config}{witness}"));
+        node
+    }
+
     pub fn path(&self, path: &str) -> PathBuf {
         self.machine.root.path().join(path)
     }

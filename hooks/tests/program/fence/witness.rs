@@ -1,0 +1,68 @@
+//! What the handlers do otherwise if the pair has a witness.
+
+use two_node_ha_pacemaker::{FencingConstraint, consent};
+
+use super::node::Node;
+
+const DOWN: &str = r#"in_ccm="false" crmd="offline" join="down" expected="down""#;
+
+fn allow_only(node: &Node, name: &str) {
+    let element = FencingConstraint::new("r0", "drbd_master_slave", name).element("Promoted");
+    assert!(node.cibadmin(&["--create", "--scope", "constraints", "--xml-text", &element]));
+}
+
+/// The node has booted alone, with a constraint of its own in the CIB, and has fenced its peer.
+fn booted_alone(node: Node) -> Node {
+    node.drbd_with("WFConnection", "Secondary/Unknown", "Consistent/DUnknown");
+    node.peer_that_ran(DOWN, "");
+    allow_only(&node, "alpha");
+    node
+}
+
+fn decision(node: &Node) -> String {
+    node.call("fence-peer").1
+}
+
+#[test]
+fn an_old_constraint_has_no_consistent_copy_promoted_unless_a_person_consents() {
+    assert_eq!(
+        decision(&booted_alone(Node::new("stonith", "20s"))),
+        "fenced"
+    );
+    let node = booted_alone(Node::with_witness());
+    assert_eq!(decision(&node), "stale");
+    let given = consent::give(&node.path("run/two-node-ha"), "r0").unwrap();
+    assert_eq!(decision(&node), "fenced");
+    drop(given);
+    assert_eq!(decision(&node), "stale");
+    node.drbd_with("WFConnection", "Secondary/Unknown", "UpToDate/DUnknown");
+    assert_eq!(decision(&node), "fenced");
+}
+
+#[test]
+fn a_peer_in_the_cluster_does_not_make_a_consistent_copy_the_newest() {
+    for (node, disk, decided) in [
+        (Node::new("stonith", "20s"), "Consistent", "excluded"),
+        (Node::with_witness(), "Consistent", "stale"),
+        (Node::with_witness(), "UpToDate", "excluded"),
+    ] {
+        let disks = format!("{disk}/DUnknown");
+        node.drbd_with("WFConnection", "Secondary/Unknown", &disks);
+        assert_eq!(decision(&node), decided);
+        assert_eq!(node.constraint().is_some(), decided == "excluded");
+    }
+}
+
+#[test]
+fn without_a_configuration_corosyncs_quorum_device_shows_the_witness() {
+    for (quorum, decided) in [
+        ("    two_node: 1\n", "fenced"),
+        ("    device {\n        model: net\n    }\n", "stale"),
+    ] {
+        let node = booted_alone(Node::with_witness());
+        node.file("etc/two-node-ha.toml", "nonsense");
+        let text = format!("quorum {{\n{quorum}}}\n");
+        node.file("etc/corosync/corosync.conf", &text);
+        assert_eq!(decision(&node), decided);
+    }
+}
