@@ -8,6 +8,7 @@ pub mod decide;
 mod disks;
 mod reasons;
 pub mod situation;
+pub mod unfence;
 mod view;
 
 pub use decide::decide;

@@ -5,6 +5,7 @@
 //! executes what is decided until there is an answer.
 
 mod disks;
+mod resync;
 mod run;
 mod unfence;
 
@@ -72,6 +73,16 @@ pub fn unfence(call: &Call, settings: &Settings) -> Answer {
     let configured = settings.minor_of(&subject.resource);
     let minors = minors(call.request.minors(), configured);
     unfence::unfence(&programs, &subject, &minors)
+}
+
+/// Keeps the target of a resync from being promoted, if the pair has a witness. This does not wait for the handlers'
+/// lock, which an overtaken fence-peer may hold.
+pub fn before_resync(call: &Call, settings: &Settings) -> Result<(), String> {
+    if !settings.has_witness(&call.root) {
+        return Ok(());
+    }
+    let programs = Programs::new(&call.root);
+    resync::exclude_target(&programs, &subject(call, settings, &programs)?)
 }
 
 /// Takes the lock of the resource's handlers. Without the lock the handler goes on: Pacemaker creates the constraint

@@ -18,7 +18,7 @@ pub fn answer(call: &Call, settings: &Settings) -> Answer {
     let action = settings.loss_action(&request.handler);
     match &request.handler {
         Handler::BeforeResyncTarget => resync::before_target(call, settings),
-        Handler::BeforeResyncSource => resync::before_source(),
+        Handler::BeforeResyncSource => resync::before_source(call, settings),
         Handler::AfterResyncTarget => resync::after_target(call, settings),
         Handler::FencePeer => fence::fence(call, settings),
         Handler::UnfencePeer => fence::unfence(call, settings),

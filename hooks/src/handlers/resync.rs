@@ -7,6 +7,7 @@ use two_node_ha_copies::{Cleanup, Copies, Limits, LocalDisk, Protection, Refused
 use two_node_ha_drbd::{Decision, ReadOnly};
 
 use crate::call::Call;
+use crate::fence;
 use crate::settings::Settings;
 use two_node_ha_fence::answer::{Answer, Code, Level, ResyncCode};
 
@@ -89,15 +90,18 @@ fn proceed(decision: Decision, level: Level, reason: String) -> Answer {
     Answer::new(Code::Resync(ResyncCode::Proceed), decision, reason).with_level(level)
 }
 
-/// The peer's data is about to be overwritten by this node's.
-pub fn before_source() -> Answer {
-    let reason = "the peer's data is about to be overwritten by this node's";
-    Answer::new(
-        Code::Resync(ResyncCode::Proceed),
-        Decision::Proceed,
-        reason.to_owned(),
-    )
-    .with_level(Level::Info)
+/// The peer's data is about to be overwritten by this node's. The resync begins even without its constraint: a refusal
+/// would leave the pair with one copy.
+pub fn before_source(call: &Call, settings: &Settings) -> Answer {
+    let about = "the peer's data is about to be overwritten by this node's";
+    match fence::before_resync(call, settings) {
+        Ok(()) => proceed(Decision::Proceed, Level::Info, about.to_owned()),
+        Err(why) => proceed(
+            Decision::Proceed,
+            Level::Warning,
+            format!("{about}; no constraint keeps the peer from being promoted meanwhile: {why}"),
+        ),
+    }
 }
 
 /// DRBD also calls this handler after a resync that failed. Only the state of the disk shows the difference, and old

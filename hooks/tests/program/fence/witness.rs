@@ -66,3 +66,62 @@ fn without_a_configuration_corosyncs_quorum_device_shows_the_witness() {
         assert_eq!(decision(&node), decided);
     }
 }
+
+#[test]
+fn the_source_of_a_resync_holds_the_constraint_with_a_new_mark_whatever_was_there() {
+    for allowed in [None, Some("alpha"), Some("beta")] {
+        let node = Node::with_witness();
+        if let Some(name) = allowed {
+            allow_only(&node, name);
+        }
+        let before = node.constraint();
+        let (code, _, reason) = node.call("before-resync-source");
+        assert_eq!(code, Some(0));
+        let after = node.constraint().expect(&reason);
+        assert!(after.contains("value=\"alpha\""), "{after}");
+        assert_ne!(Some(after), before);
+    }
+    let node = Node::new("stonith", "20s");
+    node.call("before-resync-source");
+    assert_eq!(node.constraint(), None);
+}
+
+#[test]
+fn a_resync_begins_although_its_constraint_cannot_be_placed() {
+    // Exit codes of cibadmin: an outdated copy of the CIB, no quorum.
+    for (refusal, tries) in [(103, 3), (106, 1)] {
+        let node = Node::with_witness();
+        let calls = node.path("calls");
+        let script = format!(
+            "[ $1 = --query ] && exec cat $CIB_file; echo >> {}; exit {refusal}",
+            calls.display()
+        );
+        node.program("cibadmin", &script);
+        let (code, _, reason) = node.call("before-resync-source");
+        assert_eq!(code, Some(0));
+        assert!(reason.contains("no constraint keeps"), "{reason}");
+        assert_eq!(std::fs::read(calls).unwrap().len(), tries);
+    }
+}
+
+#[test]
+fn no_constraint_names_a_node_that_pacemaker_does_not_know() {
+    let node = Node::with_witness();
+    node.file("cib.xml", &super::node::CIB.replace("alpha", "gamma"));
+    assert_eq!(node.call("before-resync-source").0, Some(0));
+    assert_eq!(node.constraint(), None);
+}
+
+#[test]
+fn only_the_node_that_a_constraint_allows_deletes_it() {
+    for (node, allowed, stays) in [
+        (Node::new("stonith", "20s"), "beta", false),
+        (Node::with_witness(), "beta", true),
+        (Node::with_witness(), "alpha", false),
+    ] {
+        allow_only(&node, allowed);
+        node.drbd_with("Connected", "Secondary/Secondary", "UpToDate/UpToDate");
+        let (_, _, reason) = node.call("unfence-peer");
+        assert_eq!(node.constraint().is_some(), stays, "{reason}");
+    }
+}
