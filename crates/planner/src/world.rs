@@ -51,6 +51,12 @@ pub fn microk8s_config() -> Config {
     parse(&text, "test.toml", Host::Node("haone")).unwrap()
 }
 
+/// [`config`] with a witness.
+pub fn witness_config() -> Config {
+    let text = format!("{TOML}[witness]\naddress = \"10.0.0.9\"\n");
+    parse(&text, "test.toml", Host::Node("haone")).unwrap()
+}
+
 /// The first epoch of a cluster with k8s-dqlite.
 pub fn first_epoch(owner: &str) -> Epoch {
     Epoch::first(owner, Database::DQLITE)

@@ -19,6 +19,7 @@ mod refresh;
 mod rest;
 mod spare;
 mod stale_constraint;
+mod started_alone;
 mod suspended_io;
 #[cfg(test)]
 mod tests;

@@ -5,7 +5,7 @@ use two_node_ha_config::Config;
 
 use super::{
     Decision, State, Step, Target, ahead, configuration, etcd_members, evidence, member,
-    stale_constraint, stop_if_needed, suspended_io,
+    stale_constraint, started_alone, stop_if_needed, suspended_io,
 };
 use crate::Database;
 use crate::condition::Kind;
@@ -64,10 +64,10 @@ pub(super) fn plan(o: &Observation, config: &Config) -> Decision {
             vec![Step::AskPeer],
             format!("whether {} runs a voter is not known yet", o.peer),
         ),
-        Asked::Silent(why) => Decision::wait(
-            waiting_state(o),
-            format!("{} does not answer: {why}", o.peer),
-        ),
+        Asked::Silent(why) => {
+            let reason = format!("{} does not answer: {why}", o.peer);
+            started_alone::explain(o, config, Decision::wait(waiting_state(o), reason))
+        }
         Asked::Answer(report) if report.voter => follow_voter(o, config, report),
         Asked::Answer(report) => etcd_members::assist_peer(o, report).unwrap_or_else(|| {
             Decision::wait(

@@ -18,4 +18,5 @@ mod refresh;
 mod refusals;
 mod rest;
 mod silent;
+mod started_alone;
 mod starts;
