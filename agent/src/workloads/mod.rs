@@ -10,6 +10,7 @@ mod state;
 mod tests;
 mod thread;
 mod tracker;
+mod watchdog;
 
 pub use state::{Situation, WorkloadState};
 pub use thread::run;

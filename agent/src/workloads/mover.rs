@@ -1,5 +1,6 @@
 //! One turn: read Kubernetes, then ask Pacemaker, take the planner's steps, and report.
 
+use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
 
 use two_node_ha_command::{Runner, describe_error};
@@ -8,10 +9,11 @@ use two_node_ha_kube::node::{self, NodeObject};
 use two_node_ha_kube::{Api, ApiError, lease, pod};
 use two_node_ha_pacemaker::query::DEADLINE;
 use two_node_ha_pacemaker::{FenceStatus, PeerMembership, fence};
-use two_node_ha_planner::workloads::{Fencings, View, WorkloadStep, plan};
+use two_node_ha_planner::workloads::{Fencings, View, Watchdog, WorkloadStep, plan};
 
 use super::state::WorkloadState;
 use super::tracker::{PeerPower, Tracker};
+use super::watchdog::{pacemaker_run, presence};
 
 /// How long Pacemaker's answer serves turns that change nothing.
 const ANSWER_LASTS: Duration = Duration::from_secs(10);
@@ -28,6 +30,8 @@ pub(super) struct Mover<'a> {
     policy: PodFailover,
     /// Whether only a person can confirm that the peer is off.
     devices_leave_power_on: bool,
+    /// Whether a fencing may be only a wait for the peer's watchdog.
+    witness: bool,
     here: &'a Node,
     peer: &'a Node,
     runner: &'a dyn Runner,
@@ -47,6 +51,7 @@ impl<'a> Mover<'a> {
         Some(Self {
             policy: config.workloads.failover,
             devices_leave_power_on: config.fencing.leaves_power_on(&peer.name).is_some(),
+            witness: config.witness.is_some(),
             here,
             peer,
             runner,
@@ -90,9 +95,27 @@ impl<'a> Mover<'a> {
     fn spend_fencings(&mut self) {
         if self.state.had_contact() {
             self.evidence = None;
-            if let Err(why) = self.state.evidence(|| self.history()) {
-                tracing::debug!(why, "the fencing history cannot be read");
+            self.update_ledger();
+        }
+    }
+
+    /// Sees the peer as a member again after Pacemaker has started anew, which need not disturb DRBD or the voter.
+    pub(super) fn notice_membership(&self) {
+        if pacemaker_run(self.runner).is_ok_and(|run| !self.state.was_member_in(&run)) {
+            self.update_ledger();
+        }
+    }
+
+    fn update_ledger(&self) {
+        let ask = || {
+            if self.witness {
+                self.ask().map(|(fencings, _)| fencings)
+            } else {
+                self.history().map(|(fencings, _)| fencings)
             }
+        };
+        if let Err(why) = self.state.evidence(ask) {
+            tracing::debug!(why, "the fencing history cannot be read");
         }
     }
 
@@ -160,17 +183,9 @@ impl<'a> Mover<'a> {
         self.evidence = None;
         let mut is_member = false;
         let fencing = self.state.evidence(|| {
-            let history = self.history()?;
-            let cib =
-                fence::local_cib(self.runner, DEADLINE).map_err(|error| describe_error(&error))?;
-            is_member = matches!(
-                cib.peer_state(&self.peer.name),
-                PeerMembership::Online | PeerMembership::Pending
-            );
-            Ok(Fencings {
-                still_out: cib.is_fenced(&self.peer.name),
-                ..history
-            })
+            let (fencings, peer) = self.ask()?;
+            is_member = matches!(peer, PeerMembership::Online | PeerMembership::Pending);
+            Ok(fencings)
         })?;
         self.evidence = fencing.clone().map(|fencing| (fencing, now));
         Ok(match fencing {
@@ -180,16 +195,44 @@ impl<'a> Mover<'a> {
         })
     }
 
-    fn history(&self) -> Result<Fencings, String> {
+    /// Reads the fencer's history, and then the CIB. With a witness, both have to be of one run of Pacemaker.
+    fn ask(&self) -> Result<(Fencings, PeerMembership), String> {
+        let peer = &self.peer.name;
+        let read_run = || self.witness.then(|| pacemaker_run(self.runner)).transpose();
+        let run = read_run()?;
+        let (history, confirmed) = self.history()?;
+        let cib =
+            fence::local_cib(self.runner, DEADLINE).map_err(|error| describe_error(&error))?;
+        if read_run()? != run {
+            return Err("Pacemaker has just started again".into());
+        }
+        let fencings = Fencings {
+            still_out: cib.is_fenced(peer),
+            watchdog: run.map(|run| Watchdog {
+                run,
+                peer: presence(&cib, peer),
+                confirmed,
+            }),
+            ..history
+        };
+        Ok((fencings, cib.peer_state(peer)))
+    }
+
+    /// The fencer's history, and the fencings in it that a person has confirmed.
+    fn history(&self) -> Result<(Fencings, BTreeSet<String>), String> {
         let all = fence::history(self.runner, &self.peer.name, DEADLINE)?;
         let done = all.iter().filter(|event| {
             event.powered_off() && (event.is_manual() || !self.devices_leave_power_on)
         });
-        Ok(Fencings {
+        let confirmed = done.clone().filter(|event| event.is_manual());
+        let confirmed = confirmed.filter_map(|event| event.completed.clone());
+        let fencings = Fencings {
             done: done.filter_map(|event| event.completed.clone()).collect(),
             pending: all.iter().any(|event| event.status == FenceStatus::Pending),
             still_out: false,
-        })
+            watchdog: None,
+        };
+        Ok((fencings, confirmed.collect()))
     }
 
     /// Takes the steps. One that the server refuses, as a webhook may, does not hold up the others.

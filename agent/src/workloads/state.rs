@@ -105,6 +105,11 @@ impl WorkloadState {
         self.lock().ledger.spent().is_none()
     }
 
+    /// Whether the peer was seen as a member in this run of Pacemaker, after the last contact.
+    pub(super) fn was_member_in(&self, run: &str) -> bool {
+        self.lock().ledger.member_in() == Some(run)
+    }
+
     /// Asks Pacemaker, and returns the fencing which proves that the peer runs no pods.
     pub(super) fn evidence(
         &self,
@@ -117,9 +122,10 @@ impl WorkloadState {
 
     fn change_ledger<T>(&self, change: impl FnOnce(&mut Ledger) -> T) -> T {
         let mut guarded = self.lock();
-        let before = guarded.ledger.spent().cloned();
+        let before = guarded.ledger.clone();
         let result = change(&mut guarded.ledger);
-        if guarded.ledger.spent() != before.as_ref() {
+        let after = &guarded.ledger;
+        if (after.spent(), after.member_in()) != (before.spent(), before.member_in()) {
             ledger_file::write(&self.paths, &guarded.ledger);
         }
         result

@@ -1,3 +1,5 @@
+mod witness;
+
 use std::time::{Duration, Instant, SystemTime};
 
 use serde_json::{Value, json};

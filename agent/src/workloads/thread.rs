@@ -1,4 +1,5 @@
-//! When the pods are looked at. While both nodes are well, the thread sleeps.
+//! When the pods are looked at. While both nodes are well, the thread sleeps, or with a witness only asks
+//! systemd whether Pacemaker has started again.
 
 use std::time::{Duration, Instant};
 
@@ -46,7 +47,13 @@ pub fn run(config: &Config, paths: &Paths, state: &WorkloadState) {
             // A certificate in a file of its own may have been renewed.
             client.forget();
         }
-        if state.sleep(pause) {
+        if pause.is_none() && config.witness.is_some() {
+            mover.notice_membership();
+            while !state.sleep(Some(LONGEST)) {
+                mover.notice_membership();
+            }
+            last_event = Instant::now();
+        } else if state.sleep(pause) {
             last_event = Instant::now();
         }
     }

@@ -47,6 +47,7 @@ fn history(still_out: bool) -> Fencings {
         done: ["the last one".to_owned()].into(),
         pending: false,
         still_out,
+        watchdog: None,
     }
 }
 

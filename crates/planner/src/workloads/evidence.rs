@@ -3,6 +3,11 @@
 //! A fencing alone does not prove that. A fenced node boots, and starts its kubelet as soon as this agent tells it that a
 //! voter runs, whether Pacemaker runs there or not. So each such contact *spends* the fencings that have begun before
 //! it. No times are compared, since clocks jump.
+//!
+//! With a witness, a fencing may be nothing but a wait for the peer's watchdog, and the fencer's history does not say
+//! which it was. That watchdog resets only a node that has lost its quorum. A node whose cluster services are stopped,
+//! or that has had no quorum since its boot, runs on. So such a fencing counts only if the peer was lost as a member: it
+//! was seen as one since the last contact and since Pacemaker has started here, and was not seen to leave.
 
 use std::collections::BTreeSet;
 
@@ -15,6 +20,30 @@ pub struct Fencings {
     pub pending: bool,
     /// Whether the peer has stayed out of the cluster since a fencing.
     pub still_out: bool,
+    /// What else is needed if the pair has a witness.
+    pub watchdog: Option<Watchdog>,
+}
+
+/// The facts that show whether the peer's watchdog can be relied on.
+#[derive(Debug, Clone, PartialEq, Eq, Hash)]
+pub struct Watchdog {
+    /// An identifier of this run of Pacemaker on this node. A new run fences a peer that it has never seen.
+    pub run: String,
+    /// The peer's place in the cluster, read after the history.
+    pub peer: Presence,
+    /// The fencings that a person has confirmed.
+    pub confirmed: BTreeSet<String>,
+}
+
+/// The peer's place in the cluster.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
+pub enum Presence {
+    /// It is online, so it resets itself if it loses the quorum.
+    Member,
+    /// It has left cleanly.
+    Left,
+    /// It is lost, fenced or joining.
+    Other,
 }
 
 /// The fencings that prove nothing any more. It has to outlive the agent, but not the boot: the fencer's history ends
@@ -23,6 +52,8 @@ pub struct Fencings {
 pub struct Ledger {
     /// `None` from a contact until the history has been read: all fencings count as spent meanwhile.
     spent: Option<BTreeSet<String>>,
+    /// The run of Pacemaker in which the peer was seen as a member, after the last contact.
+    member_in: Option<String>,
     /// Whether there was no contact since Pacemaker was asked.
     answer_is_current: bool,
 }
@@ -33,8 +64,22 @@ impl Ledger {
     pub const fn new(spent: Option<BTreeSet<String>>) -> Self {
         Self {
             spent,
+            member_in: None,
             answer_is_current: false,
         }
+    }
+
+    /// Adds a saved value of [`Self::member_in`]. A contact has ended that, whatever was saved.
+    #[must_use]
+    pub fn with_member_in(mut self, run: Option<String>) -> Self {
+        self.member_in = run.filter(|_| self.spent.is_some());
+        self
+    }
+
+    /// The run of Pacemaker in which a watchdog's fencing of the peer counts.
+    #[must_use]
+    pub fn member_in(&self) -> Option<&str> {
+        self.member_in.as_deref()
     }
 
     /// The spent fencings; `None` if the history has to be read to know them.
@@ -59,6 +104,17 @@ impl Ledger {
             return None;
         }
         let spent = self.spent.get_or_insert_with(|| fencings.done.clone());
+        if let Some(watchdog) = &fencings.watchdog {
+            if self.member_in.as_ref() != Some(&watchdog.run) {
+                spent.extend(fencings.done.difference(&watchdog.confirmed).cloned());
+            }
+            match watchdog.peer {
+                Presence::Member => self.member_in = Some(watchdog.run.clone()),
+                // Pacemaker records a fencing in two steps, between which the peer seems to have left.
+                Presence::Left if fencings.done.is_subset(spent) => self.member_in = None,
+                Presence::Left | Presence::Other => {}
+            }
+        }
         let unspent = fencings.done.difference(spent).last();
         unspent.filter(|_| fencings.still_out).cloned()
     }

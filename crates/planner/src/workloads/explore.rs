@@ -2,15 +2,21 @@
 //!
 //! The agent can be frozen or restarted between any two of its actions, and a request can arrive at any time after it
 //! was decided. The garbage collector of Kubernetes is not modelled, and a kubelet updates its Node as it starts.
+//!
+//! With a witness, a fencing resets only a peer that has had a quorum since its boot and has not stopped its cluster
+//! services. Pacemaker fences any other after its own start, and a person may ask for that at any time. Two things are
+//! taken for granted: Pacemaker misses a node before that has booted again, and a person who has a cleanly stopped
+//! node fenced leaves the agent the time to see that it has joined and left.
 
 use std::collections::{BTreeSet, HashSet};
 
 use two_node_ha_config::PodFailover;
 
 use super::tests::{pod, view};
-use super::{Fencings, Ledger, Pod, Taint, View, WorkloadStep, plan};
+use super::{Fencings, Ledger, Pod, Presence, Taint, View, Watchdog, WorkloadStep, plan};
 
 const MOST_FENCINGS: u8 = 3;
+const MOST_RUNS: u8 = 2;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 enum Membership {
@@ -47,6 +53,24 @@ struct World {
     node_changed: bool,
     ledger: Ledger,
     agent: Agent,
+    witness: Option<Witness>,
+}
+
+/// What matters only with a witness.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Hash)]
+struct Witness {
+    /// Whether the peer resets itself before a fencing ends.
+    armed: bool,
+    /// Whether the CIB says that the peer has left cleanly.
+    left: bool,
+    /// The number of Pacemaker's restarts on this node, and of the fencings that its history has lost by them.
+    run: u8,
+    forgotten: u8,
+    /// The fencings that a person has confirmed.
+    confirmed: BTreeSet<String>,
+    /// Whether the agent has yet to notice that the peer has joined, or that it has left.
+    unnoticed_join: bool,
+    unnoticed_leave: bool,
 }
 
 /// A safeguard that the exploration can leave out.
@@ -58,6 +82,14 @@ enum Without {
     Cib,
     SavedLedger,
     NodeVersion,
+    /// A watchdog's fencing counts like a device's.
+    Membership,
+    /// A membership in an earlier run of Pacemaker counts.
+    Run,
+    /// A membership from before a clean leave counts.
+    Leave,
+    /// A membership from before a contact counts.
+    NewMembership,
 }
 
 impl World {
@@ -72,30 +104,65 @@ impl World {
                 next.push(world);
             }
         };
-        let cut = |w: &mut Self| {
-            (w.kubelet_may_start, w.kubelet_runs, w.container_runs) = (false, false, false)
-        };
         let is = |any: &[Membership]| any.contains(&self.membership);
-        event(true, &cut);
+        let witness = self.witness.as_ref();
+        // With a witness, the peer's boot takes longer than Pacemaker needs to miss it.
+        event(witness.is_none() || !is(&[Member]), &Self::cut);
         event(is(&[Member, FencingRequested, Reset]), &|w| {
             w.membership = Out
         });
-        event(is(&[Out, Fenced]), &|w| w.membership = Member);
+        event(is(&[Out, Fenced]), &|w| {
+            w.membership = Member;
+            w.with_witness(|x| {
+                (x.armed, x.left) = (true, false);
+                (x.unnoticed_join, x.unnoticed_leave) = (true, false);
+            });
+        });
+        let most = MOST_FENCINGS - u8::from(witness.is_some());
+        let too_soon = witness.is_some_and(|x| x.left && (x.unnoticed_join || x.unnoticed_leave));
         event(
-            is(&[Member, Out, Fenced]) && self.fencings < MOST_FENCINGS,
-            &|w| w.membership = FencingRequested,
+            is(&[Member, Out, Fenced]) && self.fencings < most && !too_soon,
+            &|w| {
+                w.membership = FencingRequested;
+                w.with_witness(|x| x.left = false);
+            },
         );
         event(is(&[FencingRequested]), &|w| {
-            cut(w);
+            if witness.is_none_or(|x| x.armed) {
+                w.cut();
+            }
             w.membership = Reset;
         });
+        if let Some(witness) = witness {
+            // The peer stops its cluster services. Its containers run on.
+            event(is(&[Member]), &|w| {
+                w.membership = Out;
+                w.with_witness(|x| (x.armed, x.left, x.unnoticed_leave) = (false, true, true));
+            });
+            // Pacemaker starts again here, and has not seen the peer.
+            event(!is(&[Member]) && witness.run + 1 < MOST_RUNS, &|w| {
+                w.membership = Out;
+                w.with_witness(|x| {
+                    (x.run, x.forgotten, x.left) = (x.run + 1, self.fencings, false);
+                });
+            });
+            event(is(&[Out, Fenced]) && self.fencings < most, &Self::confirm);
+        }
         event(is(&[Reset]), &|w| {
             (w.membership, w.fencings) = (Fenced, w.fencings + 1)
         });
         // The peer learns that a voter runs here.
         event(true, &|w| {
+            let member_in = w.ledger.member_in().map(str::to_owned);
             if without != Without::Contacts {
                 w.ledger.contact();
+            }
+            if without == Without::NewMembership {
+                let spent = w.history(without).done;
+                w.ledger = Ledger::new(Some(spent)).with_member_in(member_in);
+            }
+            if w.membership == Member {
+                w.with_witness(|x| x.unnoticed_join = false);
             }
             w.kubelet_may_start = true;
         });
@@ -113,12 +180,81 @@ impl World {
         event(wanted, &|w| w.pod.as_mut().unwrap().terminating = Some(30));
         event(true, &|w| {
             w.agent = Agent::Idle;
-            w.ledger = Ledger::new(match without {
+            let member_in = w.ledger.member_in().map(str::to_owned);
+            let spent = match without {
                 Without::SavedLedger => Some(BTreeSet::new()),
                 _ => w.ledger.spent().cloned(),
-            });
+            };
+            w.ledger = Ledger::new(spent).with_member_in(member_in);
         });
         next
+    }
+
+    fn with_witness(&mut self, change: impl FnOnce(&mut Witness)) {
+        if let Some(witness) = &mut self.witness {
+            change(witness);
+        }
+    }
+
+    /// The peer loses its power, or is reset.
+    fn cut(&mut self) {
+        (
+            self.kubelet_may_start,
+            self.kubelet_runs,
+            self.container_runs,
+        ) = (false, false, false);
+        self.with_witness(|x| x.armed = false);
+    }
+
+    /// A person switches the peer off, and confirms that.
+    fn confirm(&mut self) {
+        self.cut();
+        let id = self.fencings.to_string();
+        (self.membership, self.fencings) = (Membership::Fenced, self.fencings + 1);
+        self.with_witness(|x| {
+            x.left = false;
+            x.confirmed.insert(id);
+        });
+    }
+
+    /// The fencer's history.
+    fn history(&self, without: Without) -> Fencings {
+        let pending = matches!(
+            self.membership,
+            Membership::FencingRequested | Membership::Reset
+        );
+        let witness = self.witness.as_ref();
+        let first = witness.map_or(0, |x| x.forgotten);
+        let watchdog = witness.map(|x| Watchdog {
+            run: x.run.to_string(),
+            peer: Presence::Other,
+            confirmed: x.confirmed.clone(),
+        });
+        Fencings {
+            done: (first..self.fencings).map(|n| n.to_string()).collect(),
+            pending: pending && without != Without::Pending,
+            still_out: false,
+            watchdog: watchdog.filter(|_| without != Without::Membership),
+        }
+    }
+
+    /// Adds what the CIB says. `None` if Pacemaker has started again since the history was read.
+    fn with_cib(&self, mut fencings: Fencings, without: Without) -> Option<Fencings> {
+        fencings.still_out = self.membership == Membership::Fenced || without == Without::Cib;
+        if let Some((watchdog, witness)) = fencings.watchdog.as_mut().zip(self.witness.as_ref()) {
+            if watchdog.run != witness.run.to_string() {
+                return None;
+            }
+            if without == Without::Run {
+                watchdog.run.clear();
+            }
+            if self.membership == Membership::Member {
+                watchdog.peer = Presence::Member;
+            } else if witness.left && without != Without::Leave {
+                watchdog.peer = Presence::Left;
+            }
+        }
+        Some(fencings)
     }
 
     /// The agent's next action. An error names the harm that it does.
@@ -132,35 +268,18 @@ impl World {
                 self.ledger.asking();
                 Agent::Asking(view)
             }
-            Agent::Asking(view) => {
-                let pending = matches!(
-                    self.membership,
-                    Membership::FencingRequested | Membership::Reset
-                );
-                let done = (0..self.fencings)
-                    .map(|number| number.to_string())
-                    .collect();
-                Agent::HasHistory(
-                    view,
-                    Fencings {
-                        done,
-                        pending: pending && without != Without::Pending,
-                        still_out: false,
-                    },
-                )
-            }
-            Agent::HasHistory(view, fencings) => {
-                let still_out = self.membership == Membership::Fenced || without == Without::Cib;
-                Agent::HasCib(
-                    view,
-                    Fencings {
-                        still_out,
-                        ..fencings
-                    },
-                )
-            }
+            Agent::Asking(view) => Agent::HasHistory(view, self.history(without)),
+            Agent::HasHistory(view, fencings) => match self.with_cib(fencings, without) {
+                Some(fencings) => Agent::HasCib(view, fencings),
+                None => Agent::Idle,
+            },
             Agent::HasCib(view, fencings) => {
                 let fencing = self.ledger.answered(&fencings);
+                if self.with_cib(self.history(without), without) == Some(fencings)
+                    && self.ledger.spent().is_some()
+                {
+                    self.with_witness(|x| x.unnoticed_leave = false);
+                }
                 Agent::Sending(plan(&view, fencing.as_deref(), PodFailover::Fenced))
             }
             Agent::Sending(steps) if steps.is_empty() => Agent::Idle,
@@ -201,7 +320,7 @@ impl World {
     }
 }
 
-fn explore(without: Without) -> Result<HashSet<World>, String> {
+fn explore(without: Without, witness: bool) -> Result<HashSet<World>, String> {
     let mut open = vec![World {
         membership: Membership::Member,
         fencings: 0,
@@ -216,6 +335,10 @@ fn explore(without: Without) -> Result<HashSet<World>, String> {
         node_changed: false,
         ledger: Ledger::new(None),
         agent: Agent::Idle,
+        witness: witness.then(|| Witness {
+            armed: true,
+            ..Witness::default()
+        }),
     }];
     let mut seen = HashSet::new();
     while let Some(world) = open.pop() {
@@ -231,7 +354,17 @@ fn explore(without: Without) -> Result<HashSet<World>, String> {
 
 #[test]
 fn no_order_of_events_frees_the_name_of_a_running_pod_or_leaves_a_taint() {
-    let worlds = explore(Without::Nothing).unwrap_or_else(|harm| panic!("{harm}"));
+    holds(false);
+}
+
+#[test]
+fn with_a_witness_pods_move_after_the_fencing_of_a_member_or_a_confirmation_and_never_run_twice() {
+    holds(true);
+}
+
+fn holds(witness: bool) {
+    let worlds = explore(Without::Nothing, witness).unwrap_or_else(|harm| panic!("{harm}"));
+    println!("{} worlds", worlds.len());
     for world in worlds {
         let mut world = world.settled();
         assert!(
@@ -242,6 +375,10 @@ fn no_order_of_events_frees_the_name_of_a_running_pod_or_leaves_a_taint() {
         if world.membership == Membership::Member {
             (world.membership, world.fencings) = (Membership::Fenced, world.fencings + 1);
             (world.kubelet_runs, world.container_runs) = (false, false);
+            let world = world.settled();
+            assert_eq!((world.taint, world.pod), (Taint::Ours, None));
+        } else if witness && world.membership == Membership::Out {
+            world.confirm();
             let world = world.settled();
             assert_eq!((world.taint, world.pod), (Taint::Ours, None));
         }
@@ -257,6 +394,18 @@ fn each_safeguard_is_needed() {
         Without::SavedLedger,
         Without::NodeVersion,
     ] {
-        assert!(explore(without).is_err(), "{without:?}");
+        assert!(explore(without, false).is_err(), "{without:?}");
+    }
+}
+
+#[test]
+fn each_safeguard_for_a_watchdogs_fencing_is_needed() {
+    for without in [
+        Without::Membership,
+        Without::Run,
+        Without::Leave,
+        Without::NewMembership,
+    ] {
+        assert!(explore(without, true).is_err(), "{without:?}");
     }
 }

@@ -15,7 +15,7 @@ mod steps;
 mod tests;
 mod view;
 
-pub use evidence::{Fencings, Ledger};
+pub use evidence::{Fencings, Ledger, Presence, Watchdog};
 pub use idle_leases::IdleLeases;
 pub use progress::{Progress, Summary};
 pub use steps::{WorkloadStep, plan, unmark};

@@ -200,3 +200,30 @@ fn a_node_is_set_unready_only_after_its_mark_and_with_evidence() {
         assert_eq!(plan(&view, fencing, Fenced), steps);
     }
 }
+
+#[test]
+fn a_peer_that_seems_to_have_left_while_its_fencing_is_recorded_was_still_lost_as_a_member() {
+    let mut ledger = Ledger::new(None);
+    let mut ask = |done: &[&str], peer, still_out| {
+        ledger.asking();
+        ledger.answered(&Fencings {
+            done: done.iter().map(|&id| id.to_owned()).collect(),
+            pending: false,
+            still_out,
+            watchdog: Some(Watchdog {
+                run: "first".into(),
+                peer,
+                confirmed: Default::default(),
+            }),
+        })
+    };
+    assert_eq!(ask(&[], Presence::Member, false), None);
+    assert_eq!(ask(&["noon"], Presence::Left, false), None);
+    assert_eq!(ask(&["noon"], Presence::Other, true).unwrap(), "noon");
+}
+
+#[test]
+fn a_contact_that_was_saved_only_in_part_has_ended_the_peers_membership() {
+    let ledger = Ledger::new(None).with_member_in(Some("first".into()));
+    assert_eq!(ledger.member_in(), None);
+}

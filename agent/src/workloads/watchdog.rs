@@ -1,0 +1,32 @@
+//! Reads what shows whether a fencing by the peer's watchdog proves anything.
+
+use two_node_ha_command::{Call, Runner, succeed};
+use two_node_ha_pacemaker::query::DEADLINE;
+use two_node_ha_pacemaker::{Cib, PeerMembership};
+use two_node_ha_planner::workloads::Presence;
+
+/// systemd's identifier of the last start of Pacemaker.
+pub(super) fn pacemaker_run(runner: &dyn Runner) -> Result<String, String> {
+    let call = Call::new("systemctl", DEADLINE).args([
+        "show",
+        "--value",
+        "--property=InvocationID",
+        "pacemaker.service",
+    ]);
+    let output = succeed(runner, &call)?;
+    match String::from_utf8_lossy(&output.stdout).trim() {
+        "" => Err("Pacemaker has not been started".into()),
+        run => Ok(run.to_owned()),
+    }
+}
+
+pub(super) fn presence(cib: &Cib, peer: &str) -> Presence {
+    match cib.peer_state(peer) {
+        PeerMembership::Online => Presence::Member,
+        PeerMembership::CleanOffline if !cib.is_fenced(peer) => Presence::Left,
+        PeerMembership::CleanOffline
+        | PeerMembership::UncleanOffline
+        | PeerMembership::Pending
+        | PeerMembership::Unknown => Presence::Other,
+    }
+}
