@@ -16,6 +16,7 @@ use std::time::{Duration, Instant};
 use two_node_ha_command::Runner;
 use two_node_ha_config::Config;
 use two_node_ha_host::wait;
+use two_node_ha_pacemaker::consent;
 
 use super::typed;
 use super::until_both::until_both;
@@ -91,7 +92,7 @@ pub(super) fn go(args: &Args, site: &Site) -> Result<(), Failure> {
     }
     life::confirm_off(site, args.yes)?;
     let deadline = wait::deadline(Duration::from_secs(args.timeout));
-    let older = go_on(runner, config, &mut seen, deadline, given_up, |seen| {
+    let older = go_on(site, &mut seen, deadline, given_up, |seen| {
         if agreed { Ok(()) } else { agree(args, seen) }
     })?;
     until_both(site, wait::left(deadline), |picture| {
@@ -130,13 +131,13 @@ fn agree(args: &Args, seen: &Seen) -> Result<(), String> {
 /// Runs the remaining steps, and returns whether this node's copy was known to be older than the peer's. The copy's
 /// state may be unknown until DRBD is up, so `agreed` can ask the operator for consent at that point.
 fn go_on(
-    runner: &dyn Runner,
-    config: &Config,
+    site: &Site,
     seen: &mut Seen,
     deadline: Option<Instant>,
     given_up: bool,
     agreed: impl Fn(&Seen) -> Result<(), String>,
 ) -> Result<bool, String> {
+    let Site { config, runner, .. } = site;
     carry_out::confirm(runner, &seen.peer)?;
     if seen.waits {
         quorum::stop_waiting(runner, config)?;
@@ -151,6 +152,7 @@ fn go_on(
     if steps::left(seen, given_up)?.contains(&AloneStep::TakeCopy) {
         agreed(seen)?;
         let worth = seen.copy.map(|copy| copy.worth);
+        let _consent = consent::give(&site.paths.run(), &config.volume.resource)?;
         carry_out::take_copy(runner, config, &seen.here, worth, given_up)?;
         carry_out::look_again(runner, config)?;
         outln!("  DRBD treats this copy as the newest; Pacemaker promotes it");

@@ -67,7 +67,7 @@ fn wait_for_refusal(lab: &Lab, node: Node) -> Result<()> {
     eprint!("{said}");
     let words = said.split_whitespace().collect::<Vec<_>>().join(" ");
     ensure!(
-        words.contains("may be newer") && words.contains("two-node-ha alone"),
+        words.contains("not known to be the newest") && words.contains("two-node-ha alone"),
         "status does not say why {node} waits"
     );
     Ok(())
