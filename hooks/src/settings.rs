@@ -105,13 +105,11 @@ impl Settings {
             .map_or(FencingMode::Stonith, |config| config.fencing.mode)
     }
 
-    /// Whether the pair has a witness. Without a configuration, Corosync's quorum device shows it.
+    /// Whether the pair has a witness. Corosync keeps its quorum device until `apply` has followed the configuration.
     pub fn has_witness(&self, root: &Root) -> bool {
-        match &self.config {
-            Some(config) => config.witness.is_some(),
-            None => std::fs::read_to_string(root.path(COROSYNC))
-                .is_ok_and(|text| text.lines().any(|line| line.trim() == "model: net")),
-        }
+        self.config.as_ref().is_some_and(|config| config.witness.is_some())
+            || std::fs::read_to_string(root.path(COROSYNC))
+                .is_ok_and(|text| text.lines().any(|line| line.trim() == "model: net"))
     }
 
     /// The names of this node and of the peer in Pacemaker; `None` if it is not known which of the two nodes this host

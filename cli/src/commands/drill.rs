@@ -294,6 +294,23 @@ mod tests {
     use crate::health::situations::{healthy, on, resyncing};
 
     #[test]
+    fn nobody_is_told_to_pull_a_plug_that_would_stop_the_writes() {
+        let mut config = crate::setup::witness::tests::config("");
+        config
+            .fencing
+            .devices
+            .iter_mut()
+            .for_each(|one| one.agent = "fence_ipmilan".into());
+        assert_eq!(require_survival(&config, "haone"), Ok(()));
+        config.witness = None;
+        assert!(
+            require_survival(&config, "haone")
+                .unwrap_err()
+                .contains("ALL WRITES STOP")
+        );
+    }
+
+    #[test]
     fn no_drill_begins_on_a_voter_whose_drbd_calls_no_handler() {
         let mut agents = situations::agents();
         agents[0].raise(HANDLERS_OFF.raise("no handler"));

@@ -147,7 +147,7 @@ impl PairStatus {
 
     /// Whether the node here has started alone: there is no quorum until its peer is there.
     pub fn started_alone(&self) -> bool {
-        self.cluster.as_ref().is_ok_and(started_alone)
+        self.cluster.as_ref().is_ok_and(started_alone) && !self.is_outvoted()
     }
 
     /// Whether Pacemaker has the node offline, which explains a silent agent.

@@ -20,12 +20,14 @@ pub struct Watchdog {
     is_busy: bool,
 }
 
-/// The watchdogs that can reset this node, those of hardware first.
+/// The watchdogs that sbd can use, those of hardware first.
 pub fn list(paths: &Paths) -> Vec<Watchdog> {
     let entries = fs::read_dir(paths.at(Path::new("/sys/class/watchdog")));
     let read = |entry: fs::DirEntry| {
         let value = |name| fs::read_to_string(entry.path().join(name)).unwrap_or_default();
-        (!RESET_NOTHING.contains(&value("identity").trim())).then(|| Watchdog {
+        // One that cannot be stopped would reset the node whenever Corosync is stopped.
+        let is_fit = !RESET_NOTHING.contains(&value("identity").trim()) && value("nowayout").trim() != "1";
+        is_fit.then(|| Watchdog {
             device: Path::new("/dev").join(entry.file_name()),
             is_hardware: entry.path().join("device").exists(),
             is_busy: value("state").trim() == "active",
@@ -51,7 +53,7 @@ pub fn provide(paths: &Paths, runner: &dyn Runner) -> Result<PathBuf, String> {
     if find_free(paths).is_none() {
         succeed(
             runner,
-            &Call::new("modprobe", Duration::from_secs(60)).args(["softdog"]),
+            &Call::new("modprobe", Duration::from_secs(60)).args(["softdog", "nowayout=0"]),
         )?;
     }
     let found = find_free(paths).map(|one| one.device);
@@ -86,6 +88,8 @@ pub mod tests {
         assert_eq!(provide(&paths, &runner), Ok("/dev/watchdog2".into()));
         add(root.path(), 3, "SP5100 TCO timer", "inactive");
         assert_eq!(provide(&paths, &runner), Ok("/dev/watchdog3".into()));
-        assert_eq!(runner.calls(), ["modprobe softdog"]);
+        fs::write(root.path().join("sys/class/watchdog/watchdog3/nowayout"), "1\n").unwrap();
+        assert_eq!(provide(&paths, &runner), Ok("/dev/watchdog2".into()));
+        assert_eq!(runner.calls(), ["modprobe softdog nowayout=0"]);
     }
 }

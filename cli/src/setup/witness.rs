@@ -70,8 +70,12 @@ pub fn take_back(paths: &Paths, runner: &dyn Runner) -> Result<(), String> {
         .try_for_each(|path| file::take_back(&paths.at(Path::new(path))))
 }
 
+/// The caller reloads systemd. The packages' scripts for SysV would have it reload several times.
 fn systemctl(runner: &dyn Runner, words: [&str; 2]) -> Result<(), String> {
-    let call = Call::new("systemctl", Duration::from_secs(120)).args(words);
+    let call = Call::new("systemctl", Duration::from_secs(120))
+        .args(words)
+        .args(["--no-reload"])
+        .env("SYSTEMCTL_SKIP_SYSV", "1");
     succeed(runner, &call).map(drop)
 }
 
@@ -180,7 +184,7 @@ pub mod tests {
             file.write(&paths).unwrap();
         }
         take_back(&paths, &runner).unwrap();
-        assert_eq!(runner.calls(), ["systemctl disable sbd"]);
+        assert_eq!(runner.calls(), ["systemctl disable sbd --no-reload"]);
         assert_eq!(fs::read_to_string(settings).unwrap(), "SBD_OPTS=\n");
         assert!(!is_unapplied(&world::config(), &paths));
     }

@@ -229,11 +229,11 @@ impl Node<'_> {
         // Hold the snap, because an automatic refresh restarts all services at an unpredictable time.
         let snap = self.config.k8s.snap.as_str();
         run("snap", COMMAND, &["refresh", "--hold", snap])?;
-        // An earlier `remove` may have disabled both units.
-        run("systemctl", COMMAND, &["enable", "corosync", "pacemaker"])?;
         if self.config.witness.is_some() {
             witness::enable(self.runner)?;
         }
+        // An earlier `remove` may have disabled both units.
+        run("systemctl", COMMAND, &["enable", "corosync", "pacemaker"])?;
         if cluster {
             run("systemctl", JOB, &["restart", "corosync", "pacemaker"])?;
         }
@@ -360,6 +360,34 @@ mod tests {
                 assert_eq!(fs::metadata(private).unwrap().mode() & 0o777, 0o600);
             }
         }
+    }
+
+    #[test]
+    fn no_other_command_gives_one_node_of_a_running_pair_a_witness() {
+        let root = tempfile::tempdir().unwrap();
+        let paths = Paths::rooted(root.path().into());
+        let config = witness::tests::config("");
+        let database = config.k8s.datastore();
+        let link = paths.role_link(&config, database);
+        for directory in [link.parent().unwrap(), &root.path().join("etc")] {
+            fs::create_dir_all(directory).unwrap();
+        }
+        let runner = Scripted::new().answer("systemctl", 0, "");
+        let node = Node {
+            config: &config,
+            toml: &witness::tests::toml(""),
+            paths: &paths,
+            runner: &runner,
+        };
+        std::os::unix::fs::symlink(paths.spare(database), &link).unwrap();
+        assert!(
+            node.files()
+                .unwrap_err()
+                .contains("First: two-node-ha apply")
+        );
+        fs::remove_file(&link).unwrap();
+        assert_eq!(node.files(), Ok(()));
+        assert!(!witness::is_unapplied(&config, &paths));
     }
 
     #[test]

@@ -66,11 +66,10 @@ impl Node<'_> {
             return Err("Pacemaker runs again, so Corosync is not stopped".into());
         }
         self.run("systemctl", &["stop", "corosync"])?;
-        self.write_files()?;
-        match self.config.witness {
-            Some(_) => witness::enable(self.runner),
-            None => Ok(()),
+        if self.config.witness.is_some() {
+            witness::enable(self.runner)?;
         }
+        self.write_files()
     }
 }
 

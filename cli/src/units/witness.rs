@@ -64,3 +64,30 @@ fn is_preferred(selection: &Selection) -> Result<bool, Failure> {
 fn should_win(resource: &Resource, peer_without_copy: bool) -> bool {
     resource.is_uptodate() && (resource.is_primary() || peer_without_copy)
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_node_without_a_good_copy_never_wins_and_a_spare_only_against_such_a_one() {
+        for (role, disk, peer_without_copy, wins) in [
+            ("Primary", "UpToDate", false, true),
+            ("Secondary", "UpToDate", false, false),
+            ("Secondary", "UpToDate", true, true),
+            ("Primary", "Diskless", false, false),
+            ("Primary", "Inconsistent", true, false),
+            ("Secondary", "Consistent", true, false),
+        ] {
+            let state = two_node_ha_drbd::parse_events2(&format!(
+                "exists resource name:r0 role:{role} suspended:no\nexists device name:r0 volume:0 minor:0 disk:{disk}\nexists -\n"
+            ));
+            let state = state.unwrap();
+            assert_eq!(
+                should_win(state.resource("r0").unwrap(), peer_without_copy),
+                wins,
+                "{role} {disk}"
+            );
+        }
+    }
+}

@@ -13,7 +13,7 @@ use super::scheduler::{Cluster, runs};
 use super::{case, cases, cib, program, render, told};
 
 /// A cluster that has these.
-fn cluster(dir: &Path, configurations: &[&str]) -> PathBuf {
+pub(crate) fn cluster(dir: &Path, configurations: &[&str]) -> PathBuf {
     let file = dir.join("cib.xml");
     cib::empty(&file);
     for configuration in configurations {

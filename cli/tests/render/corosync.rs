@@ -8,7 +8,7 @@ use super::{cases, program, render, told};
 
 /// The file with a key in a place of the test, and with this host as one of the nodes: corosync looks for itself among
 /// them.
-fn test(text: &str, dir: &Path) -> Output {
+pub(crate) fn test(text: &str, dir: &Path) -> Output {
     let key = dir.join("authkey");
     fs::write(&key, [7; 256]).unwrap();
     let file = dir.join("corosync.conf");

@@ -14,6 +14,7 @@ mod golden;
 mod report;
 mod scheduler;
 mod shell;
+mod witness;
 
 use std::path::{Path, PathBuf};
 use std::process::{Command, Output};

@@ -54,6 +54,8 @@ fn sign_of_life(picture: &PairStatus, peer: &str) -> Option<&'static str> {
         Some("DRBD is connected to it")
     } else if online {
         Some("Pacemaker lists it as a cluster member")
+    } else if picture.is_outvoted() {
+        Some("the witness votes for it")
     } else {
         None
     }
@@ -73,6 +75,8 @@ fn answers(site: &Site) -> Option<&'static str> {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::health::picture::WitnessState;
+    use crate::health::quorum::Votes;
     use crate::health::situations::{healthy, on, silent};
 
     #[test]
@@ -90,6 +94,13 @@ mod tests {
         );
         picture.cluster.as_mut().unwrap().nodes[1].online = false;
         assert_eq!(sign(&picture), None);
+        picture.witness = Some(WitnessState::Asked(Ok(Votes {
+            quorate: false,
+            members: Vec::new(),
+            is_outvoted: true,
+        })));
+        assert_eq!(sign(&picture), Some("the witness votes for it"));
+        picture.witness = None;
         picture.cluster = Err(crate::health::silence::NoCluster::Stopped(
             "Pacemaker does not run here".into(),
         ));

@@ -19,7 +19,7 @@ pub(super) fn find(pair: &PairStatus) -> Vec<Condition> {
         Ok(status) => status,
         Err(why) => return vec![explain_silence(why)],
     };
-    let mut all = find_absent_nodes(&pair.config, status);
+    let mut all = find_absent_nodes(pair, status);
     all.extend(find_maintenance(status));
     all.extend(find_failures(&pair.config, status));
     // Without a voter no address runs.
@@ -43,11 +43,12 @@ fn explain_silence(why: &NoCluster) -> Condition {
     }
 }
 
-fn find_absent_nodes(config: &Config, status: &Status) -> Vec<Condition> {
+fn find_absent_nodes(pair: &PairStatus, status: &Status) -> Vec<Condition> {
+    let config = &pair.config;
     let names = config.nodes.iter().map(|node| node.name.as_str());
     let mut all = Vec::new();
     for away in names.filter(|name| !status.node(name).is_some_and(|node| node.online)) {
-        if started_alone(status) {
+        if started_alone(status) && !pair.is_outvoted() {
             let or = config
                 .witness
                 .as_ref()

@@ -39,6 +39,14 @@ pub(super) fn find(pair: &PairStatus) -> Vec<Condition> {
         }
         Some(WitnessState::Asked(Ok(votes))) => votes,
     };
+    if votes.is_outvoted {
+        let peer = &pair.peer().name;
+        return vec![
+            Kind::degraded("outvoted", "The witness votes for the other node")
+                .raise(format!("the witness votes for {peer}: that node is alive, and this one does not reach it"))
+                .with_remedy(format!("repair the link between the nodes; `two-node-ha status` on {peer} shows whether it works")),
+        ];
+    }
     let lacks = |id| {
         votes
             .members
@@ -65,6 +73,11 @@ pub(super) fn find(pair: &PairStatus) -> Vec<Condition> {
 }
 
 impl PairStatus {
+    /// Whether the witness votes for the other node, and not for this one.
+    pub fn is_outvoted(&self) -> bool {
+        matches!(&self.witness, Some(WitnessState::Asked(Ok(votes))) if votes.is_outvoted)
+    }
+
     /// Fails if the other node might be reset when this one leaves the cluster.
     pub fn require_vote_without(&self, leaving: &str) -> Result<(), String> {
         let is_member = |name| {
@@ -105,6 +118,7 @@ mod tests {
             .map(|(id, has_witness)| Member { id, has_witness });
         with(WitnessState::Asked(Ok(Votes {
             quorate: true,
+            is_outvoted: false,
             members: members.collect(),
         })))
     }
@@ -125,6 +139,24 @@ mod tests {
             pair.cluster.as_mut().unwrap().nodes[1].online = false;
             assert_eq!(pair.require_vote_without("hatwo"), Ok(()), "it has left");
         }
+    }
+
+    #[test]
+    fn an_outvoted_node_is_not_advised_to_go_on_alone() {
+        let mut pair = with(WitnessState::Asked(Ok(Votes {
+            quorate: false,
+            members: Vec::new(),
+            is_outvoted: true,
+        })));
+        let cluster = pair.cluster.as_mut().unwrap();
+        (cluster.with_quorum, cluster.nodes[1].online) = (Some(false), false);
+        let all = pair.conditions();
+        expect_raised("outvoted", &all);
+        assert!(
+            all.iter()
+                .all(|one| !one.advice().contains("two-node-ha alone")),
+            "{all:?}"
+        );
     }
 
     #[test]

@@ -110,8 +110,14 @@ pub fn suffer(stage: &mut Stage, fault: Fault) -> Result<Duration> {
     switch_on(lab, loser)?;
     if fault == Fault::Link {
         // It has asked the witness for the vote by now, and must not get it.
-        let asked = "until corosync-qdevice-tool -sv | grep 'Poll timer running:.*no cast vote\\|Poll timer running:.*Yes$'; do sleep 1; done";
+        let asked = "until corosync-qdevice-tool -s | grep 'State:.*Connected'; do sleep 1; done";
         lab.sh(loser, asked, SETTLE)?;
+        expect_refusal(
+            lab,
+            loser,
+            "two-node-ha alone --yes",
+            "the witness votes for it",
+        )?;
         writer.wait_after(SystemTime::now(), SETTLE)?;
     }
     lab.heal()?;

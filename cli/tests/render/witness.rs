@@ -1,0 +1,72 @@
+//! Corosync and Pacemaker read what is rendered for a pair with a witness.
+
+use std::fs;
+use std::path::{Path, PathBuf};
+
+use super::change::{brought, cluster};
+use super::{corosync, render, told};
+
+/// A configuration with a witness, in which haone has a device of each of these levels.
+fn with_levels(dir: &Path, levels: &[u32]) -> PathBuf {
+    let mut text = String::from(
+        r#"node = [{ name = "haone", address = "192.0.2.1" }, { name = "hatwo", address = "192.0.2.2" }]
+        volume.backing_file = "/opt/drbd0-backstore"
+        witness.address = "2001:db8::9"
+        "#,
+    );
+    for level in levels {
+        text += &format!(
+            "[[fencing.device]]\nnode = \"haone\"\nagent = \"fence_x{level}\"\nlevel = {level}\n"
+        );
+    }
+    let file = dir.join("two-node-ha.toml");
+    fs::write(&file, text).unwrap();
+    file
+}
+
+#[test]
+fn corosync_takes_the_quorum_device_in_place_of_two_node() {
+    let dir = tempfile::tempdir().unwrap();
+    let text = render(&with_levels(dir.path(), &[]), &["corosync"]);
+    let out = corosync::test(&text, dir.path());
+    assert!(out.status.success(), "{}", told(&out));
+    assert!(
+        !text.contains("two_node") && text.contains("tls: required"),
+        "{text}"
+    );
+}
+
+#[test]
+fn the_watchdog_stays_the_last_level_as_devices_come_and_go() {
+    let dir = tempfile::tempdir().unwrap();
+    let cib = cluster(dir.path(), &[]);
+    for (levels, expected) in [
+        (
+            &[1, 5][..],
+            &["1 fence_haone", "2 fence_haone-2", "3 watchdog"][..],
+        ),
+        (&[1], &["1 fence_haone", "2 watchdog"]),
+        (&[], &[]),
+    ] {
+        brought(
+            &cib,
+            &render(&with_levels(dir.path(), levels), &["pacemaker"]),
+        );
+        let text = fs::read_to_string(&cib).unwrap();
+        let value = |level: &str, name: &str| {
+            let rest = level.split_once(&format!(" {name}=\"")).unwrap().1;
+            rest.split('"').next().unwrap().to_owned()
+        };
+        let all = text.split("<fencing-level").skip(1);
+        let all: Vec<_> = all
+            .map(|one| format!("{} {}", value(one, "index"), value(one, "devices")))
+            .collect();
+        assert_eq!(all, expected);
+        for property in [
+            "no-quorum-policy\" value=\"suicide",
+            "stonith-watchdog-timeout\" value=\"16s",
+        ] {
+            assert!(text.contains(property), "{property}");
+        }
+    }
+}
