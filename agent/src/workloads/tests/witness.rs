@@ -1,6 +1,11 @@
 //! With a witness, a fencing moves the pods only of a peer that was lost as a member.
 
+use std::cell::Cell;
+
+use two_node_ha_command::{Exit, Output};
+
 use super::*;
+use crate::workloads::watchdog::pacemaker_run;
 
 const MEMBER: &str = "in_ccm='1' crmd='1' join='member' expected='member'><lrm/>";
 const LEFT: &str = "in_ccm='0' crmd='0' join='down' expected='down'><lrm/>";
@@ -80,4 +85,29 @@ fn an_idle_agent_asks_pacemaker_only_until_it_has_seen_the_peer_as_a_member() {
     mover.notice_membership();
     assert_eq!(runner.calls().len(), calls + 1);
     assert!(moves_pods(&root, "alpha", "first"));
+}
+
+#[test]
+fn the_fencing_of_a_pacemaker_that_starts_again_during_the_question_does_not_count() {
+    let root = tempfile::tempdir().unwrap();
+    let (state, api) = (started(&root), cluster());
+    sees(&state, MEMBER);
+    let run = Cell::new("first");
+    let runner = pacemaker("success", "").answer_with("systemctl show", move |_| {
+        Ok(Output {
+            exit: Exit::Code(0),
+            stdout: run.replace("second").into(),
+            stderr: Vec::new(),
+        })
+    });
+    Mover::new(&witness_config(), &runner, &state)
+        .unwrap()
+        .turn(&api, Instant::now());
+    assert_eq!(api.requests(), [""; 0]);
+}
+
+#[test]
+fn a_pacemaker_that_systemd_has_not_started_has_no_run_in_which_the_peer_was_a_member() {
+    let runner = Scripted::new().answer("systemctl show", 0, "\n");
+    assert!(pacemaker_run(&runner).is_err());
 }

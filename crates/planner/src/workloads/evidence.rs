@@ -6,8 +6,8 @@
 //!
 //! With a witness, a fencing may be nothing but a wait for the peer's watchdog, and the fencer's history does not say
 //! which it was. That watchdog resets only a node that has lost its quorum. A node whose cluster services are stopped,
-//! or that has had no quorum since its boot, runs on. So such a fencing counts only if the peer was lost as a member: it
-//! was seen as one since the last contact and since Pacemaker has started here, and was not seen to leave.
+//! or that has had no quorum since its boot, runs on. So such a fencing counts only if the peer was lost as a member:
+//! it was seen as one since the last contact and since Pacemaker has started here, and was not seen to leave.
 
 use std::collections::BTreeSet;
 

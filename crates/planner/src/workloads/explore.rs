@@ -59,6 +59,7 @@ struct World {
 /// What matters only with a witness.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Hash)]
 struct Witness {
+    most_fencings: u8,
     /// Whether the peer resets itself before a fencing ends.
     armed: bool,
     /// Whether the CIB says that the peer has left cleanly.
@@ -118,7 +119,7 @@ impl World {
                 (x.unnoticed_join, x.unnoticed_leave) = (true, false);
             });
         });
-        let most = MOST_FENCINGS - u8::from(witness.is_some());
+        let most = witness.map_or(MOST_FENCINGS, |x| x.most_fencings);
         let too_soon = witness.is_some_and(|x| x.left && (x.unnoticed_join || x.unnoticed_leave));
         event(
             is(&[Member, Out, Fenced]) && self.fencings < most && !too_soon,
@@ -336,6 +337,7 @@ fn explore(without: Without, witness: bool) -> Result<HashSet<World>, String> {
         ledger: Ledger::new(None),
         agent: Agent::Idle,
         witness: witness.then(|| Witness {
+            most_fencings: 1 + u8::from(std::env::var_os("TWO_NODE_HA_TEST_ALL").is_some()),
             armed: true,
             ..Witness::default()
         }),
@@ -365,7 +367,11 @@ fn with_a_witness_pods_move_after_the_fencing_of_a_member_or_a_confirmation_and_
 fn holds(witness: bool) {
     let worlds = explore(Without::Nothing, witness).unwrap_or_else(|harm| panic!("{harm}"));
     println!("{} worlds", worlds.len());
-    for world in worlds {
+    // An undisturbed agent ends its turn, in another one of these worlds.
+    for world in worlds
+        .into_iter()
+        .filter(|w| !witness || w.agent == Agent::Idle)
+    {
         let mut world = world.settled();
         assert!(
             !world.kubelet_may_start || world.taint == Taint::Absent,
