@@ -21,7 +21,7 @@ use crate::observation as seen;
 use crate::report::Report;
 use two_node_ha_config::Config;
 
-/// A fault of an earlier version that is put back into the model.
+/// A fault of an earlier version that is put back into the model, or a safeguard that is taken out.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Mutant {
     None,
@@ -41,6 +41,18 @@ pub enum Mutant {
     WaitsWithoutCopy,
     /// A fencing counts until the node has joined the cluster, although it has learnt that a voter runs.
     FencingLasts,
+    /// With a witness: a node that loses its quorum is reset only if it has not got it back in time.
+    OutlivesQuorum,
+    /// With a witness: each fencing counts for the pods.
+    EveryWaitCounts,
+    /// With a witness: a constraint from before fence-peer's call proves that a Consistent copy is the newest.
+    TrustsOldConstraint,
+    /// With a witness: a Consistent copy may be promoted while the peer is in the cluster.
+    TrustsOnlinePeer,
+    /// With a witness: the source of a resync places no constraint.
+    ResyncWithoutConstraint,
+    /// With a witness: the target of a resync deletes the constraint of a secondary.
+    TargetUnfences,
 }
 
 /// An input of the machine, as a small value.

@@ -5,6 +5,7 @@ use super::handler::Handler;
 use super::model::*;
 use super::observer::NodeView;
 use super::step::{Broken, Did, Next};
+use super::witness::{self, ClusterServices};
 use crate::State;
 use crate::machine::PeerPorts;
 
@@ -16,17 +17,24 @@ impl Driver<'_> {
             self.executor(world, n, &mut next);
             self.messages(world, n, &mut next);
             self.unit(world, n, &mut next);
-            pacemaker(world, n, &mut next);
+            // A node that is reset at once may not know yet that it has lost its quorum. One that lives on does.
+            let knows = self.agents.mutant == Mutant::OutlivesQuorum
+                && world.nodes[n].peer_status != PeerStatus::Online;
+            if !(knows && world.watched(n).doomed) {
+                pacemaker(world, n, &mut next);
+            }
             self.handler(world, n, &mut next);
             self.node(world, n, &mut next);
         }
         drbd(world, &mut next);
+        witness::events(self, world, &mut next);
         if world.faults > 0 {
             for fault in faults {
                 next.extend(self.fault(world, *fault));
             }
         }
         for next in &mut next {
+            witness::follow(self, world, next);
             queue_inputs(world, &mut next.world);
             next.broken = next.broken.or(next.world.broken());
             next.world = next.world.canonical();
@@ -213,7 +221,7 @@ impl Driver<'_> {
         let mut then = *world;
         if !node.on {
             then.nodes[n].on = true;
-            next.push(Next::of(Did::Boots(n), then));
+            next.extend(world.may_boot(n).then(|| Next::of(Did::Boots(n), then)));
             return;
         }
         match node.agent {
@@ -283,6 +291,7 @@ pub fn may_go_up(world: &World, n: N) -> bool {
         && !node.partial
         && !node.diskless
         && !world.split
+        && world.watched(n).cluster == ClusterServices::Run
         && node.constraint.is_none_or(|c| c.allows == n)
         && match node.peer_status {
             PeerStatus::Online | PeerStatus::Down | PeerStatus::Back => true,
@@ -297,7 +306,7 @@ fn pacemaker(world: &World, n: N, next: &mut Vec<Next>) {
         return;
     }
     let mut then = *world;
-    if matches!(node.peer_status, PeerStatus::Online | PeerStatus::Back) && !world.reaches() {
+    if matches!(node.peer_status, PeerStatus::Online | PeerStatus::Back) && !world.together() {
         then.nodes[n].peer_status = PeerStatus::Lost;
         next.push(Next::of(Did::LosesPeer(n), then));
         return;
@@ -306,14 +315,16 @@ fn pacemaker(world: &World, n: N, next: &mut Vec<Next>) {
     if !node.quorate || node.peer_status == PeerStatus::Back {
         return;
     }
-    if node.peer_status == PeerStatus::Down && world.reaches() && world.transition_runs() {
+    if node.peer_status == PeerStatus::Down && world.together() && world.transition_runs() {
         then.nodes[n].peer_status = PeerStatus::Back;
         next.push(Next::of(Did::Returns(n), then));
     }
     let mut then = *world;
     if node.peer_status == PeerStatus::Lost && world.fencing {
-        then.fence_peer(n);
-        next.push(Next::of(Did::Fences(n), then));
+        if world.witness.is_none_or(|witness| witness.devices) {
+            then.fence_peer(n);
+            next.push(Next::of(Did::Fences(n), then));
+        }
         return;
     }
     // Pacemaker chooses the node on which it wants the voter.
@@ -336,8 +347,16 @@ fn pacemaker(world: &World, n: N, next: &mut Vec<Next>) {
         next.push(Next::of(Did::FailureForgotten(n), then));
     }
     let mut then = *world;
-    let now = &mut then.nodes[n];
     let hangs = node.hangs() || node.suspended && (node.stage == Stage::Mounted || node.services);
+    let stops = node.stage == Stage::Stopping || node.stage == Stage::Mounted && !node.wanted;
+    let is_last = world.witness.is_some() && node.peer_status == PeerStatus::Down;
+    if is_last && stops && hangs && node.handler == Handler::Quiet {
+        // fence-peer has given up before the fencing ended. The stop times out, and the watchdog resets this node.
+        then.power_off(n);
+        next.push(Next::of(Did::StopTimesOut(n), then));
+        return;
+    }
+    let now = &mut then.nodes[n];
     match (node.stage, node.wanted) {
         (Stage::Secondary, true)
             if may_go_up(world, n) && (world.linked || world.cib_answers(n)) =>
@@ -347,7 +366,7 @@ fn pacemaker(world: &World, n: N, next: &mut Vec<Next>) {
             {
                 return;
             }
-            if world.linked {
+            if world.linked || world.watched(n).peer_outdated {
                 now.stage = Stage::Primary;
                 next.push(Next::of(Did::Promoted(n), then));
             } else if node.handler == Handler::Quiet {
@@ -419,7 +438,8 @@ fn drbd(world: &World, next: &mut Vec<Next>) {
     let [a, b] = &world.nodes;
     let mut then = *world;
     let away = |n: &Node| n.peer_status != PeerStatus::Online || !n.quorate;
-    if world.reaches() && (away(a) || away(b)) && !world.transition_runs() {
+    let doomed = world.watched(0).doomed || world.watched(1).doomed;
+    if world.together() && (away(a) || away(b)) && !world.transition_runs() && !doomed {
         let from = world.newer.or(match (a.quorate, b.quorate) {
             (false, true) => Some(1),
             (true, false) => Some(0),
@@ -437,6 +457,14 @@ fn drbd(world: &World, next: &mut Vec<Next>) {
             then.nodes[1].wanted = false;
         }
         next.push(Next::of(Did::Joined, then));
+        // With a witness either node may have been alone, so either CIB may have the higher number.
+        let rival = world.nodes[other(from)].constraint;
+        if world.witness.is_some() && rival != constraint {
+            then.nodes
+                .iter_mut()
+                .for_each(|node| node.constraint = rival);
+            next.push(Next::of(Did::Joined, then));
+        }
     }
     if !(world.cable && world.network) {
         let mut then = *world;
@@ -446,8 +474,10 @@ fn drbd(world: &World, next: &mut Vec<Next>) {
     }
     let mut then = *world;
     // Pacemaker starts DRBD on a node that has joined since its boot.
-    let started = a.on && b.on && a.quorate && b.quorate;
-    if world.cable && started && !world.linked && !world.split {
+    let attached = |n| world.witness.is_none() || world.watched(n).attached;
+    let started = a.on && b.on && a.quorate && b.quorate && attached(0) && attached(1);
+    let is_reset_first = (0..2).any(|n| world.is_doomed_source(n));
+    if world.cable && started && !world.linked && !world.split && !is_reset_first {
         let diverged = (a.ahead && (b.ahead || b.is_primary())) || (b.ahead && a.is_primary());
         if diverged || (a.is_primary() && b.is_primary()) {
             then.split = true;
@@ -482,10 +512,11 @@ fn drbd(world: &World, next: &mut Vec<Next>) {
         then.nodes[target].partial = false;
         then.nodes[target].volume = world.nodes[source].volume;
         then.nodes[source].ahead = false;
-        // The unfence-peer handler removes the constraint.
-        if world.nodes[source]
-            .constraint
-            .is_some_and(|c| c.allows == source)
+        // The unfence-peer handler removes the constraint. With a witness, that is an event of its own.
+        if world.witness.is_none()
+            && world.nodes[source]
+                .constraint
+                .is_some_and(|c| c.allows == source)
         {
             then.constrain(source, None);
         }

@@ -109,6 +109,7 @@ impl Driver<'_> {
                     return Ok(0);
                 };
                 require(world.linked && world.syncing.is_none() && constraint.allows == n)?;
+                require(!world.watched(n).peer_outdated)?;
                 Ok(constraint.mark)
             }
             Effect::AskFencePeer => require(

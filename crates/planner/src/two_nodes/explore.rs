@@ -77,6 +77,11 @@ fn is_late(did: Did) -> bool {
             | Did::Resumes(_)
             | Did::CablesBack
             | Did::DiskFreed(_)
+            | Did::GetsVote(_)
+            | Did::WaitBegins(_)
+            | Did::WaitEnds(_)
+            | Did::ClusterStarts(_)
+            | Did::WitnessBack
     )
 }
 
@@ -92,6 +97,8 @@ fn turn(did: Did) -> (u8, u64) {
         Did::HandlerObserves(_) | Did::Handler(..) => 2,
         Did::LosesPeer(_) | Did::Fences(_) | Did::Linked | Did::Synced => 3,
         Did::Returns(_) | Did::Joined => 3,
+        Did::MetadataWritten(_) | Did::CibWritten | Did::Resets(_) => 3,
+        Did::Left(_) => 4,
         Did::WayDown(_) | Did::UnitFails(_) | Did::StopTimesOut(_) => 4,
         Did::Promotes(_)
         | Did::Promoted(_)
@@ -109,7 +116,10 @@ fn turn(did: Did) -> (u8, u64) {
         | Did::Resumes(_)
         | Did::CablesBack
         | Did::DiskFreed(_) => 5,
+        Did::GetsVote(_) | Did::WaitBegins(_) | Did::WaitEnds(_) => 5,
+        Did::ClusterStarts(_) | Did::WitnessBack => 5,
         Did::Writes(_) => 6,
+        Did::CutOff(_) | Did::WitnessFails | Did::WitnessRestarts | Did::Leaves(_) => 7,
         Did::PowerCut(_) | Did::AgentKilled(_) | Did::AgentGone(_) | Did::Paused(_) => 7,
         Did::LinkLost | Did::Partition | Did::Sigterm(_) | Did::Full(_) | Did::Move(_) => 7,
         Did::HandlerReportsLoss(_) | Did::AnswerIsLost(_) | Did::RequestRepeated(_) => 7,
@@ -260,7 +270,7 @@ impl Search<'_> {
         let rank = |next: &Next| (is_late(next.did), turn(next.did));
         let anytime = |did| match did {
             Did::Boots(_) | Did::Returns(_) => self.boots,
-            did => matches!(did, Did::Writes(_)),
+            did => matches!(did, Did::Writes(_) | Did::Resets(_)),
         };
         let free = |next: &Next| next.did.is_fault() || anytime(next.did);
         let first = all.iter().filter(|next| !free(next)).map(rank).min();
@@ -308,9 +318,11 @@ impl Search<'_> {
                     continue;
                 }
                 if self.sample > 0 && id % self.sample == 0 {
-                    runs += 1;
-                    if let Err(way) = self.reaches_voter(driver, &next.world) {
-                        broken.push((id, next, way));
+                    for world in next.world.breakdowns().chain([next.world]) {
+                        runs += 1;
+                        if let Err(way) = self.reaches_voter(driver, &world) {
+                            broken.push((id, next, way));
+                        }
                     }
                 }
                 worlds.push(next.world);
@@ -332,7 +344,7 @@ impl Search<'_> {
                     && world.serves(n).is_some()
                     && self.agents.report(&world, n).is_some_and(|r| r.voter)
             };
-            if voter(0) || voter(1) {
+            if voter(0) || voter(1) || world.lacks_proof() {
                 return Ok(());
             }
             let next = fair(driver, &world, &mut last, turn);

@@ -4,6 +4,7 @@ use super::agents::{Driver, ModelInput};
 use super::cluster::may_go_up;
 use super::model::*;
 use super::step::{Did, Next};
+use super::witness;
 
 /// The ticket of a request whose sender does not wait.
 const NOBODY: u8 = 9;
@@ -108,7 +109,7 @@ impl Driver<'_> {
                 then.nodes[n].wanted = true;
                 then.nodes[other(n)].wanted = false;
             }
-            _ => return None,
+            _ => then = witness::fault(then, did)?,
         }
         Some(Next::of(did, then))
     }

@@ -72,6 +72,7 @@ pub enum Operation {
 pub struct Case {
     n: N,
     fencing: bool,
+    witness: bool,
     primary: bool,
     local: Local,
     peer: Remote,
@@ -146,7 +147,7 @@ impl Handler {
     }
 }
 
-fn marked(constraint: Constraint) -> FencingConstraint {
+pub fn marked(constraint: Constraint) -> FencingConstraint {
     FencingConstraint::new("r0", "ms", NAMES[constraint.allows])
         .marked_with(&constraint.mark.to_string())
 }
@@ -157,6 +158,7 @@ impl Case {
         Self {
             n,
             fencing: world.fencing,
+            witness: world.witness.is_some(),
             primary: node.is_primary(),
             local: match (node.partial, node.certain) {
                 _ if node.diskless => Local::Diskless,
@@ -168,6 +170,7 @@ impl Case {
                 (false, _) => Remote::Unknown,
                 (true, _) if world.nodes[other(n)].diskless => Remote::Unknown,
                 (true, Some(target)) if target != n => Remote::Inconsistent,
+                (true, _) if world.watched(n).peer_outdated => Remote::Inconsistent,
                 (true, _) => Remote::UpToDate,
             },
             call,
@@ -178,6 +181,11 @@ impl Case {
     fn decide(&self, mutant: Mutant) -> Operation {
         let Self { n, call, .. } = *self;
         let own = |mark: u8| marked(Constraint { allows: n, mark });
+        let seen = call.seen.expect("it has looked");
+        let trusting = match seen.peer_status {
+            PeerStatus::Online => Mutant::TrustsOnlinePeer,
+            PeerStatus::Lost | PeerStatus::Down | PeerStatus::Back => Mutant::TrustsOldConstraint,
+        };
         let subject = Subject {
             resource: "r0".into(),
             me: NAMES[n].into(),
@@ -186,10 +194,9 @@ impl Case {
                 true => FencingMode::Stonith,
                 false => FencingMode::Constraint,
             },
-            witness: false,
+            witness: self.witness && mutant != trusting,
             consent: false,
         };
-        let seen = call.seen.expect("it has looked");
         let view = View {
             peer: match seen.peer_status {
                 PeerStatus::Online => PeerMembership::Online,

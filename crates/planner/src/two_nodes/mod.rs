@@ -19,6 +19,7 @@ mod pods;
 mod regressions;
 mod step;
 mod trace;
+mod witness;
 
 use std::collections::{BTreeMap, HashMap};
 use std::time::Duration;
@@ -142,6 +143,7 @@ fn settled(agents: &Agents, fencing: bool) -> World {
         tickets: 0,
         newer: None,
         fencing,
+        witness: None,
     };
     let mut driver = Driver::new(agents);
     for n in [0, 1] {

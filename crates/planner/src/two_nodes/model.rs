@@ -2,6 +2,7 @@
 
 use super::handler::Handler;
 use super::pods::Evidence;
+use super::witness::{Wait, Witness};
 use crate::Database;
 use crate::machine::PeerPorts;
 
@@ -349,6 +350,7 @@ pub struct World {
     pub newer: Option<N>,
     /// Whether Pacemaker can fence. If so, DRBD suspends writes until that is done.
     pub fencing: bool,
+    pub witness: Option<Witness>,
 }
 
 /// The mark of constraints that exist no more.
@@ -402,12 +404,12 @@ impl World {
         alone || self.reaches()
     }
 
-    /// Whether Pacemaker lets no node join, because a transition runs until its promotion or its start of the voter has
-    /// ended.
+    /// Whether Pacemaker lets no node join, because a transition runs until its promotion, its start of the voter or
+    /// its wait for a watchdog has ended.
     pub fn transition_runs(&self) -> bool {
         let promotes = |node: &Node| matches!(node.handler, Handler::Works(call) if call.promotes);
         let runs = |node: &Node| node.on && (node.stage == Stage::Starting || promotes(node));
-        self.nodes.iter().any(runs)
+        self.nodes.iter().any(runs) || (0..2).any(|n| self.watched(n).wait != Wait::None)
     }
 
     /// Writes the constraint into the CIB, on both nodes if the cluster is connected.
@@ -501,9 +503,11 @@ impl World {
             return;
         }
         self.syncing = None;
-        for node in &mut self.nodes {
+        for n in [0, 1] {
+            let asks = !self.watched(n).peer_outdated;
+            let node = &mut self.nodes[n];
             node.answered = false;
-            if node.is_primary() {
+            if node.is_primary() && asks {
                 node.suspended = self.fencing || node.diskless;
                 node.handler = Handler::called(false);
             }

@@ -50,10 +50,11 @@ impl NodeView {
         Self {
             n,
             primary: node.is_primary(),
-            good: !node.partial && !node.diskless,
+            good: !node.partial && !node.diskless && (node.certain || world.witness.is_none()),
             linked: world.linked,
             equal: world.linked
                 && world.syncing.is_none()
+                && !world.watched(n).peer_outdated
                 && !world.nodes.iter().any(|node| node.diskless),
             peer_primary: world.linked && world.nodes[other(n)].is_primary(),
             suspended: node.suspended,

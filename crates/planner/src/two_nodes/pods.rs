@@ -9,7 +9,7 @@ use std::collections::BTreeSet;
 use two_node_ha_config::PodFailover;
 
 use super::model::*;
-use crate::workloads::{Fencings, KubeNode, Ledger, View, plan};
+use crate::workloads::{Fencings, KubeNode, Ledger, Presence, View, Watchdog, plan};
 
 /// What a node knows about its peer's last fencing.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
@@ -25,6 +25,25 @@ impl Evidence {
             Self::Spent => history(false).done,
             Self::Fresh => BTreeSet::new(),
         }))
+    }
+
+    /// What a fencing is worth with a witness.
+    pub fn after_watchdog(saw_member: bool) -> Self {
+        let run = "this one".to_owned();
+        let mut ledger = Self::Fresh
+            .ledger()
+            .with_member_in(saw_member.then(|| run.clone()));
+        let watchdog = Some(Watchdog {
+            run,
+            peer: Presence::Other,
+            confirmed: BTreeSet::new(),
+        });
+        ledger.asking();
+        let fencing = ledger.answered(&Fencings {
+            watchdog,
+            ..history(true)
+        });
+        fencing.map_or(Self::Spent, |_| Self::Fresh)
     }
 
     /// What remains after the peer was told that a voter runs.

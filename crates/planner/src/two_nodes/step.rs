@@ -90,6 +90,20 @@ pub enum Did {
     RequestRepeated(N),
     SnapshotDamaged(N),
     DiskFails(N),
+    // Only with a witness: faults and commands, then the other events.
+    CutOff(N),
+    WitnessFails,
+    WitnessRestarts,
+    Leaves(N),
+    GetsVote(N),
+    Resets(N),
+    WaitBegins(N),
+    WaitEnds(N),
+    Left(N),
+    ClusterStarts(N),
+    WitnessBack,
+    MetadataWritten(N),
+    CibWritten,
 }
 
 impl Did {
@@ -111,6 +125,10 @@ impl Did {
                 | Self::RequestRepeated(_)
                 | Self::SnapshotDamaged(_)
                 | Self::DiskFails(_)
+                | Self::CutOff(_)
+                | Self::WitnessFails
+                | Self::WitnessRestarts
+                | Self::Leaves(_)
         )
     }
 }
