@@ -10,6 +10,9 @@
 //!
 //! On the node that runs the voter the two units are not started. Resources keep running without Pacemaker. A Corosync
 //! that has just started and sees no other node has no quorum, and Pacemaker would stop the voter.
+//!
+//! With a witness, sbd resets a node long before [`GRACE`] is over if one of them fails after both have run. This
+//! thread then only meets those that fail at their start. It stops no unit, so sbd stays as it is.
 
 use std::sync::mpsc::{Receiver, RecvTimeoutError};
 use std::thread;
