@@ -54,16 +54,20 @@ fn a_peer_in_the_cluster_does_not_make_a_consistent_copy_the_newest() {
 }
 
 #[test]
-fn without_a_configuration_corosyncs_quorum_device_shows_the_witness() {
+fn corosyncs_quorum_device_shows_a_witness_that_the_configuration_lacks() {
     for (quorum, decided) in [
         ("    two_node: 1\n", "fenced"),
         ("    device {\n        model: net\n    }\n", "stale"),
     ] {
-        let node = booted_alone(Node::with_witness());
-        node.file("etc/two-node-ha.toml", "nonsense");
-        let text = format!("quorum {{\n{quorum}}}\n");
-        node.file("etc/corosync/corosync.conf", &text);
-        assert_eq!(decision(&node), decided);
+        for is_broken in [false, true] {
+            let node = booted_alone(Node::new("stonith", "20s"));
+            if is_broken {
+                node.file("etc/two-node-ha.toml", "nonsense");
+            }
+            let text = format!("quorum {{\n{quorum}}}\n");
+            node.file("etc/corosync/corosync.conf", &text);
+            assert_eq!(decision(&node), decided);
+        }
     }
 }
 
