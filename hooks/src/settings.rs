@@ -107,7 +107,9 @@ impl Settings {
 
     /// Whether the pair has a witness. Corosync keeps its quorum device until `apply` has followed the configuration.
     pub fn has_witness(&self, root: &Root) -> bool {
-        self.config.as_ref().is_some_and(|config| config.witness.is_some())
+        self.config
+            .as_ref()
+            .is_some_and(|config| config.witness.is_some())
             || std::fs::read_to_string(root.path(COROSYNC))
                 .is_ok_and(|text| text.lines().any(|line| line.trim() == "model: net"))
     }

@@ -97,12 +97,9 @@ pub fn waits_for_both(runner: &dyn Runner, config: &Config) -> Result<bool, Stri
     }
 }
 
-/// Gives this node a quorum by itself. The caller must have made sure that the peer is down, or both nodes could write.
-pub fn stop_waiting(runner: &dyn Runner, config: &Config) -> Result<(), String> {
-    let call = match config.witness {
-        Some(_) => Call::new("corosync-quorumtool", TIMEOUT).args(["-e", "1"]),
-        None => Call::new("corosync-cmapctl", TIMEOUT).args(["-s", CANCEL_KEY, "u8", "1"]),
-    };
+/// Cancels `wait_for_all`. The caller must have made sure that the peer is down, or both nodes could write.
+pub fn cancel_wait_for_all(runner: &dyn Runner) -> Result<(), String> {
+    let call = Call::new("corosync-cmapctl", TIMEOUT).args(["-s", CANCEL_KEY, "u8", "1"]);
     succeed(runner, &call).map(drop)
 }
 

@@ -26,7 +26,8 @@ pub fn list(paths: &Paths) -> Vec<Watchdog> {
     let read = |entry: fs::DirEntry| {
         let value = |name| fs::read_to_string(entry.path().join(name)).unwrap_or_default();
         // One that cannot be stopped would reset the node whenever Corosync is stopped.
-        let is_fit = !RESET_NOTHING.contains(&value("identity").trim()) && value("nowayout").trim() != "1";
+        let is_fit =
+            !RESET_NOTHING.contains(&value("identity").trim()) && value("nowayout").trim() != "1";
         is_fit.then(|| Watchdog {
             device: Path::new("/dev").join(entry.file_name()),
             is_hardware: entry.path().join("device").exists(),
@@ -88,7 +89,11 @@ pub mod tests {
         assert_eq!(provide(&paths, &runner), Ok("/dev/watchdog2".into()));
         add(root.path(), 3, "SP5100 TCO timer", "inactive");
         assert_eq!(provide(&paths, &runner), Ok("/dev/watchdog3".into()));
-        fs::write(root.path().join("sys/class/watchdog/watchdog3/nowayout"), "1\n").unwrap();
+        fs::write(
+            root.path().join("sys/class/watchdog/watchdog3/nowayout"),
+            "1\n",
+        )
+        .unwrap();
         assert_eq!(provide(&paths, &runner), Ok("/dev/watchdog2".into()));
         assert_eq!(runner.calls(), ["modprobe softdog nowayout=0"]);
     }

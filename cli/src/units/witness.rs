@@ -1,7 +1,8 @@
-//! `two-node-ha witness`: what sbd's unit and the quorum device call.
+//! `two-node-ha witness`: what sbd's unit, the quorum device and a unit of `alone` call.
 
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
+use std::time::Duration;
 
 use two_node_ha_command::System;
 use two_node_ha_disk::remove_file_if_there;
@@ -10,6 +11,7 @@ use two_node_ha_node::Paths;
 use two_node_ha_render::witness::WATCHDOG_LINK;
 
 use crate::commands::alone::copy::{self, Freshness};
+use crate::commands::alone::without_witness;
 use crate::config_file::{Selection, site};
 use crate::failure::Failure;
 use crate::output::{failed, finished};
@@ -24,11 +26,20 @@ pub enum Command {
     },
     /// Exit with 0 if this node should win when the nodes lose each other
     Prefer(Selection),
+    /// Wait for the other node, and have the witness count again after `alone`
+    Rejoin,
 }
 
 pub fn run(command: &Command) -> ExitCode {
     match command {
         Command::Watchdog { device } => finished(link(&Paths::from_env(), device.as_deref())),
+        Command::Rejoin => {
+            while without_witness::end(&System::new()) != Ok(true) {
+                std::thread::sleep(Duration::from_secs(5));
+            }
+            outln!("the other node is back, and the witness counts again");
+            ExitCode::SUCCESS
+        }
         Command::Prefer(selection) => match is_preferred(selection) {
             Ok(true) => ExitCode::SUCCESS,
             Ok(false) => ExitCode::FAILURE,

@@ -2,7 +2,8 @@
 
 use two_node_ha_config::{Config, Witness};
 
-pub(crate) const PROGRAM: &str = "/usr/bin/two-node-ha";
+/// The program that units and the quorum device call.
+pub const PROGRAM: &str = "/usr/bin/two-node-ha";
 
 /// The link to the watchdog that sbd uses. The numbers of the devices can change from one boot to the next.
 pub const WATCHDOG_LINK: &str = "/run/two-node-ha-watchdog";

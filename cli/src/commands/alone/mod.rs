@@ -9,6 +9,7 @@ pub mod copy;
 mod life;
 mod pods;
 mod steps;
+pub mod without_witness;
 
 use std::process::ExitCode;
 use std::time::{Duration, Instant};
@@ -140,7 +141,10 @@ fn go_on(
     let Site { config, runner, .. } = site;
     carry_out::confirm(runner, &seen.peer)?;
     if seen.waits {
-        quorum::stop_waiting(runner, config)?;
+        match config.witness {
+            Some(_) => without_witness::begin(runner)?,
+            None => quorum::cancel_wait_for_all(runner)?,
+        }
         seen.waits = false;
         outln!("  there is quorum; Pacemaker starts DRBD");
     }

@@ -59,11 +59,12 @@ pub(super) fn plan(o: &Observation, config: &Config) -> Decision {
         return ahead::promoted(o);
     }
     match &o.peer_report {
-        Asked::NotYet => Decision::act(
-            waiting_state(o),
-            vec![Step::AskPeer],
-            format!("whether {} runs a voter is not known yet", o.peer),
-        ),
+        Asked::NotYet => {
+            let reason = format!("whether {} runs a voter is not known yet", o.peer);
+            let asks = Decision::act(waiting_state(o), vec![Step::AskPeer], reason);
+            // A question to a dead peer takes longer than the pause until the next one.
+            started_alone::explain(o, config, asks)
+        }
         Asked::Silent(why) => {
             let reason = format!("{} does not answer: {why}", o.peer);
             started_alone::explain(o, config, Decision::wait(waiting_state(o), reason))

@@ -7,7 +7,7 @@ use super::Decision;
 use crate::condition::Kind;
 use crate::observation::{Observation, Role};
 
-/// Adds the reason to the decision of a node whose peer does not answer.
+/// Adds the reason to the decision of a node whose peer has not answered.
 pub(super) fn explain(o: &Observation, config: &Config, waits: Decision) -> Decision {
     let is_unproven = o.drbd.role == Role::Secondary && !o.drbd.up_to_date && !o.drbd.connected;
     if config.witness.is_none() || !is_unproven {

@@ -55,7 +55,7 @@ fn run(stage: &mut Stage) -> Result<()> {
     stage.lab.cut(Node::Witness)?;
     apply(stage, &usual, "[3/3]")?;
     for node in NODES {
-        let left = "pgrep -l '^sbd$|^corosync-qdev'; cibadmin --query --scope configuration | grep -e 'watchdog-timeout' -e fencing-level; true";
+        let left = "pgrep -l '^sbd$|^corosync-qdev' || true; cibadmin --query --scope configuration | grep -e watchdog-timeout -e fencing-level || true";
         let left = stage.lab.sh(node, left, SETTLE)?;
         ensure!(
             left.is_empty(),

@@ -1,6 +1,6 @@
 //! Both nodes of a pair with a witness lose their power, and one comes back.
 
-use super::witness_decides::start_writer;
+use super::witness_decides::{Fault, start_writer, suffer};
 use super::{SETTLE, Scenario, Stage, switch_on, whole_again};
 use crate::client::Lab;
 use crate::cluster::Node;
@@ -81,7 +81,11 @@ fn lose_both_others(stage: &mut Stage) -> Result<()> {
     lab.cut(last.peer())?;
     lab.wait_off(last, SETTLE)?;
     switch_on(lab, last)?;
-    lab.sh(last, "until crmadmin --dc_lookup; do sleep 1; done", SETTLE)?;
+    lab.sh(
+        last,
+        "until crm_mon -1 | grep -q 'Current DC: .*WITHOUT'; do sleep 1; done",
+        SETTLE,
+    )?;
     eprint!(
         "{}",
         lab.try_run(last, &["two-node-ha", "status"], SETTLE)?.out
@@ -100,11 +104,12 @@ fn lose_both_others(stage: &mut Stage) -> Result<()> {
     witness::switch_on(lab)?;
     let acks = writer.stop();
     whole_again(lab, last, &before, 0)?;
-    witness::wait_for_votes(lab, true)?;
+    super::cannot_take_over::wait_for_status(lab, last, 0, "can take over")?;
     ensure!(
         lab.status()?.node(last).boots == boots,
         "{last} was reset again"
     );
     stage.acks.extend(acks);
-    stage.check_writes()
+    // The second vote of `alone` is gone.
+    suffer(stage, Fault::PlugOfVoter).map(drop)
 }

@@ -37,3 +37,10 @@ fn that_is_not_said_without_a_witness_or_of_any_other_copy() {
         assert_eq!(plan(&o, &witness_config()).conditions, [], "{:?}", o.drbd);
     }
 }
+
+#[test]
+fn it_is_said_while_the_peer_is_asked_again() {
+    let mut o = alone();
+    o.peer_report = Asked::NotYet;
+    expect_raised("copy-may-be-older", &plan(&o, &witness_config()).conditions);
+}
