@@ -321,7 +321,8 @@ impl World {
     }
 }
 
-fn explore(without: Without, witness: bool) -> Result<HashSet<World>, String> {
+/// `witness` is the number of fencings with a witness, if there is one.
+fn explore(without: Without, witness: Option<u8>) -> Result<HashSet<World>, String> {
     let mut open = vec![World {
         membership: Membership::Member,
         fencings: 0,
@@ -336,8 +337,8 @@ fn explore(without: Without, witness: bool) -> Result<HashSet<World>, String> {
         node_changed: false,
         ledger: Ledger::new(None),
         agent: Agent::Idle,
-        witness: witness.then(|| Witness {
-            most_fencings: 1 + u8::from(std::env::var_os("TWO_NODE_HA_TEST_ALL").is_some()),
+        witness: witness.map(|most_fencings| Witness {
+            most_fencings,
             armed: true,
             ..Witness::default()
         }),
@@ -356,17 +357,18 @@ fn explore(without: Without, witness: bool) -> Result<HashSet<World>, String> {
 
 #[test]
 fn no_order_of_events_frees_the_name_of_a_running_pod_or_leaves_a_taint() {
-    holds(false);
+    holds(None);
 }
 
 #[test]
 fn with_a_witness_pods_move_after_the_fencing_of_a_member_or_a_confirmation_and_never_run_twice() {
-    holds(true);
+    holds(Some(1));
 }
 
-fn holds(witness: bool) {
+/// Returns the number of worlds.
+pub fn holds(witness: Option<u8>) -> usize {
     let worlds = explore(Without::Nothing, witness).unwrap_or_else(|harm| panic!("{harm}"));
-    println!("{} worlds", worlds.len());
+    let (count, witness) = (worlds.len(), witness.is_some());
     // An undisturbed agent ends its turn, in another one of these worlds.
     for world in worlds
         .into_iter()
@@ -389,6 +391,7 @@ fn holds(witness: bool) {
             assert_eq!((world.taint, world.pod), (Taint::Ours, None));
         }
     }
+    count
 }
 
 #[test]
@@ -400,7 +403,7 @@ fn each_safeguard_is_needed() {
         Without::SavedLedger,
         Without::NodeVersion,
     ] {
-        assert!(explore(without, false).is_err(), "{without:?}");
+        assert!(explore(without, None).is_err(), "{without:?}");
     }
 }
 
@@ -412,6 +415,6 @@ fn each_safeguard_for_a_watchdogs_fencing_is_needed() {
         Without::Leave,
         Without::NewMembership,
     ] {
-        assert!(explore(without, true).is_err(), "{without:?}");
+        assert!(explore(without, Some(1)).is_err(), "{without:?}");
     }
 }

@@ -7,7 +7,7 @@
 
 mod evidence;
 #[cfg(test)]
-mod explore;
+pub(crate) mod explore;
 mod idle_leases;
 mod progress;
 mod steps;

@@ -135,6 +135,10 @@ impl<'a> Story<'a> {
     }
 }
 
+fn is_thorough() -> bool {
+    std::env::var_os("TWO_NODE_HA_TEST_ALL").is_some()
+}
+
 fn agents(mutant: Mutant) -> Agents {
     Agents::new(witness_config(), mutant)
 }
@@ -153,13 +157,19 @@ fn needed(mutant: Mutant, begin: fn(Story<'_>) -> Story<'_>, faults: &[Did]) -> 
 #[test]
 fn no_fault_loses_a_write_makes_two_voters_or_runs_a_pod_twice() {
     let agents = agents(Mutant::None);
-    let is_thorough = std::env::var_os("TWO_NODE_HA_TEST_ALL").is_some();
-    let count = number("TWO_NODE_HA_MODEL_FAULTS").unwrap_or(if is_thorough { 2 } else { 1 });
+    let count = number("TWO_NODE_HA_MODEL_FAULTS").unwrap_or(if is_thorough() { 2 } else { 1 });
     for devices in [false, true] {
         let mut story = Story::new(&agents);
         story.world = story.world.with(|w| w.devices = devices);
         let what = format!("with a witness, devices: {devices}");
         story.holds(&what, u8::try_from(count).unwrap(), &FAULTS);
+    }
+}
+
+#[test]
+fn no_pod_runs_twice_after_a_second_fencing_either() {
+    if is_thorough() {
+        println!("{} worlds", crate::workloads::explore::holds(Some(2)));
     }
 }
 
