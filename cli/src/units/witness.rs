@@ -1,4 +1,4 @@
-//! `two-node-ha witness`: what sbd's unit, the quorum device and a unit of `alone` call.
+//! `two-node-ha witness`: what the cluster's units and the quorum device call.
 
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
@@ -26,6 +26,8 @@ pub enum Command {
     },
     /// Exit with 0 if this node should win when the nodes lose each other
     Prefer(Selection),
+    /// Take a secondary DRBD down that has lost its peer while no cluster watched
+    Doubt(Selection),
     /// Wait for the other node, and have the witness count again after `alone`
     Rejoin,
 }
@@ -33,6 +35,9 @@ pub enum Command {
 pub fn run(command: &Command) -> ExitCode {
     match command {
         Command::Watchdog { device } => finished(link(&Paths::from_env(), device.as_deref())),
+        Command::Doubt(selection) => {
+            finished(site(selection).and_then(|site| Ok(copy::doubt(&site.runner, &site.config)?)))
+        }
         Command::Rejoin => {
             while without_witness::end(&System::new()) != Ok(true) {
                 std::thread::sleep(Duration::from_secs(5));

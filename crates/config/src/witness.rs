@@ -8,6 +8,7 @@ use toml::de::DeTable;
 
 use crate::reader::{Fault, Reader};
 use crate::schema::{Config, FencingMode};
+use crate::units::format_duration;
 
 const SHORTEST: Duration = Duration::from_secs(5);
 /// The fencer has to end its wait within Pacemaker's `stonith-timeout` of a minute.
@@ -119,6 +120,21 @@ pub(crate) fn check(r: &mut Reader<'_>, c: &Config) {
             fault.help("remove this line"),
         );
     }
+    let fencing = witness.vote_wait() + witness.fencing_wait();
+    if c.hooks.fence_peer_deadline <= fencing {
+        let fault = Fault::from(format!(
+            "`fence_peer_deadline` ends before a fencing by the watchdog, which takes up to {}",
+            format_duration(fencing)
+        ));
+        let at = ["hooks.fence_peer_deadline", "witness.timeout"]
+            .into_iter()
+            .find(|key| r.given(key, 0));
+        r.warning_at(
+            at.unwrap_or("witness.address"),
+            0,
+            fault.help("raise hooks.fence_peer_deadline"),
+        );
+    }
     for (index, device) in c.fencing.devices.iter().enumerate() {
         if device.agent == "fence_sbd" {
             let fault = Fault::from("a witness runs sbd without a disk, and fence_sbd needs one");
@@ -173,6 +189,17 @@ mod tests {
             assert!(w.vote_wait() + w.timeout < w.fencing_wait(), "{line}");
             assert!(w.fencing_wait().as_secs() < 60, "{line}");
         }
+    }
+
+    #[test]
+    fn a_handler_that_gives_up_before_the_watchdog_has_fenced_is_warned_of() {
+        let text =
+            format!("{PAIR}witness.address = \"192.0.2.9\"\nhooks.fence_peer_deadline = \"20s\"");
+        let said = parse_with_warnings(&text, "t", Host::Any)
+            .unwrap()
+            .warnings
+            .to_string();
+        assert!(said.contains("takes up to 22s"), "{said}");
     }
 
     #[test]

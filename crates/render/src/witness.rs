@@ -1,4 +1,4 @@
-//! What a node needs for a witness, beside its part of `corosync.conf`: sbd's settings, and drop-ins for three units.
+//! What a node needs for a witness, beside its part of `corosync.conf`: sbd's settings, and drop-ins for four units.
 
 use two_node_ha_config::{Config, Witness};
 
@@ -9,16 +9,17 @@ pub const PROGRAM: &str = "/usr/bin/two-node-ha";
 pub const WATCHDOG_LINK: &str = "/run/two-node-ha-watchdog";
 
 /// The paths of the files, in the order of [`render`].
-pub const PATHS: [&str; 4] = [
+pub const PATHS: [&str; 5] = [
     "/etc/default/sbd",
     "/etc/systemd/system/sbd.service.d/two-node-ha-witness.conf",
+    "/etc/systemd/system/pacemaker.service.d/two-node-ha-witness.conf",
     "/etc/systemd/system/corosync.service.d/two-node-ha-witness.conf",
     "/etc/systemd/system/corosync-qdevice.service.d/two-node-ha-witness.conf",
 ];
 
 /// The files, the same on both nodes. One of them changes with each setting that needs a restart of the cluster.
 #[must_use]
-pub fn render(c: &Config, witness: &Witness) -> [String; 4] {
+pub fn render(c: &Config, witness: &Witness) -> [String; 5] {
     let (timeout, delay) = (witness.timeout.as_secs(), witness.fencing_wait().as_secs());
     let device = witness.watchdog.as_ref();
     let device = device.map_or(String::new(), |path| format!(" {}", path.display()));
@@ -38,6 +39,7 @@ SBD_TIMEOUT_ACTION=noflush,reboot
 "
         ),
         format!("[Service]\nExecStartPre={PROGRAM} witness watchdog{device}\n"),
+        format!("[Service]\nExecStartPre=-{PROGRAM} witness doubt\n"),
         "[Unit]\nWants=corosync-qdevice.service\n".to_owned(),
         format!(
             "# The witness at {endpoint} knows this pair as `{name}`.

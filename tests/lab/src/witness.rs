@@ -31,13 +31,18 @@ pub fn prepare(lab: &Lab, plan: &up::Plan) -> Result<()> {
     configure(lab, &with_fencing(&usual, &table())?)
 }
 
-/// The configuration with this text in place of its fencing, which is its end.
+/// The configuration with this text in place of its fencing and its witness.
 pub fn with_fencing(toml: &str, fencing: &str) -> Result<String> {
-    let start = toml.find("[witness]").or_else(|| toml.find("[fencing]"));
-    Ok(format!(
-        "{}{fencing}",
-        &toml[..start.context("the configuration has no fencing")?]
-    ))
+    let mut stays = true;
+    let rest = toml.split_inclusive('\n').filter(|line| {
+        if line.starts_with('[') {
+            stays = !line.contains("[fencing") && !line.contains("[witness]");
+        }
+        stays
+    });
+    let rest: String = rest.collect();
+    anyhow::ensure!(rest != toml, "the configuration has no fencing");
+    Ok(rest + fencing)
 }
 
 /// Gives both nodes this configuration.
