@@ -9,7 +9,7 @@ use similar::TextDiff;
 use two_node_ha_config::Config;
 use two_node_ha_disk::atomic;
 use two_node_ha_node::Paths;
-use two_node_ha_render::{corosync, multipath};
+use two_node_ha_render::{corosync, multipath, witness};
 
 use super::rendered::{self, secret};
 
@@ -77,10 +77,26 @@ pub fn corosync(config: &Config) -> Wanted {
     }
 }
 
+/// The files that the witness needs; none without one.
+pub fn of_witness(config: &Config) -> Vec<Wanted> {
+    let texts = config
+        .witness
+        .iter()
+        .flat_map(|one| witness::render(config, one));
+    let wanted = |(path, text): (&str, String)| Wanted {
+        path: path.into(),
+        mode: 0o644,
+        text,
+        effect: "two-node-ha apply".into(),
+        first: None,
+    };
+    witness::PATHS.into_iter().zip(texts).map(wanted).collect()
+}
+
 /// The files that this node needs, with this secret for DRBD.
 pub fn wanted_with(config: &Config, paths: &Paths, secret: Option<&str>) -> Vec<Wanted> {
     let mut files = vec![resource(config, secret), corosync(config)];
-    files.extend(super::witness::files(config));
+    files.extend(of_witness(config));
     let installed = |path: &&str| paths.at(Path::new(path)).exists();
     if ["/usr/sbin/multipathd", "/sbin/multipathd"]
         .iter()

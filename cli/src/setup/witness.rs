@@ -12,26 +12,13 @@ use two_node_ha_command::{Call, Runner, succeed};
 use two_node_ha_config::Config;
 use two_node_ha_disk::{atomic, effects};
 use two_node_ha_node::Paths;
-use two_node_ha_render::witness::{PATHS, render};
+use two_node_ha_render::witness::PATHS;
 
-use super::file::{self, State, Wanted};
+use super::file::{self, State, Wanted, of_witness};
 
 /// Where corosync-qdevice looks for its certificate.
 const DATABASE: &str = "/etc/corosync/qdevice/net/nssdb";
 const DATABASE_FILES: [&str; 2] = ["cert9.db", "key4.db"];
-
-/// The files that the witness needs; none without one.
-pub fn files(config: &Config) -> Vec<Wanted> {
-    let texts = config.witness.iter().flat_map(|one| render(config, one));
-    let wanted = |(path, text): (&str, String)| Wanted {
-        path: path.into(),
-        mode: 0o644,
-        text,
-        effect: "two-node-ha apply".into(),
-        first: None,
-    };
-    PATHS.into_iter().zip(texts).map(wanted).collect()
-}
 
 /// Whether this node has one of the drop-ins, which nobody else writes.
 fn is_installed(paths: &Paths) -> bool {
@@ -46,7 +33,7 @@ pub fn is_unapplied(config: &Config, paths: &Paths) -> bool {
         |file: &Wanted| matches!(file.state(paths), Ok(State::Missing | State::Differs(_)));
     paths.changing_witness().exists()
         || match config.witness {
-            Some(_) => files(config).iter().any(is_wrong),
+            Some(_) => of_witness(config).iter().any(is_wrong),
             None => is_installed(paths),
         }
 }
@@ -58,7 +45,7 @@ pub fn enable(runner: &dyn Runner) -> Result<(), String> {
     systemctl(runner, ["enable", "sbd"])
 }
 
-/// Undoes [`files`] and [`enable`], if this node has had a witness. With Debian's settings, sbd would keep Corosync from
+/// Undoes [`of_witness`] and [`enable`], if this node has had a witness. With Debian's settings, sbd would keep Corosync from
 /// starting, or reset a node that has lost its peer.
 pub fn take_back(paths: &Paths, runner: &dyn Runner) -> Result<(), String> {
     if !is_installed(paths) {
@@ -154,7 +141,7 @@ pub mod tests {
         let paths = Paths::rooted(root.path().into());
         assert!(!is_unapplied(&world::config(), &paths));
         assert!(is_unapplied(&config(""), &paths));
-        for file in files(&config("")) {
+        for file in of_witness(&config("")) {
             file.write(&paths).unwrap();
         }
         assert!(!is_unapplied(&config(""), &paths));
@@ -180,7 +167,7 @@ pub mod tests {
         let runner = Scripted::new().answer("systemctl", 0, "");
         take_back(&paths, &runner).unwrap();
         assert!(runner.calls().is_empty());
-        for file in files(&config("")) {
+        for file in of_witness(&config("")) {
             file.write(&paths).unwrap();
         }
         take_back(&paths, &runner).unwrap();

@@ -6,6 +6,11 @@ use std::path::{Path, PathBuf};
 use super::change::{brought, cluster};
 use super::{corosync, render, told};
 
+/// What Pacemaker notes by itself when sbd runs.
+const WITH_SBD: &str = r#"<configuration><crm_config><cluster_property_set id="cib-bootstrap-options">
+    <nvpair id="cib-bootstrap-options-have-watchdog" name="have-watchdog" value="true"/>
+    </cluster_property_set></crm_config></configuration>"#;
+
 /// A configuration with a witness, in which haone has a device of each of these levels.
 fn with_levels(dir: &Path, levels: &[u32]) -> PathBuf {
     let mut text = String::from(
@@ -39,7 +44,7 @@ fn corosync_takes_the_quorum_device_in_place_of_two_node() {
 #[test]
 fn the_watchdog_stays_the_last_level_as_devices_come_and_go() {
     let dir = tempfile::tempdir().unwrap();
-    let cib = cluster(dir.path(), &[]);
+    let cib = cluster(dir.path(), &[WITH_SBD]);
     for (levels, expected) in [
         (
             &[1, 5][..],

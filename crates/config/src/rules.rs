@@ -9,12 +9,13 @@ mod lasting;
 pub(crate) mod network;
 mod paths;
 mod times;
+mod witness;
 
 use std::path::Path;
 
 use crate::reader::{Fault, Reader};
 use crate::schema::{AfterSb, Config, FencingMode, LossAction, NoCopyPolicy, Transport};
-use crate::{suggest, witness};
+use crate::suggest;
 
 /// Applies all rules, with the warnings.
 pub(crate) fn check(r: &mut Reader<'_>, c: &Config) {

@@ -224,6 +224,7 @@ mod tests {
                  exists device name:r0 volume:0 minor:0 disk:UpToDate\nexists -\n"
             );
             let runner = two_node_ha_command::scripted::Scripted::new()
+                .file("/sys/module/drbd/version", "8.4.11")
                 .answer("drbdsetup events2", 0, state)
                 .answer("drbdadm down r0", 0, "");
             doubt(&runner, config).unwrap();

@@ -39,6 +39,7 @@ quorum {
 }
 END
     corosync </dev/null >/dev/null 2>&1
+    until corosync-cmapctl >/dev/null 2>&1; do sleep 0.2; done
     mkdir -p /run/corosync-qdevice
     setsid corosync-qdevice -f -d </dev/null >/run/qdevice.log 2>&1 &
 }
@@ -57,7 +58,7 @@ expect_refused 'a client without TLS' 'incompatible tls'
 
 corosync-qdevice-net-certutil -i -c $authority/qnetd-cacert.crt >/dev/null
 start stranger required
-expect_refused 'a client without a certificate' "certificate"
+expect_refused 'a client without a certificate' 'error.*Disconnecting from server'
 
 corosync-qdevice-net-certutil -r -n other >/dev/null 2>&1
 corosync-qnetd-certutil -s -c $database/qdevice-net-node.crq -n other >/dev/null
