@@ -51,7 +51,7 @@ impl ThisNode {
         };
         let checked = host.check(witness);
         host.is_open =
-            checked.map_err(|why| format!("the witness {}: {why}", host.login.host()))?;
+            checked.map_err(|why| format!("{}, the witness: {why}", host.login.host()))?;
         nodes.both(|_| Task::ReachWitness)?;
         Ok(Some(host))
     }
@@ -73,7 +73,7 @@ impl WitnessHost<'_> {
         let host = self.login.host();
         let certificate = self
             .issue()
-            .map_err(|why| format!("the witness {host}: {why}"))?;
+            .map_err(|why| format!("{host}, the witness: {why}"))?;
         nodes
             .both(|_| Task::Certificate(Some(certificate.clone())))
             .map(drop)
@@ -156,7 +156,8 @@ fn judge(found: &str, port: u16, name: &str, owner: &str) -> Result<bool, String
         ));
     }
     let is_open = tls != TLS_REQUIRED;
-    if is_open && value("Connected clients") != Some("0") {
+    // Its clients include those that it is about to refuse, such as nodes with the certificate of a former witness.
+    if is_open && value("Connected clusters") != Some("0") {
         return Err("it accepts clients without a certificate, and a restart would take the vote from those that are \
                     connected. When they all use TLS and are well: add `-s req` to COROSYNC_QNETD_OPTIONS in \
                     /etc/default/corosync-qnetd there, and restart it"
@@ -169,9 +170,9 @@ fn judge(found: &str, port: u16, name: &str, owner: &str) -> Result<bool, String
 mod tests {
     use super::*;
 
-    fn found(tls: &str, clients: u32, more: &str) -> Result<bool, String> {
+    fn found(tls: &str, clusters: u32, more: &str) -> Result<bool, String> {
         let text = format!(
-            "QNetd address:\t\t\t*:5403\nTLS:\t\t\t\t{tls}\nConnected clients:\t\t{clients}\nConnected clusters:\t\t1\n{more}"
+            "QNetd address:\t\t\t*:5403\nTLS:\t\t\t\t{tls}\nConnected clients:\t\t2\nConnected clusters:\t\t{clusters}\n{more}"
         );
         judge(&text, 5403, "ha", "ours")
     }
