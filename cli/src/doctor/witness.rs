@@ -10,7 +10,7 @@ use two_node_ha_render::witness::{PATHS, WATCHDOG_LINK};
 use super::setup::sbd_disk;
 use super::{Finding, Node, WITNESS};
 use crate::setup::watchdog;
-use crate::setup::witness::Certificate;
+use crate::setup::witness::{Certificate, SBD};
 
 const WATCHDOG: &str = "watchdog";
 
@@ -27,7 +27,7 @@ pub(super) fn examine(node: &Node<'_>) -> Vec<Finding> {
 pub(super) fn check_machine(node: &Node<'_>) -> Option<Finding> {
     let witness = node.config.witness.as_ref()?;
     let exists = |path: &Path| node.paths.at(path).exists();
-    let programs = ["/usr/sbin/corosync-qdevice", "/usr/sbin/sbd"];
+    let programs = ["/usr/sbin/corosync-qdevice", SBD];
     if !programs.iter().all(|program| exists(Path::new(program))) {
         return Some(Finding::bad(
             WITNESS,

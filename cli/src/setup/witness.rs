@@ -16,6 +16,7 @@ use two_node_ha_render::witness::PATHS;
 
 use super::file::{self, State, Wanted, of_witness};
 
+pub const SBD: &str = "/usr/sbin/sbd";
 /// Where corosync-qdevice looks for its certificate.
 const DATABASE: &str = "/etc/corosync/qdevice/net/nssdb";
 const DATABASE_FILES: [&str; 2] = ["cert9.db", "key4.db"];
@@ -45,13 +46,21 @@ pub fn enable(runner: &dyn Runner) -> Result<(), String> {
     systemctl(runner, ["enable", "sbd"])
 }
 
+/// Keeps sbd from starting, if it is installed.
+pub fn disable(paths: &Paths, runner: &dyn Runner) -> Result<(), String> {
+    match paths.at(Path::new(SBD)).exists() {
+        true => systemctl(runner, ["disable", "sbd"]),
+        false => Ok(()),
+    }
+}
+
 /// Undoes [`of_witness`] and [`enable`], if this node has had a witness. With Debian's settings, sbd would keep Corosync from
 /// starting, or reset a node that has lost its peer.
 pub fn take_back(paths: &Paths, runner: &dyn Runner) -> Result<(), String> {
     if !is_installed(paths) {
         return Ok(());
     }
-    systemctl(runner, ["disable", "sbd"])?;
+    disable(paths, runner)?;
     PATHS
         .iter()
         .try_for_each(|path| file::take_back(&paths.at(Path::new(path))))
@@ -131,6 +140,12 @@ pub mod tests {
         parse(&toml(more), "t", Host::Node("haone")).unwrap()
     }
 
+    pub fn install_sbd(paths: &Paths) {
+        let program = paths.at(Path::new(SBD));
+        fs::create_dir_all(program.parent().unwrap()).unwrap();
+        fs::write(program, "").unwrap();
+    }
+
     pub fn certificate() -> Certificate {
         Certificate(["one", "two"].map(|end| STANDARD.encode(format!("SQLite format 3 {end}"))))
     }
@@ -164,6 +179,7 @@ pub mod tests {
         let settings = root.path().join("etc/default/sbd");
         fs::create_dir_all(settings.parent().unwrap()).unwrap();
         fs::write(&settings, "SBD_OPTS=\n").unwrap();
+        install_sbd(&paths);
         let runner = Scripted::new().answer("systemctl", 0, "");
         take_back(&paths, &runner).unwrap();
         assert!(runner.calls().is_empty());

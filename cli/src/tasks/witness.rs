@@ -66,8 +66,10 @@ impl Node<'_> {
             return Err("Pacemaker runs again, so Corosync is not stopped".into());
         }
         self.run("systemctl", &["stop", "corosync"])?;
-        if self.config.witness.is_some() {
-            witness::enable(self.runner)?;
+        match self.config.witness {
+            Some(_) => witness::enable(self.runner)?,
+            // Debian has enabled it, also on a node that an interrupted change has not reached.
+            None => witness::disable(self.paths, self.runner)?,
         }
         self.write_files()
     }
@@ -115,5 +117,29 @@ mod tests {
         let switch = |node: &Node<'_>| node.switch_witness();
         assert_eq!(take(&pacemaker("activating", true), switch), (false, false));
         assert!(take(&pacemaker("inactive", true), switch).1);
+    }
+
+    #[test]
+    fn a_change_that_is_taken_back_before_any_file_was_written_starts_no_sbd() {
+        let root = tempfile::tempdir().unwrap();
+        std::fs::create_dir(root.path().join("etc")).unwrap();
+        let (paths, runner) = (
+            Paths::rooted(root.path().into()),
+            pacemaker("inactive", true),
+        );
+        witness::tests::install_sbd(&paths);
+        let node = Node {
+            config: &two_node_ha_planner::world::config(),
+            toml: two_node_ha_planner::world::TOML,
+            paths: &paths,
+            runner: &runner,
+        };
+        node.switch_witness().unwrap();
+        assert!(
+            runner
+                .calls()
+                .iter()
+                .any(|call| call.starts_with("systemctl disable sbd"))
+        );
     }
 }

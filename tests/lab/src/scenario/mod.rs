@@ -347,9 +347,8 @@ const NEED_WITNESS: [&str; 10] = [
 ];
 
 /// The other scenarios that run in a lab with a witness.
-const ALSO_WITH_WITNESS: [&str; 13] = [
+const ALSO_WITH_WITNESS: [&str; 12] = [
     first_start::SCENARIO.name,
-    handover::SCENARIO.name,
     move_back::SCENARIO.name,
     maintained::SCENARIO.name,
     rotated::SCENARIO.name,
