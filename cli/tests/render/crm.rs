@@ -31,6 +31,22 @@ pub(crate) fn elements(file: &Path) -> BTreeSet<String> {
         .collect()
 }
 
+/// Has crmsh load what is rendered for the configuration into the CIB's file.
+pub(crate) fn load(cib: &Path, config: &Path) {
+    let commands = cib.with_extension("commands");
+    fs::write(&commands, render(config, &["pacemaker", "--format", "crm"])).unwrap();
+    // Forced: the agents of a real node are not installed here.
+    let out = program(
+        Command::new("crm")
+            .args(["-F", "configure", "load", "update"])
+            .arg(&commands)
+            .env("CIB_file", cib)
+            .env("HOME", cib.parent().unwrap()),
+        "crmsh",
+    );
+    assert!(out.status.success(), "{config:?}: {}", told(&out));
+}
+
 #[test]
 fn crmsh_makes_the_same_cluster_as_cibadmin() {
     for (name, config) in cases() {
@@ -42,28 +58,8 @@ fn crmsh_makes_the_same_cluster_as_cibadmin() {
 
         let by_crm = dir.path().join("crm.xml");
         cib::empty(&by_crm);
-        let commands = dir.path().join("commands");
-        fs::write(
-            &commands,
-            render(&config, &["pacemaker", "--format", "crm"]),
-        )
-        .unwrap();
-        // Forced: the agents of a real node are not installed here.
-        let out = program(
-            Command::new("crm")
-                .args(["-F", "configure", "load", "update"])
-                .arg(&commands)
-                .env("CIB_file", &by_crm)
-                .env("HOME", dir.path()),
-            "crmsh",
-        );
-        assert!(out.status.success(), "{name}: {}", told(&out));
-        assert_eq!(
-            elements(&by_crm),
-            elements(&by_cibadmin),
-            "{name}: {}",
-            told(&out)
-        );
+        load(&by_crm, &config);
+        assert_eq!(elements(&by_crm), elements(&by_cibadmin), "{name}");
     }
 }
 

@@ -4,7 +4,7 @@ use std::fs;
 use std::path::{Path, PathBuf};
 
 use super::change::{brought, cluster};
-use super::{corosync, render, told};
+use super::{corosync, crm, render, told};
 
 /// What Pacemaker notes by itself when sbd runs.
 const WITH_SBD: &str = r#"<configuration><crm_config><cluster_property_set id="cib-bootstrap-options">
@@ -69,9 +69,49 @@ fn the_watchdog_stays_the_last_level_as_devices_come_and_go() {
         assert_eq!(all, expected);
         for property in [
             "no-quorum-policy\" value=\"suicide",
-            "stonith-watchdog-timeout\" value=\"16s",
+            "stonith-watchdog-timeout\" value=\"16\"",
         ] {
             assert!(text.contains(property), "{property}");
         }
+    }
+}
+
+#[test]
+fn levels_that_crmsh_has_made_are_replaced_and_not_doubled() {
+    let dir = tempfile::tempdir().unwrap();
+    let (cib, config) = (
+        cluster(dir.path(), &[WITH_SBD]),
+        with_levels(dir.path(), &[1]),
+    );
+    let levels = || {
+        let mut all = crm::elements(&cib);
+        all.retain(|element| element.starts_with("fencing-level"));
+        (
+            fs::read_to_string(&cib)
+                .unwrap()
+                .matches("<fencing-level")
+                .count(),
+            all,
+        )
+    };
+    crm::load(&cib, &config);
+    let by_crm = levels();
+    assert_eq!(by_crm.0, 2);
+    brought(&cib, &render(&config, &["pacemaker"]));
+    assert_eq!(levels(), by_crm);
+}
+
+#[test]
+fn pcs_gets_no_id_for_a_level_and_no_unit_for_the_watchdog_since_it_refuses_both() {
+    let dir = tempfile::tempdir().unwrap();
+    let script = render(
+        &with_levels(dir.path(), &[1]),
+        &["pacemaker", "--format", "pcs"],
+    );
+    for words in [
+        "level add 2 haone watchdog --force\n",
+        " stonith-watchdog-timeout=16\n",
+    ] {
+        assert!(script.contains(words), "{script}");
     }
 }

@@ -172,7 +172,13 @@ impl<'a, 'i> Obsolete<'a, 'i> {
 
     fn is_our_level(&self, level: Element<'_, '_>, former: &HashSet<&str>) -> bool {
         let target = level.attribute("target").unwrap_or_default();
+        // crmsh and pcs choose the id themselves.
+        let has_witness = self
+            .model
+            .descendants()
+            .any(|e| e.attribute("name") == Some("stonith-watchdog-timeout"));
         level.attribute("id") == Some(&format!("fl-{target}-watchdog"))
+            || has_witness && devices(level).eq(["watchdog"])
             || devices(level).all(|device| self.wanted.contains(device) || former.contains(device))
     }
 

@@ -270,7 +270,8 @@ pub fn model(c: &Config, unmounting: Unmounting) -> Model {
         pair("node-action-limit", NODE_ACTION_LIMIT),
     ];
     if let Some(witness) = &c.witness {
-        let wait = time(witness.fencing_wait());
+        // Without a unit, which pcs 0.11 refuses here.
+        let wait = witness.fencing_wait().as_secs().to_string();
         properties.push(pair("stonith-watchdog-timeout", wait));
     }
     let mut levels = Vec::new();

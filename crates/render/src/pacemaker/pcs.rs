@@ -72,7 +72,7 @@ pub fn render(m: &Model) -> String {
         let mut words = format!("stonith level add {} {} {devices}", level.index, level.node);
         // pcs knows only devices that are resources.
         if level.id.ends_with(super::fencing::WATCHDOG) {
-            words += &format!(" id={} --force", level.id);
+            words += " --force";
         }
         line(&mut out, &words, |_| {});
     }
