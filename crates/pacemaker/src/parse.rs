@@ -183,7 +183,9 @@ fn node(element: Element<'_, '_>) -> Result<Node, Error> {
         name: required(element, "name")?.to_owned(),
         id: required(element, "id")?.to_owned(),
         online: required_flag(element, "online")?,
-        standby: flag(element, "standby") || flag(element, "standby_onfail"),
+        // Pacemaker also says that of every node that is joining.
+        standby: (flag(element, "standby") || flag(element, "standby_onfail"))
+            && !flag(element, "pending"),
         unclean: required_flag(element, "unclean")?,
         pending: flag(element, "pending"),
         maintenance: flag(element, "maintenance"),

@@ -127,6 +127,17 @@ fn maintenance_mode_and_standby_are_seen() {
 }
 
 #[test]
+fn a_node_that_is_joining_is_not_on_standby() {
+    let status = parse_crm_mon(
+        r#"<pacemaker-result api-version="2.30" request="crm_mon"><summary><current_dc present="false"/></summary>
+        <nodes><node name="beta" id="2" online="true" standby="true" pending="true" unclean="false" expected_up="true"/></nodes>
+        <resources/><status code="0" message="OK"/></pacemaker-result>"#,
+    );
+    let node = &status.unwrap().nodes[0];
+    assert!(node.pending && !node.standby);
+}
+
+#[test]
 fn a_failed_start_is_a_failure_with_its_reason() {
     for status in both_versions!("failover-failed") {
         let unit = status.instances("ha_k8s_failover_service").next().unwrap();

@@ -47,7 +47,12 @@ fn find_absent_nodes(pair: &PairStatus, status: &Status) -> Vec<Condition> {
     let config = &pair.config;
     let names = config.nodes.iter().map(|node| node.name.as_str());
     let mut all = Vec::new();
-    for away in names.filter(|name| !status.node(name).is_some_and(|node| node.online)) {
+    let has_joined = |name| {
+        status
+            .node(name)
+            .is_some_and(|node| node.online && !node.pending)
+    };
+    for away in names.filter(|name| !has_joined(*name)) {
         if started_alone(status) && !pair.is_outvoted() {
             let or = config
                 .witness

@@ -80,7 +80,7 @@ fn check_devices(pair: &PairStatus, status: &Status, target: &str) -> Vec<Condit
     let may_run = status.with_quorum != Some(false)
         && status
             .node(fencer)
-            .is_some_and(|node| node.online && !node.standby);
+            .is_some_and(|node| node.online && !node.standby && !node.pending);
     // A failure expires before the next start has failed, so a device that is stopped counts without one.
     let is_down = |device: &FenceDevice| may_run && !is_running(pair, status, device);
     let level_fails = |level| devices.iter().any(|one| one.level == level && is_down(one));

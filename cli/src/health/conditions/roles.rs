@@ -50,7 +50,7 @@ fn check_spare(pair: &PairStatus, spare: &Node) -> Option<Condition> {
     let state = spare.state().or_else(|| pair.busy_as(spare));
     let is_silent = state.is_none() && spare.status.as_ref().is_err_and(|why| !why.answers());
     if pair.is_away(spare)
-        || member.is_some_and(|node| node.standby)
+        || member.is_some_and(|node| node.standby || node.pending)
         || is_silent
         || state == Some(State::Blocked)
     {

@@ -182,6 +182,10 @@ fn a_node_that_is_out_of_service_has_one_condition_and_not_its_consequences() {
     pair.nodes[1].status.as_mut().unwrap().drbd.connected = false;
     let all = pair.conditions();
     assert_eq!(all, [expect_raised("standby", &all)]);
+    let joining = &mut pair.cluster.as_mut().unwrap().nodes[1];
+    (joining.standby, joining.pending) = (false, true);
+    let all = pair.conditions();
+    assert_eq!(all, [expect_raised("node-away", &all)]);
 
     let mut pair = on(
         "haone",
