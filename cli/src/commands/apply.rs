@@ -20,6 +20,7 @@ use crate::commands::r#move as planned;
 use crate::config_file::{Selection, choose};
 use crate::failure::Failure;
 use crate::output::failed;
+use crate::pair::ThisNode;
 use crate::setup::cluster::{self, ClusterState};
 use crate::setup::file::{self, State, Wanted};
 use crate::setup::rendered::secret;
@@ -60,7 +61,7 @@ const FIRST: Duration = Duration::from_secs(15 * 60);
 const JOIN: Duration = Duration::from_secs(90);
 
 pub fn run(args: &Args) -> ExitCode {
-    match configured(args).and_then(|(site, bytes)| go(args, &site, &bytes)) {
+    match configured(args).and_then(|(this, bytes)| go(args, &this, &bytes)) {
         Ok(true) => ExitCode::SUCCESS,
         Ok(false) => exit::PENDING.into(),
         Err(error) => failed(error),
@@ -68,7 +69,7 @@ pub fn run(args: &Args) -> ExitCode {
 }
 
 /// This node, and the bytes of its configuration.
-fn configured(args: &Args) -> Result<(Site, Vec<u8>), Failure> {
+fn configured(args: &Args) -> Result<(ThisNode, Vec<u8>), Failure> {
     let paths = Paths::from_env();
     let chosen = choose(&args.selection, &paths)?;
     if let Some(fallback) = chosen.fallback {
@@ -78,11 +79,16 @@ fn configured(args: &Args) -> Result<(Site, Vec<u8>), Failure> {
         )
         .into());
     }
-    Ok((Site::new(paths, chosen.config)?, chosen.bytes))
+    let toml = String::from_utf8(chosen.bytes.clone()).unwrap_or_default();
+    Ok((
+        ThisNode::new(Site::new(paths, chosen.config)?, toml),
+        chosen.bytes,
+    ))
 }
 
 /// Runs `apply`. Returns `true` if no change remains pending.
-pub(super) fn go(args: &Args, site: &Site, bytes: &[u8]) -> Result<bool, Failure> {
+pub(super) fn go(args: &Args, this: &ThisNode, bytes: &[u8]) -> Result<bool, Failure> {
+    let site = &this.site;
     if let Some(why) = moved_by_hand(site) {
         return Err(why.into());
     }
@@ -90,7 +96,7 @@ pub(super) fn go(args: &Args, site: &Site, bytes: &[u8]) -> Result<bool, Failure
         return Err(format!("nothing was applied: {PATH} has no [witness]").into());
     }
     if args.renew_witness || crate::setup::witness::is_unapplied(&site.config, &site.paths) {
-        return witness::change(args, site, bytes);
+        return witness::change(args, this);
     }
     let _lock = (!args.options.dry_run)
         .then(|| pair::lock(&site.paths))

@@ -38,20 +38,19 @@ enum Step {
 }
 
 /// Returns whether all is done.
-pub(super) fn change(args: &Args, site: &Site, bytes: &[u8]) -> Result<bool, Failure> {
+pub(super) fn change(args: &Args, this: &ThisNode) -> Result<bool, Failure> {
+    let site = &this.site;
     let config = &site.config;
     if never_set_up(&site.paths) {
         return Err(
             "nothing was applied: `two-node-ha init` sets a new pair up with its witness".into(),
         );
     }
-    let toml = String::from_utf8(bytes.to_vec())
-        .ok()
-        .filter(|text| !text.is_empty());
-    let toml = toml.ok_or_else(|| {
-        format!("nothing was applied: a witness is changed only by {PATH} itself")
-    })?;
-    let this = ThisNode::new(site.with_config(config.clone())?, toml);
+    if this.toml.is_empty() {
+        return Err(
+            format!("nothing was applied: a witness is changed only by {PATH} itself").into(),
+        );
+    }
     let pair = this.log_in(args.options.ssh.as_deref())?;
     let nodes = pair.nodes();
     errln!("checking both nodes …");

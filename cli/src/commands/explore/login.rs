@@ -10,6 +10,7 @@ use two_node_ha_config::{Host, parse};
 use two_node_ha_host::lock::Lock;
 use two_node_ha_node::Paths;
 
+use super::witness;
 use super::world::{On, STRANGER, Trouble, World};
 use crate::pair::{self, Channel, Remote, Transport};
 use crate::tasks::{Answer, Ask, Cluster, NodeState, Task, answer};
@@ -30,7 +31,13 @@ impl Transport for On {
         }))
     }
 
-    fn log_in(&self, _: &str, _: &Paths) -> Result<Box<dyn Remote>, String> {
+    fn log_in(&self, to: &str, _: &Paths) -> Result<Box<dyn Remote>, String> {
+        if to == witness::ADDRESS {
+            if self.world().has(Trouble::NoWitness) {
+                return Err("no route to host".into());
+            }
+            return Ok(Box::new(witness::Login));
+        }
         let remote = self.remote();
         if !self.world().machines[remote.node].is_on {
             return Err("no route to host".into());
@@ -78,6 +85,7 @@ fn changes(task: &Task) -> bool {
         task,
         Task::Run { .. }
             | Task::Look
+            | Task::ReachWitness
             | Task::Replication
             | Task::HasDatabases
             | Task::OwnJoinOptions
@@ -110,6 +118,7 @@ impl On {
             }
             Task::Command(words) => (self.typed)(self, &words.join(" ")).map(|()| Answer::Done)?,
             Task::LackingAddresses(_) => Answer::Lacking(Vec::new()),
+            Task::ReachWitness => Answer::Done,
             Task::JoinToken => Answer::Text("token".into()),
             Task::RemovePeer => self.world().remove_peer(node)?,
             Task::Join { .. } => {

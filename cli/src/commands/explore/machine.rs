@@ -18,6 +18,13 @@ use crate::commands::remove::databases;
 use crate::setup::file;
 use crate::setup::rendered::secret;
 
+/// What Corosync has started with.
+#[derive(Debug, Clone, Copy)]
+pub struct Corosync {
+    pub has_device: bool,
+    pub has_sbd: bool,
+}
+
 #[derive(Debug)]
 pub struct Machine {
     _root: TempDir,
@@ -25,6 +32,8 @@ pub struct Machine {
     pub name: &'static str,
     pub disk: Disk,
     pub is_on: bool,
+    pub corosync: Option<Corosync>,
+    pub sbd_enabled: bool,
     pub pacemaker: bool,
     /// How often Pacemaker was started.
     pub starts: u32,
@@ -58,6 +67,8 @@ impl Machine {
             paths,
             name,
             is_on: true,
+            corosync: None,
+            sbd_enabled: false,
             pacemaker: false,
             starts: 0,
             standby: false,
@@ -124,6 +135,15 @@ impl Machine {
             file.write(&self.paths).unwrap();
         }
         (self.pacemaker, self.agent) = (true, true);
+        self.start_corosync();
+    }
+
+    pub fn start_corosync(&mut self) {
+        let text = fs::read_to_string(self.at("/etc/corosync/corosync.conf")).unwrap_or_default();
+        self.corosync.get_or_insert(Corosync {
+            has_device: text.contains("model: net"),
+            has_sbd: self.sbd_enabled,
+        });
     }
 
     pub fn at(&self, path: impl AsRef<Path>) -> PathBuf {

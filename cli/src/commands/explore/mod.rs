@@ -11,6 +11,7 @@ mod machine;
 mod programs;
 mod states;
 mod typing;
+mod witness;
 mod world;
 
 use clap::CommandFactory as _;
@@ -38,6 +39,7 @@ const LINES: &[(&str, &[&str])] = &[
             "well",
             "spare dead",
             "voter removed first",
+            "with a witness",
             "first start has failed",
             "voter's removal cut between its files",
         ],
@@ -46,18 +48,32 @@ const LINES: &[(&str, &[&str])] = &[
     ("purge --yes", &["both removed"]),
     ("clean --yes", &["well"]),
     ("apply --dry-run", &[]),
+    (
+        "apply --yes",
+        &[
+            "a dead witness is to be removed",
+            "a witness is to be added",
+        ],
+    ),
+    (
+        "apply --yes --renew-witness",
+        &["a witness is to be added", "with a witness"],
+    ),
     ("apply --yes --interrupt", &["well"]),
     ("clear", &["well"]),
     ("maintenance off hatwo", &["well"]),
     ("move hatwo", &["well"]),
-    ("maintenance on haone", &["well"]),
+    ("maintenance on haone", &["well", "with a witness"]),
     (
         "maintenance on hatwo",
         &["well", "spare stale", "spare dead"],
     ),
     ("drill fencing --yes", &["well"]),
     ("drill failover --yes", &["well"]),
-    ("rotate --yes", &["well", "mark of a rotation"]),
+    (
+        "rotate --yes",
+        &["well", "mark of a rotation", "with a witness"],
+    ),
     ("rotate --dry-run", &["well"]),
     (
         "refresh --yes --channel 1.35-classic/stable",
@@ -84,6 +100,7 @@ const LINES: &[(&str, &[&str])] = &[
             "new machine of a newer patch",
             "new machine",
             "new machine with the key",
+            "with a witness, new machine",
         ],
     ),
     (
@@ -92,7 +109,7 @@ const LINES: &[(&str, &[&str])] = &[
     ),
     (
         "readdress 10.0.0.1=10.0.1.1 10.0.0.2=10.0.1.2 --yes",
-        &["well"],
+        &["well", "with a witness"],
     ),
     ("readdress 10.0.0.2=10.0.1.2 --dry-run", &["well"]),
     (

@@ -116,6 +116,14 @@ impl World {
                 let offer = |minor| format!("1.{minor}-classic/stable: v1.{minor}.2 ({minor}02)\n");
                 (32..=36).map(offer).collect::<String>() + "tracking: " + BRANCH
             }
+            [
+                "systemctl",
+                "show",
+                _,
+                "--property=ActiveState",
+                "pacemaker",
+            ] => if m.pacemaker { "active" } else { "inactive" }.into(),
+            ["crm_resource", "--wait", ..] => String::new(),
             ["systemctl", "show", ..] => m.starts.to_string(),
             ["ssh-keygen", "-Y", "sign", .., key] => format!("{}\n{input}", read(&m.at(key))),
             ["ssh-keygen", "-Y", "verify", .., signers, "-s", signature] => {
@@ -138,7 +146,7 @@ impl World {
             ["findmnt" | "journalctl" | "corosync-cmapctl", ..] => {
                 return Some(Err("there is none".into()));
             }
-            _ => return None,
+            _ => self.answer_of_witness(node, words)?,
         }))
     }
 
@@ -157,6 +165,15 @@ impl World {
                 m.disk.set_flags(Flags::UpToDate)
             }
             ["mkfs.ext4", ..] => m.disk.set_volume(Some(Volume::default())),
+            ["crm_attribute", _, _, _, "maintenance-mode", verb, ..] => {
+                self.maintenance = *verb == "--update";
+                // The model's CIB never differs, so this stands for the change that comes before.
+                self.fences_by_watchdog |= !self.maintenance && self.config.witness.is_some();
+            }
+            ["crm_attribute", .., "stonith-watchdog-timeout", "--delete"] => {
+                self.fences_by_watchdog = false
+            }
+            ["crm_attribute", .., "no-quorum-policy", _, _] => {}
             ["crm_standby", verb, .., name] => {
                 self.machines[index(name)].standby = *verb == "--update"
             }
@@ -200,6 +217,9 @@ impl World {
     }
 
     fn systemctl(&mut self, node: usize, verb: &str, units: &[&str]) {
+        if units.contains(&"sbd") {
+            self.machines[node].sbd_enabled = verb == "enable";
+        }
         let runs = match verb {
             "start" | "restart" => true,
             "stop" | "disable" => false,
@@ -210,7 +230,17 @@ impl World {
             // Without a configuration there are no units, and Corosync finds no cluster.
             let is_set_up = m.paths.config().exists();
             match unit.trim_end_matches(".service") {
-                "pacemaker" if runs => (m.pacemaker, m.starts) = (is_set_up, m.starts + 1),
+                "corosync" if verb == "start" => m.start_corosync(),
+                // A restart names Pacemaker, too.
+                "corosync" => {
+                    m.corosync = None;
+                    self.stop_pacemaker(node);
+                    self.check_watchdogs();
+                }
+                "pacemaker" if runs => {
+                    (m.pacemaker, m.starts) = (is_set_up, m.starts + 1);
+                    m.start_corosync();
+                }
                 "pacemaker" => self.stop_pacemaker(node),
                 "two-node-ha-k8s" => m.agent = runs && is_set_up,
                 "snap.k8s.k8s-dqlite" => m.services = runs,
@@ -289,8 +319,10 @@ impl World {
         let devices: String = self.config.fencing.devices.iter().map(device).collect();
         format!(
             "<pacemaker-result api-version=\"2.30\" request=\"crm_mon\"><summary><current_dc present=\"true\" name=\"haone\" \
-             with_quorum=\"true\"/></summary><nodes>{}</nodes><resources>{devices}</resources>\
+             with_quorum=\"true\"/><cluster_options maintenance-mode=\"{}\"/></summary><nodes>{}</nodes>\
+             <resources>{devices}</resources>\
              <status code=\"0\" message=\"OK\"/></pacemaker-result>",
+            self.maintenance,
             self.machines[..2].iter().map(node).collect::<String>()
         )
     }

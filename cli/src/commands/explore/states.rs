@@ -2,16 +2,19 @@
 
 use std::fs;
 
+use two_node_ha_config::{Host, parse};
 use two_node_ha_host::store::Record as _;
 
 use super::disk::{Flags, Volume};
 use super::machine::Machine;
 use super::typing::typed;
+use super::witness;
 use super::world::Trouble::{self, *};
 use super::world::{On, TOML, World};
 use crate::pair;
 use crate::setup::dated;
 use crate::setup::rendered::secret;
+use crate::setup::witness::SBD;
 use crate::tasks::Readdressing;
 
 type State = (&'static str, fn(&On));
@@ -156,6 +159,17 @@ pub const STATES: &[State] = &[
     ("old mark of a restore, spare dead", |on| {
         old_restore(on).world().switch_off(1)
     }),
+    ("a witness is to be added", |on| {
+        _ = configure_witness(on, true)
+    }),
+    ("with a witness", |on| _ = add_witness(on)),
+    ("with a witness, new machine", |on| {
+        _ = new_machine(add_witness(on))
+    }),
+    ("witness away", |on| _ = with(add_witness(on), &[NoWitness])),
+    ("a dead witness is to be removed", |on| {
+        _ = configure_witness(with(add_witness(on), &[NoWitness]), false)
+    }),
     ("crm_mon fails", |on| _ = with(on, &[Fails("crm_mon")])),
     ("crm_mon and the peer are slow", |on| {
         _ = with(on, &[Hangs("crm_mon"), NoChannel])
@@ -187,6 +201,27 @@ fn with<'a>(on: &'a On, troubles: &[Trouble]) -> &'a On {
 
 fn on_both(on: &On, change: impl Fn(&Machine)) {
     on.world().machines.iter().for_each(change);
+}
+
+/// Changes the file on both nodes. Debian enables sbd when it is installed.
+fn configure_witness(on: &On, is_wanted: bool) -> &On {
+    let mut toml = TOML.clone();
+    if is_wanted {
+        toml += &format!("[witness]\naddress = \"{}\"\n", witness::ADDRESS);
+    }
+    let mut world = on.world();
+    world.config = parse(&toml, "", Host::Node("haone")).unwrap();
+    for m in &mut world.machines {
+        m.write(two_node_ha_config::PATH, &toml);
+        m.write(SBD, "");
+        m.sbd_enabled = true;
+    }
+    on
+}
+
+fn add_witness(on: &On) -> &On {
+    typed(configure_witness(on, true), "apply --yes").unwrap();
+    on
 }
 
 fn remove<'a>(on: &'a On, nodes: &[usize]) -> &'a On {

@@ -186,7 +186,7 @@ fn carry_out(on: &On, line: &str) -> Result<(), Failure> {
     match &line {
         Line::Init(args) => init::go(args, this)?.then_some(()).ok_or("exit 3".into()),
         Line::Alone(args) => alone::go(args, site),
-        Line::Apply(args) => apply::go(args, site, this.toml.as_bytes())?
+        Line::Apply(args) => apply::go(args, this, this.toml.as_bytes())?
             .then_some(())
             .ok_or("exit 3".into()),
         Line::Clear => clear::go(site),

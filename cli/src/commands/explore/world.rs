@@ -37,6 +37,7 @@ pub enum Trouble {
     /// This program runs into its time limit.
     Hangs(&'static str),
     NoApi,
+    NoWitness,
     OlderPeer,
     ThirdNode,
     Upgrade,
@@ -54,6 +55,9 @@ pub struct World {
     pub troubles: Vec<Trouble>,
     /// Whether Pacemaker has the resources.
     pub loaded: bool,
+    pub maintenance: bool,
+    /// Whether Pacemaker has `stonith-watchdog-timeout`.
+    pub fences_by_watchdog: bool,
     pub voter: Option<usize>,
     /// By the constraint of a move.
     pub preferred: Option<usize>,
@@ -159,6 +163,8 @@ impl World {
             machines: machines.into(),
             troubles: Vec::new(),
             loaded: false,
+            maintenance: false,
+            fences_by_watchdog: false,
             voter: None,
             preferred: None,
             acknowledged: 1,
@@ -210,18 +216,20 @@ impl World {
     pub fn switch_off(&mut self, node: usize) {
         let m = &mut self.machines[node];
         (m.is_on, m.pacemaker, m.drbd, m.agent, m.services) = (false, false, false, false, false);
+        m.corosync = None;
         self.advance();
     }
 
     pub fn boot(&mut self, node: usize) {
         let m = &mut self.machines[node];
         (m.is_on, m.pacemaker, m.agent, m.services) = (true, true, true, true);
+        m.start_corosync();
         self.advance();
     }
 
     pub fn stop_pacemaker(&mut self, node: usize) {
         let m = &mut self.machines[node];
-        m.drbd &= !std::mem::take(&mut m.pacemaker);
+        m.drbd &= !std::mem::take(&mut m.pacemaker) || self.maintenance;
     }
 
     pub fn is_connected(&self) -> bool {
@@ -241,7 +249,7 @@ impl World {
 
     pub fn advance(&mut self) {
         for m in &mut self.machines[..2] {
-            if m.pacemaker && self.loaded {
+            if m.pacemaker && self.loaded && !self.maintenance {
                 m.drbd = !m.standby && m.disk.flags().is_some();
             }
             let copies = fs::read_dir(m.at(&self.config.hooks.copy_dir)).map_or(0, Iterator::count);
@@ -249,6 +257,7 @@ impl World {
                 .extend((copies > m.last_look.0).then_some(m.last_look.1));
             m.last_look = (copies, m.disk.volume().unwrap_or_default().data);
         }
+        self.check_watchdogs();
         self.resynchronise();
         self.place_voter();
         self.take_a_write();
@@ -303,7 +312,7 @@ impl World {
             .voter
             .filter(may_run)
             .or((0..2).filter(may_run).find(may_start));
-        if next == self.voter {
+        if next == self.voter || self.maintenance {
             return;
         }
         if let Some(last) = std::mem::replace(&mut self.voter, next) {
