@@ -31,7 +31,7 @@ use crate::site::Site;
 pub enum Command {
     /// Fence the spare's node, to see that its fence device works and that it comes back
     ///
-    /// Writes continue. Run it on the voter's node.
+    /// Writes wait until it counts as fenced. Run it on the voter's node.
     Fencing(Args),
     /// Fence the voter's node, to see how long the API is down and that everything comes back
     ///
@@ -111,7 +111,7 @@ fn announce(site: &Site, kind: Kind, node: &str) -> Result<(), String> {
             "reset by sbd"
         },
         match kind {
-            Kind::Fencing => " Writes continue here.",
+            Kind::Fencing => " Writes wait until it counts as fenced, and then continue here.",
             Kind::Failover => " Until this node has taken over, the API does not answer.",
         }
     );
@@ -279,7 +279,8 @@ fn takeover(picture: &PairStatus) -> Option<Result<(), String>> {
     let voter = picture.voter()?;
     Some(voter.here.then_some(()).ok_or_else(|| format!(
         "{0} was fenced, but had booted before this node took over, and is the voter again: the takeover is not tested. \
-         `stonith_admin --fence {0}` switches it off instead; switch it on when `two-node-ha status` shows the voter here",
+         `--unplug` or, with a fence device, `stonith_admin --fence {0}` keeps it off; switch it on when \
+         `two-node-ha status` shows the voter here",
         voter.name
     )))
 }

@@ -16,22 +16,21 @@ pub const SCENARIO: Scenario = Scenario {
 
 pub const UNPLUGGED: Scenario = Scenario {
     name: "drill-unplugged",
-    proves: "with a witness, a drill has sbd reset the spare, and another one times the voter's pulled plug",
+    proves: "with a witness, drills have sbd reset the spare and the voter, and another one times the voter's pulled plug",
     run: with_witness,
 };
 
 fn with_witness(stage: &mut Stage) -> Result<()> {
     let lab = &stage.lab;
-    let voter = agent::voter(lab, SETTLE)?;
+    let first = agent::voter(lab, SETTLE)?;
     let writer = super::witness_decides::start_writer(stage)?;
     lab.auto_boot(true)?;
-    let said = lab.run(
-        voter,
-        &["two-node-ha", "drill", "fencing", "--yes"],
-        SETTLE * 2,
-    );
+    for (from, kind) in [(first, "fencing"), (first.peer(), "failover")] {
+        let drill = ["two-node-ha", "drill", kind, "--yes"];
+        eprint!("{}", lab.run(from, &drill, SETTLE * 2)?);
+    }
     lab.auto_boot(false)?;
-    eprint!("{}", said?);
+    let voter = first.peer();
     let until = |words| {
         lab.sh(
             voter.peer(),

@@ -22,6 +22,13 @@ use std::time::{Duration, Instant, SystemTime};
 /// A SIGKILLed kernel is gone in milliseconds; this is for a host that swaps.
 const DEATH_LIMIT: Duration = Duration::from_secs(20);
 
+/// What the console says at a reboot, at a reset by sbd or Pacemaker, and at one by the watchdog.
+const RESTARTS: [&str; 3] = [
+    "reboot: Restarting system",
+    "sysrq: Resetting",
+    "softdog: Initiating system reboot",
+];
+
 /// One node, for its whole life in the lab.
 pub struct Machine {
     node: Node,
@@ -268,7 +275,8 @@ impl Machine {
         let cut = state.kernel.take().is_some_and(|k| k.cut);
         let code = status.ok().and_then(|s| s.code());
         // User Mode Linux exits 0 in both cases; its last console lines tell them apart.
-        let rebooted = !cut && last_words(console).contains("reboot: Restarting system");
+        let last = last_words(console);
+        let rebooted = !cut && RESTARTS.iter().any(|words| last.contains(words));
         let end = if rebooted { End::Reboot } else { End::Off };
         let why = match (cut, rebooted, code) {
             (true, ..) => "power cut".to_owned(),
