@@ -49,6 +49,8 @@ Before=pacemaker.service
 StartLimitIntervalSec=0
 
 [Service]
+# Corosync first has to find a peer that runs. Else this node could take the vote from it, and have it reset.
+ExecStartPre=/bin/sleep {timeout}
 Restart=always
 RestartSec=1
 "

@@ -11,12 +11,23 @@ use crate::site::Site;
 pub fn require_none(site: &Site, picture: &PairStatus) -> Result<(), String> {
     let peer = &site.peer.name;
     let Some(sign) = sign_of_life(picture, peer).or_else(|| answers(site)) else {
-        return Ok(());
+        return require_witness_asked(picture);
     };
     Err(format!(
         "{peer} is alive: {sign}. Nothing was done: two nodes that write independently lose the writes of one of them. \
          Power {peer} off first"
     ))
+}
+
+/// The quorum device starts some seconds after Corosync, and before Pacemaker. Until then no vote for the peer shows.
+fn require_witness_asked(picture: &PairStatus) -> Result<(), String> {
+    match &picture.cluster {
+        Err(why) if picture.config.witness.is_some() => Err(format!(
+            "nothing was done: Pacemaker does not answer ({why}), so the witness may not have been asked yet. First: \
+             `systemctl start corosync pacemaker`, and then this command again"
+        )),
+        Ok(_) | Err(_) => Ok(()),
+    }
 }
 
 /// Asks the person, and then looks again: the peer may have booted while the question stood.
@@ -78,6 +89,20 @@ mod tests {
     use crate::health::picture::WitnessState;
     use crate::health::quorum::Votes;
     use crate::health::situations::{healthy, on, silent};
+
+    #[test]
+    fn with_a_witness_the_lack_of_a_sign_counts_only_once_pacemaker_runs() {
+        let mut picture = crate::health::situations::healthy();
+        let stopped = Err(crate::health::silence::NoCluster::Stopped(
+            "not connected".into(),
+        ));
+        let running = std::mem::replace(&mut picture.cluster, stopped);
+        assert_eq!(require_witness_asked(&picture), Ok(()));
+        picture.config = two_node_ha_planner::world::witness_config();
+        assert!(require_witness_asked(&picture).is_err());
+        picture.cluster = running;
+        assert_eq!(require_witness_asked(&picture), Ok(()));
+    }
 
     #[test]
     fn any_sign_of_the_peer_shows_that_it_is_alive() {

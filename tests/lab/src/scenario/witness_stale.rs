@@ -40,8 +40,18 @@ fn start_each_alone(stage: &mut Stage) -> Result<()> {
         missing(before.supervisor, newest, &acks)?.is_empty(),
         "{newest} lacks writes"
     );
+
+    // The node that waits has the vote, and is not reset for the one that the witness would prefer.
+    lab.cut(newest)?;
     switch_on(lab, stale)?;
-    whole_again(lab, newest, &before, 0)?;
+    lab.sh(
+        stale,
+        "until crm_mon -1 | grep -q 'with quorum'; do sleep 1; done",
+        SETTLE,
+    )?;
+    switch_on(lab, newest)?;
+    ensure!(lab.status()?.node(stale).on, "{stale} was reset");
+    whole_again(lab, agent::voter(lab, SETTLE)?, &before, 0)?;
     stage.acks.extend(acks);
     stage.check_writes()
 }
