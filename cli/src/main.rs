@@ -20,6 +20,7 @@ mod setup;
 mod site;
 mod tasks;
 mod units;
+mod without_witness;
 mod workloads;
 
 use std::ffi::OsString;

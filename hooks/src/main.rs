@@ -80,6 +80,7 @@ fn main() -> ExitCode {
     let request = HandlerRequest::new(handler, argument.as_deref(), env);
     let call = Arc::new(Call::new(request, root));
     let watchdog = Watchdog::start(Arc::clone(&call));
+    let refusal = handlers::mark_target(&call).err();
     let settings = Settings::load(&call.root);
     let deadline = settings.deadline(&call.request.handler);
     watchdog.set_deadline(deadline);
@@ -89,7 +90,7 @@ fn main() -> ExitCode {
     while call.root.hangs() {
         std::thread::park();
     }
-    let answer = handlers::answer(&call, &settings);
+    let answer = refusal.unwrap_or_else(|| handlers::answer(&call, &settings));
     finish::finish(&call, &answer, &settings)
 }
 

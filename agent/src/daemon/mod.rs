@@ -6,6 +6,7 @@
 //! systemd's watchdog and for periodic checks, such as those of the datastore.
 
 mod configuration;
+mod confirmation;
 mod corosync;
 #[cfg(test)]
 mod crash;
@@ -212,6 +213,7 @@ pub fn run(chosen: ChosenConfig, paths: Paths) -> Result<(), String> {
     corosync::start(&paths, &peer.name, changes)?;
     let ports = ports::start(&config, &paths, (&node, &peer))?;
     let client = Client::new(&config, &peer, &paths);
+    confirmation::start(&paths, &config, client.clone())?;
     let shared = Arc::new(Shared::new(
         Arc::clone(&config),
         paths.clone(),

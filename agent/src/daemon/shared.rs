@@ -242,6 +242,11 @@ impl Shared {
         let permit = works.then(|| self.volume.permit()).flatten();
         let mut all = conditions::find(&self.paths, &self.config, permit.is_some(), time::now());
         drop(permit);
+        all.extend(super::confirmation::check(
+            &self.paths,
+            &self.config,
+            &status.drbd,
+        ));
         let has_etcd = self.config.k8s.datastore() == Database::Etcd;
         if has_etcd && works && status.state == State::PrimaryRunning {
             let etcd = EtcdClient::new(&self.paths, &self.config, &self.node, alarms::LIMIT);

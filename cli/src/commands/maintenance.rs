@@ -6,7 +6,6 @@ use std::time::Duration;
 use two_node_ha_command::{Call, Runner, succeed};
 use two_node_ha_config::Node;
 
-use super::alone::copy;
 use super::r#move;
 use super::until_both::until_both;
 use crate::config_file::{Selection, site};
@@ -83,13 +82,6 @@ pub(super) fn go(command: &Command, site: &Site) -> Result<(), Failure> {
             Ok(())
         }
         (None, false) => {
-            if site.config.witness.is_some()
-                && picture_of(site)
-                    .cluster
-                    .is_ok_and(|cluster| cluster.maintenance_mode)
-            {
-                copy::doubt(&site.runner, &site.config)?;
-            }
             maintenance(&site.runner, false)?;
             outln!("Pacemaker manages the cluster again; waiting until either node can take over");
             until_both(site, within, PairStatus::has_spare)

@@ -3,6 +3,7 @@
 #[cfg(test)]
 mod channels;
 pub mod conditions;
+pub mod copy;
 pub mod gather;
 mod newest;
 mod outlook;

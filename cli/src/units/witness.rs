@@ -4,18 +4,19 @@ use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 use std::time::Duration;
 
-use two_node_ha_command::System;
+use two_node_ha_command::{Runner, System};
+use two_node_ha_copies::unconfirmed::Unconfirmed;
 use two_node_ha_disk::remove_file_if_there;
-use two_node_ha_drbd::Resource;
+use two_node_ha_drbd::{Resource, query};
 use two_node_ha_node::Paths;
 use two_node_ha_render::witness::WATCHDOG_LINK;
 
-use crate::commands::alone::copy::{self, Freshness};
-use crate::commands::alone::without_witness;
 use crate::config_file::{Selection, site};
 use crate::failure::Failure;
+use crate::health::copy::{self, Freshness};
 use crate::output::{failed, finished};
 use crate::setup::watchdog;
+use crate::without_witness;
 
 #[derive(Debug, Clone, clap::Subcommand)]
 pub enum Command {
@@ -26,7 +27,7 @@ pub enum Command {
     },
     /// Exit with 0 if this node should win when the nodes lose each other
     Prefer(Selection),
-    /// Take a secondary DRBD down that has lost its peer while no cluster watched
+    /// Mark the copy of the volume as unconfirmed, if DRBD is up before Pacemaker
     Doubt(Selection),
     /// Wait for the other node, and have the witness count again after `alone`
     Rejoin,
@@ -36,7 +37,12 @@ pub fn run(command: &Command) -> ExitCode {
     match command {
         Command::Watchdog { device } => finished(link(&Paths::from_env(), device.as_deref())),
         Command::Doubt(selection) => {
-            finished(site(selection).and_then(|site| Ok(copy::doubt(&site.runner, &site.config)?)))
+            let resource = site(selection).map(|site| site.config.volume.resource.clone());
+            finished(doubt(
+                &Paths::from_env(),
+                &System::new(),
+                resource.ok().as_deref(),
+            ))
         }
         Command::Rejoin => {
             while without_witness::end(&System::new()) != Ok(true) {
@@ -66,6 +72,17 @@ fn link(paths: &Paths, device: Option<&Path>) -> Result<(), Failure> {
     Ok(())
 }
 
+/// DRBD counts as up unless it is known to be down.
+fn doubt(paths: &Paths, runner: &dyn Runner, resource: Option<&str>) -> Result<(), Failure> {
+    let unconfirmed = Unconfirmed::new(&paths.run());
+    unconfirmed.enable()?;
+    let is_down = |name| query::now(runner).is_ok_and(|state| state.resource(name).is_none());
+    if !resource.is_some_and(is_down) {
+        unconfirmed.mark("pacemaker-start")?;
+    }
+    Ok(())
+}
+
 fn is_preferred(selection: &Selection) -> Result<bool, Failure> {
     let site = site(selection)?;
     let name = &site.config.volume.resource;
@@ -83,7 +100,33 @@ fn should_win(resource: &Resource, peer_without_copy: bool) -> bool {
 
 #[cfg(test)]
 mod tests {
+    use two_node_ha_command::scripted::Scripted;
+
     use super::*;
+
+    #[test]
+    fn a_copy_is_marked_at_the_start_of_pacemaker_unless_drbd_is_known_to_be_down() {
+        for (resource, code, is_marked) in [
+            (Some("r0"), 0, true),
+            (Some("r1"), 0, false),
+            (Some("r1"), 20, true),
+            (None, 0, true),
+        ] {
+            let root = tempfile::tempdir().unwrap();
+            let paths = Paths::rooted(root.path().into());
+            let runner = Scripted::new()
+                .file("/sys/module/drbd/version", "8.4.11")
+                .answer(
+                    "drbdsetup events2",
+                    code,
+                    "exists resource name:r0 role:Secondary suspended:no\nexists -\n",
+                );
+            doubt(&paths, &runner, resource).unwrap();
+            let unconfirmed = Unconfirmed::new(&paths.run());
+            assert_eq!(unconfirmed.is_marked(), is_marked, "{resource:?} {code}");
+            assert!(unconfirmed.directory().exists());
+        }
+    }
 
     #[test]
     fn a_node_without_a_good_copy_never_wins_and_a_spare_only_against_such_a_one() {

@@ -35,6 +35,7 @@ mod sparse;
 mod store;
 mod sys;
 pub mod time;
+pub mod unconfirmed;
 
 #[cfg(test)]
 mod tests;

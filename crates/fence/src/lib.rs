@@ -8,7 +8,6 @@ pub mod decide;
 mod disks;
 mod reasons;
 pub mod situation;
-pub mod unfence;
 mod view;
 
 pub use decide::decide;

@@ -105,6 +105,16 @@ pub fn not_compared(subject: &Subject, disks: &Disks) -> String {
     )
 }
 
+/// DRBD calls the copy UpToDate, and the peer has not confirmed that.
+pub fn unconfirmed(subject: &Subject) -> String {
+    let Subject { peer, .. } = subject;
+    format!(
+        "{peer} has not confirmed this node's copy since the last resync or the start of Pacemaker, and may have \
+         written more: this node must not go on alone; answered 1. Bring {peer} back. If that is not possible: \
+         `two-node-ha alone`"
+    )
+}
+
 /// Pacemaker does not run on this node.
 pub fn no_cluster(s: &Situation<'_>, why: &str) -> String {
     format!(

@@ -5,7 +5,6 @@
 //! executes what is decided until there is an answer.
 
 mod disks;
-mod resync;
 mod run;
 mod unfence;
 
@@ -16,6 +15,7 @@ use std::path::Path;
 use std::time::Duration;
 
 use two_node_ha_command::Runner;
+use two_node_ha_copies::unconfirmed::Unconfirmed;
 use two_node_ha_drbd::Decision;
 use two_node_ha_node::RUN;
 use two_node_ha_pacemaker::{consent, lock};
@@ -75,16 +75,6 @@ pub fn unfence(call: &Call, settings: &Settings) -> Answer {
     unfence::unfence(&programs, &subject, &minors)
 }
 
-/// Keeps the target of a resync from being promoted, if the pair has a witness. This does not wait for the handlers'
-/// lock, which an overtaken fence-peer may hold.
-pub fn before_resync(call: &Call, settings: &Settings) -> Result<(), String> {
-    if !settings.has_witness(&call.root) {
-        return Ok(());
-    }
-    let programs = Programs::new(&call.root);
-    resync::exclude_target(&programs, &subject(call, settings, &programs)?)
-}
-
 /// Takes the lock of the resource's handlers. Without the lock the handler goes on: Pacemaker creates the constraint
 /// atomically.
 fn take_lock(
@@ -124,9 +114,11 @@ fn subject(call: &Call, settings: &Settings, programs: &Programs) -> Result<Subj
         Some((me, peer)) => (me, Some(peer)),
         None => (host, request.peer.names.first().cloned()),
     };
+    let (witness, run) = (settings.has_witness(&call.root), call.root.path(RUN));
     Ok(Subject {
-        witness: settings.has_witness(&call.root),
-        consent: consent::is_given(&call.root.path(RUN), &resource),
+        witness,
+        consent: consent::is_given(&run, &resource),
+        unconfirmed: witness && Unconfirmed::new(&run).is_marked(),
         resource,
         me,
         peer: peer.ok_or("neither /etc/two-node-ha.toml nor DRBD provides the peer's name")?,

@@ -13,7 +13,6 @@ use two_node_ha_pacemaker::{FencingConstraint, query};
 use super::disks;
 use crate::call::chain;
 use two_node_ha_fence::answer::{Answer, Level};
-use two_node_ha_fence::unfence::is_left_to_peer;
 use two_node_ha_fence::{Data, Disks, Subject};
 
 /// The time limit of one program.
@@ -25,7 +24,9 @@ const ATTEMPTS: usize = 3;
 /// Deletes the constraints of this resource if both nodes have the same, current data. The constraints are read before
 /// the state of the data; [`mod@two_node_ha_pacemaker::fence`] explains why.
 ///
-/// A constraint that the peer may rely on is left to the peer's own unfence-peer, or to its agent.
+/// The constraint of a primary peer is left to the peer's own unfence-peer, or to its agent. The primary relies on its
+/// constraint as soon as *it* loses the link. This node may notice the loss seconds later, and until then still sees
+/// both copies connected and in sync.
 pub fn unfence(runner: &dyn Runner, subject: &Subject, minors: &[u32]) -> Answer {
     let later = "; the agent removes it later";
     let constraints = constraints(runner, &subject.resource);
@@ -69,15 +70,11 @@ pub fn unfence(runner: &dyn Runner, subject: &Subject, minors: &[u32]) -> Answer
     }
     if let Some(theirs) = constraints
         .iter()
-        .find(|constraint| is_left_to_peer(subject, &disks, constraint))
+        .find(|constraint| disks.peer_primary && constraint.forbids(&subject.me))
     {
-        let role = if disks.peer_primary {
-            ", which is the primary"
-        } else {
-            ""
-        };
         let reason = format!(
-            "both nodes are UpToDate, and the constraint {} belongs to {}{role}: it is left to {} to remove it",
+            "both nodes are UpToDate, and the constraint {} belongs to {}, which is the primary: it is left to {} \
+             to remove it",
             theirs.id, subject.peer, subject.peer
         );
         return Answer::ignored(Level::Info, reason);

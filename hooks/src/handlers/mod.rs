@@ -13,12 +13,14 @@ use crate::settings::Settings;
 use two_node_ha_drbd::Handler;
 use two_node_ha_fence::answer::{Answer, Level};
 
+pub use resync::mark_target;
+
 pub fn answer(call: &Call, settings: &Settings) -> Answer {
     let request = &call.request;
     let action = settings.loss_action(&request.handler);
     match &request.handler {
         Handler::BeforeResyncTarget => resync::before_target(call, settings),
-        Handler::BeforeResyncSource => resync::before_source(call, settings),
+        Handler::BeforeResyncSource => resync::before_source(),
         Handler::AfterResyncTarget => resync::after_target(call, settings),
         Handler::FencePeer => fence::fence(call, settings),
         Handler::UnfencePeer => fence::unfence(call, settings),

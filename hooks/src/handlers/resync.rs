@@ -3,11 +3,12 @@
 use std::time::{Duration, Instant};
 
 use two_node_ha_config::{Config, NoCopyPolicy};
+use two_node_ha_copies::unconfirmed::Unconfirmed;
 use two_node_ha_copies::{Cleanup, Copies, Limits, LocalDisk, Protection, Refused};
-use two_node_ha_drbd::{Decision, ReadOnly};
+use two_node_ha_drbd::{Decision, Handler, ReadOnly};
+use two_node_ha_node::RUN;
 
 use crate::call::Call;
-use crate::fence;
 use crate::settings::Settings;
 use two_node_ha_fence::answer::{Answer, Code, Level, ResyncCode};
 
@@ -17,6 +18,21 @@ const ANSWER_MARGIN: Duration = Duration::from_secs(1);
 const ANSWER_FRACTION: u32 = 10;
 
 const ABOUT: &str = "this node's data is about to be overwritten by the peer's";
+
+/// Marks the copy of a resync's target as [`Unconfirmed`], or returns the refusal of the resync. This reads no disk: at
+/// the deadline the resync begins, whatever has been done by then.
+pub fn mark_target(call: &Call) -> Result<(), Answer> {
+    if call.request.handler != Handler::BeforeResyncTarget {
+        return Ok(());
+    }
+    Unconfirmed::new(&call.root.path(RUN)).mark("resync").map_err(|why| {
+        let reason = format!(
+            "{ABOUT}, and nothing would keep this node from taking over too early: {why}. The resync is refused and \
+             the connection dropped. Fix the cause, then `drbdadm connect` the resource"
+        );
+        Answer::new(Code::Resync(ResyncCode::Refuse), Decision::Refuse, reason).with_level(Level::Error)
+    })
+}
 
 /// This node's data is about to be overwritten by the peer's. A protected copy is made first; if that fails,
 /// `hooks.no_copy` decides whether the resync proceeds.
@@ -90,18 +106,15 @@ fn proceed(decision: Decision, level: Level, reason: String) -> Answer {
     Answer::new(Code::Resync(ResyncCode::Proceed), decision, reason).with_level(level)
 }
 
-/// The peer's data is about to be overwritten by this node's. The resync begins even without its constraint: a refusal
-/// would leave the pair with one copy.
-pub fn before_source(call: &Call, settings: &Settings) -> Answer {
-    let about = "the peer's data is about to be overwritten by this node's";
-    match fence::before_resync(call, settings) {
-        Ok(()) => proceed(Decision::Proceed, Level::Info, about.to_owned()),
-        Err(why) => proceed(
-            Decision::Proceed,
-            Level::Warning,
-            format!("{about}; no constraint keeps the peer from being promoted meanwhile: {why}"),
-        ),
-    }
+/// The peer's data is about to be overwritten by this node's.
+pub fn before_source() -> Answer {
+    let reason = "the peer's data is about to be overwritten by this node's";
+    Answer::new(
+        Code::Resync(ResyncCode::Proceed),
+        Decision::Proceed,
+        reason.to_owned(),
+    )
+    .with_level(Level::Info)
 }
 
 /// DRBD also calls this handler after a resync that failed. Only the state of the disk shows the difference, and old

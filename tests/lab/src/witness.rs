@@ -9,6 +9,7 @@ use anyhow::{Context, Result};
 use std::fs;
 
 pub const TOML: &str = "/etc/two-node-ha.toml";
+const UNCONFIRMED: &str = "/run/two-node-ha/unconfirmed";
 
 /// The witness boots from the nodes' image, and runs none of their services.
 const BOOT: [&str; 4] = [
@@ -115,4 +116,16 @@ pub fn wait_for_votes(lab: &Lab, wanted: bool) -> Result<()> {
             )
         },
     )
+}
+
+/// Waits until the node's peer has confirmed its copy, without which it does not take over.
+pub fn wait_for_confirmation(lab: &Lab, node: Node) -> Result<()> {
+    wait::until(&format!("{node}'s copy to be confirmed"), SETTLE, || {
+        let marks = lab.run(node, &["ls", UNCONFIRMED], COMMAND)?;
+        Ok(if marks.is_empty() {
+            Seen::Ready(())
+        } else {
+            Seen::NotYet(marks)
+        })
+    })
 }

@@ -7,7 +7,7 @@ use two_node_ha_config::Config;
 use two_node_ha_host::wait;
 use two_node_ha_pacemaker::{FencingConstraint, fence};
 
-use super::copy::{Freshness, attached, worth};
+use crate::health::copy::{Freshness, attached, worth};
 
 const COMMAND: Duration = Duration::from_secs(60);
 /// Timeout for Pacemaker to schedule DRBD's start and attach the disk on a busy node.

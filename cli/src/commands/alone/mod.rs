@@ -5,17 +5,16 @@
 
 mod carry_out;
 mod contact;
-pub mod copy;
 mod life;
 mod pods;
 mod steps;
-pub mod without_witness;
 
 use std::process::ExitCode;
 use std::time::{Duration, Instant};
 
 use two_node_ha_command::Runner;
 use two_node_ha_config::Config;
+use two_node_ha_copies::unconfirmed::Unconfirmed;
 use two_node_ha_host::wait;
 use two_node_ha_pacemaker::consent;
 
@@ -24,9 +23,10 @@ use super::until_both::until_both;
 use crate::config_file::{Selection, site};
 use crate::failure::Failure;
 use crate::health::picture::PairStatus;
-use crate::health::{picture_of, quorum};
+use crate::health::{copy, picture_of, quorum};
 use crate::output::finished;
 use crate::site::Site;
+use crate::without_witness;
 use steps::{AloneStep, Seen};
 
 /// Continue without the other node, after you have made sure that it is off
@@ -72,6 +72,7 @@ pub(super) fn go(args: &Args, site: &Site) -> Result<(), Failure> {
         peer: peer.clone(),
         waits: waits(runner, config)?,
         copy: copy::look(runner, &config.volume.resource)?,
+        unconfirmed: config.witness.is_some() && Unconfirmed::new(&site.paths.run()).is_marked(),
         contact: contact::last(runner),
     };
     let given_up = args.give_up.is_some();
@@ -87,7 +88,7 @@ pub(super) fn go(args: &Args, site: &Site) -> Result<(), Failure> {
     }
     outln!();
     let mut agreed = given_up;
-    if left.contains(&AloneStep::TakeCopy) && !agreed {
+    if left.iter().any(AloneStep::needs_consent) && !agreed {
         agree(args, &seen).map_err(|why| format!("nothing was done: {why}"))?;
         agreed = true;
     }
@@ -153,8 +154,12 @@ fn go_on(
     let older = seen
         .copy
         .is_some_and(|copy| copy.worth == copy::Freshness::Older);
-    if steps::left(seen, given_up)?.contains(&AloneStep::TakeCopy) {
+    let left = steps::left(seen, given_up)?;
+    if left.iter().any(AloneStep::needs_consent) {
         agreed(seen)?;
+        Unconfirmed::new(&site.paths.run()).list()?.remove()?;
+    }
+    if left.contains(&AloneStep::TakeCopy) {
         let worth = seen.copy.map(|copy| copy.worth);
         let _consent = consent::give(&site.paths.run(), &config.volume.resource)?;
         carry_out::take_copy(runner, config, &seen.here, worth, given_up)?;

@@ -4,7 +4,7 @@ use std::time::SystemTime;
 
 use two_node_ha_config::format_time;
 
-use super::copy::{Copy, Freshness};
+use crate::health::copy::{Copy, Freshness};
 
 /// The state of both nodes before the first step.
 #[derive(Debug, Clone)]
@@ -15,6 +15,8 @@ pub struct Seen {
     pub waits: bool,
     /// This node's copy of the volume, if its state is known already.
     pub copy: Option<Copy>,
+    /// Whether the peer has yet to confirm that copy.
+    pub unconfirmed: bool,
     /// The last time at which both copies were the same.
     pub contact: Option<SystemTime>,
 }
@@ -27,6 +29,15 @@ pub enum AloneStep {
     StopWaiting,
     /// DRBD is made to treat this node's copy as the newest.
     TakeCopy,
+    /// DRBD does so already, and the peer's confirmation is done without.
+    WaiveConfirmation,
+}
+
+impl AloneStep {
+    /// Whether the person has to accept that writes may be lost.
+    pub fn needs_consent(&self) -> bool {
+        matches!(self, Self::TakeCopy | Self::WaiveConfirmation)
+    }
 }
 
 /// Returns the remaining steps in order, or the reason why this node's copy cannot be used.
@@ -41,6 +52,7 @@ pub fn left(seen: &Seen, given_up: bool) -> Result<Vec<AloneStep>, String> {
         steps.push(AloneStep::StopWaiting);
     }
     match seen.copy.map(|copy| copy.worth) {
+        Some(Freshness::Newest) if seen.unconfirmed => steps.push(AloneStep::WaiveConfirmation),
         None | Some(Freshness::Newest) => {}
         Some(Freshness::Whole) => steps.push(AloneStep::TakeCopy),
         Some(Freshness::Older) if given_up => steps.push(AloneStep::TakeCopy),
@@ -91,6 +103,11 @@ pub fn explained(step: AloneStep, seen: &Seen) -> String {
         AloneStep::StopWaiting => format!(
             "The cluster has been waiting for both nodes since {here} started, and starts nothing. Corosync will \
              stop waiting for {peer}."
+        ),
+        AloneStep::WaiveConfirmation => format!(
+            "{peer} has not confirmed {here}'s copy of the volume since a resync or a restart of Pacemaker.\n     It \
+             will count as the newest. If {peer} continued alone, {}.",
+            lost(seen)
         ),
         AloneStep::TakeCopy => {
             let was = match seen.copy {
@@ -155,6 +172,7 @@ mod tests {
                 worth,
                 written_here,
             }),
+            unconfirmed: false,
             contact: Some(SystemTime::UNIX_EPOCH + Duration::from_secs(1_795_636_861)),
         }
     }
@@ -170,6 +188,23 @@ mod tests {
                 AloneStep::TakeCopy
             ]
         );
+    }
+
+    #[test]
+    fn a_copy_that_drbd_calls_current_needs_consent_while_it_is_unconfirmed() {
+        for unconfirmed in [false, true] {
+            let seen = Seen {
+                unconfirmed,
+                ..seen(false, Freshness::Newest, false)
+            };
+            assert_eq!(
+                left(&seen, false)
+                    .unwrap()
+                    .iter()
+                    .any(AloneStep::needs_consent),
+                unconfirmed
+            );
+        }
     }
 
     #[test]

@@ -13,7 +13,7 @@ use two_node_ha_planner::record::Journal;
 
 use super::part::{self, Part};
 use super::{databases, etcd};
-use crate::commands::alone::copy::{self, Freshness};
+use crate::health::copy::{self, Freshness};
 use crate::health::picture::PairStatus;
 use crate::health::picture_of;
 use crate::site::Site;

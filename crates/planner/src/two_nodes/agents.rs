@@ -49,10 +49,10 @@ pub enum Mutant {
     TrustsOldConstraint,
     /// With a witness: a Consistent copy may be promoted while the peer is in the cluster.
     TrustsOnlinePeer,
-    /// With a witness: the source of a resync places no constraint.
-    ResyncWithoutConstraint,
-    /// With a witness: the target of a resync deletes the constraint of a secondary.
-    TargetUnfences,
+    /// With a witness: the target of a resync is not marked as unconfirmed.
+    ResyncUnmarked,
+    /// With a witness: the target of a resync removes its mark without asking the source.
+    TargetConfirms,
 }
 
 /// An input of the machine, as a small value.

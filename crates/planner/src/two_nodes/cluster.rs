@@ -476,8 +476,7 @@ fn drbd(world: &World, next: &mut Vec<Next>) {
     // Pacemaker starts DRBD on a node that has joined since its boot.
     let attached = |n| world.witness.is_none() || world.watched(n).attached;
     let started = a.on && b.on && a.quorate && b.quorate && attached(0) && attached(1);
-    let is_reset_first = (0..2).any(|n| world.is_doomed_source(n));
-    if world.cable && started && !world.linked && !world.split && !is_reset_first {
+    if world.cable && started && !world.linked && !world.split {
         let diverged = (a.ahead && (b.ahead || b.is_primary())) || (b.ahead && a.is_primary());
         if diverged || (a.is_primary() && b.is_primary()) {
             then.split = true;

@@ -90,7 +90,7 @@ fn turn(did: Did) -> (u8, u64) {
     let turn = match did {
         Did::InputArrives(_) | Did::Woken(_) | Did::ReportArrives(_) | Did::NoReportArrives(_) => 0,
         Did::HandlerEventRead(_) => 0,
-        Did::QuestionArrives(_) | Did::QuestionIsLost(_) => 1,
+        Did::QuestionArrives(_) | Did::QuestionIsLost(_) | Did::CopyConfirmed(_) => 1,
         Did::PacemakerAnswers(_) | Did::PromotionAnswered(_) | Did::AgentStarts(_) => 1,
         Did::Connects(_) | Did::Began(..) | Did::Done(..) | Did::Failed(..) => 2,
         Did::EndedEarly(..) | Did::AskedToStop(_) => 2,

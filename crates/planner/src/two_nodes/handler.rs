@@ -73,6 +73,7 @@ pub struct Case {
     n: N,
     fencing: bool,
     witness: bool,
+    unconfirmed: bool,
     primary: bool,
     local: Local,
     peer: Remote,
@@ -147,7 +148,7 @@ impl Handler {
     }
 }
 
-pub fn marked(constraint: Constraint) -> FencingConstraint {
+fn marked(constraint: Constraint) -> FencingConstraint {
     FencingConstraint::new("r0", "ms", NAMES[constraint.allows])
         .marked_with(&constraint.mark.to_string())
 }
@@ -159,6 +160,7 @@ impl Case {
             n,
             fencing: world.fencing,
             witness: world.witness.is_some(),
+            unconfirmed: world.watched(n).unconfirmed,
             primary: node.is_primary(),
             local: match (node.partial, node.certain) {
                 _ if node.diskless => Local::Diskless,
@@ -196,6 +198,7 @@ impl Case {
             },
             witness: self.witness && mutant != trusting,
             consent: false,
+            unconfirmed: self.unconfirmed,
         };
         let view = View {
             peer: match seen.peer_status {

@@ -103,6 +103,7 @@ pub enum Did {
     ClusterStarts(N),
     WitnessBack,
     MetadataWritten(N),
+    CopyConfirmed(N),
     CibWritten,
 }
 

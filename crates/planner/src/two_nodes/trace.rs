@@ -255,6 +255,7 @@ fn words(did: Did) -> (Option<N>, Option<String>) {
         Did::Resets(n) => (n, "HAS LOST ITS QUORUM, AND RESETS ITSELF".into()),
         Did::WaitBegins(n) => (n, format!("Pacemaker: waits for {}'s watchdog", peer(n))),
         Did::WaitEnds(n) => (n, format!("Pacemaker: counts {} as fenced", peer(n))),
+        Did::CopyConfirmed(n) => (n, format!("agent: {} has confirmed the copy", peer(n))),
         Did::MetadataWritten(n) => (n, "DRBD: notes that the peer is up to date".into()),
         Did::CibWritten => return (None, Some("the CIB is on the disks".into())),
         Did::WitnessFails => return (None, Some("THE WITNESS FAILS".into())),

@@ -26,6 +26,7 @@ fn subject(mode: FencingMode) -> Subject {
         mode,
         witness: false,
         consent: false,
+        unconfirmed: false,
     }
 }
 

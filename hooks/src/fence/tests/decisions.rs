@@ -52,6 +52,7 @@ pub(super) fn case(view: View) -> Case {
             mode: FencingMode::Stonith,
             witness: false,
             consent: false,
+            unconfirmed: false,
         },
         disks: Disks {
             local: vec![DiskState::UpToDate],

@@ -158,6 +158,7 @@ fn decided(rules: Rules, seen: &Seen, up: bool) -> Deed {
             mode: rules.mode,
             witness: false,
             consent: false,
+            unconfirmed: false,
         },
         disks: &disks,
         cluster: &Cluster::Seen(View {

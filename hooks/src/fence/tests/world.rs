@@ -230,6 +230,7 @@ impl World {
             mode: self.mode,
             witness: false,
             consent: false,
+            unconfirmed: false,
         };
         let mut done = Done::default();
         let mut deeds = Vec::new();

@@ -1,5 +1,6 @@
 //! What the handlers do otherwise if the pair has a witness.
 
+use two_node_ha_copies::unconfirmed::Unconfirmed;
 use two_node_ha_pacemaker::{FencingConstraint, consent};
 
 use super::node::Node;
@@ -71,61 +72,45 @@ fn corosyncs_quorum_device_shows_a_witness_that_the_configuration_lacks() {
     }
 }
 
+fn marks(node: &Node) -> Unconfirmed {
+    Unconfirmed::new(&node.path("run/two-node-ha"))
+}
+
 #[test]
-fn the_source_of_a_resync_holds_the_constraint_with_a_new_mark_whatever_was_there() {
-    for allowed in [None, Some("alpha"), Some("beta")] {
-        let node = Node::with_witness();
-        if let Some(name) = allowed {
-            allow_only(&node, name);
+fn the_target_of_a_resync_goes_on_alone_only_once_the_peer_has_confirmed_its_copy() {
+    for roles in ["Secondary/Unknown", "Primary/Unknown"] {
+        for (is_down, later) in [(true, "fenced"), (false, "excluded")] {
+            let node = Node::with_witness();
+            marks(&node).enable().unwrap();
+            assert_eq!(node.call("before-resync-target").0, Some(0));
+            if is_down {
+                node.peer_that_ran(DOWN, "");
+            }
+            node.drbd_with("WFConnection", roles, "UpToDate/DUnknown");
+            assert_eq!(decision(&node), "stale");
+            assert_eq!(node.constraint(), None);
+            marks(&node).list().unwrap().remove().unwrap();
+            node.call("before-resync-source");
+            assert_eq!(decision(&node), later);
         }
-        let before = node.constraint();
-        let (code, _, reason) = node.call("before-resync-source");
-        assert_eq!(code, Some(0));
-        let after = node.constraint().expect(&reason);
-        assert!(after.contains("value=\"alpha\""), "{after}");
-        assert_ne!(Some(after), before);
-    }
-    let node = Node::new("stonith", "20s");
-    node.call("before-resync-source");
-    assert_eq!(node.constraint(), None);
-}
-
-#[test]
-fn a_resync_begins_although_its_constraint_cannot_be_placed() {
-    // Exit codes of cibadmin: an outdated copy of the CIB, no quorum.
-    for (refusal, tries) in [(103, 3), (106, 1)] {
-        let node = Node::with_witness();
-        let calls = node.path("calls");
-        let script = format!(
-            "[ $1 = --query ] && exec cat $CIB_file; echo >> {}; exit {refusal}",
-            calls.display()
-        );
-        node.program("cibadmin", &script);
-        let (code, _, reason) = node.call("before-resync-source");
-        assert_eq!(code, Some(0));
-        assert!(reason.contains("no constraint keeps"), "{reason}");
-        assert_eq!(std::fs::read(calls).unwrap().len(), tries);
     }
 }
 
 #[test]
-fn no_constraint_names_a_node_that_pacemaker_does_not_know() {
+fn a_resync_whose_target_cannot_be_marked_is_refused() {
     let node = Node::with_witness();
-    node.file("cib.xml", &super::node::CIB.replace("alpha", "gamma"));
-    assert_eq!(node.call("before-resync-source").0, Some(0));
-    assert_eq!(node.constraint(), None);
+    node.file("run/two-node-ha/unconfirmed", "no directory");
+    let (code, _, reason) = node.call("before-resync-target");
+    assert_eq!(code, Some(1));
+    assert!(reason.contains("unconfirmed: Not a directory"), "{reason}");
+    assert_eq!(decision(&node), "stale");
 }
 
 #[test]
-fn only_the_node_that_a_constraint_allows_deletes_it() {
-    for (node, allowed, stays) in [
-        (Node::new("stonith", "20s"), "beta", false),
-        (Node::with_witness(), "beta", true),
-        (Node::with_witness(), "alpha", false),
-    ] {
-        allow_only(&node, allowed);
-        node.drbd_with("Connected", "Secondary/Secondary", "UpToDate/UpToDate");
-        let (_, _, reason) = node.call("unfence-peer");
-        assert_eq!(node.constraint().is_some(), stays, "{reason}");
-    }
+fn without_a_witness_no_mark_is_made_and_one_that_is_left_means_nothing() {
+    let node = Node::new("stonith", "20s");
+    assert_eq!(node.call("before-resync-target").0, Some(0));
+    assert!(!marks(&node).is_marked());
+    node.file("run/two-node-ha/unconfirmed/left", "");
+    assert_eq!(decision(&node), "excluded");
 }

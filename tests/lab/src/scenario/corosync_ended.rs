@@ -1,16 +1,24 @@
 //! Corosync and Pacemaker exit on a node that has not joined the cluster yet, and so is not fenced. A file system that
 //! is read-only for a minute causes this.
 
+use super::cannot_take_over::wait_for_status;
+use super::witness_decides::boots;
 use super::{COMMAND, SETTLE, Scenario, Stage, full_disk, return_as_spare};
 use crate::agent;
 use crate::wait::{self, Seen};
-use anyhow::Result;
+use anyhow::{Result, ensure};
 use std::time::Duration;
 
 pub const SCENARIO: Scenario = Scenario {
     name: "corosync-ended",
     proves: "a node whose Corosync has ended comes back into the cluster by itself",
-    run,
+    run: |stage| {
+        if stage.lab.snap().witness {
+            fail_at_start(stage)
+        } else {
+            run(stage)
+        }
+    },
 };
 
 /// The unit of the voter's role.
@@ -59,5 +67,22 @@ fn run(stage: &mut Stage) -> Result<()> {
     is(ROLE, "ActiveState=inactive")?;
     lab.sh(spare, "! pgrep --runstates T -x pacemaker-attrd", COMMAND)?;
     return_as_spare::in_sync(lab, voter)?;
+    stage.check_writes()
+}
+
+/// sbd resets a node whose Corosync is killed, so with a witness the agent meets only one that does not start.
+fn fail_at_start(stage: &mut Stage) -> Result<()> {
+    let lab = &stage.lab;
+    let (voter, before, booted) = (agent::voter(lab, SETTLE)?, lab.status()?, boots(lab)?);
+    let fail = "systemctl stop pacemaker corosync
+        mount -t tmpfs -o ro tmpfs /var/lib/corosync
+        systemctl start --no-block pacemaker
+        until systemctl --quiet is-failed corosync; do sleep 0.2; done
+        umount /var/lib/corosync";
+    lab.sh(voter.peer(), fail, SETTLE)?;
+    super::whole_again(lab, voter, &before, 0)?;
+    wait_for_status(lab, voter, 0, "can take over")?;
+    lab.run(voter.peer(), &["systemctl", "is-active", "sbd"], COMMAND)?;
+    ensure!(boots(lab)? == booted, "a node was reset");
     stage.check_writes()
 }

@@ -81,6 +81,7 @@ mod snap_answers;
 mod snap_changes;
 mod spare_dies;
 mod split_brain;
+mod stage;
 mod stranger;
 mod stubborn;
 pub mod two_outlets;
@@ -93,22 +94,21 @@ mod witness_added;
 mod witness_decides;
 mod witness_shared;
 mod witness_stale;
+mod witness_unconfirmed;
 mod zones;
 
 pub use lone_voter::neighbours;
 pub use return_as_spare::{in_sync, switch_on};
+pub use stage::{Length, Stage};
 
 use crate::agent;
 use crate::client::Lab;
 use crate::cluster::{NODES, Node};
-use crate::demo::writer::{Ack, missing};
 use crate::lanes::Task;
-use crate::places::Places;
 use crate::snap::{Datastore, Snap, Snapd};
 use crate::supervisor::protocol::Status;
-use crate::{application, copies, etcd, form, members, progress, up};
-use anyhow::{Context as _, Result, bail, ensure};
-use std::collections::BTreeMap;
+use crate::{application, copies, etcd, members, progress};
+use anyhow::{Context as _, Result, ensure};
 use std::time::Duration;
 
 /// How long a cluster may take to settle. A time-out, not a goal.
@@ -170,29 +170,9 @@ impl Scenario {
     }
 }
 
-/// How much of a scenario that repeats something is run.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Length {
-    /// A few repetitions.
-    Smoke,
-    /// All of it.
-    Whole,
-}
-
-impl Length {
-    /// The one number or the other.
-    #[must_use]
-    pub const fn choose(self, smoke: u32, whole: u32) -> u32 {
-        match self {
-            Self::Smoke => smoke,
-            Self::Whole => whole,
-        }
-    }
-}
-
 /// All of them, in the order in which they are taken: what the product is for comes first, and long
 /// ones before short ones, so that all lanes end at about the same time.
-pub static SCENARIOS: [Scenario; 95] = [
+pub static SCENARIOS: [Scenario; 97] = [
     first_start::SCENARIO,
     power_cut::SCENARIO,
     // Before a machine is replaced, which has no old revision.
@@ -273,6 +253,8 @@ pub static SCENARIOS: [Scenario; 95] = [
     witness_decides::FAR,
     witness_stale::STALE,
     witness_stale::LAST,
+    witness_unconfirmed::UNWATCHED,
+    witness_unconfirmed::RESYNCED,
     witness_shared::SCENARIO,
     drilled::UNPLUGGED,
     witness_added::SCENARIO,
@@ -333,7 +315,7 @@ const NEED_WORKLOADS: [&str; 10] = [
 ];
 
 /// Scenarios about the witness. They are skipped in a lab without one.
-const NEED_WITNESS: [&str; 10] = [
+const NEED_WITNESS: [&str; 12] = [
     witness_decides::VOTER.name,
     witness_decides::SPARE.name,
     witness_decides::CABLES.name,
@@ -342,6 +324,8 @@ const NEED_WITNESS: [&str; 10] = [
     witness_decides::FAR.name,
     witness_stale::STALE.name,
     witness_stale::LAST.name,
+    witness_unconfirmed::UNWATCHED.name,
+    witness_unconfirmed::RESYNCED.name,
     witness_shared::SCENARIO.name,
     drilled::UNPLUGGED.name,
 ];
@@ -378,91 +362,6 @@ const COMPARES_NOTHING: [&str; 5] = [
     lvm_copies::SCENARIO.name,
     copies_differ::SCENARIO.name,
 ];
-
-/// What scenarios work on.
-pub struct Stage {
-    /// The running lab.
-    pub lab: Lab,
-    /// Every write that was ever acknowledged: none may be missing at any later time.
-    pub acks: Vec<Ack>,
-    /// How much is to be repeated.
-    pub length: Length,
-    /// What could be left behind by a trouble, and was there before the first.
-    pub usual: Option<[BTreeMap<String, usize>; 2]>,
-    /// What the lab is made of.
-    pub plan: up::Plan,
-    /// Whether the resources are loaded into Pacemaker.
-    started: bool,
-}
-
-impl Stage {
-    /// A lab that is up, with nothing in it yet.
-    ///
-    /// # Errors
-    /// When it does not come up.
-    pub fn raise(places: &Places, plan: &up::Plan, length: Length) -> Result<Self> {
-        Ok(Self {
-            started: false,
-            ..Self::serving(up::bring(places, plan)?, plan, length)
-        })
-    }
-
-    /// A lab whose cluster has been started.
-    #[must_use]
-    pub fn serving(lab: Lab, plan: &up::Plan, length: Length) -> Self {
-        Self {
-            lab,
-            acks: Vec::new(),
-            length,
-            usual: None,
-            plan: plan.clone(),
-            started: true,
-        }
-    }
-
-    /// Loads the resources into Pacemaker, unless that was done, and waits until both nodes are what
-    /// they are to be.
-    ///
-    /// # Errors
-    /// When they do not get there.
-    pub fn settle(&mut self) -> Result<()> {
-        if !self.started {
-            form::first_start(&self.lab)?;
-            self.started = true;
-        }
-        let voter = agent::voter(&self.lab, SETTLE)?;
-        agent::spare(&self.lab, voter.peer(), SETTLE)?;
-        application::settle(&self.lab)?;
-        self.check_writes()
-    }
-
-    /// Every acknowledged write is there, on both nodes.
-    ///
-    /// # Errors
-    /// When one is not.
-    pub fn check_writes(&self) -> Result<()> {
-        if self.acks.is_empty() {
-            return Ok(());
-        }
-        let supervisor = self.lab.status()?.supervisor;
-        for node in NODES {
-            let lost = missing(supervisor, node, &self.acks)?;
-            if !lost.is_empty() {
-                bail!(
-                    "{node} lost {} of {} acknowledged writes, {} the first",
-                    lost.len(),
-                    self.acks.len(),
-                    lost[0]
-                );
-            }
-        }
-        eprintln!(
-            "none of {} acknowledged writes is lost, on either node",
-            self.acks.len()
-        );
-        Ok(())
-    }
-}
 
 /// DRBD calls both copies of the volume equal, and neither node doubts it: a doubt keeps a node from taking over. Returns
 /// the voter.

@@ -68,5 +68,9 @@ pub fn in_sync(lab: &Lab, voter: Node) -> Result<()> {
         } else {
             crate::wait::Seen::NotYet(seen.to_string())
         })
-    })
+    })?;
+    if lab.snap().witness {
+        crate::witness::wait_for_confirmation(lab, voter.peer())?;
+    }
+    Ok(())
 }

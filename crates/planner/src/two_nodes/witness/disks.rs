@@ -1,16 +1,12 @@
 //! What a node finds on its disk when it boots alone: DRBD's metadata, and a CIB that may be old.
 
-use two_node_ha_config::FencingMode;
-use two_node_ha_fence::unfence::is_left_to_peer;
-use two_node_ha_fence::{Disks, Subject};
-
 use super::super::agents::Mutant;
-use super::super::handler::{Handler, Operation, marked};
+use super::super::handler::{Handler, Operation};
 use super::super::model::*;
 use super::super::step::{Did, Next};
 use super::Witness;
 
-pub fn events(world: &World, next: &mut Vec<Next>) {
+pub fn events(world: &World, mutant: Mutant, next: &mut Vec<Next>) {
     for n in [0, 1] {
         // The source notices the end of the resync, writes its metadata, and calls unfence-peer.
         if world.linked && world.syncing.is_none() && world.watched(n).peer_outdated {
@@ -19,6 +15,13 @@ pub fn events(world: &World, next: &mut Vec<Next>) {
                 then.constrain(n, None);
             }
             next.push(Next::of(Did::MetadataWritten(n), then));
+        }
+        let has_ended = !world.watched(other(n)).peer_outdated || mutant == Mutant::TargetConfirms;
+        let is_equal = world.linked && world.syncing.is_none() && has_ended;
+        let answers = world.reaches() && world.nodes[n].peer_status == PeerStatus::Online;
+        if world.watched(n).unconfirmed && is_equal && answers {
+            let then = world.with(|w| w.nodes[n].unconfirmed = false);
+            next.push(Next::of(Did::CopyConfirmed(n), then));
         }
     }
     if (0..2).any(|n| world.watched(n).deleted.is_some()) {
@@ -39,7 +42,7 @@ pub fn follow(before: &World, next: &mut Next, witness: &mut Witness, mutant: Mu
             }
         }
         Did::Linked if world.linked => begin_resync(world, witness, mutant),
-        Did::Synced => unfence(world, before.syncing.expect("it ran"), mutant),
+        Did::Synced => unfence(world, before.syncing.expect("it ran")),
         _ => {}
     }
     for (n, mine) in witness.nodes.iter_mut().enumerate() {
@@ -54,6 +57,7 @@ pub fn follow(before: &World, next: &mut Next, witness: &mut Witness, mutant: Mu
             world.nodes[n].constraint = Some(Constraint { allows, mark });
         }
         let node = &mut world.nodes[n];
+        mine.unconfirmed &= node.on;
         mine.attached = node.quorate && (mine.attached || node.peer_status != PeerStatus::Lost);
         if !mine.attached {
             node.certain = mine.peer_outdated;
@@ -71,28 +75,12 @@ fn begin_resync(world: &mut World, witness: &mut Witness, mutant: Mutant) {
     (world.syncing, world.nodes[target].partial) = (Some(target), true);
     witness.nodes[source].peer_outdated = true;
     witness.nodes[target].peer_outdated = false;
-    // before-resync-source
-    if world.cib_answers(source) && mutant != Mutant::ResyncWithoutConstraint {
-        let (allows, mark) = (source, world.mark());
-        world.constrain(source, Some(Constraint { allows, mark }));
-    }
+    witness.nodes[target].unconfirmed = mutant != Mutant::ResyncUnmarked;
 }
 
-/// DRBD 9 calls unfence-peer on the target, too.
-fn unfence(world: &mut World, target: N, mutant: Mutant) {
-    let subject = Subject {
-        resource: "r0".into(),
-        me: NAMES[target].into(),
-        peer: NAMES[other(target)].into(),
-        mode: FencingMode::Stonith,
-        witness: mutant != Mutant::TargetUnfences,
-        consent: false,
-    };
-    let disks = Disks {
-        peer_primary: world.nodes[other(target)].is_primary(),
-        ..Disks::default()
-    };
-    let deletes = |constraint| !is_left_to_peer(&subject, &disks, &marked(constraint));
+/// DRBD 9 calls unfence-peer on the target, too. That leaves only a primary's constraint alone.
+fn unfence(world: &mut World, target: N) {
+    let deletes = |it: Constraint| it.allows == target || !world.nodes[other(target)].is_primary();
     if world.nodes[target].constraint.is_some_and(deletes) && world.cib_answers(target) {
         world.constrain(target, None);
     }

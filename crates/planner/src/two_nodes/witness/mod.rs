@@ -4,8 +4,8 @@
 //!
 //! - The witness gives its vote to one node at a time. It may choose either, whatever their heuristics say.
 //! - A node that has lost its quorum is reset within the wait of a fencing that begins afterwards. Until then it may
-//!   act as if it had one, but it is not the source of a new resync. That resync would lack its constraint, and a write
-//!   could be lost if the link dropped just as it ends.
+//!   act as if it had one.
+//! - The source of a resync writes its metadata before its agent can say that the resync has ended.
 //! - Pacemaker misses a node before that has booted again.
 //! - DRBD stops with a node's cluster services, and a constraint is on the disk as soon as it is placed.
 
@@ -42,6 +42,8 @@ pub struct Watched {
     pub attached: bool,
     /// DRBD's metadata says that the peer's copy is older. DRBD then calls no fence-peer, and boots as UpToDate.
     pub peer_outdated: bool,
+    /// The node was the target of a resync, and the source has not confirmed its end.
+    pub unconfirmed: bool,
     /// The node that a deleted constraint allows, while the CIB on the disk still has it.
     pub deleted: Option<N>,
     /// The ledger has the peer as a member.
@@ -79,12 +81,6 @@ impl World {
         self.reaches() && runs(0) && runs(1)
     }
 
-    /// Whether a node is about to be reset, and would be the source of a resync if DRBD connected.
-    pub fn is_doomed_source(&self, n: N) -> bool {
-        let node = self.watched(n);
-        node.doomed && (node.peer_outdated || self.nodes[n].ahead)
-    }
-
     /// Whether a node that is off may boot now.
     pub fn may_boot(&self, n: N) -> bool {
         let is_missed = self.nodes[other(n)].peer_status != PeerStatus::Online;
@@ -97,7 +93,10 @@ impl World {
         let gone = self.witness.and_then(|witness| witness.broken_down);
         gone.is_some_and(|gone| {
             let node = &self.nodes[other(gone)];
-            !node.certain || node.partial || node.constraint.is_some_and(|c| c.allows == gone)
+            self.watched(other(gone)).unconfirmed
+                || !node.certain
+                || node.partial
+                || node.constraint.is_some_and(|c| c.allows == gone)
         })
     }
 
@@ -117,7 +116,7 @@ impl World {
 pub fn events(driver: &Driver<'_>, world: &World, next: &mut Vec<Next>) {
     if world.witness.is_some() {
         quorum::events(world, driver.agents.mutant, next);
-        disks::events(world, next);
+        disks::events(world, driver.agents.mutant, next);
     }
 }
 

@@ -260,22 +260,22 @@ fn if_a_peer_in_the_cluster_proved_a_copy_the_cib_of_a_stale_node_would_lose_wri
 }
 
 #[test]
-fn if_a_resync_had_no_constraint_its_source_could_boot_alone_with_old_data() {
+fn if_the_target_of_a_resync_were_not_marked_the_source_could_boot_alone_with_old_data() {
     fn begin(story: Story<'_>) -> Story<'_> {
         story.event(Did::Leaves(1)).until(Some(Did::Linked))
     }
-    let broken = needed(Mutant::ResyncWithoutConstraint, begin, &POWER);
+    let broken = needed(Mutant::ResyncUnmarked, begin, &POWER);
     assert!(is_loss(broken), "{broken:?}");
 }
 
 #[test]
-fn if_the_target_of_a_resync_deleted_the_constraint_the_source_could_boot_alone_with_old_data() {
+fn if_the_target_of_a_resync_did_not_ask_the_source_that_could_boot_alone_with_old_data() {
     fn begin(story: Story<'_>) -> Story<'_> {
         let story = story.spare_is_behind().event(Did::PowerCut(0));
         let story = story.event(Did::Boots(0)).event(Did::Boots(1));
         story.event(Did::Joined).event(Did::Linked)
     }
-    let broken = needed(Mutant::TargetUnfences, begin, &POWER);
+    let broken = needed(Mutant::TargetConfirms, begin, &POWER);
     assert!(is_loss(broken), "{broken:?}");
 }
 

@@ -17,7 +17,7 @@ echo "$constraints" | grep -oE '<rsc_[a-z]+ [^>]*' | grep -oE ' id="[^"]*"' | se
 ip rule | sed 's/^[0-9]*:[[:space:]]*/routing rule /'
 ip -6 rule 2>/dev/null | sed 's/^[0-9]*:[[:space:]]*/routing rule of IPv6 /'
 for dir in / /tmp /var/tmp /opt /mnt /run/two-node-ha /var/lib/two-node-ha /var/snap/k8s/common/var/lib \
-    /var/snap/k8s/common/var/lib/k8sd /var/lib/two-node-ha/spare /opt/.two-node-ha-copies \
+    /var/snap/k8s/common/var/lib/k8sd /run/two-node-ha/unconfirmed /var/lib/two-node-ha/spare /opt/.two-node-ha-copies \
     /var/snap/microk8s/common/two-node-ha /var/snap/microk8s/current/var/kubernetes; do
     [ ! -d $dir ] || find $dir -mindepth 1 -maxdepth 1 -printf "$dir/%f\n"
 done

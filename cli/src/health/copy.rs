@@ -7,7 +7,6 @@
 use std::time::Duration;
 
 use two_node_ha_command::{Call, Runner, succeed};
-use two_node_ha_config::Config;
 use two_node_ha_drbd::{DiskState, Resource, query};
 
 const COMMAND: Duration = Duration::from_secs(15);
@@ -123,20 +122,6 @@ pub fn look(runner: &dyn Runner, resource: &str) -> Result<Option<Copy>, String>
     }))
 }
 
-/// With a witness, takes a secondary down that has lost its peer. It calls itself UpToDate, but if Pacemaker was stopped or
-/// in maintenance, no watchdog has reset it, and the peer may have written on. At its next start the metadata decides.
-pub fn doubt(runner: &dyn Runner, config: &Config) -> Result<(), String> {
-    if config.witness.is_none() {
-        return Ok(());
-    }
-    let name = &config.volume.resource;
-    let is_lost = |one: Resource| one.is_uptodate() && !one.is_primary() && !one.peer_connected();
-    if !attached(runner, name)?.is_some_and(is_lost) {
-        return Ok(());
-    }
-    succeed(runner, &Call::new("drbdadm", COMMAND).args(["down", name])).map(drop)
-}
-
 /// The freshness of the resource's least current volume.
 pub fn worth(resource: &Resource) -> Freshness {
     let of = |disk: &DiskState| match disk {
@@ -205,34 +190,6 @@ mod tests {
                  exists device name:r0 volume:0 minor:0 disk:{disk}\nexists -\n"
             ));
             assert_eq!(super::worth(&state.unwrap().resources[0]), worth, "{disk}");
-        }
-    }
-
-    #[test]
-    fn with_a_witness_a_secondary_that_has_lost_its_peer_does_not_stay_up_to_date() {
-        let with = crate::setup::witness::tests::config("");
-        let without = two_node_ha_planner::world::config();
-        for (config, role, link, goes_down) in [
-            (&with, "Secondary", "Connecting", true),
-            (&with, "Secondary", "Connected", false),
-            (&with, "Primary", "Connecting", false),
-            (&without, "Secondary", "Connecting", false),
-        ] {
-            let state = format!(
-                "exists resource name:r0 role:{role} suspended:no\n\
-                 exists connection name:r0 peer-node-id:0 conn-name:peer connection:{link} role:Unknown\n\
-                 exists device name:r0 volume:0 minor:0 disk:UpToDate\nexists -\n"
-            );
-            let runner = two_node_ha_command::scripted::Scripted::new()
-                .file("/sys/module/drbd/version", "8.4.11")
-                .answer("drbdsetup events2", 0, state)
-                .answer("drbdadm down r0", 0, "");
-            doubt(&runner, config).unwrap();
-            assert_eq!(
-                runner.calls().contains(&"drbdadm down r0".to_owned()),
-                goes_down,
-                "{role} {link}"
-            );
         }
     }
 }

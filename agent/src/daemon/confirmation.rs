@@ -1,0 +1,127 @@
+//! With a witness, has the peer confirm a copy that is marked as [`Unconfirmed`].
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use nix::errno::Errno;
+use nix::sys::inotify::{AddWatchFlags, InitFlags, Inotify};
+use two_node_ha_command::{Runner, System, describe_error};
+use two_node_ha_config::Config;
+use two_node_ha_copies::unconfirmed::Unconfirmed;
+use two_node_ha_host::peer::client::{Client, Peer};
+use two_node_ha_node::Paths;
+use two_node_ha_pacemaker::query::DEADLINE;
+use two_node_ha_pacemaker::{PeerMembership, fence};
+use two_node_ha_planner::condition::{Condition, Kind};
+use two_node_ha_planner::observation::Drbd;
+use two_node_ha_planner::split_brain::side::{Disk, Link};
+use two_node_ha_protocol::peer::{Request, Response, VERSION};
+
+use crate::observe::live;
+
+/// The pause between two tries. Nobody can take over meanwhile.
+const AGAIN: Duration = Duration::from_secs(1);
+
+/// Starts the thread, if the pair has a witness. It sleeps while there is no mark.
+pub(super) fn start(paths: &Paths, config: &Arc<Config>, peer: Client) -> Result<(), String> {
+    if config.witness.is_none() {
+        return Ok(());
+    }
+    let (unconfirmed, config) = (Unconfirmed::new(&paths.run()), Arc::clone(config));
+    unconfirmed.enable()?;
+    let directory = unconfirmed.directory();
+    let news = Inotify::init(InitFlags::IN_CLOEXEC)
+        .and_then(|news| {
+            news.add_watch(directory, AddWatchFlags::IN_CREATE)
+                .map(|_| news)
+        })
+        .map_err(|error| format!("watching {}: {error}", directory.display()))?;
+    let work = move || {
+        loop {
+            confirm_all(&unconfirmed, &config, &peer);
+            if news.read_events().is_err_and(|error| error != Errno::EINTR) {
+                std::thread::sleep(AGAIN);
+            }
+        }
+    };
+    std::thread::Builder::new()
+        .name("confirmation".into())
+        .spawn(work)
+        .map(drop)
+        .map_err(|error| format!("starting the thread that has the copy confirmed: {error}"))
+}
+
+fn confirm_all(unconfirmed: &Unconfirmed, config: &Config, peer: &dyn Peer) {
+    let mut logged = String::new();
+    while unconfirmed.is_marked() {
+        let Err(why) = confirm(unconfirmed, config, &System::new(), peer) else {
+            tracing::info!("the peer has confirmed this node's copy of the volume");
+            continue;
+        };
+        if why != logged {
+            tracing::info!("this node's copy of the volume is not confirmed yet: {why}");
+            logged = why;
+        }
+        std::thread::sleep(AGAIN);
+    }
+}
+
+/// Removes the marks, or says why not. The peer is asked last: by then the resync has ended here, and this node would be
+/// reset if the peer went on without it.
+fn confirm(
+    unconfirmed: &Unconfirmed,
+    config: &Config,
+    runner: &dyn Runner,
+    peer: &dyn Peer,
+) -> Result<(), String> {
+    let (marks, name) = (unconfirmed.list()?, peer_name(config));
+    if !live::drbd(runner, config).equal {
+        return Err("DRBD does not call both copies the same".into());
+    }
+    let cib = fence::local_cib(runner, DEADLINE).map_err(|error| describe_error(&error))?;
+    if cib.quorum != Some(true) || cib.peer_state(name) != PeerMembership::Online {
+        return Err(format!("Pacemaker has no quorum together with {name}"));
+    }
+    // Unlike a report or a status, a side is read anew for each request.
+    let request = Request::Side {
+        version: VERSION,
+        logs: false,
+    };
+    match peer.ask(&request, config.peer.connect_timeout + DEADLINE) {
+        Ok(Response::Side(side)) if (side.link, side.disk) == (Link::Connected, Disk::UpToDate) => {
+            marks.remove()
+        }
+        Ok(Response::Side(side)) => Err(format!("DRBD on {name} is {}", side.summary)),
+        Ok(Response::Refused { reason }) => Err(reason),
+        Ok(other) => Err(format!("{name} answered with {other:?}")),
+        Err(error) => Err(error.to_string()),
+    }
+}
+
+fn peer_name(config: &Config) -> &str {
+    config.peer_node().map_or("the peer", |peer| &peer.name)
+}
+
+/// A copy that is not UpToDate has other conditions.
+pub(super) fn check(paths: &Paths, config: &Config, drbd: &Drbd) -> Option<Condition> {
+    if config.witness.is_none() || !drbd.up_to_date || !Unconfirmed::new(&paths.run()).is_marked() {
+        return None;
+    }
+    let peer = peer_name(config);
+    let remedy = if drbd.connected {
+        "that takes seconds; if it lasts, `journalctl -u two-node-ha-k8s -g confirmed` says why"
+            .to_owned()
+    } else {
+        format!(
+            "bring {peer} back. If that is impossible, make sure that it is off, then: `two-node-ha alone`"
+        )
+    };
+    let condition = Kind::degraded("copy-unconfirmed", "A copy is not confirmed").raise(format!(
+        "its copy of the volume is not confirmed by {peer}: after a resync or a restart of Pacemaker, it does not go on \
+         alone without that"
+    ));
+    Some(condition.with_remedy(remedy))
+}
+
+#[cfg(test)]
+mod tests;

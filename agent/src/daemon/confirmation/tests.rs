@@ -1,0 +1,127 @@
+use std::path::Path;
+
+use two_node_ha_command::scripted::Scripted;
+use two_node_ha_host::peer::client::Error;
+use two_node_ha_planner::condition::expect_raised;
+use two_node_ha_planner::world::{self, witness_config};
+
+use super::*;
+use crate::act::tests::drbd;
+use crate::observe::split_brain::{Logs, NodeContext, side};
+use crate::observe::volume_access::VolumeAccess;
+
+const CIB: &str = include_str!("../../../../crates/pacemaker/tests/fixtures/cib.2.1.5.xml");
+
+/// The source of a resync.
+#[derive(Debug)]
+struct Source {
+    replication: &'static str,
+    disk: Disk,
+    /// Where another resync begins while the answer is on its way.
+    resyncs_again: Option<Unconfirmed>,
+}
+
+const DONE: Source = Source {
+    replication: "Established",
+    disk: Disk::UpToDate,
+    resyncs_again: None,
+};
+
+impl Peer for Source {
+    fn ask(&self, _: &Request, _: Duration) -> Result<Response, Error> {
+        let here = NodeContext {
+            config: &witness_config(),
+            paths: &Paths::rooted("/nowhere".into()),
+            node: "hatwo",
+        };
+        let runner = connected(self.replication).absent("");
+        let mut side = side(here, &runner, false, Logs::Unread, &VolumeAccess::default());
+        side.disk = self.disk;
+        self.resyncs_again
+            .iter()
+            .for_each(|target| target.mark("next").unwrap());
+        Ok(Response::Side(side.into()))
+    }
+
+    fn fetch(&self, _: &Request, _: &Path, _: Duration) -> Result<Response, Error> {
+        panic!("nobody asked for it")
+    }
+}
+
+fn connected(replication: &str) -> Scripted {
+    drbd("Secondary", "no", "Connected", replication, "UpToDate")
+}
+
+fn marked() -> (tempfile::TempDir, Paths, Unconfirmed) {
+    let root = tempfile::tempdir().unwrap();
+    let paths = Paths::rooted(root.path().into());
+    let unconfirmed = Unconfirmed::new(&paths.run());
+    unconfirmed.enable().unwrap();
+    unconfirmed.mark("resync").unwrap();
+    (root, paths, unconfirmed)
+}
+
+#[test]
+fn a_mark_stays_until_both_nodes_are_members_and_both_have_seen_the_resync_end() {
+    let (_root, _, unconfirmed) = marked();
+    let stays = |here, cib: &str, source: Source| {
+        let cib = cib.replace("alpha", "haone").replace("beta", "hatwo");
+        let runner = connected(here).answer("cibadmin", 0, cib);
+        let _ = confirm(&unconfirmed, &witness_config(), &runner, &source);
+        unconfirmed.is_marked()
+    };
+    let done = DONE.replication;
+    assert!(stays("WFSyncUUID", CIB, DONE));
+    assert!(stays(
+        done,
+        &CIB.replace("have-quorum=\"1", "have-quorum=\"0"),
+        DONE
+    ));
+    assert!(stays(
+        done,
+        &CIB.replace("crmd=\"online", "crmd=\"offline"),
+        DONE
+    ));
+    for replication in ["WFBitMapS", "SyncSource", "PausedSyncS"] {
+        assert!(stays(
+            done,
+            CIB,
+            Source {
+                replication,
+                ..DONE
+            }
+        ));
+    }
+    assert!(stays(
+        done,
+        CIB,
+        Source {
+            disk: Disk::None,
+            ..DONE
+        }
+    ));
+    assert!(stays(
+        done,
+        CIB,
+        Source {
+            resyncs_again: Some(unconfirmed.clone()),
+            ..DONE
+        }
+    ));
+    assert!(!stays(done, CIB, DONE));
+}
+
+#[test]
+fn a_marked_copy_is_a_condition_that_names_alone_only_without_the_peer() {
+    let (_root, paths, unconfirmed) = marked();
+    let config = witness_config();
+    let mut drbd = live::drbd(&connected("Established"), &config);
+    for is_connected in [true, false] {
+        drbd.connected = is_connected;
+        let found = expect_raised("copy-unconfirmed", check(&paths, &config, &drbd).as_slice());
+        assert_eq!(found.advice().contains("two-node-ha alone"), !is_connected);
+    }
+    assert_eq!(check(&paths, &world::config(), &drbd), None);
+    unconfirmed.list().unwrap().remove().unwrap();
+    assert_eq!(check(&paths, &config, &drbd), None);
+}

@@ -1,0 +1,105 @@
+//! Marks that keep a node with a witness from going on alone, although DRBD calls its copy UpToDate.
+//!
+//! - The target of a resync is UpToDate before the source's metadata stops calling it outdated. Until then the source
+//!   asks no handler: not when it loses the link, and not when it boots alone.
+//! - While Pacemaker is stopped, no watchdog resets a node that is cut off. If DRBD has stayed up, the peer may have
+//!   written on.
+//!
+//! fence-peer claims nothing while there is a mark. The agent removes it once the peer has confirmed that both copies are
+//! the same. The marks are in `/run`: after a boot, DRBD itself calls such a copy only Consistent.
+
+use std::path::{Path, PathBuf};
+use std::time::{SystemTime, UNIX_EPOCH};
+use std::{fs, io, process};
+
+use two_node_ha_disk::remove_file_if_there;
+
+/// The directory of the marks. Only a node with a witness has it.
+#[derive(Debug, Clone)]
+pub struct Unconfirmed(PathBuf);
+
+/// The marks at one moment. Each has a name of its own, so a confirmation removes none that is newer than its question.
+#[derive(Debug)]
+pub struct Marks(Vec<PathBuf>);
+
+impl Unconfirmed {
+    /// `run` is `/run/two-node-ha`.
+    #[must_use]
+    pub fn new(run: &Path) -> Self {
+        Self(run.join("unconfirmed"))
+    }
+
+    /// Where the marks are.
+    #[must_use]
+    pub fn directory(&self) -> &Path {
+        &self.0
+    }
+
+    /// Has marks kept from now on.
+    ///
+    /// # Errors
+    ///
+    /// If the directory cannot be made.
+    pub fn enable(&self) -> Result<(), String> {
+        fs::create_dir_all(&self.0).map_err(|error| self.describe("creating", &error))
+    }
+
+    /// Adds a mark, if marks are kept. The cause is part of its name, for people.
+    ///
+    /// # Errors
+    ///
+    /// If the file cannot be made.
+    pub fn mark(&self, cause: &str) -> Result<(), String> {
+        let now = SystemTime::now().duration_since(UNIX_EPOCH);
+        let name = format!(
+            "{cause}-{}-{}",
+            now.unwrap_or_default().as_nanos(),
+            process::id()
+        );
+        match fs::File::create(self.0.join(name)) {
+            Err(error) if error.kind() != io::ErrorKind::NotFound => {
+                Err(self.describe("writing to", &error))
+            }
+            Ok(_) | Err(_) => Ok(()),
+        }
+    }
+
+    /// Lists the marks.
+    ///
+    /// # Errors
+    ///
+    /// If the directory cannot be read.
+    pub fn list(&self) -> Result<Marks, String> {
+        let all = fs::read_dir(&self.0).and_then(|all| all.map(|one| Ok(one?.path())).collect());
+        match all {
+            Err(error) if error.kind() != io::ErrorKind::NotFound => {
+                Err(self.describe("reading", &error))
+            }
+            all => Ok(Marks(all.unwrap_or_default())),
+        }
+    }
+
+    /// Whether there is a mark, or may be one.
+    #[must_use]
+    pub fn is_marked(&self) -> bool {
+        !self.list().is_ok_and(|marks| marks.0.is_empty())
+    }
+
+    fn describe(&self, doing: &str, error: &io::Error) -> String {
+        format!("{doing} {}: {error}", self.0.display())
+    }
+}
+
+impl Marks {
+    /// Removes these marks.
+    ///
+    /// # Errors
+    ///
+    /// If one stays.
+    pub fn remove(self) -> Result<(), String> {
+        self.0.iter().try_for_each(|mark| {
+            remove_file_if_there(mark)
+                .map_err(|error| format!("removing {}: {error}", mark.display()))
+        })
+    }
+}

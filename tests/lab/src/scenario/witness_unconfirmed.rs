@@ -1,0 +1,88 @@
+//! DRBD calls the spare's copy UpToDate, the witness votes for it, and the voter has not confirmed that copy.
+
+use super::administrator::expect_refusal;
+use super::cannot_take_over::wait_for_status;
+use super::witness_decides::start_writer;
+use super::{SETTLE, Scenario, Stage, switch_on, whole_again};
+use crate::agent;
+use crate::client::Lab;
+use crate::cluster::Node;
+use anyhow::{Result, ensure};
+use std::time::SystemTime;
+
+pub const UNWATCHED: Scenario = Scenario {
+    name: "unwatched-spare",
+    proves: "a spare that was cut off while its Pacemaker was stopped is not promoted, whoever ends the maintenance",
+    run: cut_off_in_maintenance,
+};
+
+pub const RESYNCED: Scenario = Scenario {
+    name: "unconfirmed-copy",
+    proves: "after a resync whose end the voter has not confirmed, status says so, and the spare takes over only by `alone`",
+    run: lose_voter_after_resync,
+};
+
+const END_MAINTENANCE: &str = "crm_attribute --name maintenance-mode --delete";
+
+fn cut_off_in_maintenance(stage: &mut Stage) -> Result<()> {
+    let lab = &stage.lab;
+    let (voter, before) = (agent::voter(lab, SETTLE)?, lab.status()?);
+    let (spare, writer) = (voter.peer(), start_writer(stage)?);
+    lab.sh(
+        spare,
+        "two-node-ha maintenance on; systemctl stop pacemaker",
+        SETTLE,
+    )?;
+    lab.partition(None)?;
+    writer.wait_after(SystemTime::now(), SETTLE)?;
+    lab.cut(voter)?;
+    let acks = writer.stop();
+    let start = format!(
+        "systemctl start pacemaker; until crm_mon -1 | grep -q Unpromoted; do sleep 1; done; {END_MAINTENANCE}"
+    );
+    lab.sh(spare, &start, SETTLE)?;
+    wait_for_refusal(lab, spare)?;
+
+    lab.heal()?;
+    switch_on(lab, voter)?;
+    // Either node's CIB may count once they meet.
+    let meet = format!(
+        "until crm_mon -1 | grep -q 'Online: . haone hatwo'; do sleep 1; done; {END_MAINTENANCE}"
+    );
+    lab.sh(voter, &meet, SETTLE)?;
+    whole_again(lab, agent::voter(lab, SETTLE)?, &before, 0)?;
+    stage.acks.extend(acks);
+    stage.check_writes()
+}
+
+fn lose_voter_after_resync(stage: &mut Stage) -> Result<()> {
+    let lab = &stage.lab;
+    let (voter, before) = (agent::voter(lab, SETTLE)?, lab.status()?);
+    let (spare, writer) = (voter.peer(), start_writer(stage)?);
+    lab.sh(voter, "systemctl stop ssh.socket ssh.service", SETTLE)?;
+    lab.sh(spare, "drbdadm disconnect r0", SETTLE)?;
+    writer.wait_after(SystemTime::now(), SETTLE)?;
+    lab.sh(spare, "drbdadm connect r0", SETTLE)?;
+    eprint!("{}", wait_for_status(lab, voter, 4, "is not confirmed")?);
+    super::link::none_left(lab, voter)?;
+    lab.cut(voter)?;
+    wait_for_refusal(lab, spare)?;
+
+    expect_refusal(lab, spare, "two-node-ha alone --yes", "--give-up")?;
+    let alone = format!("two-node-ha alone --yes --give-up {voter}");
+    eprint!("{}", lab.sh(spare, &alone, SETTLE)?);
+    writer.wait_after(SystemTime::now(), SETTLE)?;
+    switch_on(lab, voter)?;
+    let acks = writer.stop();
+    whole_again(lab, spare, &before, 0)?;
+    stage.acks.extend(acks);
+    stage.check_writes()
+}
+
+/// Waits until Pacemaker has tried the promotion, and checks that it was refused and that status says what to type.
+fn wait_for_refusal(lab: &Lab, node: Node) -> Result<()> {
+    let tried = "until drbdsetup status | grep '^r0 role:Primary' || journalctl --since=-30s -q -g 'must not go on alone'; do sleep 1; done";
+    let said = lab.sh(node, tried, SETTLE)?;
+    ensure!(!said.contains("role:Primary"), "{node} was promoted");
+    super::pods_move::status_says(lab, node, "two-node-ha alone")
+}
