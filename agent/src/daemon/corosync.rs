@@ -135,22 +135,29 @@ fn kill_leftover_daemons(runner: &dyn Runner) {
     }
 }
 
-/// The units that are `failed` or `activating`, or have given up. Any other `inactive` unit was stopped on purpose, and
-/// is left alone.
+/// The units that are `failed` or `activating`, have given up, or did not start at the boot for want of Corosync. Any
+/// other `inactive` unit was stopped on purpose, and is left alone.
 fn down(runner: &dyn Runner) -> Vec<&'static str> {
     let asks = Call::new("systemctl", COMMAND)
-        .args(["show", "--property=ActiveState,ExecMainStatus"])
+        .args([
+            "show",
+            "--property=ActiveState,ExecMainStatus,UnitFileState,InactiveExitTimestampMonotonic",
+        ])
         .args(UNITS);
     let Ok(answer) = succeed(runner, &asks) else {
         return Vec::new();
     };
+    let answer = String::from_utf8_lossy(&answer.stdout);
+    let one_has_failed = answer.contains("ActiveState=failed");
     let is_down = |properties: &str| {
         let has = |wanted| properties.lines().any(|line| line == wanted);
         has("ActiveState=failed")
             || has("ActiveState=activating")
             || has("ActiveState=inactive") && has(GAVE_UP)
+            || one_has_failed
+                && has("UnitFileState=enabled")
+                && has("InactiveExitTimestampMonotonic=0")
     };
-    let answer = String::from_utf8_lossy(&answer.stdout);
     UNITS
         .into_iter()
         .zip(answer.split("\n\n"))
@@ -214,6 +221,24 @@ mod tests {
                 assert_eq!(started, if is_voter { "" } else { expected }, "{states:?}");
                 now += GRACE;
             }
+        }
+    }
+
+    #[test]
+    fn a_pacemaker_that_a_failed_corosync_has_kept_from_starting_at_the_boot_is_down_too() {
+        for (corosync, file, started, count) in [
+            ("failed", "enabled", 0, 2),
+            ("failed", "enabled", 7, 1),
+            ("failed", "disabled", 0, 1),
+            ("active", "enabled", 0, 0),
+        ] {
+            let said = format!(
+                "ActiveState={corosync}\n\nActiveState=inactive\nUnitFileState={file}\nInactiveExitTimestampMonotonic={started}\n"
+            );
+            assert_eq!(
+                down(&Scripted::new().answer("systemctl", 0, said)),
+                UNITS[..count]
+            );
         }
     }
 

@@ -73,16 +73,24 @@ fn run(stage: &mut Stage) -> Result<()> {
 /// sbd resets a node whose Corosync is killed, so with a witness the agent meets only one that does not start.
 fn fail_at_start(stage: &mut Stage) -> Result<()> {
     let lab = &stage.lab;
-    let (voter, before, booted) = (agent::voter(lab, SETTLE)?, lab.status()?, boots(lab)?);
-    let fail = "systemctl stop pacemaker corosync
-        mount -t tmpfs -o ro tmpfs /var/lib/corosync
-        systemctl start --no-block pacemaker
-        until systemctl --quiet is-failed corosync; do sleep 0.2; done
-        umount /var/lib/corosync";
-    lab.sh(voter.peer(), fail, SETTLE)?;
+    let (voter, before) = (agent::voter(lab, SETTLE)?, lab.status()?);
+    let (spare, drop_in) = (
+        voter.peer(),
+        "/etc/systemd/system/corosync.service.d/lab.conf",
+    );
+    lab.write(spare, drop_in, b"[Service]\nExecStartPre=/bin/false\n")?;
+    lab.sh(spare, "systemctl poweroff --no-block", COMMAND)?;
+    lab.wait_off(spare, SETTLE)?;
+    lab.boot(spare, &[])?;
+    crate::up::hands(lab, spare)?;
+    let booted = boots(lab)?;
+    let mend = format!(
+        "until systemctl --quiet is-failed corosync; do sleep 1; done; rm {drop_in}; systemctl daemon-reload"
+    );
+    lab.sh(spare, &mend, SETTLE)?;
     super::whole_again(lab, voter, &before, 0)?;
     wait_for_status(lab, voter, 0, "can take over")?;
-    lab.run(voter.peer(), &["systemctl", "is-active", "sbd"], COMMAND)?;
+    lab.run(spare, &["systemctl", "is-active", "sbd"], COMMAND)?;
     ensure!(boots(lab)? == booted, "a node was reset");
     stage.check_writes()
 }
