@@ -5,7 +5,7 @@ use std::time::{Duration, Instant};
 use two_node_ha_command::{Call, Runner, describe_error, succeed};
 use two_node_ha_config::Config;
 use two_node_ha_host::wait;
-use two_node_ha_pacemaker::{FencingConstraint, fence};
+use two_node_ha_pacemaker::{FencingConstraint, fence, query};
 
 use crate::health::copy::{Freshness, attached, worth};
 
@@ -104,25 +104,58 @@ fn go_on_with(
     let clone = cib
         .clone_of(resource)
         .ok_or_else(|| format!("Pacemaker has no resource for {resource}: `two-node-ha apply`"))?;
-    let standing = cib.fencing(resource).next();
-    match standing {
-        Some(constraint) if constraint.allows_only(here) => return Ok(()),
-        // The peer's handler placed this constraint when the peer continued alone.
-        Some(constraint) if !given_up => {
+    if cib.fencing(resource).any(|one| one.allows_only(here)) {
+        return Ok(());
+    }
+    remove_foreign(runner, cib.fencing(resource), here, given_up)?;
+    let ours = FencingConstraint::new(resource, clone, here).marked();
+    fence::place(runner, &ours, cib.promoted_role(), COMMAND)
+        .map_err(|error| describe_error(&error))
+}
+
+/// Lets Pacemaker promote a copy that DRBD calls UpToDate. Nobody has told DRBD if the peer went on without its link.
+pub fn allow_promotion(
+    runner: &dyn Runner,
+    resource: &str,
+    here: &str,
+    given_up: bool,
+) -> Result<(), String> {
+    let constraints =
+        query::fencing_constraints(runner, resource).map_err(|error| describe_error(&error))?;
+    remove_foreign(runner, constraints.iter(), here, given_up)
+}
+
+/// Removes the constraint that the peer's handler has placed when the peer continued alone.
+fn remove_foreign<'a>(
+    runner: &dyn Runner,
+    all: impl Iterator<Item = &'a FencingConstraint>,
+    here: &str,
+    given_up: bool,
+) -> Result<(), String> {
+    for constraint in all.filter(|one| !one.allows_only(here)) {
+        if !given_up {
             return Err(format!(
                 "the constraint {} says that the other node has continued without this one, so its copy is newer. \
                  Switch it on. Only if it is permanently lost: `two-node-ha alone --give-up` with its name",
                 constraint.id
             ));
         }
-        Some(constraint) => {
-            fence::remove(runner, constraint, COMMAND).map_err(|error| describe_error(&error))?;
-        }
-        None => {}
+        fence::remove(runner, constraint, COMMAND).map_err(|error| describe_error(&error))?;
     }
-    let ours = FencingConstraint::new(resource, clone, here).marked();
-    fence::place(runner, &ours, cib.promoted_role(), COMMAND)
-        .map_err(|error| describe_error(&error))
+    Ok(())
+}
+
+/// Waits until Pacemaker has promoted DRBD, and returns `false` if it stops DRBD instead, after promotions that were refused.
+pub fn wait_for_promotion(
+    runner: &dyn Runner,
+    resource: &str,
+    deadline: Option<Instant>,
+) -> Result<bool, String> {
+    let promoted = wait::until(deadline, BETWEEN, || {
+        let current = attached(runner, resource)?.filter(|one| one.is_uptodate());
+        Ok::<_, String>(current.map_or(Some(false), |one| one.is_primary().then_some(true)))
+    })?;
+    promoted.ok_or_else(|| "Pacemaker has not promoted DRBD in time: see `crm_mon -1rf`".into())
 }
 
 /// Retries a failing command: Pacemaker's monitor may briefly hold DRBD's lock, or udev may have the device open.
@@ -185,6 +218,40 @@ mod tests {
             ],
             "by force the other copy would be a stranger's when it comes back"
         );
+    }
+
+    #[test]
+    fn the_peers_constraint_against_a_current_copy_goes_only_with_its_writes() {
+        for (allowed, given_up, result) in [
+            ("haone", false, (true, 0)),
+            ("hatwo", false, (false, 0)),
+            ("hatwo", true, (true, 1)),
+        ] {
+            let constraint = FencingConstraint::new("r0", "drbd_master_slave", allowed);
+            let runner = cluster(&constraint.element("Promoted"));
+            let done = allow_promotion(&runner, "r0", "haone", given_up);
+            assert_eq!((done.is_ok(), changes(&runner).len()), result, "{done:?}");
+        }
+    }
+
+    #[test]
+    fn a_promotion_is_not_waited_for_once_drbd_was_started_anew() {
+        for (role, disk, promoted) in [
+            ("Primary", "UpToDate", Some(true)),
+            ("Secondary", "Consistent", Some(false)),
+            ("Secondary", "UpToDate", None),
+        ] {
+            let state = format!(
+                "exists resource name:r0 role:{role} suspended:no\nexists device name:r0 volume:0 minor:0 disk:{disk}\nexists -\n"
+            );
+            let runner = Scripted::new()
+                .file("/sys/module/drbd/version", "8.4.11")
+                .answer("drbdsetup events2", 0, state);
+            assert_eq!(
+                wait_for_promotion(&runner, "r0", Some(Instant::now())).ok(),
+                promoted
+            );
+        }
     }
 
     #[test]

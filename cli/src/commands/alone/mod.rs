@@ -72,7 +72,7 @@ pub(super) fn go(args: &Args, site: &Site) -> Result<(), Failure> {
         peer: peer.clone(),
         waits: waits(runner, config)?,
         copy: copy::look(runner, &config.volume.resource)?,
-        unconfirmed: config.witness.is_some() && Unconfirmed::new(&site.paths.run()).is_marked(),
+        unconfirmed: Unconfirmed::new(&site.paths.run()).is_marked(),
         contact: contact::last(runner),
     };
     let given_up = args.give_up.is_some();
@@ -155,9 +155,24 @@ fn go_on(
         .copy
         .is_some_and(|copy| copy.worth == copy::Freshness::Older);
     let left = steps::left(seen, given_up)?;
-    if left.iter().any(AloneStep::needs_consent) {
+    let (resource, needs_consent) = (
+        &config.volume.resource,
+        left.iter().any(AloneStep::needs_consent),
+    );
+    if needs_consent {
         agreed(seen)?;
+    }
+    if !left.contains(&AloneStep::TakeCopy) {
+        carry_out::allow_promotion(runner, resource, &seen.here, given_up)?;
+    }
+    if needs_consent {
         Unconfirmed::new(&site.paths.run()).list()?.remove()?;
+    }
+    if left.contains(&AloneStep::WaiveConfirmation)
+        && !carry_out::wait_for_promotion(runner, resource, deadline)?
+    {
+        seen.unconfirmed = false;
+        return go_on(site, seen, deadline, given_up, agreed);
     }
     if left.contains(&AloneStep::TakeCopy) {
         let worth = seen.copy.map(|copy| copy.worth);
