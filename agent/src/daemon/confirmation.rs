@@ -8,12 +8,13 @@ use nix::sys::inotify::{AddWatchFlags, InitFlags, Inotify};
 use two_node_ha_command::{Runner, System, describe_error};
 use two_node_ha_config::Config;
 use two_node_ha_copies::unconfirmed::Unconfirmed;
+use two_node_ha_host::conditions::COPY_UNCONFIRMED;
 use two_node_ha_host::peer::client::{Client, Peer};
 use two_node_ha_node::Paths;
 use two_node_ha_pacemaker::query::DEADLINE;
 use two_node_ha_pacemaker::{PeerMembership, fence};
-use two_node_ha_planner::condition::{Condition, Kind};
-use two_node_ha_planner::observation::Drbd;
+use two_node_ha_planner::condition::Condition;
+use two_node_ha_planner::observation::{Drbd, Role};
 use two_node_ha_planner::split_brain::side::{Disk, Link};
 use two_node_ha_protocol::peer::{Request, Response, VERSION};
 
@@ -24,10 +25,10 @@ const AGAIN: Duration = Duration::from_secs(1);
 
 /// Starts the thread, if the pair has a witness. It sleeps while there is no mark.
 pub(super) fn start(paths: &Paths, config: &Arc<Config>, peer: Client) -> Result<(), String> {
-    if config.witness.is_none() {
+    let (unconfirmed, config) = (Unconfirmed::new(&paths.run()), Arc::clone(config));
+    if config.witness.is_none() && !unconfirmed.is_enabled() {
         return Ok(());
     }
-    let (unconfirmed, config) = (Unconfirmed::new(&paths.run()), Arc::clone(config));
     unconfirmed.enable()?;
     let directory = unconfirmed.directory();
     let news = Inotify::init(InitFlags::IN_CLOEXEC)
@@ -102,9 +103,10 @@ fn peer_name(config: &Config) -> &str {
     config.peer_node().map_or("the peer", |peer| &peer.name)
 }
 
-/// A copy that is not UpToDate has other conditions.
+/// A copy that is not UpToDate has other conditions. So has a primary whose metadata lets it write without the peer.
 pub(super) fn check(paths: &Paths, config: &Config, drbd: &Drbd) -> Option<Condition> {
-    if config.witness.is_none() || !drbd.up_to_date || !Unconfirmed::new(&paths.run()).is_marked() {
+    let goes_on = drbd.role == Role::Primary && !drbd.connected && drbd.suspended.is_none();
+    if goes_on || !drbd.up_to_date || !Unconfirmed::new(&paths.run()).is_marked() {
         return None;
     }
     let peer = peer_name(config);
@@ -116,7 +118,7 @@ pub(super) fn check(paths: &Paths, config: &Config, drbd: &Drbd) -> Option<Condi
             "bring {peer} back. If that is impossible, make sure that it is off, then: `two-node-ha alone`"
         )
     };
-    let condition = Kind::degraded("copy-unconfirmed", "A copy is not confirmed").raise(format!(
+    let condition = COPY_UNCONFIRMED.raise(format!(
         "its copy of the volume is not confirmed by {peer}: after a resync or a restart of Pacemaker, it does not go on \
          alone without that"
     ));

@@ -8,6 +8,7 @@ use std::time::Duration;
 
 use two_node_ha_command::{Call, Error, Exit, Output, Runner, succeed};
 use two_node_ha_config::Config;
+use two_node_ha_copies::unconfirmed::{Unconfirmed, has_recorded_resync};
 use two_node_ha_dqlite as dqlite;
 use two_node_ha_dqlite::IsCancelled;
 use two_node_ha_drbd as drbd;
@@ -67,7 +68,11 @@ pub fn side(
     } = here;
     let mount = mounts::of_volume(paths, config)
         .unwrap_or_else(|error| Mount::Foreign(format!("unknown: {error}")));
-    let (role, disk, link, summary) = resource(runner, config);
+    let (role, disk, mut link, mut summary) = resource(runner, config);
+    if link == Link::Connected && has_unrecorded_resync(here) {
+        link = Link::Resyncing;
+        summary += ", with metadata that does not call the peer current yet";
+    }
     let permit = access.permit();
     // The logs are read before Pacemaker is asked. Pacemaker answers slowly when the nodes have just reconnected, and
     // then unmounts the volume.
@@ -106,6 +111,14 @@ pub fn side(
         evidence: evidence(paths),
         resolution: live::resolution(paths),
     }
+}
+
+/// With a witness, the peer takes a connected side for the confirmation of its copy.
+fn has_unrecorded_resync(here: NodeContext<'_>) -> bool {
+    let backing = here.paths.at(here.config.volume.backing.path());
+    let peer = here.config.nodes.iter().find(|node| node.name != here.node);
+    Unconfirmed::new(&here.paths.run()).is_enabled()
+        && !peer.is_some_and(|peer| has_recorded_resync(&backing, peer.id))
 }
 
 /// DRBD's state of the resource.

@@ -22,6 +22,8 @@ const MAGIC_9: u32 = 0x8374_026d;
 const CONSISTENT: u32 = 1;
 /// `MDF_WAS_UP_TO_DATE`
 const UP_TO_DATE: u32 = 1 << 4;
+/// `MDF_PEER_OUT_DATED` of 8.4, and `MDF_PEER_OUTDATED` among a peer's flags of 9.
+const PEER_OUTDATED: (u32, u32) = (1 << 5, 1 << 1);
 /// `UUID_JUST_CREATED`
 const JUST_CREATED: u64 = 4;
 
@@ -50,10 +52,7 @@ impl Generation {
     /// Parses the metadata block; `None` if it is not DRBD's.
     #[must_use]
     pub fn parse(block: &[u8]) -> Option<Self> {
-        let u32_at = |at: usize| {
-            let bytes = block.get(at..at.checked_add(4)?)?;
-            Some(u32::from_be_bytes(bytes.try_into().ok()?))
-        };
+        let u32_at = |at| u32_in(block, at);
         let u64_at = |at: usize| {
             let bytes = block.get(at..at.checked_add(8)?)?;
             Some(u64::from_be_bytes(bytes.try_into().ok()?))
@@ -100,6 +99,24 @@ impl Generation {
     pub fn offset(size: u64) -> Option<u64> {
         (size / BLOCK).checked_sub(1).map(|block| block * BLOCK)
     }
+}
+
+/// Whether the block says that the copy of the node with this id is outdated; `None` if it is not DRBD's.
+pub fn calls_outdated(block: &[u8], peer: u32) -> Option<bool> {
+    let (at, flag) = match u32_in(block, 60)? {
+        MAGIC_84 | MAGIC_84_UNCLEAN => (56, PEER_OUTDATED.0),
+        MAGIC_9 => (
+            128 + 32 * usize::from(u8::try_from(peer).ok()?),
+            PEER_OUTDATED.1,
+        ),
+        _ => return None,
+    };
+    Some(u32_in(block, at)? & flag != 0)
+}
+
+fn u32_in(block: &[u8], at: usize) -> Option<u32> {
+    let bytes = block.get(at..at.checked_add(4)?)?;
+    Some(u32::from_be_bytes(bytes.try_into().ok()?))
 }
 
 #[cfg(test)]

@@ -122,7 +122,8 @@ impl Source {
         self.read_at(bytes, 0).is_ok() && bytes.iter().all(|byte| *byte == 0)
     }
 
-    fn metadata<T>(&self, read: fn(&[u8]) -> Option<T>) -> Option<T> {
+    /// What `read` finds in DRBD's metadata block.
+    pub fn metadata<T>(&self, read: impl FnOnce(&[u8]) -> Option<T>) -> Option<T> {
         let mut buffer = Buffer::new(BLOCK as usize);
         let bytes = buffer.bytes();
         self.read_at(bytes, Generation::offset(self.size)?).ok()?;

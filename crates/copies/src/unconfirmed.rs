@@ -12,7 +12,10 @@ use std::path::{Path, PathBuf};
 use std::time::{SystemTime, UNIX_EPOCH};
 use std::{fs, io, process};
 
-use two_node_ha_disk::remove_file_if_there;
+use two_node_ha_disk::{remove_file_if_there, tree};
+
+use crate::metadata::calls_outdated;
+use crate::source::Source;
 
 /// The directory of the marks. Only a node with a witness has it.
 #[derive(Debug, Clone)]
@@ -42,6 +45,21 @@ impl Unconfirmed {
     /// If the directory cannot be made.
     pub fn enable(&self) -> Result<(), String> {
         fs::create_dir_all(&self.0).map_err(|error| self.describe("creating", &error))
+    }
+
+    /// Whether marks are kept. That follows the cluster, which has its witness until `apply` has removed it.
+    #[must_use]
+    pub fn is_enabled(&self) -> bool {
+        self.0.exists()
+    }
+
+    /// Removes all marks, and has none kept any more.
+    ///
+    /// # Errors
+    ///
+    /// If the directory stays.
+    pub fn disable(&self) -> Result<(), String> {
+        tree::remove_if_there(&self.0).map_err(|error| self.describe("removing", &error))
     }
 
     /// Adds a mark, if marks are kept. The cause is part of its name, for people.
@@ -101,5 +119,46 @@ impl Marks {
             remove_file_if_there(mark)
                 .map_err(|error| format!("removing {}: {error}", mark.display()))
         })
+    }
+}
+
+/// Whether the metadata on this backing file or device has stopped calling the peer outdated, durably. DRBD shows the
+/// end of a resync before it has written that.
+#[must_use]
+pub fn has_recorded_resync(backing: &Path, peer: u32) -> bool {
+    Source::open(backing).is_ok_and(|source| {
+        source.metadata(|block| calls_outdated(block, peer)) == Some(false)
+            && source.file.sync_data().is_ok()
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_resync_is_not_recorded_while_drbdmeta_has_the_peer_outdated() {
+        for (format, create, outdate) in [
+            ("v08", "create-md", "set-gi :::::::::1"),
+            ("v09", "create-md 1", "set-gi --node-id=2 ::::::::::::1"),
+        ] {
+            let disk = tempfile::NamedTempFile::new().unwrap();
+            disk.as_file().set_len(8 << 20).unwrap();
+            let after = |words: &str| {
+                let mut drbdmeta = process::Command::new("/usr/sbin/drbdmeta");
+                drbdmeta
+                    .args(["--force", "-", format])
+                    .arg(disk.path())
+                    .arg("internal");
+                let said = drbdmeta
+                    .args(words.split(' '))
+                    .output()
+                    .expect("install drbd-utils");
+                assert!(said.status.success(), "{said:?}");
+                has_recorded_resync(disk.path(), 2)
+            };
+            assert!(!has_recorded_resync(disk.path(), 2));
+            assert_eq!((after(create), after(outdate)), (true, false), "{format}");
+        }
     }
 }

@@ -39,7 +39,7 @@ SBD_TIMEOUT_ACTION=noflush,reboot
 "
         ),
         format!("[Service]\nExecStartPre={PROGRAM} witness watchdog{device}\n"),
-        format!("[Service]\nExecStartPre=-{PROGRAM} witness doubt\n"),
+        format!("[Service]\nExecStartPre={PROGRAM} witness doubt\n"),
         "[Unit]\nWants=corosync-qdevice.service\n".to_owned(),
         format!(
             "# The witness at {endpoint} knows this pair as `{name}`.

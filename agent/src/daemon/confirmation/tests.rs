@@ -3,7 +3,8 @@ use std::path::Path;
 use two_node_ha_command::scripted::Scripted;
 use two_node_ha_host::peer::client::Error;
 use two_node_ha_planner::condition::expect_raised;
-use two_node_ha_planner::world::{self, witness_config};
+use two_node_ha_planner::observation::Suspended;
+use two_node_ha_planner::world::witness_config;
 
 use super::*;
 use crate::act::tests::drbd;
@@ -17,6 +18,7 @@ const CIB: &str = include_str!("../../../../crates/pacemaker/tests/fixtures/cib.
 struct Source {
     replication: &'static str,
     disk: Disk,
+    is_recorded: bool,
     /// Where another resync begins while the answer is on its way.
     resyncs_again: Option<Unconfirmed>,
 }
@@ -24,14 +26,22 @@ struct Source {
 const DONE: Source = Source {
     replication: "Established",
     disk: Disk::UpToDate,
+    is_recorded: true,
     resyncs_again: None,
 };
 
 impl Peer for Source {
     fn ask(&self, _: &Request, _: Duration) -> Result<Response, Error> {
+        let ((_root, paths, _), config) = (marked(), witness_config());
+        let backing = paths.at(config.volume.backing.path());
+        // The flags and the magic number of DRBD 8.4.
+        let (mut block, flags) = ([0; 4096], if self.is_recorded { 0x11 } else { 0x31 });
+        block[59..64].copy_from_slice(&[flags, 0x83, 0x74, 0x02, 0x6c]);
+        std::fs::create_dir_all(backing.parent().unwrap()).unwrap();
+        std::fs::write(backing, block).unwrap();
         let here = NodeContext {
-            config: &witness_config(),
-            paths: &Paths::rooted("/nowhere".into()),
+            config: &config,
+            paths: &paths,
             node: "hatwo",
         };
         let runner = connected(self.replication).absent("");
@@ -108,6 +118,14 @@ fn a_mark_stays_until_both_nodes_are_members_and_both_have_seen_the_resync_end()
             ..DONE
         }
     ));
+    assert!(stays(
+        done,
+        CIB,
+        Source {
+            is_recorded: false,
+            ..DONE
+        }
+    ));
     assert!(!stays(done, CIB, DONE));
 }
 
@@ -121,7 +139,14 @@ fn a_marked_copy_is_a_condition_that_names_alone_only_without_the_peer() {
         let found = expect_raised("copy-unconfirmed", check(&paths, &config, &drbd).as_slice());
         assert_eq!(found.advice().contains("two-node-ha alone"), !is_connected);
     }
-    assert_eq!(check(&paths, &world::config(), &drbd), None);
+    drbd.role = Role::Primary;
+    assert_eq!(
+        check(&paths, &config, &drbd),
+        None,
+        "it goes on alone already"
+    );
+    drbd.suspended = Some(Suspended::Fencing);
+    assert!(check(&paths, &config, &drbd).is_some());
     unconfirmed.list().unwrap().remove().unwrap();
     assert_eq!(check(&paths, &config, &drbd), None);
 }

@@ -1,5 +1,6 @@
 //! Whether each node would keep its quorum without the other.
 
+use two_node_ha_host::conditions::COPY_UNCONFIRMED;
 use two_node_ha_planner::condition::{Condition, Kind};
 
 use crate::health::picture::{PairStatus, WitnessState};
@@ -78,7 +79,7 @@ impl PairStatus {
         matches!(&self.witness, Some(WitnessState::Asked(Ok(votes))) if votes.is_outvoted)
     }
 
-    /// Fails if the other node might be reset when this one leaves the cluster.
+    /// Fails if the other node might be reset, or stop its writes, when this one leaves the cluster.
     pub fn require_vote_without(&self, leaving: &str) -> Result<(), String> {
         let is_member = |name| {
             self.cluster
@@ -86,6 +87,15 @@ impl PairStatus {
                 .is_ok_and(|all| all.node(name).is_some_and(|node| node.online))
         };
         let staying = &self.other(leaving).name;
+        let is_unconfirmed =
+            |one: &Condition| one.is(COPY_UNCONFIRMED) && one.node.as_ref() == Some(staying);
+        if is_member(leaving) && is_member(staying) && self.conditions().iter().any(is_unconfirmed)
+        {
+            return Err(format!(
+                "{staying} could stop all writes when {leaving} leaves the cluster, which has not confirmed its copy; \
+                 see two-node-ha-runbook(7), \"A copy is not confirmed\""
+            ));
+        }
         match find(self).first() {
             Some(found) if is_member(leaving) && is_member(staying) => Err(format!(
                 "{staying} could be reset when {leaving} leaves the cluster, because {}; {}",
@@ -103,7 +113,7 @@ mod tests {
 
     use super::*;
     use crate::health::quorum::{Member, Votes};
-    use crate::health::situations::healthy;
+    use crate::health::situations::{self, healthy};
 
     fn with(state: WitnessState) -> PairStatus {
         let mut pair = healthy();
@@ -139,6 +149,19 @@ mod tests {
             pair.cluster.as_mut().unwrap().nodes[1].online = false;
             assert_eq!(pair.require_vote_without("hatwo"), Ok(()), "it has left");
         }
+    }
+
+    #[test]
+    fn no_node_leaves_one_whose_copy_it_has_not_confirmed() {
+        let mut agents = situations::agents();
+        agents[0].raise(COPY_UNCONFIRMED.raise("not yet"));
+        let pair = situations::of(agents);
+        assert!(
+            pair.require_vote_without("hatwo")
+                .unwrap_err()
+                .contains("haone could stop all writes")
+        );
+        assert_eq!(pair.require_vote_without("haone"), Ok(()));
     }
 
     #[test]

@@ -172,7 +172,7 @@ impl Scenario {
 
 /// All of them, in the order in which they are taken: what the product is for comes first, and long
 /// ones before short ones, so that all lanes end at about the same time.
-pub static SCENARIOS: [Scenario; 97] = [
+pub static SCENARIOS: [Scenario; 98] = [
     first_start::SCENARIO,
     power_cut::SCENARIO,
     // Before a machine is replaced, which has no old revision.
@@ -254,6 +254,7 @@ pub static SCENARIOS: [Scenario; 97] = [
     witness_stale::STALE,
     witness_stale::LAST,
     witness_unconfirmed::UNWATCHED,
+    witness_unconfirmed::WATCHED,
     witness_unconfirmed::RESYNCED,
     witness_shared::SCENARIO,
     drilled::UNPLUGGED,
@@ -315,7 +316,7 @@ const NEED_WORKLOADS: [&str; 10] = [
 ];
 
 /// Scenarios about the witness. They are skipped in a lab without one.
-const NEED_WITNESS: [&str; 12] = [
+const NEED_WITNESS: [&str; 13] = [
     witness_decides::VOTER.name,
     witness_decides::SPARE.name,
     witness_decides::CABLES.name,
@@ -325,6 +326,7 @@ const NEED_WITNESS: [&str; 12] = [
     witness_stale::STALE.name,
     witness_stale::LAST.name,
     witness_unconfirmed::UNWATCHED.name,
+    witness_unconfirmed::WATCHED.name,
     witness_unconfirmed::RESYNCED.name,
     witness_shared::SCENARIO.name,
     drilled::UNPLUGGED.name,

@@ -22,6 +22,22 @@ pub const RESYNCED: Scenario = Scenario {
     run: lose_voter_after_resync,
 };
 
+pub const WATCHED: Scenario = Scenario {
+    name: "watched-spare",
+    proves: "while its Pacemaker runs, a spare that is cut off is reset in maintenance, too",
+    run: |stage| {
+        let lab = &stage.lab;
+        let (voter, before) = (agent::voter(lab, SETTLE)?, lab.status()?);
+        lab.sh(voter, "two-node-ha maintenance on", SETTLE)?;
+        lab.partition(None)?;
+        lab.wait_off(voter.peer(), SETTLE)?;
+        lab.heal()?;
+        lab.sh(voter, END_MAINTENANCE, SETTLE)?;
+        switch_on(lab, voter.peer())?;
+        whole_again(lab, voter, &before, 0)
+    },
+};
+
 const END_MAINTENANCE: &str = "crm_attribute --name maintenance-mode --delete";
 
 fn cut_off_in_maintenance(stage: &mut Stage) -> Result<()> {
@@ -71,6 +87,7 @@ fn lose_voter_after_resync(stage: &mut Stage) -> Result<()> {
     expect_refusal(lab, spare, "two-node-ha alone --yes", "--give-up")?;
     let alone = format!("two-node-ha alone --yes --give-up {voter}");
     eprint!("{}", lab.sh(spare, &alone, SETTLE)?);
+    crate::witness::wait_for_confirmation(lab, spare)?;
     writer.wait_after(SystemTime::now(), SETTLE)?;
     switch_on(lab, voter)?;
     let acks = writer.stop();
@@ -84,5 +101,9 @@ fn wait_for_refusal(lab: &Lab, node: Node) -> Result<()> {
     let tried = "until drbdsetup status | grep '^r0 role:Primary' || journalctl --since=-30s -q -g 'must not go on alone'; do sleep 1; done";
     let said = lab.sh(node, tried, SETTLE)?;
     ensure!(!said.contains("role:Primary"), "{node} was promoted");
-    super::pods_move::status_says(lab, node, "two-node-ha alone")
+    super::pods_move::status_says(
+        lab,
+        node,
+        "then: `two-node-ha alone` see two-node-ha-runbook(7), \"A copy is not confirmed",
+    )
 }

@@ -5,7 +5,6 @@
 //! - The witness gives its vote to one node at a time. It may choose either, whatever their heuristics say.
 //! - A node that has lost its quorum is reset within the wait of a fencing that begins afterwards. Until then it may
 //!   act as if it had one.
-//! - The source of a resync writes its metadata before its agent can say that the resync has ended.
 //! - Pacemaker misses a node before that has booted again.
 //! - DRBD stops with a node's cluster services, and a constraint is on the disk as soon as it is placed.
 
