@@ -7,6 +7,7 @@ use two_node_ha_config::{
     ACCEPTED, ACCEPTED_NODE, ChosenConfig, Config, ConfigFile, FencingMode, Host, Identity,
     LossAction, NoCopyPolicy, NoUsableConfig, PATH, choose, read,
 };
+use two_node_ha_pacemaker::corosync;
 
 use crate::handler::HandlerDefaults;
 use crate::root::Root;
@@ -15,7 +16,6 @@ use two_node_ha_drbd::request::HandlerRequest;
 use two_node_ha_fence::answer::{Code, ResyncCode};
 
 const HOSTNAME: &str = "/proc/sys/kernel/hostname";
-const COROSYNC: &str = "/etc/corosync/corosync.conf";
 
 /// The settings, or the defaults if no configuration can be used.
 #[derive(Debug, Clone)]
@@ -110,8 +110,7 @@ impl Settings {
         self.config
             .as_ref()
             .is_some_and(|config| config.witness.is_some())
-            || std::fs::read_to_string(root.path(COROSYNC))
-                .is_ok_and(|text| text.lines().any(|line| line.trim() == "model: net"))
+            || corosync::has_witness(&root.path(corosync::CONFIGURATION))
     }
 
     /// The names of this node and of the peer in Pacemaker; `None` if it is not known which of the two nodes this host

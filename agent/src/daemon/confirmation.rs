@@ -1,4 +1,4 @@
-//! With a witness, has the peer confirm a copy that is marked as [`Unconfirmed`].
+//! Has the peer confirm a copy that is marked as [`Unconfirmed`].
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -6,7 +6,7 @@ use std::time::Duration;
 use nix::errno::Errno;
 use nix::sys::inotify::{AddWatchFlags, InitFlags, Inotify};
 use two_node_ha_command::{Runner, System, describe_error};
-use two_node_ha_config::Config;
+use two_node_ha_config::{Config, FencingMode};
 use two_node_ha_copies::unconfirmed::Unconfirmed;
 use two_node_ha_host::conditions::COPY_UNCONFIRMED;
 use two_node_ha_host::peer::client::{Client, Peer};
@@ -23,10 +23,10 @@ use crate::observe::live;
 /// The pause between two tries. Nobody can take over meanwhile.
 const AGAIN: Duration = Duration::from_secs(1);
 
-/// Starts the thread, if the pair has a witness. It sleeps while there is no mark.
+/// Starts the thread, unless DRBD calls no fence-peer. It sleeps while there is no mark.
 pub(super) fn start(paths: &Paths, config: &Arc<Config>, peer: Client) -> Result<(), String> {
     let (unconfirmed, config) = (Unconfirmed::new(&paths.run()), Arc::clone(config));
-    if config.witness.is_none() && !unconfirmed.is_enabled() {
+    if config.fencing.mode == FencingMode::None {
         return Ok(());
     }
     unconfirmed.enable()?;
@@ -103,9 +103,11 @@ fn peer_name(config: &Config) -> &str {
     config.peer_node().map_or("the peer", |peer| &peer.name)
 }
 
-/// A copy that is not UpToDate has other conditions. So has a primary whose metadata lets it write without the peer.
+/// A copy that is not UpToDate has other conditions. So has a primary that may write without the peer.
 pub(super) fn check(paths: &Paths, config: &Config, drbd: &Drbd) -> Option<Condition> {
-    let goes_on = drbd.role == Role::Primary && !drbd.connected && drbd.suspended.is_none();
+    let may_write_alone = config.witness.is_none() || !drbd.connected;
+    let goes_on = config.fencing.mode == FencingMode::None
+        || (drbd.role == Role::Primary && may_write_alone && drbd.suspended.is_none());
     if goes_on || !drbd.up_to_date || !Unconfirmed::new(&paths.run()).is_marked() {
         return None;
     }

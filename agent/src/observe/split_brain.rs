@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use two_node_ha_command::{Call, Error, Exit, Output, Runner, succeed};
 use two_node_ha_config::Config;
-use two_node_ha_copies::unconfirmed::{Unconfirmed, has_recorded_resync};
+use two_node_ha_copies::unconfirmed::has_recorded_resync;
 use two_node_ha_dqlite as dqlite;
 use two_node_ha_dqlite::IsCancelled;
 use two_node_ha_drbd as drbd;
@@ -16,6 +16,7 @@ use two_node_ha_host::mounts;
 use two_node_ha_host::store::{Record, journal_or_new};
 use two_node_ha_node::Paths;
 use two_node_ha_node::database::raft_directory;
+use two_node_ha_pacemaker::corosync;
 use two_node_ha_planner::Database;
 use two_node_ha_planner::observation::{Mount, Role};
 use two_node_ha_planner::record::{Epoch, VolumeOwner};
@@ -113,11 +114,13 @@ pub fn side(
     }
 }
 
-/// With a witness, the peer takes a connected side for the confirmation of its copy.
+/// The peer takes a connected side for the confirmation of its copy. With a witness this node may boot alone, so what its
+/// metadata says counts, too.
 fn has_unrecorded_resync(here: NodeContext<'_>) -> bool {
     let backing = here.paths.at(here.config.volume.backing.path());
     let peer = here.config.nodes.iter().find(|node| node.name != here.node);
-    Unconfirmed::new(&here.paths.run()).is_enabled()
+    let applied = here.paths.at(Path::new(corosync::CONFIGURATION));
+    (here.config.witness.is_some() || corosync::has_witness(&applied))
         && !peer.is_some_and(|peer| has_recorded_resync(&backing, peer.id))
 }
 

@@ -178,7 +178,7 @@ fn successor(picture: &PairStatus, node: &str) -> Result<Option<String>, String>
         ));
     };
     picture
-        .require_vote_without(node)
+        .require_safe_to_leave(node)
         .map_err(|why| format!("nothing was changed: {why}"))?;
     if voter.name != node {
         picture

@@ -10,7 +10,6 @@ use base64::engine::general_purpose::STANDARD;
 use serde::{Deserialize, Serialize};
 use two_node_ha_command::{Call, Runner, succeed};
 use two_node_ha_config::Config;
-use two_node_ha_copies::unconfirmed::Unconfirmed;
 use two_node_ha_disk::{atomic, effects};
 use two_node_ha_node::Paths;
 use two_node_ha_render::witness::PATHS;
@@ -58,7 +57,6 @@ pub fn disable(paths: &Paths, runner: &dyn Runner) -> Result<(), String> {
 /// Undoes [`of_witness`] and [`enable`], if this node has had a witness. With Debian's settings, sbd would keep Corosync from
 /// starting, or reset a node that has lost its peer.
 pub fn take_back(paths: &Paths, runner: &dyn Runner) -> Result<(), String> {
-    Unconfirmed::new(&paths.run()).disable()?;
     if !is_installed(paths) {
         return Ok(());
     }
@@ -188,10 +186,7 @@ pub mod tests {
         for file in of_witness(&config("")) {
             file.write(&paths).unwrap();
         }
-        let marks = Unconfirmed::new(&paths.run());
-        marks.enable().and_then(|()| marks.mark("resync")).unwrap();
         take_back(&paths, &runner).unwrap();
-        assert!(!marks.is_enabled());
         assert_eq!(runner.calls(), ["systemctl disable sbd --no-reload"]);
         assert_eq!(fs::read_to_string(settings).unwrap(), "SBD_OPTS=\n");
         assert!(!is_unapplied(&world::config(), &paths));

@@ -1,9 +1,9 @@
-//! Marks that keep a node with a witness from going on alone, although DRBD calls its copy UpToDate.
+//! Marks that keep a node from going on alone, although DRBD calls its copy UpToDate.
 //!
 //! - The target of a resync is UpToDate before the source's metadata stops calling it outdated. Until then the source
 //!   asks no handler: not when it loses the link, and not when it boots alone.
-//! - While Pacemaker is stopped, no watchdog resets a node that is cut off. If DRBD has stayed up, the peer may have
-//!   written on.
+//! - With a witness: while Pacemaker is stopped, no watchdog resets a node that is cut off. If DRBD has stayed up, the
+//!   peer may have written on.
 //!
 //! fence-peer claims nothing while there is a mark. The agent removes it once the peer has confirmed that both copies are
 //! the same. The marks are in `/run`: after a boot, DRBD itself calls such a copy only Consistent.
@@ -12,12 +12,12 @@ use std::path::{Path, PathBuf};
 use std::time::{SystemTime, UNIX_EPOCH};
 use std::{fs, io, process};
 
-use two_node_ha_disk::{remove_file_if_there, tree};
+use two_node_ha_disk::remove_file_if_there;
 
 use crate::metadata::calls_outdated;
 use crate::source::Source;
 
-/// The directory of the marks. Only a node with a witness has it.
+/// The directory of the marks. It is missing under an agent that would remove none.
 #[derive(Debug, Clone)]
 pub struct Unconfirmed(PathBuf);
 
@@ -45,21 +45,6 @@ impl Unconfirmed {
     /// If the directory cannot be made.
     pub fn enable(&self) -> Result<(), String> {
         fs::create_dir_all(&self.0).map_err(|error| self.describe("creating", &error))
-    }
-
-    /// Whether marks are kept. That follows the cluster, which has its witness until `apply` has removed it.
-    #[must_use]
-    pub fn is_enabled(&self) -> bool {
-        self.0.exists()
-    }
-
-    /// Removes all marks, and has none kept any more.
-    ///
-    /// # Errors
-    ///
-    /// If the directory stays.
-    pub fn disable(&self) -> Result<(), String> {
-        tree::remove_if_there(&self.0).map_err(|error| self.describe("removing", &error))
     }
 
     /// Adds a mark, if marks are kept. The cause is part of its name, for people.

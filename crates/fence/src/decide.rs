@@ -21,8 +21,9 @@
 //!   then the CIB again.
 //! - With a witness, a node that boots alone has a quorum, and its CIB may be of any age. That CIB may also replace
 //!   the peer's when they meet. So a constraint, or the lack of one, says nothing about a copy that is only Consistent,
-//!   and nothing is claimed for such a copy without a person's consent. Nor is it for one that is UpToDate, but
-//!   [unconfirmed](crate::Subject::unconfirmed).
+//!   and nothing is claimed for such a copy without a person's consent.
+//! - Nothing is claimed for a copy that is UpToDate, but [unconfirmed](crate::Subject::unconfirmed). Without a witness
+//!   a primary is exempt: it has every write, and its constraint holds against a peer that cannot start alone.
 //! - Code 5 is an assumption without evidence. It needs `fencing.mode = "constraint"`.
 //! - Nothing is waited for beyond the deadline. The code is then 1, and suspended I/O stays suspended.
 //! - Pacemaker fences a lost peer. If it has not begun after [`FENCING_START_LIMIT`], fence-peer asks the fencer
@@ -143,7 +144,8 @@ fn decide_by_disks(s: &Situation<'_>, disks: &Disks) -> Option<Next> {
         let reason = reasons::known(subject, "Outdated");
         return Some(answer(FenceCode::Outdated, Decision::Outdated, reason));
     }
-    if subject.unconfirmed && disks.data() == Data::UpToDate {
+    if subject.unconfirmed && (subject.witness || !disks.primary) && disks.data() == Data::UpToDate
+    {
         let reason = reasons::unconfirmed(subject);
         return Some(broken(Decision::Stale, level(s, disks), reason));
     }

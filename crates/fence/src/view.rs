@@ -19,7 +19,7 @@ pub struct Subject {
     pub witness: bool,
     /// Whether a person accepts this node's copy as the newest ([`two_node_ha_pacemaker::consent`]).
     pub consent: bool,
-    /// Whether the pair has a witness, and the peer has yet to confirm that this node's copy is the same as its own.
+    /// Whether the peer has yet to confirm that this node's copy is the same as its own.
     pub unconfirmed: bool,
 }
 

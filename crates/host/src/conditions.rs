@@ -17,7 +17,7 @@ use crate::{certificates, disk_health};
 /// DRBD's kernel module cannot run fence-peer, or any other handler.
 pub const HANDLERS_OFF: Kind = Kind::degraded("handlers-off", "DRBD calls no handler");
 
-/// With a witness, the node does not go on alone until its peer has confirmed its copy.
+/// The node does not go on alone until its peer has confirmed its copy.
 pub const COPY_UNCONFIRMED: Kind = Kind::degraded("copy-unconfirmed", "A copy is not confirmed");
 
 const HELPER: &str = "/sys/module/drbd/parameters/usermode_helper";

@@ -16,6 +16,7 @@ mod change;
 mod cib;
 pub mod consent;
 mod constraint;
+pub mod corosync;
 mod drift;
 pub mod fence;
 pub mod lock;

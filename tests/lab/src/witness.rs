@@ -121,7 +121,11 @@ pub fn wait_for_votes(lab: &Lab, wanted: bool) -> Result<()> {
 /// Waits until the node's peer has confirmed its copy, without which it does not take over.
 pub fn wait_for_confirmation(lab: &Lab, node: Node) -> Result<()> {
     wait::until(&format!("{node}'s copy to be confirmed"), SETTLE, || {
-        let marks = lab.run(node, &["ls", UNCONFIRMED], COMMAND)?;
+        let marks = lab.sh(
+            node,
+            &format!("! test -e {UNCONFIRMED} || ls {UNCONFIRMED}"),
+            COMMAND,
+        )?;
         Ok(if marks.is_empty() {
             Seen::Ready(())
         } else {

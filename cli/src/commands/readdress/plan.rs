@@ -116,7 +116,7 @@ fn may_go_on(
     }
     for node in nodes {
         let name = &node.node;
-        picture.require_vote_without(name)?;
+        picture.require_safe_to_leave(name)?;
         if node.restoring.is_some() || node.rotating {
             return Err(format!(
                 "a restore or a rotation has not finished on {name}; see `two-node-ha status`"

@@ -101,7 +101,7 @@ pub(super) fn check_spare(site: &Site, picture: &PairStatus) -> Result<(), Strin
                 .into(),
         );
     }
-    picture.require_vote_without(&site.me.name)?;
+    picture.require_safe_to_leave(&site.me.name)?;
     let is_connected = drbd(site)?.is_some_and(|resource| resource.peer_connected());
     let [here, mut there] = picture.sides();
     // The voter was taken out while this node was off.

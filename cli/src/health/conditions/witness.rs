@@ -80,7 +80,7 @@ impl PairStatus {
     }
 
     /// Fails if the other node might be reset, or stop its writes, when this one leaves the cluster.
-    pub fn require_vote_without(&self, leaving: &str) -> Result<(), String> {
+    pub fn require_safe_to_leave(&self, leaving: &str) -> Result<(), String> {
         let is_member = |name| {
             self.cluster
                 .as_ref()
@@ -136,18 +136,18 @@ mod tests {
     #[test]
     fn without_the_vote_for_either_node_the_role_may_move_and_no_node_may_leave() {
         assert!(voting([true, true]).is_well());
-        assert_eq!(voting([true, true]).require_vote_without("hatwo"), Ok(()));
+        assert_eq!(voting([true, true]).require_safe_to_leave("hatwo"), Ok(()));
         for votes in [[false, true], [true, false], [false, false]] {
             let mut pair = voting(votes);
             expect_raised("witness-away", &pair.conditions());
             assert!(!pair.is_well() && pair.has_spare());
             assert!(
-                pair.require_vote_without("hatwo")
+                pair.require_safe_to_leave("hatwo")
                     .unwrap_err()
                     .contains("haone could be reset")
             );
             pair.cluster.as_mut().unwrap().nodes[1].online = false;
-            assert_eq!(pair.require_vote_without("hatwo"), Ok(()), "it has left");
+            assert_eq!(pair.require_safe_to_leave("hatwo"), Ok(()), "it has left");
         }
     }
 
@@ -157,11 +157,11 @@ mod tests {
         agents[0].raise(COPY_UNCONFIRMED.raise("not yet"));
         let pair = situations::of(agents);
         assert!(
-            pair.require_vote_without("hatwo")
+            pair.require_safe_to_leave("hatwo")
                 .unwrap_err()
                 .contains("haone could stop all writes")
         );
-        assert_eq!(pair.require_vote_without("haone"), Ok(()));
+        assert_eq!(pair.require_safe_to_leave("haone"), Ok(()));
     }
 
     #[test]
@@ -191,7 +191,7 @@ mod tests {
         expect_raised("witness-unapplied", &unapplied.conditions());
         expect_raised("witness-unknown", &unknown.conditions());
         for pair in [unapplied, unknown] {
-            assert!(!pair.is_well() && pair.require_vote_without("haone").is_err());
+            assert!(!pair.is_well() && pair.require_safe_to_leave("haone").is_err());
         }
     }
 }

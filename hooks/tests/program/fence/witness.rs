@@ -107,10 +107,22 @@ fn a_resync_whose_target_cannot_be_marked_is_refused() {
 }
 
 #[test]
-fn without_a_witness_no_mark_is_made_and_one_that_is_left_means_nothing() {
+fn without_a_witness_a_mark_stops_only_a_secondary() {
+    for (roles, decided) in [
+        ("Secondary/Unknown", "stale"),
+        ("Primary/Unknown", "excluded"),
+    ] {
+        let node = Node::new("stonith", "20s");
+        marks(&node).enable().unwrap();
+        assert_eq!(node.call("before-resync-target").0, Some(0));
+        node.drbd_with("WFConnection", roles, "UpToDate/DUnknown");
+        assert_eq!(decision(&node), decided);
+    }
+}
+
+#[test]
+fn under_an_agent_that_would_remove_no_mark_none_is_made() {
     let node = Node::new("stonith", "20s");
     assert_eq!(node.call("before-resync-target").0, Some(0));
     assert!(!marks(&node).is_marked());
-    node.file("run/two-node-ha/unconfirmed/left", "");
-    assert_eq!(decision(&node), "excluded");
 }

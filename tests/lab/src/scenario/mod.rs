@@ -316,7 +316,7 @@ const NEED_WORKLOADS: [&str; 10] = [
 ];
 
 /// Scenarios about the witness. They are skipped in a lab without one.
-const NEED_WITNESS: [&str; 13] = [
+const NEED_WITNESS: [&str; 12] = [
     witness_decides::VOTER.name,
     witness_decides::SPARE.name,
     witness_decides::CABLES.name,
@@ -327,13 +327,13 @@ const NEED_WITNESS: [&str; 13] = [
     witness_stale::LAST.name,
     witness_unconfirmed::UNWATCHED.name,
     witness_unconfirmed::WATCHED.name,
-    witness_unconfirmed::RESYNCED.name,
     witness_shared::SCENARIO.name,
     drilled::UNPLUGGED.name,
 ];
 
 /// The other scenarios that run in a lab with a witness.
-const ALSO_WITH_WITNESS: [&str; 12] = [
+const ALSO_WITH_WITNESS: [&str; 13] = [
+    witness_unconfirmed::RESYNCED.name,
     first_start::SCENARIO.name,
     move_back::SCENARIO.name,
     maintained::SCENARIO.name,

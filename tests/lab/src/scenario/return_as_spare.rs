@@ -69,8 +69,5 @@ pub fn in_sync(lab: &Lab, voter: Node) -> Result<()> {
             crate::wait::Seen::NotYet(seen.to_string())
         })
     })?;
-    if lab.snap().witness {
-        crate::witness::wait_for_confirmation(lab, voter.peer())?;
-    }
-    Ok(())
+    crate::witness::wait_for_confirmation(lab, voter.peer())
 }
