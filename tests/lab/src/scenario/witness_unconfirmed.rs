@@ -91,7 +91,7 @@ fn lose_voter_after_resync(stage: &mut Stage) -> Result<()> {
     writer.wait_after(SystemTime::now(), SETTLE)?;
     switch_on(lab, voter)?;
     let acks = writer.stop();
-    whole_again(lab, spare, &before, 0)?;
+    whole_again(lab, spare, &before, usize::from(!lab.snap().witness))?;
     stage.acks.extend(acks);
     stage.check_writes()
 }
