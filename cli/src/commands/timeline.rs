@@ -43,6 +43,8 @@ const READING: Duration = Duration::from_secs(120);
 const LONGEST: usize = 128 << 20;
 /// The seconds before and after a takeover from which records are read.
 const AROUND: f64 = 1800.0;
+/// How many records are read before and after it, in the journal of its own node.
+const RECORDS: &str = "--lines=5000";
 
 pub fn run(args: &Args) -> ExitCode {
     finished(go(args))
@@ -98,21 +100,58 @@ fn began(takeover: &Takeover) -> String {
 
 /// The last takeover, or all takeovers after `since`, in chronological order.
 fn takeovers(journals: &[Journal], since: Option<&str>) -> Result<Vec<Takeover>, String> {
-    let mut begun = read(journals, &begun(since))?;
-    if since.is_none() {
-        begun.drain(..begun.len().saturating_sub(1));
-    }
-    let mut takeovers: Vec<Takeover> = Vec::new();
-    for anchor in &begun {
-        // A retried takeover logs several start records. Skip those that fall within the previous takeover.
-        let over = |last: &Takeover| {
-            last.node == anchor.node && anchor.at <= last.began() + last.seconds()
-        };
-        if !takeovers.last().is_some_and(over) {
-            takeovers.push(rebuild(anchor, &read(journals, &around(anchor))?));
+    let mut takeovers = Vec::new();
+    for own in journals {
+        // In the journal's order, which holds whatever the clock has done.
+        let mut begun = read(own, &begun(since))?;
+        if since.is_none() {
+            begun.drain(..begun.len().saturating_sub(1));
+        }
+        let mut last = None;
+        for anchor in &begun {
+            // A retried takeover logs several start records. Skip those that fall within the previous takeover.
+            if last.is_some_and(|(boot, end)| boot == &anchor.boot && anchor.uptime <= end) {
+                continue;
+            }
+            let mut records = read_beside(own, anchor)?;
+            for other in journals.iter().filter(|other| !std::ptr::eq(*other, own)) {
+                records.extend(read(other, &around(anchor))?);
+            }
+            let takeover = rebuild(anchor, &records);
+            last = Some((
+                &anchor.boot,
+                anchor.uptime + takeover.began() + takeover.seconds() - anchor.at,
+            ));
+            takeovers.push(takeover);
         }
     }
+    if journals.len() > 1 {
+        takeovers.sort_by(|a, b| a.began().total_cmp(&b.began()));
+    }
+    if since.is_none() {
+        takeovers.drain(..takeovers.len().saturating_sub(1));
+    }
     Ok(takeovers)
+}
+
+/// The records before and after one. journalctl finds none by their time once the clock has been set back.
+fn read_beside(journal: &Journal, anchor: &Record) -> Result<Vec<Record>, String> {
+    let from_anchor = |more: &[&str]| {
+        let words = more
+            .iter()
+            .map(ToString::to_string)
+            .chain([format!("--cursor={}", anchor.cursor)]);
+        read(journal, &words.chain(senders()).collect::<Vec<_>>())
+    };
+    let mut records = from_anchor(&[RECORDS, "--reverse"])?;
+    records.retain(|record| record.cursor != anchor.cursor);
+    records.reverse();
+    records.extend(from_anchor(&[RECORDS])?);
+    records.retain(|record| match record.boot == anchor.boot {
+        true => (record.uptime - anchor.uptime).abs() <= AROUND,
+        false => (record.at - anchor.at).abs() <= AROUND,
+    });
+    Ok(records)
 }
 
 /// The journalctl arguments that select the start record of each takeover. They match on indexed fields, which is fast.
@@ -131,19 +170,11 @@ fn around(anchor: &Record) -> Vec<String> {
     arguments
 }
 
-/// The records of all journals, in chronological order.
-fn read(journals: &[Journal], arguments: &[String]) -> Result<Vec<Record>, String> {
-    let mut records = Vec::new();
-    for journal in journals {
-        let text = journal.read(arguments)?;
-        records.extend(
-            String::from_utf8_lossy(&text)
-                .lines()
-                .filter_map(Record::read),
-        );
-    }
-    records.sort_by(|a, b| a.at.total_cmp(&b.at));
-    Ok(records)
+fn read(journal: &Journal, arguments: &[String]) -> Result<Vec<Record>, String> {
+    Ok(String::from_utf8_lossy(&journal.read(arguments)?)
+        .lines()
+        .filter_map(Record::read)
+        .collect())
 }
 
 /// The journal of a node.

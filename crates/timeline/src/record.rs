@@ -30,6 +30,8 @@ pub struct Record {
     pub boot: String,
     /// Seconds since boot, by the monotonic clock.
     pub uptime: f64,
+    /// Its place in the journal, which no clock changes.
+    pub cursor: String,
 }
 
 impl Record {
@@ -54,6 +56,7 @@ impl Record {
             boot: uptime.map_or(String::new(), |_: f64| field("_BOOT_ID")),
             uptime: uptime.map_or(0.0, |uptime| (uptime - late) / 1e6),
             by,
+            cursor: field("__CURSOR"),
             message: field("MESSAGE"),
             step: field("TWO_NODE_HA_STEP"),
             epoch: field("TWO_NODE_HA_EPOCH").parse().ok(),

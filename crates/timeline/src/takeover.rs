@@ -39,14 +39,25 @@ pub struct Takeover {
 /// that a wall-clock jump cannot distort the takeover's duration.
 fn steady(anchor: &Record, records: &[Record]) -> Vec<Record> {
     let genuine = records.iter().filter(|record| record.genuine);
-    let steady = |record: &Record| {
-        let mut record = record.clone();
-        if is_of_boot(anchor, &record) {
-            record.at = anchor.at + record.uptime - anchor.uptime;
-        }
-        record
+    let steady = |record: &Record| Record {
+        at: anchor.at + record.uptime - anchor.uptime,
+        ..record.clone()
     };
-    genuine.map(steady).collect()
+    // After the clock was set back, records of earlier boots seem to be from this one.
+    let own: Vec<_> = genuine
+        .clone()
+        .filter(|record| is_of_boot(anchor, record))
+        .map(steady)
+        .collect();
+    let this_boot = anchor.at - anchor.uptime
+        ..=own
+            .iter()
+            .fold(anchor.at, |last, record| last.max(record.at));
+    let overlaps = |record: &Record| {
+        record.node == anchor.node && record.boot != anchor.boot && this_boot.contains(&record.at)
+    };
+    let others = genuine.filter(|record| !is_of_boot(anchor, record) && !overlaps(record));
+    own.into_iter().chain(others.cloned()).collect()
 }
 
 fn is_of_boot(anchor: &Record, record: &Record) -> bool {
@@ -293,12 +304,16 @@ mod tests {
             (record.boot, record.uptime) = ("b".into(), uptime);
             record
         };
-        for set in [-300.0, 0.0, 3600.0] {
+        for set in [-7200.0, -300.0, 0.0, 3600.0] {
             let records = [
                 since_boot(30.0, 0.0, said(0.0, "kernel", LOST)),
                 since_boot(45.0, 0.0, said(0.0, "kernel", PROMOTED)),
                 since_boot(50.0, set, step(0.0)),
                 since_boot(60.0, set, said(0.0, "two-node-ha", WORKS)),
+                Record {
+                    boot: "earlier".into(),
+                    ..since_boot(55.0, set, said(0.0, "two-node-ha", WORKS))
+                },
             ];
             let takeover = rebuild(&records[2], &records);
             let waited: Vec<f64> = takeover.waits().map(|(_, _, waited)| waited).collect();
