@@ -5,6 +5,7 @@ mod cached_client;
 pub mod idle_leases;
 mod ledger_file;
 mod mover;
+mod slow_steps;
 mod state;
 #[cfg(test)]
 mod tests;

@@ -1,6 +1,7 @@
 //! One turn: read Kubernetes, then ask Pacemaker, take the planner's steps, and report.
 
 use std::collections::BTreeSet;
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use two_node_ha_command::{Runner, describe_error};
@@ -9,8 +10,9 @@ use two_node_ha_kube::node::{self, NodeObject};
 use two_node_ha_kube::{Api, ApiError, lease, pod};
 use two_node_ha_pacemaker::query::DEADLINE;
 use two_node_ha_pacemaker::{FenceStatus, PeerMembership, fence};
-use two_node_ha_planner::workloads::{Fencings, View, Watchdog, WorkloadStep, plan};
+use two_node_ha_planner::workloads::{Fencings, Lingering, View, Watchdog, WorkloadStep, plan};
 
+use super::slow_steps::SlowSteps;
 use super::state::WorkloadState;
 use super::tracker::{PeerPower, Tracker};
 use super::watchdog::{pacemaker_run, presence};
@@ -39,6 +41,8 @@ pub(super) struct Mover<'a> {
     /// The last evidence, and when it was obtained.
     evidence: Option<(String, Instant)>,
     tracker: Tracker<'a>,
+    lingering: Lingering,
+    slow: SlowSteps,
 }
 
 impl<'a> Mover<'a> {
@@ -57,6 +61,8 @@ impl<'a> Mover<'a> {
             runner,
             state,
             evidence: None,
+            lingering: Lingering::default(),
+            slow: SlowSteps::default(),
             tracker: Tracker::new(&peer.name),
         })
     }
@@ -139,7 +145,8 @@ impl<'a> Mover<'a> {
     }
 
     fn try_turn(&mut self, api: &dyn Api, now: Instant) -> Result<Next, String> {
-        let nodes = node::list(api)?;
+        let earlier = self.slow.collect();
+        let nodes: Arc<[NodeObject]> = node::list(api)?.into();
         let [here, peer] =
             [self.here, self.peer].map(|one| node::find(&nodes, one).map(NodeObject::view));
         let away = self.peer_is_away() && peer.is_some();
@@ -158,19 +165,25 @@ impl<'a> Mover<'a> {
         }
         // If Pacemaker does not answer, there is no evidence, and the marks are still removed.
         let known = power.clone().unwrap_or(PeerPower::Unconfirmed);
-        let steps = plan(&view, known.fencing(), self.policy);
+        let mut steps = plan(&view, known.fencing(), self.policy);
+        if !view.peer_is_tainted() {
+            self.lingering = Lingering::default();
+        }
+        self.lingering.limit(&mut steps);
         self.tracker.update(&view, &known, now);
-        self.take_all(api, &nodes, &steps)?;
+        self.take_all(api, &nodes, &steps).and(earlier)?;
         power?;
         self.tracker.succeeded();
         self.state.set_report(self.tracker.report());
-        Ok(if !steps.is_empty() || self.tracker.is_moving(now) {
-            Next::Soon
-        } else if away {
-            Next::Later
-        } else {
-            Next::WhenWoken
-        })
+        Ok(
+            if !steps.is_empty() || !self.slow.is_idle() || self.tracker.is_moving(now) {
+                Next::Soon
+            } else if away {
+                Next::Later
+            } else {
+                Next::WhenWoken
+            },
+        )
     }
 
     /// Asks Pacemaker. Every change rests on an answer that is newer than `view` (I13).
@@ -235,26 +248,31 @@ impl<'a> Mover<'a> {
         Ok((fencings, confirmed.collect()))
     }
 
-    /// Takes the steps. One that the server refuses, as a webhook may, does not hold up the others.
+    /// Takes the steps. One that a webhook refuses, or keeps waiting, does not hold up the others.
     fn take_all(
-        &self,
+        &mut self,
         api: &dyn Api,
-        nodes: &[NodeObject],
+        nodes: &Arc<[NodeObject]>,
         steps: &[WorkloadStep],
-    ) -> Result<(), ApiError> {
+    ) -> Result<(), String> {
         let mut result = Ok(());
         for step in steps {
             let needs_evidence = !matches!(step, WorkloadStep::Unmark(_));
             if !self.state.situation().voter || needs_evidence && self.state.had_contact() {
                 break;
             }
-            match take(api, nodes, step) {
-                Err(error) if error.is_outdated() => {
-                    tracing::debug!(%error, "the object has changed")
-                }
-                Err(error) if error.status.is_none() => return Err(error),
-                taken => result = result.and(taken),
-            }
+            let (nodes, own) = (Arc::clone(nodes), step.clone());
+            result =
+                result.and(
+                    self.slow
+                        .take(api, step, move |api| match take(api, &nodes, &own) {
+                            Err(error) if error.is_outdated() => {
+                                tracing::debug!(%error, "the object has changed");
+                                Ok(())
+                            }
+                            taken => Ok(taken?),
+                        }),
+                );
         }
         result
     }
@@ -289,7 +307,12 @@ fn take(api: &dyn Api, nodes: &[NodeObject], step: &WorkloadStep) -> Result<(), 
         }
         WorkloadStep::Terminate(pod) => {
             pod::terminate(api, pod)?;
-            tracing::info!(%pod, "asked for the end of the pod {pod}, whose replacement needs its name");
+            let why = if pod.lingers {
+                "which no taint evicts"
+            } else {
+                "whose replacement needs its name"
+            };
+            tracing::info!(%pod, "asked for the end of the pod {pod}, {why}");
         }
         WorkloadStep::Delete(pod) => {
             pod::delete(api, pod)?;

@@ -341,3 +341,78 @@ fn a_marked_node_is_set_unready_in_the_version_that_was_read() {
     assert_eq!(body["metadata"]["resourceVersion"], "7");
     assert_eq!(body["status"]["conditions"][0]["status"], "Unknown");
 }
+
+#[test]
+fn a_replica_that_tolerates_every_taint_is_ended_a_few_times_and_one_that_names_ours_never() {
+    let root = tempfile::tempdir().unwrap();
+    let (config, runner, state) = (config(), pacemaker("success", ""), started(&root));
+    let (mut mover, mut api) = (Mover::new(&config, &runner, &state).unwrap(), marked());
+    let mut is_ended = |name: &str, kind, key: &str| {
+        api.pods = vec![pod(name, "beta", kind)];
+        api.pods[0]["spec"]["tolerations"] = json!([{"operator": "Exists", "key": key}]);
+        mover.turn(&api, Instant::now());
+        api.requests()
+            .iter()
+            .any(|request| request.starts_with("DELETE"))
+    };
+    assert!(
+        !is_ended("db-0", "StatefulSet", "")
+            && !is_ended("web", "ReplicaSet", "node.kubernetes.io/out-of-service")
+    );
+    for nth in 1..=7 {
+        assert_eq!(
+            is_ended(&format!("operator-{nth}"), "ReplicaSet", ""),
+            nth <= 5,
+            "{nth}"
+        );
+    }
+}
+
+/// Reports each change, and keeps those of a node waiting while the lock is held.
+#[derive(Clone)]
+struct SlowWebhook(
+    std::sync::mpsc::Sender<String>,
+    std::sync::Arc<std::sync::Mutex<()>>,
+);
+
+impl two_node_ha_kube::Api for SlowWebhook {
+    fn get(
+        &self,
+        path: &str,
+        query: &[(&str, &str)],
+    ) -> Result<Vec<u8>, two_node_ha_kube::ApiError> {
+        cluster().get(path, query)
+    }
+
+    fn change(
+        &self,
+        method: two_node_ha_kube::Method,
+        path: &str,
+        _: &Value,
+    ) -> Result<(), two_node_ha_kube::ApiError> {
+        self.0.send(format!("{method} {path}")).unwrap();
+        drop(path.contains("/nodes/").then(|| self.1.lock()));
+        Ok(())
+    }
+
+    fn for_thread(&self) -> Option<Box<dyn two_node_ha_kube::Api + Send>> {
+        Some(Box::new(self.clone()))
+    }
+}
+
+#[test]
+fn a_step_that_waits_for_a_webhook_holds_up_no_other_and_is_not_sent_twice() {
+    let (root, (sender, requests)) = (tempfile::tempdir().unwrap(), std::sync::mpsc::channel());
+    let (config, runner, state) = (config(), pacemaker("success", ""), started(&root));
+    let (mut mover, api) = (
+        Mover::new(&config, &runner, &state).unwrap(),
+        SlowWebhook(sender, Default::default()),
+    );
+    let (_silent, mut sent) = (api.1.lock(), Vec::new());
+    while sent.len() < 4 {
+        assert_eq!(mover.turn(&api, Instant::now()), Next::Soon);
+        sent.extend(requests.try_iter());
+    }
+    sent.retain(|request| request != DELETE);
+    assert_eq!(sent, [PATCH_BETA]);
+}

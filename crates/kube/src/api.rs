@@ -52,6 +52,11 @@ pub trait Api {
 
     /// The body of a `PATCH` is a strategic merge patch.
     fn change(&self, method: Method, path: &str, body: &Value) -> Result<(), ApiError>;
+
+    /// A client for another thread, if there can be one.
+    fn for_thread(&self) -> Option<Box<dyn Api + Send>> {
+        None
+    }
 }
 
 pub(super) fn read<T: DeserializeOwned>(
@@ -71,6 +76,15 @@ pub(super) fn read<T: DeserializeOwned>(
 
 /// All objects of a collection.
 pub(super) fn list<T: DeserializeOwned>(api: &dyn Api, path: &str) -> Result<Vec<T>, ApiError> {
+    select(api, path, "")
+}
+
+/// Those with certain values in their fields.
+pub(super) fn select<T: DeserializeOwned>(
+    api: &dyn Api,
+    path: &str,
+    fields: &str,
+) -> Result<Vec<T>, ApiError> {
     #[derive(Deserialize)]
     struct Page<T> {
         metadata: Position,
@@ -83,7 +97,15 @@ pub(super) fn list<T: DeserializeOwned>(api: &dyn Api, path: &str) -> Result<Vec
     }
     let (mut all, mut next) = (Vec::new(), String::new());
     loop {
-        let page: Page<T> = read(api, path, &[("limit", PAGE), ("continue", &next)])?;
+        let page: Page<T> = read(
+            api,
+            path,
+            &[
+                ("limit", PAGE),
+                ("continue", &next),
+                ("fieldSelector", fields),
+            ],
+        )?;
         all.extend(page.items.unwrap_or_default());
         next = page.metadata.next;
         if next.is_empty() {

@@ -17,10 +17,13 @@ use super::api::{Api, ApiError};
 use super::credentials::Credentials;
 
 const TIMEOUT: Duration = Duration::from_secs(15);
+/// Webhooks that are waited for in vain take up to 30 s, and hanging up cancels the write. The server gives up after 60.
+const WRITE: Duration = Duration::from_secs(65);
 /// The largest answer, in bytes.
 const LARGEST: u64 = 64 << 20;
 
 /// A client that keeps its connection between requests.
+#[derive(Clone)]
 pub struct KubeClient {
     agent: ureq::Agent,
     server: String,
@@ -115,10 +118,19 @@ impl Api for KubeClient {
             .uri(format!("{}{path}", self.server))
             .header("content-type", kind)
             .body(content.to_string());
-        let answer = request
-            .map_err(Into::into)
-            .and_then(|request| self.agent.run(request));
+        let answer = request.map_err(Into::into).and_then(|request| {
+            self.agent.run(
+                self.agent
+                    .configure_request(request)
+                    .timeout_global(Some(WRITE))
+                    .build(),
+            )
+        });
         body(&method, path, answer).map(drop)
+    }
+
+    fn for_thread(&self) -> Option<Box<dyn Api + Send>> {
+        Some(Box::new(self.clone()))
     }
 }
 

@@ -14,8 +14,10 @@ pub mod node;
 pub mod pod;
 #[cfg(any(test, feature = "testing"))]
 pub mod scripted;
+pub mod token;
 pub mod upgrade;
 
 pub use api::{Api, ApiError};
 pub use client::KubeClient;
 pub use credentials::Credentials;
+pub use http::Method;

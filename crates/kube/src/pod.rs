@@ -70,6 +70,14 @@ impl From<PodObject> for Pod {
             .iter()
             .filter(|condition| condition.status == "False");
         let reason = unmet.find_map(|condition| condition.message.as_deref());
+        let mut covering = spec.tolerations.iter().filter(|one| one.covers_the_taint());
+        let tolerates = covering.clone().next().is_some();
+        // Who names the taint has thought of a dead node.
+        let lingers = tolerates
+            && covering.all(|one| one.key.is_empty())
+            && owner
+                .as_ref()
+                .is_some_and(|owner| owner.kind == "ReplicaSet");
         Self {
             namespace: metadata.namespace,
             name: metadata.name,
@@ -85,7 +93,8 @@ impl From<PodObject> for Pod {
                 Some(owner) => Controller::Replaces(owner.uid),
             },
             terminating: metadata.deletion_grace_period_seconds,
-            stays: spec.tolerations.iter().any(Toleration::covers_the_taint),
+            stays: tolerates && !lingers,
+            lingers,
             ready: is_ready(&status.conditions),
             finished: ["Succeeded", "Failed"].contains(&&*status.phase),
             reason: reason.map(|text| printable(text).chars().take(LONGEST_REASON).collect()),

@@ -11,6 +11,7 @@ use super::api::{Api, ApiError};
 pub struct ScriptedApi<'a> {
     pub nodes: Vec<Value>,
     pub pods: Vec<Value>,
+    pub secrets: Vec<Value>,
     pub leases: Vec<Value>,
     /// Called with method and path of each request. It returns the status of a refusal.
     pub on_request: Option<Refusal<'a>>,
@@ -45,6 +46,7 @@ impl Api for ScriptedApi<'_> {
         let all = match path.rsplit('/').next() {
             Some("nodes") => &self.nodes,
             Some("pods") => &self.pods,
+            Some("secrets") => &self.secrets,
             _ => &self.leases,
         };
         let at: usize = query[1].1.parse().unwrap_or(0);

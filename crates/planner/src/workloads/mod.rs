@@ -9,6 +9,7 @@ mod evidence;
 #[cfg(test)]
 pub(crate) mod explore;
 mod idle_leases;
+mod lingering;
 mod progress;
 mod steps;
 #[cfg(test)]
@@ -17,6 +18,7 @@ mod view;
 
 pub use evidence::{Fencings, Ledger, Presence, Watchdog};
 pub use idle_leases::IdleLeases;
+pub use lingering::Lingering;
 pub use progress::{Progress, Summary};
 pub use steps::{WorkloadStep, plan, unmark};
 pub use view::{Controller, KubeNode, Lease, Pod, Taint, View};

@@ -25,6 +25,7 @@ pub enum WorkloadStep {
         fencing: String,
     },
     /// Has a StatefulSet's pod terminate, as the taint will. Its name is then free when the new leader has started.
+    /// The same for a pod that [lingers](Pod::lingers).
     Terminate(Pod),
     /// Deletes a terminating pod, as its kubelet would. Kubernetes itself needs up to 70 s for that.
     Delete(Pod),
@@ -62,6 +63,11 @@ pub fn plan(view: &View, fencing: Option<&str>, policy: PodFailover) -> Vec<Work
     }
     for pod in view.pods.iter().filter(|pod| view.is_on_peer(pod)) {
         match pod.terminating {
+            // Its replacement may be put on the dead node, too. Until Kubernetes removes this one, its ports prevent that.
+            Some(_) if pod.lingers => {}
+            None if pod.lingers && !pod.finished && view.peer_is_tainted() => {
+                steps.push(WorkloadStep::Terminate(pod.clone()))
+            }
             Some(1..) => steps.push(WorkloadStep::Delete(pod.clone())),
             None if pod.stays && pod.ready => steps.push(WorkloadStep::SetUnready(pod.clone())),
             None if !pod.stays && pod.keeps_name => {
