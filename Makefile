@@ -105,6 +105,11 @@ bench: ## the generator, raft verify, a handler's start and fence-peer, each aga
 	$(CARGO) bench --quiet --locked -p two-node-ha-hook --bench cold-start
 	tests/bench/fence
 
+.PHONY: bench-backup
+bench-backup: ## a backup against etcdctl, and a restore against the last release
+	tests/install-deps test
+	tests/bench/backup
+
 .PHONY: scenarios
 scenarios: ## every scenario of the lab in its full length: hours; before a release
 	tests/install-deps demo

@@ -34,6 +34,7 @@ const GROUPS: [(&str, &[&str]); 5] = [
             "clear",
             "replace",
             "restore",
+            "compact",
             "split-brain",
             "copies",
             "raft",

@@ -19,6 +19,7 @@ mod pair;
 mod setup;
 mod site;
 mod tasks;
+mod token_keys;
 mod units;
 mod without_witness;
 mod workloads;
@@ -55,6 +56,7 @@ enum Command {
     Refresh(commands::refresh::Args),
     Backup(commands::backup::Args),
     Restore(commands::restore::Args),
+    Compact(commands::compact::Args),
     Replace(commands::replace::Args),
     Readdress(commands::readdress::Args),
     Rotate(commands::rotate::Args),
@@ -160,6 +162,7 @@ fn run(command: &Command) -> ExitCode {
         Command::Maintenance(command) => commands::maintenance::run(command),
         Command::Refresh(args) => commands::refresh::run(args),
         Command::Backup(args) => commands::backup::run(args),
+        Command::Compact(args) => commands::compact::run(args),
         Command::Restore(args) => commands::restore::run(args),
         Command::Replace(args) => commands::replace::run(args),
         Command::Readdress(args) => commands::readdress::run(args),

@@ -82,6 +82,9 @@ impl DatastoreMonitor {
                 loop {
                     let Due { round, voter } = inner.wait_until_due(interval, watches_interval);
                     let answer = datastore.read(PATIENCE);
+                    if answer.is_err() && datastore.is_defragmenting() {
+                        continue;
+                    }
                     if let Some(voter) = voter {
                         // A datastore whose role was handed over still answers, from the other node's disk.
                         let elsewhere = answer.is_ok()

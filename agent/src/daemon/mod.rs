@@ -24,6 +24,7 @@ mod questions;
 mod reporting;
 mod serve;
 mod shared;
+mod sickness;
 #[cfg(test)]
 mod socket_tests;
 mod sources;
@@ -271,7 +272,10 @@ pub fn run(chosen: ChosenConfig, paths: Paths) -> Result<(), String> {
         let _ = sender.send(input.into());
     };
     let shared = Arc::clone(&daemon.shared);
-    let on_success = move |voter| housekeeping.run(voter, &shared.volume);
+    let on_success = move |voter| {
+        housekeeping.run(voter, &shared.volume);
+        shared.sickness.writes.probe(&shared.paths, &shared.config);
+    };
     daemon
         .datastore_monitor
         .start(Box::new(datastore), send_input, on_success)?;

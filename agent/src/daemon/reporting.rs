@@ -111,6 +111,7 @@ pub(super) fn status(snapshot: &Snapshot) -> Status {
         takeover: None,
         drills: Vec::new(),
         etcd_version: None,
+        room: None,
         locked: false,
         workloads: None,
     }

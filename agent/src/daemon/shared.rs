@@ -11,10 +11,8 @@ use two_node_ha_command::System;
 use two_node_ha_config::{Config, Node};
 use two_node_ha_copies::time;
 use two_node_ha_datastore::dqlite::is_file;
-use two_node_ha_datastore::engine;
-use two_node_ha_datastore::etcd::alarms::{self, Alarms};
-use two_node_ha_datastore::etcd::client::EtcdClient;
 use two_node_ha_datastore::etcd::version::InstalledVersion;
+use two_node_ha_datastore::{engine, room};
 use two_node_ha_host::peer::server::OfferedFile;
 use two_node_ha_host::store::history::with_past;
 use two_node_ha_host::{conditions, lock};
@@ -24,10 +22,11 @@ use two_node_ha_planner::condition::Condition;
 use two_node_ha_planner::machine::Input;
 use two_node_ha_planner::observation::{Mount, Observation, Request};
 use two_node_ha_planner::report::Report;
-use two_node_ha_planner::{Database, Decision, State};
+use two_node_ha_planner::{Database, Decision};
 use two_node_ha_protocol::control::{Response, Status};
 
 use super::Message;
+use super::sickness::Sickness;
 use super::standing::StandingMonitor;
 use crate::observe::volume_access::VolumeAccess;
 use crate::workloads::{Situation, WorkloadState};
@@ -65,7 +64,7 @@ pub struct Shared {
     pub workloads: WorkloadState,
     pub standing: StandingMonitor,
     etcd: InstalledVersion,
-    alarms: Alarms,
+    pub(super) sickness: Sickness,
     messages: Sender<Message>,
     inner: Mutex<Inner>,
     changed: Condvar,
@@ -81,7 +80,7 @@ impl Shared {
             volume: VolumeAccess::default(),
             standing: StandingMonitor::default(),
             etcd: InstalledVersion::default(),
-            alarms: Alarms::default(),
+            sickness: Sickness::default(),
             messages,
             inner: Mutex::default(),
             changed: Condvar::new(),
@@ -208,6 +207,7 @@ impl Shared {
             voter: report.voter && status.drbd.suspended.is_none(),
             connected: status.drbd.connected,
         });
+        self.sickness.note(&last.0, status.state, &self.config);
         let mut inner = self.lock();
         if inner.status.as_ref() != Some(&status) {
             inner.status = Some(status);
@@ -225,7 +225,7 @@ impl Shared {
     /// Adds the parts of a status that are read only when a client asks for it.
     pub fn complete(&self, mut status: Status) -> Box<Status> {
         self.workloads.complete(&mut status);
-        for condition in self.find_conditions(&status) {
+        for condition in self.find_conditions(&mut status) {
             status.raise(condition);
         }
         Box::new(Status {
@@ -235,22 +235,29 @@ impl Shared {
         })
     }
 
-    /// The conditions on which no decision depends.
-    fn find_conditions(&self, status: &Status) -> Vec<Condition> {
+    /// The conditions on which no decision depends. It also measures the room.
+    fn find_conditions(&self, status: &mut Status) -> Vec<Condition> {
         // A look at a suspended volume may hang.
         let works = status.mount == Mount::ReadWrite && status.drbd.suspended.is_none();
         let permit = works.then(|| self.volume.permit()).flatten();
         let mut all = conditions::find(&self.paths, &self.config, permit.is_some(), time::now());
+        let files = permit
+            .as_ref()
+            .map(|_| super::sickness::Files::read(&self.paths, &self.config));
+        status.room = permit
+            .as_ref()
+            .and_then(|_| room::measure(&self.paths, &self.config));
         drop(permit);
         all.extend(super::confirmation::check(
             &self.paths,
             &self.config,
             &status.drbd,
         ));
-        let has_etcd = self.config.k8s.datastore() == Database::Etcd;
-        if has_etcd && works && status.state == State::PrimaryRunning {
-            let etcd = EtcdClient::new(&self.paths, &self.config, &self.node, alarms::LIMIT);
-            all.extend(self.alarms.check(&etcd));
+        if let Some((files, (observation, _))) = files.zip(self.last()) {
+            all.extend(
+                self.sickness
+                    .find(&self.paths, &self.config, status, &observation, &files),
+            );
         }
         all
     }

@@ -14,6 +14,7 @@ use two_node_ha_disk::{space, sync_directory};
 use two_node_ha_host::snap::installed::Installed;
 
 use crate::site::Site;
+use crate::token_keys;
 
 /// A failover, or a compaction of the revision that is being read, ends an attempt.
 const ATTEMPTS: u32 = 3;
@@ -38,6 +39,10 @@ pub fn make(site: &Site, store: &dyn KeyStore, directory: &Path) -> Result<Made,
         time: time::now(),
         datastore: site.config.k8s.datastore().name().into(),
         kubernetes: Installed::here(&site.runner, &site.config).map(|snap| snap.version),
+        token_keys: token_keys::read(&site.paths, &site.config).unwrap_or_else(|why| {
+            errln!("warning: {why}, so a new cluster will not accept the tokens of this one's service accounts");
+            Vec::new()
+        }),
     };
     if origin.kubernetes.is_none() {
         errln!(
@@ -64,7 +69,7 @@ pub fn make(site: &Site, store: &dyn KeyStore, directory: &Path) -> Result<Made,
     }
 }
 
-fn once(
+pub(super) fn once(
     store: &dyn KeyStore,
     origin: Origin,
     configuration: &[u8],

@@ -2,5 +2,6 @@
 
 mod make;
 pub mod names;
+pub mod snapshot;
 
 pub use make::{Made, make};

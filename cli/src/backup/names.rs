@@ -29,6 +29,11 @@ pub fn before_restore(site: &Site, now: u64) -> PathBuf {
     named(site, &format!("{}-before-restore", time::compact(now)))
 }
 
+/// The file with the data from before a compaction. It is never deleted, and pushes no other backup out.
+pub fn before_compaction(site: &Site, now: u64) -> PathBuf {
+    named(site, &format!("{}-before-compact", time::compact(now)))
+}
+
 fn named(site: &Site, middle: &str) -> PathBuf {
     directory(site).join(format!("{}{middle}{EXTENSION}", prefix(site)))
 }

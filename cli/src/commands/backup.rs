@@ -7,7 +7,7 @@ use std::process::{Command, ExitCode};
 use std::time::Duration;
 
 use serde_json::json;
-use two_node_ha_backup::{Contents, KeyStore as _};
+use two_node_ha_backup::{Contents, KeyStore as _, bolt};
 use two_node_ha_copies::time;
 use two_node_ha_datastore::key_store::Keys;
 use two_node_ha_disk::private_directory;
@@ -16,7 +16,7 @@ use two_node_ha_host::store::last_backup::LastBackup;
 use two_node_ha_host::wait;
 use two_node_ha_planner::printable::printable;
 
-use crate::backup::{Made, make, names};
+use crate::backup::{Made, make, names, snapshot};
 use crate::config_file::{Selection, site};
 use crate::failure::Failure;
 use crate::output::{self, finished};
@@ -77,6 +77,17 @@ fn go(args: &Args) -> Result<(), Failure> {
         }
         false => outln!("{}: {}; checked", file.display(), describe(&contents)),
     }
+    let summary = &contents.summary;
+    for (name, address) in [
+        ("the API", summary.api_address),
+        ("DNS", summary.dns_address),
+    ] {
+        if let Some(address) = address.filter(|_| args.check && !args.json) {
+            outln!(
+                "  the Service of {name} has the address {address}, which a new cluster needs, too"
+            );
+        }
+    }
     Ok(())
 }
 
@@ -98,11 +109,12 @@ pub(super) fn describe(contents: &Contents) -> String {
 }
 
 fn check(file: &Path) -> Result<Contents, String> {
-    let from: Box<dyn io::Read> = match file == Path::new("-") {
-        true => Box::new(io::stdin()),
-        false => Box::new(open(file)?),
+    let contents = match (file != Path::new("-")).then(|| open(file)).transpose()? {
+        None => two_node_ha_backup::read(io::stdin(), |_| Ok(())),
+        Some(file) if bolt::is_database(&file) => snapshot::check(&file),
+        Some(file) => two_node_ha_backup::read(file, |_| Ok(())),
     };
-    two_node_ha_backup::read(from, |_| Ok(())).map_err(|why| format!("{}: {why}", file.display()))
+    contents.map_err(|why| format!("{}: {why}", file.display()))
 }
 
 pub(super) fn open(file: &Path) -> Result<File, String> {
@@ -123,7 +135,7 @@ fn is_time(site: &Site) -> bool {
 }
 
 /// A backup of a datastore that is not being restored.
-fn whole(site: &Site, directory: &Path) -> Result<Made, String> {
+pub(super) fn whole(site: &Site, directory: &Path) -> Result<Made, String> {
     let not_restoring = || match hold::mark(&site.paths)? {
         None => Ok(()),
         Some(_) => Err(format!("no backup was made: {}", hold::WARNING)),

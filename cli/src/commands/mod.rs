@@ -6,6 +6,7 @@ pub mod backup;
 pub mod check;
 pub mod clean;
 pub mod clear;
+pub mod compact;
 pub mod completions;
 pub mod copies;
 pub mod doctor;

@@ -1,5 +1,6 @@
 //! `two-node-ha notify`: tells a person what `status` says.
 
+mod forms;
 mod send;
 
 use std::process::ExitCode;

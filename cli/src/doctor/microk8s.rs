@@ -49,14 +49,8 @@ pub(super) fn set_up(node: &Node<'_>) -> Option<Finding> {
         ));
     }
     let directory = arguments.get("storage-dir").unwrap_or_default();
-    let current = config.k8s.data().join("current");
-    let expanded = ["${SNAP_DATA}", "$SNAP_DATA"]
-        .iter()
-        .fold(directory.to_owned(), |text, name| {
-            text.replace(name, &current.to_string_lossy())
-        });
     let usual = &config.k8s.k8s_dqlite_dir;
-    Some(match std::path::Path::new(&expanded) == usual {
+    Some(match config.k8s.expand(directory) == *usual {
         true => Finding::good(CHECK, "runs its own k8s-dqlite"),
         false => Finding::bad(
             CHECK,

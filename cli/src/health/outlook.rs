@@ -1,6 +1,7 @@
 //! Whether the pair would survive the failure of its voter. That follows from the list of conditions alone.
 
 use two_node_ha_datastore::etcd::alarms::ALARM;
+use two_node_ha_datastore::failures::{DAMAGED, DOWN, NO_WRITES};
 use two_node_ha_host::conditions::HANDLERS_OFF;
 use two_node_ha_host::disk_health::DISK_FULL;
 use two_node_ha_planner::State;
@@ -13,11 +14,12 @@ use super::conditions::{
 use super::picture::{Node, PairStatus};
 
 /// The conditions that do not stop planned work, which may be how they are mended.
-const ALLOW_PLANNED_WORK: [Kind; 7] = [
+const ALLOW_PLANNED_WORK: [Kind; 8] = [
     CANNOT_FENCE,
     FENCING_OFF,
     HANDLERS_OFF,
     ALARM,
+    NO_WRITES,
     DISK_FULL,
     WITNESS_AWAY,
     WITNESS_UNAPPLIED,
@@ -59,7 +61,10 @@ impl PairStatus {
                 self.peer().name
             ),
             Some(voter) => self.summarise(voter, &all),
-            None => self.summarise_without_voter(),
+            None => match all.iter().find(|one| one.is(DAMAGED) || one.is(DOWN)) {
+                Some(sick) => format!("NO NODE IS THE VOTER: {}.", sick.headline()),
+                None => self.summarise_without_voter(),
+            },
         };
         (self.judge(&all), words)
     }

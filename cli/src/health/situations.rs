@@ -47,6 +47,7 @@ pub fn agents() -> [Status; 2] {
         takeover: None,
         drills: Vec::new(),
         etcd_version: None,
+        room: None,
         locked: false,
         workloads: None,
     };

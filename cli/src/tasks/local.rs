@@ -3,8 +3,10 @@
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use two_node_ha_command::{Call, Runner, succeed};
+use two_node_ha_command::{Call, Interrupt, Runner, succeed};
 use two_node_ha_config::{Config, Node as Configured};
+use two_node_ha_datastore::effect::{Error, StepContext};
+use two_node_ha_host::systemd::Systemd;
 use two_node_ha_node::Paths;
 
 pub(super) const COROSYNC_KEY: &str = "/etc/corosync/authkey";
@@ -23,6 +25,24 @@ impl Node<'_> {
     pub(super) fn run(&self, program: &str, arguments: &[&str]) -> Result<(), String> {
         let call = Call::new(program, WRITES).args(arguments.iter().copied());
         succeed(self.runner, &call).map(drop)
+    }
+
+    /// Works on the databases with the guards that the agent has.
+    pub(super) fn take_step<T>(
+        &self,
+        step: impl FnOnce(StepContext<'_>) -> Result<T, Error>,
+    ) -> Result<T, String> {
+        let (node, peer) = self.nodes()?;
+        let systemd = &Systemd::connect(&[], |_| {}).map_err(|error| error.to_string())?;
+        let context = StepContext {
+            config: self.config,
+            paths: self.paths,
+            node,
+            peer,
+            systemd,
+            interrupt: &Interrupt::default(),
+        };
+        step(context).map_err(|error| error.to_string())
     }
 
     /// This node and the peer.

@@ -152,6 +152,12 @@ impl Node<'_> {
             Task::UseNextSshKey => next_key::put_to_use(paths)?,
             Task::ReloadCorosync => self.run("corosync-cfgtool", &["-R"])?,
             Task::HoldControlPlane(text) => hold::begin(paths, config, runner, text)?,
+            Task::TrustTokenKeys(keys) => crate::token_keys::trust(paths, config, keys)?,
+            Task::TryEmptyDatastore => self.take_step(|step| step.try_empty_datastore())?,
+            Task::EmptyDatastore(revision) => {
+                let kept = self.take_step(|step| step.empty_datastore(*revision))?;
+                return Ok(Answer::Text(kept.unwrap_or_default().display().to_string()));
+            }
             Task::ReleaseControlPlane => hold::end(paths, config, runner)?,
         }
         Ok(Answer::Done)

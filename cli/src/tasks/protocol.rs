@@ -127,6 +127,12 @@ pub enum Task {
     HoldControlPlane(String),
     /// Remove that mark, and start the control plane.
     ReleaseControlPlane,
+    /// Have the API server accept tokens of service accounts that these public keys have signed.
+    TrustTokenKeys(Vec<String>),
+    /// Fail unless an empty datastore can be made here.
+    TryEmptyDatastore,
+    /// Replace the datastore on the volume by an empty one above this revision. Return where the old files are.
+    EmptyDatastore(i64),
     /// Store this certificate for the witness. With `None`, return the node's own.
     Certificate(Option<Certificate>),
     /// Fail unless the witness accepts a connection.

@@ -14,7 +14,7 @@ pub enum Error {
     #[error("{0}")]
     Writing(#[source] io::Error),
     /// The file does not begin as a backup does.
-    #[error("it is not a file of `two-node-ha backup`: {0}")]
+    #[error("it is not a file of `two-node-ha backup` or `etcdctl snapshot save`: {0}")]
     Foreign(String),
     /// The file is a backup, and some of it is missing or changed.
     #[error("it is damaged or incomplete: {0}")]
@@ -22,4 +22,8 @@ pub enum Error {
     /// The file is from a newer version.
     #[error("it {0}")]
     Newer(Unreadable),
+}
+
+pub(crate) fn damaged(why: impl ToString) -> Error {
+    Error::Damaged(why.to_string())
 }

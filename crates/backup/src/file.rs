@@ -10,6 +10,8 @@
 //! Members of other names are passed over.
 
 use std::io::{self, Read, Write};
+use std::sync::mpsc::{SyncSender, sync_channel};
+use std::thread;
 
 use flate2::Compression;
 use flate2::read::GzDecoder;
@@ -19,8 +21,9 @@ use serde::{Deserialize, Serialize};
 use sha2::{Digest as _, Sha256};
 use two_node_ha_versioned::{Unreadable, Versioned};
 
-use crate::Error;
+use crate::error::{Error, damaged};
 use crate::keys::{Cursor, END, Entry, FIRST, KeyStore};
+use crate::summary::Summary;
 
 const MANIFEST: &str = "backup.json";
 const CONFIGURATION: &str = "two-node-ha.toml";
@@ -29,13 +32,15 @@ const TRAILER: &str = "end.json";
 
 /// A member with keys ends once it has this many bytes.
 const PIECE: usize = 1 << 20;
+/// So many of them wait to be packed, while the datastore builds its next page.
+const WAITING: usize = 4;
 /// The largest member. etcd accepts values of 1.5 MiB by default.
 const LARGEST: u64 = 64 << 20;
 /// What may follow the trailer: tar's padding.
 const PADDING: u64 = 64 << 10;
 
 /// Where and when a backup was made.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Origin {
     /// `cluster.name`
     pub cluster: String,
@@ -47,6 +52,9 @@ pub struct Origin {
     pub datastore: String,
     /// The version of the snap, such as `v1.35.1`, if snapd has told it.
     pub kubernetes: Option<String>,
+    /// The public keys by which the API server checks tokens of service accounts: each a SubjectPublicKeyInfo in base64.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub token_keys: Vec<String>,
 }
 
 /// The first member.
@@ -78,6 +86,9 @@ pub struct Contents {
     pub manifest: Manifest,
     /// How many keys.
     pub keys: u64,
+    /// What they say of the cluster.
+    #[serde(flatten)]
+    pub summary: Summary,
 }
 
 /// Writes a backup with every write that the datastore has acknowledged before the call.
@@ -85,7 +96,7 @@ pub fn write(
     store: &dyn KeyStore,
     origin: Origin,
     configuration: &[u8],
-    to: impl Write,
+    to: impl Write + Send,
 ) -> Result<Contents, Error> {
     let manifest = Manifest {
         format: Manifest::VERSION,
@@ -93,38 +104,63 @@ pub fn write(
         revision: store.revision().map_err(Error::Datastore)?,
     };
     let mut archive = Archive {
-        tar: tar::Builder::new(GzEncoder::new(to, Compression::default())),
+        tar: tar::Builder::new(GzEncoder::new(to, Compression::fast())),
         digest: Sha256::new(),
         time: manifest.origin.time,
     };
     archive.add(MANIFEST, &json(&manifest)?)?;
     archive.add(CONFIGURATION, configuration)?;
-    let mut cursor = Cursor::new(store, manifest.revision);
-    let mut keys = 0;
-    for number in 1_u64.. {
-        let mut piece = Vec::new();
-        while piece.len() < PIECE {
-            match cursor.next_if(|_| true)? {
-                Some(entry) if entry.lasts() => {
-                    piece.extend(entry.encode_length_delimited_to_vec());
-                    keys += 1;
-                }
-                Some(_) => {}
-                None => break,
-            }
-        }
-        if piece.is_empty() {
-            break;
-        }
-        archive.add(&format!("{KEYS}{number:06}"), &piece)?;
-    }
+    let (sender, pieces) = sync_channel::<Vec<u8>>(WAITING);
+    let (keys, summary) = thread::scope(|scope| {
+        let pack = || {
+            (1_u64..)
+                .zip(pieces)
+                .try_for_each(|(number, piece)| archive.add(&format!("{KEYS}{number:06}"), &piece))
+        };
+        let packer = thread::Builder::new()
+            .spawn_scoped(scope, pack)
+            .map_err(Error::Writing)?;
+        let read = read_pieces(Cursor::new(store, manifest.revision), sender);
+        packer
+            .join()
+            .unwrap_or_else(|panic| std::panic::resume_unwind(panic))?;
+        read
+    })?;
     let sha256 = format!("{:x}", archive.digest.finalize_reset());
     archive.add(TRAILER, &json(&Trailer { keys, sha256 })?)?;
     let finished = archive.tar.into_inner().and_then(GzEncoder::finish);
     finished
         .and_then(|mut to| to.flush())
         .map_err(Error::Writing)?;
-    Ok(Contents { manifest, keys })
+    Ok(Contents {
+        manifest,
+        keys,
+        summary,
+    })
+}
+
+/// Ends early if the receiver has gone, which then has the error.
+fn read_pieces(mut cursor: Cursor<'_>, to: SyncSender<Vec<u8>>) -> Result<(u64, Summary), Error> {
+    let (mut keys, mut summary) = (0, Summary::default());
+    loop {
+        let mut piece = Vec::with_capacity(2 * PIECE);
+        while piece.len() < PIECE {
+            match cursor.next_if(|_| true)? {
+                Some(entry) if entry.lasts() => {
+                    entry
+                        .encode_length_delimited(&mut piece)
+                        .map_err(|error| Error::Writing(error.into()))?;
+                    summary.add(&entry);
+                    keys += 1;
+                }
+                Some(_) => {}
+                None => break,
+            }
+        }
+        if piece.is_empty() || to.send(piece).is_err() {
+            return Ok((keys, summary));
+        }
+    }
 }
 
 fn json(value: &impl Serialize) -> Result<Vec<u8>, Error> {
@@ -170,7 +206,7 @@ pub fn read(
         newer => Error::Newer(newer),
     })?;
     let mut digest = Sha256::new_with_prefix(first);
-    let (mut keys, mut last) = (0, Vec::new());
+    let (mut keys, mut last, mut summary) = (0, Vec::new(), Summary::default());
     let trailer = loop {
         let next = members.next();
         let (name, content) = next
@@ -188,6 +224,7 @@ pub fn read(
             }
             last.clone_from(&entry.key);
             keys += 1;
+            summary.add(&entry);
             each(entry)?;
         }
     };
@@ -197,7 +234,11 @@ pub fn read(
     }
     // gzip has its own checksum at the very end.
     io::copy(&mut archive.into_inner().take(PADDING), &mut io::sink()).map_err(damaged)?;
-    Ok(Contents { manifest, keys })
+    Ok(Contents {
+        manifest,
+        keys,
+        summary,
+    })
 }
 
 /// The name and the content of a member.
@@ -209,11 +250,7 @@ fn member(entry: io::Result<tar::Entry<'_, impl Read>>) -> io::Result<(Vec<u8>, 
             LARGEST >> 20
         )));
     }
-    let mut content = Vec::new();
+    let mut content = Vec::with_capacity(entry.size() as usize);
     entry.read_to_end(&mut content)?;
     Ok((entry.path_bytes().into_owned(), content))
-}
-
-fn damaged(why: impl ToString) -> Error {
-    Error::Damaged(why.to_string())
 }

@@ -8,8 +8,8 @@ use crate::Error;
 pub const FIRST: &[u8] = b"/";
 /// The first key behind them.
 pub const END: &[u8] = b"0";
-/// k8s-dqlite's own key, which says nothing about the cluster.
-const HEALTH: &[u8] = b"/registry/health";
+/// k8s-dqlite's own key, which says nothing about the cluster. The agent's probe writes it.
+pub const HEALTH: &[u8] = b"/registry/health";
 
 /// A key with its value: etcd's `mvccpb.KeyValue`, with the fields that are used.
 #[derive(Clone, PartialEq, Eq, prost::Message)]
@@ -41,7 +41,7 @@ impl Entry {
 pub struct Page {
     /// The keys.
     pub entries: Vec<Entry>,
-    /// How many keys there are from the first of these to [`END`].
+    /// In the page that begins at [`FIRST`]: how many keys there are altogether.
     pub count: i64,
     /// Whether there are keys after these.
     pub more: bool,

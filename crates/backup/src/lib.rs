@@ -6,12 +6,18 @@
 //!
 //! Datastore and file have the keys in the same order, so no function holds more than a page of each.
 
+pub mod bolt;
 mod error;
 mod file;
 mod keys;
+pub mod objects;
 mod restore;
+mod snapshot;
+mod summary;
 
 pub use error::Error;
 pub use file::{Contents, Manifest, Origin, read, write};
-pub use keys::{Change, END, Entry, FIRST, KeyStore, Page};
+pub use keys::{Change, END, Entry, FIRST, HEALTH, KeyStore, Page};
 pub use restore::{Counts, Plan, plan, restore};
+pub use snapshot::Snapshot;
+pub use summary::{Summary, Weight};

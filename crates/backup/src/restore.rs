@@ -8,9 +8,10 @@ use serde::Serialize;
 use crate::Error;
 use crate::file::{self, Contents};
 use crate::keys::{Change, Cursor, Entry, KeyStore};
+use crate::summary::Weight;
 
-/// How many writes are under way at once, so that the datastore can sync them together.
-const BATCH: usize = 32;
+/// The datastore gets so many writes at once, or so many bytes, so that it can sync them together.
+const BATCH: (usize, usize) = (1024, 2 << 20);
 /// A plan names at most so many kinds of objects. Further ones are counted together.
 const KINDS: usize = 500;
 
@@ -32,12 +33,17 @@ pub struct Plan {
     pub backup: Contents,
     /// The differences by kind of object, such as `pods`. The names are text from elsewhere.
     pub kinds: BTreeMap<String, Counts>,
+    /// What would be written.
+    #[serde(skip)]
+    pub weight: Weight,
 }
 
 /// Checks a backup, and compares it with the datastore. Nothing is written.
 pub fn plan(backup: impl Read, store: &dyn KeyStore) -> Result<Plan, Error> {
     let mut kinds = BTreeMap::<String, Counts>::new();
+    let mut weight = Weight::default();
     let backup = differences(backup, store, |change| {
+        weight.add(&change.key, change.value.as_deref().unwrap_or_default());
         let kind = Some(kind(&change.key));
         let kind = kind.filter(|kind| kinds.len() < KINDS || kinds.contains_key(kind));
         let counts = kinds.entry(kind.unwrap_or("others".into())).or_default();
@@ -48,7 +54,11 @@ pub fn plan(backup: impl Read, store: &dyn KeyStore) -> Result<Plan, Error> {
         }
         Ok(())
     })?;
-    Ok(Plan { backup, kinds })
+    Ok(Plan {
+        backup,
+        kinds,
+        weight,
+    })
 }
 
 /// Makes the datastore equal to a backup that [`plan`] has checked. Nobody else may write meanwhile. After an error,
@@ -58,7 +68,7 @@ pub fn restore(
     store: &dyn KeyStore,
     progress: &mut dyn FnMut(u64),
 ) -> Result<(), Error> {
-    let (mut batch, mut done) = (Vec::new(), 0);
+    let (mut batch, mut bytes, mut done) = (Vec::new(), 0, 0);
     let mut send = |batch: Vec<Change>| {
         done += batch.len() as u64;
         store.change(batch).map_err(Error::Datastore)?;
@@ -66,11 +76,13 @@ pub fn restore(
         Ok(())
     };
     differences(backup, store, |change| {
+        bytes += change.value.as_ref().map_or(0, Vec::len);
         batch.push(change);
-        match batch.len() {
-            BATCH => send(std::mem::take(&mut batch)),
-            _ => Ok(()),
+        if batch.len() < BATCH.0 && bytes < BATCH.1 {
+            return Ok(());
         }
+        bytes = 0;
+        send(std::mem::take(&mut batch))
     })?;
     send(batch)
 }

@@ -118,6 +118,7 @@ fn backup(store: &Store) -> Result<Vec<u8>, Error> {
         time: 1_798_243_200,
         datastore: "etcd".into(),
         kubernetes: Some("v1.35.1".into()),
+        token_keys: Vec::new(),
     };
     let mut file = Vec::new();
     let written = write(store, origin, b"# the configuration\n", &mut file)?;
@@ -170,6 +171,44 @@ fn a_backup_of_version_1_is_restored_and_is_what_this_program_writes() {
     let fixture = std::fs::read(path).unwrap();
     assert_eq!(restored(&fixture), sample());
     assert_eq!(unpacked(&fixture), unpacked(&now));
+}
+
+#[test]
+fn a_backup_says_which_cluster_it_is_from_and_what_its_largest_value_is() {
+    let all = values(&[
+        (
+            "/registry/namespaces/kube-system",
+            "k8s\0\n\0\x12\x08\n\x06\n\x01n\x2a\x017",
+        ),
+        (
+            "/registry/services/specs/kube-system/coredns",
+            "k8s\0\x12\x0c\x12\x0a\x1a\x0810.0.0.9",
+        ),
+        (
+            "/registry/services/specs/default/kubernetes",
+            "k8s\0\x12\x7fcut",
+        ),
+        (
+            "/registry/secrets/shop/ci",
+            "k8s\0\x12\x25\x1a\x23kubernetes.io/service-account-token",
+        ),
+        ("/registry/secrets/shop/large", &"k8s:enc:".repeat(100)),
+    ]);
+    let summary = read(&backup(&Store::of(&all)).unwrap()[..], |_| Ok(()))
+        .unwrap()
+        .summary;
+    assert_eq!(
+        serde_json::to_string(&summary).unwrap(),
+        r#"{"uid":"7","dns_address":"10.0.0.9","api_address":null,"token_secrets":1,"encrypted":true}"#
+    );
+    assert_eq!(summary.weight.largest[0].1, b"/registry/secrets/shop/large");
+}
+
+#[test]
+fn a_file_that_takes_no_more_gives_no_backup() {
+    let all: Values = (0..20).map(|n| (vec![b'/', n], vec![n; 1 << 20])).collect();
+    let written = write(&Store::of(&all), Origin::default(), b"", &mut [0; 2000][..]);
+    assert!(matches!(written, Err(Error::Writing(_))), "{written:?}");
 }
 
 #[test]

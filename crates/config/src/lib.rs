@@ -49,6 +49,7 @@ mod syntax;
 pub mod times;
 mod units;
 mod upkeep;
+mod webhook;
 mod witness;
 
 pub use accepted::{ChosenConfig, ConfigError, Fallback, NoUsableConfig, choose};
@@ -69,6 +70,9 @@ pub use places::{ACCEPTED, ACCEPTED_NODE, PATH, PEER_HOME, STATE};
 pub use pulled_plug::PulledPlug;
 pub use readable_passwords::readable_passwords;
 pub use schema::*;
-pub use units::{format_ago, format_duration, format_rfc3339, format_size, format_time};
+pub use units::{
+    format_ago, format_duration, format_rfc3339, format_size, format_time, rounded_size,
+};
 pub use upkeep::{Backup, Notify, Schedule};
+pub use webhook::Webhook;
 pub use witness::Witness;

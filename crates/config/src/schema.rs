@@ -489,6 +489,15 @@ impl K8s {
         self.data().join(self.distribution.arguments).join(service)
     }
 
+    /// The path that such an argument names, in which the snap replaces its variable for the current revision's data.
+    #[must_use]
+    pub fn expand(&self, path: &str) -> PathBuf {
+        let current = self.data().join("current");
+        path.replace("${SNAP_DATA}", "$SNAP_DATA")
+            .replace("$SNAP_DATA", &current.to_string_lossy())
+            .into()
+    }
+
     /// The directory with the snap's data: `common`, and one directory for each revision.
     #[must_use]
     pub fn data(&self) -> PathBuf {

@@ -127,6 +127,7 @@ fn shell_line(text: &str) -> Result<(), Fault> {
 }
 
 fn url(text: &str) -> Result<(), Fault> {
+    let text = text.to_ascii_lowercase();
     let rest = ["https://", "http://"]
         .into_iter()
         .find_map(|scheme| text.strip_prefix(scheme));

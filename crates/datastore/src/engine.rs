@@ -97,6 +97,16 @@ pub trait Engine {
         Ok(Vec::new())
     }
 
+    /// Makes a database without keys in the new directory `to`, on this node's own disk. Its revisions are above
+    /// `revision`, if it lets that be chosen.
+    fn create_empty(&self, context: StepContext<'_>, to: &Path, revision: i64)
+    -> Result<(), Error>;
+
+    /// Removes what the volume and its record know of a database that has been taken away.
+    fn forget(&self, _context: StepContext<'_>, _epoch: &mut Epoch) -> Result<(), Error> {
+        Ok(())
+    }
+
     /// Makes the spare directory from the voter's bundle. The services are stopped.
     fn make_spare(&self, context: StepContext<'_>, bundle: &Path) -> Result<(), Error>;
 }

@@ -22,8 +22,6 @@ pub(super) const READ: &str = "/etcdserverpb.KV/Range";
 pub(super) const KEY: &[u8] = b"/registry/health";
 /// The largest answer that is accepted: one small value.
 const LARGEST: usize = 1 << 20;
-/// How the error for a larger one begins.
-pub(super) const TOO_LONG: &str = "its answer is longer than";
 /// The size of what precedes each message: a flag for compression, and the message's length.
 pub(super) const PREFIX: usize = 5;
 
@@ -108,23 +106,32 @@ pub(super) async fn call<R: Message + Default>(
     message: &impl Message,
     within: Duration,
 ) -> Result<R, String> {
-    call_up_to(sender, path, message, within, LARGEST).await
+    let mut answer = BytesMut::new();
+    call_in_parts(sender, path, message, within, |part| {
+        answer.extend_from_slice(part);
+        match answer.len() > LARGEST {
+            true => Err(format!("its answer is longer than {LARGEST} bytes")),
+            false => Ok(true),
+        }
+    })
+    .await?;
+    unframe(&mut answer.freeze())
 }
 
-/// Like [`call`], for an answer of up to `largest` bytes.
-pub(super) async fn call_up_to<R: Message + Default>(
+/// Sends one message, and passes the answer to `take` as it arrives. That returns whether it wants more.
+pub(super) async fn call_in_parts(
     sender: SendRequest<Bytes>,
     path: &str,
     message: &impl Message,
     within: Duration,
-    largest: usize,
-) -> Result<R, String> {
+    take: impl FnMut(&[u8]) -> Result<bool, String>,
+) -> Result<(), String> {
     let mut sender = sender.ready().await.map_err(describe)?;
     let (answer, mut body) = sender
         .send_request(request(path, within)?, false)
         .map_err(describe)?;
     body.send_data(frame(message), true).map_err(describe)?;
-    check_answer(answer.await.map_err(describe)?, largest).await
+    check_answer(answer.await.map_err(describe)?, take).await
 }
 
 /// The head of a gRPC call.
@@ -153,10 +160,10 @@ pub(super) fn frame(message: &impl Message) -> Bytes {
     frame.freeze()
 }
 
-async fn check_answer<R: Message + Default>(
+async fn check_answer(
     answer: Response<RecvStream>,
-    largest: usize,
-) -> Result<R, String> {
+    mut take: impl FnMut(&[u8]) -> Result<bool, String>,
+) -> Result<(), String> {
     let (head, mut body) = answer.into_parts();
     if head.status != StatusCode::OK {
         return Err(format!("it answered with HTTP {}", head.status));
@@ -166,20 +173,17 @@ async fn check_answer<R: Message + Default>(
     if let Some(Err(why)) = early {
         return Err(why);
     }
-    let mut message = BytesMut::new();
     while let Some(chunk) = body.data().await {
         let chunk = chunk.map_err(describe)?;
         let _ = body.flow_control().release_capacity(chunk.len());
-        message.extend_from_slice(&chunk);
-        if message.len() > largest {
-            return Err(format!("{TOO_LONG} {largest} bytes"));
+        if !take(&chunk)? {
+            return Ok(());
         }
     }
     let trailers = body.trailers().await.map_err(describe)?.unwrap_or_default();
     read_status(&trailers)?
         .or(early)
-        .ok_or("its answer has no outcome (grpc-status)")??;
-    unframe(&mut message.freeze())
+        .ok_or("its answer has no outcome (grpc-status)")?
 }
 
 /// The gRPC status in headers or trailers, if there is one. The outer error is a status that cannot be read.

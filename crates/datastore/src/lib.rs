@@ -9,8 +9,10 @@ mod api;
 pub mod confirm;
 pub mod dqlite;
 pub mod effect;
+mod emptying;
 mod engine;
 pub mod etcd;
+pub mod failures;
 mod grpc;
 mod k8sd;
 pub mod key_store;
@@ -19,6 +21,7 @@ pub mod logs;
 pub mod microk8s;
 mod probe;
 pub mod raft_repair;
+pub mod room;
 mod socket;
 mod takeover;
 #[cfg(any(test, feature = "testing"))]

@@ -112,6 +112,10 @@ impl Datastore for Local {
         )
     }
 
+    fn is_defragmenting(&self) -> bool {
+        two_node_ha_host::lock::is_held(&self.paths.defragmenting()).unwrap_or(false)
+    }
+
     fn watches(&self, within: Duration) -> Result<bool, String> {
         // etcd feeds its watches as it applies a write. Only k8s-dqlite has a separate loop for them, which can end.
         if self.config.k8s.datastore() == Database::Etcd {

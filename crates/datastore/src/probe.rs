@@ -38,6 +38,11 @@ pub trait Datastore: std::fmt::Debug {
         Ok(())
     }
 
+    /// Whether `two-node-ha compact` keeps the datastore from answering.
+    fn is_defragmenting(&self) -> bool {
+        false
+    }
+
     /// Whether k8s-dqlite's watches deliver events; `false` if nothing arrives before the timeout. Test doubles need
     /// not implement this.
     fn watches(&self, _within: Duration) -> Result<bool, String> {

@@ -70,7 +70,7 @@ pub use scan::{
 pub use scan_error::ScanError;
 pub use segment::{Segment, SegmentEnd, TermDecrease, Terms, read_segment};
 pub use snapshot::{Data, DataFault, Database, Meta, MetaFault, decode_meta, read_data, read_meta};
-pub use spare::prepare_spare;
+pub use spare::{begin_log, prepare_spare};
 pub use stale_segments::{StaleSegment, StaleSegments};
 pub use tail::{LogTail, Tail, TailCache, tail};
 pub use trap::{StartHazard, identity_trap};

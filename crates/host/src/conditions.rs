@@ -1,6 +1,7 @@
 //! What is wrong with this machine, by its files alone. No decision depends on these conditions. They are read when
 //! somebody asks for a status, so an idle agent stays asleep.
 
+use std::os::unix::fs::MetadataExt as _;
 use std::path::Path;
 
 use two_node_ha_config::Config;
@@ -29,7 +30,12 @@ pub fn find(paths: &Paths, config: &Config, has_volume: bool, now: u64) -> Vec<C
     all.extend(find_full_disks(paths, config, has_volume));
     all.extend(find_second_mount(paths, config));
     all.extend(check_certificates(paths, config, now));
-    all.extend(LastBackup::of(paths).condition(config.backup.schedule, now));
+    let configured = paths
+        .accepted()
+        .metadata()
+        .ok()
+        .map(|file| file.mtime().unsigned_abs());
+    all.extend(LastBackup::of(paths).condition(config.backup.schedule, configured, now));
     all.extend(
         Memory::of(paths)
             .condition()

@@ -172,6 +172,18 @@ impl Paths {
         self.state().join("quarantine")
     }
 
+    /// Where a restore makes an empty datastore.
+    #[must_use]
+    pub fn empty_datastore(&self) -> PathBuf {
+        self.state().join("empty-datastore")
+    }
+
+    /// Locked while etcd is defragmented, and answers nothing.
+    #[must_use]
+    pub fn defragmenting(&self) -> PathBuf {
+        self.run().join("defragmenting.lock")
+    }
+
     /// The directory in which a bundle from the voter is received and unpacked.
     #[must_use]
     pub fn staging(&self) -> PathBuf {

@@ -201,4 +201,24 @@ pub struct Status {
     /// On the voter: the peer's pods, if the peer is or was away.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub workloads: Option<Summary>,
+    /// On the node that has the volume mounted: the room for the datastore.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub room: Option<Room>,
+}
+
+/// Sizes in bytes.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Room {
+    /// The volume's file system.
+    pub total: u64,
+    /// What is free of that.
+    pub free: u64,
+    /// All files of the datastore.
+    pub files: u64,
+    /// What would become free without them.
+    pub unshared: u64,
+    /// etcd's database, or a snapshot of k8s-dqlite.
+    pub database: u64,
+    /// What is free for the quarantine.
+    pub own_disk_free: u64,
 }

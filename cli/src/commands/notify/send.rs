@@ -1,36 +1,26 @@
 //! Sends a message by the configured command and webhook. Both may contain secrets, so no error quotes them.
 
+use std::io::Read as _;
 use std::path::Path;
 use std::time::Duration;
 
-use serde::Serialize;
+use base64::Engine as _;
+use base64::engine::general_purpose::STANDARD;
 use tokio_rustls::rustls::pki_types::CertificateDer;
 use tokio_rustls::rustls::pki_types::pem::PemObject as _;
 use two_node_ha_command as command;
 use two_node_ha_command::{Call, Runner};
-use two_node_ha_config::Notify;
+use two_node_ha_config::{Notify, Webhook};
 use two_node_ha_kube::Credentials;
 use two_node_ha_node::Paths;
 use two_node_ha_planner::printable::printable;
 use ureq::tls::{Certificate, RootCerts, TlsConfig};
 
+pub use super::forms::Message;
+
 const WITHIN: Duration = Duration::from_secs(60);
 /// The authorities that Debian and Ubuntu trust, with the administrator's own.
 const AUTHORITIES: &str = "/etc/ssl/certs/ca-certificates.crt";
-
-/// One message. A webhook gets it as JSON.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize)]
-pub struct Message {
-    pub cluster: String,
-    /// The sender.
-    pub node: String,
-    /// `blocked`, `warning`, `well` or `test`.
-    pub severity: &'static str,
-    /// One line.
-    pub subject: String,
-    /// The whole message, which begins with the subject.
-    pub text: String,
-}
 
 /// Tries each way that is configured. Returns their keys with their results.
 pub fn send(
@@ -62,10 +52,11 @@ fn run(line: &str, message: &Message, runner: &dyn Runner) -> Result<(), String>
 }
 
 fn post(url: &str, message: &Message, paths: &Paths) -> Result<(), String> {
+    let to = Webhook::parse(url)?;
     let mut tls =
         TlsConfig::builder().unversioned_rustls_crypto_provider(Credentials::cryptography());
     let mut proxy = None;
-    if url.starts_with("https:") {
+    if to.url.starts_with("https:") {
         proxy = ureq::Proxy::try_from_env();
         tls = tls.root_certs(authorities(&paths.at(Path::new(AUTHORITIES)))?);
     }
@@ -79,14 +70,55 @@ fn post(url: &str, message: &Message, paths: &Paths) -> Result<(), String> {
         .user_agent("two-node-ha")
         .build()
         .into();
-    let body = serde_json::to_string(message).map_err(|error| error.to_string())?;
-    let answer = agent.post(url).content_type("application/json").send(body);
-    match answer.map(|answer| answer.status()) {
-        Ok(status) if status.is_success() => Ok(()),
-        Ok(status) => Err(format!("the server has answered {status}")),
+    let (kind, body) = message.for_webhook(&to);
+    let mut request = agent.post(&to.url).content_type(kind);
+    if let Some(login) = &to.login {
+        request = request.header("authorization", format!("Basic {}", STANDARD.encode(login)));
+    }
+    match request.send(body) {
+        Ok(answer) if answer.status().is_success() => Ok(()),
+        Ok(mut answer) => {
+            let mut said = Vec::new();
+            // Without its body it is still a refusal.
+            let _ = answer
+                .body_mut()
+                .as_reader()
+                .take(16 << 10)
+                .read_to_end(&mut said);
+            let text = format!(
+                "the server has answered {}: {}",
+                answer.status(),
+                reason(&said, &to)
+            );
+            Err(text.trim_end_matches([':', ' ']).to_owned())
+        }
         Err(ureq::Error::BadUri(_) | ureq::Error::Http(_)) => Err("it is not a valid URL".into()),
         Err(error) => Err(printable(&error.to_string()).into_owned()),
     }
+}
+
+/// The beginning of a server's answer, without what it repeats of the URL.
+fn reason(said: &[u8], to: &Webhook) -> String {
+    let login = to.login.clone().unwrap_or_default();
+    let (plain, encoded) = (String::from_utf8_lossy(&login), STANDARD.encode(&login));
+    let of_path = to
+        .path
+        .split(['/', '?', '&', '=', ':'])
+        .filter(|part| part.len() >= 6);
+    let mut secrets: Vec<_> = of_path
+        .chain(plain.splitn(2, ':'))
+        .chain([&*encoded])
+        .filter(|one| one.len() > 2)
+        .collect();
+    secrets.sort_by_key(|one| std::cmp::Reverse(one.len()));
+    let text = secrets.iter().fold(
+        String::from_utf8_lossy(said).into_owned(),
+        |text, secret| text.replace(secret, "…"),
+    );
+    printable(&text.split_whitespace().collect::<Vec<_>>().join(" "))
+        .chars()
+        .take(300)
+        .collect()
 }
 
 fn authorities(file: &Path) -> Result<RootCerts, String> {
@@ -102,7 +134,7 @@ fn authorities(file: &Path) -> Result<RootCerts, String> {
 
 #[cfg(test)]
 mod tests {
-    use std::io::{Read as _, Write as _};
+    use std::io::Write as _;
     use std::net::TcpListener;
 
     use two_node_ha_command::System;
@@ -142,7 +174,7 @@ mod tests {
     fn a_webhook_gets_json_and_only_a_success_counts() {
         for (status, arrives) in [(204, true), (302, false), (500, false)] {
             let listener = TcpListener::bind("127.0.0.1:0").unwrap();
-            let url = format!("http://{}/hunter2", listener.local_addr().unwrap());
+            let url = format!("http://me:a%40b@{}/hunter2", listener.local_addr().unwrap());
             let server = std::thread::spawn(move || {
                 let (mut stream, mut got) = (listener.accept().unwrap().0, Vec::new());
                 while !got.ends_with(b"}") {
@@ -150,13 +182,18 @@ mod tests {
                     stream.read_exact(&mut byte).unwrap();
                     got.extend(byte);
                 }
-                write!(stream, "HTTP/1.1 {status} X\r\ncontent-length: 0\r\n\r\n").unwrap();
+                stream.write_all(format!("HTTP/1.1 {status} X\r\nconnection: close\r\n\r\nno channel\n/hunter2 a@b").as_bytes()).unwrap();
                 String::from_utf8(got).unwrap()
             });
             let posted = post(&url, &message(), &Paths::rooted("/nowhere".into()));
             assert_eq!(posted.is_ok(), arrives, "{posted:?}");
             assert!(!format!("{posted:?}").contains("hunter2"));
+            assert!(status != 500 || posted.unwrap_err().ends_with(": no channel /… …"));
             let got = server.join().unwrap();
+            assert!(
+                got.contains(&format!("Basic {}", STANDARD.encode("me:a@b"))),
+                "{got}"
+            );
             assert!(got.starts_with("POST /hunter2 ") && got.ends_with(r#""text":"two\nlines"}"#));
         }
     }

@@ -1,5 +1,7 @@
 //! Tables for a terminal.
 
+pub use two_node_ha_config::rounded_size as size;
+
 /// Formats an indented table with a header row. Each column is as wide as its content.
 pub fn table<const N: usize>(head: [&str; N], rows: impl Iterator<Item = [String; N]>) -> String {
     let mut all = vec![head.map(str::to_owned)];
@@ -17,18 +19,6 @@ pub fn table<const N: usize>(head: [&str; N], rows: impl Iterator<Item = [String
         text.push('\n');
     }
     text
-}
-
-/// Formats a human-readable size with about three digits.
-pub fn size(bytes: u64) -> String {
-    let units = [(30, "GiB"), (20, "MiB"), (10, "KiB")];
-    match units.iter().find(|(shift, _)| bytes >> shift > 0) {
-        Some((shift, unit)) => {
-            let tenths = (u128::from(bytes) * 10) >> shift;
-            format!("{}.{} {unit}", tenths / 10, tenths % 10)
-        }
-        None => format!("{bytes} B"),
-    }
 }
 
 #[cfg(test)]

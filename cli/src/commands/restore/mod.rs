@@ -1,55 +1,59 @@
 //! `two-node-ha restore`: makes the datastore equal to a backup.
 
+mod anew;
+mod cluster;
 pub(super) mod order;
+mod target;
+mod way;
+mod work;
 
-use std::fs::File;
-use std::io::Seek as _;
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::process::ExitCode;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
-use two_node_ha_backup as backup;
-use two_node_ha_backup::{Error, Plan};
+use two_node_ha_backup::{Contents, Plan};
 use two_node_ha_config::{Config, PATH};
-use two_node_ha_copies::time;
-use two_node_ha_datastore::key_store::Keys;
 use two_node_ha_datastore::{Datastore as _, Local, PATIENCE};
 use two_node_ha_host::snap::installed::{Installed, minor};
 use two_node_ha_host::store::hold;
 use two_node_ha_host::wait;
 use two_node_ha_planner::printable::printable;
 
-use super::backup::{describe, open, own_directory};
+use super::backup::describe;
 use super::{pair, typed};
-use crate::backup::{make, names};
 use crate::failure::Failure;
 use crate::health::picture_of;
 use crate::output::finished;
 use crate::pair::ThisNode;
 use crate::site::Site;
 use crate::tasks::{Configuration, HERE, NodeState, THERE};
+use crate::token_keys;
 use crate::workloads::drain;
+use way::Way;
+use work::{Source, Work};
 
 /// Put a backup into service: every object of Kubernetes becomes what it was then
 ///
 /// It checks the file, shows what would be added, changed and deleted, and asks. Kubernetes' API is off on both nodes
 /// meanwhile, and what the datastore has now is kept as another backup. It logs in to the other node by ssh. If it is
-/// interrupted, run it again. The backup may be from another cluster, or from the other kind of datastore.
+/// interrupted, run it again. The backup may be from another cluster, or from the other kind of datastore. A
+/// datastore that is damaged, missing or full is replaced by an empty one, and its files are kept.
 #[derive(Debug, Clone, clap::Args)]
 pub struct Args {
-    /// A file of `two-node-ha backup`
+    /// A file of `two-node-ha backup`, or of `etcdctl snapshot save`
     file: PathBuf,
     #[command(flatten)]
     options: pair::Options,
     /// Finish an interrupted restore without the other node, which is gone
     #[arg(long, conflicts_with = "ssh")]
     here: bool,
+    /// With a backup of another cluster: do not accept the tokens of its service accounts, but make new ones
+    #[arg(long)]
+    new_tokens: bool,
 }
 
 /// How long the API server may take to start.
 const API: Duration = Duration::from_secs(300);
-/// The time between two lines of progress.
-const PROGRESS: Duration = Duration::from_secs(5);
 
 pub fn run(args: &Args) -> ExitCode {
     finished(pair::this_node().and_then(|this| go(args, &this)))
@@ -57,44 +61,116 @@ pub fn run(args: &Args) -> ExitCode {
 
 fn go(args: &Args, this: &ThisNode) -> Result<(), Failure> {
     let site = &this.site;
-    let mark = hold::mark(&site.paths)?;
-    let work = Work {
-        site,
-        keys: Keys::new(&site.paths, &site.config),
-        file: open(&args.file)?,
-        name: &args.file,
-    };
-    let plan = work
-        .plan()
-        .map_err(|why| format!("nothing was done: {why}"))?;
-    outln!("{}: {}", args.file.display(), describe(&plan.backup));
+    let refused = |why| format!("nothing was done: {why}");
+    let source = Source::open(site, &args.file).map_err(refused)?;
+    let backup = source
+        .read(|file| two_node_ha_backup::read(file, |_| Ok(())))
+        .map_err(refused)?;
+    outln!("{}: {}", args.file.display(), describe(&backup));
     let snap = Installed::here(&site.runner, &site.config);
-    let then = plan.backup.manifest.origin.kubernetes.as_deref();
+    let then = backup.manifest.origin.kubernetes.as_deref();
     let now = snap.as_ref().map(|snap| snap.version.as_str());
     if let Some(warning) = versions(then, now, &site.config)? {
         errln!("warning: {warning}");
     }
-    out!("{}", table(&plan));
-    if plan.kinds.is_empty() && mark.is_none() {
-        outln!("there is nothing to restore: the datastore has what the backup has");
-        return Ok(());
-    }
-    outln!(
-        "Kubernetes' API is off meanwhile, on both nodes. Afterwards pods start and stop as the backup has them; the \
-         contents of their volumes are not restored. What the datastore has now is kept in {}.",
-        site.config.backup.directory.display()
-    );
+    let work = show_plan(args, site, source, &backup).map_err(refused)?;
     if args.options.dry_run {
         return Ok(());
     }
+    let Some(work) = work else {
+        return renew_tokens(site, &backup);
+    };
     let kept = put_into_service(args, this, &work)?;
     outln!("the backup is restored, and was compared again. The data from before is in {kept}");
+    if let Some(left) = work.anew.and(anew::afterwards(&site.config)) {
+        errln!("warning: {left}");
+    }
     wait_for_the_api(site)?;
     // The backup may be from a time when a node was marked as off. Both run now.
     if !args.here {
         drain::clean_both(site);
     }
-    Ok(())
+    renew_tokens(site, &backup)
+}
+
+/// Prints what would be done. Fails for whatever is known to make that fail.
+fn show_plan<'a>(
+    args: &Args,
+    site: &'a Site,
+    source: Source<'a>,
+    backup: &'a Contents,
+) -> Result<Option<Work<'a>>, String> {
+    let (config, mark) = (&site.config, hold::mark(&site.paths)?);
+    let target = target::look(site, mark.as_ref().is_some_and(|text| !text.is_empty()))?;
+    let is_other = target.cluster.is_other_than(&backup.summary);
+    let token_keys = if is_other && !args.new_tokens {
+        &backup.manifest.origin.token_keys[..]
+    } else {
+        &[]
+    };
+    if is_other {
+        outln!(
+            "{}",
+            cluster::describe_other(backup, !token_keys.is_empty())
+        );
+    }
+    target.cluster.check(&backup.summary, config)?;
+    let plan = match target.sickness {
+        None => Some(source.compare(site)?),
+        Some(_) => target.answers.then(|| source.compare(site).ok()).flatten(),
+    };
+    out!("{}", plan.as_ref().map(table).unwrap_or_default());
+    let differences = match (&plan, target.sickness) {
+        (Some(plan), None) if plan.kinds.is_empty() && mark.is_none() => {
+            outln!("there is nothing to restore: the datastore has what the backup has");
+            return Ok(None);
+        }
+        (Some(plan), None) => Ok(&plan.weight),
+        (_, sickness) => Err(sickness.unwrap_or_default()),
+    };
+    let way = way::choose(&backup.summary.weight, differences, &target.limits, config)?;
+    if let Way::Anew(why) = &way {
+        anew::check_pair(&target.pair)?;
+        outln!(
+            "THE DATASTORE IS REPLACED by an empty one, because {}.\nWhat was written since the backup goes out of service. \
+             The files are kept in /var/lib/two-node-ha/quarantine.",
+            printable(why)
+        );
+        if let Some(left) = anew::afterwards(config) {
+            outln!("{left}");
+        }
+    }
+    outln!(
+        "Kubernetes' API is off meanwhile, on both nodes. Afterwards pods start and stop as the backup has them; the \
+         contents of their volumes are not restored."
+    );
+    if plan.is_some() {
+        outln!(
+            "What the datastore has now is kept in {}.",
+            config.backup.directory.display()
+        );
+    }
+    let anew = (way != Way::InPlace).then_some(backup.manifest.revision);
+    Ok(Some(Work {
+        site,
+        source,
+        is_readable: plan.is_some(),
+        anew,
+        token_keys,
+    }))
+}
+
+fn renew_tokens(site: &Site, backup: &Contents) -> Result<(), Failure> {
+    if backup.summary.token_secrets == 0 && !backup.summary.encrypted {
+        return Ok(());
+    }
+    let keys = token_keys::read(&site.paths, &site.config).unwrap_or_else(|why| {
+        errln!("warning: the tokens in Secrets are not checked: {why}");
+        Vec::new()
+    });
+    site.kube().and_then(|api| cluster::renew_dead_tokens(&*api, &keys)).map_err(|why| {
+        format!("the backup is restored, but Secrets may have tokens that are not valid: {why}; see two-node-ha-runbook(7), \"Both nodes are lost\"").into()
+    })
 }
 
 /// Returns where the data from before is kept.
@@ -217,57 +293,6 @@ fn wait_for_the_api(site: &Site) -> Result<(), Failure> {
     ready.ok_or_else(|| {
         format!("the API server is not ready: {last}. See `two-node-ha status`").into()
     })
-}
-
-struct Work<'a> {
-    site: &'a Site,
-    keys: Keys,
-    /// Stays open, so that the file that was checked is the one that is restored.
-    file: File,
-    name: &'a Path,
-}
-
-impl Work<'_> {
-    fn read<T>(&self, with: impl FnOnce(&File) -> Result<T, Error>) -> Result<T, String> {
-        let name = self.name.display();
-        (&self.file).rewind().map_err(|error| {
-            format!("{name} has to be a file, as it is read more than once: {error}")
-        })?;
-        with(&self.file).map_err(|error| match error {
-            Error::Datastore(_) => format!("{error}. See `two-node-ha status`"),
-            _ => format!("{name}: {error}"),
-        })
-    }
-
-    fn plan(&self) -> Result<Plan, String> {
-        self.read(|file| backup::plan(file, &self.keys))
-    }
-}
-
-impl order::Data for Work<'_> {
-    fn keep(&self) -> Result<String, String> {
-        let path = names::before_restore(self.site, time::now());
-        make(self.site, &self.keys, &own_directory(self.site)?)?.keep_as(&path)?;
-        Ok(format!("{} on {}", path.display(), self.site.me.name))
-    }
-
-    fn write(&self) -> Result<(), String> {
-        let mut said: Option<Instant> = None;
-        let mut progress = |done| {
-            if said.is_none_or(|said| said.elapsed() > PROGRESS) {
-                said = Some(Instant::now());
-                outln!("  {done} keys are written");
-            }
-        };
-        self.read(|file| backup::restore(file, &self.keys, &mut progress))?;
-        match self.plan()?.kinds.is_empty() {
-            true => Ok(()),
-            false => Err(
-                "the datastore differs from the backup again: stop whatever else writes to it"
-                    .into(),
-            ),
-        }
-    }
 }
 
 #[cfg(test)]

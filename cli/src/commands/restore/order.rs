@@ -3,8 +3,21 @@
 
 use crate::tasks::{Nodes, Task};
 
+/// Where the data from before is, if no backup could be made of it.
+pub const QUARANTINE: &str = "/var/lib/two-node-ha/quarantine on the node that had the volume";
+
 /// The work on the datastore.
 pub trait Data {
+    /// Finds what would make the work fail, while the API is still on.
+    fn check(&self, _nodes: &Nodes<'_>) -> Result<(), String> {
+        Ok(())
+    }
+
+    /// Makes the nodes and the datastore ready for the writes.
+    fn prepare(&self, _nodes: &Nodes<'_>) -> Result<(), String> {
+        Ok(())
+    }
+
     /// Makes a backup, and returns where it is.
     fn keep(&self) -> Result<String, String>;
 
@@ -18,6 +31,8 @@ pub fn restore(
     marks: [Option<String>; 2],
     data: &dyn Data,
 ) -> Result<String, String> {
+    data.check(nodes)
+        .map_err(|why| format!("nothing was done: {why}"))?;
     let marks = marks.map(Option::unwrap_or_default);
     // With a text in both marks, writes may have been made. With one, the last restore has not begun them or has ended.
     let earlier = Some(marks[0].clone()).filter(|_| !marks.contains(&String::new()));
@@ -33,15 +48,12 @@ pub fn restore(
             })?
         }
     };
-    outln!("writing the differences");
     hold(&kept)
-        .and_then(|_| data.write())
+        .and_then(|_| data.prepare(nodes)).and_then(|()| data.write())
         .and_then(|()| release())
         .map_err(|why| {
-            format!(
-                "{why}\nThe restore has not finished, and Kubernetes' API stays off. Run the command again; or, to go \
-                 back, run it with {kept}"
-            )
+            let back = if kept == QUARANTINE { String::new() } else { format!("; or, to go back, run it with {kept}") };
+            format!("{why}\nThe restore has not finished, and Kubernetes' API stays off. Run the command again{back}")
         })?;
     Ok(kept)
 }

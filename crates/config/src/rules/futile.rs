@@ -9,6 +9,7 @@ use crate::names::{NOT_KEPT, within};
 use crate::reader::{Fault, Reader};
 use crate::schema::Config;
 use crate::shell_line::find_unfinished;
+use crate::webhook::Webhook;
 use crate::{keys, units};
 
 pub(super) fn warn(r: &mut Reader<'_>, c: &Config) {
@@ -19,6 +20,9 @@ pub(super) fn warn(r: &mut Reader<'_>, c: &Config) {
     warn_of_unfinished_command(r, "backup.command", c.backup.command.as_deref());
     warn_of_unfinished_command(r, "notify.command", c.notify.command.as_deref());
     warn_of_forgotten_level(r, c);
+    if let Some(Err(why)) = c.notify.webhook.as_deref().map(Webhook::parse) {
+        r.warning_at("notify.webhook", 0, Fault::from(why));
+    }
 }
 
 /// Without `nic`, the resource agent looks for an interface in the address's network.

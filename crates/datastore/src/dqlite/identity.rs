@@ -42,11 +42,14 @@ impl StepContext<'_> {
                 // A takeover was interrupted before it installed this node's identity: the directory on the volume
                 // still has the peer's, and the spare directory has this node's.
                 let raft = raft_directory(database, &volume);
-                let there = read_identity(&raft)?;
-                let mine = self.identity(database);
-                if mine.is_ok_and(|mine| mine.id != there.id) {
+                let there = read_identity(&raft);
+                // Nor has a damaged directory anything better.
+                let is_not_there =
+                    |mine: NodeInfo| !there.as_ref().is_ok_and(|there| there.id == mine.id);
+                if self.identity(database).is_ok_and(is_not_there) {
                     return Ok(());
                 }
+                there?;
                 (volume, Some(pin))
             }
             other => {

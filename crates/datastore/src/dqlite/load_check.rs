@@ -14,9 +14,8 @@ use two_node_ha_host::systemd::UnitState;
 use two_node_ha_node::database::raft_directory;
 use two_node_ha_planner::Database;
 
-use super::recovered;
 use super::verify::{PART, describe_problems};
-use crate::effect::{Error, Progress, StepContext, files};
+use crate::effect::{Error, Progress, StepContext};
 use crate::probe::Datastore;
 
 const DATABASE: Database = Database::K8sDqlite;
@@ -104,15 +103,7 @@ impl StepContext<'_> {
     fn schedule_recovery(&self, database: Database) -> Result<(), Error> {
         let _pin = self.pin_volume()?;
         let mut epoch = self.own_epoch()?;
-        // These files would show the recovery as done. An older version of the agent may have made the tarball.
-        for made in [recovered::members, recovered::tarball] {
-            let made = made(self.paths, self.config, epoch.epoch, database);
-            files::remove_file(&made)?;
-        }
-        let bundle = self.paths.volume_bundle(self.config, epoch.epoch);
-        if bundle.is_dir() {
-            files::sync_directory(&bundle)?;
-        }
+        self.remove_recovered(database, &epoch)?;
         epoch.mark_pending(database);
         epoch.write(&self.paths.epoch(self.config))?;
         Ok(())

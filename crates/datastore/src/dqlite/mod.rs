@@ -2,6 +2,7 @@
 //! configuration on the volume, and puts this node's identity there.
 
 mod damage;
+mod empty;
 mod identity;
 mod inspect;
 mod load_check;
@@ -151,6 +152,14 @@ impl Engine for Dqlite {
         let certificates = CLUSTER_FILES.map(|name| (name.to_owned(), volume.join(name)));
         files.extend(certificates.into_iter().filter(|(_, path)| path.exists()));
         Ok(files)
+    }
+
+    fn create_empty(&self, context: StepContext<'_>, to: &Path, _: i64) -> Result<(), Error> {
+        context.create_empty_log(self.0, to)
+    }
+
+    fn forget(&self, context: StepContext<'_>, epoch: &mut Epoch) -> Result<(), Error> {
+        context.forget_log(self.0, epoch)
     }
 
     fn make_spare(&self, context: StepContext<'_>, bundle: &Path) -> Result<(), Error> {

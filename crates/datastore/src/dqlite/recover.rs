@@ -74,6 +74,19 @@ impl StepContext<'_> {
         Ok(())
     }
 
+    /// Removes the files that would show the recovery as done. An older version of the agent may have made the tarball.
+    pub(super) fn remove_recovered(&self, database: Database, epoch: &Epoch) -> Result<(), Error> {
+        for made in [recovered::members, recovered::tarball] {
+            let made = made(self.paths, self.config, epoch.epoch, database);
+            files::remove_file(&made)?;
+        }
+        let bundle = self.paths.volume_bundle(self.config, epoch.epoch);
+        if bundle.is_dir() {
+            files::sync_directory(&bundle)?;
+        }
+        Ok(())
+    }
+
     /// Recovers the database up to the file that is `kept` for the peer. Returns the damage if only a person can decide
     /// about it; then the database was not taken over.
     fn attempt(

@@ -55,13 +55,14 @@ fn parse_number(path: &Path, name: &str) -> Option<u64> {
 /// Renames `from` to `NAME-SECONDS` in a directory. The seconds since 1970 tell people when that was. The oldest
 /// directories are removed by this number, so it always grows: if the clock was set back, or two directories come
 /// within a second, it is the last number plus one.
-pub fn set_aside(from: &Path, directory: &Path, name: &str) -> io::Result<()> {
+pub fn set_aside(from: &Path, directory: &Path, name: &str) -> io::Result<PathBuf> {
     let now = SystemTime::now()
         .duration_since(UNIX_EPOCH)
         .map_or(0, |since| since.as_secs());
     let last = list_set_aside(directory, name)?.pop();
     let number = last.map_or(now, |(last, _)| now.max(last.saturating_add(1)));
-    disk::rename_new(from, &directory.join(format!("{name}-{number}")))
+    let to = directory.join(format!("{name}-{number}"));
+    disk::rename_new(from, &to).map(|()| to)
 }
 
 #[cfg(test)]

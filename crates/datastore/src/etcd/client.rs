@@ -47,6 +47,11 @@ pub struct MemberStatus {
     pub applied_index: u64,
     #[prost(string, repeated, tag = "8")]
     pub alarms: Vec<String>,
+    #[prost(int64, tag = "9")]
+    pub size_in_use: i64,
+    /// 0 before etcd 3.6.
+    #[prost(int64, tag = "12")]
+    pub quota: i64,
 }
 
 /// The beginning of every response.
@@ -142,7 +147,7 @@ impl EtcdClient {
         })
     }
 
-    fn call<R: Message + Default>(
+    pub(super) fn call<R: Message + Default>(
         &self,
         method: &str,
         request: &impl Message,

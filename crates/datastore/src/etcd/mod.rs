@@ -3,7 +3,9 @@
 
 pub mod alarms;
 pub mod client;
+mod compaction;
 pub mod directory;
+mod empty;
 pub mod members;
 pub mod snap;
 pub mod version;
@@ -97,6 +99,15 @@ impl Engine for Etcd {
                 "the volume has no database of etcd ({found:?})"
             ))),
         }
+    }
+
+    fn create_empty(
+        &self,
+        context: StepContext<'_>,
+        to: &Path,
+        revision: i64,
+    ) -> Result<(), Error> {
+        empty::create(context, to, revision)
     }
 
     fn make_spare(&self, context: StepContext<'_>, _: &Path) -> Result<(), Error> {

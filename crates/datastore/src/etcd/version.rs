@@ -2,7 +2,6 @@
 //! an older etcd then refuses that database. Patch versions do not matter.
 
 use std::os::unix::fs::MetadataExt;
-use std::path::Path;
 use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
 
@@ -27,9 +26,7 @@ impl InstalledVersion {
         if config.k8s.datastore() != Database::Etcd {
             return None;
         }
-        let program = paths.at(&Path::new("/snap")
-            .join(&config.k8s.snap)
-            .join("current/bin/etcd"));
+        let program = super::snap::program(paths, config);
         let file = program.metadata().ok()?;
         let file = (file.dev(), file.ino(), file.ctime());
         let mut known = self.0.lock().unwrap_or_else(PoisonError::into_inner);

@@ -26,7 +26,7 @@ fn put_away(backend: &Backend) -> io::Result<()> {
     let beside = |path: &Path| {
         let named = link::kept_name(path);
         let name = named.file_name().unwrap_or_default().to_string_lossy();
-        set_aside(&kept, path.parent().unwrap_or(path), &name)
+        set_aside(&kept, path.parent().unwrap_or(path), &name).map(drop)
     };
     match beside(&backend.role_link) {
         // `common` may be a disk of its own.

@@ -43,11 +43,18 @@ impl LastBackup {
         record.write(&paths.last_backup())
     }
 
-    /// Warns if the last backup has failed, or if two in a row were missed.
-    pub fn condition(&self, schedule: Schedule, now: u64) -> Option<Condition> {
+    /// Warns if the last backup has failed, or if two in a row were missed. Before the first one, the time counts
+    /// from when the schedule was `configured`.
+    pub fn condition(
+        &self,
+        schedule: Schedule,
+        configured: Option<u64>,
+        now: u64,
+    ) -> Option<Condition> {
         let allowed = 2 * schedule.period()?.as_secs() + GRACE;
         let overdue = self
             .succeeded
+            .or(configured)
             .filter(|then| now.saturating_sub(*then) > allowed);
         let what = match &self.failure {
             Some(why) => format!("the last backup has failed: {why}"),
@@ -68,8 +75,15 @@ mod tests {
         let root = tempfile::tempdir().unwrap();
         let paths = Paths::rooted(root.path().into());
         std::fs::create_dir_all(paths.state()).unwrap();
-        let warning = |schedule, now| Some(LastBackup::of(&paths).condition(schedule, now)?.what);
-        assert_eq!(warning(Schedule::Daily, 1 << 40), None);
+        let warning = |schedule, now| {
+            Some(
+                LastBackup::of(&paths)
+                    .condition(schedule, Some(0), now)?
+                    .what,
+            )
+        };
+        assert_eq!(warning(Schedule::Daily, 49 * 3600), None);
+        assert!(warning(Schedule::Daily, 50 * 3600).is_some());
         LastBackup::record(&paths, 1000, None).unwrap();
         assert_eq!(warning(Schedule::Hourly, 1000 + 3 * 3600), None);
         let late = warning(Schedule::Hourly, 1001 + 3 * 3600).unwrap();

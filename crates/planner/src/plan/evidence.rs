@@ -10,7 +10,7 @@ use two_node_ha_config::Config;
 
 use super::{Decision, State, Step};
 use crate::Database;
-use crate::observation::{Asked, Directories, End, Log, LogRelation, Observation};
+use crate::observation::{Asked, Contents, Directories, End, Log, LogRelation, Observation};
 use crate::record::{Epoch, Phase};
 use crate::report::Report;
 
@@ -54,6 +54,29 @@ pub(super) fn weigh(o: &Observation, config: &Config, epoch: &Epoch) -> Evidence
         Evidence::Complete
     } else {
         Evidence::Continued(continued.join("; "))
+    }
+}
+
+/// Blocks if the datastore on the mounted volume is missing, incomplete or damaged, as far as an observation shows.
+#[must_use]
+pub fn check_datastore(o: &Observation, config: &Config, epoch: &Epoch) -> Option<Decision> {
+    let database = config.k8s.datastore();
+    let d = o.databases.get(&database)?;
+    let lacking = |why: &str| {
+        let reason = format!("{database} on the volume is damaged: {why}");
+        Some(Decision::blocked(
+            reason,
+            "nothing is started on it; see two-node-ha-runbook(7), \"A database is damaged\"",
+        ))
+    };
+    match (&d.volume, &d.volume_log) {
+        (_, Log::Unreadable(why)) => Some(damaged(o, config, database, why)),
+        (Contents::Database, log) => check_length(database, log.end()?, epoch),
+        (Contents::Trap(why), _) => lacking(why),
+        _ => lacking(&format!(
+            "{} has no database",
+            config.volume.mount_point.join(database.name()).display()
+        )),
     }
 }
 

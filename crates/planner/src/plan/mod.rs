@@ -28,6 +28,7 @@ mod warnings;
 
 use two_node_ha_config::Config;
 
+pub use evidence::check_datastore;
 pub use member::READY_TO_JOIN;
 
 use crate::condition::Kind;

@@ -353,6 +353,9 @@ fn restart(o: &Observation, config: &Config, epoch: &Epoch) -> Decision {
         Ok(reasons) => reasons,
         Err(decision) => return *decision,
     };
+    if let Some(blocked) = evidence::check_datastore(o, config, epoch) {
+        return blocked;
+    }
     let Some(newer_log) = newer_log else {
         let reason = format!(
             "the databases are this node's own since epoch {}",

@@ -235,6 +235,7 @@ pub fn status() -> control::Status {
         takeover: None,
         drills: Vec::new(),
         etcd_version: None,
+        room: None,
         locked: false,
         workloads: None,
     }
