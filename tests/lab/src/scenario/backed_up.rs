@@ -17,11 +17,11 @@ pub const SCENARIO: Scenario = Scenario {
 
 const NAME: &str = "backup.tar.gz";
 /// In a node's directory on the host, so that it outlasts the node.
-const FILE: &str = "/host/backup.tar.gz";
-const RESTORE: &str = "two-node-ha restore --yes /host/backup.tar.gz";
+pub const FILE: &str = "/host/backup.tar.gz";
+pub const RESTORE: &str = "two-node-ha restore --yes /host/backup.tar.gz";
 const UNFINISHED: &str = "A restore has not finished";
 /// Enough for several pages, and for a restore that can be cut.
-const FILL: &str = "lab-fill --count 600 --bytes 4096";
+const FILL: &str = "lab-fill --count 1500 --bytes 4096";
 
 fn run(stage: &mut Stage) -> Result<()> {
     let voter = agent::voter(&stage.lab, SETTLE)?;
@@ -133,8 +133,8 @@ fn into_its_own_cluster(stage: &Stage, voter: Node) -> Result<()> {
     Ok(())
 }
 
-fn onto_empty_machines(stage: &mut Stage) -> Result<()> {
-    let saved = std::mem::take(&mut stage.acks);
+/// Loses both nodes, and sets a new cluster up with the configuration in haone's [`FILE`].
+pub fn begin_anew(stage: &mut Stage) -> Result<()> {
     for node in NODES {
         stage.lab.cut(node)?;
     }
@@ -152,8 +152,12 @@ fn onto_empty_machines(stage: &mut Stage) -> Result<()> {
     form::power_off(lab)?;
     up::boot(lab, &NODES)?;
     stage.started = false;
-    stage.settle()?;
+    stage.settle()
+}
 
+fn onto_empty_machines(stage: &mut Stage) -> Result<()> {
+    let saved = std::mem::take(&mut stage.acks);
+    begin_anew(stage)?;
     let lab = &stage.lab;
     let lacking = missing(lab.status()?.supervisor, Node::One, &saved)?.len();
     ensure!(lacking == saved.len(), "the machines are not empty");

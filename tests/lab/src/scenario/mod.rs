@@ -12,6 +12,7 @@ mod backed_up;
 mod boot_delay;
 mod broken_config;
 mod cannot_take_over;
+mod clock_set_back;
 mod constraint_only;
 mod copies_differ;
 mod copy_refused;
@@ -50,6 +51,7 @@ mod maintained;
 mod microk8s_typed;
 mod move_back;
 mod moved_cut;
+mod new_cluster;
 mod nothing_left;
 mod notified;
 mod older_etcd;
@@ -75,6 +77,8 @@ mod second_link;
 pub mod service;
 mod services_gated;
 mod shutdown_order;
+mod sick;
+pub mod sickness;
 mod silent_agent;
 mod slow_and_full;
 mod snap_answers;
@@ -172,7 +176,7 @@ impl Scenario {
 
 /// All of them, in the order in which they are taken: what the product is for comes first, and long
 /// ones before short ones, so that all lanes end at about the same time.
-pub static SCENARIOS: [Scenario; 98] = [
+pub static SCENARIOS: [Scenario; 106] = [
     first_start::SCENARIO,
     power_cut::SCENARIO,
     // Before a machine is replaced, which has no old revision.
@@ -225,7 +229,15 @@ pub static SCENARIOS: [Scenario; 98] = [
     removed::SCENARIO,
     last_one::SCENARIO,
     lvm_copies::SCENARIO,
+    sick::SNAPSHOT,
+    sick::LOG,
+    sick::FILES,
+    sick::QUOTA,
+    sick::CUT_LOG,
+    sick::ROOM,
+    clock_set_back::SCENARIO,
     backed_up::SCENARIO,
+    new_cluster::SCENARIO,
     replaced::MACHINE,
     replaced::DISK,
     readdressed::SCENARIO,
@@ -288,6 +300,11 @@ const ONLY_ON: &[(&str, &[Datastore])] = &[
     (dead_watches::SCENARIO.name, DQLITE),
     (older_etcd::SCENARIO.name, &[Datastore::Etcd]),
     (cannot_take_over::SCENARIO.name, &[Datastore::Etcd]),
+    (sick::SNAPSHOT.name, &[Datastore::Etcd]),
+    (sick::QUOTA.name, &[Datastore::Etcd]),
+    (sick::CUT_LOG.name, &[Datastore::Etcd]),
+    (sick::ROOM.name, &[Datastore::Etcd]),
+    (new_cluster::SCENARIO.name, K8S_SNAP),
     (k8sd_never_up::SCENARIO.name, K8S_SNAP),
     (services_gated::SCENARIO.name, K8S_SNAP),
     (joined_anew::SCENARIO.name, K8S_SNAP),
@@ -302,7 +319,8 @@ const ONLY_ON: &[(&str, &[Datastore])] = &[
 ];
 
 /// Scenarios about the application. They are skipped in a lab without one.
-const NEED_WORKLOADS: [&str; 10] = [
+const NEED_WORKLOADS: [&str; 11] = [
+    new_cluster::SCENARIO.name,
     dns_stays::SCENARIO.name,
     pod_on_volume::SCENARIO.name,
     kubelite::LEASES.name,

@@ -5,6 +5,7 @@ mod network;
 mod node;
 mod power;
 mod processes;
+mod sickness;
 mod system;
 mod typed;
 mod upkeep;
@@ -29,7 +30,10 @@ impl Fault {
     /// Whether a second fault may come in the same round.
     #[must_use]
     pub fn has_company(&self) -> bool {
-        !ALONE.iter().any(|fault| fault.name == self.name)
+        !ALONE
+            .iter()
+            .chain(&ON_ETCD)
+            .any(|fault| fault.name == self.name)
     }
 }
 
@@ -91,6 +95,9 @@ pub static FAULTS: [Fault; 41] = [
 /// Faults that need the real control plane.
 static WITH_WORKLOADS: [Fault; 3] = [evidence::LEFT, evidence::FROZEN, upkeep::EXPIRED];
 
+/// Faults of etcd. Each comes alone.
+static ON_ETCD: [Fault; 3] = [sickness::QUOTA, sickness::FULL, sickness::DAMAGED];
+
 /// Faults of the witness.
 static WITH_WITNESS: [Fault; 3] = [witness::CUT, witness::RESTARTED, witness::UNREACHED];
 
@@ -115,6 +122,7 @@ pub fn usual(kind: Kind) -> Vec<String> {
         .iter()
         .filter(|fault| !kind.witness || WITH_DEVICES.iter().all(|one| one.name != fault.name))
         .chain(more)
+        .chain(ON_ETCD.iter().filter(|_| kind.datastore == Datastore::Etcd))
         .chain(WITH_WITNESS.iter().filter(|_| kind.witness))
         .map(|fault| fault.name.to_owned())
         .collect()
@@ -122,7 +130,11 @@ pub fn usual(kind: Kind) -> Vec<String> {
 
 /// All faults.
 pub fn known() -> impl Iterator<Item = &'static Fault> {
-    FAULTS.iter().chain(&WITH_WORKLOADS).chain(&WITH_WITNESS)
+    FAULTS
+        .iter()
+        .chain(&WITH_WORKLOADS)
+        .chain(&WITH_WITNESS)
+        .chain(&ON_ETCD)
 }
 
 /// The named faults, or the usual ones. The error for an unknown name lists the known ones.

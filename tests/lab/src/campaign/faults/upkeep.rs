@@ -99,7 +99,7 @@ pub const EXPIRED: Fault = Fault {
 };
 
 /// Runs with an administrator's login from this node to the other one, which outlasts a power cut.
-fn logged_in(
+pub(super) fn logged_in(
     scene: &mut Scene,
     from: Node,
     run: impl FnOnce(&mut Scene) -> Result<()>,

@@ -26,7 +26,7 @@ grep -E ' /mnt| /opt| /var/snap' /proc/mounts | cut -d' ' -f1,2 | sed 's/^/mount
 "##;
 
 /// Files that appear with the first fault and are kept on purpose, each within its own limit.
-const KEPT: [&str; 11] = [
+const KEPT: [&str; 12] = [
     // How the last backup has ended.
     "/var/lib/two-node-ha/backup.json",
     // When both copies of the volume were compared last.
@@ -38,6 +38,7 @@ const KEPT: [&str; 11] = [
     "/run/two-node-ha/fence.",
     "/run/two-node-ha/pair.lock",
     "/run/two-node-ha/joining.lock",
+    "/run/two-node-ha/defragmenting.lock",
     // Databases that were replaced: the newest few.
     "/var/lib/two-node-ha/quarantine",
     // How this node became the voter, for `status`.
@@ -49,10 +50,11 @@ const KEPT: [&str; 11] = [
 ];
 
 /// What every cluster of this version has, and one of a released version may lack.
-const ADDED_BY_UPGRADE: [&str; 6] = [
+const ADDED_BY_UPGRADE: [&str; 7] = [
     "/run/two-node-ha/agent.lock",
     "/run/two-node-ha/holder",
     "/run/two-node-ha/spent-fencings",
+    "/run/two-node-ha/unconfirmed",
     "/var/lib/two-node-ha/accepted-node",
     "/var/lib/two-node-ha/accepted.toml",
     "/var/lib/two-node-ha/identity",
