@@ -62,6 +62,11 @@ pub fn id(key: &str) -> String {
     URL_SAFE_NO_PAD.encode(Sha256::digest(STANDARD.decode(key).unwrap_or_default()))
 }
 
+/// The file in which [`trust`] keeps a key.
+pub fn file_name(key: &str) -> String {
+    format!("restored-{:.8}.pub", id(key))
+}
+
 /// Has the API server accept these keys, too, from its next start on. Its own key stays the last argument, also in the
 /// order of the alphabet: where the snap keeps only one value of a flag, it keeps that one.
 pub fn trust(paths: &Paths, config: &Config, keys: &[String]) -> Result<(), String> {
@@ -82,7 +87,7 @@ pub fn trust(paths: &Paths, config: &Config, keys: &[String]) -> Result<(), Stri
             .last()
             .ok_or_else(|| format!("{} has no {FLAG}", path.display()))?;
         let file = Path::new(own)
-            .with_file_name(format!("restored-{:.8}.pub", id(key)))
+            .with_file_name(file_name(key))
             .display()
             .to_string();
         write(

@@ -16,12 +16,17 @@ struct TestDatastore {
     begun: Sender<()>,
     answers: Receiver<Result<(), String>>,
     elsewhere: Arc<AtomicBool>,
+    defragmenting: Arc<AtomicBool>,
 }
 
 impl Datastore for TestDatastore {
     fn read(&self, _: Duration) -> Result<(), String> {
         let _ = self.begun.send(());
         self.answers.recv().unwrap_or(Ok(()))
+    }
+
+    fn is_defragmenting(&self) -> bool {
+        self.defragmenting.swap(false, Ordering::SeqCst)
     }
 
     fn k8sd(&self, _: Duration) -> Result<(), String> {
@@ -86,6 +91,7 @@ fn other_services_are_polled_with_backoff_until_they_answer() {
 struct Bench {
     monitor: DatastoreMonitor,
     elsewhere: Arc<AtomicBool>,
+    defragmenting: Arc<AtomicBool>,
     begun: Receiver<()>,
     answer: Sender<Result<(), String>>,
     inputs: Receiver<Input>,
@@ -98,7 +104,9 @@ impl Bench {
         let (answer, answers) = channel();
         let (sender, inputs) = channel();
         let elsewhere = Arc::new(AtomicBool::new(false));
+        let defragmenting = Arc::new(AtomicBool::new(false));
         let datastore = TestDatastore {
+            defragmenting: Arc::clone(&defragmenting),
             begun: begin,
             answers,
             elsewhere: Arc::clone(&elsewhere),
@@ -110,6 +118,7 @@ impl Bench {
         Self {
             monitor,
             elsewhere,
+            defragmenting,
             begun,
             answer,
             inputs,
@@ -142,6 +151,8 @@ fn only_the_answers_that_the_machine_asked_for_are_reported() {
     for _ in 0..3 {
         bench.read(Ok(()));
     }
+    bench.defragmenting.store(true, Ordering::SeqCst);
+    bench.read(Err("excused"));
     bench.read(Err("nothing within 5.0 s"));
     let miss = Input::DatastoreAnswered {
         round: 1,

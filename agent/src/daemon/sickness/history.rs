@@ -106,6 +106,14 @@ impl History {
         self.lock().note(o, state, config, now());
     }
 
+    pub fn forget_older(&self, age: Duration) {
+        let (mut past, since) = (self.lock(), now().saturating_sub(age));
+        // The two clocks drift, so the same moment comes out a little later next time.
+        if since > past.unwell_since + Duration::from_secs(1) {
+            (past.unwell_since, past.was_silent) = (since, false);
+        }
+    }
+
     pub fn read(&self, config: &Config) -> Past {
         let mut past = self.lock();
         past.forget_old(now());

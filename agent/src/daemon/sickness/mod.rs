@@ -7,6 +7,7 @@ mod tests;
 mod writes;
 
 use std::path::PathBuf;
+use std::time::Duration;
 
 use two_node_ha_config::{Config, Database};
 use two_node_ha_datastore::etcd::alarms::{self, ALARM, Alarms};
@@ -38,14 +39,25 @@ pub(super) struct Files {
     lacking: Option<String>,
     /// A log as it was before etcd cut it off at a record that it could not read.
     cut_log: Option<PathBuf>,
+    /// During a restore, the age of the datastore's directory: earlier failures are those of the one that it replaces.
+    age: Option<Duration>,
 }
 
 impl Files {
     pub fn read(paths: &Paths, config: &Config) -> Self {
+        let data = paths.on_volume(config, config.k8s.datastore());
+        let made = data
+            .metadata()
+            .and_then(|data| data.created())
+            .ok()
+            .filter(|_| paths.restoring().exists());
+        let age = made.and_then(|made| made.elapsed().ok());
         if config.k8s.datastore() != Database::Etcd {
-            return Self::default();
+            return Self {
+                age,
+                ..Self::default()
+            };
         }
-        let data = paths.on_volume(config, Database::Etcd);
         let logs = data
             .join("member/wal")
             .read_dir()
@@ -53,6 +65,7 @@ impl Files {
             .flatten()
             .flatten();
         Self {
+            age,
             lacking: match directory::contents(&data) {
                 Contents::Database => None,
                 Contents::Trap(why) => Some(why),
@@ -94,6 +107,10 @@ impl Sickness {
             return all;
         };
         if status.state != State::PrimaryRunning {
+            files
+                .age
+                .into_iter()
+                .for_each(|age| self.history.forget_older(age));
             let is_at_rest = status.doing.is_none();
             let damage = find_damage(o, config, files, is_at_rest);
             all.extend(
@@ -164,20 +181,22 @@ fn explain_stop(
     room: Option<Room>,
 ) -> Option<Condition> {
     let (datastore, failures) = (config.k8s.datastore(), &past.failures);
-    let why = match (past.ends_at_each_start(), &files.cut_log) {
-        (true, _) if datastore == Database::Etcd && failures.is_damage() => {
+    let (why, cut_log) = match past.ends_at_each_start() {
+        true if datastore == Database::Etcd && failures.is_damage() => {
             return Some(damaged_etcd(&failures.cause));
         }
-        (true, _) => &failures.cause,
-        (false, _) if !past.was_silent => return None,
-        (false, Some(log)) => {
-            return Some(damaged_etcd(&format!(
-                "it has cut its log short, and does not answer; the whole log is {}",
-                log.display()
-            )));
-        }
-        (false, None) => "it runs, and has not answered within k8s.ready_timeout",
+        true => (failures.cause.as_str(), None),
+        false if past.was_silent => (
+            "it runs, and has not answered within k8s.ready_timeout",
+            files.cut_log.as_ref(),
+        ),
+        false => return None,
     };
+    // A power cut leaves such a file, too, and the start may only be slow.
+    let or_restore = cut_log.map(|log| {
+        let log = printable(&log.to_string_lossy()).into_owned();
+        format!(". It has cut off a log that it could not read, {log}; if it is not just slow, `two-node-ha restore --replace FILE`")
+    });
     let log = room::for_log(datastore);
     Some(match room.filter(|room| room.free < log || failures.is_lack_of_room()) {
         Some(room) => DOWN.raise(format!("{datastore} does not start, for lack of room on the volume: {why}")).with_remedy(format!(
@@ -186,7 +205,7 @@ fn explain_stop(
         )),
         None => DOWN
             .raise(format!("{datastore} does not start: {why}"))
-            .with_remedy(format!("{}; once the cause is gone, `two-node-ha clear`", journal(config))),
+            .with_remedy(format!("{}; once the cause is gone, `two-node-ha clear`{}", journal(config), or_restore.unwrap_or_default())),
     })
 }
 

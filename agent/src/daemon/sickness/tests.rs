@@ -88,15 +88,13 @@ fn a_missing_file_is_named_while_etcd_runs_and_a_cut_log_once_it_is_silent() {
         None
     );
     past.was_silent = true;
-    assert!(
-        explain_stop(&past, &config, &with("wal/1.tmp"), None)
+    let advice = |name| {
+        explain_stop(&past, &config, &with(name), None)
             .unwrap()
-            .is(DAMAGED)
-    );
+            .advice()
+    };
     assert!(
-        explain_stop(&past, &config, &with("wal/02.wal"), None)
-            .unwrap()
-            .is(DOWN)
+        advice("wal/1.tmp").contains("01.wal.broken") && !advice("wal/02.wal").contains("restore")
     );
 }
 

@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use two_node_ha_command::{Call, succeed};
 use two_node_ha_config::{Config, Database};
 use two_node_ha_copies::time;
 use two_node_ha_node::FAILOVER_UNIT;
@@ -45,31 +46,35 @@ pub fn afterwards(config: &Config) -> Option<&'static str> {
 /// The API is off on both nodes. `revision` is the backup's.
 pub fn replace(site: &Site, nodes: &Nodes<'_>, revision: i64) -> Result<(), String> {
     let role = site.config.pacemaker.failover_resource.as_str();
-    let of_role = |words: &[&str]| {
-        nodes.run(
-            HERE,
-            &[&["crm_resource", "--resource", role], words].concat(),
-            WITHIN,
-        )
-    };
     outln!("stopping the datastore");
-    of_role(&[
+    let stop = [
+        "crm_resource",
+        "--resource",
+        role,
         "--meta",
         "--set-parameter",
         "target-role",
         "--parameter-value",
         "Stopped",
-    ])?;
-    let emptied = empty(site, nodes, revision);
-    let started = of_role(&["--cleanup"])
-        .and_then(|_| of_role(&["--meta", "--delete-parameter", "target-role"]));
-    emptied.and(started)?;
+    ];
+    nodes.run(HERE, &stop, WITHIN)?;
+    empty(site, nodes, revision).and(allow_start(site))?;
     outln!("starting the empty datastore");
-    until_both(site, WITHIN, PairStatus::has_spare).map_err(|why| why.to_string())?;
-    if afterwards(&site.config).is_some() {
-        restart_watchers(site, nodes)?;
-    }
-    Ok(())
+    until_both(site, WITHIN, PairStatus::has_spare).map_err(|why| why.to_string())
+}
+
+/// Lets Pacemaker start the role again. Whatever the volume has by then, the API stays off.
+pub fn allow_start(site: &Site) -> Result<(), String> {
+    let call = || {
+        Call::new("crm_resource", WITHIN)
+            .args(["--resource", &site.config.pacemaker.failover_resource])
+    };
+    succeed(&site.runner, &call().args(["--cleanup"]))?;
+    succeed(
+        &site.runner,
+        &call().args(["--meta", "--delete-parameter", "target-role"]),
+    )
+    .map(drop)
 }
 
 fn empty(site: &Site, nodes: &Nodes<'_>, revision: i64) -> Result<(), String> {
@@ -113,7 +118,8 @@ fn is_volume_idle(pair: &PairStatus) -> bool {
 }
 
 /// The spare's services have run on, and remember the old revisions.
-fn restart_watchers(site: &Site, nodes: &Nodes<'_>) -> Result<(), String> {
+pub fn restart_watchers(site: &Site, nodes: &Nodes<'_>) -> Result<(), String> {
+    until_both(site, WITHIN, PairStatus::has_spare).map_err(|why| why.to_string())?;
     let k8s = &site.config.k8s;
     let services = k8s
         .distribution

@@ -1,5 +1,7 @@
 //! What differs between the cluster of a backup and this one, outside of the datastore.
 
+use std::net::IpAddr;
+
 use two_node_ha_backup::{Contents, Summary};
 use two_node_ha_config::Config;
 use two_node_ha_host::snap::arguments::Arguments;
@@ -13,20 +15,66 @@ use crate::token_keys;
 pub struct Cluster {
     /// By its datastore. Empty if that does not answer.
     pub summary: Summary,
+    pub token_keys: Vec<String>,
     pub kubelet: Arguments,
     pub api_server: Arguments,
 }
 
 impl Cluster {
-    pub fn is_other_than(&self, backup: &Summary) -> bool {
-        differ(&backup.uid, &self.summary.uid)
+    /// Without an answer of the datastore, the keys for tokens tell.
+    pub fn is_other_than(&self, backup: &Summary, its_keys: &[String]) -> bool {
+        match self.summary.uid {
+            Some(_) => differ(&backup.uid, &self.summary.uid),
+            None => {
+                !its_keys.is_empty()
+                    && self
+                        .token_keys
+                        .last()
+                        .is_some_and(|own| !its_keys.contains(own))
+            }
+        }
+    }
+
+    /// The first address of the range for Services.
+    fn api_address(&self) -> Option<IpAddr> {
+        self.summary.api_address.or_else(|| {
+            Some(
+                match self
+                    .api_server
+                    .get("service-cluster-ip-range")?
+                    .split('/')
+                    .next()?
+                    .parse()
+                    .ok()?
+                {
+                    IpAddr::V4(range) => IpAddr::V4((range.to_bits() | 1).into()),
+                    IpAddr::V6(range) => IpAddr::V6((range.to_bits() | 1).into()),
+                },
+            )
+        })
+    }
+
+    /// Fails if an earlier restore has had one of these keys accepted.
+    pub fn require_untrusted(&self, keys: &[String], config: &Config) -> Result<(), String> {
+        match keys
+            .iter()
+            .map(|key| token_keys::file_name(key))
+            .find(|name| self.api_server.0.contains(name))
+        {
+            Some(name) => Err(format!(
+                "an earlier restore has made the old tokens valid. On both nodes: `sed -i /{name}/d {}` and `systemctl restart {}`",
+                config.k8s.arguments_file("kube-apiserver").display(),
+                config.k8s.unit(config.k8s.distribution.api_server)
+            )),
+            None => Ok(()),
+        }
     }
 
     /// Fails if the cluster would not work with the backup's objects.
-    pub fn check(&self, backup: &Summary, config: &Config) -> Result<(), String> {
+    pub fn check(&self, backup: &Summary, is_other: bool, config: &Config) -> Result<(), String> {
         if let Some((then, now)) = backup
             .api_address
-            .zip(self.summary.api_address)
+            .zip(self.api_address())
             .filter(|(then, now)| then != now)
         {
             return Err(format!(
@@ -41,8 +89,7 @@ impl Cluster {
                 config.k8s.arguments_file("kube-apiserver").display()
             ));
         }
-        let has_changed =
-            self.is_other_than(backup) || differ(&backup.dns_address, &self.summary.dns_address);
+        let has_changed = is_other || differ(&backup.dns_address, &self.summary.dns_address);
         let asked = self.kubelet.get("cluster-dns").unwrap_or("no address");
         match backup.dns_address {
             Some(then) if has_changed && !asked.split(',').any(|one| one.parse() == Ok(then)) => {
@@ -115,12 +162,12 @@ mod tests {
     fn a_cluster_that_could_not_use_the_objects_is_refused() {
         let onto = |backup, asked: &str| {
             let kubelet = Arguments(format!("--cluster-dns={asked}"));
-            Cluster {
+            let cluster = Cluster {
                 summary: summary("new", 0, 21),
                 kubelet,
                 ..Cluster::default()
-            }
-            .check(&backup, &config())
+            };
+            cluster.check(&backup, cluster.is_other_than(&backup, &[]), &config())
         };
         for uid in ["old", "new"] {
             assert!(
@@ -149,6 +196,35 @@ mod tests {
             )
             .unwrap_err()
             .contains("encrypted")
+        );
+    }
+
+    #[test]
+    fn a_cluster_whose_datastore_is_silent_is_known_by_its_arguments() {
+        let (own, old) = (["b3du".to_owned()], ["b2xk".to_owned()]);
+        let api_server = Arguments(format!(
+            "--service-cluster-ip-range=10.0.0.0/24\n--file=/{}",
+            token_keys::file_name(&old[0])
+        ));
+        let silent = Cluster {
+            token_keys: own.to_vec(),
+            api_server,
+            ..Cluster::default()
+        };
+        let backup = summary("old", 0, 7);
+        assert_eq!(
+            [&old[..], &own, &[]].map(|keys| silent.is_other_than(&backup, keys)),
+            [true, false, false]
+        );
+        assert_eq!(
+            [0, 9].map(|range| silent
+                .check(&summary("old", range, 7), false, &config())
+                .is_ok()),
+            [true, false]
+        );
+        assert_eq!(
+            [own, old].map(|keys| silent.require_untrusted(&keys, &config()).is_ok()),
+            [true, false]
         );
     }
 

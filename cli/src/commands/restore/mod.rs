@@ -29,6 +29,7 @@ use crate::site::Site;
 use crate::tasks::{Configuration, HERE, NodeState, THERE};
 use crate::token_keys;
 use crate::workloads::drain;
+use order::Data as _;
 use way::Way;
 use work::{Source, Work};
 
@@ -50,6 +51,9 @@ pub struct Args {
     /// With a backup of another cluster: do not accept the tokens of its service accounts, but make new ones
     #[arg(long)]
     new_tokens: bool,
+    /// Also replace a datastore that does not start without known damage, or of which only a part can be read
+    #[arg(long, conflicts_with = "here")]
+    replace: bool,
 }
 
 /// How long the API server may take to start.
@@ -82,7 +86,7 @@ fn go(args: &Args, this: &ThisNode) -> Result<(), Failure> {
     };
     let kept = put_into_service(args, this, &work)?;
     outln!("the backup is restored, and was compared again. The data from before is in {kept}");
-    if let Some(left) = work.anew.and(anew::afterwards(&site.config)) {
+    if let Some(left) = anew::afterwards(&site.config).filter(|_| work.empties()) {
         errln!("warning: {left}");
     }
     wait_for_the_api(site)?;
@@ -101,10 +105,23 @@ fn show_plan<'a>(
     backup: &'a Contents,
 ) -> Result<Option<Work<'a>>, String> {
     let (config, mark) = (&site.config, hold::mark(&site.paths)?);
-    let target = target::look(site, mark.as_ref().is_some_and(|text| !text.is_empty()))?;
-    let is_other = target.cluster.is_other_than(&backup.summary);
+    let was_emptied = mark
+        .as_ref()
+        .is_some_and(|text| text.ends_with(order::EMPTIED));
+    if was_emptied && !args.options.dry_run {
+        let _lock = crate::pair::lock(&site.paths)?;
+        anew::allow_start(site)?;
+    }
+    let (target, its_keys) = (
+        target::look(site, args.replace)?,
+        &backup.manifest.origin.token_keys[..],
+    );
+    if args.new_tokens {
+        target.cluster.require_untrusted(its_keys, config)?;
+    }
+    let is_other = target.cluster.is_other_than(&backup.summary, its_keys);
     let token_keys = if is_other && !args.new_tokens {
-        &backup.manifest.origin.token_keys[..]
+        its_keys
     } else {
         &[]
     };
@@ -114,10 +131,14 @@ fn show_plan<'a>(
             cluster::describe_other(backup, !token_keys.is_empty())
         );
     }
-    target.cluster.check(&backup.summary, config)?;
-    let plan = match target.sickness {
-        None => Some(source.compare(site)?),
-        Some(_) => target.answers.then(|| source.compare(site).ok()).flatten(),
+    target.cluster.check(&backup.summary, is_other, config)?;
+    let plan = match target.answers.then(|| source.compare(site)).transpose() {
+        Err(why) if !args.replace => {
+            return Err(format!(
+                "{why}\nIf that lasts, --replace does without a backup of what it has now"
+            ));
+        }
+        plan => plan.unwrap_or_default(),
     };
     out!("{}", plan.as_ref().map(table).unwrap_or_default());
     let differences = match (&plan, target.sickness) {
@@ -126,14 +147,15 @@ fn show_plan<'a>(
             return Ok(None);
         }
         (Some(plan), None) => Ok(&plan.weight),
-        (_, sickness) => Err(sickness.unwrap_or_default()),
+        (_, sickness) => Err(sickness.unwrap_or("not all of it can be read".into())),
     };
     let way = way::choose(&backup.summary.weight, differences, &target.limits, config)?;
     if let Way::Anew(why) = &way {
         anew::check_pair(&target.pair)?;
         outln!(
             "THE DATASTORE IS REPLACED by an empty one, because {}.\nWhat was written since the backup goes out of service. \
-             The files are kept in /var/lib/two-node-ha/quarantine.",
+             The files are kept in /var/lib/two-node-ha/quarantine. If one node's disk is at fault, the other copy may be \
+             sound: see two-node-ha-runbook(7), \"A database is damaged\".",
             printable(why)
         );
         if let Some(left) = anew::afterwards(config) {
@@ -155,6 +177,9 @@ fn show_plan<'a>(
         site,
         source,
         is_readable: plan.is_some(),
+        was_silent: !target.answers,
+        was_emptied,
+        is_alone: args.here,
         anew,
         token_keys,
     }))

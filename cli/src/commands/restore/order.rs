@@ -6,8 +6,16 @@ use crate::tasks::{Nodes, Task};
 /// Where the data from before is, if no backup could be made of it.
 pub const QUARANTINE: &str = "/var/lib/two-node-ha/quarantine on the node that had the volume";
 
+/// How the marks end once the datastore may have been replaced by an empty one.
+pub const EMPTIED: &str = "\nThe datastore is replaced.";
+
 /// The work on the datastore.
 pub trait Data {
+    /// Whether this run, or one that it finishes, replaces the datastore.
+    fn empties(&self) -> bool {
+        false
+    }
+
     /// Finds what would make the work fail, while the API is still on.
     fn check(&self, _nodes: &Nodes<'_>) -> Result<(), String> {
         Ok(())
@@ -35,10 +43,16 @@ pub fn restore(
         .map_err(|why| format!("nothing was done: {why}"))?;
     let marks = marks.map(Option::unwrap_or_default);
     // With a text in both marks, writes may have been made. With one, the last restore has not begun them or has ended.
-    let earlier = Some(marks[0].clone()).filter(|_| !marks.contains(&String::new()));
+    let earlier = Some(marks[0].trim_end_matches(EMPTIED).to_owned())
+        .filter(|_| !marks.contains(&String::new()));
     let hold = |text: &str| nodes.both(|_| Task::HoldControlPlane(text.to_owned()));
     let release = || nodes.both(|_| Task::ReleaseControlPlane);
     let kept = match earlier {
+        // The run before may have ended before the quarantine, and the old datastore may have started since.
+        Some(kept) if kept == QUARANTINE => match data.keep()? {
+            now if now == QUARANTINE => kept,
+            now => format!("{kept}; if it is not there, in {now}"),
+        },
         Some(kept) => kept,
         None => {
             outln!("stopping Kubernetes' API on both nodes, and keeping what the datastore has");
@@ -48,11 +62,11 @@ pub fn restore(
             })?
         }
     };
-    hold(&kept)
+    hold(&[kept.as_str(), if data.empties() { EMPTIED } else { "" }].concat())
         .and_then(|_| data.prepare(nodes)).and_then(|()| data.write())
         .and_then(|()| release())
         .map_err(|why| {
-            let back = if kept == QUARANTINE { String::new() } else { format!("; or, to go back, run it with {kept}") };
+            let back = if kept.starts_with(QUARANTINE) { String::new() } else { format!("; or, to go back, run it with {kept}") };
             format!("{why}\nThe restore has not finished, and Kubernetes' API stays off. Run the command again{back}")
         })?;
     Ok(kept)
@@ -136,6 +150,16 @@ mod tests {
             marks,
             world,
         )
+    }
+
+    #[test]
+    fn a_datastore_that_was_to_go_into_the_quarantine_and_has_started_again_is_kept() {
+        let marks = [(); 2].map(|()| Some([QUARANTINE, EMPTIED].concat()));
+        let world = Mutex::new(World {
+            marks,
+            ..World::default()
+        });
+        assert!(run(&world).unwrap().ends_with("in kept"));
     }
 
     #[test]

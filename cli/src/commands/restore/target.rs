@@ -6,22 +6,24 @@ use std::time::Duration;
 use two_node_ha_backup::{Summary, objects};
 use two_node_ha_config::Database;
 use two_node_ha_datastore::PATIENCE;
-use two_node_ha_datastore::etcd::alarms::ALARM;
+use two_node_ha_datastore::etcd::alarms;
 use two_node_ha_datastore::etcd::client::{EtcdClient, MemberStatus, Membership as _};
 use two_node_ha_datastore::etcd::snap;
 use two_node_ha_datastore::failures::{DAMAGED, DOWN, NO_WRITES};
 use two_node_ha_datastore::key_store::Keys;
 use two_node_ha_host::snap::arguments::Arguments;
 use two_node_ha_host::wait;
+use two_node_ha_planner::condition::Condition;
 
 use super::cluster::Cluster;
 use super::way::Limits;
 use crate::health::picture::PairStatus;
 use crate::health::picture_of;
 use crate::site::Site;
+use crate::token_keys;
 
 /// Pacemaker may be trying the other node, whose agent has yet to see the datastore fail.
-const DIAGNOSIS: Duration = Duration::from_secs(60);
+const DIAGNOSIS: Duration = Duration::from_secs(120);
 /// The largest message of gRPC, which k8s-dqlite leaves as it is.
 const GRPC: u64 = 4 << 20;
 
@@ -34,13 +36,13 @@ pub struct Target {
     pub pair: PairStatus,
 }
 
-/// Fails if the datastore is silent and nobody knows why: it may just be moving. `has_begun`: a restore was interrupted.
-pub fn look(site: &Site, has_begun: bool) -> Result<Target, String> {
+/// Fails if the datastore is silent and nobody knows why: it may just be moving.
+pub fn look(site: &Site, is_given_up: bool) -> Result<Target, String> {
     let (paths, config) = (&site.paths, &site.config);
     let mut silence = String::new();
     let found = wait::until(wait::deadline(DIAGNOSIS), Duration::from_secs(2), || {
         let (summary, pair) = (read_summary(site), picture_of(site));
-        let sickness = find_sickness(&pair);
+        let sickness = find_sickness(pair.conditions(), is_given_up)?;
         if let (Err(why), None) = (&summary, &sickness) {
             if std::mem::replace(&mut silence, why.clone()).is_empty() {
                 outln!("waiting for the datastore, or for the reason of its silence");
@@ -49,19 +51,8 @@ pub fn look(site: &Site, has_begun: bool) -> Result<Target, String> {
         }
         Ok(Some((summary.ok(), sickness, pair)))
     })?;
-    let (summary, sickness, pair) = match found {
-        Some(found) => found,
-        None if has_begun => (
-            None,
-            Some("the datastore of the interrupted restore does not answer".into()),
-            picture_of(site),
-        ),
-        None => {
-            return Err(format!(
-                "the datastore: {silence}. See `two-node-ha status`"
-            ));
-        }
-    };
+    let (summary, mut sickness, pair) =
+        found.ok_or_else(|| format!("the datastore: {silence}. See `two-node-ha status`"))?;
     let room = pair
         .nodes
         .iter()
@@ -74,6 +65,10 @@ pub fn look(site: &Site, has_begun: bool) -> Result<Target, String> {
             }
             None => MemberStatus::default(),
         };
+        // etcd lists a missing leader there, too.
+        if status.alarms.iter().any(|one| one.contains("alarm:")) {
+            sickness = alarms::describe(&status.alarms).map(|alarm| alarm.what);
+        }
         let quota = status.quota_or(snap::quota(paths, config));
         Limits {
             request: snap::largest_request(paths, config),
@@ -94,6 +89,7 @@ pub fn look(site: &Site, has_begun: bool) -> Result<Target, String> {
         answers: summary.is_some(),
         cluster: Cluster {
             summary: summary.unwrap_or_default(),
+            token_keys: token_keys::read(paths, config).unwrap_or_default(),
             kubelet: arguments("kubelet")?,
             api_server: arguments("kube-apiserver")?,
         },
@@ -103,17 +99,20 @@ pub fn look(site: &Site, has_begun: bool) -> Result<Target, String> {
     })
 }
 
-fn find_sickness(pair: &PairStatus) -> Option<String> {
-    let mut all = pair.conditions().into_iter();
-    all.find(|one| {
-        [DAMAGED, DOWN, ALARM, NO_WRITES]
-            .iter()
-            .any(|kind| one.is(*kind))
-    })
-    .map(|one| one.what)
+/// A datastore that merely does not start may have every write, and an empty one might not start either.
+fn find_sickness(all: Vec<Condition>, is_given_up: bool) -> Result<Option<String>, String> {
+    match all
+        .into_iter()
+        .find(|one| [DAMAGED, DOWN, NO_WRITES].iter().any(|kind| one.is(*kind)))
+    {
+        Some(down) if down.is(DOWN) && !is_given_up => Err(format!(
+            "{down}\nIts files are not known to be damaged. To replace them all the same, add --replace"
+        )),
+        found => Ok(found.map(|one| one.what)),
+    }
 }
 
-fn read_summary(site: &Site) -> Result<Summary, String> {
+pub fn read_summary(site: &Site) -> Result<Summary, String> {
     let (keys, mut summary) = (
         Keys::within(&site.paths, &site.config, PATIENCE),
         Summary::default(),
@@ -124,4 +123,23 @@ fn read_summary(site: &Site) -> Result<Summary, String> {
         }
     }
     Ok(summary)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::health::situations::resyncing;
+
+    #[test]
+    fn a_datastore_without_known_damage_is_replaced_only_on_request() {
+        let why = Ok(Some("why".into()));
+        assert_eq!(find_sickness(vec![DAMAGED.raise("why")], false), why);
+        assert!(
+            find_sickness(vec![DOWN.raise("why")], false)
+                .unwrap_err()
+                .ends_with("--replace")
+        );
+        assert_eq!(find_sickness(vec![DOWN.raise("why")], true), why);
+        assert_eq!(find_sickness(resyncing().conditions(), true), Ok(None));
+    }
 }

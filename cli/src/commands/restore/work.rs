@@ -11,8 +11,8 @@ use two_node_ha_copies::time;
 use two_node_ha_datastore::key_store::Keys;
 use two_node_ha_host::wait;
 
-use super::anew;
 use super::order::{Data, QUARANTINE};
+use super::{anew, target};
 use crate::backup::{make, names, snapshot};
 use crate::commands::backup::{open, own_directory};
 use crate::health::picture_of;
@@ -65,6 +65,12 @@ pub struct Work<'a> {
     pub source: Source<'a>,
     /// Whether all keys of the datastore could be read.
     pub is_readable: bool,
+    /// Whether it has answered nothing at all.
+    pub was_silent: bool,
+    /// Whether an interrupted run may have replaced it.
+    pub was_emptied: bool,
+    /// Whether the other node is gone.
+    pub is_alone: bool,
     /// The backup's revision, if the datastore is replaced by an empty one.
     pub anew: Option<i64>,
     /// The keys of another cluster whose tokens stay valid.
@@ -78,12 +84,15 @@ impl Work<'_> {
 }
 
 impl Data for Work<'_> {
+    fn empties(&self) -> bool {
+        self.anew.is_some() || self.was_emptied
+    }
+
     fn check(&self, nodes: &Nodes<'_>) -> Result<(), String> {
         if self.anew.is_some() {
             // The question may have waited long for its answer.
-            let pair = picture_of(self.site);
-            anew::check_pair(&pair)?;
-            if !self.is_readable && pair.is_well() {
+            anew::check_pair(&picture_of(self.site))?;
+            if self.was_silent && target::read_summary(self.site).is_ok() {
                 return Err(
                     "the datastore works again. If you still want the backup, run this again"
                         .into(),
@@ -110,6 +119,11 @@ impl Data for Work<'_> {
         }
         if let Some(revision) = self.anew {
             anew::replace(self.site, nodes, revision)?;
+        }
+        if self.empties() && !self.is_alone && anew::afterwards(&self.site.config).is_some() {
+            anew::restart_watchers(self.site, nodes)?;
+        }
+        if self.empties() {
             let answers = || Ok::<_, String>(self.keys().get(backup::HEALTH).ok());
             wait::until(wait::deadline(CONNECTING), Duration::from_secs(1), answers)?;
         }

@@ -165,12 +165,18 @@ fn spoil_length(lab: &Lab, voter: Node) -> Result<()> {
         until od -An -tx1 -j $at -N 10 $file | grep -q '01 00 00 00 00 00 .. 08 02'; do at=$((at - 8)); done
         printf XXXXXXX | dd of=$file bs=1 seek=$at conv=notrunc status=none";
     damage(lab, voter, script)?;
-    wait_for_advice(lab, voter, "datastore-damaged", ".wal.broken")?;
+    wait_for_advice(lab, voter, "datastore-down", ".wal.broken")?;
     let give_up = "for node in haone hatwo; do attrd_updater -N $node -n 'fail-count-ha_k8s_failover_service#start_0' -U INFINITY; done
         crm_resource --wait";
     lab.sh(voter, give_up, SETTLE)?;
-    let advice = wait_for_advice(lab, voter, "datastore-damaged", ".wal.broken")?;
-    follow(lab, voter, &advice[0]).map(drop)
+    let advice = wait_for_advice(lab, voter, "datastore-down", ".wal.broken")?;
+    expect_refusal(
+        lab,
+        voter,
+        &format!("two-node-ha restore --yes {BACKUP}"),
+        "add --replace",
+    )?;
+    follow(lab, voter, &advice[2]).map(drop)
 }
 
 fn remove_files(lab: &Lab, voter: Node) -> Result<()> {
@@ -186,13 +192,19 @@ fn remove_files(lab: &Lab, voter: Node) -> Result<()> {
     damage(lab, voter, &format!("rm -rf {missing}"))?;
     wait_for_status(lab, voter, 3, "NO NODE IS THE VOTER")?;
     let advice = wait_for_advice(lab, voter, "datastore-damaged", missing)?;
-    interrupt(
-        lab,
-        voter,
-        &format!("two-node-ha restore --yes {BACKUP}"),
-        "starting the empty datastore",
-    )?;
-    follow(lab, voter, &advice[0])?;
+    for words in ["  NO NODE IS THE VOTER", "starting the empty datastore"] {
+        interrupt(
+            lab,
+            voter,
+            &format!("two-node-ha restore --yes {BACKUP}"),
+            words,
+        )?;
+    }
+    let said = follow(lab, voter, &format!("{} 2>&1", advice[0]))?;
+    ensure!(
+        said.contains("reboot both nodes") == (lab.datastore() != Datastore::Etcd),
+        "what is left to do is not said"
+    );
     let other = agent::voter(lab, SETTLE)?.peer();
     follow(lab, other, &format!("two-node-ha move {other}")).map(drop)
 }
