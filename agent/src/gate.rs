@@ -9,6 +9,8 @@
 use std::io;
 use std::path::{Path, PathBuf};
 
+use two_node_ha_config::Database;
+use two_node_ha_datastore::dqlite::find_damaged_tail;
 use two_node_ha_datastore::etcd::directory::{self, Mark};
 use two_node_ha_disk::link::{self, PathKind};
 use two_node_ha_host::holder;
@@ -146,6 +148,23 @@ pub fn judge_in_revision(gate: &GateState, backend: &Backend) -> Result<(), Stri
         "{} is not the link to this node's database, as after `snap revert`. The agent puts that right",
         backend.directory.display()
     ))
+}
+
+/// Checks the log of a database of dqlite on the volume. A takeover has verified it, but a restart on the same node has not.
+pub fn judge_log(gate: &GateState, state: &Path) -> Result<(), String> {
+    let Some(directory) = state
+        .canonicalize()
+        .ok()
+        .filter(|_| gate.leads == Some(StateDirTarget::Volume))
+    else {
+        return Ok(());
+    };
+    let database = Database::DQLITE
+        .into_iter()
+        .find(|one| directory.ends_with(one.name()));
+    database
+        .and_then(|database| find_damaged_tail(database, &directory))
+        .map_or(Ok(()), Err)
 }
 
 /// Checks whether etcd may start on the data directory `state`, with these arguments.

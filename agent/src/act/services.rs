@@ -125,6 +125,14 @@ impl Actor {
             pins.extend(self.require_startable(database)?);
             self.link_revision(database)?;
         }
+        // With the token, this start follows one that has failed, or an end of the datastore.
+        let is_again = !pins.is_empty() && self.paths.token().exists();
+        if is_again
+            && self.config.k8s.datastore().is_dqlite()
+            && self.context().recover_if_refused()?
+        {
+            return Ok(Outcome::Done);
+        }
         self.raise_lease_times();
         self.hold_clients();
         let token = self.paths.token();

@@ -41,33 +41,7 @@ pub fn run(args: &Args) -> ExitCode {
     let view = gate::observe(&paths, args.database.as_deref(), args.minor);
     let judged = view
         .map_err(|error| format!("cannot check whether it may start: {error}"))
-        .and_then(
-            |view| match args.database.as_ref().zip(args.etcd.as_ref()) {
-                None => match args.database.as_ref().zip(args.in_revision.as_ref()) {
-                    Some((role_link, directory)) => {
-                        let [role_link, directory] =
-                            [role_link, directory].map(|path| paths.at(path));
-                        gate::judge_in_revision(
-                            &view,
-                            &Backend {
-                                directory,
-                                role_link,
-                            },
-                        )
-                    }
-                    None => view.judge(),
-                },
-                Some((state, file)) => {
-                    gate::judge_etcd(&view, &paths.at(state), &Arguments::read(&paths.at(file))?)?;
-                    // Ask the forwarder to free etcd's port. Only log a failure, which must not keep etcd from
-                    // starting.
-                    if let Err(why) = control::send(&paths.forwarder_socket(), Mode::GiveWay) {
-                        errln!("{why}");
-                    }
-                    Ok(())
-                }
-            },
-        );
+        .and_then(|view| judge(args, &paths, &view));
     match judged {
         Ok(()) => ExitCode::SUCCESS,
         Err(why) => {
@@ -75,4 +49,29 @@ pub fn run(args: &Args) -> ExitCode {
             exit::FAILURE.into()
         }
     }
+}
+
+fn judge(args: &Args, paths: &Paths, view: &gate::GateState) -> Result<(), String> {
+    let Some(state) = args.database.as_ref().map(|state| paths.at(state)) else {
+        return view.judge();
+    };
+    if let Some(file) = &args.etcd {
+        gate::judge_etcd(view, &state, &Arguments::read(&paths.at(file))?)?;
+        // Ask the forwarder to free etcd's port. Only log a failure, which must not keep etcd from starting.
+        if let Err(why) = control::send(&paths.forwarder_socket(), Mode::GiveWay) {
+            errln!("{why}");
+        }
+        return Ok(());
+    }
+    match &args.in_revision {
+        Some(directory) => gate::judge_in_revision(
+            view,
+            &Backend {
+                directory: paths.at(directory),
+                role_link: state.clone(),
+            },
+        )?,
+        None => view.judge()?,
+    }
+    gate::judge_log(view, &state)
 }

@@ -14,7 +14,7 @@ use two_node_ha_host::systemd::UnitState;
 use two_node_ha_node::database::raft_directory;
 use two_node_ha_planner::Database;
 
-use super::verify::{PART, describe_problems};
+use super::verify::{PART, describe_problems, find_damaged_tail};
 use crate::effect::{Error, Progress, StepContext};
 use crate::probe::Datastore;
 
@@ -77,6 +77,20 @@ impl StepContext<'_> {
                 Ok(false)
             }
         }
+    }
+
+    /// Has the stopped datastore recovered once more, which verifies and repairs it, if its gate refuses its log. Returns
+    /// whether that is so.
+    pub fn recover_if_refused(&self) -> Result<bool, Error> {
+        let Some(why) = find_damaged_tail(DATABASE, &self.paths.on_volume(self.config, DATABASE))
+        else {
+            return Ok(false);
+        };
+        tracing::warn!(
+            database = DATABASE.name(),
+            "{why}. It is recovered once more"
+        );
+        self.schedule_recovery(DATABASE).map(|()| true)
     }
 
     /// Whether the datastore exits before it answers. It loads some damaged data without an error.

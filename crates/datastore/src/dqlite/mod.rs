@@ -36,6 +36,7 @@ use crate::effect::{Error, Progress, StepContext};
 
 pub use inspect::own_id;
 pub use stray_log::is_file;
+pub use verify::find_damaged_tail;
 
 /// The engine of one of dqlite's databases.
 pub(super) struct Dqlite(pub Database);

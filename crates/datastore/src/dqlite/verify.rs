@@ -41,6 +41,19 @@ impl Depth {
     }
 }
 
+/// Damage at the end of a log, which dqlite would cut off without a word. A log that cannot be read is left to dqlite.
+pub fn find_damaged_tail(database: Database, state: &Path) -> Option<String> {
+    let raft = raft_directory(database, state);
+    let report = assess(&PART.of(scan_tail(&raft).ok()?));
+    matches!(report.verdict, Verdict::Repairable | Verdict::Lossy(_)).then(|| {
+        format!(
+            "{database} is damaged, see `two-node-ha raft verify {}`: {}",
+            raft.display(),
+            describe_problems(&report)
+        )
+    })
+}
+
 impl StepContext<'_> {
     /// Reads a database on the volume as `raft verify` does, and repairs what can be repaired without loss. Returns the
     /// damage that is left to a person.

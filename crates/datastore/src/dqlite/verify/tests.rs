@@ -373,3 +373,15 @@ fn a_report_of_loss_names_the_damaged_file_and_the_other_copies_that_have_a_log(
         "{why}"
     );
 }
+
+#[test]
+fn a_restart_on_a_log_that_dqlite_would_cut_off_becomes_a_recovery() {
+    for generation in GENERATIONS {
+        let (node, state) = taking_over(generation, "killed", &|_| {});
+        node.record(&two_node_ha_planner::world::first_epoch("haone"));
+        assert!(!node.context().recover_if_refused().unwrap());
+        state.flip(&state.open(), batch(&state, &state.open(), 1) + 99);
+        assert!(node.context().recover_if_refused().unwrap());
+        assert_eq!(node.recorded().phase(DATABASE), Phase::Pending);
+    }
+}
