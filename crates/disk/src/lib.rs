@@ -11,6 +11,7 @@ mod change;
 mod compare;
 pub mod effects;
 mod fault;
+pub mod growing;
 pub mod immutable;
 pub mod link;
 pub mod linked_copy;

@@ -10,6 +10,7 @@ use std::time::Duration;
 
 use nix::errno::Errno;
 use nix::fcntl::{Flock, FlockArg};
+use two_node_ha_disk::growing;
 
 use crate::blocks::{self, Allocation};
 use crate::error::io as failed;
@@ -68,6 +69,11 @@ pub fn attach(
     let file = open_backing(&path)?;
     let _lock = lock(&path)?;
     let mut warnings = Vec::new();
+    if find(host, &file, &path, &mut Vec::new())?.is_none()
+        && growing::take_back(&path, &file).map_err(failed("take back the growth of", &path))?
+    {
+        warnings.push(format!("the growth of {path:?} was interrupted, and it has its old size again; `two-node-ha apply` grows it"));
+    }
     let (allocated, has_room) =
         match blocks::allocate(&path, &file).map_err(failed("allocate", &path))? {
             Allocation::Whole => (0, true),
@@ -143,7 +149,7 @@ pub fn attach(
 }
 
 /// Opens the backing file and checks its kind and size.
-fn open_backing(path: &Path) -> Result<File, Error> {
+pub(crate) fn open_backing(path: &Path) -> Result<File, Error> {
     let meta = match path.metadata() {
         Err(e) if e.kind() == io::ErrorKind::NotFound => return Err(Error::Missing(path.into())),
         other => other.map_err(failed("look at", path))?,
@@ -191,7 +197,7 @@ pub(crate) fn lock(path: &Path) -> Result<Flock<File>, Error> {
 }
 
 /// Finds the device that the file is attached to, by file system and inode.
-fn find(
+pub(crate) fn find(
     host: &Host,
     file: &File,
     path: &Path,

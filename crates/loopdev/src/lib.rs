@@ -7,6 +7,7 @@ mod attach;
 mod blocks;
 mod detach;
 mod error;
+mod grow;
 mod link;
 mod map;
 mod private;
@@ -18,6 +19,7 @@ use std::path::{Path, PathBuf};
 pub use attach::{AttachRequest, Attached, attach};
 pub use detach::{Detached, detach};
 pub use error::Error;
+pub use grow::{extend, use_whole_file};
 pub use link::Link;
 pub use status::{Device, status};
 

@@ -85,6 +85,7 @@ mod raw {
     nix::ioctl_none_bad!(clr_fd, 0x4C01);
     nix::ioctl_write_ptr_bad!(set_status64, 0x4C04, Info);
     nix::ioctl_read_bad!(get_status64, 0x4C05, Info);
+    nix::ioctl_none_bad!(set_capacity, 0x4C07);
     nix::ioctl_write_int_bad!(set_direct_io, 0x4C08);
     nix::ioctl_write_ptr_bad!(configure, 0x4C0A, LoopConfig);
     nix::ioctl_write_int_bad!(ctl_remove, 0x4C81);
@@ -151,6 +152,13 @@ pub fn get_status(device: &File) -> Result<Info> {
 pub fn set_direct_io(device: &File, on: bool) -> Result<()> {
     // SAFETY: The argument is a plain number.
     unsafe { raw::set_direct_io(device.as_raw_fd(), i32::from(on)) }?;
+    Ok(())
+}
+
+/// `LOOP_SET_CAPACITY`: the device takes the size that its file has now.
+pub fn set_capacity(device: &File) -> Result<()> {
+    // SAFETY: The request has no argument.
+    unsafe { raw::set_capacity(device.as_raw_fd()) }?;
     Ok(())
 }
 

@@ -4,4 +4,5 @@
 
 mod attaching;
 mod bench;
+mod growing;
 mod udev_rules;
