@@ -1,5 +1,6 @@
 //! `two-node-ha apply`: brings this node and the cluster in line with the configuration.
 
+mod growth;
 mod witness;
 
 use std::fmt::Write as _;
@@ -27,6 +28,7 @@ use crate::setup::rendered::secret;
 use crate::setup::{change, forwarder};
 use crate::site::Site;
 use crate::{exit, pair};
+use growth::Outcome;
 
 /// Apply the configuration to this node and the cluster.
 ///
@@ -36,6 +38,8 @@ use crate::{exit, pair};
 /// reported, unless --interrupt is given.
 ///
 /// A witness is added, changed or removed on both nodes at once, with a login by ssh on the other node and on the witness.
+///
+/// The volume grows to a larger volume.size, or to backing devices that were extended, also on both nodes at once.
 ///
 /// Exits with 0 when all is as it should be, with 3 when something is left to do.
 #[derive(Debug, Clone, clap::Args)]
@@ -95,9 +99,23 @@ pub(super) fn go(args: &Args, this: &ThisNode, bytes: &[u8]) -> Result<bool, Fai
     if args.renew_witness && site.config.witness.is_none() {
         return Err(format!("nothing was applied: {PATH} has no [witness]").into());
     }
+    let volume = &site.config.volume;
+    growth::check_size(&site.paths, volume)?;
+    let grow = || growth::apply(&args.options, this, volume);
     if args.renew_witness || crate::setup::witness::is_unapplied(&site.config, &site.paths) {
-        return witness::change(args, this);
+        // The witness first: a growth restarts the agents with the new configuration.
+        let is_changed = witness::change(args, this)?;
+        return Ok(grow()? != Outcome::Left && is_changed);
     }
+    change_this_node(args, site, bytes, grow()?)
+}
+
+fn change_this_node(
+    args: &Args,
+    site: &Site,
+    bytes: &[u8],
+    growth: Outcome,
+) -> Result<bool, Failure> {
     let _lock = (!args.options.dry_run)
         .then(|| pair::lock(&site.paths))
         .transpose()?;
@@ -106,18 +124,19 @@ pub(super) fn go(args: &Args, this: &ThisNode, bytes: &[u8]) -> Result<bool, Fai
     if let Some(lacking) = secret::lacking(&site.config, &site.paths) {
         errln!("warning: {lacking}");
     }
+    let is_all = growth != Outcome::Left && work.left.is_empty();
     if work.is_nothing() {
-        if work.left.is_empty() {
+        if is_all && growth == Outcome::NotDue {
             outln!("nothing to do: this node matches {PATH}");
         }
-        return Ok(work.left.is_empty());
+        return Ok(is_all);
     }
     if args.options.dry_run {
         return Ok(false);
     }
     confirmed(args.options.yes, "Change this?", "nothing was changed")?;
     work.carry_out(site)?;
-    Ok(work.left.is_empty())
+    Ok(is_all)
 }
 
 /// Refuses a configuration in which a node no longer has the address under which it is a member of Kubernetes.

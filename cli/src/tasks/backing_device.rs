@@ -9,7 +9,7 @@ use rustix::fs::{SeekFrom, seek};
 use rustix::io::Errno;
 use serde::{Deserialize, Serialize};
 use two_node_ha_copies::Generation;
-use two_node_ha_disk::effects;
+use two_node_ha_disk::{effects, growing};
 
 /// Bytes that are read at either end of a device: every file system and volume manager leaves a signature there.
 const END: u64 = 1 << 20;
@@ -49,6 +49,7 @@ impl BackingDevice {
             Err(error) => return Err(error),
         };
         let size = seek(&file, SeekFrom::End(0))?;
+        let size = growing::old_size(path, &file)?.unwrap_or(size);
         let (drbd, end) = metadata(&file, size)?;
         let device = file.metadata()?.file_type().is_block_device();
         let content = if device {

@@ -3,6 +3,7 @@
 mod addresses;
 mod backing_device;
 pub mod configuration;
+mod growth;
 mod leftover;
 mod local;
 mod look;
@@ -19,6 +20,7 @@ mod volume;
 mod witness;
 
 pub use backing_device::{BackingDevice, Content};
+pub use growth::{Growth, Measured, Replica};
 pub use node::answer;
 pub use nodes::{HERE, NodeInterface, Nodes, Pending, THERE};
 pub use overwrite::Overwrite;

@@ -101,6 +101,9 @@ impl Node<'_> {
                 self.run("drbdadm", &["secondary", resource])?;
                 made?;
             }
+            Task::Grow { resource, growth } => {
+                return self.grow(resource, *growth).map(Answer::Measured);
+            }
             Task::Down if self.drbd()?.is_none() => {}
             Task::Down => self.run("drbdadm", &["down", resource])?,
             Task::Start { cluster } => self.start(*cluster)?,

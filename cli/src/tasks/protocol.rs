@@ -7,7 +7,7 @@ use std::time::Duration;
 use serde::{Deserialize, Serialize};
 use two_node_ha_host::peer::keys::KeyExchange;
 
-use super::{BackingDevice, NodeState, Readdressing};
+use super::{BackingDevice, Growth, Measured, NodeState, Readdressing};
 use crate::setup::witness::Certificate;
 
 /// A request from the node where the command was typed, on the standard input of `init-node`.
@@ -66,6 +66,8 @@ pub enum Task {
     },
     /// Make the file system on the volume.
     FileSystem,
+    /// Grow one layer of the volume that is this resource of DRBD.
+    Grow { resource: String, growth: Growth },
     /// Stop DRBD, which Pacemaker starts from here on.
     Down,
     /// Start the agent.
@@ -186,6 +188,8 @@ pub enum Answer {
     /// Answers [`Task::Backing`].
     #[serde(rename = "ground")]
     Backing(BackingDevice),
+    /// Answers [`Task::Grow`].
+    Measured(Measured),
     /// Answers [`Task::Replication`].
     Replication {
         /// Whether DRBD is connected to the peer.

@@ -123,7 +123,7 @@ pub enum Backing {
         path: PathBuf,
         /// `volume.loop_symlink`: the stable name given to the loop device by udev. Default `/dev/lodrbd`.
         symlink: PathBuf,
-        /// `volume.size`, in bytes: what `init` preallocates. Default 2000 MiB.
+        /// `volume.size`, in bytes: what `init` preallocates, and `apply` grows it to. Default 2000 MiB.
         size: u64,
         /// `volume.direct_io`: whether the loop device bypasses the page cache. Default true; falls back where the file
         /// system cannot.
@@ -139,6 +139,23 @@ impl Backing {
     pub fn path(&self) -> &Path {
         match self {
             Self::File { path, .. } | Self::Device(path) => path,
+        }
+    }
+
+    /// The block device that DRBD attaches.
+    #[must_use]
+    pub fn device(&self) -> &Path {
+        match self {
+            Self::File { symlink: path, .. } | Self::Device(path) => path,
+        }
+    }
+
+    /// The configured size of a file.
+    #[must_use]
+    pub fn size(&self) -> Option<u64> {
+        match self {
+            Self::File { size, .. } => Some(*size),
+            Self::Device(_) => None,
         }
     }
 }

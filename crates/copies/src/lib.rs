@@ -52,6 +52,7 @@ pub use open::{Holder, holders};
 pub use record::{CopyReason, Method, Record, VERSION};
 pub use restore::{Restored, Target};
 pub use resync::{Cleanup, LocalDisk, Protection};
+pub use source::generation_on;
 pub use sparse::Digest;
 pub use store::{Copy, Listing};
 

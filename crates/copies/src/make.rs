@@ -136,7 +136,8 @@ impl Copies {
         };
         let file = effects::create_private(&path).map_err(failed("create"))?;
         let cloned = sys::match_nocow(&source.file, &file)
-            .and_then(|()| effects::clone(&source.file, &file));
+            .and_then(|()| effects::clone(&source.file, &file))
+            .and_then(|()| effects::set_size(&file, source.size));
         if let Err(error) = cloned {
             disk::remove_file_if_there(&path).map_err(failed("remove"))?;
             return Err(match error.raw_os_error().map(Errno::from_raw) {

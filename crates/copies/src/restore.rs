@@ -8,6 +8,7 @@ use std::path::{Path, PathBuf};
 use nix::errno::Errno;
 use nix::fcntl::{PosixFadviseAdvice, posix_fadvise};
 use two_node_ha_disk::effects;
+use two_node_ha_disk::growing::SMALLEST_STEP;
 
 use crate::error::{Error, io_error};
 use crate::limits::Progress;
@@ -37,6 +38,8 @@ pub struct Restored {
     pub size: u64,
     /// Bytes that differed and were written.
     pub written: u64,
+    /// Whether the backing data has grown since the copy. DRBD's metadata then has to be moved to its end.
+    pub has_grown: bool,
 }
 
 impl Target {
@@ -126,7 +129,7 @@ impl Copies {
     /// restore was interrupted and whose data is mixed. Only differing data is written, and everything is read back.
     ///
     /// # Errors
-    /// The copy is damaged or has another size, or an operation failed. Then the restore has to be repeated.
+    /// The copy is damaged or does not fit, or an operation failed. Then the restore has to be repeated.
     pub fn restore(
         &self,
         copy: &Copy,
@@ -137,7 +140,9 @@ impl Copies {
         let source = Source::open(&copy.path)?;
         let path = &target.path;
         let now = Source::open(path)?;
-        if now.size != source.size {
+        let has_grown =
+            now.size.saturating_sub(source.size) >= SMALLEST_STEP && source.generation().is_some();
+        if now.size != source.size && !has_grown {
             return Err(Error::NotNow(format!(
                 "{} has {} bytes, and the copy {} has {}: it is not the device that was copied",
                 path.display(),
@@ -145,6 +150,9 @@ impl Copies {
                 copy.name,
                 source.size
             )));
+        }
+        if has_grown {
+            wipe_metadata(target, now.size)?;
         }
         let size = source.size;
         let metadata = Generation::offset(size).map(|at| at..at + BLOCK);
@@ -166,11 +174,7 @@ impl Copies {
                     continue;
                 }
                 if !wiped {
-                    if let Some(block) = &metadata {
-                        let mut zeros = Buffer::new(BLOCK as usize);
-                        write(target, zeros.bytes(), block.start)?;
-                        sync(target)?;
-                    }
+                    wipe_metadata(target, size)?;
                     wiped = true;
                 }
                 let begin = at + (index * PIECE) as u64;
@@ -194,15 +198,34 @@ impl Copies {
             }
         }
         target.drop_cache();
-        let again = digest_of(&Source::open(path)?, path, progress)?;
+        let again = digest_of(
+            &Source {
+                size,
+                ..Source::open(path)?
+            },
+            path,
+            progress,
+        )?;
         if again.text() != whole.text() {
             return Err(Error::NotNow(format!(
                 "{} reads back differently from what was written: the disk underneath is faulty",
                 path.display()
             )));
         }
-        Ok(Restored { size, written })
+        Ok(Restored {
+            size,
+            written,
+            has_grown,
+        })
     }
+}
+
+/// Wipes the metadata block of backing data that ends at `size`.
+fn wipe_metadata(target: &Target, size: u64) -> Result<(), Error> {
+    if let Some(at) = Generation::offset(size) {
+        write(target, Buffer::new(BLOCK as usize).bytes(), at)?;
+    }
+    sync(target)
 }
 
 /// The parts of a range before and after the metadata block, which is written last.

@@ -14,7 +14,7 @@ use crate::error::{Error, Refused};
 use crate::limits::{Limits, Share};
 use crate::make::DrbdState;
 use crate::record::CopyReason;
-use crate::source::Source;
+use crate::source::{Source, generation_on};
 use crate::store::{Copy, Unfinished};
 use crate::{Copies, Generation};
 
@@ -226,6 +226,6 @@ impl Copies {
     /// DRBD's current generation identifiers on the disk; `None` if they cannot be read.
     #[must_use]
     pub fn generation(&self) -> Option<Generation> {
-        Source::open(&self.backing).ok()?.generation()
+        generation_on(&self.backing)
     }
 }

@@ -7,6 +7,7 @@ use std::path::Path;
 
 use nix::errno::Errno;
 use nix::unistd::Whence;
+use two_node_ha_disk::growing;
 
 use crate::error::{Error, io_error};
 use crate::metadata::{BLOCK, Generation};
@@ -19,7 +20,7 @@ const SECTOR: u64 = 512;
 pub struct Source {
     /// The open file or device.
     pub file: File,
-    /// Size in bytes.
+    /// Size in bytes, without the new part of a file that DRBD has not seen yet.
     pub size: u64,
     /// Whether the data is on a block device.
     pub device: bool,
@@ -50,6 +51,9 @@ impl Source {
         let size = file
             .seek(SeekFrom::End(0))
             .map_err(io_error("ask for the size of", path))?;
+        let size = growing::old_size(path, &file)
+            .map_err(io_error("read the mark beside", path))?
+            .unwrap_or(size);
         let allocated = if device {
             size
         } else {
@@ -88,6 +92,7 @@ impl Source {
             nix::unistd::lseek(&self.file, from, whence).map(i64::unsigned_abs)
         };
         let begin = match seek(from, Whence::SeekData) {
+            Ok(begin) if begin >= self.size => return Ok(None),
             Ok(begin) => begin,
             Err(Errno::ENXIO) => return Ok(None),
             // Devices and some file systems do not report holes.
@@ -129,6 +134,12 @@ impl Source {
         self.read_at(bytes, Generation::offset(self.size)?).ok()?;
         read(bytes)
     }
+}
+
+/// The identifiers in DRBD's metadata at the end of a backing file or device; `None` if there are none to be read.
+#[must_use]
+pub fn generation_on(backing: &Path) -> Option<Generation> {
+    Source::open(backing).ok()?.generation()
 }
 
 /// A buffer that is aligned for direct I/O.

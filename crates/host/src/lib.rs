@@ -23,4 +23,5 @@ pub mod shell;
 pub mod snap;
 pub mod store;
 pub mod systemd;
+pub mod volume_size;
 pub mod wait;

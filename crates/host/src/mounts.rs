@@ -3,7 +3,7 @@
 use std::io;
 use std::path::Path;
 
-use two_node_ha_config::Config;
+use two_node_ha_config::{Config, Volume};
 use two_node_ha_node::Paths;
 use two_node_ha_planner::observation::Mount;
 
@@ -108,9 +108,14 @@ fn unescape(field: &str) -> String {
 
 /// The mount at the mount point.
 pub fn of_volume(paths: &Paths, config: &Config) -> io::Result<Mount> {
+    of(paths, &config.volume)
+}
+
+/// The mount at the mount point of any volume.
+pub fn of(paths: &Paths, volume: &Volume) -> io::Result<Mount> {
     let text = std::fs::read_to_string(paths.at(Path::new("/proc/self/mountinfo")))?;
-    let point = config.volume.mount_point.to_string_lossy();
-    Ok(read(&text, &point, config.volume.minor))
+    let point = volume.mount_point.to_string_lossy();
+    Ok(read(&text, &point, volume.minor))
 }
 
 #[cfg(test)]

@@ -18,6 +18,11 @@ pub fn unless<T>(interrupt: &Interrupt, work: impl FnOnce() -> T) -> T {
     done
 }
 
+/// Whether the flag of [`unless`] is raised.
+pub fn is_interrupted() -> bool {
+    INTERRUPT.with_borrow(Interrupt::is_set)
+}
+
 /// The deadline that is `within` from now. `None` means no limit: the duration overflows the clock.
 pub fn deadline(within: Duration) -> Option<Instant> {
     Instant::now().checked_add(within)
@@ -58,7 +63,7 @@ pub fn until_woken<T, E>(
     loop {
         let found = look()?;
         let left = left(deadline);
-        if found.is_some() || left.is_zero() || INTERRUPT.with_borrow(Interrupt::is_set) {
+        if found.is_some() || left.is_zero() || is_interrupted() {
             return Ok(found);
         }
         pause(left);

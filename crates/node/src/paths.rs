@@ -5,7 +5,7 @@
 
 use std::path::{Path, PathBuf};
 
-use two_node_ha_config::{Config, Database};
+use two_node_ha_config::{Config, Database, Volume};
 
 /// The environment variable with another root, for tests.
 pub const ROOT_VARIABLE: &str = "TWO_NODE_HA_ROOT";
@@ -104,6 +104,26 @@ impl Paths {
     #[must_use]
     pub fn joining(&self) -> PathBuf {
         self.run().join("joining.lock")
+    }
+
+    /// drbd-utils' record of the size that the volume's disk was last known to have.
+    #[must_use]
+    pub fn drbd_disk_record(&self, volume: &Volume) -> PathBuf {
+        self.at(Path::new("/var/lib/drbd"))
+            .join(format!("drbd-minor-{}.lkbd", volume.minor))
+    }
+
+    /// The record of what has become of the volume's backing device since the boot.
+    #[must_use]
+    pub fn backing_disk(&self, volume: &Volume) -> PathBuf {
+        self.run().join(format!("disk-{}.json", volume.resource))
+    }
+
+    /// The rule by which udev reports that device.
+    #[must_use]
+    pub fn udev_rule(&self, volume: &Volume) -> PathBuf {
+        self.at(Path::new("/run/udev/rules.d"))
+            .join(format!("99-zz-two-node-ha-{}.rules", volume.resource))
     }
 
     /// Locked by a command that changes the pair.

@@ -3,7 +3,7 @@
 use std::net::IpAddr;
 use std::time::Duration;
 
-use two_node_ha_config::{AfterSb, Backing, Config, Drbd, FencingMode};
+use two_node_ha_config::{AfterSb, Config, Drbd, FencingMode};
 use two_node_ha_drbd::Handler;
 
 use super::header;
@@ -65,10 +65,7 @@ pub fn render(c: &Config, generation: Generation, secret: Option<&str>) -> Strin
     disk(&mut out, c, generation);
     handlers(&mut out, c, generation);
     for node in &c.nodes {
-        let disk = match &c.volume.backing {
-            Backing::File { symlink, .. } => symlink,
-            Backing::Device(device) => device,
-        };
+        let disk = c.volume.backing.device();
         out += &format!("\n    on {} {{\n", node.hostname);
         if generation == Generation::V9 {
             out += &format!("        node-id   {};\n", node.id);

@@ -8,9 +8,13 @@
 //! Recreating the peer's metadata works on both 8.4 and 9: a side with fresh metadata receives a full sync from any
 //! side that has data. DRBD's manual uses the same procedure for a replaced disk.
 
-use two_node_ha_command::describe_error;
-use two_node_ha_copies::{Copy, CopyReason, Limits, Record, Restored, Target, holders};
+use two_node_ha_command::{Call, describe_error, succeed};
+use two_node_ha_copies::{
+    Copy, CopyReason, Limits, Record, Restored, Target, generation_on, holders,
+};
 use two_node_ha_drbd::{DiskState, query};
+use two_node_ha_host::systemd::JOB;
+use two_node_ha_host::volume_size::record_metadata;
 
 use super::progress::Bar;
 use super::{copies, loops};
@@ -101,7 +105,27 @@ pub fn put_back(site: &Site, copy: &Copy, yes: bool, keep: bool) -> Result<Strin
     let restored = restored.map_err(|error| {
         format!("{error}; DRBD does not attach partly restored data: run the restore again")
     })?;
+    if restored.has_grown {
+        move_metadata(site, copy).map_err(|why| {
+            format!("{name} is restored, but the volume has grown since, and DRBD's metadata was not moved to its end: {why}. Run the restore again")
+        })?;
+    }
     Ok(done(copy, kept.as_ref(), restored))
+}
+
+/// Moves the metadata of a copy from before a growth to the end of the disk.
+fn move_metadata(site: &Site, copy: &Copy) -> Result<(), String> {
+    let volume = &site.config.volume;
+    let generation = generation_on(&copy.path).ok_or("the copy's metadata cannot be read")?;
+    record_metadata(&site.paths, volume, copy.record.size, &generation.device)?;
+    let call = Call::new("drbdadm", JOB).args(["check-resize", &volume.resource]);
+    let moved = succeed(&site.runner, &call);
+    match generation_on(&site.paths.at(volume.backing.device())) {
+        Some(_) => Ok(()),
+        None => Err(moved
+            .err()
+            .unwrap_or_else(|| format!("`{call}` has not found it"))),
+    }
 }
 
 /// Whether DRBD will sync from the restored data without `primary --force`. A copy taken before a resync is `Outdated`.

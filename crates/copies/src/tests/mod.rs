@@ -1,6 +1,7 @@
 //! Tests that need private items: crash points, and the whole course of a resync.
 
 mod crash;
+mod growth;
 mod resync;
 mod volume;
 

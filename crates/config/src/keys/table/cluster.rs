@@ -109,7 +109,8 @@ pub(super) const KEYS: &[Key] = &[
         "volume.size",
         Size,
         "The size of the backing file. All of it is allocated, because a hole would be an I/O \
-         error once the disk is full. Only with volume.backing_file. With etcd the default is 4GiB.",
+         error once the disk is full. Only with volume.backing_file. With etcd the default is 4GiB. \
+         two-node-ha apply grows the volume to a larger size, and refuses a smaller one.",
     )
     .default("\"2000MiB\"")
     .script("dd bs=1M count=2000"),
