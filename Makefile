@@ -39,7 +39,8 @@ DEMO_BUILD := $(CARGO) build --profile demo --locked $(PROGRAMS:%=-p %) -p two-n
 
 .PHONY: build
 build: ## the three programs, optimised
-	$(if $(CROSS),tests/install-deps arm64)
+	$(if $(CROSS),tests/install-deps arm64,pkg-config --exists libudev || tests/install-deps build)
+	$(if $(CROSS),PKG_CONFIG_ALLOW_CROSS=1 PKG_CONFIG_LIBDIR=/usr/lib/$(CPU)-linux-gnu/pkgconfig) \
 	RUSTFLAGS="$${RUSTFLAGS:-} $(RELEASE_FLAGS) $(CPU:%=-C linker=%-linux-gnu-gcc)" \
 		$(CARGO) build --release --locked $(TRIPLE:%=--target %) $(PROGRAMS:%=-p %)
 
@@ -81,7 +82,7 @@ mutants: ## what decides and guards, changed one thing at a time: a test has to 
 
 .PHONY: deb
 deb: build ## target/deb/two-node-ha_VERSION_ARCH.deb (ARCH=arm64)
-	RELEASE=$(RELEASE) $(if $(CROSS),ARCH=$(CROSS) RUN="qemu-$(CPU) -L /usr/$(CPU)-linux-gnu") packaging/build-deb
+	RELEASE=$(RELEASE) $(if $(CROSS),ARCH=$(CROSS) RUN=qemu-$(CPU)) packaging/build-deb
 
 .PHONY: release
 release: ## adds the packages to a signed apt repository (KEY=fingerprint REPOSITORY=target/apt ARCHES="amd64 arm64")

@@ -20,6 +20,7 @@ mod programs;
 mod reboot;
 mod root;
 mod settings;
+mod uevent;
 mod watchdog;
 
 use std::collections::BTreeMap;
@@ -37,8 +38,9 @@ use two_node_ha_drbd::request::{self, HandlerRequest};
 
 const USAGE: &str = "\
 usage: two-node-ha-hook HANDLER [minor-N|RESOURCE]
+       two-node-ha-hook udev RESOURCE
 
-Answers a handler of DRBD. Called by DRBD, not by hand.
+Answers a handler of DRBD, or reports its disk. Called by DRBD and udev, not by hand.
 HANDLER may also be the name that the program is called by.
 Handlers:";
 
@@ -68,8 +70,12 @@ fn main() -> ExitCode {
     }
     let handler = match name.as_deref().map(|name| (name, Handler::of(name))) {
         Some((_, Some(handler))) => handler,
-        // The udev rules of an earlier version call the program with this name, until an upgrade has replaced them.
-        Some(("udev", None)) => return ExitCode::SUCCESS,
+        Some((two_node_ha_events::UDEV, None)) => {
+            // The rules of an earlier version name no resource, and are about DRBD's own device.
+            return argument.map_or(ExitCode::SUCCESS, |resource| {
+                uevent::report(&Root::from_env(), &resource)
+            });
+        }
         // A handler of a later DRBD. DRBD treats a handler that is not configured as the answer 0, so this program
         // answers 0.
         Some((name, None)) if request::is_of_drbd(&env) => Handler::Unrecognised(name.to_owned()),

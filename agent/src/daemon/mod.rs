@@ -11,6 +11,7 @@ mod corosync;
 #[cfg(test)]
 mod crash;
 mod datastore_monitor;
+mod disk;
 mod failures;
 mod housekeeping;
 mod instance_lock;
@@ -224,8 +225,14 @@ pub fn run(chosen: ChosenConfig, paths: Paths) -> Result<(), String> {
     start_workloads(Arc::clone(&shared))?;
     serve::start(&shared, &instance_lock)?;
     sources::watch_mounts(sender.clone())?;
-    let drbd_process = sources::watch_drbd(&paths, &config.volume.resource, sender.clone())?;
-    sources::watch_hooks(&paths, sender.clone())?;
+    let disk = disk::start(&paths, &config.volume)?;
+    let drbd_process = sources::watch_drbd(
+        &paths,
+        &config.volume.resource,
+        disk.clone(),
+        sender.clone(),
+    )?;
+    sources::watch_hooks(&paths, disk, sender.clone())?;
     if config.k8s.distribution.begins_alone {
         sources::watch_members(&paths, sender.clone())?;
     }

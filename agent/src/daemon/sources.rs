@@ -20,6 +20,7 @@ use two_node_ha_node::Paths;
 use two_node_ha_planner::machine::{FollowUp, Input};
 
 use super::Message;
+use super::disk::Wake;
 use super::peer_copy::PeerCopy;
 use super::shared::Shared;
 
@@ -164,6 +165,7 @@ fn messages_for(line: &str, resource: &str, copies: &mut CopyTracker) -> Vec<Mes
 pub fn watch_drbd(
     paths: &Paths,
     resource: &str,
+    disk: Wake,
     messages: Sender<Message>,
 ) -> Result<DrbdProcess, String> {
     let program = DrbdProcess::default();
@@ -189,6 +191,7 @@ pub fn watch_drbd(
                         let mut peer_copy = PeerCopy::new(&paths, &resource);
                         for line in BufReader::new(stdout).lines().map_while(Result::ok) {
                             peer_copy.follow(&line);
+                            disk.wake();
                             for message in messages_for(&line, &resource, &mut copies) {
                                 if messages.send(message).is_err() {
                                     running.end();
@@ -209,7 +212,11 @@ pub fn watch_drbd(
 
 /// Watches for event files of the hooks, logs them, and passes them to the loop. The loop removes a file once its event
 /// is dealt with.
-pub(super) fn watch_hooks(paths: &Paths, messages: Sender<Message>) -> Result<(), String> {
+pub(super) fn watch_hooks(
+    paths: &Paths,
+    disk: Wake,
+    messages: Sender<Message>,
+) -> Result<(), String> {
     let directory = paths.events();
     let mut watcher =
         two_node_ha_events::Watcher::new(&directory).map_err(|error| error.to_string())?;
@@ -222,6 +229,7 @@ pub(super) fn watch_hooks(paths: &Paths, messages: Sender<Message>) -> Result<()
                     return;
                 }
             }
+            disk.wake();
             if messages.send(Input::Changed.into()).is_err() {
                 return;
             }
@@ -260,8 +268,8 @@ fn new_events(directory: &Path, delivered: &mut BTreeSet<PathBuf>) -> Vec<Pendin
             continue;
         }
         let event = &pending.event;
-        // An earlier version has left an event for each uevent of a DRBD device. These events need no action.
-        if event.handler.as_str() == "udev" {
+        // It only wakes the thread of the disk, which looks for itself.
+        if event.handler.as_str() == two_node_ha_events::UDEV {
             if let Err(error) = pending.ack() {
                 tracing::warn!("an event of a hook cannot be removed: {error}");
             }
@@ -391,7 +399,7 @@ mod tests {
     }
 
     #[test]
-    fn an_event_that_an_earlier_version_has_left_for_a_uevent_is_deleted_and_reaches_nobody() {
+    fn an_event_of_udev_is_deleted_and_does_not_reach_the_loop() {
         let dir = tempfile::tempdir().unwrap();
         let file = dir
             .path()

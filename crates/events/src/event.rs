@@ -50,6 +50,9 @@ pub struct Event {
     pub env: BTreeMap<String, String>,
 }
 
+/// In place of a handler's name: udev has reported the backing device.
+pub const UDEV: &str = "udev";
+
 impl Versioned for Event {
     const VERSION: u32 = VERSION;
 }

@@ -15,7 +15,7 @@ mod event;
 mod store;
 mod watch;
 
-pub use event::{Event, VERSION};
+pub use event::{Event, UDEV, VERSION};
 pub use store::{
     Error, Pending, PendingEvents, SIZE_LIMIT, UNREADABLE, clear_unfinished, take_all, write,
 };

@@ -460,6 +460,22 @@ fn the_udev_rules_of_an_earlier_version_may_call_it_and_nothing_follows() {
 }
 
 #[test]
+fn udevs_event_for_the_backing_device_is_left_for_the_agent() {
+    let machine = Machine::configured(CONFIG);
+    let output = machine.call(
+        &["udev", "r0"],
+        &[("ACTION", "remove"), ("DEVNAME", "/dev/sdb")],
+    );
+    assert_eq!(output.status.code(), Some(0));
+    let event = &machine.events()[0];
+    assert_eq!(
+        (event.handler.as_str(), event.resource.as_deref()),
+        ("udev", Some("r0"))
+    );
+    assert_eq!(machine.records().len(), 1);
+}
+
+#[test]
 fn event_files_are_private() {
     let machine = Machine::configured(CONFIG);
     machine.call(&["pri-lost"], &DRBDADM_84);
