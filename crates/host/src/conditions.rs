@@ -29,6 +29,8 @@ pub fn find(paths: &Paths, config: &Config, has_volume: bool, now: u64) -> Vec<C
     all.extend(check_handlers(paths));
     all.extend(find_full_disks(paths, config, has_volume));
     all.extend(find_second_mount(paths, config));
+    all.extend(crate::backing_disk::check(paths, &config.volume));
+    all.extend(crate::volume_size::check(paths, &config.volume, has_volume));
     all.extend(check_certificates(paths, config, now));
     let configured = paths
         .accepted()

@@ -1,6 +1,6 @@
 //! What an administrator does in several scenarios.
 
-use super::{SETTLE, Stage};
+use super::{SETTLE, Stage, runbook};
 use crate::client::Lab;
 use crate::cluster::{NODES, Node};
 use crate::{agent, form, up};
@@ -62,4 +62,20 @@ pub fn warns(lab: &Lab, node: Node, entry: &str, wanted: bool) -> Result<()> {
     let is =
         |status: &agent::Status| status.warnings.iter().any(|one| one.contains(entry)) == wanted;
     agent::wait_for(lab, node, &format!("{entry:?} to be {wanted}"), SETTLE, is).map(drop)
+}
+
+/// Waits until `status` has this condition with these words. Returns the first command of its remedy.
+pub fn wait_for_condition(lab: &Lab, node: Node, id: &str, words: &str) -> Result<String> {
+    let commands = super::sickness::wait_for_advice(lab, node, id, words)?;
+    Ok(commands.into_iter().next().unwrap_or_default())
+}
+
+/// Types what `status` says about this condition, and answers yes.
+pub fn type_remedy(lab: &Lab, node: Node, id: &str) -> Result<()> {
+    let command = wait_for_condition(lab, node, id, "")?;
+    eprint!(
+        "{}",
+        runbook::typed(lab, node, &format!("{command} --yes"), SETTLE)?
+    );
+    Ok(())
 }

@@ -21,6 +21,7 @@ mod corosync_ended;
 mod damaged_log;
 mod dead_watches;
 mod disk_fails;
+mod disk_returns;
 mod dns_stays;
 mod drained;
 mod drilled;
@@ -33,6 +34,7 @@ mod forgiven;
 mod forwarder_killed;
 mod full_disk;
 mod full_spare;
+mod grown;
 mod handler_hangs;
 mod handover;
 mod hooks;
@@ -176,7 +178,7 @@ impl Scenario {
 
 /// All of them, in the order in which they are taken: what the product is for comes first, and long
 /// ones before short ones, so that all lanes end at about the same time.
-pub static SCENARIOS: [Scenario; 106] = [
+pub static SCENARIOS: [Scenario; 109] = [
     first_start::SCENARIO,
     power_cut::SCENARIO,
     // Before a machine is replaced, which has no old revision.
@@ -236,6 +238,9 @@ pub static SCENARIOS: [Scenario; 106] = [
     sick::CUT_LOG,
     sick::ROOM,
     clock_set_back::SCENARIO,
+    disk_returns::SCENARIO,
+    grown::FULL,
+    grown::CUT,
     backed_up::SCENARIO,
     new_cluster::SCENARIO,
     replaced::MACHINE,
@@ -298,6 +303,7 @@ const ONLY_ON: &[(&str, &[Datastore])] = &[
     (damaged_log::SCENARIO.name, DQLITE),
     (left_behind::SCENARIO.name, DQLITE),
     (dead_watches::SCENARIO.name, DQLITE),
+    (grown::FULL.name, &[Datastore::Etcd]),
     (older_etcd::SCENARIO.name, &[Datastore::Etcd]),
     (cannot_take_over::SCENARIO.name, &[Datastore::Etcd]),
     (sick::SNAPSHOT.name, &[Datastore::Etcd]),
@@ -375,11 +381,14 @@ const NEED_ROOM: [&str; 1] = [damaged_log::SCENARIO.name];
 
 /// After which nothing can be compared, or was before by the scenario itself. After every other one
 /// both copies of the volume are compared: whatever was cut, nothing may differ.
-const COMPARES_NOTHING: [&str; 5] = [
+const COMPARES_NOTHING: [&str; 8] = [
     nothing_left::SCENARIO.name,
     removed::SCENARIO.name,
     last_one::SCENARIO.name,
     lvm_copies::SCENARIO.name,
+    disk_returns::SCENARIO.name,
+    grown::FULL.name,
+    grown::CUT.name,
     copies_differ::SCENARIO.name,
 ];
 
