@@ -11,6 +11,7 @@ use std::path::{Path, PathBuf};
 
 use two_node_ha_config::Database;
 use two_node_ha_datastore::dqlite::find_damaged_tail;
+use two_node_ha_datastore::engine;
 use two_node_ha_datastore::etcd::directory::{self, Mark};
 use two_node_ha_disk::link::{self, PathKind};
 use two_node_ha_host::holder;
@@ -153,18 +154,25 @@ pub fn judge_in_revision(gate: &GateState, backend: &Backend) -> Result<(), Stri
 /// Checks the log of a database of dqlite on the volume. A takeover has verified it, but a restart on the same node has not.
 pub fn judge_log(gate: &GateState, state: &Path) -> Result<(), String> {
     let Some(directory) = state
-        .canonicalize()
+        .read_link()
         .ok()
         .filter(|_| gate.leads == Some(StateDirTarget::Volume))
     else {
         return Ok(());
     };
-    let database = Database::DQLITE
+    let Some(database) = Database::DQLITE
         .into_iter()
-        .find(|one| directory.ends_with(one.name()));
-    database
-        .and_then(|database| find_damaged_tail(database, &directory))
-        .map_or(Ok(()), Err)
+        .find(|one| directory.ends_with(one.name()))
+    else {
+        return Ok(());
+    };
+    match engine(database).contents(&directory) {
+        // I6
+        Contents::Missing | Contents::IdentityOnly | Contents::Waiting => {
+            Err(format!("the volume has no database of {database}"))
+        }
+        _ => find_damaged_tail(database, &directory).map_or(Ok(()), Err),
+    }
 }
 
 /// Checks whether etcd may start on the data directory `state`, with these arguments.
@@ -241,6 +249,34 @@ mod tests {
 
     const SPARE: &str = "/var/lib/two-node-ha/spare/k8s-dqlite";
     const ON_VOLUME: &str = "/mnt/drbd0/k8s-dqlite";
+
+    #[test]
+    fn dqlite_does_not_start_on_the_volume_without_its_log() {
+        use two_node_ha_datastore::testing::{self, ID, write_log};
+        let (node, database) = (testing::Node::taking_over(), Database::K8sDqlite);
+        let gate = GateState {
+            token: true,
+            leads: Some(StateDirTarget::Volume),
+            volume: None,
+            held: true,
+        };
+        let (volume, state) = (
+            node.volume(database),
+            node.paths.state_directory(&node.config, database),
+        );
+        let metadata = fs::read(volume.join("metadata1")).unwrap();
+        fs::remove_file(volume.join("metadata1")).unwrap();
+        assert!(
+            judge_log(&gate, &state)
+                .unwrap_err()
+                .contains("no database")
+        );
+        fs::write(volume.join("metadata1"), metadata).unwrap();
+        write_log(&volume, 1, ID);
+        assert_eq!(judge_log(&gate, &state), Ok(()));
+        fs::write(volume.join(format!("{0:016}-{0:016}", 2)), [1; 80]).unwrap();
+        assert!(judge_log(&gate, &state).unwrap_err().contains("damaged"));
+    }
 
     #[test]
     fn a_voter_starts_on_the_mounted_volume_while_the_role_is_held_and_at_no_other_time() {

@@ -220,7 +220,8 @@ fn measure_restore(from: Store) {
     drop(store);
     let store = Store::start("etcd");
     let restore = format!(
-        "echo kept >var/lib/two-node-ha/restoring; PATH=$PWD/bin:$PATH $RELEASED restore --yes --here {} &
+        "echo kept >var/lib/two-node-ha/restoring; export backup={}
+        unshare --mount sh -ec 'mount --bind bin/systemctl /usr/bin/systemctl; exec $RELEASED restore --yes --here $backup' &
         until test -s start; do kill -0 $!; sleep 1; done; kill $!",
         kept.display()
     );

@@ -164,7 +164,7 @@ fn show_plan<'a>(
     }
     outln!(
         "Kubernetes' API is off meanwhile, on both nodes. Afterwards pods start and stop as the backup has them; the \
-         contents of their volumes are not restored."
+         contents of their volumes are not restored. A pod that the backup has on the other node briefly runs on both."
     );
     if plan.is_some() {
         outln!(

@@ -46,6 +46,7 @@ fn run(stage: &mut Stage) -> Result<()> {
     )?;
     enable_dns(lab, OLD)?;
 
+    stop_stateful_sets(lab)?;
     follow(lab, One, &format!("{RESTORE} --new-tokens"))?;
     ensure!(
         gets_in(lab, &old)? == [false; 2],
@@ -77,6 +78,12 @@ fn run(stage: &mut Stage) -> Result<()> {
     form::log_out(lab)?;
     stage.acks = saved;
     stage.check_writes()
+}
+
+/// The lab has deployed its application in the new cluster, too. The manual says to do this then.
+fn stop_stateful_sets(lab: &Lab) -> Result<()> {
+    let stop = "k8s kubectl scale statefulset --all --replicas=0; k8s kubectl wait --for=delete --timeout=5m pod/db-0 pod/store-0";
+    follow(lab, One, stop).map(drop)
 }
 
 /// What `k8s disable dns`, `k8s set dns.service-ip` and `k8s enable dns` leave. The lab's k8sd has no features.
