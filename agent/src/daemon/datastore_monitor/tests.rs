@@ -291,6 +291,7 @@ fn an_interval_of_zero_reads_nothing() {
     monitor
         .start(
             Box::new(TestDatastore {
+                defragmenting: Arc::default(),
                 begun,
                 answers,
                 elsewhere: Arc::default(),

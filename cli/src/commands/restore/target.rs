@@ -22,8 +22,9 @@ use crate::health::picture_of;
 use crate::site::Site;
 use crate::token_keys;
 
-/// Pacemaker may be trying the other node, whose agent has yet to see the datastore fail.
-const DIAGNOSIS: Duration = Duration::from_secs(120);
+/// Pacemaker may be trying the other node, whose agent has yet to see the datastore fail. And after a release, an agent
+/// stays off the volume for 150 s.
+const DIAGNOSIS: Duration = Duration::from_secs(180);
 /// The largest message of gRPC, which k8s-dqlite leaves as it is.
 const GRPC: u64 = 4 << 20;
 
