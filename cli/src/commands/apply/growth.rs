@@ -7,6 +7,7 @@ use std::time::{Duration, Instant};
 use two_node_ha_config::{PATH, Volume, format_size};
 use two_node_ha_disk::growing::SMALLEST_STEP;
 use two_node_ha_drbd::query;
+use two_node_ha_host::systemd::JOB;
 use two_node_ha_host::volume_size::{self, Sizes, UNFINISHED};
 use two_node_ha_host::wait;
 use two_node_ha_node::Paths;
@@ -216,7 +217,11 @@ fn take(nodes: &Nodes<'_>, volume: &Volume, step: Step) -> Result<(), String> {
         Step::FileSystem => nodes
             .ask(primary, &task(volume, Growth::FileSystem))
             .map(drop),
-        Step::Agents => nodes.both(|_| Task::RestartAgent).map(drop),
+        Step::Agents => (0..2).try_for_each(|which| {
+            // Once an agent has accepted the configuration, nothing shows that the units are of an older one.
+            nodes.run(which, &["systemctl", "daemon-reload"], JOB)?;
+            nodes.ask(which, &Task::RestartAgent).map(drop)
+        }),
     }
 }
 
