@@ -192,6 +192,7 @@ pub fn run(chosen: ChosenConfig, paths: Paths) -> Result<(), String> {
             "the previous agent ended during or right after the step to {step}; checking the current state"
         );
     }
+    two_node_ha_host::volume_size::prepare_attach(&paths, &config.volume, peer.id);
     let trust = CopyTrust::read(&paths).map_err(|e| e.to_string())?;
     let (sender, messages) = channel();
     sources::watch_signals(sender.clone())?;

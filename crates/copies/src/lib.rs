@@ -19,6 +19,7 @@
 
 mod drop;
 mod error;
+pub mod extended;
 mod limits;
 mod lock;
 mod lvm;

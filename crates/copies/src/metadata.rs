@@ -24,6 +24,8 @@ const CONSISTENT: u32 = 1;
 const UP_TO_DATE: u32 = 1 << 4;
 /// `MDF_PEER_OUT_DATED` of 8.4, and `MDF_PEER_OUTDATED` among a peer's flags of 9.
 const PEER_OUTDATED: (u32, u32) = (1 << 5, 1 << 1);
+/// `MDF_FULL_SYNC` of 8.4, and `MDF_PEER_FULL_SYNC` of 9.
+const FULL_SYNC: (u32, u32) = (1 << 3, 1 << 3);
 /// `UUID_JUST_CREATED`
 const JUST_CREATED: u64 = 4;
 
@@ -103,15 +105,26 @@ impl Generation {
 
 /// Whether the block says that the copy of the node with this id is outdated; `None` if it is not DRBD's.
 pub fn calls_outdated(block: &[u8], peer: u32) -> Option<bool> {
-    let (at, flag) = match u32_in(block, 60)? {
-        MAGIC_84 | MAGIC_84_UNCLEAN => (56, PEER_OUTDATED.0),
-        MAGIC_9 => (
-            128 + 32 * usize::from(u8::try_from(peer).ok()?),
-            PEER_OUTDATED.1,
-        ),
-        _ => return None,
-    };
+    let (at, flag) = locate(block, peer, PEER_OUTDATED)?;
     Some(u32_in(block, at)? & flag != 0)
+}
+
+/// Has the next attach take every block for different from the peer's; `None` if the block is not DRBD's.
+pub fn ask_for_full_sync(block: &mut [u8], peer: u32) -> Option<()> {
+    let (at, flag) = locate(block, peer, FULL_SYNC)?;
+    let flags = u32_in(block, at)? | flag;
+    block
+        .get_mut(at..at + 4)
+        .map(|place| place.copy_from_slice(&flags.to_be_bytes()))
+}
+
+/// The offset of the flags about a peer, and which of two spellings of a flag is this format's.
+fn locate(block: &[u8], peer: u32, flag: (u32, u32)) -> Option<(usize, u32)> {
+    match u32_in(block, 60)? {
+        MAGIC_84 | MAGIC_84_UNCLEAN => Some((56, flag.0)),
+        MAGIC_9 => Some((128 + 32 * usize::from(u8::try_from(peer).ok()?), flag.1)),
+        _ => None,
+    }
 }
 
 fn u32_in(block: &[u8], at: usize) -> Option<u32> {

@@ -7,6 +7,7 @@ use std::path::Path;
 
 use serde::{Deserialize, Serialize};
 use two_node_ha_config::{Backing, Config, Host, PATH, Volume, decode, format_size, parse};
+use two_node_ha_copies::extended::distrust_bitmap;
 use two_node_ha_disk::growing::SMALLEST_STEP;
 use two_node_ha_disk::{atomic, space};
 use two_node_ha_node::Paths;
@@ -31,13 +32,9 @@ pub struct Sizes {
 impl Sizes {
     /// `None` while DRBD is down, or its disk is not there. The volume itself is read only if it `is_mounted`.
     pub fn read(paths: &Paths, volume: &Volume, is_mounted: bool) -> Option<Self> {
-        let record = fs::read_to_string(paths.drbd_disk_record(volume)).unwrap_or_default();
         Some(Self {
             disk: device_size(paths, volume.backing.device())?,
-            recorded: record
-                .split_whitespace()
-                .next()
-                .and_then(|size| size.parse().ok()),
+            recorded: recorded_size(paths, volume),
             drbd: device_size(paths, &volume.device)?,
             file_system: is_mounted
                 .then(|| file_system_size(paths, volume))
@@ -77,6 +74,31 @@ impl Sizes {
         };
         let condition = UNFINISHED.raise(format!("the volume has not finished growing: {what}"));
         Some(condition.with_remedy("`two-node-ha apply`"))
+    }
+}
+
+fn recorded_size(paths: &Paths, volume: &Volume) -> Option<u64> {
+    let record = fs::read_to_string(paths.drbd_disk_record(volume)).ok()?;
+    record.split_whitespace().next()?.parse().ok()
+}
+
+/// Before Pacemaker starts DRBD: has a disk that is larger than DRBD knows it resynced whole.
+pub fn prepare_attach(paths: &Paths, volume: &Volume, peer: u32) {
+    let device = volume.backing.device();
+    let Some(old) =
+        recorded_size(paths, volume).filter(|old| Some(*old) < device_size(paths, device))
+    else {
+        return;
+    };
+    let name = device.display();
+    match distrust_bitmap(&paths.at(device), old, peer) {
+        Ok(false) => {}
+        Ok(true) => tracing::warn!(
+            "{name} has grown beneath DRBD, so the next resync copies the whole volume"
+        ),
+        Err(error) => tracing::error!(
+            "{name} has grown beneath DRBD, whose metadata cannot be marked: {error}. Run `two-node-ha verify`"
+        ),
     }
 }
 

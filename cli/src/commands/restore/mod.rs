@@ -77,6 +77,12 @@ fn go(args: &Args, this: &ThisNode) -> Result<(), Failure> {
     if let Some(warning) = versions(then, now, &site.config)? {
         errln!("warning: {warning}");
     }
+    if hold::mark(&site.paths)?.is_some_and(|text| text.ends_with(order::EMPTIED))
+        && !args.options.dry_run
+    {
+        let _lock = crate::pair::lock_and_ask_peer(site)?;
+        anew::allow_start(site)?;
+    }
     let work = show_plan(args, site, source, &backup).map_err(refused)?;
     if args.options.dry_run {
         return Ok(());
@@ -108,10 +114,6 @@ fn show_plan<'a>(
     let was_emptied = mark
         .as_ref()
         .is_some_and(|text| text.ends_with(order::EMPTIED));
-    if was_emptied && !args.options.dry_run {
-        let _lock = crate::pair::lock(&site.paths)?;
-        anew::allow_start(site)?;
-    }
     let (target, its_keys) = (
         target::look(site, args.replace)?,
         &backup.manifest.origin.token_keys[..],

@@ -89,6 +89,11 @@ fn with_cuts(stage: &mut Stage) -> Result<()> {
         &[voter],
     )?;
     type_remedy(lab, settle()?, "growth-unfinished")?;
+    lab.sh(
+        voter,
+        "journalctl --dmesg --quiet --grep 'all blocks are out of sync'",
+        COMMAND,
+    )?;
     expect_size(lab, size + 2 * STEP)?;
     settle()?;
     stage.acks.extend(writer.stop());
@@ -143,9 +148,12 @@ fn cut_at(
                 )?;
             }
             up::boot(lab, victims)?;
-            // The survivor's lock lasts until it misses the command.
-            NODES.iter().try_for_each(|node| {
-                agent::wait_for(lab, *node, "no lock", SETTLE, |status| !status.locked).map(drop)
+            // The survivor's lock lasts until it misses the command. Its end is no event for `status --watch`.
+            wait::until("the end of the lock", SETTLE, || {
+                Ok(match agent::status(lab, node.peer()) {
+                    Ok(status) if !status.locked => Seen::Ready(()),
+                    _ => Seen::NotYet("it is held, or the agent is silent".into()),
+                })
             })
         },
     )

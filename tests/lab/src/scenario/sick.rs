@@ -192,15 +192,20 @@ fn remove_files(lab: &Lab, voter: Node) -> Result<()> {
     damage(lab, voter, &format!("rm -rf {missing}"))?;
     wait_for_status(lab, voter, 3, "NO NODE IS THE VOTER")?;
     let advice = wait_for_advice(lab, voter, "datastore-damaged", missing)?;
-    // The first is the line that no node is the voter, in either spelling: Pacemaker has stopped the role.
-    for words in ["  N", "starting the empty datastore"] {
-        interrupt(
-            lab,
-            voter,
-            &format!("two-node-ha restore --yes {BACKUP}"),
-            words,
-        )?;
-    }
+    // At the line that no node is the voter, in either spelling: Pacemaker has stopped the role.
+    interrupt(
+        lab,
+        voter,
+        &format!("two-node-ha restore --yes {BACKUP}"),
+        "  N",
+    )?;
+    both(|node| {
+        lab.sh(
+            node,
+            "while pgrep -f 'init-nod[e]'; do sleep 1; done",
+            SETTLE,
+        )
+    })?;
     let said = follow(lab, voter, &format!("{} 2>&1", advice[0]))?;
     ensure!(
         said.contains("reboot both nodes") == (lab.datastore() != Datastore::Etcd),
