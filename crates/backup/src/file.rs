@@ -13,15 +13,14 @@ use std::io::{self, Read, Write};
 use std::sync::mpsc::{SyncSender, sync_channel};
 use std::thread;
 
-use flate2::Compression;
 use flate2::read::GzDecoder;
-use flate2::write::GzEncoder;
 use prost::Message as _;
 use serde::{Deserialize, Serialize};
 use sha2::{Digest as _, Sha256};
 use two_node_ha_versioned::{Unreadable, Versioned};
 
 use crate::error::{Error, damaged};
+use crate::gzip::Packer;
 use crate::keys::{Cursor, END, Entry, FIRST, KeyStore};
 use crate::summary::Summary;
 
@@ -104,7 +103,7 @@ pub fn write(
         revision: store.revision().map_err(Error::Datastore)?,
     };
     let mut archive = Archive {
-        tar: tar::Builder::new(GzEncoder::new(to, Compression::fast())),
+        tar: tar::Builder::new(Packer::new(to).map_err(Error::Writing)?),
         digest: Sha256::new(),
         time: manifest.origin.time,
     };
@@ -128,7 +127,7 @@ pub fn write(
     })?;
     let sha256 = format!("{:x}", archive.digest.finalize_reset());
     archive.add(TRAILER, &json(&Trailer { keys, sha256 })?)?;
-    let finished = archive.tar.into_inner().and_then(GzEncoder::finish);
+    let finished = archive.tar.into_inner().and_then(Packer::finish);
     finished
         .and_then(|mut to| to.flush())
         .map_err(Error::Writing)?;
@@ -168,7 +167,7 @@ fn json(value: &impl Serialize) -> Result<Vec<u8>, Error> {
 }
 
 struct Archive<W: Write> {
-    tar: tar::Builder<GzEncoder<W>>,
+    tar: tar::Builder<Packer<W>>,
     digest: Sha256,
     time: u64,
 }

@@ -9,6 +9,7 @@
 pub mod bolt;
 mod error;
 mod file;
+mod gzip;
 mod keys;
 pub mod objects;
 mod restore;
