@@ -53,7 +53,7 @@ impl Node {
         let store = Command::new(at("bin/k8s-dqlite"))
             .args(["-c", "trap '' TERM INT HUP QUIT; read never"])
             .stdin(Stdio::piped())
-            .stdout(File::create(at("mnt/drbd0/k8s-dqlite/open-1")).unwrap())
+            .stdout(File::create(at("mnt/drbd0/k8s-dqlite/in-use")).unwrap())
             .spawn()
             .unwrap();
         let pid = store.id().to_string();
@@ -160,8 +160,13 @@ fn a_holder_that_is_killed_leaves_the_gate_shut() {
         .spawn()
         .unwrap();
     wait_for("the role is never held", || node.gate().status.success());
+    let log = node.at("mnt/drbd0/k8s-dqlite/open-1");
+    fs::write(&log, [1; 80]).unwrap();
+    let on_damage = node.gate();
+    fs::remove_file(log).unwrap();
     holder.kill().unwrap();
     holder.wait().unwrap();
+    assert!(said(&on_damage).contains("is damaged"));
     assert_eq!(node.gate().status.code(), Some(1));
 }
 
