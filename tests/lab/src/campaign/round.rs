@@ -174,7 +174,12 @@ fn struck(blows: Vec<Blow>, stage: &mut Stage, story: &Story, record: &mut Recor
         manual: served.err().map(|error| format!("{error:#}")),
         ..Verdict::default()
     };
-    onlookers.report(lab, &changes, &mut record.verdict);
+    onlookers.report(
+        lab,
+        &changes,
+        story.compacted.get().copied(),
+        &mut record.verdict,
+    );
     stage.acks.extend(acks);
     judge(stage, &changes, story, record)?;
     struck.into_iter().collect()

@@ -9,7 +9,7 @@ use anyhow::{Context, Result, ensure};
 use fastrand::Rng;
 use std::ops::Range;
 use std::path::Path;
-use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::sync::{Mutex, MutexGuard, OnceLock, PoisonError};
 use std::time::{Duration, Instant, SystemTime};
 
 /// The time-out for a command in a node that may be slow for another reason.
@@ -21,6 +21,8 @@ pub struct Story {
     moments: Mutex<Vec<Moment>>,
     owed: Mutex<Vec<(Node, String)>>,
     standstills: Mutex<Vec<Range<SystemTime>>>,
+    /// When etcd has discarded its earlier revisions. A client lists again then, and watches from there.
+    pub compacted: OnceLock<SystemTime>,
 }
 
 impl Story {
@@ -31,6 +33,7 @@ impl Story {
             moments: Mutex::default(),
             owed: Mutex::default(),
             standstills: Mutex::default(),
+            compacted: OnceLock::new(),
         }
     }
 

@@ -8,6 +8,7 @@ use crate::scenario::sickness::{
     FILLER, SPOIL_LOG, back_up, churn, clear_away, damage, fill_volume, follow, set_quota,
     wait_for_advice,
 };
+use std::time::SystemTime;
 
 pub const QUOTA: Fault = Fault {
     name: "quota",
@@ -23,6 +24,7 @@ pub const QUOTA: Fault = Fault {
             &wait_for_advice(lab, scene.any(), "etcd-alarm", "NOSPACE")?[0],
         )?;
         set_quota(lab, voter, false)?;
+        scene.story.compacted.get_or_init(SystemTime::now);
         clear_away(lab)
     },
 };
@@ -82,6 +84,7 @@ pub const DAMAGED: Fault = Fault {
                 node,
                 &wait_for_advice(lab, node, "datastore-damaged", "newest backup")?[0],
             )?;
+            scene.story.compacted.get_or_init(SystemTime::now);
             clear_away(lab)
         })
     },

@@ -13,7 +13,7 @@ use crate::scenario::SETTLE;
 use crate::snap::{ApiServer, Datastore};
 use crate::wait::{self, Seen};
 use anyhow::{Result, anyhow};
-use std::time::Duration;
+use std::time::{Duration, SystemTime};
 
 /// How long a watch may lag behind a cluster that is whole: the agents check k8s-dqlite's watches once a minute, and a
 /// client's back-off grows to two.
@@ -27,6 +27,8 @@ const REQUEST: Duration = Duration::from_secs(4);
 pub struct Onlookers {
     supervisor: u32,
     watches: [Watch; 2],
+    /// Their prefix.
+    watched: String,
     /// The key that expires. The stand-in for k8s-dqlite lets none expire.
     expiring: Option<String>,
     visitor: Option<Visitor>,
@@ -48,11 +50,12 @@ impl Onlookers {
             })?;
         }
         let address = snap.workloads.then(|| Search::start(supervisor, CATCH_UP));
+        let watched = format!("{prefix}-lease-");
         Ok(Self {
             supervisor,
             address: address.transpose()?,
-            watches: NODES
-                .map(|node| Watch::start(supervisor, node, format!("{prefix}-lease-"), after)),
+            watches: NODES.map(|node| Watch::start(supervisor, node, watched.clone(), after)),
+            watched,
             expiring,
             visitor: snap
                 .workloads
@@ -62,7 +65,13 @@ impl Onlookers {
     }
 
     /// Adds what they have seen. Of a cluster that needs a person, no catching up is expected.
-    pub fn report(self, lab: &Lab, changes: &[Change], verdict: &mut Verdict) {
+    pub fn report(
+        mut self,
+        lab: &Lab,
+        changes: &[Change],
+        compacted: Option<SystemTime>,
+        verdict: &mut Verdict,
+    ) {
         if let Some(visitor) = self.visitor {
             if verdict.manual.is_none() {
                 let silent = visitor.wait_for_answer(CATCH_UP).err();
@@ -76,7 +85,14 @@ impl Onlookers {
         if verdict.manual.is_some() {
             return;
         }
-        let revisions: Vec<_> = changes.iter().map(|change| change.ack.revision).collect();
+        let due = changes
+            .iter()
+            .filter(|change| Some(change.ack.sent) > compacted);
+        let revisions: Vec<_> = due.map(|change| change.ack.revision).collect();
+        if let Some(first) = compacted.and(revisions.iter().min()) {
+            self.watches = NODES
+                .map(|node| Watch::start(self.supervisor, node, self.watched.clone(), first - 1));
+        }
         let mut results = Vec::new();
         for (node, watch) in NODES.iter().zip(&self.watches) {
             let seen = || Ok(watch.flaw(&revisions).map_or(Seen::Ready(()), Seen::NotYet));
