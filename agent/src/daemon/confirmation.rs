@@ -23,12 +23,9 @@ use crate::observe::live;
 /// The pause between two tries. Nobody can take over meanwhile.
 const AGAIN: Duration = Duration::from_secs(1);
 
-/// Starts the thread, unless DRBD calls no fence-peer. It sleeps while there is no mark.
+/// Starts the thread, which sleeps while there is no mark. The handlers mark in every mode of fencing.
 pub(super) fn start(paths: &Paths, config: &Arc<Config>, peer: Client) -> Result<(), String> {
     let (unconfirmed, config) = (Unconfirmed::new(&paths.run()), Arc::clone(config));
-    if config.fencing.mode == FencingMode::None {
-        return Ok(());
-    }
     unconfirmed.enable()?;
     let directory = unconfirmed.directory();
     let news = Inotify::init(InitFlags::IN_CLOEXEC)
