@@ -82,6 +82,10 @@ fn main() -> ExitCode {
         _ => return usage(&mut std::io::stderr(), ExitCode::from(EXIT_USAGE)),
     };
 
+    if handler == Handler::BeforeResyncTarget {
+        // The peer's writes wait, and this node is busy with its boot.
+        let _ = rustix::process::nice(-15);
+    }
     let root = Root::from_env();
     let request = HandlerRequest::new(handler, argument.as_deref(), env);
     let call = Arc::new(Call::new(request, root));

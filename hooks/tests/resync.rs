@@ -11,6 +11,7 @@ use std::time::{Duration, Instant};
 
 use tempfile::TempDir;
 use two_node_ha_config::{Host, parse};
+use two_node_ha_copies::postponed::Postponed;
 use two_node_ha_copies::{Copies, Listing};
 use two_node_ha_events::{Event, take_all};
 use two_node_ha_sample::UNFENCED;
@@ -272,4 +273,81 @@ fn a_handler_that_dies_in_the_middle_leaves_no_copy_and_the_next_one_makes_it() 
         fs::read(&listing.copies[0].path).unwrap(),
         vec![7; 64 << 20]
     );
+}
+
+fn postponed(machine: &Machine) -> Postponed {
+    Postponed::new(&machine.root.path().join("run/two-node-ha"))
+}
+
+#[test]
+fn a_resync_is_refused_until_the_agent_has_made_the_copy() {
+    let machine = Machine::new("");
+    let agent = postponed(&machine);
+    let offer = agent.offer().unwrap();
+    machine.told("before-resync-target", 1, "postponed");
+    assert!(agent.is_under_way() && machine.copies().copies.is_empty());
+    assert!(machine.copies().unfinished.is_none());
+    // Nothing may overwrite the data while the agent reads it.
+    agent.exempt_next().unwrap();
+    machine.told("before-resync-target", 1, "postponed");
+
+    let copies = Copies::open(
+        &parse(&machine.config, "x", Host::Any).unwrap(),
+        machine.root.path(),
+    );
+    let name = copies
+        .make_before_resync(&Default::default(), &mut ())
+        .unwrap()
+        .name;
+    agent.answer(Some(&Ok(name.clone()))).unwrap();
+    drop(offer);
+    let _next_agent = agent.offer().unwrap();
+    machine.told("before-resync-target", 1, "postponed");
+    agent.answer(Some(&Ok(name.clone()))).unwrap();
+    assert!(
+        machine
+            .told("before-resync-target", 0, "copied")
+            .contains(&name)
+    );
+    assert!(machine.copies().unfinished.is_some() && !agent.has_result());
+}
+
+#[test]
+fn a_copy_that_the_agent_could_not_make_is_judged_by_the_policy_once() {
+    for (policy, code, decision) in [("proceed", 0, "no-copy"), ("refuse", 1, "refuse")] {
+        let machine = Machine::new(&format!("no_copy = \"{policy}\""));
+        let _offer = postponed(&machine).offer().unwrap();
+        postponed(&machine)
+            .answer(Some(&Err("the disk is full".into())))
+            .unwrap();
+        assert!(
+            machine
+                .told("before-resync-target", code, decision)
+                .contains("the disk is full")
+        );
+        machine.told("before-resync-target", 1, "postponed");
+    }
+}
+
+#[test]
+fn the_handler_makes_the_copy_itself_where_a_disconnect_is_of_no_use_or_does_harm() {
+    for case in ["no agent", "no primary", "split brain", "growth", "dropped"] {
+        let machine = Machine::new("");
+        let (agent, at) = (postponed(&machine), |path| machine.root.path().join(path));
+        let _offer = (case != "no agent").then(|| agent.offer().unwrap());
+        fs::create_dir_all(agent.directory()).unwrap();
+        fs::create_dir_all(at("var/lib/two-node-ha")).unwrap();
+        let state = fs::read_to_string(at("proc/drbd")).unwrap();
+        match case {
+            "no agent" => agent.ask().unwrap(),
+            "no primary" => {
+                fs::write(at("proc/drbd"), state.replace("Primary", "Secondary")).unwrap()
+            }
+            "split brain" => fs::write(at("var/lib/two-node-ha/split-brain.json"), "{}").unwrap(),
+            "growth" => agent.exempt_next().unwrap(),
+            _ => agent.answer(Some(&Ok("gone".into()))).unwrap(),
+        }
+        machine.told("before-resync-target", 0, "copied");
+        assert_eq!(machine.copies().copies.len(), 1, "{case}");
+    }
 }

@@ -3,8 +3,6 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use nix::errno::Errno;
-use nix::sys::inotify::{AddWatchFlags, InitFlags, Inotify};
 use two_node_ha_command::{Runner, System, describe_error};
 use two_node_ha_config::{Config, FencingMode};
 use two_node_ha_copies::unconfirmed::Unconfirmed;
@@ -18,6 +16,7 @@ use two_node_ha_planner::observation::{Drbd, Role};
 use two_node_ha_planner::split_brain::side::{Disk, Link};
 use two_node_ha_protocol::peer::{Request, Response, VERSION};
 
+use super::on_new_file;
 use crate::observe::live;
 
 /// The pause between two tries. Nobody can take over meanwhile.
@@ -27,26 +26,9 @@ const AGAIN: Duration = Duration::from_secs(1);
 pub(super) fn start(paths: &Paths, config: &Arc<Config>, peer: Client) -> Result<(), String> {
     let (unconfirmed, config) = (Unconfirmed::new(&paths.run()), Arc::clone(config));
     unconfirmed.enable()?;
-    let directory = unconfirmed.directory();
-    let news = Inotify::init(InitFlags::IN_CLOEXEC)
-        .and_then(|news| {
-            news.add_watch(directory, AddWatchFlags::IN_CREATE)
-                .map(|_| news)
-        })
-        .map_err(|error| format!("watching {}: {error}", directory.display()))?;
-    let work = move || {
-        loop {
-            confirm_all(&unconfirmed, &config, &peer);
-            if news.read_events().is_err_and(|error| error != Errno::EINTR) {
-                std::thread::sleep(AGAIN);
-            }
-        }
-    };
-    std::thread::Builder::new()
-        .name("confirmation".into())
-        .spawn(work)
-        .map(drop)
-        .map_err(|error| format!("starting the thread that has the copy confirmed: {error}"))
+    on_new_file::start("confirmation", unconfirmed.clone().directory(), move || {
+        confirm_all(&unconfirmed, &config, &peer)
+    })
 }
 
 fn confirm_all(unconfirmed: &Unconfirmed, config: &Config, peer: &dyn Peer) {

@@ -17,12 +17,14 @@ mod housekeeping;
 mod instance_lock;
 mod notify;
 mod observer;
+mod on_new_file;
 mod peer_copy;
 #[cfg(test)]
 mod peer_files;
 mod ports;
 mod questions;
 mod reporting;
+mod resync_copy;
 mod serve;
 mod shared;
 mod sickness;
@@ -216,6 +218,7 @@ pub fn run(chosen: ChosenConfig, paths: Paths) -> Result<(), String> {
     corosync::start(&paths, &peer.name, changes)?;
     let ports = ports::start(&config, &paths, (&node, &peer))?;
     let client = Client::new(&config, &peer, &paths);
+    resync_copy::start(&paths, &config, &node.name)?;
     confirmation::start(&paths, &config, client.clone())?;
     let shared = Arc::new(Shared::new(
         Arc::clone(&config),

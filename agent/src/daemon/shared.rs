@@ -248,6 +248,7 @@ impl Shared {
             .as_ref()
             .and_then(|_| room::measure(&self.paths, &self.config));
         drop(permit);
+        all.extend(super::resync_copy::check(&self.paths));
         all.extend(super::confirmation::check(
             &self.paths,
             &self.config,

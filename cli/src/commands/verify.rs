@@ -240,7 +240,12 @@ fn mend(site: &Site) -> Result<Found, Failure> {
     }
     site.agent().mend_copy()?;
     let connected = wait::until(wait::deadline(OBSERVED), LOOK_AT_AGENT, || {
-        Ok::<_, String>(drbd(site)?.peer_connected().then_some(()))
+        let now = drbd(site)?;
+        // The peer disconnects again while it makes its protected copy.
+        let mut theirs = now.peers.iter().flat_map(|peer| &peer.volumes);
+        let has_begun =
+            theirs.any(|one| one.peer_disk == two_node_ha_drbd::DiskState::Inconsistent);
+        Ok::<_, String>((now.peer_connected() || has_begun).then_some(()))
     })?;
     if connected.is_none() {
         return Err(format!(

@@ -9,6 +9,7 @@ use serde::{Deserialize, Serialize};
 use two_node_ha_command::describe_error;
 use two_node_ha_config::Volume;
 use two_node_ha_copies::generation_on;
+use two_node_ha_copies::postponed::Postponed;
 use two_node_ha_disk::space;
 use two_node_ha_drbd::{Resource, query};
 use two_node_ha_host::volume_size::{self, Sizes};
@@ -126,6 +127,12 @@ impl Node<'_> {
         let disk = self.paths.at(volume.backing.device());
         let (size, generation) = wait::until_ok(BUSY, || {
             let now = self.measure(volume)?;
+            if now.sizes.file_system.is_none() && now.replica == Replica::Equal {
+                // The primary has yet to be resized, and must be connected then.
+                Postponed::new(&self.paths.run())
+                    .exempt_next()
+                    .map_err(|error| error.to_string())?;
+            }
             // The end of an extended device may have the metadata of an earlier use. DRBD 8.4 moves its own also at a
             // word from the peer, and refuses the command in the resync that follows.
             let has_moved =

@@ -7,6 +7,7 @@ use nix::fcntl::posix_fallocate;
 use two_node_ha_agent::observe::live;
 use two_node_ha_command::describe_error;
 use two_node_ha_config::Backing;
+use two_node_ha_copies::postponed::Postponed;
 use two_node_ha_disk::{effects, remove_file_if_there, rename_new};
 use two_node_ha_drbd as drbd;
 
@@ -83,7 +84,8 @@ impl Node<'_> {
     pub(super) fn replication(&self) -> Result<Answer, String> {
         let seen = live::drbd(self.runner, self.config);
         Ok(Answer::Replication {
-            connected: seen.connected,
+            // A resync is postponed only once the peer was reached.
+            connected: seen.connected || Postponed::new(&self.paths.run()).is_under_way(),
             equal: seen.equal,
             done: self.drbd()?.and_then(|resource| resource.resync_done()),
             summary: seen.summary,

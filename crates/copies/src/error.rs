@@ -99,6 +99,9 @@ pub enum Refused {
     /// The caller has cancelled the copy.
     #[error("the copy was cancelled for another operation; nothing of it is left")]
     Cancelled,
+    /// The agent has tried, and gives this reason.
+    #[error("{0}")]
+    ByAgent(String),
     /// Any other operation failed.
     #[error(transparent)]
     Failed(#[from] Error),

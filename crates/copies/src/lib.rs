@@ -27,6 +27,7 @@ mod make;
 mod metadata;
 mod open;
 mod pace;
+pub mod postponed;
 mod record;
 mod restore;
 mod resync;

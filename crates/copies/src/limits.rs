@@ -54,6 +54,11 @@ pub trait Progress {
     fn is_cancelled(&self) -> bool {
         false
     }
+
+    /// Whether the data has stayed as it was; checked before the copy gets its name.
+    fn is_unchanged(&self) -> bool {
+        true
+    }
 }
 
 /// Ignores the progress.

@@ -84,6 +84,9 @@ impl Copies {
         };
         let made = self.copy_data(&name, &source, &mut record, limits, progress);
         let made = made.and_then(|()| {
+            if !progress.is_unchanged() {
+                return Err(Refused::Cancelled);
+            }
             let took = began.elapsed().as_millis();
             record.took_ms = u64::try_from(took).unwrap_or(u64::MAX);
             Ok(self.finish(&name, &record)?)

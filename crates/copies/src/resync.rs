@@ -8,11 +8,12 @@ use std::time::{Duration, Instant};
 
 use two_node_ha_command::Runner;
 use two_node_ha_drbd::query::{self, now_within};
-use two_node_ha_drbd::{DiskState, Generation as Drbd, parse_proc_drbd};
+use two_node_ha_drbd::{DiskState, Generation as Drbd, Role, parse_proc_drbd};
 
 use crate::error::{Error, Refused};
-use crate::limits::{Limits, Share};
+use crate::limits::{Limits, Progress, Share};
 use crate::make::DrbdState;
+use crate::postponed::When;
 use crate::record::CopyReason;
 use crate::source::{Source, generation_on};
 use crate::store::{Copy, Unfinished};
@@ -26,6 +27,9 @@ const ASKING: Duration = Duration::from_secs(3);
 pub struct LocalDisk {
     /// The disk state; `None` if it cannot be read.
     pub state: Option<DiskState>,
+    /// Whether the peer is primary, so that its writes wait for a handler here. Never with DRBD 9, which is not known to
+    /// resume a resync that it was refused.
+    pub may_postpone: bool,
 }
 
 impl LocalDisk {
@@ -37,7 +41,8 @@ impl LocalDisk {
             None => None,
             Some(Drbd::V84) => runner.read("/proc/drbd".as_ref()).ok().and_then(|text| {
                 let proc = parse_proc_drbd(&String::from_utf8_lossy(&text));
-                proc.minor(minor).map(|minor| minor.disk.clone())
+                proc.minor(minor)
+                    .map(|minor| (minor.disk.clone(), minor.peer_role == Role::Primary))
             }),
             Some(Drbd::V9) => {
                 let left = until.saturating_duration_since(Instant::now());
@@ -45,11 +50,22 @@ impl LocalDisk {
                 state.and_then(|state| {
                     let resource = state.resources.iter().find(|r| r.name == resource)?;
                     let volume = resource.volumes.iter().find(|v| v.minor == minor)?;
-                    Some(volume.disk.clone())
+                    Some((volume.disk.clone(), false))
                 })
             }
         };
-        Self { state: disk }
+        let (state, may_postpone) = disk.unzip();
+        Self {
+            state,
+            may_postpone: may_postpone == Some(true),
+        }
+    }
+
+    fn for_record(&self) -> DrbdState {
+        DrbdState {
+            disk: self.state.as_ref().map(|disk| disk.as_str().to_owned()),
+            consistent: self.consistent(),
+        }
     }
 
     /// Whether DRBD considers the data consistent; `None` if unknown.
@@ -77,6 +93,8 @@ pub enum Protection {
     Kept(Box<Copy>, &'static str),
     /// No protected copy is needed, for example because the disk was never used. Contains the reason.
     Needless(&'static str),
+    /// A new copy is needed, and left to the agent. The resync must not begin.
+    Postponed,
     /// There should be a copy, but none could be made.
     None(Refused),
 }
@@ -113,6 +131,7 @@ impl Copies {
         local_disk: &LocalDisk,
         limits: Limits,
         refuse: bool,
+        when: When,
     ) -> Protection {
         let _lock = match self.lock(limits.until) {
             Ok(lock) => lock,
@@ -121,9 +140,10 @@ impl Copies {
         let left = limits.of_program(Share::Quarter);
         let _ = self.clear(left);
         let unfinished = self.unfinished();
-        let before = self.protect(local_disk, limits, unfinished.as_ref());
+        let before = self.protect(local_disk, limits, unfinished.as_ref(), when);
         let copy = match &before {
             Protection::Made(copy) | Protection::Kept(copy, _) => Some(copy.name.as_str()),
+            Protection::Postponed => return before,
             Protection::None(_) if refuse => return before,
             Protection::Needless(_) | Protection::None(_) => None,
         };
@@ -141,6 +161,7 @@ impl Copies {
         local_disk: &LocalDisk,
         limits: Limits,
         unfinished: Option<&Unfinished>,
+        when: When,
     ) -> Protection {
         if self.keep == 0 {
             return Protection::None(Refused::TurnedOff);
@@ -163,17 +184,41 @@ impl Copies {
             // wrong node.
             _ => {}
         }
-        let state = DrbdState {
-            disk: local_disk
-                .state
-                .as_ref()
-                .map(|disk| disk.as_str().to_owned()),
-            consistent,
+        let made = match when {
+            When::Later => return Protection::Postponed,
+            When::Done(Err(why)) => return Protection::None(Refused::ByAgent(why)),
+            // It is missing if it was dropped since, or if the agent has an older `hooks.copy_dir`.
+            When::Done(Ok(name)) => self.get(&name).ok(),
+            When::Now => None,
         };
-        match self.make_locked(CopyReason::BeforeResync, &state, limits, &mut ()) {
+        let make = || {
+            self.make_locked(
+                CopyReason::BeforeResync,
+                &local_disk.for_record(),
+                limits,
+                &mut (),
+            )
+        };
+        match made.map_or_else(make, Ok) {
             Ok(copy) => Protection::Made(copy.into()),
             Err(refused) => Protection::None(refused),
         }
+    }
+
+    /// Makes the copy that [`Protection::Postponed`] has left, however long that takes.
+    pub fn make_before_resync(
+        &self,
+        local_disk: &LocalDisk,
+        progress: &mut dyn Progress,
+    ) -> Result<Copy, Refused> {
+        let (_lock, limits) = (self.lock(None)?, Limits::default());
+        let _ = self.clear(limits.of_program(Share::Quarter));
+        self.make_locked(
+            CopyReason::BeforeResync,
+            &local_disk.for_record(),
+            limits,
+            progress,
+        )
     }
 
     /// Cleans up after a resync onto this node, whether it has succeeded or not.

@@ -80,6 +80,8 @@ string_enum! {
         Copied = "copied",
         /// The resync may begin; a protected copy of the data that it overwrites exists already.
         CopyKept = "copy-kept",
+        /// The resync is refused for now: the agent makes a protected copy, and connects again.
+        Postponed = "postponed",
         /// The resync may begin; the data that it overwrites needs no protected copy.
         NoCopyNeeded = "no-copy-needed",
         /// The resync may begin, although no protected copy was made of the data that it overwrites.

@@ -3,10 +3,11 @@
 use std::time::{Duration, Instant};
 
 use two_node_ha_config::{Config, NoCopyPolicy};
+use two_node_ha_copies::postponed::{Postponed, When};
 use two_node_ha_copies::unconfirmed::Unconfirmed;
 use two_node_ha_copies::{Cleanup, Copies, Limits, LocalDisk, Protection, Refused};
 use two_node_ha_drbd::{Decision, Handler, ReadOnly};
-use two_node_ha_node::RUN;
+use two_node_ha_node::{Paths, RUN};
 
 use crate::call::Call;
 use crate::settings::Settings;
@@ -37,8 +38,14 @@ pub fn mark_target(call: &Call) -> Result<(), Answer> {
 /// This node's data is about to be overwritten by the peer's. A protected copy is made first; if that fails,
 /// `hooks.no_copy` decides whether the resync proceeds.
 ///
-/// This node's receiver is blocked until the handler answers, and with it the primary's writes.
+/// This node's receiver is blocked until the handler answers, and with it the primary's writes. So the resync is
+/// [`Postponed`] where possible.
 pub fn before_target(call: &Call, settings: &Settings) -> Answer {
+    let paths = Paths::rooted(call.root.dir().to_owned());
+    let postponed = Postponed::new(&paths.run());
+    if postponed.is_under_way() {
+        return answer_postponed();
+    }
     let policy = settings.no_copy();
     let config = match config_of_volume(call, settings) {
         Ok(config) => config,
@@ -47,12 +54,16 @@ pub fn before_target(call: &Call, settings: &Settings) -> Answer {
     let copies = copies(call, config);
     let until = until(call, settings);
     let refuse = policy == NoCopyPolicy::Refuse;
-    let before = copies.before_resync(
-        &local_disk(call, config, until),
-        Limits::until(until),
-        refuse,
-    );
+    let disk = local_disk(call, config, until);
+    // The loser of a split brain gives its data up for one connection only.
+    let when = postponed.take_turn(disk.may_postpone && !paths.resolution().exists());
+    let protect = |when| copies.before_resync(&disk, Limits::until(until), refuse, when);
+    let before = match protect(when) {
+        Protection::Postponed if postponed.ask().is_err() => protect(When::Now),
+        before => before,
+    };
     match before {
+        Protection::Postponed => answer_postponed(),
         Protection::Made(copy) => proceed(
             Decision::Copied,
             Level::Notice,
@@ -80,6 +91,18 @@ pub fn before_target(call: &Call, settings: &Settings) -> Answer {
         ),
         Protection::None(refused) => answer_without_copy(policy, &refused.to_string()),
     }
+}
+
+fn answer_postponed() -> Answer {
+    let reason = format!(
+        "{ABOUT}. The connection is dropped, so that no write waits; the agent makes a copy and connects again"
+    );
+    Answer::new(
+        Code::Resync(ResyncCode::Refuse),
+        Decision::Postponed,
+        reason,
+    )
+    .with_level(Level::Notice)
 }
 
 /// Answers according to `hooks.no_copy` when a protected copy is needed but could not be made.

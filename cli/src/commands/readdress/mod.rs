@@ -237,7 +237,7 @@ impl Work<'_> {
         })?;
         maintenance::take_in(&self.site, node)?;
         let say = &mut |words: &str| outln!("{words}");
-        nodes.wait_until_connected(voter, SOON, say)?;
+        nodes.wait_until_connected(spare, SOON, say)?;
         nodes.wait_until_equal(voter, say)
     }
 }

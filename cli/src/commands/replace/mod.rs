@@ -266,7 +266,7 @@ impl Work<'_> {
                 maintenance::take_in(site, &site.peer)?;
                 maintenance::uncordon(site, &site.peer);
                 let say = &mut |words: &str| outln!("{words}");
-                nodes.wait_until_connected(HERE, CONNECT, say)?;
+                nodes.wait_until_connected(THERE, CONNECT, say)?;
                 nodes.wait_until_equal(HERE, say)
             }
             Step::Join => nodes.join(HERE, &self.options),

@@ -6,6 +6,7 @@ use two_node_ha_disk::power::{Loss, cut_before};
 use two_node_ha_drbd::DiskState::{Inconsistent, Outdated, UpToDate};
 
 use super::*;
+use crate::postponed::When;
 use crate::record::CopyReason;
 use crate::{Limits, Protection, Target};
 
@@ -28,15 +29,21 @@ fn a_copy_that_was_cut_off_is_never_listed_and_the_next_call_goes_on() {
             let node = Node::new(1);
             let whole = [Node::data(b'a', 0xA0)];
             let (_, cut) = cut_before(nth, loss, &node.attic(), || {
-                node.copies
-                    .before_resync(&local_disk(Outdated), Limits::default(), false)
+                node.copies.before_resync(
+                    &local_disk(Outdated),
+                    Limits::default(),
+                    false,
+                    When::Now,
+                )
             });
             only_whole_copies(&node, &whole, &at);
             // The resync has not begun, because the handler has not answered.
-            match node
-                .copies
-                .before_resync(&local_disk(Outdated), Limits::default(), false)
-            {
+            match node.copies.before_resync(
+                &local_disk(Outdated),
+                Limits::default(),
+                false,
+                When::Now,
+            ) {
                 Protection::Made(copy) | Protection::Kept(copy, _) => {
                     assert_eq!(fs::read(&copy.path).unwrap(), whole[0], "{at}");
                 }
@@ -61,8 +68,12 @@ fn the_end_of_a_resync_can_be_cut_off_anywhere_and_the_newest_copy_stays() {
             let node = Node::new(1);
             let whole = [Node::data(b'a', 0xA0), Node::data(b'b', 0xB0)];
             let before = || {
-                node.copies
-                    .before_resync(&local_disk(Outdated), Limits::default(), false)
+                node.copies.before_resync(
+                    &local_disk(Outdated),
+                    Limits::default(),
+                    false,
+                    When::Now,
+                )
             };
             before();
             node.copies
@@ -97,16 +108,22 @@ fn a_cut_during_the_second_resync_never_loses_the_copy_from_before() {
             let at = format!("{loss:?} before {nth}");
             let node = Node::new(1);
             node.copies
-                .before_resync(&local_disk(Outdated), Limits::default(), false);
+                .before_resync(&local_disk(Outdated), Limits::default(), false, When::Now);
             node.write(b'x', 0xB0);
             let (_, cut) = cut_before(nth, loss, &node.attic(), || {
-                node.copies
-                    .before_resync(&local_disk(Inconsistent), Limits::default(), false)
+                node.copies.before_resync(
+                    &local_disk(Inconsistent),
+                    Limits::default(),
+                    false,
+                    When::Now,
+                )
             });
-            match node
-                .copies
-                .before_resync(&local_disk(Inconsistent), Limits::default(), false)
-            {
+            match node.copies.before_resync(
+                &local_disk(Inconsistent),
+                Limits::default(),
+                false,
+                When::Now,
+            ) {
                 Protection::Kept(copy, _) => assert_eq!(node.byte(&copy), b'a', "{at}"),
                 other => panic!("{at}: {other:?}"),
             }

@@ -85,5 +85,8 @@ pub fn names(dir: &Path) -> Vec<String> {
 }
 
 pub fn local_disk(disk: DiskState) -> LocalDisk {
-    LocalDisk { state: Some(disk) }
+    LocalDisk {
+        state: Some(disk),
+        may_postpone: true,
+    }
 }

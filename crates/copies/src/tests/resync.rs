@@ -7,12 +7,13 @@ use std::time::{Duration, Instant};
 use two_node_ha_drbd::DiskState::{Inconsistent, Outdated, UpToDate};
 
 use super::*;
+use crate::postponed::When;
 use crate::record::{CopyReason, Method, Record};
 use crate::{Cleanup, Error, Limits, Protection, Refused, Target};
 
 fn before(node: &Node, disk: DiskState) -> Protection {
     node.copies
-        .before_resync(&local_disk(disk), Limits::default(), false)
+        .before_resync(&local_disk(disk), Limits::default(), false, When::Now)
 }
 
 fn made(before: Protection) -> Copy {
@@ -98,14 +99,15 @@ fn while_a_resync_is_unfinished_the_copy_from_before_it_is_kept() {
 #[test]
 fn when_the_state_cannot_be_read_the_copy_from_before_an_unfinished_resync_is_kept() {
     let node = Node::new(1);
-    let copy = made(
-        node.copies
-            .before_resync(&LocalDisk::default(), Limits::default(), false),
-    );
+    let copy =
+        made(
+            node.copies
+                .before_resync(&LocalDisk::default(), Limits::default(), false, When::Now),
+        );
     node.write(b'x', 0xB0);
     match node
         .copies
-        .before_resync(&LocalDisk::default(), Limits::default(), false)
+        .before_resync(&LocalDisk::default(), Limits::default(), false, When::Now)
     {
         Protection::Kept(kept, _) => assert_eq!(kept.name, copy.name),
         other => panic!("{other:?}"),
@@ -274,17 +276,17 @@ fn for_want_of_space_a_copy_of_invalidated_data_replaces_no_copy_of_whole_data()
 fn a_refused_resync_has_not_begun() {
     let node = Node::new(1);
     fs::remove_file(&node.copies.backing).unwrap();
-    let refused = node
-        .copies
-        .before_resync(&local_disk(Outdated), Limits::default(), true);
+    let refused =
+        node.copies
+            .before_resync(&local_disk(Outdated), Limits::default(), true, When::Now);
     assert!(matches!(
         refused,
         Protection::None(Refused::Failed(Error::Io { .. }))
     ));
     assert_eq!(node.copies.list().unwrap().unfinished, None);
-    let allowed = node
-        .copies
-        .before_resync(&local_disk(Outdated), Limits::default(), false);
+    let allowed =
+        node.copies
+            .before_resync(&local_disk(Outdated), Limits::default(), false, When::Now);
     assert!(matches!(allowed, Protection::None(_)));
     let note = node.copies.list().unwrap().unfinished.unwrap();
     assert_eq!(note.copy, None);
@@ -310,10 +312,12 @@ fn a_second_call_waits_for_the_first_and_gives_up_at_its_deadline() {
     let node = Node::new(1);
     let held = node.copies.lock(None).unwrap();
     let until = Instant::now() + Duration::from_millis(60);
-    match node
-        .copies
-        .before_resync(&local_disk(Outdated), Limits::until(until), false)
-    {
+    match node.copies.before_resync(
+        &local_disk(Outdated),
+        Limits::until(until),
+        false,
+        When::Now,
+    ) {
         Protection::None(Refused::Failed(Error::Busy { .. })) => {}
         other => panic!("{other:?}"),
     }

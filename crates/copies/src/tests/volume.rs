@@ -12,6 +12,7 @@ use two_node_ha_disk::power::{Loss, cut_before};
 use two_node_ha_drbd::DiskState::{Outdated, UpToDate};
 
 use super::*;
+use crate::postponed::When;
 use crate::record::Method;
 use crate::{Cleanup, Limits, Protection};
 
@@ -78,7 +79,7 @@ fn node(free: u64, fails: bool) -> Option<(Node, Loop)> {
 fn make(node: &Node) -> Copy {
     match node
         .copies
-        .before_resync(&local_disk(Outdated), Limits::default(), false)
+        .before_resync(&local_disk(Outdated), Limits::default(), false, When::Now)
     {
         Protection::Made(copy) => *copy,
         other => panic!("{other:?}"),
@@ -181,7 +182,7 @@ fn a_program_of_lvms_that_hangs_leaves_time_for_copying_the_data() {
         let limits = Limits::until(Instant::now() + Duration::from_secs(4));
         match node
             .copies
-            .before_resync(&local_disk(Outdated), limits, false)
+            .before_resync(&local_disk(Outdated), limits, false, When::Now)
         {
             Protection::Made(copy) => assert_eq!(copy.record.method, Method::Sparse, "{hangs}"),
             other => panic!("{hangs}: {other:?}"),
@@ -198,8 +199,12 @@ fn a_snapshot_that_was_cut_off_anywhere_is_a_copy_or_is_gone_after_the_next_call
                 return;
             };
             let (_, cut) = cut_before(nth, loss, &node.attic(), || {
-                node.copies
-                    .before_resync(&local_disk(Outdated), Limits::default(), false)
+                node.copies.before_resync(
+                    &local_disk(Outdated),
+                    Limits::default(),
+                    false,
+                    When::Now,
+                )
             });
             node.copies.drop_leftovers().unwrap();
             let listed: Vec<_> = node.copies.list().unwrap().copies;

@@ -66,11 +66,15 @@ fn resync(stage: &mut Stage, voter: Node, name: &str) -> Result<Measured> {
     let prefix = name.replace(|c: char| !c.is_ascii_alphanumeric(), "-");
     let writer = Writer::paced(lab.status()?.supervisor, &prefix, Duration::ZERO);
     writer.wait_count(10, SETTLE)?;
+    lab.run(voter.peer(), &["drbdadm", "invalidate", "r0"], COMMAND)?;
+    // The protected copy comes first.
+    lab.sh(
+        voter.peer(),
+        "until drbdsetup status r0 | grep -q SyncTarget; do sleep 0.1; done",
+        SETTLE,
+    )?;
     let (before, began) = (writer.count(), Instant::now());
-    progress::step(&format!("resync, {name}"), || {
-        lab.run(voter.peer(), &["drbdadm", "invalidate", "r0"], COMMAND)?;
-        in_sync(lab, voter)
-    })?;
+    progress::step(&format!("resync, {name}"), || in_sync(lab, voter))?;
     let seconds = began.elapsed().as_secs_f64();
     let writes = (writer.count() - before) as f64 / seconds;
     stage.acks.extend(writer.stop());

@@ -50,18 +50,15 @@ fn resync(lab: &Lab, voter: Node, writer: &Writer) -> Result<()> {
     })?;
     let count = writer.count();
     writer.wait_count(count + 20, Duration::from_secs(120))?;
+    let refusals = count_refusals(lab, spare)?;
     link::heal(lab, spare)?;
-    // Ask the kernel, since the disk has no room for a record.
+    // Ask the kernel, since the disk has no room for a record. The first refusal only leaves the copy to the agent.
     wait::until("the spare to refuse the resync", SETTLE, || {
-        let log = lab.sh(
-            spare,
-            "dmesg | grep 'before-resync-target minor-0 exit code' | tail -n 1",
-            COMMAND,
-        )?;
-        Ok(if log.contains("exit code 1 ") {
+        let count = count_refusals(lab, spare)? - refusals;
+        Ok(if count >= 2 {
             Seen::Ready(())
         } else {
-            Seen::NotYet(log)
+            Seen::NotYet(format!("{count} refusals"))
         })
     })?;
     wait::until("the spare to stand alone", SETTLE, || {
@@ -83,6 +80,14 @@ fn resync(lab: &Lab, voter: Node, writer: &Writer) -> Result<()> {
         "the resync that was let begin has no copy: {copies}"
     );
     Ok(())
+}
+
+fn count_refusals(lab: &Lab, node: Node) -> Result<i64> {
+    let log = lab.run(node, &["dmesg"], COMMAND)?;
+    Ok(log
+        .matches("before-resync-target minor-0 exit code 1 ")
+        .count()
+        .try_into()?)
 }
 
 /// Drops the old copies, so that none can be deleted to make room or be mistaken for the new one.

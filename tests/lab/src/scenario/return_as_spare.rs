@@ -34,6 +34,12 @@ pub fn after_takeover(lab: &Lab, former: Node, before: u64) -> Result<()> {
     in_sync(lab, voter)?;
     ports::open(lab, voter)?;
     ports::open(lab, former)?;
+    // No write has waited for the copy.
+    lab.sh(
+        former,
+        "journalctl -qb TWO_NODE_HA_DECISION=postponed | grep .",
+        COMMAND,
+    )?;
     // The overwritten data is kept, up to the configured number of copies. (Data discarded after a split brain stays
     // until an administrator drops it, and this lab may have had one.)
     let copies = lab.run(

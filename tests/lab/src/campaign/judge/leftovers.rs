@@ -18,7 +18,7 @@ ip rule | sed 's/^[0-9]*:[[:space:]]*/routing rule /'
 ip -6 rule 2>/dev/null | sed 's/^[0-9]*:[[:space:]]*/routing rule of IPv6 /'
 for dir in / /tmp /var/tmp /opt /mnt /run/two-node-ha /var/lib/two-node-ha /var/snap/k8s/common/var/lib \
     /var/snap/k8s/common/var/lib/k8sd /run/two-node-ha/unconfirmed /var/lib/two-node-ha/spare /opt/.two-node-ha-copies \
-    /var/snap/microk8s/common/two-node-ha /var/snap/microk8s/current/var/kubernetes; do
+    /run/two-node-ha/resync /var/snap/microk8s/common/two-node-ha /var/snap/microk8s/current/var/kubernetes; do
     [ ! -d $dir ] || find $dir -mindepth 1 -maxdepth 1 -printf "$dir/%f\n"
 done
 systemctl list-units --failed --plain --no-legend | sed 's/ .*//; s/^/failed unit /'
@@ -26,7 +26,9 @@ grep -E ' /mnt| /opt| /var/snap' /proc/mounts | cut -d' ' -f1,2 | sed 's/^/mount
 "##;
 
 /// Files that appear with the first fault and are kept on purpose, each within its own limit.
-const KEPT: [&str; 12] = [
+const KEPT: [&str; 13] = [
+    // From the first start of etcd after a boot.
+    "/run/two-node-ha/etcd.env",
     // How the last backup has ended.
     "/var/lib/two-node-ha/backup.json",
     // When both copies of the volume were compared last.
@@ -50,7 +52,9 @@ const KEPT: [&str; 12] = [
 ];
 
 /// What every cluster of this version has, and one of a released version may lack.
-const ADDED_BY_UPGRADE: [&str; 7] = [
+const ADDED_BY_UPGRADE: [&str; 9] = [
+    "/run/two-node-ha/resync",
+    "/run/two-node-ha/resync/agent",
     "/run/two-node-ha/agent.lock",
     "/run/two-node-ha/holder",
     "/run/two-node-ha/spent-fencings",
