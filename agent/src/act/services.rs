@@ -6,12 +6,12 @@ use two_node_ha_command::Interrupt;
 use two_node_ha_datastore::effect::Pin;
 use two_node_ha_datastore::engine;
 use two_node_ha_disk as disk;
-use two_node_ha_host::links;
 use two_node_ha_host::snap::{datastore_units, gated_units};
 use two_node_ha_host::systemd::{self, UnitState, Units};
+use two_node_ha_host::{holder, links, release};
 use two_node_ha_node::FORWARDER_UNIT;
 use two_node_ha_planner::Database;
-use two_node_ha_planner::observation::{Contents, Known, LinkTarget};
+use two_node_ha_planner::observation::{Contents, Known, LinkTarget, Role};
 
 use super::{Actor, Error, Outcome, Progress};
 use crate::forwarder::control::{self, Mode};
@@ -34,12 +34,13 @@ impl Actor {
     /// restarted one. A service that fails meanwhile cannot restart without the token, and is started with the
     /// datastore.
     ///
-    /// A node that leaves the volume stops the remaining services as well: its last writes may be discarded after a
-    /// split brain, and a controller that still has them in its cache would delete objects that are wanted. The step
-    /// does not wait for their end, because Pacemaker waits for the volume, which none of them has open. A later start
-    /// is queued by systemd until they have ended.
+    /// So they do on a voter that gives its role up while both copies are equal. Any other node that leaves the volume
+    /// stops them: its last writes may be discarded after a split brain, and a controller that still has them in its
+    /// cache would delete objects that are wanted. The step does not wait for their end, because Pacemaker waits for
+    /// the volume, which none of them has open. A later start is queued by systemd until they have ended.
     pub(super) fn stop_services(&self, progress: &mut Progress<'_>) -> Result<Outcome, Error> {
         let token = self.paths.token();
+        let is_orderly = self.is_orderly_release();
         // A token that cannot be removed must not keep the databases running: the error is reported after they were
         // killed.
         let taken =
@@ -64,7 +65,12 @@ impl Actor {
         databases.reverse();
         self.systemd
             .stop(&databases, STOP, &mut || progress(text))?;
-        let others = self.stop_others(&databases, runs, progress);
+        // DRBD is asked after the last write.
+        let others = if is_orderly && self.is_replicated() {
+            Ok(())
+        } else {
+            self.stop_others(&databases, runs, progress)
+        };
         taken?;
         self.context().require_services_stopped()?;
         others?;
@@ -73,6 +79,21 @@ impl Actor {
             "the services that write the databases are stopped"
         );
         Ok(Outcome::Done)
+    }
+
+    /// Whether this voter is giving its role up just now, and no container has the volume.
+    fn is_orderly_release(&self) -> bool {
+        let (paths, config) = (&self.paths, &self.config);
+        paths.token().exists()
+            && links::leads(paths, config, config.k8s.datastore()) == LinkTarget::ToVolume
+            && holder::is_held(paths).is_ok_and(|is_held| !is_held)
+            && !release::may_meet_container(paths)
+    }
+
+    /// Whether the peer has everything that this node has written.
+    fn is_replicated(&self) -> bool {
+        let drbd = live::drbd(&*self.runner, &self.config);
+        drbd.role == Role::Primary && drbd.equal
     }
 
     /// Stops the services that write no database, unless this node is a spare. The step waits for them only if no

@@ -2,6 +2,8 @@
 
 use std::time::{Duration, Instant};
 
+use two_node_ha_config::Config;
+use two_node_ha_host::snap::{datastore_units, gated_units};
 use two_node_ha_host::wait::{self, Printed};
 
 use super::{Answer, Cluster, NodeState, Task};
@@ -70,6 +72,15 @@ impl<'a> Nodes<'a> {
         let options = options.to_owned();
         self.ask(1 - voter, &Task::Join { token, options })
             .map(drop)
+    }
+
+    /// Restarts the services that keep objects of the datastore in memory. Without the token they only stop.
+    pub fn empty_caches(&self, which: usize, config: &Config) -> Result<(), String> {
+        let (databases, mut units) = (datastore_units(config), gated_units(config));
+        units.retain(|unit| !databases.contains(unit) && !unit.ends_with("containerd.service"));
+        let mut words = vec!["systemctl", "try-restart"];
+        words.extend(units.iter().map(String::as_str));
+        self.run(which, &words, Duration::from_secs(300)).map(drop)
     }
 
     /// Runs a program, and returns its output.

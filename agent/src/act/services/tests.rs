@@ -17,7 +17,7 @@ use two_node_ha_planner::world::first_epoch;
 use two_node_ha_planner::{Database, Step, Target};
 
 use super::start_all;
-use crate::act::tests::{NOTHING, Node, WRITABLE};
+use crate::act::tests::{NOTHING, Node, WRITABLE, drbd};
 
 #[test]
 fn the_datastore_is_started_first_and_no_other_service_that_does_not_start_fails_the_voter() {
@@ -169,6 +169,7 @@ fn leaving_the_volume_stops_the_other_services_without_waiting() {
         let mut others: Vec<String> = k8s.services.iter().map(|s| k8s.unit(s)).collect();
         others.retain(|unit| !writers.contains(unit));
         others.reverse();
+        node.actor.runner = Box::new(drbd("Primary", "no", "Connecting", "Off", "DUnknown"));
         node.actor.systemd = Box::new(runs.clone());
         node.actor.take(&Step::StopServices, &mut |_| {}).unwrap();
         // If no database runs, nobody waits for this node.
@@ -183,6 +184,46 @@ fn leaving_the_volume_stops_the_other_services_without_waiting() {
         let expected: Vec<_> = std::iter::once(api).chain(stops).collect();
         let asked = runs.asked.borrow();
         assert!(asked.ends_with(&expected), "{asked:?}");
+    }
+}
+
+#[test]
+fn only_an_orderly_release_of_equal_copies_leaves_the_other_services_running() {
+    for case in ["orderly", "held", "repeated", "demoted", "resyncing", "pod"] {
+        let mut node = Node::new(WRITABLE);
+        node.lead_all(Target::Volume);
+        if case != "repeated" {
+            node.give_token();
+        }
+        let _held = (case == "held").then(|| super::holder::take(&node.paths).unwrap().unwrap());
+        if case == "pod" {
+            let process = node.paths.root().join("proc/77");
+            fs::create_dir(&process).unwrap();
+            fs::copy("/proc/self/stat", process.join("stat")).unwrap();
+            fs::write(process.join("cgroup"), "0::/kubepods/besteffort").unwrap();
+            std::os::unix::fs::symlink(node.paths.mount_point(&node.config), process.join("cwd"))
+                .unwrap();
+        }
+        node.actor.runner = Box::new(match case {
+            "demoted" => drbd("Secondary", "no", "Connected", "Established", "UpToDate"),
+            "resyncing" => drbd("Primary", "no", "Connected", "SyncSource", "Inconsistent"),
+            _ => drbd("Primary", "no", "Connected", "Established", "UpToDate"),
+        });
+        let runs = Runs::default();
+        node.actor.systemd = Box::new(runs.clone());
+        node.actor.take(&Step::StopServices, &mut |_| {}).unwrap();
+        let asked = runs.asked.borrow().join(", ");
+        assert!(
+            asked.contains("kill snap.k8s.k8s-dqlite"),
+            "{case}: {asked}"
+        );
+        for service in ["kube-apiserver", "kubelet", "containerd"] {
+            assert_eq!(
+                asked.contains(service),
+                case != "orderly",
+                "{case}: {asked}"
+            );
+        }
     }
 }
 

@@ -232,7 +232,8 @@ impl Work<'_> {
             self.there(&pacemaker, JOB)?;
             self.there(&down, QUICK)?;
         }
-        Ok(())
+        self.nodes.empty_caches(HERE, &self.site.config)?;
+        Ok(self.nodes.empty_caches(THERE, &self.site.config)?)
     }
 
     fn state(&self) -> Result<Option<Resource>, String> {

@@ -96,6 +96,7 @@ fn empty(site: &Site, nodes: &Nodes<'_>, revision: i64) -> Result<(), String> {
     } else {
         THERE
     };
+    nodes.empty_caches(node, &site.config)?;
     // Above whatever a client has seen, also after an earlier restore of the same backup.
     let above = revision
         .saturating_add(1_000_000_000)

@@ -106,6 +106,20 @@ pub fn run(paths: &Paths, before: EarlierRelease, log: &LogThread) {
     release_volume(paths, before, log, PATIENCE, mounts::DRBD_MAJOR);
 }
 
+/// Whether a release would have to take the volume from a container, which a running kubelet would start on it again. A scan
+/// that fails or hangs counts as yes.
+#[must_use]
+pub fn may_meet_container(paths: &Paths) -> bool {
+    let seen = ProcScanner::new(paths.clone(), mounts::DRBD_MAJOR).scan(PATIENCE.agent);
+    !seen.is_ok_and(|seen| {
+        let is_in_pod = |one: &Holder| {
+            let group = one.proc.join(format!("{}/cgroup", one.process.pid));
+            std::fs::read_to_string(group).is_ok_and(|group| group.contains("kubepods"))
+        };
+        seen.private.is_empty() && seen.second.is_none() && !seen.holders.iter().any(is_in_pod)
+    })
+}
+
 fn release_volume(
     paths: &Paths,
     before: EarlierRelease,
