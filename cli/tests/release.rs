@@ -220,3 +220,26 @@ fn the_release_does_not_overwrite_a_lost_roles_reason_in_systemd() {
     assert!(output.status.success(), "{}", said(&output));
     assert_eq!(last_status(), None);
 }
+
+#[test]
+fn the_gate_sets_no_variable_for_a_flag_that_etcd_has() {
+    let node = Node::new();
+    for (flag, variables) in [("", Some("ETCD_MAX_WALS=1\n")), ("--max-wals 7", None)] {
+        fs::write(
+            node.at("arguments"),
+            format!("--initial-cluster-state=existing\n{flag}"),
+        )
+        .unwrap();
+        let gate = node
+            .command(&["gate", "--database", "/data", "--etcd", "/arguments"])
+            .output()
+            .unwrap();
+        assert!(gate.status.success(), "{}", said(&gate));
+        assert_eq!(
+            fs::read_to_string(node.at("run/two-node-ha/etcd.env"))
+                .ok()
+                .as_deref(),
+            variables
+        );
+    }
+}

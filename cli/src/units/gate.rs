@@ -6,9 +6,10 @@ use std::process::ExitCode;
 
 use two_node_ha_agent::forwarder::control::{self, Mode};
 use two_node_ha_agent::gate;
+use two_node_ha_datastore::etcd::environment;
 use two_node_ha_host::links::revision::Backend;
 use two_node_ha_host::snap::arguments::Arguments;
-use two_node_ha_node::Paths;
+use two_node_ha_node::{ETCD_ENVIRONMENT, Paths};
 
 use crate::exit;
 
@@ -56,7 +57,11 @@ fn judge(args: &Args, paths: &Paths, view: &gate::GateState) -> Result<(), Strin
         return view.judge();
     };
     if let Some(file) = &args.etcd {
-        gate::judge_etcd(view, &state, &Arguments::read(&paths.at(file))?)?;
+        let arguments = Arguments::read(&paths.at(file))?;
+        gate::judge_etcd(view, &state, &arguments)?;
+        if let Err(error) = environment::write(paths, &arguments) {
+            errln!("writing {ETCD_ENVIRONMENT}: {error}");
+        }
         // Ask the forwarder to free etcd's port. Only log a failure, which must not keep etcd from starting.
         if let Err(why) = control::send(&paths.forwarder_socket(), Mode::GiveWay) {
             errln!("{why}");

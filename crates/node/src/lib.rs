@@ -5,8 +5,8 @@ pub mod database;
 mod paths;
 
 pub use paths::{
-    EVENTS, EVIDENCE, FORWARDER_UNIT, JOURNAL, PEER_LOG, Paths, RESTORING, ROOT_VARIABLE, RUN,
-    TOKEN,
+    ETCD_ENVIRONMENT, EVENTS, EVIDENCE, FORWARDER_UNIT, JOURNAL, PEER_LOG, Paths, RESTORING,
+    ROOT_VARIABLE, RUN, TOKEN,
 };
 
 /// The arguments of `two-node-ha forwarder` on this node; `None` if they need the nodes' addresses (etcd) and the local

@@ -28,6 +28,9 @@ pub const RUN: &str = "/run/two-node-ha";
 /// The token, without which no gated service of the snap starts.
 pub const TOKEN: &str = "/run/two-node-ha/k8s.allowed";
 
+/// The variables for the next start of etcd.
+pub const ETCD_ENVIRONMENT: &str = "/run/two-node-ha/etcd.env";
+
 /// The forwarder's unit. It accepts the API server's connections while the datastore does not listen on this node.
 pub const FORWARDER_UNIT: &str = "two-node-ha-forwarder.service";
 

@@ -6,7 +6,7 @@
 //! the snap.
 
 use two_node_ha_config::{Config, Database, Distribution, Store};
-use two_node_ha_node::{RESTORING, TOKEN};
+use two_node_ha_node::{ETCD_ENVIRONMENT, RESTORING, TOKEN};
 
 use super::Origin;
 use crate::salvage::Salvage;
@@ -189,6 +189,8 @@ fn gate(service: &str, datastore: bool, services: &Services<'_>, origin: Origin<
     if etcd_arguments.is_some() {
         unit.comment("The command above has made the forwarder give its port to etcd. This one gives it back.");
         unit.set("ExecStopPost", "-+/usr/bin/two-node-ha forwarder listen");
+        unit.comment("The first of them also writes this, from etcd's arguments.");
+        unit.set("EnvironmentFile", &format!("-{ETCD_ENVIRONMENT}"));
     }
     if is_killed && services.distribution.pauses_datastore {
         unit.comment("The snap's wrapper would add 6 s to every takeover.");
@@ -209,6 +211,8 @@ fn gate(service: &str, datastore: bool, services: &Services<'_>, origin: Origin<
         unit.set("SuccessExitStatus", "SIGKILL");
         unit.comment("A service that another program has killed has to restart, although SIGKILL counts as success.");
         unit.set("RestartForceExitStatus", "SIGKILL");
+        unit.comment("Every write of the cluster waits for this service.");
+        unit.set("Nice", "-5");
     }
     unit.section(RELEASE_SECTION);
     unit.comment("Killed by `two-node-ha failover --release` before the volume is unmounted.");

@@ -6,6 +6,7 @@ pub mod client;
 mod compaction;
 pub mod directory;
 mod empty;
+pub mod environment;
 pub mod members;
 pub mod snap;
 pub mod version;
