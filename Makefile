@@ -148,6 +148,7 @@ soak: ## hours of service with a power cut each: nothing that the agent and its 
 bench-lab: ## fence handlers against DRBD's own, a resync, takeovers (ORDER='takeover --size 1')
 	tests/install-deps demo
 	$(MAKE) --no-print-directory deb
+	$(if $(filter interruptions,$(ORDER)),tests/released --build 5f117f05)
 	$(CARGO) run --quiet --locked -p two-node-ha-lab -- bench $(LAB_SNAP) $(ORDER)
 
 .PHONY: lint format scripts clippy licences

@@ -321,7 +321,10 @@ pub fn main() -> Result<i32> {
             up: mut args,
             order,
         } => {
-            if order.compares_datastores() {
+            if order.compares_releases() {
+                args.datastore = Datastore::Etcd;
+            }
+            if order.compares_datastores() || order.compares_releases() {
                 args.api_server.get_or_insert(ApiServer::Real);
                 args.token.get_or_insert(form::Token::Product);
             }

@@ -56,7 +56,7 @@ pub fn size(lab: &Lab, voter: Node) -> Result<f64> {
 }
 
 /// Adds `count` keys on the node itself, past the API server. Returns the bytes of the database.
-fn write(lab: &Lab, voter: Node, bytes: u32, count: u32) -> Result<u64> {
+pub fn write(lab: &Lab, voter: Node, bytes: u32, count: u32) -> Result<u64> {
     let (bytes, count) = (format!("--bytes={bytes}"), format!("--count={count}"));
     let said = lab.run(voter, &["lab-fill", &bytes, &count], LIMIT)?;
     said.trim()

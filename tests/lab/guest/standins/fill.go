@@ -40,8 +40,8 @@ func runLabFill(args []string) int {
 	return 0
 }
 
-// fill writes each key once, so that no compaction removes a value, and random bytes, which no snapshot compresses.
-func fill(etcd *clientv3.Client, count, size uint) (int64, error) {
+// writeKeys writes each key once, so that no compaction removes a value, and random bytes, which no snapshot compresses.
+func writeKeys(etcd *clientv3.Client, count, size uint) error {
 	run := fmt.Sprintf("%032x", rand.Uint64())
 	random := rand.NewChaCha8([32]byte([]byte(run)))
 	value := make([]byte, size)
@@ -54,7 +54,22 @@ func fill(etcd *clientv3.Client, count, size uint) (int64, error) {
 			return err
 		})
 		if err != nil {
-			return 0, fmt.Errorf("write %s: %w", key, err)
+			return fmt.Errorf("write %s: %w", key, err)
+		}
+	}
+	return nil
+}
+
+// fill has one writer for each thousand keys: etcd syncs the writes that wait together.
+func fill(etcd *clientv3.Client, count, size uint) (int64, error) {
+	writers := 1 + count/1000
+	results := make(chan error, writers)
+	for writer := range writers {
+		go func() { results <- writeKeys(etcd, (count+writer)/writers, size) }()
+	}
+	for range writers {
+		if err := <-results; err != nil {
+			return 0, err
 		}
 	}
 	var total int64

@@ -77,7 +77,11 @@ func (s front) putKey(prefix string) http.HandlerFunc {
 			http.Error(w, "a key is not empty, and neither key nor value holds a tab or a newline", http.StatusBadRequest)
 			return
 		}
-		ctx, cancel := context.WithTimeout(r.Context(), requestLimit)
+		limit := requestLimit
+		if r.URL.Query().Has("patient") {
+			limit = time.Minute
+		}
+		ctx, cancel := context.WithTimeout(r.Context(), limit)
 		defer cancel()
 		var id int64
 		if after := r.URL.Query().Get("after"); after == "" {

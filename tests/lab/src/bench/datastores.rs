@@ -73,7 +73,7 @@ fn measure(stage: &mut Stage, sizes: &[u32], table: &mut Comparison) -> Result<(
 }
 
 /// Waits for the spare, equal copies and two ready API servers. Returns the voter.
-fn whole(lab: &Lab) -> Result<Node> {
+pub fn whole(lab: &Lab) -> Result<Node> {
     let voter = agent::voter(lab, SETTLE)?;
     agent::spare(lab, voter.peer(), SETTLE)?;
     in_sync(lab, voter)?;

@@ -1,13 +1,16 @@
 //! Benchmarks on a running cluster: our fence handlers against drbd-utils', a resync against slower settings,
-//! takeovers, one datastore against the other, and pods that move against Kubernetes alone.
+//! takeovers, this package against the last release,
+//! one datastore against the other, and pods that move against Kubernetes alone.
 //!
 //! No time is asserted. A run fails only when something is lost or missing.
 
 mod comparison;
 mod datastores;
 mod handlers;
+mod interruptions;
 mod latency;
 mod phases;
+mod ratios;
 mod resync;
 mod sampler;
 mod starts;
@@ -25,7 +28,7 @@ use clap::ValueEnum;
 /// What is measured, and with how much in the database.
 #[derive(Debug, clap::Args)]
 pub struct Order {
-    /// What to measure; without it, all but `datastores` and `workloads`
+    /// What to measure; without it, `handlers`, `resync` and `takeover`
     #[arg(value_enum)]
     what: Vec<What>,
     /// MB in the datastore when takeovers are measured; one after the other where there are several
@@ -41,9 +44,12 @@ pub struct Order {
     /// Only this one in `datastores` [default: both]
     #[arg(long, value_enum, value_name = "DATASTORE")]
     only: Vec<Datastore>,
-    /// In `workloads`: power cuts of the voter, and as many of the spare, after which the agent moves the pods
-    #[arg(long, default_value_t = 10, value_name = "N")]
-    runs: u32,
+    /// Repetitions of each measurement [default: 5 in `interruptions`, 10 in `workloads`]
+    #[arg(long, value_name = "N")]
+    runs: Option<u32>,
+    /// In `interruptions`: only these columns [default: all]
+    #[arg(long, value_enum)]
+    side: Vec<ratios::Side>,
     /// In `workloads`: only these ways to move the pods [default: all]
     #[arg(long, value_enum)]
     way: Vec<workloads::Way>,
@@ -59,6 +65,8 @@ enum What {
     Takeover,
     /// A power cut and idle writes on etcd and on k8s-dqlite, in one table; only by itself
     Datastores,
+    /// A reboot, a planned move and a power cut on etcd, beside the last release; only by itself
+    Interruptions,
     /// From the first write after a power cut until the pods are ready on the survivor
     Workloads,
 }
@@ -96,6 +104,12 @@ impl Order {
         self.what.contains(&What::Datastores)
     }
 
+    /// Whether the order is `interruptions`, which has defaults of its own.
+    #[must_use]
+    pub fn compares_releases(&self) -> bool {
+        self.what.contains(&What::Interruptions)
+    }
+
     /// Whether the order needs a lab with workloads.
     #[must_use]
     pub fn moves_pods(&self) -> bool {
@@ -104,6 +118,11 @@ impl Order {
 
     /// Refuses what would be ignored.
     fn check(&self) -> Result<()> {
+        ensure!(
+            !self.compares_releases()
+                || (self.what.len() == 1 && self.case.is_empty() && self.size.is_empty()),
+            "`interruptions` is measured by itself, without --case and --size"
+        );
         if self.compares_datastores() {
             ensure!(
                 self.what.len() == 1 && self.case.iter().all(|case| *case == Case::Cut),
@@ -146,6 +165,9 @@ impl Order {
 /// Brings up a lab of its own, measures, and ends it.
 pub fn run(places: &Places, mut plan: up::Plan, order: &Order) -> Result<()> {
     order.check()?;
+    if order.compares_releases() {
+        return interruptions::run(places, &plan, order);
+    }
     if order.compares_datastores() {
         return datastores::run(places, &plan, order);
     }

@@ -47,7 +47,11 @@ pub fn run(stage: &mut Stage, order: &Order) -> Result<()> {
     for way in chosen(&order.way, Way::value_variants()) {
         configure(&stage.lab, way)?;
         // The other ways take minutes, nearly all of them spent waiting for timers.
-        let runs = if way == Way::TwoNodeHa { order.runs } else { 1 };
+        let runs = if way == Way::TwoNodeHa {
+            order.runs.unwrap_or(10)
+        } else {
+            1
+        };
         for run in 0..runs {
             for victim in [Victim::Voter, Victim::Spare] {
                 let seconds = cut(stage, way, victim, run % 2 == 0)?;

@@ -37,6 +37,9 @@ pub struct UpArgs {
     /// Memory of each node in MiB [default: 768, with a real API server 1536]
     #[arg(long, value_name = "MIB")]
     pub memory: Option<u32>,
+    /// Size of the volume in MiB [default: 192, on etcd 640]
+    #[arg(long, value_name = "MIB", value_parser = clap::value_parser!(u32).range(192..=65536))]
+    pub volume: Option<u32>,
     /// Corosync's token [default: product in the demo and in `bench datastores`, else lab]
     #[arg(long, value_enum, value_name = "WHOSE", conflicts_with = "bare")]
     pub token: Option<form::Token>,
@@ -59,7 +62,9 @@ pub fn plan(places: &Places, args: &UpArgs) -> Result<up::Plan> {
         }),
         package,
         from: None,
-        room: form::Room::usual(snap.datastore),
+        room: args
+            .volume
+            .map_or(form::Room::usual(snap.datastore), form::Room::around),
         token: args.token.unwrap_or_default(),
     })
 }

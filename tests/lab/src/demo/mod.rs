@@ -4,6 +4,7 @@
 mod away;
 pub mod http;
 mod kubectl;
+pub mod watch;
 pub mod writer;
 
 use crate::agent;

@@ -31,6 +31,9 @@ const PACE: Duration = Duration::from_millis(40);
 const SLOW_PACE: Duration = Duration::from_millis(400);
 const EAGER: usize = 150;
 
+/// The pause of a patient writer, and how long it waits for an answer: as long as the real API server does.
+const PATIENT_PACE: Duration = Duration::from_millis(100);
+const PATIENCE: Duration = Duration::from_secs(60);
 /// After a refused write: the node is not serving, and asking it in a tight loop would only take
 /// time from its recovery.
 const PAUSE: Duration = Duration::from_millis(100);
@@ -64,6 +67,8 @@ struct Shared {
     awaited: AtomicUsize,
     acks: Mutex<Vec<Ack>>,
     last_refusal: Mutex<String>,
+    refused: AtomicUsize,
+    is_patient: bool,
 }
 
 impl Shared {
@@ -101,6 +106,16 @@ impl Writer {
         Self::taking_turns(supervisor, prefix, PACE, vec![[node; 2]])
     }
 
+    /// Writes to this node at a steady pace, and waits for each answer as kubectl does.
+    #[must_use]
+    pub fn patient(supervisor: u32, prefix: &str, node: Node) -> Self {
+        let shared = Shared {
+            is_patient: true,
+            ..Shared::default()
+        };
+        Self::spawn(supervisor, prefix, PATIENT_PACE, vec![[node; 2]], shared)
+    }
+
     /// Writes to this node as fast as it takes them, over connections that stay open.
     #[must_use]
     pub fn flood(supervisor: u32, prefix: &str, node: Node) -> Self {
@@ -109,7 +124,17 @@ impl Writer {
 
     /// One stream for each two nodes: from one to the other, and back, where a write is refused.
     fn taking_turns(supervisor: u32, prefix: &str, pace: Duration, turns: Vec<[Node; 2]>) -> Self {
-        let shared = Arc::new(Shared::default());
+        Self::spawn(supervisor, prefix, pace, turns, Shared::default())
+    }
+
+    fn spawn(
+        supervisor: u32,
+        prefix: &str,
+        pace: Duration,
+        turns: Vec<[Node; 2]>,
+        shared: Shared,
+    ) -> Self {
+        let shared = Arc::new(shared);
         let threads = turns
             .into_iter()
             .map(|nodes| {
@@ -184,7 +209,15 @@ impl Writer {
         })
     }
 
-    fn refusal(&self) -> String {
+    /// How many writes have failed so far.
+    #[must_use]
+    pub fn refused(&self) -> usize {
+        self.shared.refused.load(Ordering::SeqCst)
+    }
+
+    /// Why the last one has failed.
+    #[must_use]
+    pub fn refusal(&self) -> String {
         let refusal = self
             .shared
             .last_refusal
@@ -238,6 +271,9 @@ fn write(shared: &Shared, prefix: &str, mut nodes: [Node; 2], pace: Duration) {
         let path = format!("/kv/{key}");
         let answer = match pace == FLOOD_PACE {
             true => kept.put(node, &path, &value, WRITE_LIMIT),
+            false if shared.is_patient => {
+                http::request(node, "PUT", &format!("{path}?patient"), &value, PATIENCE)
+            }
             false => http::request(node, "PUT", &path, &value, WRITE_LIMIT),
         };
         let answer = answer.and_then(|body| body.trim().parse::<u64>().context("no revision"));
@@ -261,6 +297,7 @@ fn write(shared: &Shared, prefix: &str, mut nodes: [Node; 2], pace: Duration) {
                     .last_refusal
                     .lock()
                     .unwrap_or_else(PoisonError::into_inner) = format!("{error:#}");
+                shared.refused.fetch_add(1, Ordering::SeqCst);
                 nodes.swap(0, 1);
                 std::thread::sleep(PAUSE);
             }

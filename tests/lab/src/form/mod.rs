@@ -40,6 +40,15 @@ pub struct Room {
 }
 
 impl Room {
+    /// For a volume of so many MiB, and copies of it.
+    #[must_use]
+    pub const fn around(volume: u32) -> Self {
+        Self {
+            volume,
+            beyond: 3 * volume,
+        }
+    }
+
     /// Enough for a small datastore.
     #[must_use]
     pub const fn usual(datastore: Datastore) -> Self {

@@ -51,7 +51,7 @@ mod lone_voter;
 mod lvm_copies;
 mod maintained;
 mod microk8s_typed;
-mod move_back;
+pub mod move_back;
 mod moved_cut;
 mod new_cluster;
 mod nothing_left;

@@ -1,32 +1,123 @@
 //! The administrator moves the voter.
 
-use super::{SETTLE, Scenario, Stage};
-use crate::agent;
-use crate::demo::writer::Writer;
+use super::{COMMAND, SETTLE, Scenario, Stage};
+use crate::client::Lab;
+use crate::cluster::{NODES, Node};
+use crate::demo::watch::Watch;
+use crate::demo::writer::{Ack, Writer, outage};
+use crate::snap::Datastore;
+use crate::wait::{self, Seen};
+use crate::{agent, progress};
 use anyhow::{Result, ensure};
 use std::time::{Duration, SystemTime};
 
 pub const SCENARIO: Scenario = Scenario {
     name: "planned-move",
-    proves: "a planned move under writes makes the other node the voter, and loses no write",
+    proves: "a planned move loses no write and restarts only the databases; on etcd no later request fails, and no watch misses an event",
     run,
 };
 
-fn run(stage: &mut Stage) -> Result<()> {
-    let lab = &stage.lab;
-    let from = agent::voter(lab, SETTLE)?;
-    let to = from.peer();
-    let writer = Writer::start(lab.status()?.supervisor, "move");
-    writer.wait_count(50, Duration::from_secs(120))?;
-    crate::progress::step(&format!("moving the voter to {to}"), || {
+/// What the cluster's users have noticed of a move.
+#[derive(Debug)]
+pub struct Cost {
+    pub outage: Duration,
+    /// A line for each failed write, except one through each node, which was under way at the stop.
+    pub failed: Vec<String>,
+    /// A line for each watch that has missed events.
+    pub missed: Vec<String>,
+    pub restarted: Vec<String>,
+}
+
+/// Moves the role away from a node, with a writer and a watch on each.
+pub fn move_under_writes(stage: &mut Stage, from: Node, prefix: &str) -> Result<Cost> {
+    let (lab, to) = (&stage.lab, from.peer());
+    let supervisor = lab.status()?.supervisor;
+    let writers = NODES.map(|node| Writer::patient(supervisor, &format!("{prefix}-{node}"), node));
+    let write_through_both = || {
+        writers[0].wait_after(SystemTime::now(), SETTLE)?;
+        writers[1].wait_after(SystemTime::now(), SETTLE)
+    };
+    let since = write_through_both()?.revision;
+    let refused = writers.each_ref().map(Writer::refused);
+    let watches = NODES.map(|node| Watch::start(supervisor, node, prefix.into(), since));
+    let mut restarted = list_services(lab)?;
+    progress::step(&format!("moving the voter to {to}"), || {
         lab.run(to, &["two-node-ha", "move", to.name()], SETTLE)
-            .map(drop)
     })?;
     agent::wait_for(lab, to, "the voter", SETTLE, agent::Status::is_voter)?;
-    writer.wait_after(SystemTime::now(), Duration::from_secs(60))?;
-    stage.acks.extend(writer.stop());
-    let lab = &stage.lab;
     agent::spare(lab, from, SETTLE)?;
+    write_through_both()?;
+    let failures = |(writer, before): (&Writer, usize)| {
+        vec![writer.refusal(); writer.refused().saturating_sub(before + 1)]
+    };
+    let failed = writers.iter().zip(refused).flat_map(failures).collect();
+    let acks: Vec<Ack> = writers.into_iter().flat_map(Writer::stop).collect();
+    let events: Vec<u64> = acks
+        .iter()
+        .map(|ack| ack.revision)
+        .filter(|one| *one > since)
+        .collect();
+    let wait_for_events = |watch: &Watch| {
+        wait::quietly("all events", Duration::from_secs(10), || {
+            Ok(watch.flaw(&events).map_or(Seen::Ready(()), Seen::NotYet))
+        })
+    };
+    let missed = watches
+        .iter()
+        .filter_map(|watch| Some(wait_for_events(watch).err()?.to_string()))
+        .collect();
+    let after = list_services(lab)?;
+    restarted.retain(|one| !after.contains(one));
+    let cost = Cost {
+        outage: outage(&acks),
+        failed,
+        missed,
+        restarted,
+    };
+    stage.acks.extend(acks);
+    Ok(cost)
+}
+
+/// Node, unit and process of each API server, kubelet and containerd.
+fn list_services(lab: &Lab) -> Result<Vec<String>> {
+    let show = [
+        "systemctl",
+        "show",
+        "--property=Id,MainPID",
+        "snap.*kube-apiserver.service",
+        "snap.*kubel*.service",
+        "snap.*containerd.service",
+    ];
+    let mut all = Vec::new();
+    for node in NODES {
+        let said = lab.run(node, &show, COMMAND)?;
+        ensure!(said.contains("kubel"), "{node} has no kubelet: {said}");
+        all.extend(
+            said.trim()
+                .split("\n\n")
+                .map(|unit| format!("{node} {}", unit.replace('\n', " "))),
+        );
+    }
+    all.retain(|unit| !unit.contains("MainPID=0"));
+    Ok(all)
+}
+
+fn run(stage: &mut Stage) -> Result<()> {
+    let from = agent::voter(&stage.lab, SETTLE)?;
+    let cost = move_under_writes(stage, from, "move")?;
+    let (lab, to) = (&stage.lab, from.peer());
+    let is_unnoticed = cost.failed.is_empty() && cost.missed.is_empty();
+    ensure!(
+        cost.restarted.is_empty() && (is_unnoticed || lab.datastore() != Datastore::Etcd),
+        "{cost:#?}"
+    );
+    if lab.datastore() == Datastore::Etcd {
+        lab.sh(
+            to,
+            "grep -qzx ETCD_MAX_WALS=1 /proc/$(systemctl show -P MainPID snap.k8s.etcd)/environ",
+            COMMAND,
+        )?;
+    }
     let fenced = lab
         .status()?
         .fencings
@@ -39,7 +130,7 @@ fn run(stage: &mut Stage) -> Result<()> {
         "{from} was powered off by a planned move ({fenced} fencings so far)"
     );
     // The constraint of the move is gone: nothing keeps the voter from moving again.
-    let rules = lab.run(to, &["cibadmin", "-Q", "-o", "constraints"], super::COMMAND)?;
+    let rules = lab.run(to, &["cibadmin", "-Q", "-o", "constraints"], COMMAND)?;
     ensure!(
         !rules.contains("cli-"),
         "a constraint of the move is left behind:\n{rules}"

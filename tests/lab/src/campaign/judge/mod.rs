@@ -4,4 +4,3 @@ mod address;
 pub mod history;
 pub mod leftovers;
 pub mod onlookers;
-mod watch;

@@ -1,13 +1,13 @@
 //! The clients that only look on during a round: watches, a key that has to expire, and the application's visitors.
 
 use super::address::Search;
-use super::watch::Watch;
 use crate::application::{self, Visitor};
 use crate::campaign::leases::Change;
 use crate::campaign::record::Verdict;
 use crate::client::Lab;
 use crate::cluster::{NODES, Node};
 use crate::demo::http;
+use crate::demo::watch::Watch;
 use crate::net;
 use crate::scenario::SETTLE;
 use crate::snap::{ApiServer, Datastore};

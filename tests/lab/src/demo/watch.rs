@@ -1,4 +1,4 @@
-//! A client that watches the contested keys through one node, as a controller does: it keeps its watch for as long as that
+//! A client that watches keys through one node, as a controller does: it keeps its watch for as long as that
 //! lasts, and then goes on after the last revision that it has seen.
 
 use crate::cluster::Node;
