@@ -7,14 +7,15 @@ use std::path::{Path, PathBuf};
 use two_node_ha_docs::{read, repository};
 
 const PAGE: &str = "ARCHITECTURE.md";
+const TABLES: &str = "docs/internals.md";
 
 /// The rows of the table below a heading, each as its cells.
 fn table(heading: &str) -> Vec<Vec<String>> {
-    let page = read(PAGE);
+    let page = read(TABLES);
     let section = page
         .split("\n## ")
         .find(|section| section.starts_with(heading))
-        .unwrap_or_else(|| panic!("{PAGE} has no section {heading}"));
+        .unwrap_or_else(|| panic!("{TABLES} has no section {heading}"));
     let rows = section.lines().filter(|line| line.starts_with('|'));
     rows.skip(2)
         .map(|row| {
@@ -124,7 +125,8 @@ fn every_invariant_has_its_tests_and_each_of_them_exists() {
     let all: Vec<String> = (1..=15).map(|number| format!("I{number}")).collect();
     assert_eq!(names, all);
     for row in &rows {
-        let tests: Vec<&str> = row[2].split('`').skip(1).step_by(2).collect();
+        assert!(read(PAGE).contains(&format!("\n- **{}** ", row[0])));
+        let tests: Vec<&str> = row[1].split('`').skip(1).step_by(2).collect();
         assert!(!tests.is_empty(), "{} has no test", row[0]);
         for test in tests {
             let declared = format!("#[test]\nfn {test}()");
@@ -211,10 +213,18 @@ fn the_planner_has_no_thread_no_clock_no_process_and_no_file() {
 }
 
 #[test]
-fn every_file_that_the_page_links_to_exists() {
-    let page = read(PAGE);
-    for link in page.split("](").skip(1) {
-        let target = link.split(')').next().unwrap_or_default();
-        assert!(repository().join(target).exists(), "{target}");
+fn every_file_that_a_page_links_to_exists() {
+    let mut pages = vec![repository().join(PAGE)];
+    walk(&repository().join("docs"), ".md", &mut pages);
+    for page in pages {
+        let text = std::fs::read_to_string(&page).expect("a readable page");
+        for link in text.split("](").skip(1) {
+            let target = link.split([')', '#']).next().unwrap_or_default();
+            assert!(
+                target.contains("://") || page.with_file_name(target).exists(),
+                "{}: {target}",
+                page.display()
+            );
+        }
     }
 }

@@ -1,4 +1,4 @@
-//! ARCHITECTURE.md lists every contract, with its version and a fixture of each.
+//! docs/internals.md lists every contract, with its version and a fixture of each.
 #![allow(clippy::expect_used, reason = "helpers of tests")]
 
 use std::path::Path;
@@ -7,7 +7,7 @@ use two_node_ha_docs::{read, repository};
 
 /// The rows of the table: version, type, fixtures.
 fn contracts() -> Vec<(u32, String, String)> {
-    let page = read("ARCHITECTURE.md");
+    let page = read("docs/internals.md");
     let section = page.split("\n## ").find(|s| s.starts_with("Contracts"));
     let rows = section.expect("a section of contracts").lines();
     rows.filter(|line| line.starts_with("| "))
