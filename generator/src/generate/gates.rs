@@ -211,8 +211,6 @@ fn gate(service: &str, datastore: bool, services: &Services<'_>, origin: Origin<
         unit.set("SuccessExitStatus", "SIGKILL");
         unit.comment("A service that another program has killed has to restart, although SIGKILL counts as success.");
         unit.set("RestartForceExitStatus", "SIGKILL");
-        unit.comment("Every write of the cluster waits for this service.");
-        unit.set("Nice", "-5");
     }
     unit.section(RELEASE_SECTION);
     unit.comment("Killed by `two-node-ha failover --release` before the volume is unmounted.");
