@@ -21,12 +21,22 @@ const ROOTS: [&str; 3] = [
 const DEPTH: usize = 5;
 
 /// Kills every process of the units. Returns a description of each that is still there.
-pub fn kill_all(paths: &Paths, units: &Units) -> Vec<String> {
+///
+/// With `spare_gates`, a unit that only runs its gate is left to be refused by that. SIGKILL counts as success in the
+/// datastore's unit, so systemd would start the datastore behind a killed gate, and again after each kill.
+pub fn kill_all(paths: &Paths, units: &Units, spare_gates: bool) -> Vec<String> {
     let proc = paths.at(Path::new("/proc"));
     let mut left = Vec::new();
     for root in ROOTS {
         for group in find(&paths.at(Path::new(root)), units, DEPTH) {
-            left.extend(kill(&proc, &group));
+            if spare_gates && is_at_gate(&proc, &group) {
+                left.push(format!(
+                    "the gate of {}",
+                    group.file_name().unwrap_or_default().to_string_lossy()
+                ));
+            } else {
+                left.extend(kill(&proc, &group));
+            }
         }
     }
     left
@@ -43,6 +53,21 @@ fn find(slice: &Path, units: &Units, depth: usize) -> Vec<PathBuf> {
         }
     }
     found
+}
+
+/// Whether the group has only this program, or systemd on its way to a program.
+fn is_at_gate(proc: &Path, group: &Path) -> bool {
+    let all: Vec<i32> = with_below(group)
+        .iter()
+        .flat_map(|one| members(one))
+        .collect();
+    let is_harmless = |pid: &i32| {
+        let program = fs::read_link(proc.join(format!("{pid}/exe"))).unwrap_or_default();
+        ["two-node-ha", "systemd", "systemd-executor"]
+            .iter()
+            .any(|name| program.ends_with(name))
+    };
+    !all.is_empty() && all.iter().all(is_harmless)
 }
 
 fn kill(proc: &Path, group: &Path) -> Vec<String> {

@@ -129,10 +129,14 @@ fn release_volume(
 ) {
     let mut scanner = ProcScanner::new(paths.clone(), major);
     let mut obstacles = Obstacles::default();
-    let mut clean = 0;
+    let (mut clean, began) = (0, Instant::now());
     loop {
         remove_token(paths, log, &mut obstacles);
-        let mut busy = cgroup::kill_all(paths, &marks::units(paths));
+        let mut busy = cgroup::kill_all(
+            paths,
+            &marks::units(paths),
+            began.elapsed() < 2 * patience.other,
+        );
         match scanner.scan(patience.scan) {
             Ok(seen) => {
                 for one in &seen.holders {

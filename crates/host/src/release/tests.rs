@@ -351,6 +351,29 @@ fn a_kernel_that_kills_a_whole_group_is_asked_to() {
 }
 
 #[test]
+fn a_gate_is_waited_for_and_killed_only_if_it_hangs() {
+    let mut node = TestNode::new();
+    let group = node.at("sys/fs/cgroup/system.slice/snap.k8s.etcd.service");
+    fs::create_dir_all(&group).unwrap();
+    // By another process: a file that this one has written may be busy in a sibling thread's child.
+    let program = node.at("two-node-ha");
+    assert!(
+        Command::new("cp")
+            .arg("/bin/sh")
+            .arg(&program)
+            .status()
+            .unwrap()
+            .success()
+    );
+    let gate = node.starts(Command::new(program).stdin(Stdio::piped()));
+    fs::write(group.join("cgroup.procs"), format!("{gate}\n")).unwrap();
+    let left = super::cgroup::kill_all(&node.paths, &super::marks::units(&node.paths), true);
+    assert_eq!(left, ["the gate of snap.k8s.etcd.service"]);
+    node.release();
+    assert!(!node.alive(gate));
+}
+
+#[test]
 fn a_service_of_that_name_in_a_container_is_not_this_nodes() {
     let mut node = TestNode::new();
     let container = node.at("sys/fs/cgroup/machine.slice/machine-x.scope/system.slice");
