@@ -118,12 +118,14 @@ pub fn wait_for_votes(lab: &Lab, wanted: bool) -> Result<()> {
     )
 }
 
-/// Waits until the node's peer has confirmed its copy, without which it does not take over.
+/// Waits until the node's peer has confirmed its copy, without which it does not take over. That needs Pacemaker.
 pub fn wait_for_confirmation(lab: &Lab, node: Node) -> Result<()> {
     wait::until(&format!("{node}'s copy to be confirmed"), SETTLE, || {
         let marks = lab.sh(
             node,
-            &format!("! test -e {UNCONFIRMED} || ls {UNCONFIRMED}"),
+            &format!(
+                "! test -e {UNCONFIRMED} || ! systemctl -q is-active pacemaker || ls {UNCONFIRMED}"
+            ),
             COMMAND,
         )?;
         Ok(if marks.is_empty() {

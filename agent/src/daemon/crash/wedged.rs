@@ -45,7 +45,17 @@ fn a_voter_that_hangs_fails_the_holder_after_three_misses_and_is_killed_and_star
     // one that comes back without a write.
     bench.write();
     bench.release(0).unwrap();
-    assert!(bench.nodes[0].running.borrow().is_empty());
+    let runs = |name| {
+        bench.nodes[0]
+            .running
+            .borrow()
+            .keys()
+            .any(|unit| unit.contains(name))
+    };
+    assert_eq!(
+        ["k8s-dqlite", "k8sd", "kubelet"].map(runs),
+        [false, false, true]
+    );
     bench.reach(BOTH_ON_FIRST).unwrap();
     invariants::at_rest(&bench, 0);
     assert!(bench.acknowledged(Database::K8sDqlite) > 0, "{}", NAMES[0]);

@@ -31,7 +31,11 @@ pub fn with_etcdctl(lab: &Lab, node: Node, script: &str) -> Result<String> {
 /// Waits until `status` has this condition with these words. Returns the commands of its remedy.
 pub fn wait_for_advice(lab: &Lab, node: Node, id: &str, words: &str) -> Result<Vec<String>> {
     wait::until(&format!("the condition {id}"), SETTLE, || {
-        let said = lab.try_run(node, &["two-node-ha", "status", "--json"], COMMAND)?;
+        let said = lab.try_run(
+            node,
+            &["two-node-ha", "status", "--json", "--within", "20"],
+            COMMAND,
+        )?;
         let status: serde_json::Value = serde_json::from_str(&said.out)?;
         let mut all = status["conditions"].as_array().into_iter().flatten();
         let Some(found) = all.find(|one| one["id"] == id && one.to_string().contains(words)) else {
