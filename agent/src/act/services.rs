@@ -65,6 +65,10 @@ impl Actor {
         databases.reverse();
         self.systemd
             .stop(&databases, STOP, &mut || progress(text))?;
+        if is_orderly && self.config.k8s.datastore() == Database::Etcd {
+            // After each refusal the API server waits longer.
+            self.give_port_to_forwarder();
+        }
         // DRBD is asked after the last write.
         let others = if is_orderly && self.is_replicated() {
             Ok(())
@@ -79,6 +83,13 @@ impl Actor {
             "the services that write the databases are stopped"
         );
         Ok(Outcome::Done)
+    }
+
+    /// etcd's unit also does this when etcd exits, but killing the unit may kill that command too.
+    fn give_port_to_forwarder(&self) {
+        if let Err(why) = control::send(&self.paths.forwarder_socket(), Mode::Listen) {
+            tracing::warn!("{why}");
+        }
     }
 
     /// Whether this voter is giving its role up just now, and no container has the volume.
@@ -161,10 +172,7 @@ impl Actor {
             .map_err(Error::io("creating the token", &token))?;
         let datastore = vec![match links::forwards(&self.paths, &self.config) {
             true => {
-                // etcd's unit also sends this when etcd exits, but killing the unit may kill the sender too.
-                if let Err(why) = control::send(&self.paths.forwarder_socket(), Mode::Listen) {
-                    tracing::warn!("{why}");
-                }
+                self.give_port_to_forwarder();
                 FORWARDER_UNIT.to_owned()
             }
             false => self.config.k8s.datastore_unit(),

@@ -112,6 +112,9 @@ fn run(stage: &mut Stage) -> Result<()> {
         "{cost:#?}"
     );
     if lab.datastore() == Datastore::Etcd {
+        // The old voter's forwarder has had the port before there was an etcd to forward to.
+        let held = "journalctl -b -u two-node-ha-forwarder -o cat | tac | sed '/^listening on/q' | grep 'kept waiting'";
+        lab.sh(from, held, COMMAND)?;
         lab.sh(
             to,
             "grep -qzx ETCD_MAX_WALS=1 /proc/$(systemctl show -P MainPID snap.k8s.etcd)/environ",
