@@ -9,4 +9,5 @@ pub mod daemon;
 pub mod forwarder;
 pub mod gate;
 pub mod observe;
+mod storage;
 mod workloads;

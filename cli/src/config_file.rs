@@ -23,6 +23,27 @@ pub struct Selection {
     pub node: Option<String>,
 }
 
+/// The same for a command that works on either volume.
+#[derive(Debug, Clone, clap::Args)]
+pub struct VolumeSelection {
+    /// The storage for applications, and not the datastore's volume
+    #[arg(long)]
+    pub storage: bool,
+    #[command(flatten)]
+    pub selection: Selection,
+}
+
+impl VolumeSelection {
+    pub fn site(&self) -> Result<Site, Failure> {
+        let site = site(&self.selection)?;
+        Ok(if self.storage {
+            site.for_storage()?
+        } else {
+            site
+        })
+    }
+}
+
 /// Environment variable that says which of the two nodes this is.
 const NODE_VARIABLE: &str = "TWO_NODE_HA_NODE";
 

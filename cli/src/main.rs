@@ -111,8 +111,11 @@ enum Command {
 
 fn main() -> ExitCode {
     // Pacemaker runs the program under another name, and clap does not know its arguments.
-    if let Some(action) = units::voter::called(std::env::args_os()) {
+    if let Some(action) = units::voter::called("voter", std::env::args_os()) {
         return units::voter::run(action.as_ref());
+    }
+    if let Some(action) = units::voter::called("storage", std::env::args_os()) {
+        return units::storage::run(action.as_ref());
     }
     let matches = help::grouped(Cli::command()).get_matches_from(in_order(std::env::args_os()));
     let cli = Cli::from_arg_matches(&matches).unwrap_or_else(|error| error.exit());

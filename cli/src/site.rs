@@ -62,7 +62,21 @@ impl Site {
 
     /// The agent of this node.
     pub fn agent(&self) -> Agent<'_> {
-        Agent::new(&self.paths).through(&*self.runner)
+        Agent::new(&self.paths)
+            .through(&*self.runner)
+            .about(&self.config.volume)
+    }
+
+    /// The same site with the storage in the place of the volume.
+    pub fn for_storage(&self) -> Result<Self, String> {
+        let config = self
+            .config
+            .for_storage()
+            .ok_or("the configuration has no [storage]")?;
+        Ok(Self {
+            paths: self.paths.for_volume(&config.volume),
+            ..self.with_config(config)?
+        })
     }
 
     /// The difference between the nodes' versions of etcd. Fails if one of them is not known.

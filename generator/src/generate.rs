@@ -43,7 +43,7 @@ pub fn valid(config: &Config, origin: Origin<'_>) -> Result<Output, InvalidValue
     let mut output = Output::default();
     let services = gates::Services::of(config)?;
     gates::write(&mut output.gates, &services, origin);
-    volume::write(&mut output.units, &config.volume, origin)?;
+    volume::write(&mut output.units, config, origin)?;
     k8s::write(&mut output.units, config, origin)?;
     forwarder::write(&mut output.units, config, origin)?;
     timers::write(&mut output.units, config, origin)?;

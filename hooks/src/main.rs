@@ -91,7 +91,7 @@ fn main() -> ExitCode {
     let call = Arc::new(Call::new(request, root));
     let watchdog = Watchdog::start(Arc::clone(&call));
     let refusal = handlers::mark_target(&call).err();
-    let settings = Settings::load(&call.root);
+    let settings = Settings::load(&call.root).for_request(&call.request);
     let deadline = settings.deadline(&call.request.handler);
     watchdog.set_deadline(deadline);
     call.set_loss_action(settings.loss_action(&call.request.handler));
@@ -101,7 +101,7 @@ fn main() -> ExitCode {
         std::thread::park();
     }
     let answer = refusal.unwrap_or_else(|| handlers::answer(&call, &settings));
-    finish::finish(&call, &answer, &settings)
+    finish::finish(&call, &settings.adapt(answer), &settings)
 }
 
 /// Finds the first option among the arguments of a manual call. An argument from DRBD is always a resource name, even

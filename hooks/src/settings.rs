@@ -7,13 +7,14 @@ use two_node_ha_config::{
     ACCEPTED, ACCEPTED_NODE, ChosenConfig, Config, ConfigFile, FencingMode, Host, Identity,
     LossAction, NoCopyPolicy, NoUsableConfig, PATH, choose, read,
 };
+use two_node_ha_node::Paths;
 use two_node_ha_pacemaker::corosync;
 
 use crate::handler::HandlerDefaults;
 use crate::root::Root;
 use two_node_ha_drbd::Handler;
 use two_node_ha_drbd::request::HandlerRequest;
-use two_node_ha_fence::answer::{Code, ResyncCode};
+use two_node_ha_fence::answer::{Answer, Code, ResyncCode};
 
 const HOSTNAME: &str = "/proc/sys/kernel/hostname";
 
@@ -64,6 +65,41 @@ impl Settings {
                 }
             }
         }
+    }
+
+    /// The settings of the storage, if the request is about that.
+    pub fn for_request(self, request: &HandlerRequest) -> Self {
+        let is_meant = |own: &Config| {
+            request.resource.as_ref() == Some(&own.volume.resource)
+                || request.minors().contains(&own.volume.minor)
+        };
+        let own = self
+            .config
+            .as_ref()
+            .and_then(Config::for_storage)
+            .filter(is_meant);
+        Self {
+            config: own.or(self.config),
+            ..self
+        }
+    }
+
+    /// The paths with the records of the volume.
+    pub fn paths(&self, root: &Root) -> Paths {
+        let paths = Paths::rooted(root.dir().to_owned());
+        match &self.config {
+            Some(config) => paths.for_volume(&config.volume),
+            None => paths,
+        }
+    }
+
+    /// Fits an answer to the volume. Evidence would have the agent take the datastore for split.
+    pub fn adapt(&self, mut answer: Answer) -> Answer {
+        if let Some(config) = &self.config {
+            answer.reason = config.volume.reword(&answer.reason);
+            answer.evidence &= !config.volume.is_storage();
+        }
+        answer
     }
 
     /// The deadline of a handler.

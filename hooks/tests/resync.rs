@@ -351,3 +351,34 @@ fn the_handler_makes_the_copy_itself_where_a_disconnect_is_of_no_use_or_does_har
         assert_eq!(machine.copies().copies.len(), 1, "{case}");
     }
 }
+
+#[test]
+fn the_storage_has_marks_of_its_own_and_neither_a_slow_copy_nor_evidence() {
+    let machine =
+        Machine::new("no_copy = 'refuse'\n[storage]\nbacking_file = '/srv/drbd1'\nsize = '1GiB'");
+    let at = |path: &str| machine.root.path().join(path);
+    fs::copy(machine.backing(), at("srv/drbd1")).unwrap();
+    let marks = [
+        "run/two-node-ha/unconfirmed",
+        "run/two-node-ha/storage-1/unconfirmed",
+    ]
+    .map(at);
+    marks.iter().try_for_each(fs::create_dir_all).unwrap();
+    for (handler, words) in [
+        ("before-resync-target", "no copy is kept"),
+        ("split-brain", "show --storage"),
+    ] {
+        let output = machine
+            .command(handler)
+            .envs([("DRBD_RESOURCE", "r1"), ("DRBD_MINOR", "1")])
+            .output()
+            .unwrap();
+        let reason = machine.events().pop().unwrap().reason;
+        assert!(
+            output.status.success() && reason.contains(words),
+            "{reason}"
+        );
+    }
+    assert_eq!(marks.map(|dir| fs::read_dir(dir).unwrap().count()), [0, 1]);
+    assert!(!at("var/lib/two-node-ha/evidence").exists());
+}

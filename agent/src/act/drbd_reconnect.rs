@@ -51,7 +51,11 @@ impl Actor {
 
 /// Disconnects and reconnects DRBD, or only reconnects it if an earlier attempt left it disconnected. After a failure
 /// in between, the marker file stays until DRBD is reconnected.
-fn call_handler_again(runner: &dyn Runner, paths: &Paths, config: &Config) -> Result<(), Error> {
+pub fn call_handler_again(
+    runner: &dyn Runner,
+    paths: &Paths,
+    config: &Config,
+) -> Result<(), Error> {
     // The lock is released at once, because the handler that DRBD is about to call needs it.
     drop(lock::take(&paths.run(), &config.volume.resource, LOCK).map_err(Error::guard)?);
     let drbd = live::drbd(runner, config);
@@ -75,7 +79,7 @@ fn reconnect(runner: &dyn Runner, paths: &Paths, config: &Config) -> Result<(), 
 }
 
 /// Resyncs the blocks that an online verification found out of sync. DRBD does that only on a reconnect.
-fn resync_marked(runner: &dyn Runner, paths: &Paths, config: &Config) -> Result<(), Error> {
+pub fn resync_marked(runner: &dyn Runner, paths: &Paths, config: &Config) -> Result<(), Error> {
     let drbd = live::drbd(runner, config);
     // From a secondary the blocks would be copied in the wrong direction, and a running resync copies them anyway.
     if drbd.role != Role::Primary || !drbd.equal {

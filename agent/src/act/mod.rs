@@ -7,7 +7,7 @@
 //! that race is harmless.
 
 mod demote;
-mod drbd_reconnect;
+pub mod drbd_reconnect;
 mod etcd_members;
 mod fence_node;
 mod fetch;
@@ -17,7 +17,7 @@ mod refusals;
 mod revision;
 mod services;
 pub mod split_brain;
-mod stale_constraint;
+pub mod stale_constraint;
 #[cfg(test)]
 pub mod tests;
 

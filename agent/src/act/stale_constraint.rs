@@ -38,7 +38,7 @@ impl Actor {
 /// The lock is not enough, because a handler's wait for it times out if this process stalls. So the removal is a
 /// compare-and-delete (see [`fence`]): a handler that needs the constraint again writes a new random ID into it, and
 /// the deletion matches only the ID read here. For that to work, the constraint must be read before DRBD's state.
-fn remove(
+pub fn remove(
     runner: &dyn Runner,
     run: &Path,
     config: &Config,

@@ -23,8 +23,8 @@ use crate::observe::live;
 const AGAIN: Duration = Duration::from_secs(1);
 
 /// Starts the thread, which sleeps while there is no mark. The handlers mark in every mode of fencing.
-pub(super) fn start(paths: &Paths, config: &Arc<Config>, peer: Client) -> Result<(), String> {
-    let (unconfirmed, config) = (Unconfirmed::new(&paths.run()), Arc::clone(config));
+pub fn start(paths: &Paths, config: &Arc<Config>, peer: Client) -> Result<(), String> {
+    let (unconfirmed, config) = (Unconfirmed::new(&paths.run_of_volume()), Arc::clone(config));
     unconfirmed.enable()?;
     on_new_file::start("confirmation", unconfirmed.clone().directory(), move || {
         confirm_all(&unconfirmed, &config, &peer)
@@ -32,14 +32,14 @@ pub(super) fn start(paths: &Paths, config: &Arc<Config>, peer: Client) -> Result
 }
 
 fn confirm_all(unconfirmed: &Unconfirmed, config: &Config, peer: &dyn Peer) {
-    let mut logged = String::new();
+    let (mut logged, what) = (String::new(), config.volume.reword("the volume"));
     while unconfirmed.is_marked() {
         let Err(why) = confirm(unconfirmed, config, &System::new(), peer) else {
-            tracing::info!("the peer has confirmed this node's copy of the volume");
+            tracing::info!("the peer has confirmed this node's copy of {what}");
             continue;
         };
         if why != logged {
-            tracing::info!("this node's copy of the volume is not confirmed yet: {why}");
+            tracing::info!("this node's copy of {what} is not confirmed yet: {why}");
             logged = why;
         }
         std::thread::sleep(AGAIN);
@@ -63,14 +63,19 @@ fn confirm(
         return Err(format!("Pacemaker has no quorum together with {name}"));
     }
     // Unlike a report or a status, a side is read anew for each request.
-    let request = Request::Side {
-        version: VERSION,
-        logs: false,
+    let request = if config.volume.is_storage() {
+        Request::ConfirmStorage { version: VERSION }
+    } else {
+        Request::Side {
+            version: VERSION,
+            logs: false,
+        }
     };
     match peer.ask(&request, config.peer.connect_timeout + DEADLINE) {
         Ok(Response::Side(side)) if (side.link, side.disk) == (Link::Connected, Disk::UpToDate) => {
             marks.remove()
         }
+        Ok(Response::Taken) if config.volume.is_storage() => marks.remove(),
         Ok(Response::Side(side)) => Err(format!("DRBD on {name} is {}", side.summary)),
         Ok(Response::Refused { reason }) => Err(reason),
         Ok(other) => Err(format!("{name} answered with {other:?}")),

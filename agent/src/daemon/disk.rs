@@ -33,7 +33,7 @@ impl Wake {
 }
 
 /// Starts the thread. It ends at once for a backing file, and otherwise sleeps until udev or DRBD reports something.
-pub(super) fn start(paths: &Paths, volume: &Volume) -> Result<Wake, String> {
+pub fn start(paths: &Paths, volume: &Volume) -> Result<Wake, String> {
     let (wake, woken) = sync_channel(1);
     let (paths, volume) = (paths.clone(), volume.clone());
     let work = move || {

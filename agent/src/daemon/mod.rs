@@ -6,12 +6,12 @@
 //! systemd's watchdog and for periodic checks, such as those of the datastore.
 
 mod configuration;
-mod confirmation;
+pub(crate) mod confirmation;
 mod corosync;
 #[cfg(test)]
 mod crash;
 mod datastore_monitor;
-mod disk;
+pub(crate) mod disk;
 mod failures;
 mod housekeeping;
 mod instance_lock;
@@ -30,13 +30,13 @@ mod shared;
 mod sickness;
 #[cfg(test)]
 mod socket_tests;
-mod sources;
+pub(crate) mod sources;
 mod split_brain;
 mod standing;
 mod takeover_history;
 #[cfg(test)]
 mod tests;
-mod trust;
+pub(crate) mod trust;
 mod turn;
 mod worker;
 
@@ -220,23 +220,27 @@ pub fn run(chosen: ChosenConfig, paths: Paths) -> Result<(), String> {
     let client = Client::new(&config, &peer, &paths);
     resync_copy::start(&paths, &config, &node.name)?;
     confirmation::start(&paths, &config, client.clone())?;
-    let shared = Arc::new(Shared::new(
+    let storage = crate::storage::start(&config, &paths, &client)?;
+    let mut shared = Shared::new(
         Arc::clone(&config),
         paths.clone(),
         node.clone(),
         sender.clone(),
-    ));
+    );
+    shared.storage.clone_from(&storage);
+    let shared = Arc::new(shared);
     start_workloads(Arc::clone(&shared))?;
     serve::start(&shared, &instance_lock)?;
-    sources::watch_mounts(sender.clone())?;
+    sources::watch_mounts(storage.clone(), sender.clone())?;
     let disk = disk::start(&paths, &config.volume)?;
     let drbd_process = sources::watch_drbd(
         &paths,
         &config.volume.resource,
         disk.clone(),
+        storage.clone(),
         sender.clone(),
     )?;
-    sources::watch_hooks(&paths, disk, sender.clone())?;
+    sources::watch_hooks(&paths, disk, storage, sender.clone())?;
     if config.k8s.distribution.begins_alone {
         sources::watch_members(&paths, sender.clone())?;
     }

@@ -11,6 +11,7 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::mpsc::channel;
 use std::time::Duration;
 
+use two_node_ha_command::System;
 use two_node_ha_host::peer::server;
 use two_node_ha_host::store::Record;
 use two_node_ha_planner::Database;
@@ -207,6 +208,13 @@ fn control_connection(stream: UnixStream, shared: Arc<Shared>) {
             Ok(()) => write_line(&mut out, &Response::Taken),
             Err(reason) => refuse(&mut out, reason),
         },
+        Ok(Request::Storage { order }) => match shared
+            .storage()
+            .and_then(|storage| storage.carry_out(order))
+        {
+            Ok(()) => write_line(&mut out, &Response::Taken),
+            Err(reason) => refuse(&mut out, reason),
+        },
         Ok(Request::CheckWorkloads) => {
             shared.workloads.wake();
             write_line(&mut out, &Response::Taken);
@@ -274,6 +282,10 @@ impl server::Agent for Shared {
                 self.send(Input::PeerConfiguration(config).into());
                 PeerResponse::Compared
             }
+            PeerRequest::ConfirmStorage { .. } => self
+                .storage()
+                .and_then(|storage| storage.confirm(&System::new()))
+                .map_or_else(refused, |()| PeerResponse::Taken),
             PeerRequest::Wake { .. } => {
                 self.send(Input::WokenByPeer.into());
                 PeerResponse::Woken

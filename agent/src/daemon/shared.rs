@@ -29,6 +29,7 @@ use super::Message;
 use super::sickness::Sickness;
 use super::standing::StandingMonitor;
 use crate::observe::volume_access::VolumeAccess;
+use crate::storage::StorageState;
 use crate::workloads::{Situation, WorkloadState};
 
 /// How long a release waits for threads that read the volume. They stop at their next file.
@@ -62,6 +63,7 @@ pub struct Shared {
     pub node: Node,
     pub volume: VolumeAccess,
     pub workloads: WorkloadState,
+    pub storage: Option<Arc<StorageState>>,
     pub standing: StandingMonitor,
     etcd: InstalledVersion,
     pub(super) sickness: Sickness,
@@ -78,6 +80,7 @@ impl Shared {
             paths,
             node,
             volume: VolumeAccess::default(),
+            storage: None,
             standing: StandingMonitor::default(),
             etcd: InstalledVersion::default(),
             sickness: Sickness::default(),
@@ -203,8 +206,12 @@ impl Shared {
 
     /// Publishes the status, the last observation and decision, and the report for the peer.
     pub fn publish(&self, status: Status, last: (Observation, Decision), report: Report) {
+        let voter = report.voter && status.drbd.suspended.is_none();
+        self.storage
+            .iter()
+            .for_each(|storage| storage.set_voter(voter));
         self.workloads.set_situation(Situation {
-            voter: report.voter && status.drbd.suspended.is_none(),
+            voter,
             connected: status.drbd.connected,
         });
         self.sickness.note(&last.0, status.state, &self.config);
@@ -216,6 +223,15 @@ impl Shared {
         }
         inner.last = Some(last);
         inner.report = Some(report);
+    }
+
+    pub fn storage(&self) -> Result<&StorageState, String> {
+        self.storage.as_deref().ok_or_else(|| {
+            format!(
+                "the agent on {} runs without [storage]: `two-node-ha apply`",
+                self.node.name
+            )
+        })
     }
 
     pub fn status(&self) -> Option<Status> {
@@ -248,6 +264,11 @@ impl Shared {
             .as_ref()
             .and_then(|_| room::measure(&self.paths, &self.config));
         drop(permit);
+        if let Some(storage) = &self.storage {
+            all.extend(
+                storage.find_conditions(status.storage.insert(storage.status(&System::new()))),
+            );
+        }
         all.extend(super::resync_copy::check(&self.paths));
         all.extend(super::confirmation::check(
             &self.paths,

@@ -23,6 +23,7 @@ use super::Message;
 use super::disk::Wake;
 use super::peer_copy::PeerCopy;
 use super::shared::Shared;
+use crate::storage::StorageState;
 
 /// Retry interval for `drbdsetup events2`. It fails while DRBD's module is not loaded, which happens only during boot
 /// and set-up.
@@ -31,7 +32,7 @@ const DRBD_RETRY: Duration = Duration::from_secs(3);
 /// How often the spare's list of members is read.
 const MEMBERS: Duration = Duration::from_secs(10);
 
-fn spawn(name: &str, work: impl FnOnce() + Send + 'static) -> Result<(), String> {
+pub fn spawn(name: &str, work: impl FnOnce() + Send + 'static) -> Result<(), String> {
     std::thread::Builder::new()
         .name(name.into())
         .spawn(work)
@@ -55,7 +56,10 @@ pub fn watch_signals(messages: Sender<Message>) -> Result<(), String> {
 }
 
 /// Watches for mounts and unmounts, which the kernel signals with `POLLPRI` on `mountinfo` (proc(5)).
-pub fn watch_mounts(messages: Sender<Message>) -> Result<(), String> {
+pub fn watch_mounts(
+    storage: Option<Arc<StorageState>>,
+    messages: Sender<Message>,
+) -> Result<(), String> {
     let list = std::fs::File::open("/proc/self/mountinfo")
         .map_err(|error| format!("opening /proc/self/mountinfo: {error}"))?;
     spawn("mounts", move || {
@@ -69,6 +73,7 @@ pub fn watch_mounts(messages: Sender<Message>) -> Result<(), String> {
                     return;
                 }
             }
+            storage.iter().for_each(|storage| storage.note_mounts());
             if messages.send(Input::Changed.into()).is_err() {
                 return;
             }
@@ -166,6 +171,7 @@ pub fn watch_drbd(
     paths: &Paths,
     resource: &str,
     disk: Wake,
+    storage: Option<Arc<StorageState>>,
     messages: Sender<Message>,
 ) -> Result<DrbdProcess, String> {
     let program = DrbdProcess::default();
@@ -189,7 +195,11 @@ pub fn watch_drbd(
                     if let Some(stdout) = stdout {
                         let mut copies = CopyTracker::new(&resource);
                         let mut peer_copy = PeerCopy::new(&paths, &resource);
+                        let mut of_storage = storage.as_ref().map(|storage| storage.follow_drbd());
                         for line in BufReader::new(stdout).lines().map_while(Result::ok) {
+                            if of_storage.as_mut().is_some_and(|take| take(&line)) {
+                                continue;
+                            }
                             peer_copy.follow(&line);
                             disk.wake();
                             for message in messages_for(&line, &resource, &mut copies) {
@@ -215,6 +225,7 @@ pub fn watch_drbd(
 pub(super) fn watch_hooks(
     paths: &Paths,
     disk: Wake,
+    storage: Option<Arc<StorageState>>,
     messages: Sender<Message>,
 ) -> Result<(), String> {
     let directory = paths.events();
@@ -225,10 +236,16 @@ pub(super) fn watch_hooks(
         loop {
             // Files that were written before the watch began are read first.
             for pending in new_events(&directory, &mut delivered) {
-                if messages.send(Message::Handler(Box::new(pending))).is_err() {
+                if storage
+                    .as_ref()
+                    .is_some_and(|storage| storage.take_event(&pending.event))
+                {
+                    remove_event(pending);
+                } else if messages.send(Message::Handler(Box::new(pending))).is_err() {
                     return;
                 }
             }
+            storage.iter().for_each(|storage| storage.wake_disk());
             disk.wake();
             if messages.send(Input::Changed.into()).is_err() {
                 return;
@@ -270,9 +287,7 @@ fn new_events(directory: &Path, delivered: &mut BTreeSet<PathBuf>) -> Vec<Pendin
         let event = &pending.event;
         // It only wakes the thread of the disk, which looks for itself.
         if event.handler.as_str() == two_node_ha_events::UDEV {
-            if let Err(error) = pending.ack() {
-                tracing::warn!("an event of a hook cannot be removed: {error}");
-            }
+            remove_event(pending);
             continue;
         }
         tracing::info!(
@@ -295,6 +310,12 @@ fn new_events(directory: &Path, delivered: &mut BTreeSet<PathBuf>) -> Vec<Pendin
         new.push(pending);
     }
     new
+}
+
+fn remove_event(pending: Pending) {
+    if let Err(error) = pending.ack() {
+        tracing::warn!("an event of a hook cannot be removed: {error}");
+    }
 }
 
 /// What the agent has to do about a handler's event.

@@ -20,7 +20,7 @@ const REQUEST_TIMEOUT: Duration = Duration::from_secs(110);
 
 /// The trust record, and the cause of the current doubt that the copies are equal.
 #[derive(Debug)]
-pub(super) struct CopyTrust {
+pub struct CopyTrust {
     trust: Trust,
     /// ID of the doubt that a skipped resync raised during the current DRBD connection.
     skipped: Option<u64>,
@@ -35,12 +35,31 @@ impl CopyTrust {
         })
     }
 
-    pub(super) fn trust(&self) -> &Trust {
+    /// For the storage, which must not keep the agent from starting: an unreadable record is a doubt of neither copy in
+    /// particular, which a verification settles.
+    pub fn read_or_doubt(paths: &Paths) -> Self {
+        Self::read(paths).unwrap_or_else(|error| {
+            tracing::error!("{error}");
+            let mut trust = Trust::default();
+            trust.doubt = Some(Doubt {
+                mark: mark(SystemTime::now()),
+                copy: None,
+                found_kib: None,
+                by_verification: false,
+            });
+            Self {
+                trust,
+                skipped: None,
+            }
+        })
+    }
+
+    pub fn trust(&self) -> &Trust {
         &self.trust
     }
 
     /// Records what DRBD's events say about the two copies.
-    pub(super) fn record_news(
+    pub fn record_news(
         &mut self,
         news: CopyEvent,
         now: SystemTime,
@@ -80,7 +99,7 @@ impl CopyTrust {
                         .and_then(follower)
                         .map(|side| node_name(config, side));
                     self.trust.note_verification(differs, follower, mark);
-                    log_verified(differs);
+                    log_verified(differs, &config.volume.reword("the volume"));
                 }
             }
             CopyEvent::VerifyBroken => {
@@ -102,7 +121,7 @@ impl CopyTrust {
     }
 
     /// Clears the doubt: an operator accepts the copy here as it is. If that cannot be written, the doubt stays.
-    pub(super) fn settle(&mut self, paths: &Paths) -> Result<(), String> {
+    pub fn settle(&mut self, paths: &Paths) -> Result<(), String> {
         let mut settled = self.trust.clone();
         settled.settle();
         settled
@@ -136,13 +155,13 @@ impl Shared {
     }
 }
 
-fn log_verified(differs: Option<u64>) {
+fn log_verified(differs: Option<u64>, what: &str) {
     match differs {
         Some(0) => {
-            tracing::info!("an online verification found both copies of the volume the same")
+            tracing::info!("an online verification found both copies of {what} the same")
         }
         Some(kib) => tracing::error!(
-            "an online verification found {kib} KiB that differ between the two copies of the volume"
+            "an online verification found {kib} KiB that differ between the two copies of {what}"
         ),
         None => {
             tracing::warn!("an online verification has ended, and DRBD does not say what it found")

@@ -116,7 +116,7 @@ pub fn side(
 
 /// The peer takes a connected side for the confirmation of its copy. With a witness this node may boot alone, so what its
 /// metadata says counts, too.
-fn has_unrecorded_resync(here: NodeContext<'_>) -> bool {
+pub(crate) fn has_unrecorded_resync(here: NodeContext<'_>) -> bool {
     let backing = here.paths.at(here.config.volume.backing.path());
     let peer = here.config.nodes.iter().find(|node| node.name != here.node);
     let applied = here.paths.at(Path::new(corosync::CONFIGURATION));

@@ -7,14 +7,14 @@ use two_node_ha_config::Config;
 use two_node_ha_kube::KubeClient;
 use two_node_ha_node::Paths;
 
-pub(super) struct CachedClient<'a> {
+pub struct CachedClient<'a> {
     config: &'a Config,
     paths: &'a Paths,
     cached: Option<(Option<SystemTime>, KubeClient)>,
 }
 
 impl<'a> CachedClient<'a> {
-    pub(super) fn new(config: &'a Config, paths: &'a Paths) -> Self {
+    pub fn new(config: &'a Config, paths: &'a Paths) -> Self {
         Self {
             config,
             paths,
@@ -22,11 +22,11 @@ impl<'a> CachedClient<'a> {
         }
     }
 
-    pub(super) fn forget(&mut self) {
+    pub fn forget(&mut self) {
         self.cached = None;
     }
 
-    pub(super) fn get(&mut self) -> Result<&KubeClient, String> {
+    pub fn get(&mut self) -> Result<&KubeClient, String> {
         let file = self.paths.at(&self.config.k8s.kubeconfig);
         let modified = file.metadata().and_then(|file| file.modified()).ok();
         let client = match self.cached.take() {

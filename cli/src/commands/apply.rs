@@ -1,9 +1,11 @@
 //! `two-node-ha apply`: brings this node and the cluster in line with the configuration.
 
 mod growth;
+pub(super) mod storage;
 mod witness;
 
 use std::fmt::Write as _;
+use std::path::PathBuf;
 use std::process::ExitCode;
 use std::time::{Duration, SystemTime};
 
@@ -27,8 +29,9 @@ use crate::setup::file::{self, State, Wanted};
 use crate::setup::rendered::secret;
 use crate::setup::{change, forwarder};
 use crate::site::Site;
+use crate::tasks::Overwrite;
 use crate::{exit, pair};
-use growth::Outcome;
+pub(super) use growth::Outcome;
 
 /// Apply the configuration to this node and the cluster.
 ///
@@ -40,6 +43,8 @@ use growth::Outcome;
 /// A witness is added, changed or removed on both nodes at once, with a login by ssh on the other node and on the witness.
 ///
 /// The volume grows to a larger volume.size, or to backing devices that were extended, also on both nodes at once.
+///
+/// So does the storage for applications, which is also added that way.
 ///
 /// Exits with 0 when all is as it should be, with 3 when something is left to do.
 #[derive(Debug, Clone, clap::Args)]
@@ -55,6 +60,9 @@ pub struct Args {
     /// Also make changes for which Pacemaker restarts the volume or the voter
     #[arg(long)]
     interrupt: bool,
+    /// Overwrite the backing device or file of a new storage there, even if it holds data
+    #[arg(long, value_name = "NODE:PATH")]
+    overwrite: Vec<Overwrite>,
     #[command(flatten)]
     selection: Selection,
 }
@@ -99,9 +107,21 @@ pub(super) fn go(args: &Args, this: &ThisNode, bytes: &[u8]) -> Result<bool, Fai
     if args.renew_witness && site.config.witness.is_none() {
         return Err(format!("nothing was applied: {PATH} has no [witness]").into());
     }
-    let volume = &site.config.volume;
-    growth::check_size(&site.paths, volume)?;
-    let grow = || growth::apply(&args.options, this, volume);
+    storage::check_unchanged(site)?;
+    site.config
+        .volumes()
+        .try_for_each(|volume| growth::check_size(&site.paths, volume))?;
+    let added = storage::add(&args.options, this, &args.overwrite)?;
+    if added == Outcome::Left {
+        return Ok(false);
+    }
+    let grow = || {
+        site.config.volumes().try_fold(added, |so_far, volume| {
+            let outcome =
+                growth::apply(&args.options, this, volume).map_err(|why| volume.reword(&why));
+            outcome.map(|outcome| so_far.max(outcome))
+        })
+    };
     if args.renew_witness || crate::setup::witness::is_unapplied(&site.config, &site.paths) {
         // The witness first: a growth restarts the agents with the new configuration.
         let is_changed = witness::change(args, this)?;
@@ -120,6 +140,14 @@ fn change_this_node(
         .then(|| pair::lock(&site.paths))
         .transpose()?;
     let work = Work::find(site, bytes, args.interrupt)?;
+    if work.former_storage.is_some() && !work.left.is_empty() {
+        // An agent without the table would leave a storage that still runs to itself.
+        return Err(format!(
+            "nothing was applied, because the storage cannot be taken out: {}",
+            work.left.join("\n")
+        )
+        .into());
+    }
     out!("{}", work.describe(&site.config));
     if let Some(lacking) = secret::lacking(&site.config, &site.paths) {
         errln!("warning: {lacking}");
@@ -167,6 +195,8 @@ struct Work {
     agent: bool,
     /// The forwarder runs with the addresses of an earlier configuration.
     forwarder: bool,
+    /// The resource file of a storage that the agent still has, and the configuration no longer.
+    former_storage: Option<PathBuf>,
     /// Both nodes are in the cluster.
     joined: bool,
     /// The desired Pacemaker configuration, as CIB XML.
@@ -200,6 +230,10 @@ impl Work {
             // `bytes` is empty with `--config FILE`. The agent does not read that file, so it needs no restart.
             agent: !bytes.is_empty() && accepted.as_ref().is_some_and(|accepted| accepted != bytes),
             forwarder: !bytes.is_empty() && forwarder::is_outdated(&site.runner, paths, config),
+            former_storage: storage::accepted(site)
+                .filter(|_| config.storage.is_none())
+                .and_then(|before| file::of_storage(&before, paths, None))
+                .map(|file| paths.at(&file.path)),
             joined: true,
             xml: cluster::wanted(config, paths),
             cluster: None,
@@ -223,7 +257,14 @@ impl Work {
                      this again"
                 ));
             }
-            ClusterState::New => work.cluster = Some(Load::First),
+            ClusterState::New => {
+                // The storage is added to a pair that runs.
+                work.xml = cluster::wanted(&config.without_storage(), paths);
+                work.cluster = Some(Load::First);
+            }
+            ClusterState::Drift(change) if storage::is_added_by(&change) => work
+                .left
+                .push("the storage is not set up yet: run this again".into()),
             ClusterState::Drift(change) => work.change(change, interrupt),
         }
         Ok(work)
@@ -234,7 +275,7 @@ impl Work {
         let disturbing: Vec<_> = change.drifts.iter().filter(|d| d.restarts).collect();
         if !disturbing.is_empty() && !interrupt {
             self.left.push(format!(
-                "this change makes Pacemaker restart resources that the datastore depends on, so it was skipped; \
+                "this change makes Pacemaker restart resources that the datastore or the storage depends on, so it was skipped; \
                  `two-node-ha apply --interrupt` does it:\n{}",
                 lines(disturbing)
             ));
@@ -320,6 +361,18 @@ impl Work {
                 &Call::new("systemctl", RESTART_OF_THE_AGENT).args(words),
             )
         };
+        let mut cluster = self.cluster.as_ref();
+        if let Some(file) = &self.former_storage {
+            // While the agent still ends the pods.
+            if let Some(Load::Change(shown)) =
+                cluster.take_if(|load| matches!(load, Load::Change(_)))
+            {
+                change::make(runner, config, &self.xml, shown)?;
+            }
+            file::take_back(file)?;
+            file::take_back(&paths.storage_added())?;
+            outln!("the storage is taken out, and its data stays");
+        }
         if self.agent || self.forwarder {
             systemctl(&["daemon-reload"])?;
         }
@@ -331,7 +384,7 @@ impl Work {
             systemctl(&["restart", "two-node-ha-k8s.service"])?;
             outln!("two-node-ha-k8s.service: restarted; that moves and stops nothing");
         }
-        match &self.cluster {
+        match cluster {
             None => {}
             Some(Load::Change(shown)) => {
                 change::make(runner, config, &self.xml, shown)?;

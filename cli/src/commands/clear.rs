@@ -4,7 +4,7 @@ use std::process::ExitCode;
 use std::time::Duration;
 
 use two_node_ha_command::{Call, Exit, Runner, describe_error};
-use two_node_ha_config::Config;
+use two_node_ha_config::{Config, Storage};
 
 use crate::config_file::{Selection, site};
 use crate::failure::Failure;
@@ -39,10 +39,15 @@ pub(super) fn go(site: &Site) -> Result<(), Failure> {
 /// Clears constraints before failures, so that a resource is tried on the right node.
 fn forget(config: &Config, runner: &dyn Runner) -> Result<(), String> {
     let names = &config.pacemaker;
-    let addresses: Vec<_> = config
+    let storage = config
+        .storage
+        .iter()
+        .flat_map(|_| [Storage::CLONE.to_owned(), Storage::ROLE.to_owned()]);
+    let followers: Vec<_> = config
         .addresses
         .iter()
         .map(|address| address.resource())
+        .chain(storage)
         .collect();
     for what in ["--clear", "--cleanup"] {
         for resource in [
@@ -51,7 +56,7 @@ fn forget(config: &Config, runner: &dyn Runner) -> Result<(), String> {
             &names.failover_resource,
         ]
         .into_iter()
-        .chain(&addresses)
+        .chain(&followers)
         {
             let call = Call::new("crm_resource", COMMAND).args([what, "--resource", resource]);
             let output = runner.run(&call).map_err(|error| describe_error(&error))?;

@@ -4,6 +4,7 @@ use std::process::ExitCode;
 
 use two_node_ha_config::{Config, Database, PATH};
 
+use super::apply::{Outcome, storage};
 use super::pair;
 use super::remove::guards::require_plain_service;
 use crate::exit;
@@ -57,6 +58,22 @@ fn this_node() -> Result<ThisNode, Failure> {
 
 /// Runs `init`. Returns whether both nodes are set up afterwards.
 pub(super) fn go(args: &Args, this: &ThisNode) -> Result<bool, Failure> {
+    let storage = this.site.config.storage.as_ref();
+    let (of_storage, overwrite): (Vec<_>, _) = args
+        .overwrite
+        .iter()
+        .cloned()
+        .partition(|one| storage.is_some_and(|own| one.path == own.volume.backing.path()));
+    Ok(set_pair_up(
+        &Args {
+            overwrite,
+            ..args.clone()
+        },
+        this,
+    )? && storage::add(&args.options, this, &of_storage)? != Outcome::Left)
+}
+
+fn set_pair_up(args: &Args, this: &ThisNode) -> Result<bool, Failure> {
     let config = &this.site.config;
     let pair = this.meet(args.options.ssh.as_deref())?;
     let nodes = pair.nodes();

@@ -12,8 +12,10 @@ use two_node_ha_planner::observation::{Asked, Drbd, Promotion};
 use two_node_ha_planner::plan::configuration;
 use two_node_ha_planner::record::Trust;
 
+use super::until_both::until_both;
 use crate::config_file::{Selection, site};
 use crate::failure::Failure;
+use crate::health::picture_of;
 use crate::output::finished;
 use crate::pair;
 use crate::site::{Site, changes};
@@ -59,6 +61,10 @@ pub(super) fn to(site: &Site, target: &str, within: Duration) -> Result<(), Fail
     if let Some(refused) = now.configured_apart.or(now.doubted) {
         return Err(refused.into());
     }
+    let has_storage = site.config.storage.is_some()
+        && picture_of(site)
+            .may_move_storage(target)
+            .map_err(|why| format!("nothing was moved: {why}"))?;
     match site.etcd_skew() {
         Ok(Some(skew)) if skew.shuts_out(target) => {
             return Err(format!("nothing was moved: {}. {}", skew.what, skew.remedy).into());
@@ -93,6 +99,12 @@ pub(super) fn to(site: &Site, target: &str, within: Duration) -> Result<(), Fail
     waited?;
     cleared?;
     outln!("{target} is the voter");
+    if has_storage {
+        until_both(site, wait::left(deadline), |pair| {
+            pair.other(&other.name).serves_storage()
+        })?;
+        outln!("{target} has the storage mounted");
+    }
     Ok(())
 }
 

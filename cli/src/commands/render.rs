@@ -49,6 +49,9 @@ enum Component {
         /// has, if it does not know.
         #[arg(long, value_enum, default_value_t = Drbd::Auto)]
         drbd: Drbd,
+        /// The resource of the storage for applications.
+        #[arg(long)]
+        storage: bool,
     },
     /// Print /etc/corosync/corosync.conf.
     Corosync,
@@ -117,7 +120,15 @@ fn rendered(args: &Args) -> Result<String, Failure> {
         }
     }
     let (text, holds) = match args.component {
-        Component::Drbd { drbd: which } => {
+        Component::Drbd {
+            drbd: which,
+            storage,
+        } => {
+            if storage {
+                c = c
+                    .for_storage()
+                    .ok_or("the configuration has no [storage]")?;
+            }
             let generation = match which {
                 Drbd::V84 => Some(Generation::V84),
                 Drbd::V9 => Some(Generation::V9),

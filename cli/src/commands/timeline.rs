@@ -6,11 +6,13 @@ use std::time::Duration;
 
 use serde_json::json;
 use two_node_ha_command::{Call, Runner, System};
+use two_node_ha_config::Storage;
 use two_node_ha_copies::time;
 use two_node_ha_disk::atomic::replace_with_mode;
 use two_node_ha_node::Paths;
 use two_node_ha_timeline::{ANCHOR, FIELDS, Record, Takeover, picture, rebuild, senders, text};
 
+use crate::config_file::{Selection, site};
 use crate::failure::Failure;
 use crate::output::{self, finished};
 use crate::pair::RemoteJournal;
@@ -101,6 +103,9 @@ fn began(takeover: &Takeover) -> String {
 /// The last takeover, or all takeovers after `since`, in chronological order.
 fn takeovers(journals: &[Journal], since: Option<&str>) -> Result<Vec<Takeover>, String> {
     let mut takeovers = Vec::new();
+    let storage = site(&Selection::default())
+        .ok()
+        .and_then(|site| site.config.storage);
     for own in journals {
         // In the journal's order, which holds whatever the clock has done.
         let mut begun = read(own, &begun(since))?;
@@ -117,6 +122,7 @@ fn takeovers(journals: &[Journal], since: Option<&str>) -> Result<Vec<Takeover>,
             for other in journals.iter().filter(|other| !std::ptr::eq(*other, own)) {
                 records.extend(read(other, &around(anchor))?);
             }
+            records.retain(|record| !storage.iter().any(|own| is_about(own, &record.message)));
             let takeover = rebuild(anchor, &records);
             last = Some((
                 &anchor.boot,
@@ -132,6 +138,17 @@ fn takeovers(journals: &[Journal], since: Option<&str>) -> Result<Vec<Takeover>,
         takeovers.drain(..takeovers.len().saturating_sub(1));
     }
     Ok(takeovers)
+}
+
+/// Whether the kernel or Pacemaker speaks of the storage, in the words that they have for the datastore's volume.
+fn is_about(storage: &Storage, message: &str) -> bool {
+    let (device, resource) = (
+        format!("drbd{}", storage.volume.minor),
+        &storage.volume.resource,
+    );
+    let mut words = message.split([' ', ':', '(', ')', '/']);
+    words.clone().take(2).eq(["drbd", resource])
+        || words.any(|word| [&device, Storage::DRBD, Storage::ROLE].contains(&word))
 }
 
 /// The records before and after one. journalctl finds none by their time once the clock has been set back.
@@ -226,5 +243,20 @@ mod tests {
         ];
         assert_eq!(begun(None), anchor);
         assert_eq!(begun(Some("-2d")), [&anchor[..], &["--since=-2d"]].concat());
+    }
+
+    #[test]
+    fn the_storage_is_no_part_of_a_takeover() {
+        let storage = two_node_ha_planner::world::storage().unwrap();
+        for text in [
+            "block drbd1: role( Secondary -> Primary )",
+            "drbd r1: conn(",
+            "XFS (drbd1): Unmounting",
+        ] {
+            assert!(
+                is_about(&storage, text) && !is_about(&storage, &text.replace('1', "10")),
+                "{text}"
+            );
+        }
     }
 }

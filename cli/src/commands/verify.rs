@@ -14,7 +14,7 @@ use two_node_ha_host::wait::{self, Printed};
 use two_node_ha_protocol::control::Status;
 
 use super::copies::progress::Bar;
-use crate::config_file::{Selection, site};
+use crate::config_file::VolumeSelection;
 use crate::exit;
 use crate::failure::Failure;
 use crate::output::failed;
@@ -23,7 +23,7 @@ use crate::site::Site;
 /// Compare the two copies of the volume, while the cluster runs
 ///
 /// DRBD does it, within the rates of a resync, and it takes as long as reading both disks. Either node can start it.
-/// Exit 0 when the copies are the same, 3 when they differ.
+/// With [storage], both volumes are compared. Exit 0 when the copies are the same, 3 when they differ.
 #[derive(Debug, Clone, clap::Args)]
 pub struct Args {
     /// Copy the differing blocks from this node, which must be the voter, to the other
@@ -39,7 +39,7 @@ pub struct Args {
     #[arg(long)]
     scheduled: bool,
     #[command(flatten)]
-    selection: Selection,
+    selection: VolumeSelection,
 }
 
 /// How long a command of DRBD's may take.
@@ -54,25 +54,38 @@ const PATIENCE: Duration = Duration::from_secs(24 * 3600);
 const NEXT_TRY: Duration = Duration::from_secs(300);
 
 pub fn run(args: &Args) -> ExitCode {
-    let done = site(&args.selection).and_then(|site| match args {
-        Args { trust: true, .. } => trust(&site, args.yes),
-        Args { mend: true, .. } => mend(&site),
-        Args {
-            scheduled: true, ..
-        } => when_possible(&site),
-        _ => compare(&site).map_err(|stopped| stopped.why),
-    });
-    match done {
-        Ok(Found { text, differ }) => {
-            out!("{text}");
-            if differ {
-                exit::DIFFERENT.into()
-            } else {
-                ExitCode::SUCCESS
-            }
-        }
+    match args
+        .selection
+        .site()
+        .and_then(|site| go_through_volumes(args, &site))
+    {
+        Ok(true) => exit::DIFFERENT.into(),
+        Ok(false) => ExitCode::SUCCESS,
         Err(failure) => failed(failure),
     }
+}
+
+/// Returns whether any copies differ.
+fn go_through_volumes(args: &Args, site: &Site) -> Result<bool, Failure> {
+    let storage = site
+        .for_storage()
+        .ok()
+        .filter(|_| !args.trust && !args.mend);
+    let mut differ = false;
+    for site in [site].into_iter().chain(&storage) {
+        let found = match args {
+            Args { trust: true, .. } => trust(site, args.yes),
+            Args { mend: true, .. } => mend(site),
+            Args {
+                scheduled: true, ..
+            } => when_possible(site),
+            _ => compare(site).map_err(|stopped| stopped.why),
+        };
+        let found = found.map_err(|why| why.about(&site.config.volume))?;
+        out!("{}", site.config.volume.reword(&found.text));
+        differ |= found.differ;
+    }
+    Ok(differ)
 }
 
 /// What is printed, and whether the copies differ.

@@ -17,6 +17,7 @@ mod real_time;
 mod secrets;
 mod setup;
 mod software;
+mod storage;
 mod witness;
 mod workloads;
 
@@ -149,6 +150,8 @@ pub const SNAP: &str = "k8s snap";
 /// The check of the datastore that the snap has set up.
 pub const DATASTORE: &str = "datastore";
 
+/// The check of what a node needs for the storage.
+pub const STORAGE: &str = "storage";
 /// The check of what a node needs for a witness.
 pub const WITNESS: &str = "witness";
 
@@ -174,6 +177,7 @@ pub fn preflight(config: &Config, paths: &Paths, runner: &dyn Runner) -> Vec<Lac
     let all = machine::examine(&node).into_iter();
     let bad = all
         .chain(witness::check_machine(&node))
+        .chain(storage::check_programs(&node))
         .filter(|found| found.grade == Grade::Bad);
     bad.map(|found| {
         let remedy = found.remedy.unwrap_or_default();
@@ -221,6 +225,7 @@ pub fn examine(node: &Node<'_>) -> Vec<Finding> {
     all.extend(cluster::examine(node));
     all.extend(etcd::running(node));
     all.extend(workloads::examine(node));
+    all.extend(storage::examine(node));
     all.extend(address::examine(node));
     all
 }

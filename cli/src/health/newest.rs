@@ -23,7 +23,7 @@ impl PairStatus {
             .newest()
             .can_do_without(usize::from(self.me().name != name))
         {
-            return Ok(());
+            return self.require_storage_beside(name);
         }
         Err(format!(
             "{name} may have the only current copy of the volume: {} is not known to have every write on its own disk. \

@@ -8,8 +8,8 @@ use two_node_ha_planner::State;
 use two_node_ha_planner::condition::{Condition, Kind, Severity};
 
 use super::conditions::{
-    CANNOT_FENCE, ETCD_VERSION_UNKNOWN, FENCING_OFF, OLDER_ETCD, UNFENCED, WITNESS_AWAY,
-    WITNESS_UNAPPLIED,
+    CANNOT_FENCE, ETCD_VERSION_UNKNOWN, FENCING_OFF, OF_STORAGE, OLDER_ETCD, UNFENCED,
+    WITNESS_AWAY, WITNESS_UNAPPLIED,
 };
 use super::picture::{Node, PairStatus};
 
@@ -79,6 +79,11 @@ impl PairStatus {
         self.is_well_but_for(&ALLOW_PLANNED_WORK)
     }
 
+    /// The same, whatever the state of the storage.
+    pub fn has_spare_for_datastore(&self) -> bool {
+        self.is_well_but_for(&[&ALLOW_PLANNED_WORK[..], &OF_STORAGE].concat())
+    }
+
     /// Whether there is a spare, or will be once it has the voter's version of etcd.
     pub fn has_spare_but_for_versions(&self) -> bool {
         self.is_well_but_for(
@@ -121,6 +126,10 @@ impl PairStatus {
             Some((Severity::Blocked, _)) => {
                 format!("{voter} is the voter. {spare} CANNOT TAKE OVER: it is blocked.")
             }
+            Some((Severity::Degraded, worst)) if self.is_well_but_for(&OF_STORAGE) => format!(
+                "{voter} is the voter. {spare} can take over, but NOT THE STORAGE: {}.",
+                worst.headline()
+            ),
             Some((Severity::Degraded, worst)) => {
                 format!(
                     "{voter} is the voter. {spare} CANNOT TAKE OVER: {}.",

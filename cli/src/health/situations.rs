@@ -2,12 +2,13 @@
 
 use std::time::Duration;
 
-use two_node_ha_pacemaker::parse_crm_mon;
+use two_node_ha_pacemaker::{ResourceInstance, parse_crm_mon};
 use two_node_ha_planner::observation::{Mount, Request, Role, Services};
 use two_node_ha_planner::record::Trust;
 use two_node_ha_planner::{State, world};
 use two_node_ha_protocol::control::Status;
 use two_node_ha_protocol::history::{Drill, Kind, Takeover};
+use two_node_ha_protocol::storage::{StorageStatus, Usage};
 
 use super::picture::{Node, PairStatus};
 
@@ -48,6 +49,7 @@ pub fn agents() -> [Status; 2] {
         drills: Vec::new(),
         etcd_version: None,
         room: None,
+        storage: None,
         locked: false,
         workloads: None,
     };
@@ -144,4 +146,31 @@ pub fn late_spare() -> PairStatus {
     picture.nodes[0].status.as_mut().unwrap().drbd.peer_role = Role::Secondary;
     picture.nodes[1].status = Err(super::silence::Silence::NotYet("late".into()));
     picture
+}
+
+/// A healthy pair with a storage, which is then changed. The voter's comes first.
+pub fn with_storage(change: impl FnOnce(&mut [StorageStatus; 2])) -> PairStatus {
+    let mut agents = agents();
+    let mut both = agents.each_ref().map(|status| StorageStatus {
+        drbd: status.drbd.clone(),
+        mount: status.mount.clone(),
+        trust: status.trust.clone(),
+        unconfirmed: false,
+        excluded: false,
+        split_brain: false,
+        out_of_sync_kib: Some(0),
+        usage: status.owner.as_ref().map(|_| Usage::default()),
+    });
+    change(&mut both);
+    let active = both[0].mount == Mount::ReadWrite;
+    [agents[0].storage, agents[1].storage] = both.map(Some);
+    let mut pair = of(agents);
+    pair.config.storage = world::storage();
+    let resources = &mut pair.cluster.as_mut().unwrap().resources;
+    resources.push(ResourceInstance {
+        id: two_node_ha_config::Storage::ROLE.into(),
+        active,
+        ..resources[0].clone()
+    });
+    pair
 }

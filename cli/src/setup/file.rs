@@ -66,6 +66,14 @@ pub fn resource(config: &Config, secret: Option<&str>) -> Wanted {
     }
 }
 
+/// The file for the storage's resource, once the storage was added to this node.
+pub fn of_storage(config: &Config, paths: &Paths, secret: Option<&str>) -> Option<Wanted> {
+    let own = config
+        .for_storage()
+        .filter(|_| paths.storage_added().exists())?;
+    Some(resource(&own, secret))
+}
+
 /// The file for Corosync.
 pub fn corosync(config: &Config) -> Wanted {
     Wanted {
@@ -97,6 +105,7 @@ pub fn of_witness(config: &Config) -> Vec<Wanted> {
 pub fn wanted_with(config: &Config, paths: &Paths, secret: Option<&str>) -> Vec<Wanted> {
     let mut files = vec![resource(config, secret), corosync(config)];
     files.extend(of_witness(config));
+    files.extend(of_storage(config, paths, secret));
     let installed = |path: &&str| paths.at(Path::new(path)).exists();
     if ["/usr/sbin/multipathd", "/sbin/multipathd"]
         .iter()
@@ -204,7 +213,7 @@ fn original(path: &Path) -> PathBuf {
 }
 
 /// Whether this project has written the file, as its first line says.
-fn is_ours(content: &[u8]) -> bool {
+pub fn is_ours(content: &[u8]) -> bool {
     content.starts_with(b"# Written by `two-node-ha ")
 }
 

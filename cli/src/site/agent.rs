@@ -5,6 +5,7 @@ use std::thread;
 use std::time::Duration;
 
 use two_node_ha_command::System;
+use two_node_ha_config::Volume;
 use two_node_ha_host::connection::Connection;
 use two_node_ha_node::Paths;
 use two_node_ha_planner::Decision;
@@ -13,6 +14,7 @@ use two_node_ha_planner::record::Resolution;
 use two_node_ha_planner::split_brain::Side;
 use two_node_ha_planner::split_brain::plan::Step;
 use two_node_ha_protocol::control::{Request, Response, Status};
+use two_node_ha_protocol::storage::Order;
 
 use super::outside::Outside;
 use crate::failure::Failure;
@@ -26,6 +28,7 @@ pub struct Agent<'a> {
     paths: &'a Paths,
     within: Option<Duration>,
     outside: Option<&'a dyn Outside>,
+    about_storage: bool,
 }
 
 impl<'a> Agent<'a> {
@@ -35,12 +38,21 @@ impl<'a> Agent<'a> {
             paths,
             within: None,
             outside: None,
+            about_storage: false,
         }
     }
 
     pub(super) fn through(self, outside: &'a dyn Outside) -> Self {
         Self {
             outside: Some(outside),
+            ..self
+        }
+    }
+
+    /// Has the status and the orders about copies mean this volume.
+    pub(super) fn about(self, volume: &Volume) -> Self {
+        Self {
+            about_storage: volume.is_storage(),
             ..self
         }
     }
@@ -55,6 +67,18 @@ impl<'a> Agent<'a> {
 
     pub fn status(&self) -> Result<Status, Failure> {
         match self.ask(&Request::Status)? {
+            Response::Status(status) if self.about_storage => {
+                let own = status
+                    .storage
+                    .clone()
+                    .ok_or("the agent runs without [storage]: `two-node-ha apply`")?;
+                Ok(Status {
+                    drbd: own.drbd,
+                    mount: own.mount,
+                    trust: own.trust,
+                    ..*status
+                })
+            }
             Response::Status(status) => Ok(*status),
             other => Err(unexpected(&other)),
         }
@@ -102,17 +126,32 @@ impl<'a> Agent<'a> {
 
     /// Asks DRBD to copy the out-of-sync blocks from this node to the peer.
     pub fn mend_copy(&self) -> Result<(), Failure> {
-        self.order(&Request::MendCopy)
+        self.order_for_volume(Request::MendCopy, Order::MendCopy)
     }
 
     /// Tells the agent to accept this node's copy as it is.
     pub fn trust_copy(&self) -> Result<(), Failure> {
-        self.order(&Request::TrustCopy)
+        self.order_for_volume(Request::TrustCopy, Order::TrustCopy)
     }
 
     /// Has the agent check at once whether the peer's pods may move.
     pub fn check_workloads(&self) -> Result<(), Failure> {
         self.order(&Request::CheckWorkloads)
+    }
+
+    /// Waits until the pods with claims have ended on this node.
+    pub fn end_pods(&self) -> Result<(), Failure> {
+        self.order(&Request::Storage {
+            order: Order::EndPods,
+        })
+    }
+
+    fn order_for_volume(&self, request: Request, order: Order) -> Result<(), Failure> {
+        self.order(&if self.about_storage {
+            Request::Storage { order }
+        } else {
+            request
+        })
     }
 
     fn order(&self, request: &Request) -> Result<(), Failure> {

@@ -73,7 +73,10 @@ impl Replica {
 
 impl Node<'_> {
     pub(super) fn grow(&self, resource: &str, growth: Growth) -> Result<Measured, String> {
-        let volume = Some(&self.config.volume).filter(|volume| volume.resource == resource);
+        let volume = self
+            .config
+            .volumes()
+            .find(|volume| volume.resource == resource);
         let volume = volume.ok_or_else(|| format!("the configuration has no volume {resource}"))?;
         let before = self.measure(volume)?;
         let host = loopdev::Host::rooted(self.paths.root());
@@ -129,7 +132,7 @@ impl Node<'_> {
             let now = self.measure(volume)?;
             if now.sizes.file_system.is_none() && now.replica == Replica::Equal {
                 // The primary has yet to be resized, and must be connected then.
-                Postponed::new(&self.paths.run())
+                Postponed::new(&self.paths.for_volume(volume).run_of_volume())
                     .exempt_next()
                     .map_err(|error| error.to_string())?;
             }

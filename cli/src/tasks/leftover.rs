@@ -20,7 +20,7 @@ impl Node<'_> {
     pub(super) fn wipe(&self) -> Result<(), String> {
         let is_plain =
             |database| links::leads(self.paths, self.config, database) == LinkTarget::Directory;
-        if !self.config.k8s.databases().all(is_plain) {
+        if !self.config.volume.is_storage() && !self.config.k8s.databases().all(is_plain) {
             return Err(
                 "its databases have moved meanwhile, so its copy of the volume is not emptied"
                     .into(),

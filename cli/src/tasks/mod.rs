@@ -16,6 +16,7 @@ mod protocol;
 mod readdressing;
 mod source_address;
 mod state;
+mod storage;
 mod volume;
 mod witness;
 

@@ -54,7 +54,7 @@ pub fn answer(
 }
 
 impl Node<'_> {
-    fn take(&self, task: &Task) -> Result<Answer, String> {
+    pub(super) fn take(&self, task: &Task) -> Result<Answer, String> {
         let (config, paths, runner) = (self.config, self.paths, self.runner);
         let resource = config.volume.resource.as_str();
         match task {
@@ -93,6 +93,8 @@ impl Node<'_> {
             Task::Up if self.drbd()?.is_some() => self.run("drbdadm", &["adjust", resource])?,
             Task::Up => self.run("drbdadm", &["up", resource])?,
             Task::Adjust => self.adjust()?,
+            Task::ForStorage(task) => return self.with_storage(|node| node.take(task)),
+            Task::StorageFiles => self.with_storage(|node| node.write_storage_files())?,
             Task::Replication => return self.replication(),
             Task::Equal { nothing_to_copy } => self.equal(*nothing_to_copy)?,
             Task::FileSystem => {

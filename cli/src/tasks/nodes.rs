@@ -66,6 +66,17 @@ impl<'a> Nodes<'a> {
         self.ask(1 - from, &Task::Secret(Some(secret))).map(drop)
     }
 
+    /// Makes a node's backing device. A copy that DRBD has on it stays, unless it is to be overwritten.
+    pub fn make_empty_copy(&self, which: usize, overwrite: bool) -> Result<(), String> {
+        let Answer::Backing(made) = self.ask(which, &Task::Backing { overwrite })? else {
+            return Err(self.nonsense(which));
+        };
+        if overwrite && made.drbd.is_some_and(|copy| !copy.just_created) {
+            self.ask(which, &Task::ForgetCopy)?;
+        }
+        Ok(())
+    }
+
     /// Has the voter let the other node join Kubernetes.
     pub fn join(&self, voter: usize, options: &str) -> Result<(), String> {
         let token = self.text(voter, &Task::JoinToken)?;

@@ -68,6 +68,10 @@ pub enum Task {
     FileSystem,
     /// Grow one layer of the volume that is this resource of DRBD.
     Grow { resource: String, growth: Growth },
+    /// Do this with the storage in the place of the volume.
+    ForStorage(Box<Task>),
+    /// Write the storage's resource file, and make its mount point and its units.
+    StorageFiles,
     /// Stop DRBD, which Pacemaker starts from here on.
     Down,
     /// Start the agent.

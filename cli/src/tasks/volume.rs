@@ -25,10 +25,17 @@ impl Node<'_> {
         if file.state(self.paths)? != State::Right {
             file.write(self.paths)?;
         }
-        match self.drbd()? {
-            Some(_) => self.run("drbdadm", &["adjust", &self.config.volume.resource]),
-            None => Ok(()),
+        if self.drbd()?.is_some() {
+            self.run("drbdadm", &["adjust", &self.config.volume.resource])?;
         }
+        if let Some(file) = file::of_storage(self.config, self.paths, secret.as_deref()) {
+            file.write(self.paths)?;
+            // A storage without its disk must not stop work on the datastore (V2). The status shows what follows.
+            if let Err(why) = self.with_storage(|node| node.adjust()) {
+                errln!("warning: {why}");
+            }
+        }
+        Ok(())
     }
 
     /// The backing file or device of DRBD.
@@ -85,7 +92,7 @@ impl Node<'_> {
         let seen = live::drbd(self.runner, self.config);
         Ok(Answer::Replication {
             // A resync is postponed only once the peer was reached.
-            connected: seen.connected || Postponed::new(&self.paths.run()).is_under_way(),
+            connected: seen.connected || Postponed::new(&self.paths.run_of_volume()).is_under_way(),
             equal: seen.equal,
             done: self.drbd()?.and_then(|resource| resource.resync_done()),
             summary: seen.summary,

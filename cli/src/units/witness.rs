@@ -37,12 +37,13 @@ pub fn run(command: &Command) -> ExitCode {
     match command {
         Command::Watchdog { device } => finished(link(&Paths::from_env(), device.as_deref())),
         Command::Doubt(selection) => {
-            let resource = site(selection).map(|site| site.config.volume.resource.clone());
-            finished(doubt(
-                &Paths::from_env(),
-                &System::new(),
-                resource.ok().as_deref(),
-            ))
+            let (paths, runner) = (Paths::from_env(), &System::new());
+            finished(match site(selection) {
+                Ok(site) => site.config.volumes().try_for_each(|volume| {
+                    doubt(&paths.for_volume(volume), runner, Some(&volume.resource))
+                }),
+                Err(_) => doubt(&paths, runner, None),
+            })
         }
         Command::Rejoin => {
             while without_witness::end(&System::new()) != Ok(true) {
@@ -74,7 +75,7 @@ fn link(paths: &Paths, device: Option<&Path>) -> Result<(), Failure> {
 
 /// DRBD counts as up unless it is known to be down.
 fn doubt(paths: &Paths, runner: &dyn Runner, resource: Option<&str>) -> Result<(), Failure> {
-    let unconfirmed = Unconfirmed::new(&paths.run());
+    let unconfirmed = Unconfirmed::new(&paths.run_of_volume());
     unconfirmed.enable()?;
     let is_down = |name| query::now(runner).is_ok_and(|state| state.resource(name).is_none());
     if !resource.is_some_and(is_down) {

@@ -14,6 +14,7 @@ mod golden;
 mod report;
 mod scheduler;
 mod shell;
+mod storage;
 mod witness;
 
 use std::path::{Path, PathBuf};
@@ -34,7 +35,7 @@ fn cases() -> Vec<(String, PathBuf)> {
         }
     }
     all.sort();
-    assert_eq!(all.len(), 5);
+    assert_eq!(all.len(), 6);
     all
 }
 

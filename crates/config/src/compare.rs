@@ -13,6 +13,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::parse::REMOUNT_RO_ON_ERROR;
 use crate::schema::{Backing, Config};
+use crate::storage::Storage;
 use crate::units::{format_duration, format_size};
 use crate::witness::Witness;
 
@@ -48,6 +49,7 @@ pub fn facts(config: &Config) -> Facts {
     agents(&mut facts, config);
     application(&mut facts, config);
     upkeep(&mut facts, config);
+    storage(&mut facts, config);
     facts.0
 }
 
@@ -258,6 +260,35 @@ fn witness(facts: &mut Collected, config: &Config) {
     put("witness.watchdog", |w| {
         optional(w.watchdog.as_ref(), |path| path.display().to_string())
     });
+}
+
+fn storage(facts: &mut Collected, config: &Config) {
+    let mut put = |key, words: fn(&Storage) -> String| {
+        facts.put(key, optional(config.storage.as_ref(), words));
+    };
+    put("storage.backing_file", |s| {
+        optional(s.volume.backing.size(), |_| {
+            s.volume.backing.path().display().to_string()
+        })
+    });
+    put("storage.backing_device", |s| {
+        s.volume.backing.device().display().to_string()
+    });
+    put("storage.size", |s| {
+        optional(s.volume.backing.size(), format_size)
+    });
+    put("storage.resource", |s| s.volume.resource.clone());
+    put("storage.device", |s| s.volume.device.display().to_string());
+    put("storage.port", |s| s.port.to_string());
+    put("storage.mount_point", |s| {
+        s.volume.mount_point.display().to_string()
+    });
+    put("storage.class", |s| s.class.clone());
+    put("storage.default_class", |s| s.default_class.to_string());
+    put("storage.reclaim", |s| {
+        if s.deletes { "delete" } else { "retain" }.into()
+    });
+    put("storage.stop_timeout", |s| format_duration(s.stop_timeout));
 }
 
 fn k8s(facts: &mut Collected, config: &Config) {

@@ -17,7 +17,7 @@ use crate::schema::{
 };
 use crate::source::Source;
 use crate::upkeep::Schedule;
-use crate::{application, k8s, names, rules, syntax, upkeep, witness};
+use crate::{application, k8s, names, rules, storage, syntax, upkeep, witness};
 
 /// Must be above Corosync's `join`, which is 50 ms.
 const MIN_CONSENSUS: Duration = Duration::from_millis(100);
@@ -131,6 +131,7 @@ pub(crate) fn build<'t>(
     let addresses = application::addresses(r, root);
     let backup = upkeep::backup(r, root);
     let notify = upkeep::notify(r, root);
+    let storage = storage::read(r, root, &volume);
 
     let mut config = Config {
         cluster,
@@ -151,6 +152,7 @@ pub(crate) fn build<'t>(
         addresses,
         backup,
         notify,
+        storage,
     };
     // The cross-key rules need all values, and a line with a syntax error may hide one.
     if r.is_all_toml() {
@@ -231,6 +233,7 @@ fn volume(r: &mut Reader<'_>, s: &Section<'_>) -> Volume {
             .texts(s, "mount_options", names::mount_option)
             .unwrap_or_else(|| mount_options(&fstype)),
         fstype,
+        follows: None,
     }
 }
 

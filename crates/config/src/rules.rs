@@ -8,6 +8,7 @@ pub(crate) mod host;
 mod lasting;
 pub(crate) mod network;
 mod paths;
+pub(crate) mod storage;
 mod times;
 mod witness;
 
@@ -28,6 +29,7 @@ pub(crate) fn check(r: &mut Reader<'_>, c: &Config) {
     fencing(r, c);
     devices::check(r, c);
     witness::check(r, c);
+    storage::check(r, c);
     services(r, c);
     losses(r, c);
     resync_rates(r, c);

@@ -11,6 +11,7 @@ use std::time::Duration;
 use crate::application::{FloatingAddress, Workloads};
 use crate::database::Database;
 use crate::distribution::Distribution;
+use crate::storage::Storage;
 use crate::upkeep::{Backup, Notify, Schedule};
 use crate::witness::Witness;
 
@@ -73,6 +74,8 @@ pub struct Config {
     pub backup: Backup,
     /// `[notify]`
     pub notify: Notify,
+    /// `[storage]`
+    pub storage: Option<Storage>,
 }
 
 /// `[cluster]`: settings shared by both nodes.
@@ -177,6 +180,8 @@ pub struct Volume {
     pub fstype: String,
     /// Options for the mount. Default: nosuid, nodev, noexec, and errors=remount-ro with ext4.
     pub mount_options: Vec<String>,
+    /// In the storage: the DRBD resource of the datastore.
+    pub follows: Option<String>,
 }
 
 /// DRBD's action after a split brain, if the number of primaries allows an automatic decision.

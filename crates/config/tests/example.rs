@@ -74,13 +74,18 @@ fn key_lines(key: &Key, index: usize) -> String {
     }
     // Without its table, a default is an example, too.
     let default = key.default.or(key.derived.map(|_| key.example));
-    match (value, default.filter(|_| key.table() != "witness")) {
+    match (
+        value,
+        default.filter(|_| !OFF_BY_DEFAULT.contains(&key.table())),
+    ) {
         (Some(value), _) => out += &format!("{} = {value}\n", key.name()),
         (None, Some(default)) => out += &format!("#{} = {default}\n", key.name()),
         (None, None) => out += &format!("## {} = {}\n", key.name(), key.example),
     }
     out
 }
+
+const OFF_BY_DEFAULT: [&str; 2] = ["witness", "storage"];
 
 fn example() -> String {
     let mut out = HEADER.to_owned();
@@ -92,7 +97,7 @@ fn example() -> String {
             let name = table.name;
             out += &if optional {
                 format!("## [[{name}]]\n")
-            } else if name == "witness" {
+            } else if OFF_BY_DEFAULT.contains(&name) {
                 format!("## [{name}]\n")
             } else if table.array {
                 format!("{}[[{name}]]\n", if index > 0 { "\n" } else { "" })

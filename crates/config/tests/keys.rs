@@ -30,6 +30,7 @@ fn base() -> Vec<Part<'static>> {
         ),
         part("address", &[("ip", "10.0.0.100/24")]),
         part("witness", &[("address", "10.0.0.200")]),
+        part("storage", &[("backing_file", "/opt/y"), ("size", "1GiB")]),
     ]
 }
 
@@ -57,8 +58,10 @@ fn with(key: &Key, value: String) -> String {
     }
     for (name, keys) in &mut parts {
         if *name == key.table() {
-            let rival = key.path == "volume.backing_device";
-            keys.retain(|(k, _)| *k != key.name() && !(rival && *k == "backing_file"));
+            let rival = key.name() == "backing_device";
+            keys.retain(|(k, _)| {
+                *k != key.name() && !(rival && ["backing_file", "size"].contains(k))
+            });
             keys.push((key.name(), value));
             break;
         }
@@ -78,7 +81,7 @@ fn other(key: &Key) -> String {
         "node.name" => return "\"haone\"".into(),
         "fencing.device.node" => return "\"haone\"".into(),
         "fencing.device.params" => return "{ ip = \"10.0.9.1\" }".into(),
-        "volume.device" => return "\"/dev/drbd3\"".into(),
+        "volume.device" | "storage.device" => return "\"/dev/drbd3\"".into(),
         "volume.loop_symlink" => return "\"/dev/other\"".into(),
         "k8s.services" => return "[\"k8s-dqlite\", \"k8sd\"]".into(),
         "k8s.datastore_services" => return "[\"k8sd\", \"k8s-dqlite\", \"kubelet\"]".into(),
@@ -112,7 +115,7 @@ fn other(key: &Key) -> String {
         }
         Kind::Size => "\"512MiB\"".into(),
         Kind::Path => {
-            if key.path == "volume.backing_device" {
+            if key.name() == "backing_device" {
                 "\"/dev/vg0/other\"".into()
             } else {
                 "\"/opt/other/x\"".into()
@@ -193,6 +196,23 @@ fn every_field_of_the_schema_has_a_key_and_the_reverse() {
                 .replace("volume.backing.symlink", "volume.loop_symlink")
                 .replace("volume.backing.size", "volume.size")
                 .replace("volume.backing.direct_io", "volume.direct_io")
+                .replace("storage.volume.", "storage.")
+                .replace("storage.deletes", "storage.reclaim")
+        })
+        // What a volume has, and is fixed for the storage.
+        .filter(|f| {
+            !f.ends_with(".follows")
+                && ![
+                    "volume",
+                    "minor",
+                    "backing",
+                    "loop_symlink",
+                    "direct_io",
+                    "fstype",
+                    "mount_options",
+                ]
+                .iter()
+                .any(|name| *f == format!("storage.{name}"))
         })
         .filter(|f| f.contains('.'))
         // The values of a distribution are no keys.
@@ -202,7 +222,7 @@ fn every_field_of_the_schema_has_a_key_and_the_reverse() {
         .collect();
     let mut keys: BTreeSet<String> = KEYS.iter().map(|k| k.path.to_owned()).collect();
     // This key is the other variant of the backing.
-    assert!(keys.remove("volume.backing_device"));
+    assert!(keys.remove("volume.backing_device") && keys.remove("storage.backing_device"));
     assert_eq!(fields, keys);
 }
 

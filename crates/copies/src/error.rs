@@ -61,6 +61,9 @@ pub enum Refused {
     /// Copies are disabled by `hooks.copies = 0`.
     #[error("copies are turned off (hooks.copies = 0)")]
     TurnedOff,
+    /// The storage is too large to be read before each resync.
+    #[error("no copy is kept, because its disk has neither reflinks nor LVM snapshots")]
+    NoSnapshot,
     /// Too little space is free.
     #[error(
         "a copy may need {needed}, and can use {free} of {} ({reserve} stay free for other programs); \

@@ -68,6 +68,8 @@ pub struct Copies {
     backing: PathBuf,
     /// How many copies from before a resync are kept; 0 disables copies.
     keep: u32,
+    /// Whether only a reflink or a snapshot is tried before a resync.
+    only_snapshots: bool,
     /// Root directory for all paths; tests use another than `/`.
     root: PathBuf,
     runner: Box<dyn Runner>,
@@ -84,6 +86,7 @@ impl Copies {
             dir: rooted(&config.hooks.copy_dir),
             backing: rooted(backing),
             keep: config.hooks.copies,
+            only_snapshots: config.volume.is_storage(),
             root: root.to_owned(),
             runner: Box::new(System::new()),
         }
@@ -112,6 +115,18 @@ impl Copies {
     #[must_use]
     pub fn backing(&self) -> &Path {
         &self.backing
+    }
+
+    /// Whether the backing data is a logical volume, or a file on a kind of file system that has reflinks.
+    #[must_use]
+    pub fn may_have_snapshots(&self) -> bool {
+        use nix::sys::statfs::{BTRFS_SUPER_MAGIC, XFS_SUPER_MAGIC, statfs};
+        match source::Source::open(&self.backing) {
+            Ok(source) if source.device => lvm::is_volume(&self.root, source.rdev),
+            _ => statfs(&self.backing).is_ok_and(|found| {
+                [BTRFS_SUPER_MAGIC, XFS_SUPER_MAGIC].contains(&found.filesystem_type())
+            }),
+        }
     }
 
     /// How many copies from before a resync are kept.

@@ -117,6 +117,9 @@ impl Copies {
             Err(MethodError::Unsupported) => None,
             Err(MethodError::Failed(refused)) => Some(refused),
         };
+        if self.only_snapshots && record.why == CopyReason::BeforeResync {
+            return Err(before.unwrap_or(Refused::NoSnapshot));
+        }
         match (self.sparse(name, source, record, limits, progress), before) {
             (Ok(()), _) => Ok(()),
             // Report the preferred method's error, because the administrator can fix its cause.

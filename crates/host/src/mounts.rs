@@ -4,6 +4,7 @@ use std::io;
 use std::path::Path;
 
 use two_node_ha_config::{Config, Volume};
+use two_node_ha_disk::immutable;
 use two_node_ha_node::Paths;
 use two_node_ha_planner::observation::Mount;
 
@@ -109,6 +110,38 @@ fn unescape(field: &str) -> String {
 /// The mount at the mount point.
 pub fn of_volume(paths: &Paths, config: &Config) -> io::Result<Mount> {
     of(paths, &config.volume)
+}
+
+/// Makes a mount point, and has it immutable while nothing is mounted there: containerd would create a missing
+/// `hostPath` in it (V1).
+pub fn seal(point: &Path) -> Result<(), String> {
+    let seal = || -> io::Result<()> {
+        std::fs::create_dir_all(point)?;
+        if point.canonicalize()? != point {
+            return Err(io::Error::other(
+                "its path has a symbolic link; name the directory itself",
+            ));
+        }
+        // By a descriptor, so that a mount at this moment does not get the flag.
+        let directory = std::fs::File::open(point)?;
+        if rustix::fs::major(rustix::fs::fstat(&directory)?.st_dev) == DRBD_MAJOR {
+            return Ok(());
+        }
+        if std::fs::read_dir(point)?.next().is_some() {
+            return Err(io::Error::other("it is not empty; move its content away"));
+        }
+        immutable::set_on(&directory, point, true)?;
+        if immutable::get(point)? != Some(true) {
+            return Err(io::Error::other("its file system has no such flag"));
+        }
+        directory.sync_all()
+    };
+    seal().map_err(|error| {
+        format!(
+            "making the mount point {} immutable: {error}",
+            point.display()
+        )
+    })
 }
 
 /// The mount at the mount point of any volume.

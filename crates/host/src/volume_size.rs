@@ -17,6 +17,9 @@ const UNAPPLIED: Kind = Kind::warning("size-unapplied", "The volume is to grow")
 /// One layer has grown, and the one above it has not.
 pub const UNFINISHED: Kind = Kind::warning("growth-unfinished", "The volume is to grow");
 
+/// Either of these, about the storage.
+pub const STORAGE_GROWING: Kind = Kind::warning("storage-growing", "The volume is to grow");
+
 /// In bytes, from the bottom up.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Sizes {
@@ -117,10 +120,10 @@ pub fn check(paths: &Paths, volume: &Volume, is_mounted: bool) -> Option<Conditi
 pub fn configured_in(file: &Path, volume: &Volume) -> Option<u64> {
     let bytes = fs::read(file).ok()?;
     let config: Config = parse(decode(&bytes, PATH).ok()?, PATH, Host::Any).ok()?;
-    let backing = &config.volume.backing;
-    backing
-        .size()
-        .filter(|_| backing.path() == volume.backing.path())
+    let same = config
+        .volumes()
+        .find(|one| one.backing.path() == volume.backing.path())?;
+    same.backing.size()
 }
 
 /// Records that DRBD's metadata, with this identifier of the device, ends at `size`. If the disk is larger at DRBD's

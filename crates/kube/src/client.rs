@@ -1,5 +1,6 @@
 //! Requests to the API server over HTTPS.
 
+use std::io::Read as _;
 use std::net::{IpAddr, SocketAddr};
 use std::time::Duration;
 
@@ -19,6 +20,8 @@ use super::credentials::Credentials;
 const TIMEOUT: Duration = Duration::from_secs(15);
 /// Webhooks that are waited for in vain take up to 30 s, and hanging up cancels the write. The server gives up after 60.
 const WRITE: Duration = Duration::from_secs(65);
+const WATCH: Duration = Duration::from_secs(300);
+
 /// The largest answer, in bytes.
 const LARGEST: u64 = 64 << 20;
 
@@ -49,6 +52,38 @@ impl KubeClient {
         let theirs = SocketAddr::new(address, own.port_u16().unwrap_or(443));
         let server = format!("{}://{theirs}", own.scheme_str().unwrap_or("https"));
         Ok(Self { server, ..self })
+    }
+
+    /// Waits for a change in a collection, or for some minutes. No change after the call of `watching` is missed.
+    pub fn wait_for_change(&self, path: &str, watching: impl FnOnce()) -> Result<(), ApiError> {
+        let list: Value = super::api::read(self, path, &[("limit", "1")])?;
+        let version = list["metadata"]["resourceVersion"]
+            .as_str()
+            .unwrap_or_default();
+        watching();
+        let query = [
+            ("watch", "1"),
+            ("resourceVersion", version),
+            ("timeoutSeconds", &WATCH.as_secs().to_string()),
+        ];
+        let request = self
+            .agent
+            .get(format!("{}{path}", self.server))
+            .query_pairs(query);
+        match request
+            .config()
+            .timeout_global(Some(WATCH + TIMEOUT))
+            .build()
+            .call()
+        {
+            Ok(mut answer) if answer.status().is_success() => answer
+                .body_mut()
+                .as_reader()
+                .read(&mut [0])
+                .map(drop)
+                .map_err(|error| ApiError::new(&Method::GET, path, None, error)),
+            answer => body(&Method::GET, path, answer).map(drop),
+        }
     }
 
     fn with(credentials: Credentials) -> Option<Self> {

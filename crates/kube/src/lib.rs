@@ -6,12 +6,16 @@
 
 pub mod address_pool;
 mod api;
+pub mod claim;
+pub mod claim_user;
+pub mod class;
 mod client;
 mod credentials;
 pub mod lease;
 mod metadata;
 pub mod node;
 pub mod pod;
+mod quantity;
 #[cfg(any(test, feature = "testing"))]
 pub mod scripted;
 pub mod token;

@@ -36,6 +36,12 @@ pub(super) struct OurAnnotations {
     pub marked: Option<String>,
     #[serde(rename = "two-node-ha/cordoned")]
     pub cordoned: Option<String>,
+    #[serde(rename = "volume.kubernetes.io/storage-provisioner")]
+    pub provisioner: Option<String>,
+    #[serde(rename = "pv.kubernetes.io/provisioned-by")]
+    pub provisioned_by: Option<String>,
+    #[serde(rename = "storageclass.kubernetes.io/is-default-class")]
+    pub default_class: Option<String>,
 }
 
 #[derive(Debug, Default, Deserialize)]

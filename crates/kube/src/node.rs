@@ -11,6 +11,9 @@ use two_node_ha_planner::workloads::{KubeNode, Taint};
 use super::api::{self, Api, ApiError};
 use super::metadata::{CORDONED, Condition, MARKED, Metadata, is_ready};
 
+/// Key and value of the label that the node with the storage has.
+pub(super) const STORAGE: [&str; 2] = ["two-node-ha/storage", "mounted"];
+
 /// Key, value and effect of the taint.
 pub(super) const TAINT: [&str; 3] = [
     "node.kubernetes.io/out-of-service",
@@ -145,6 +148,16 @@ impl NodeObject {
         Ok(false)
     }
 
+    /// Gives the node the label of the storage, or takes it away.
+    pub fn set_storage(&self, api: &dyn Api, has: bool) -> Result<(), ApiError> {
+        let [key, value] = STORAGE;
+        let wanted = has.then_some(value);
+        if self.metadata.labels.get(key).map(String::as_str) == wanted {
+            return Ok(());
+        }
+        self.patch(api, json!({"labels": {key: wanted}}), json!({}))
+    }
+
     pub fn labelling(&self) -> Labelling {
         let mut taints = self.spec.taints.clone();
         taints.retain(|taint| {
@@ -162,7 +175,7 @@ impl NodeObject {
     /// Adds the labels and taints that the node lacks.
     pub fn label(&self, api: &dyn Api, saved: &Labelling) -> Result<(), ApiError> {
         let (mut labels, mut taints) = (saved.labels.clone(), self.spec.taints.clone());
-        labels.retain(|key, _| !self.metadata.labels.contains_key(key));
+        labels.retain(|key, _| !self.metadata.labels.contains_key(key) && key != STORAGE[0]);
         let lacks = |taint: &&Value| {
             let is_same =
                 |own: &Value| own["key"] == taint["key"] && own["effect"] == taint["effect"];

@@ -13,6 +13,9 @@ pub struct ScriptedApi<'a> {
     pub pods: Vec<Value>,
     pub secrets: Vec<Value>,
     pub leases: Vec<Value>,
+    pub claims: Vec<Value>,
+    pub volumes: Vec<Value>,
+    pub classes: Vec<Value>,
     /// Called with method and path of each request. It returns the status of a refusal.
     pub on_request: Option<Refusal<'a>>,
     pub changes: RefCell<Vec<(String, Value)>>,
@@ -47,6 +50,9 @@ impl Api for ScriptedApi<'_> {
             Some("nodes") => &self.nodes,
             Some("pods") => &self.pods,
             Some("secrets") => &self.secrets,
+            Some("persistentvolumeclaims") => &self.claims,
+            Some("persistentvolumes") => &self.volumes,
+            Some("storageclasses") => &self.classes,
             _ => &self.leases,
         };
         let at: usize = query[1].1.parse().unwrap_or(0);

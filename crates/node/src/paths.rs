@@ -41,6 +41,8 @@ pub const PEER_LOG: &str = "peer-log-";
 #[derive(Debug, Clone)]
 pub struct Paths {
     root: PathBuf,
+    /// The minor of the storage, if the records of a volume are to be its own.
+    storage: Option<u32>,
 }
 
 impl Paths {
@@ -53,7 +55,66 @@ impl Paths {
     /// Below `root`.
     #[must_use]
     pub fn rooted(root: PathBuf) -> Self {
-        Self { root }
+        Self {
+            root,
+            storage: None,
+        }
+    }
+
+    /// The paths with the records of this volume.
+    #[must_use]
+    pub fn for_volume(&self, volume: &Volume) -> Self {
+        Self {
+            root: self.root.clone(),
+            storage: volume.is_storage().then_some(volume.minor),
+        }
+    }
+
+    /// The same without a configuration: the device is the storage if the agent has made a directory for it.
+    #[must_use]
+    pub fn for_minor(&self, minor: Option<u32>) -> Self {
+        let paths = Self {
+            root: self.root.clone(),
+            storage: minor,
+        };
+        if paths.run_of_volume().is_dir() {
+            paths
+        } else {
+            Self::rooted(paths.root)
+        }
+    }
+
+    /// The directory in [`RUN`] for the marks that each volume has.
+    #[must_use]
+    pub fn run_of_volume(&self) -> PathBuf {
+        match self.storage {
+            Some(minor) => self.run().join(format!("storage-{minor}")),
+            None => self.run(),
+        }
+    }
+
+    /// Exists once this node has been given the storage's resource file, which it needs from then on.
+    #[must_use]
+    pub fn storage_added(&self) -> PathBuf {
+        self.state().join("storage-added")
+    }
+
+    /// Locked while Pacemaker takes the storage off this node.
+    #[must_use]
+    pub fn storage_leaving(&self) -> PathBuf {
+        self.run().join("storage-leaving.lock")
+    }
+
+    /// Exists from DRBD's report of a split brain of the storage until its next connection.
+    #[must_use]
+    pub fn storage_split(&self) -> PathBuf {
+        self.run().join("storage-split-brain")
+    }
+
+    /// A record that each volume has in [`Self::state`].
+    fn record_of_volume(&self, name: &str) -> PathBuf {
+        self.state()
+            .join(format!("{}{name}", self.storage.map_or("", |_| "storage-")))
     }
 
     /// Prefixes the absolute `path` with the root directory.
@@ -222,7 +283,7 @@ impl Paths {
     /// The record of whether the two copies of the volume can be trusted to be the same.
     #[must_use]
     pub fn trust(&self) -> PathBuf {
-        self.state().join("trust.json")
+        self.record_of_volume("trust.json")
     }
 
     /// The record of this node's last takeover.
@@ -295,7 +356,7 @@ impl Paths {
     /// `/run`, because DRBD's connection state does not survive a reboot either.
     #[must_use]
     pub fn own_disconnect(&self) -> PathBuf {
-        self.run().join("drbd.disconnected")
+        self.run_of_volume().join("drbd.disconnected")
     }
 
     /// An empty file that exists if the peer's copy was not up to date when DRBD was last connected.

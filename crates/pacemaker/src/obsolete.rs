@@ -18,6 +18,15 @@ const CONSTRAINTS: [&str; 4] = [
     "failover_after_fs",
 ];
 
+/// The constraints of the storage, which go with it.
+const OF_STORAGE: [&str; 5] = [
+    "storage_with_voter",
+    "storage_not_stale",
+    "storage_after_voter",
+    "storage_fs_with_drbd",
+    "storage_fs_after_drbd",
+];
+
 /// The attributes by which a constraint names a resource.
 const NAMES: [&str; 4] = ["rsc", "with-rsc", "first", "then"];
 
@@ -220,8 +229,11 @@ impl<'a, 'i> Obsolete<'a, 'i> {
     }
 }
 
-/// The fence device or address that a constraint of ours places.
+/// The fence device, address or part of the storage that a constraint of ours places.
 fn placed_resource<'a>(constraint: Element<'a, '_>) -> Option<&'a str> {
+    if OF_STORAGE.contains(&constraint.attribute("id")?) {
+        return constraint.attribute("rsc").or(constraint.attribute("then"));
+    }
     let resource = constraint.attribute("rsc")?;
     let suffix = constraint.attribute("id")?.strip_prefix(resource)?;
     let is_address = suffix == "_with_voter" && resource.starts_with("address_");

@@ -3,6 +3,7 @@
 //! observe and to act, and [`report`] is what an agent reports to its peer. Nothing here uses a thread, a clock, a path
 //! or a file.
 
+pub mod claims;
 pub mod condition;
 mod decision;
 mod log;

@@ -379,3 +379,17 @@ pub fn observed(o: &Observation) -> Observed {
         split_brain_reported: o.split_brain == Some(SplitBrain::Reported),
     }
 }
+
+/// A `[storage]` with the defaults.
+#[must_use]
+pub fn storage() -> Option<two_node_ha_config::Storage> {
+    let text = r#"
+        node = [{ name = "a", address = "192.0.2.1" }, { name = "b", address = "192.0.2.2" }]
+        volume.backing_file = "/opt/drbd0-backstore"
+        fencing.mode = "constraint"
+        storage = { backing_file = "/opt/drbd1-backstore", size = "1GiB" }
+    "#;
+    two_node_ha_config::parse(text, "", two_node_ha_config::Host::Any)
+        .ok()?
+        .storage
+}

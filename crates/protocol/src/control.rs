@@ -12,6 +12,7 @@ use two_node_ha_planner::{Decision, State};
 use two_node_ha_versioned::{Unreadable, Versioned};
 
 use crate::history::{Drill, Takeover};
+use crate::storage::{Order, StorageStatus};
 
 /// The version of these messages. Version 1 requests omit the version field, for compatibility with older commands and
 /// agents; later versions must include it. A version mismatch after an upgrade is reported as such.
@@ -45,6 +46,11 @@ pub enum Request {
     TrustCopy,
     /// Has the agent check at once whether the peer's pods may move.
     CheckWorkloads,
+    /// Has the agent do something about the storage.
+    Storage {
+        /// What to do.
+        order: Order,
+    },
     /// From the failover unit: the node has to be the voter while this connection lasts.
     Hold,
     /// From the failover unit, on the same connection or a new one: the node has to release the volume.
@@ -204,6 +210,9 @@ pub struct Status {
     /// On the node that has the volume mounted: the room for the datastore.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub room: Option<Room>,
+    /// With `[storage]`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub storage: Option<StorageStatus>,
 }
 
 /// Sizes in bytes.

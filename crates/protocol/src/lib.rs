@@ -4,3 +4,4 @@
 pub mod control;
 pub mod history;
 pub mod peer;
+pub mod storage;

@@ -94,6 +94,11 @@ pub enum Request {
         /// The values of the configuration that are compared.
         config: Facts,
     },
+    /// Asks whether both copies of the storage are the same. The response is [`Response::Taken`], or a refusal.
+    ConfirmStorage {
+        /// [`VERSION`]
+        version: u32,
+    },
     /// Tells the peer to observe again, because something has changed on this node.
     Wake {
         /// [`VERSION`]

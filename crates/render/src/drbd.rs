@@ -54,7 +54,11 @@ const HOOK: &str = "/usr/sbin/two-node-ha-hook";
 pub fn render(c: &Config, generation: Generation, secret: Option<&str>) -> String {
     let resource = &c.volume.resource;
     let mut out = header(
-        "drbd",
+        if c.volume.is_storage() {
+            "drbd --storage"
+        } else {
+            "drbd"
+        },
         &format!("/etc/drbd.d/{resource}.res on both nodes."),
     );
     if secret.is_some() {
@@ -160,6 +164,9 @@ fn disk(out: &mut String, c: &Config, generation: Generation) {
     *out += "\n    disk {\n        on-io-error call-local-io-error;\n";
     if generation == Generation::V84 {
         *out += &format!("        {}\n", fencing(c));
+    }
+    if let Some(first) = &c.volume.follows {
+        *out += &format!("        resync-after {first}/0;\n");
     }
     if let Some(rate) = c.drbd.resync_max_rate {
         // KiB/s, the unit of c-max-rate.

@@ -25,7 +25,10 @@ pub fn write(tree: &mut Tree, config: &Config, origin: Origin<'_>) -> Result<(),
         origin.source,
         "The agent's settings from the configuration.",
     );
-    if let Some(unit) = volume::loop_unit(&config.volume)? {
+    for volume in config.volumes() {
+        let Some(unit) = volume::loop_unit(volume)? else {
+            continue;
+        };
         agent.comment(
             "After a boot with an invalid configuration, resource-agents-deps.target was reached without the loop\n\
              device, and no other unit would start it once the configuration is corrected.",

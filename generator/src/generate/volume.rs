@@ -2,7 +2,7 @@
 
 use std::path::Path;
 
-use two_node_ha_config::{Backing, Volume};
+use two_node_ha_config::{Backing, Config, Volume};
 
 use super::Origin;
 use crate::escape::{self, UNIT_NAME_MAX};
@@ -23,7 +23,20 @@ const DRBD_UNITS: [&str; 6] = [
 
 /// Writes the unit of the loop device, Pacemaker's drop-in and the masks. Fails if a path cannot be escaped into a unit
 /// name, or if the name is too long.
-pub fn write(tree: &mut Tree, volume: &Volume, origin: Origin<'_>) -> Result<(), InvalidValue> {
+pub fn write(tree: &mut Tree, config: &Config, origin: Origin<'_>) -> Result<(), InvalidValue> {
+    let units: Result<Vec<_>, _> = config
+        .volumes()
+        .map(|volume| write_one(tree, volume, origin))
+        .collect();
+    tree.file(
+        format!("pacemaker.service.d/{DROP_IN}"),
+        pacemaker_drop_in(&units?.join(" "), origin),
+    );
+    Ok(())
+}
+
+/// Returns the unit of the volume's disk.
+fn write_one(tree: &mut Tree, volume: &Volume, origin: Origin<'_>) -> Result<String, InvalidValue> {
     let backing_unit = match &volume.backing {
         Backing::File {
             path,
@@ -44,11 +57,8 @@ pub fn write(tree: &mut Tree, volume: &Volume, origin: Origin<'_>) -> Result<(),
         }
         Backing::Device(path) => instance("", path, ".device")?,
     };
-    tree.file(
-        format!("pacemaker.service.d/{DROP_IN}"),
-        pacemaker_drop_in(&backing_unit, origin),
-    );
-    masks(tree, &volume.resource)
+    masks(tree, &volume.resource)?;
+    Ok(backing_unit)
 }
 
 /// The unit that attaches the volume's backing file, if there is one. Fails if the path cannot be escaped into a unit

@@ -118,7 +118,7 @@ fn subject(call: &Call, settings: &Settings, programs: &Programs) -> Result<Subj
     Ok(Subject {
         witness,
         consent: consent::is_given(&run, &resource),
-        unconfirmed: Unconfirmed::new(&run).is_marked(),
+        unconfirmed: Unconfirmed::new(&settings.paths(&call.root).run_of_volume()).is_marked(),
         resource,
         me,
         peer: peer.ok_or("neither /etc/two-node-ha.toml nor DRBD provides the peer's name")?,

@@ -7,7 +7,7 @@ use two_node_ha_copies::postponed::{Postponed, When};
 use two_node_ha_copies::unconfirmed::Unconfirmed;
 use two_node_ha_copies::{Cleanup, Copies, Limits, LocalDisk, Protection, Refused};
 use two_node_ha_drbd::{Decision, Handler, ReadOnly};
-use two_node_ha_node::{Paths, RUN};
+use two_node_ha_node::Paths;
 
 use crate::call::Call;
 use crate::settings::Settings;
@@ -26,7 +26,8 @@ pub fn mark_target(call: &Call) -> Result<(), Answer> {
     if call.request.handler != Handler::BeforeResyncTarget {
         return Ok(());
     }
-    Unconfirmed::new(&call.root.path(RUN)).mark("resync").map_err(|why| {
+    let paths = Paths::rooted(call.root.dir().to_owned()).for_minor(call.request.minors().pop());
+    Unconfirmed::new(&paths.run_of_volume()).mark("resync").map_err(|why| {
         let reason = format!(
             "{ABOUT}, and nothing would keep this node from taking over too early: {why}. The resync is refused and \
              the connection dropped. Fix the cause, then `drbdadm connect` the resource"
@@ -41,8 +42,8 @@ pub fn mark_target(call: &Call) -> Result<(), Answer> {
 /// This node's receiver is blocked until the handler answers, and with it the primary's writes. So the resync is
 /// [`Postponed`] where possible.
 pub fn before_target(call: &Call, settings: &Settings) -> Answer {
-    let paths = Paths::rooted(call.root.dir().to_owned());
-    let postponed = Postponed::new(&paths.run());
+    let paths = settings.paths(&call.root);
+    let postponed = Postponed::new(&paths.run_of_volume());
     if postponed.is_under_way() {
         return answer_postponed();
     }
@@ -84,10 +85,10 @@ pub fn before_target(call: &Call, settings: &Settings) -> Answer {
             Level::Notice,
             format!("{ABOUT}, and is not worth a copy: {why}"),
         ),
-        Protection::None(Refused::TurnedOff) => proceed(
+        Protection::None(refused @ (Refused::TurnedOff | Refused::NoSnapshot)) => proceed(
             Decision::Proceed,
             Level::Notice,
-            format!("{ABOUT}; {}", Refused::TurnedOff),
+            format!("{ABOUT}; {refused}"),
         ),
         Protection::None(refused) => answer_without_copy(policy, &refused.to_string()),
     }

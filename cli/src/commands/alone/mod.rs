@@ -8,6 +8,7 @@ mod contact;
 mod life;
 mod pods;
 mod steps;
+mod storage;
 
 use std::process::ExitCode;
 use std::time::{Duration, Instant};
@@ -20,7 +21,7 @@ use two_node_ha_pacemaker::consent;
 
 use super::typed;
 use super::until_both::until_both;
-use crate::config_file::{Selection, site};
+use crate::config_file::{VolumeSelection, site};
 use crate::failure::Failure;
 use crate::health::picture::PairStatus;
 use crate::health::{copy, picture_of, quorum};
@@ -46,11 +47,11 @@ pub struct Args {
     #[arg(long, value_name = "SECONDS", default_value_t = 600)]
     timeout: u64,
     #[command(flatten)]
-    selection: Selection,
+    selection: VolumeSelection,
 }
 
 pub fn run(args: &Args) -> ExitCode {
-    finished(site(&args.selection).and_then(|site| go(args, &site)))
+    finished(site(&args.selection.selection).and_then(|site| go(args, &site)))
 }
 
 pub(super) fn go(args: &Args, site: &Site) -> Result<(), Failure> {
@@ -63,6 +64,9 @@ pub(super) fn go(args: &Args, site: &Site) -> Result<(), Failure> {
     }
     let picture = picture_of(site);
     life::require_none(site, &picture)?;
+    if args.selection.storage {
+        return storage::go(args, site, &picture);
+    }
     if picture.is_voter_here() && !stands_still(&picture) {
         return pods::only(site, args.yes, Duration::from_secs(args.timeout));
     }
@@ -72,7 +76,7 @@ pub(super) fn go(args: &Args, site: &Site) -> Result<(), Failure> {
         peer: peer.clone(),
         waits: waits(runner, config)?,
         copy: copy::look(runner, &config.volume.resource)?,
-        unconfirmed: Unconfirmed::new(&site.paths.run()).is_marked(),
+        unconfirmed: Unconfirmed::new(&site.paths.run_of_volume()).is_marked(),
         contact: contact::last(runner),
     };
     let given_up = args.give_up.is_some();
@@ -104,6 +108,11 @@ pub(super) fn go(args: &Args, site: &Site) -> Result<(), Failure> {
         "{here} is the voter, and writes continue. {}",
         steps::afterwards(peer, older)
     );
+    if config.storage.is_some() {
+        outln!(
+            "The storage has a copy of its own. If `two-node-ha status` says that it waits: `two-node-ha alone --storage`"
+        );
+    }
     Ok(())
 }
 
@@ -166,7 +175,9 @@ fn go_on(
         carry_out::allow_promotion(runner, resource, &seen.here, given_up)?;
     }
     if needs_consent {
-        Unconfirmed::new(&site.paths.run()).list()?.remove()?;
+        Unconfirmed::new(&site.paths.run_of_volume())
+            .list()?
+            .remove()?;
     }
     if left.contains(&AloneStep::WaiveConfirmation)
         && !carry_out::wait_for_promotion(runner, resource, deadline)?

@@ -8,7 +8,7 @@ use two_node_ha_config::{PATH, Volume, format_size};
 use two_node_ha_disk::growing::SMALLEST_STEP;
 use two_node_ha_drbd::query;
 use two_node_ha_host::systemd::JOB;
-use two_node_ha_host::volume_size::{self, Sizes, UNFINISHED};
+use two_node_ha_host::volume_size::{self, STORAGE_GROWING, Sizes, UNFINISHED};
 use two_node_ha_host::wait;
 use two_node_ha_node::Paths;
 
@@ -18,7 +18,7 @@ use crate::pair::ThisNode;
 use crate::tasks::{Answer, Growth, Measured, Nodes, Replica, Task};
 
 /// What the backing file leaves free on its file system. A node with a full disk cannot take over.
-const RESERVE: u64 = 256 << 20;
+pub(super) const RESERVE: u64 = 256 << 20;
 /// How long the nodes may disagree about the volume without a resync.
 const AGREE: Duration = Duration::from_secs(120);
 
@@ -30,10 +30,11 @@ enum Step {
     Agents,
 }
 
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Outcome {
+/// Of work on both nodes. The greatest of several counts.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Outcome {
     NotDue,
-    Grown,
+    Done,
     Left,
 }
 
@@ -43,6 +44,7 @@ pub(super) fn check_size(paths: &Paths, volume: &Volume) -> Result<(), String> {
     let Some(Err(why)) = sizes.map(|sizes| refuse_to_shrink(volume, &sizes)) else {
         return Ok(());
     };
+    let why = volume.reword(&why);
     // A pair may always have had a larger file than its configuration says.
     if volume_size::configured_in(&paths.accepted(), volume)
         .is_some_and(|size| Some(size) != volume.backing.size())
@@ -65,10 +67,13 @@ pub(super) fn apply(
         return Ok(Outcome::NotDue);
     };
     let is_unfinished = || {
-        picture_of(site)
-            .conditions()
-            .iter()
-            .any(|one| one.is(UNFINISHED))
+        picture_of(site).conditions().iter().any(|one| {
+            one.is(if volume.is_storage() {
+                STORAGE_GROWING
+            } else {
+                UNFINISHED
+            })
+        })
     };
     if sizes.condition(volume).is_none() && !is_unfinished() {
         return Ok(Outcome::NotDue);
@@ -80,7 +85,7 @@ pub(super) fn apply(
     // The other changes may be what brings the peer back.
     let drbd = query::now(&site.runner).unwrap_or_default();
     if let Err(why) = require_replica(Replica::of(drbd.resource(&volume.resource))) {
-        outln!("left: {why}");
+        outln!("left: {}", volume.reword(&why));
         return Ok(Outcome::Left);
     }
     let pair = this.log_in(options.ssh.as_deref())?;
@@ -96,7 +101,7 @@ pub(super) fn apply(
         format!("the volume has not finished growing: {why}\nRun the same command again to resume")
     })?;
     let [one, other] = measure(&nodes, volume)?.map(|node| node.sizes);
-    outln!("the volume has {} MiB", one.drbd >> 20);
+    outln!("{} has {} MiB", volume.reword("the volume"), one.drbd >> 20);
     if one.disk.abs_diff(other.disk) >= SMALLEST_STEP {
         let smaller = nodes.names[usize::from(other.disk < one.disk)];
         outln!(
@@ -104,7 +109,7 @@ pub(super) fn apply(
             volume.backing.path().display()
         );
     }
-    Ok(Outcome::Grown)
+    Ok(Outcome::Done)
 }
 
 fn refuse_to_shrink(volume: &Volume, sizes: &Sizes) -> Result<(), String> {

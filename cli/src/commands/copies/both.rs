@@ -325,7 +325,7 @@ impl Work<'_> {
         let start = ["systemctl", "start", "pacemaker"];
         self.here(&start, JOB)?;
         self.there(&start, JOB)?;
-        until_both(self.site, STARTS, PairStatus::has_spare)?;
+        until_both(self.site, STARTS, PairStatus::has_spare_for_datastore)?;
         // Restart the control planes, whose caches may hold objects that are newer than the restored datastore.
         let k8s = &self.site.config.k8s;
         let units: Vec<_> = k8s

@@ -13,7 +13,7 @@ use std::process::ExitCode;
 use two_node_ha_copies::{Copies, CopyReason, Limits};
 use two_node_ha_loopdev::Host;
 
-use crate::config_file::{Selection, site};
+use crate::config_file::VolumeSelection;
 use crate::failure::Failure;
 use crate::output::failed;
 use crate::pair::{self, ThisNode};
@@ -29,7 +29,7 @@ pub enum Command {
         #[arg(long)]
         json: bool,
         #[command(flatten)]
-        selection: Selection,
+        selection: VolumeSelection,
     },
     /// Make a copy now, which stays until it is dropped by hand
     ///
@@ -37,7 +37,7 @@ pub enum Command {
     /// is worth little.
     Make {
         #[command(flatten)]
-        selection: Selection,
+        selection: VolumeSelection,
     },
     /// Mount a copy read-only, to look into it or to take something out
     Mount {
@@ -48,7 +48,7 @@ pub enum Command {
         #[arg(value_name = "DIR")]
         dir: Option<PathBuf>,
         #[command(flatten)]
-        selection: Selection,
+        selection: VolumeSelection,
     },
     /// Put a copy back as this node's data, and say how the other node is made to follow
     ///
@@ -67,13 +67,13 @@ pub enum Command {
         /// Do the rest as well: stop the cluster, make the other node follow, and start it again
         ///
         /// It logs in to the other node by ssh. If it is interrupted, the same command resumes.
-        #[arg(long)]
+        #[arg(long, conflicts_with = "storage")]
         both: bool,
         /// How ssh reaches the other node, as root or with sudo; its address by default
         #[arg(long, value_name = "DESTINATION", requires = "both")]
         ssh: Option<String>,
         #[command(flatten)]
-        selection: Selection,
+        selection: VolumeSelection,
     },
     /// Drop a copy, or all of them
     Drop {
@@ -91,7 +91,7 @@ pub enum Command {
         #[arg(long)]
         yes: bool,
         #[command(flatten)]
-        selection: Selection,
+        selection: VolumeSelection,
     },
 }
 
@@ -125,13 +125,13 @@ pub fn run(command: &Command) -> ExitCode {
 /// Carries a command out and returns what is to be printed.
 fn go(command: &Command) -> Result<String, Failure> {
     match command {
-        Command::List { json, selection } => list::run(&copies(&site(selection)?), *json),
-        Command::Make { selection } => make(&site(selection)?),
+        Command::List { json, selection } => list::run(&copies(&selection.site()?), *json),
+        Command::Make { selection } => make(&selection.site()?),
         Command::Mount {
             copy,
             dir,
             selection,
-        } => mount::run(&site(selection)?, copy, dir.as_deref()),
+        } => mount::run(&selection.site()?, copy, dir.as_deref()),
         Command::Restore {
             copy,
             yes,
@@ -140,9 +140,10 @@ fn go(command: &Command) -> Result<String, Failure> {
             ssh,
             selection,
         } => {
-            let site = site(selection)?;
+            let site = selection.site()?;
             match (both, yes) {
-                (false, _) => { let _lock = pair::lock(&site.paths)?; restore::run(&site, copy, *yes, !*no_copy) }
+                (false, _) => { let _lock = pair::lock(&site.paths)?; let volume = &site.config.volume;
+restore::run(&site, copy, *yes, !*no_copy).map(|text| volume.reword(&text)).map_err(|why| why.about(volume)) }
                 (true, true) => both::run(&ThisNode::new(site, String::new()), copy, ssh.as_deref(), !*no_copy),
                 (true, false) => Err(format!(
                     "this would stop the cluster, put {copy} back on this node, and make the other one follow it: \
@@ -156,7 +157,7 @@ fn go(command: &Command) -> Result<String, Failure> {
             all: _,
             yes,
             selection,
-        } => drop::run(&site(selection)?, copy.as_deref(), *yes),
+        } => drop::run(&selection.site()?, copy.as_deref(), *yes),
     }
 }
 

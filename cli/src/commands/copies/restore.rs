@@ -55,6 +55,13 @@ pub fn put_back(site: &Site, copy: &Copy, yes: bool, keep: bool) -> Result<Strin
     let copies = copies(site);
     let resource = copies.resource();
     if state(site)?.is_some_and(|drbd| drbd.attached) {
+        if site.config.volume.is_storage() {
+            return Err(format!(
+                "{resource} is up on this node. First: crm resource stop {}",
+                site.config.pacemaker.drbd_clone
+            )
+            .into());
+        }
         return Err(format!(
             "{resource} is up on this node and has its disk. --both handles that and all later steps; \
              two-node-ha-copies(8) has the steps"
@@ -157,9 +164,21 @@ fn next(site: &Site, copy: &Copy) -> String {
              consider this data current, and would not take it as a source)\n"
         )
     };
+    let (stopped, end) = match site.config.volume.is_storage() {
+        true => (
+            "the storage",
+            "crm resource start storage_drbd_clone\n\n\
+                 If the other node is lost for good: start it now, and then `two-node-ha alone`",
+        ),
+        false => (
+            "Pacemaker",
+            "systemctl start pacemaker\n\n\
+             The databases are then older than both nodes remember, and the agents wait: see two-node-ha-copies(8)",
+        ),
+    };
     format!(
         "\nDRBD considers the other node's data newer: if they connect now, it overwrites what was\n\
-         restored. So, with Pacemaker stopped on both nodes:\n\n\
+         restored. So, with {stopped} stopped on both nodes:\n\n\
          {other}:  two-node-ha copies make\n        (saves the data that would be lost there)\n\
          {other}:  drbdadm down {resource}; drbdadm create-md --force {resource}\n        (forgets that it has \
          newer data)\n\
@@ -167,8 +186,7 @@ fn next(site: &Site, copy: &Copy) -> String {
          {force}{other}:  drbdadm up {resource}\n\
          {this}:  drbdadm status {resource}\n        (must say SyncSource here; if not: drbdadm disconnect \
          {resource}, at once)\n\
-         both:   when it is UpToDate/UpToDate, systemctl start pacemaker\n\n\
-         The databases are then older than both nodes remember, and the agents wait: see two-node-ha-copies(8).\n"
+         both:   when it is UpToDate/UpToDate, {end}.\n"
     )
 }
 

@@ -14,6 +14,7 @@ use two_node_ha_planner::State;
 use two_node_ha_planner::condition::Condition;
 use two_node_ha_planner::observation::{Mount, Services};
 use two_node_ha_protocol::control::Status;
+use two_node_ha_protocol::storage::StorageStatus;
 
 use crate::health::picture::PairStatus;
 
@@ -81,6 +82,7 @@ pub fn text(seen: &Seen<'_>) -> String {
     conditions(&mut out, &seen.pair);
     if let Some(status) = status {
         agent(&mut out, status);
+        status.storage.iter().for_each(|own| storage(&mut out, own));
     }
     if let Some(mount) = &seen.mount {
         out.states(
@@ -136,6 +138,29 @@ fn labels(condition: &Condition, me: &str) -> String {
         plain(&condition.runbook),
         condition.severity.name()
     )
+}
+
+fn storage(out: &mut Text, own: &StorageStatus) {
+    out.flag(
+        "storage_mounted",
+        "Whether the storage is mounted here.",
+        Some(own.mount == Mount::ReadWrite),
+    );
+    out.flag(
+        "storage_replicated",
+        "Whether both copies of the storage are the same.",
+        Some(own.drbd.equal),
+    );
+    out.value(
+        "storage_claimed_bytes",
+        "The sizes of all claims together.",
+        own.usage.map(|usage| usage.claimed),
+    );
+    out.value(
+        "storage_capacity_bytes",
+        "What can be claimed in all.",
+        own.usage.map(|usage| usage.capacity),
+    );
 }
 
 fn agent(out: &mut Text, status: &Status) {
@@ -373,7 +398,7 @@ mod tests {
     use two_node_ha_planner::world;
 
     use super::*;
-    use crate::health::situations::{healthy, on, silent};
+    use crate::health::situations::{healthy, on, silent, with_storage};
 
     /// `two-node-ha status --json` of an agent, without what no metric says.
     const STATUS: &str = r#"{"format": 2, "node": "haone", "peer": "hatwo", "state": "primary-running",
@@ -445,7 +470,10 @@ exists -
         let config = world::config();
         let drbd = parse_events2(RESYNC).unwrap();
         let mut pair = on("haone", healthy());
-        pair.nodes[0].status = Ok(serde_json::from_str(STATUS).unwrap());
+        pair.nodes[0].status = Ok(Status {
+            storage: with_storage(|_| ()).nodes[0].storage().cloned(),
+            ..serde_json::from_str(STATUS).unwrap()
+        });
         pair.cluster = Ok(cluster(&config));
         let seen = Seen {
             version: "1.2.3",

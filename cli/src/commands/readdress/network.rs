@@ -12,7 +12,7 @@ use crate::tasks::{Nodes, Task};
 /// `stages` are the configurations that are in force one after the other, as read on this node.
 pub fn check(site: &Site, nodes: &Nodes<'_>, stages: &[&Config]) -> Result<(), String> {
     let (mut addresses, mut links) = ([BTreeSet::new(), BTreeSet::new()], BTreeSet::new());
-    for config in stages {
+    for config in stages.iter().flat_map(|config| config.per_volume()) {
         let Some((me, peer)) = config.this_node().zip(config.peer_node()) else {
             continue;
         };

@@ -102,6 +102,14 @@ pub(super) fn check_spare(site: &Site, picture: &PairStatus) -> Result<(), Strin
         );
     }
     picture.require_safe_to_leave(&site.me.name)?;
+    if picture
+        .me()
+        .storage()
+        .is_some_and(|own| own.drbd.up_to_date)
+        && picture.peer().storage().is_some()
+    {
+        picture.require_storage_beside(&site.me.name)?;
+    }
     let is_connected = drbd(site)?.is_some_and(|resource| resource.peer_connected());
     let [here, mut there] = picture.sides();
     // The voter was taken out while this node was off.

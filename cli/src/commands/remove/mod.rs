@@ -89,6 +89,13 @@ pub(super) fn go(args: &Args, this: &ThisNode) -> Result<(), Failure> {
         etcd::require_voter(site)?;
     }
     describe(site, part, joins);
+    if let Some(storage) = &config.storage {
+        outln!(
+            "Pods with claims on the storage stop with the voter. Their data stays in {}, which `purge` leaves alone: see \
+             two-node-ha-storage(7).",
+            storage.volume.backing.path().display()
+        );
+    }
     confirmed(args.yes, "Go on?", "nothing was done")?;
     if !args.yes && decide()? != part {
         return Err(

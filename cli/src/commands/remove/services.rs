@@ -26,9 +26,11 @@ impl Services<'_> {
             &["disable", "--now", "pacemaker.service", "corosync.service"],
             &[],
         )?;
-        if guards::drbd(self.site)?.is_some() {
-            let down = ["drbdadm", "down", &self.site.config.volume.resource];
-            self.nodes.run(HERE, &down, COMMAND)?;
+        for site in self.site.for_storage().iter().chain([self.site]) {
+            if guards::drbd(site)?.is_some() {
+                let down = ["drbdadm", "down", &site.config.volume.resource];
+                self.nodes.run(HERE, &down, COMMAND)?;
+            }
         }
         outln!("stopping the agent and the snap's services");
         self.systemctl(&["stop", "two-node-ha-k8s.service"], &[])?;

@@ -19,7 +19,7 @@ use crate::output::finished;
 use crate::pair::ThisNode;
 use crate::setup::witness;
 use crate::site::Site;
-use crate::tasks::{Answer, HERE, NodeState, Nodes, Overwrite, THERE, Task};
+use crate::tasks::{HERE, NodeState, Nodes, Overwrite, THERE, Task};
 use plan::{Seen, Step};
 
 /// Put a new machine, or a new disk, in the place of one that is gone, while the datastore goes on
@@ -83,8 +83,42 @@ pub(super) fn go(args: &Args, this: &ThisNode) -> Result<(), Failure> {
         is_copied: site.agent().status()?.drbd.equal,
         volume: volume_size(site)?,
     };
-    let steps = plan::plan(&seen, &site.config, &args.overwrite)
+    let mut steps = plan::plan(&seen, &site.config, &args.overwrite)
         .map_err(|why| format!("nothing was done:\n{why}"))?;
+    // The storage is left alone if the other node keeps a good copy of it.
+    if picture.has_applied_storage()
+        && !picture
+            .peer()
+            .storage()
+            .is_some_and(|theirs| theirs.drbd.up_to_date)
+    {
+        let (own, refused) = (site.for_storage()?, |why| {
+            format!("nothing was done: {why}")
+        });
+        let has_data = picture.require_storage_beside(name);
+        if args
+            .overwrite
+            .iter()
+            .any(|one| one.path == own.config.volume.backing.path())
+        {
+            has_data.clone().map_err(refused)?;
+        }
+        let seen = Seen {
+            there: &nodes.with_storage(|nodes| nodes.state(THERE))?,
+            is_copied: false,
+            volume: volume_size(&own).unwrap_or(0),
+            ..seen
+        };
+        plan::add_storage(&mut steps, &seen, &own.config, &args.overwrite).map_err(refused)?;
+        // The datastore gets its spare all the same (V2).
+        if has_data.is_err() {
+            steps.retain(|(step, _)| *step != Step::CopyStorage);
+            errln!(
+                "warning: this node's copy of the storage lacks writes, which are lost if {name} no longer has them; see \
+                 two-node-ha-runbook(7), \"The storage is not mounted\""
+            );
+        }
+    }
     if steps.is_empty() {
         outln!("there is nothing to replace: {name} is set up, and has a copy of the volume");
         return Ok(());
@@ -115,7 +149,7 @@ pub(super) fn go(args: &Args, this: &ThisNode) -> Result<(), Failure> {
     };
     pair::take(&steps, |step| work.take(*step))
         .map_err(|why| format!("{why}\nRun the same command again to resume"))?;
-    until_both(site, SETTLE, PairStatus::has_spare)?;
+    until_both(site, SETTLE, PairStatus::has_spare_for_datastore)?;
     outln!(
         "{name} is the spare. Run `two-node-ha doctor` on each node: it also tries the fence devices"
     );
@@ -230,15 +264,22 @@ impl Work<'_> {
                 }
                 there(Task::Files)
             }
-            Step::Volume { overwrite } => {
-                let Answer::Backing(made) = nodes.ask(THERE, &Task::Backing { overwrite })? else {
-                    return Err(nodes.nonsense(THERE));
-                };
-                if overwrite && made.drbd.is_some_and(|copy| !copy.just_created) {
-                    there(Task::ForgetCopy)?;
+            Step::Volume { overwrite } => nodes.make_empty_copy(THERE, overwrite),
+            Step::Storage { overwrite } => {
+                if overwrite {
+                    picture_of(site).require_storage_beside(&site.peer.name)?;
                 }
-                Ok(())
+                there(Task::StorageFiles)?;
+                nodes.with_storage(|nodes| nodes.make_empty_copy(THERE, overwrite))
             }
+            Step::CopyStorage => nodes.with_storage(|nodes| {
+                nodes.both(|_| Task::Adjust)?;
+                maintenance::take_in(site, &site.peer)?;
+                maintenance::uncordon(site, &site.peer);
+                let say = &mut |words: &str| outln!("{words}");
+                nodes.wait_until_connected(THERE, CONNECT, say)?;
+                nodes.wait_until_equal(HERE, say)
+            }),
             Step::Key => {
                 // The old machine has died during a rotation: the key in the file may not be in use yet.
                 if self.here.rotating {

@@ -20,6 +20,10 @@ pub enum Step {
     Files,
     /// Make an empty copy of the volume there.
     Volume { overwrite: bool },
+    /// Make an empty copy of the storage there.
+    Storage { overwrite: bool },
+    /// Wait until DRBD has copied the storage.
+    CopyStorage,
     /// Give the new machine Corosync's key. From then on it counts as one of the pair, so this follows `Volume`.
     Key,
     /// Exchange the agents' keys, and start the cluster there.
@@ -123,6 +127,45 @@ pub fn plan(
         ));
     }
     Ok(steps)
+}
+
+/// Adds the steps for the storage. `seen` and `config` are about that.
+pub fn add_storage(
+    steps: &mut Vec<(Step, String)>,
+    seen: &Seen<'_>,
+    config: &Config,
+    typed: &[Overwrite],
+) -> Result<(), String> {
+    let (there, path) = (seen.there, config.volume.backing.path());
+    let name = &there.node;
+    let overwrite = typed
+        .iter()
+        .any(|one| one.node == *name && one.path == path);
+    if let Some(why) = disk_obstacle(
+        seen,
+        config,
+        there.key.is_some() && there.key == seen.here.key,
+        overwrite,
+    ) {
+        return Err(config.volume.reword(&why));
+    }
+    let verb = if overwrite { "OVERWRITE" } else { "prepare" };
+    let words = format!(
+        "{name}: {verb} {}, for its copy of the storage",
+        path.display()
+    );
+    let before = steps
+        .iter()
+        .take_while(|(step, _)| {
+            matches!(
+                step,
+                Step::Version | Step::Leave | Step::Files | Step::Volume { .. }
+            )
+        })
+        .count();
+    steps.insert(before, (Step::Storage { overwrite }, words));
+    steps.push((Step::CopyStorage, format!("copy the storage to {name}")));
+    Ok(())
 }
 
 fn machine_obstacles(seen: &Seen<'_>, config: &Config, is_ours: bool) -> Vec<String> {
@@ -302,7 +345,7 @@ mod tests {
             assert!(left.ends_with(&all[done..]), "before {step:?}: {left:?}");
             assert_eq!(left.contains(&EMPTY), done <= 2);
             match step {
-                Step::Version | Leave => {}
+                Step::Version | Leave | Step::Storage { .. } | Step::CopyStorage => {}
                 Files => there.configuration = Configuration::Same,
                 Volume { .. } => there.backing = disk(Content::Zero, Some(true)),
                 Key => there.key = Some("ours".into()),

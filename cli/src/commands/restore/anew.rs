@@ -60,7 +60,7 @@ pub fn replace(site: &Site, nodes: &Nodes<'_>, revision: i64) -> Result<(), Stri
     nodes.run(HERE, &stop, WITHIN)?;
     empty(site, nodes, revision).and(allow_start(site))?;
     outln!("starting the empty datastore");
-    until_both(site, WITHIN, PairStatus::has_spare).map_err(|why| why.to_string())
+    until_both(site, WITHIN, PairStatus::has_spare_for_datastore).map_err(|why| why.to_string())
 }
 
 /// Lets Pacemaker start the role again. Whatever the volume has by then, the API stays off.
@@ -120,7 +120,7 @@ fn is_volume_idle(pair: &PairStatus) -> bool {
 
 /// The spare's services have run on, and remember the old revisions.
 pub fn restart_watchers(site: &Site, nodes: &Nodes<'_>) -> Result<(), String> {
-    until_both(site, WITHIN, PairStatus::has_spare).map_err(|why| why.to_string())?;
+    until_both(site, WITHIN, PairStatus::has_spare_for_datastore).map_err(|why| why.to_string())?;
     let k8s = &site.config.k8s;
     let services = k8s
         .distribution
@@ -137,7 +137,7 @@ pub fn restart_watchers(site: &Site, nodes: &Nodes<'_>) -> Result<(), String> {
         .ok_or("the voter has stopped again")?
         .here;
     nodes.run(if is_voter { THERE } else { HERE }, &words, WITHIN)?;
-    until_both(site, WITHIN, PairStatus::has_spare).map_err(|why| why.to_string())
+    until_both(site, WITHIN, PairStatus::has_spare_for_datastore).map_err(|why| why.to_string())
 }
 
 #[cfg(test)]

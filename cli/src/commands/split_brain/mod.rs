@@ -2,13 +2,14 @@
 
 mod resolve;
 mod show;
+mod storage;
 
 use std::process::ExitCode;
 use std::time::Duration;
 
 use two_node_ha_planner::split_brain::Side;
 
-use crate::config_file::{Selection, site};
+use crate::config_file::{VolumeSelection, site};
 use crate::output::failed;
 use crate::site::{NoAnswer, Site};
 

@@ -10,7 +10,7 @@ use two_node_ha_planner::record::Resolution;
 use two_node_ha_planner::split_brain::plan::{Next, On, Order, Step, asked, next};
 use two_node_ha_planner::split_brain::{Side, predict};
 
-use super::{Selection, peer_side, site};
+use super::{VolumeSelection, peer_side, site};
 use crate::commands::typed;
 use crate::exit;
 use crate::failure::Failure;
@@ -21,21 +21,24 @@ use crate::site::{NoAnswer, Site};
 pub struct Args {
     /// The node whose data stays
     #[arg(long, value_name = "NODE")]
-    keep: String,
+    pub(super) keep: String,
     /// Print what would be done, and do nothing
     #[arg(long)]
-    dry_run: bool,
+    pub(super) dry_run: bool,
     /// Do not ask
     #[arg(long)]
-    yes: bool,
+    pub(super) yes: bool,
     /// Discard the other node's data even if no copy of it can be made
     #[arg(long)]
-    without_copy: bool,
+    pub(super) without_copy: bool,
     /// Stop waiting after this long; run it again to resume
     #[arg(long, value_name = "SECONDS", default_value_t = 3600)]
-    timeout: u64,
+    pub(super) timeout: u64,
+    /// With --storage: how ssh reaches the other node, as root or with sudo; its address by default
+    #[arg(long, value_name = "DESTINATION", requires = "storage")]
+    pub(super) ssh: Option<String>,
     #[command(flatten)]
-    selection: Selection,
+    selection: VolumeSelection,
 }
 
 /// Timeouts of an ordinary step and of the copy step.
@@ -61,7 +64,10 @@ struct Task {
 }
 
 pub fn run(args: &Args) -> Result<ExitCode, Failure> {
-    let site = site(&args.selection)?;
+    let site = site(&args.selection.selection)?;
+    if args.selection.storage {
+        return super::storage::resolve(args, site);
+    }
     let task = Task {
         winner: args.keep.clone(),
         loser: site.other(&args.keep)?.name.clone(),

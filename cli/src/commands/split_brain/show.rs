@@ -10,7 +10,7 @@ use two_node_ha_planner::split_brain::advice::{Advice, Logs, SideComparison, adv
 use two_node_ha_planner::split_brain::generation::Relation;
 use two_node_ha_planner::split_brain::{Cluster, Log, Side};
 
-use super::{Selection, peer_side, site};
+use super::{VolumeSelection, peer_side, site};
 use crate::failure::Failure;
 use crate::site::Site;
 use crate::{exit, output};
@@ -22,7 +22,7 @@ pub struct Args {
     #[arg(long)]
     json: bool,
     #[command(flatten)]
-    selection: Selection,
+    selection: VolumeSelection,
 }
 
 /// The version of the JSON. New fields do not raise it.
@@ -43,7 +43,10 @@ struct Shown<'a> {
 /// Prints both sides. Exit 0 when there is no split brain, 3 when there is one, 4 when the other
 /// node cannot be asked.
 pub fn run(args: &Args) -> Result<ExitCode, Failure> {
-    let site = site(&args.selection)?;
+    let site = site(&args.selection.selection)?;
+    if args.selection.storage {
+        return super::storage::show(&site, args.json);
+    }
     let mut here = site.agent().side(true)?;
     let (mut there, silent) = match peer_side(&site, true) {
         Ok(side) => (Some(side), None),

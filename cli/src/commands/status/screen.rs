@@ -6,7 +6,7 @@ use std::time::{Duration, SystemTime};
 use two_node_ha_config::{FloatingAddress, format_ago};
 use two_node_ha_pacemaker::FenceStatus;
 use two_node_ha_planner::condition::Severity;
-use two_node_ha_planner::observation::{Mount, Services};
+use two_node_ha_planner::observation::{Drbd, Mount, Services};
 use two_node_ha_protocol::control::Status;
 use two_node_ha_protocol::history::Kind;
 
@@ -112,6 +112,19 @@ fn table(picture: &PairStatus, look: Look) -> String {
                 .map(|node| given(node).unwrap_or("-").to_owned()),
         ),
     ];
+    let mut rows = Vec::from(rows);
+    if picture.config.storage.is_some() {
+        rows.insert(
+            5,
+            (
+                "storage",
+                picture.nodes.each_ref().map(|node| {
+                    node.storage()
+                        .map_or("-".into(), |own| describe_copy(&own.drbd, Some(&own.mount)))
+                }),
+            ),
+        );
+    }
     let first = rows.iter().map(|(_, cells)| cells[0].chars().count());
     let width = first.max().unwrap_or(0) + 3;
     let mut text = String::new();
@@ -167,6 +180,10 @@ fn volume(node: &Node) -> String {
         (Err(_), Some(seen)) => (&seen.drbd, seen.mount.as_ref()),
         (Err(_), None) => return "-".into(),
     };
+    describe_copy(drbd, mount)
+}
+
+fn describe_copy(drbd: &Drbd, mount: Option<&Mount>) -> String {
     // Keep only the role and disk state. The rest of the summary describes the connection, which both nodes share.
     let own = drbd.summary.split(',').next().unwrap_or_default();
     match mount {
@@ -186,6 +203,20 @@ fn cluster(picture: &PairStatus, now: SystemTime) -> Vec<(&'static str, String)>
     let mut lines = Vec::new();
     if let Some(status) = told().next() {
         lines.push(("copies", copies(picture, status, now)));
+    }
+    if let Some((own, usage)) = told()
+        .flat_map(|status| &status.storage)
+        .find_map(|own| Some((own, own.usage?)))
+    {
+        let [claimed, capacity] = [usage.claimed, usage.capacity].map(|bytes| size(bytes >> 10));
+        lines.push((
+            "claims",
+            format!(
+                "{}, with {claimed} of {capacity}; {}",
+                usage.claims,
+                compared(&own.trust, now)
+            ),
+        ));
     }
     if let Ok(cluster) = &picture.cluster {
         let fencing = match (cluster.stonith_enabled, cluster.fence_history.first()) {

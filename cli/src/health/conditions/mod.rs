@@ -5,6 +5,7 @@ mod agents;
 mod cluster;
 mod fencing;
 mod roles;
+mod storage;
 #[cfg(test)]
 mod tests;
 mod witness;
@@ -16,6 +17,7 @@ pub use agents::INIT;
 pub use cluster::START;
 pub use fencing::{CANNOT_FENCE, FENCING_OFF, UNFENCED};
 pub use roles::{ETCD_VERSION_UNKNOWN, OLDER_ETCD};
+pub use storage::OF_STORAGE;
 pub use witness::{WITNESS_AWAY, WITNESS_UNAPPLIED};
 
 impl PairStatus {
@@ -30,6 +32,8 @@ impl PairStatus {
         found.extend(fencing::find(self));
         found.extend(self.nodes.iter().flat_map(|node| agents::find(self, node)));
         found.extend(roles::find(self));
+        // Last, so that the verdict names it only if the datastore has nothing as bad.
+        found.extend(storage::find(self));
         let mut all = merge_equal(found);
         // The voter has nothing to take over.
         let voter = self.acting_voter().map(|voter| &voter.name);

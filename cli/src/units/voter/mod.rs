@@ -19,7 +19,7 @@ use std::io::Write;
 use std::path::Path;
 use std::process::ExitCode;
 
-use action::{Answer, Code};
+pub(super) use action::{Answer, Code};
 use service::Service;
 
 /// The directory of this provider's resource agents.
@@ -27,11 +27,11 @@ const PROVIDER: &str = "resource.d/two-node-ha";
 /// The variable in which Pacemaker passes the interval of an action, in milliseconds: 0 is a probe.
 const INTERVAL: &str = "OCF_RESKEY_CRM_meta_interval";
 
-/// The action, if this program was run as the resource agent.
-pub fn called(mut args: impl Iterator<Item = OsString>) -> Option<Option<OsString>> {
+/// The action, if this program was run as the resource agent of that name.
+pub fn called(name: &str, mut args: impl Iterator<Item = OsString>) -> Option<Option<OsString>> {
     let program = args.next()?;
     let program = Path::new(&program);
-    let is_agent = program.file_name()? == "voter" && program.parent()?.ends_with(PROVIDER);
+    let is_agent = program.file_name()? == name && program.parent()?.ends_with(PROVIDER);
     is_agent.then(|| args.next())
 }
 
@@ -53,6 +53,10 @@ pub fn run(action: Option<&OsString>) -> ExitCode {
             Answer::bad(Code::Unimplemented, "there is no such action".into())
         }
     };
+    report(&answer)
+}
+
+pub(super) fn report(answer: &Answer) -> ExitCode {
     if let Some(reason) = &answer.reason {
         // Pacemaker shows the last line with this prefix in crm_mon.
         errln!("ocf-exit-reason:{}", one_line(reason));
@@ -60,7 +64,7 @@ pub fn run(action: Option<&OsString>) -> ExitCode {
     (answer.code as u8).into()
 }
 
-fn print(text: &str) -> ExitCode {
+pub(super) fn print(text: &str) -> ExitCode {
     match std::io::stdout().write_all(text.as_bytes()) {
         Ok(()) => ExitCode::SUCCESS,
         Err(_) => (Code::Generic as u8).into(),
@@ -86,7 +90,7 @@ mod tests {
     use super::*;
 
     fn asked(args: &[&str]) -> Option<Option<String>> {
-        let action = called(args.iter().map(OsString::from))?;
+        let action = called("voter", args.iter().map(OsString::from))?;
         Some(action.map(|action| action.into_string().unwrap()))
     }
 

@@ -228,6 +228,10 @@ pub const TABLES: &[Table] = &[
     ),
     table("backup", "Backups of the datastore."),
     table("notify", "Messages to a person when something is wrong."),
+    table(
+        "storage",
+        "A second replicated volume, for the claims of applications: see two-node-ha-storage(7). There is none by default.",
+    ),
 ];
 
 /// The key of that path.

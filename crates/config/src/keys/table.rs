@@ -2,6 +2,7 @@
 
 mod cluster;
 mod programs;
+mod storage;
 mod upkeep;
 
 use super::{Key, Kind};
@@ -15,8 +16,8 @@ const PORT: Kind = Kind::Integer(1, 65535);
 /// All keys, with their tables in the order of [`TABLES`](super::TABLES).
 pub const KEYS: &[Key] = &joined();
 
-const PARTS: [&[Key]; 3] = [cluster::KEYS, programs::KEYS, upkeep::KEYS];
-const COUNT: usize = PARTS[0].len() + PARTS[1].len() + PARTS[2].len();
+const PARTS: [&[Key]; 4] = [cluster::KEYS, programs::KEYS, upkeep::KEYS, storage::KEYS];
+const COUNT: usize = PARTS[0].len() + PARTS[1].len() + PARTS[2].len() + PARTS[3].len();
 
 const fn joined() -> [Key; COUNT] {
     let mut all = [PARTS[0][0]; COUNT];

@@ -6,9 +6,15 @@ use crate::schema::{Backing, Config};
 
 /// Warns about an unstable device name such as `/dev/sdb`, and about an unsupported snap track.
 pub(crate) fn warnings(r: &mut Reader<'_>, c: &Config) {
-    if let Backing::Device(path) = &c.volume.backing {
+    for (volume, key) in c
+        .volumes()
+        .zip(["volume.backing_device", "storage.backing_device"])
+    {
+        let Backing::Device(path) = &volume.backing else {
+            continue;
+        };
         let path = path.to_str().unwrap_or_default();
-        if changes(path) && r.usable(&["volume.backing_device"]) {
+        if changes(path) && r.usable(&[key]) {
             let fault = Fault::from(format!(
                 "`{path}` may be another disk after the next boot: the kernel numbers them as it finds them"
             ))
@@ -17,7 +23,7 @@ pub(crate) fn warnings(r: &mut Reader<'_>, c: &Config) {
                 "write a persistent name: `udevadm info --query=symlink {path}` lists them, those in disk/by-id and \
                  disk/by-partlabel among them"
             ));
-            r.warning_at("volume.backing_device", 0, fault);
+            r.warning_at(key, 0, fault);
         }
     }
     let channel = &c.k8s.snap_channel;

@@ -172,6 +172,11 @@ fn ports(r: &mut Reader<'_>, c: &Config) {
     let mut tcp = vec![("peer.ssh_port", c.peer.ssh_port)];
     tcp.extend(stores.map(|store| (store.port_key, c.k8s.port(store.database))));
     tcp.push(("drbd.port", c.drbd.port));
+    tcp.extend(
+        c.storage
+            .iter()
+            .map(|storage| ("storage.port", storage.port)),
+    );
     for (i, (path, port)) in tcp.iter().enumerate() {
         let other = tcp[..i].iter().find(|(_, p)| p == port);
         if let Some((other, _)) = other {

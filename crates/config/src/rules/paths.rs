@@ -33,6 +33,26 @@ pub(crate) fn check(r: &mut Reader<'_>, c: &Config) {
             );
         }
     }
+    if let Some(storage) = &c.storage {
+        all.push(("storage.mount_point", text(&storage.volume.mount_point)));
+        if let Backing::File { path, .. } = &storage.volume.backing {
+            all.push(("storage.backing_file", text(path)));
+        }
+        for (key, path) in [
+            ("backup.directory", &c.backup.directory),
+            ("hooks.copy_dir", &c.hooks.copy_dir),
+        ] {
+            if path.starts_with(&storage.volume.mount_point)
+                && r.usable(&[key, "storage.mount_point"])
+            {
+                r.error_at(
+                    key,
+                    0,
+                    format!("`{key}` would be on the storage, which is not always mounted"),
+                );
+            }
+        }
+    }
     for (i, (path, value)) in all.iter().enumerate() {
         for (other, dir) in &all[..i] {
             if (within(value, dir) || within(dir, value)) && r.usable(&[path, other]) {

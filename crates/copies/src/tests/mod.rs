@@ -30,6 +30,7 @@ impl Node {
         fs::create_dir(&dir).unwrap();
         let node = Self {
             copies: Copies {
+                only_snapshots: false,
                 resource: "r0".into(),
                 dir: dir.join(".two-node-ha-copies"),
                 backing: dir.join("drbd0"),

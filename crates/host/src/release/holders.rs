@@ -71,6 +71,8 @@ struct Guarded {
     databases: Vec<PathBuf>,
     /// This process's own PID namespace.
     namespace: Option<PathBuf>,
+    /// Whether the programs of dqlite count, whatever they have open.
+    dqlite: bool,
 }
 
 /// All processes and mounts that prevent the release.
@@ -89,10 +91,6 @@ pub struct Findings {
 /// Fails if `/proc` or the list of mounts in it cannot be read.
 pub fn scan(paths: &Paths, major: u32) -> io::Result<Findings> {
     let proc = paths.at(Path::new("/proc"));
-    let unreadable = |path: &Path| {
-        let path = path.display().to_string();
-        move |error: io::Error| io::Error::new(error.kind(), format!("reading {path}: {error}"))
-    };
     let list = proc.join("self/mountinfo");
     let mountinfo = fs::read_to_string(&list).map_err(unreadable(&list))?;
     let databases: Vec<PathBuf> = marks::state_directories(paths)
@@ -127,22 +125,9 @@ pub fn scan(paths: &Paths, major: u32) -> io::Result<Findings> {
         points: volumes.iter().map(at).collect(),
         databases,
         namespace: fs::read_link(proc.join("self/ns/pid")).ok(),
+        dqlite: true,
     };
-    let own = i32::try_from(std::process::id()).unwrap_or(0);
-    let mut holders = Vec::new();
-    let mut namespaces = Namespaces::default();
-    for entry in fs::read_dir(&proc).map_err(unreadable(&proc))? {
-        let pid = entry.map_err(unreadable(&proc))?.file_name();
-        let pid = pid.to_str().and_then(|name| name.parse::<i32>().ok());
-        let Some(pid) = pid.filter(|pid| *pid != own) else {
-            continue;
-        };
-        if let Some(process) = Process::at(&proc, pid) {
-            namespaces.note(&proc.join(pid.to_string()), process);
-            holders.extend(examine(&proc, process, &guarded));
-        }
-    }
-    holders.sort_by_key(|found| (found.kind, found.process));
+    let (holders, namespaces) = scan_processes(&proc, &guarded)?;
     let private = if certain {
         namespaces.keeping(&proc, &mountinfo, &guarded.devices)
     } else {
@@ -164,6 +149,49 @@ pub fn scan(paths: &Paths, major: u32) -> io::Result<Findings> {
         holders,
         private,
     })
+}
+
+/// Scans for the users of one device that has no database. The host's own mounts are left to the caller.
+pub fn scan_device(
+    proc: &Path,
+    mountinfo: &str,
+    device: Device,
+) -> io::Result<(Vec<Holder>, Vec<PrivateMount>)> {
+    let guarded = Guarded {
+        devices: [device].into(),
+        points: Vec::new(),
+        databases: Vec::new(),
+        namespace: None,
+        dqlite: false,
+    };
+    let (holders, namespaces) = scan_processes(proc, &guarded)?;
+    Ok((
+        holders,
+        namespaces.keeping(proc, mountinfo, &guarded.devices),
+    ))
+}
+
+fn scan_processes(proc: &Path, guarded: &Guarded) -> io::Result<(Vec<Holder>, Namespaces)> {
+    let own = i32::try_from(std::process::id()).unwrap_or(0);
+    let mut holders = Vec::new();
+    let mut namespaces = Namespaces::default();
+    for entry in fs::read_dir(proc).map_err(unreadable(proc))? {
+        let pid = entry.map_err(unreadable(proc))?.file_name();
+        let pid = pid.to_str().and_then(|name| name.parse::<i32>().ok());
+        let Some(pid) = pid.filter(|pid| *pid != own) else {
+            continue;
+        };
+        if let Some(process) = Process::at(proc, pid) {
+            namespaces.note(&proc.join(pid.to_string()), process);
+            holders.extend(examine(proc, process, guarded));
+        }
+    }
+    holders.sort_by_key(|found| (found.kind, found.process));
+    Ok((holders, namespaces))
+}
+
+fn unreadable(path: &Path) -> impl FnOnce(io::Error) -> io::Error {
+    move |error| io::Error::new(error.kind(), format!("reading {}: {error}", path.display()))
 }
 
 /// Whether this process sees the host's mounts.
@@ -193,10 +221,11 @@ fn examine(proc: &Path, process: Process, guarded: &Guarded) -> Option<Holder> {
     let name = name.trim_end().to_owned();
     let exe = fs::read_link(dir.join("exe")).ok();
     let program = exe.as_deref().and_then(Path::file_name);
-    let of_dqlite = Database::DQLITE
-        .into_iter()
-        .map(Database::name)
-        .any(|database| name == database || program == Some(OsStr::new(database)));
+    let of_dqlite = guarded.dqlite
+        && Database::DQLITE
+            .into_iter()
+            .map(Database::name)
+            .any(|database| name == database || program == Some(OsStr::new(database)));
     let group = fs::read_to_string(dir.join("cgroup")).unwrap_or_default();
     let agent = group.lines().any(|line| {
         line.split_once(AGENT)

@@ -18,6 +18,7 @@ mod marks;
 mod private_mounts;
 mod process;
 mod second_mounts;
+pub mod storage;
 mod sys;
 #[cfg(test)]
 mod tests;
@@ -334,7 +335,7 @@ impl Obstacles {
         if !first {
             log.warn(format!(
                 "the volume is not free yet: {who}. Retrying until it is; if it is still busy when Pacemaker's stop \
-                 of the failover resource times out, this node is fenced"
+                 of the resource times out, this node is fenced"
             ));
         }
     }

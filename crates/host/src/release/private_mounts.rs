@@ -198,7 +198,7 @@ fn binds_volume(list: &str, host: &[Mount<'_>], volumes: &BTreeSet<Device>) -> b
 }
 
 /// The mount points to unmount in a namespace, in this order: what is mounted on the volume goes first.
-fn to_unmount(list: &str, volumes: &BTreeSet<Device>) -> io::Result<Vec<String>> {
+pub(super) fn to_unmount(list: &str, volumes: &BTreeSet<Device>) -> io::Result<Vec<String>> {
     let all: Vec<Mount> = list.lines().filter_map(Mount::read).collect();
     let is_volume = |mount: &&Mount| volumes.contains(&mount.mounted.device);
     let copies: Vec<&Mount> = all.iter().filter(is_volume).collect();

@@ -236,6 +236,7 @@ pub fn status() -> control::Status {
         drills: Vec::new(),
         etcd_version: None,
         room: None,
+        storage: None,
         locked: false,
         workloads: None,
     }

@@ -49,6 +49,7 @@ pub(super) fn with_voter(c: &Config, address: &FloatingAddress) -> Constraint {
     Constraint::Colocation {
         id: format!("{}_with_voter", address.resource()),
         what: address.resource(),
+        what_role: None,
         with: c.pacemaker.drbd_clone.clone(),
         role: Some(PROMOTED),
     }

@@ -30,10 +30,10 @@ pub fn render(m: &Model) -> String {
 
     x.open("resources", &[]);
     for resource in &m.resources {
-        if resource.id == m.clone.of {
-            x.open("clone", &[("id", &m.clone.id)]);
-            let id = format!("{}-meta_attributes", m.clone.id);
-            x.pairs("meta_attributes", &id, &m.clone.meta);
+        if let Some(clone) = m.clones.iter().find(|clone| clone.of == resource.id) {
+            x.open("clone", &[("id", &clone.id)]);
+            let id = format!("{}-meta_attributes", clone.id);
+            x.pairs("meta_attributes", &id, &clone.meta);
             primitive(&mut x, resource);
             x.close("clone");
         } else {
@@ -124,6 +124,7 @@ fn constraint(x: &mut Xml, c: &Constraint) {
         Constraint::Colocation {
             id,
             what,
+            what_role,
             with,
             role,
         } => {
@@ -133,24 +134,52 @@ fn constraint(x: &mut Xml, c: &Constraint) {
                 ("rsc", what),
                 ("with-rsc", with),
             ];
+            attributes.extend(what_role.map(|r| ("rsc-role", r)));
             attributes.extend(role.map(|r| ("with-rsc-role", r)));
             x.empty("rsc_colocation", &attributes);
         }
         Constraint::Order {
             id,
+            kind,
             first: (first, action),
-            then,
+            then: (then, next),
         } => x.empty(
             "rsc_order",
             &[
                 ("id", id),
-                ("kind", "Mandatory"),
+                ("kind", kind),
                 ("first", first),
                 ("first-action", action),
                 ("then", then),
-                ("then-action", "start"),
+                ("then-action", next),
             ],
         ),
+        Constraint::NeedsScore {
+            id,
+            clone,
+            primitive,
+        } => {
+            let (rule, score) = (format!("{id}-rule"), format!("master-{primitive}"));
+            x.open("rsc_location", &[("id", id), ("rsc", clone)]);
+            x.open(
+                "rule",
+                &[
+                    ("id", &rule),
+                    ("role", super::PROMOTED),
+                    ("score", "-INFINITY"),
+                ],
+            );
+            x.empty(
+                "expression",
+                &[
+                    ("id", &format!("{rule}-expression")),
+                    ("attribute", &score),
+                    ("operation", "not_defined"),
+                ],
+            );
+            x.close("rule");
+            x.close("rsc_location");
+        }
         Constraint::Never { id, what, node } => x.empty(
             "rsc_location",
             &[

@@ -26,25 +26,37 @@ pub fn render(m: &Model) -> Result<String, String> {
     for r in &m.resources {
         primitive(&mut out, r);
     }
-    out += &format!("clone {} {}", m.clone.id, m.clone.of);
-    pairs(&mut out, "meta", &m.clone.meta);
-    out.push('\n');
+    for clone in &m.clones {
+        out += &format!("clone {} {}", clone.id, clone.of);
+        pairs(&mut out, "meta", &clone.meta);
+        out.push('\n');
+    }
     for c in &m.constraints {
         out += &match c {
             Constraint::Colocation {
                 id,
                 what,
+                what_role,
                 with,
                 role,
             } => {
-                let role = role.map(|r| format!(":{r}")).unwrap_or_default();
-                format!("colocation {id} INFINITY: {what} {with}{role}\n")
+                let [own, role] =
+                    [what_role, role].map(|role| role.map(|r| format!(":{r}")).unwrap_or_default());
+                format!("colocation {id} INFINITY: {what}{own} {with}{role}\n")
             }
             Constraint::Order {
                 id,
+                kind,
                 first: (first, action),
-                then,
-            } => format!("order {id} Mandatory: {first}:{action} {then}:start\n"),
+                then: (then, next),
+            } => format!("order {id} {kind}: {first}:{action} {then}:{next}\n"),
+            Constraint::NeedsScore {
+                id,
+                clone,
+                primitive,
+            } => format!(
+                "location {id} {clone} rule $role=Promoted -INFINITY: not_defined master-{primitive}\n"
+            ),
             Constraint::Never { id, what, node } => {
                 format!("location {id} {what} -INFINITY: {node}\n")
             }

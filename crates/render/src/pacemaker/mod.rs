@@ -19,6 +19,7 @@ pub mod pcs;
 mod address;
 mod fencing;
 mod operations;
+mod storage;
 
 use std::time::Duration;
 
@@ -80,8 +81,8 @@ pub struct Model {
     pub properties: Vec<Pair>,
     /// Primitives, the DRBD one first.
     pub resources: Vec<Resource>,
-    /// The promotable clone of the DRBD primitive.
-    pub clone: PromotableClone,
+    /// The promotable clone of each DRBD primitive.
+    pub clones: Vec<PromotableClone>,
     /// The order and the placement of the resources.
     pub constraints: Vec<Constraint>,
     /// The fence devices that belong together; none if no node has more than one.
@@ -142,6 +143,8 @@ pub enum Constraint {
         id: String,
         /// The resource that is placed.
         what: String,
+        /// The role of `what` that is placed.
+        what_role: Option<&'static str>,
         /// The resource whose node it follows.
         with: String,
         /// The role that `with` has on that node.
@@ -153,8 +156,19 @@ pub enum Constraint {
         id: &'static str,
         /// The first resource, and its action.
         first: (String, &'static str),
-        /// The resource that is started afterwards.
-        then: String,
+        /// The resource that follows, and its action.
+        then: (String, &'static str),
+        /// `Mandatory`, or `Optional` if it only holds while both change.
+        kind: &'static str,
+    },
+    /// A clone is promoted only where its resource agent has given it a promotion score.
+    NeedsScore {
+        /// The constraint's id.
+        id: &'static str,
+        /// The clone.
+        clone: &'static str,
+        /// The primitive in it.
+        primitive: &'static str,
     },
     /// `what` never runs on `node`.
     Never {
@@ -233,24 +247,28 @@ pub fn model(c: &Config, unmounting: Unmounting) -> Model {
         Constraint::Colocation {
             id: "fs_drbd_colo".into(),
             what: p.fs_resource.clone(),
+            what_role: None,
             with: p.drbd_clone.clone(),
             role: Some(PROMOTED),
         },
         Constraint::Colocation {
             id: "fs_failover_colo".into(),
             what: p.failover_resource.clone(),
+            what_role: None,
             with: p.fs_resource.clone(),
             role: None,
         },
         Constraint::Order {
             id: "fs_after_drbd",
             first: (p.drbd_clone.clone(), "promote"),
-            then: p.fs_resource.clone(),
+            then: (p.fs_resource.clone(), "start"),
+            kind: "Mandatory",
         },
         Constraint::Order {
             id: "failover_after_fs",
             first: (p.fs_resource.clone(), "start"),
-            then: p.failover_resource.clone(),
+            then: (p.failover_resource.clone(), "start"),
+            kind: "Mandatory",
         },
     ];
     for floating in &c.addresses {
@@ -284,26 +302,32 @@ pub fn model(c: &Config, unmounting: Unmounting) -> Model {
             properties.push(pair("priority-fencing-delay", delay));
         }
     }
-    Model {
+    let mut model = Model {
         properties,
         resources,
-        clone: PromotableClone {
-            id: p.drbd_clone.clone(),
-            of: p.drbd_resource.clone(),
-            meta: [
-                ("promotable", "true"),
-                ("promoted-max", "1"),
-                ("promoted-node-max", "1"),
-                ("clone-max", "2"),
-                ("clone-node-max", "1"),
-                ("notify", "true"),
-                ("interleave", "true"),
-            ]
-            .map(|(name, value)| pair(name, value))
-            .into(),
-        },
+        clones: vec![promotable(c, true)],
         constraints,
         levels,
+    };
+    storage::add(&mut model, c);
+    model
+}
+
+fn promotable(c: &Config, notify: bool) -> PromotableClone {
+    PromotableClone {
+        id: c.pacemaker.drbd_clone.clone(),
+        of: c.pacemaker.drbd_resource.clone(),
+        meta: [
+            ("promotable", "true"),
+            ("promoted-max", "1"),
+            ("promoted-node-max", "1"),
+            ("clone-max", "2"),
+            ("clone-node-max", "1"),
+            ("notify", &notify.to_string()),
+            ("interleave", "true"),
+        ]
+        .map(|(name, value)| pair(name, value))
+        .into(),
     }
 }
 

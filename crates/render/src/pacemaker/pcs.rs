@@ -28,38 +28,49 @@ pub fn render(m: &Model) -> String {
             "CIB_file=\"$cib\" cibadmin --modify --allow-create --scope configuration --xml-pipe ";
         out += &format!("<<'{END}'\n{devices}{END}\n");
     }
-    line(
-        &mut out,
-        &format!("resource promotable {} {}", m.clone.of, m.clone.id),
-        |out| {
-            // pcs sets `promotable` itself.
-            let meta: Vec<_> = m
-                .clone
-                .meta
-                .iter()
-                .filter(|(name, _)| name != "promotable")
-                .cloned()
-                .collect();
-            pairs(out, "meta", &meta);
-        },
-    );
+    for clone in &m.clones {
+        line(
+            &mut out,
+            &format!("resource promotable {} {}", clone.of, clone.id),
+            |out| {
+                // pcs sets `promotable` itself.
+                let meta: Vec<_> = clone
+                    .meta
+                    .iter()
+                    .filter(|(name, _)| name != "promotable")
+                    .cloned()
+                    .collect();
+                pairs(out, "meta", &meta);
+            },
+        );
+    }
     for c in &m.constraints {
         let words = match c {
             Constraint::Colocation {
                 id,
                 what,
+                what_role,
                 with,
                 role,
             } => {
-                let role = role.map(|r| format!("{r} ")).unwrap_or_default();
-                format!("constraint colocation add {what} with {role}{with} INFINITY id={id}")
+                let [own, role] =
+                    [what_role, role].map(|role| role.map(|r| format!("{r} ")).unwrap_or_default());
+                format!("constraint colocation add {own}{what} with {role}{with} INFINITY id={id}")
             }
             Constraint::Order {
                 id,
+                kind,
                 first: (first, action),
-                then,
+                then: (then, next),
+            } => {
+                format!("constraint order {action} {first} then {next} {then} kind={kind} id={id}")
+            }
+            Constraint::NeedsScore {
+                id,
+                clone,
+                primitive,
             } => format!(
-                "constraint order {action} {first} then start {then} kind=Mandatory id={id}"
+                "constraint location {clone} rule constraint-id={id} role=Promoted score=-INFINITY 'not_defined master-{primitive}'"
             ),
             Constraint::Never { id, what, node } => {
                 format!("constraint location add {id} {what} {node} -- -INFINITY")

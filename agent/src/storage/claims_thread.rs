@@ -1,0 +1,191 @@
+//! When the voter looks at the claims and their pods.
+
+use std::sync::mpsc::Receiver;
+use std::time::{Duration, Instant};
+
+use two_node_ha_command::System;
+use two_node_ha_host::wait::Printed;
+use two_node_ha_host::{holder, lock, mounts};
+use two_node_ha_kube::Api;
+use two_node_ha_planner::condition::Kind;
+use two_node_ha_planner::observation::Mount;
+
+use super::directories::root;
+use super::placement::{Presence, place};
+use super::provisioner::Provisioner;
+use super::quota::Xfs;
+use super::{Reply, Report, StorageState, locked, raise_for};
+use crate::workloads::cached_client::CachedClient;
+
+/// The pause between two turns that wait for something. It grows with the time since the last event.
+const SHORTEST: Duration = Duration::from_millis(500);
+const LONGEST: Duration = Duration::from_secs(60);
+
+/// How long Pacemaker's stop waits for an API that fails, and a failure lasts before it is a condition.
+const FAILING: Duration = Duration::from_secs(5);
+
+pub enum ClaimsMessage {
+    /// Something has been mounted or unmounted.
+    Mounts,
+    /// The claims, the volumes or the voter have changed.
+    Changed,
+    EndPods(Reply),
+}
+
+impl StorageState {
+    fn presence(&self) -> Presence {
+        if !mounts::of(&self.paths, &self.config.volume)
+            .is_ok_and(|mount| mount == Mount::ReadWrite)
+        {
+            Presence::Absent
+        } else if lock::is_held(&self.paths.storage_leaving()).unwrap_or(false) {
+            Presence::Leaving
+        } else {
+            Presence::Served
+        }
+    }
+
+    /// Pacemaker's stop may come before the loop has published that the voter has failed.
+    pub(super) fn has_api(&self) -> bool {
+        *locked(&self.is_voter) && holder::is_held(&self.paths).unwrap_or(false)
+    }
+
+    pub(super) fn serve_claims(&self, messages: &Receiver<ClaimsMessage>) {
+        let mut client = CachedClient::new(&self.config, &self.paths);
+        // A takeover then need not wait for kubectl.
+        let _ = client.get();
+        let (mut last_event, mut failing, mut logged) = (Instant::now(), None, Printed::default());
+        let (mut stop, mut has_arrived): (Option<Reply>, _) = (None, false);
+        loop {
+            let (seen, has_api, began) = (self.presence(), self.has_api(), Instant::now());
+            has_arrived |= seen != Presence::Served;
+            let presence = if has_arrived && seen == Presence::Served {
+                Presence::Arrived
+            } else {
+                seen
+            };
+            let turn = has_api.then(|| client.get().and_then(|api| self.take_turn(api, presence)));
+            has_arrived &= !(presence.is_served() && matches!(turn, Some(Ok(_))));
+            let mut report = turn.transpose().map_or_else(
+                |why| Report {
+                    failure: Some(why),
+                    ..Report::default()
+                },
+                Option::unwrap_or_default,
+            );
+
+            failing = report.failure.as_ref().and(failing.or(Some(began)));
+            report
+                .failure
+                .take_if(|_| failing.is_some_and(|since| since.elapsed() < FAILING));
+            if let Some(why) = &report.failure {
+                client.forget();
+                if logged.is_new(why) {
+                    tracing::warn!("serving the claims: {why}");
+                }
+            }
+            let is_waiting = report.is_waiting || failing.is_some();
+            if let Some(reply) = stop
+                .take_if(|_| !is_waiting || report.failure.is_some() || seen != Presence::Leaving)
+            {
+                let _ = reply.send(report.failure.clone().map_or(Ok(()), Err));
+            }
+            let pause = if report.is_busy || stop.is_some() {
+                SHORTEST
+            } else if is_waiting {
+                last_event.elapsed().clamp(SHORTEST, LONGEST)
+            } else {
+                LONGEST
+            };
+            *locked(&self.report) = report;
+            if self.sleep(messages, pause, seen, &mut stop) {
+                last_event = Instant::now();
+            }
+        }
+    }
+
+    /// Returns whether something has happened. Most mounts are the kubelet's, and are no event.
+    fn sleep(
+        &self,
+        messages: &Receiver<ClaimsMessage>,
+        pause: Duration,
+        seen: Presence,
+        stop: &mut Option<Reply>,
+    ) -> bool {
+        let (began, mut is_due) = (Instant::now(), false);
+        let left = |is_due| {
+            if is_due {
+                Duration::ZERO
+            } else {
+                pause.saturating_sub(began.elapsed())
+            }
+        };
+        while let Ok(message) = messages.recv_timeout(left(is_due)) {
+            is_due = is_due || !matches!(message, ClaimsMessage::Mounts) || self.presence() != seen;
+            if let ClaimsMessage::EndPods(reply) = message {
+                *stop = Some(reply);
+            }
+        }
+        is_due
+    }
+
+    pub(super) fn take_turn(&self, api: &dyn Api, presence: Presence) -> Result<Report, String> {
+        let placed = place(
+            api,
+            &self.node,
+            &root(&self.config.volume.mount_point),
+            presence,
+        )?;
+        let mut report = Report::default();
+        if presence.is_served() {
+            let runner = &System::new();
+            let provisioner = Provisioner {
+                api,
+                storage: &self.storage,
+                runner,
+                quota: &Xfs(runner),
+                is_served: &|| self.presence().is_served(),
+            };
+            report = provisioner
+                .take_turn(placed.volumes)
+                .unwrap_or_else(|why| Report {
+                    failure: Some(why),
+                    ..Report::default()
+                });
+            report.conditions.extend(raise_for(
+                Kind::warning("claim-pods-behind", "Pods do not move"),
+                "pods have yet to end before they follow the storage",
+                &placed.ending,
+                "if their node is off: `two-node-ha alone`",
+            ));
+        }
+        report.is_waiting = !placed.ending.is_empty();
+        Ok(report)
+    }
+
+    /// Reports each change in a collection while this node is the voter.
+    pub(super) fn watch(&self, collection: &str) {
+        let mut client = CachedClient::new(&self.config, &self.paths);
+        let _ = client.get();
+        let mut pause = SHORTEST;
+        loop {
+            drop(
+                self.became_voter
+                    .wait_while(locked(&self.is_voter), |is| !*is),
+            );
+            let report = || self.tell(ClaimsMessage::Changed);
+            let has_worked = client
+                .get()
+                .is_ok_and(|api| api.wait_for_change(collection, report).is_ok());
+            pause = if has_worked {
+                SHORTEST
+            } else {
+                LONGEST.min(pause * 2)
+            };
+            if pause == LONGEST {
+                client.forget();
+            }
+            std::thread::sleep(pause);
+        }
+    }
+}

@@ -1,0 +1,200 @@
+//! PersistentVolumeClaims and their volumes.
+
+use std::hash::{DefaultHasher, Hash as _, Hasher as _};
+use std::path::Path;
+use std::time::SystemTime;
+
+use http::Method;
+use serde::Deserialize;
+use serde_json::{Value, json};
+use two_node_ha_planner::claims::{Claim, Volume, volume_name};
+
+use super::api::{self, Api, ApiError};
+use super::class::{PROVISIONER, policy};
+use super::metadata::Metadata;
+use super::node::STORAGE;
+use super::quantity;
+
+pub const CLAIMS: &str = "/api/v1/persistentvolumeclaims";
+pub const VOLUMES: &str = "/api/v1/persistentvolumes";
+
+#[derive(Default, Deserialize)]
+#[serde(default)]
+struct Object {
+    metadata: Metadata,
+    spec: Value,
+    status: Value,
+}
+
+fn text(value: &Value) -> String {
+    value.as_str().unwrap_or_default().to_owned()
+}
+
+fn each(list: &Value) -> impl Iterator<Item = &Value> {
+    list.as_array().into_iter().flatten()
+}
+
+impl From<Object> for Claim {
+    fn from(
+        Object {
+            metadata,
+            spec,
+            status,
+        }: Object,
+    ) -> Self {
+        let size = |of: &Value| quantity::parse(of["storage"].as_str()?);
+        let wishes = [
+            (spec["volumeMode"] == "Block", "a block volume"),
+            (!spec["selector"].is_null(), "a selector"),
+            (
+                !spec["dataSource"].is_null() || !spec["dataSourceRef"].is_null(),
+                "a dataSource",
+            ),
+            (
+                !text(&spec["volumeAttributesClassName"]).is_empty(),
+                "a VolumeAttributesClass",
+            ),
+        ];
+        Self {
+            waits: metadata.annotations.provisioner.as_deref() == Some(PROVISIONER)
+                && text(&spec["volumeName"]).is_empty()
+                && metadata.deletion_grace_period_seconds.is_none(),
+            namespace: metadata.namespace,
+            name: metadata.name,
+            uid: metadata.uid,
+            class: text(&spec["storageClassName"]),
+            modes: each(&spec["accessModes"]).map(text).collect(),
+            unsupported: wishes.iter().find_map(|(is, what)| is.then_some(*what)),
+            wanted: size(&spec["resources"]["requests"]).unwrap_or(u64::MAX),
+            granted: size(&status["capacity"]),
+        }
+    }
+}
+
+impl From<Object> for Volume {
+    fn from(
+        Object {
+            metadata,
+            spec,
+            status,
+        }: Object,
+    ) -> Self {
+        let terms = &spec["nodeAffinity"]["required"]["nodeSelectorTerms"];
+        // Drivers for local disks have keys of their own, such as `hostname` and `topology.topolvm.io/node`.
+        let names_one_host = |rule: &Value| {
+            let key = text(&rule["key"]);
+            (key.ends_with("name") || key.ends_with("node"))
+                && rule["operator"] == "In"
+                && each(&rule["values"]).count() == 1
+        };
+        let claim = &spec["claimRef"];
+        Self {
+            name: metadata.name,
+            version: metadata.resource_version,
+            path: spec["hostPath"]["path"].as_str().map(Into::into),
+            claim_uid: text(&claim["uid"]),
+            claim: (text(&claim["namespace"]), text(&claim["name"])),
+            is_ours: metadata.annotations.provisioned_by.as_deref() == Some(PROVISIONER),
+            is_given_up: status["phase"] == "Released"
+                && spec["persistentVolumeReclaimPolicy"] == policy(true),
+            is_pinned: terms[1].is_null()
+                && each(&terms[0]["matchExpressions"])
+                    .chain(each(&terms[0]["matchFields"]))
+                    .any(names_one_host),
+        }
+    }
+}
+
+pub fn list(api: &dyn Api) -> Result<Vec<Claim>, ApiError> {
+    Ok(api::list::<Object>(api, CLAIMS)?
+        .into_iter()
+        .map(Into::into)
+        .collect())
+}
+
+pub fn list_volumes(api: &dyn Api) -> Result<Vec<Volume>, ApiError> {
+    Ok(api::list::<Object>(api, VOLUMES)?
+        .into_iter()
+        .map(Into::into)
+        .collect())
+}
+
+fn reference(claim: &Claim) -> Value {
+    json!({
+        "apiVersion": "v1", "kind": "PersistentVolumeClaim",
+        "namespace": claim.namespace, "name": claim.name, "uid": claim.uid,
+    })
+}
+
+/// Makes the claim's volume. It is no `local` one: without its bind mount, that starts a container on an empty directory.
+pub fn create_volume(
+    api: &dyn Api,
+    claim: &Claim,
+    path: &Path,
+    deletes: bool,
+) -> Result<(), ApiError> {
+    let label = json!({"key": STORAGE[0], "operator": "In", "values": [STORAGE[1]]});
+    let volume = json!({
+        "metadata": {"name": volume_name(&claim.uid), "annotations": {"pv.kubernetes.io/provisioned-by": PROVISIONER}},
+        "spec": {
+            "accessModes": claim.modes,
+            "capacity": {"storage": quantity::format(claim.wanted)},
+            "claimRef": reference(claim),
+            "hostPath": {"path": path.to_string_lossy(), "type": "Directory"},
+            "nodeAffinity": {"required": {"nodeSelectorTerms": [{"matchExpressions": [label]}]}},
+            "persistentVolumeReclaimPolicy": policy(deletes),
+            "storageClassName": claim.class,
+        },
+    });
+    api.change(Method::POST, VOLUMES, &volume)
+}
+
+/// Says in both objects that the claim has the size that it asks for.
+pub fn grant(api: &dyn Api, claim: &Claim, volume: &Volume) -> Result<(), ApiError> {
+    let size = json!({"capacity": {"storage": quantity::format(claim.wanted)}});
+    let patch = json!({"metadata": {"resourceVersion": volume.version}, "spec": size});
+    api.change(Method::PATCH, &format!("{VOLUMES}/{}", volume.name), &patch)?;
+    let path = format!(
+        "/api/v1/namespaces/{}/persistentvolumeclaims/{}/status",
+        claim.namespace, claim.name
+    );
+    api.change(
+        Method::PATCH,
+        &path,
+        &json!({"metadata": {"uid": claim.uid}, "status": size}),
+    )
+}
+
+/// Deletes a volume, unless it has changed since it was read. A dry run only checks that.
+pub fn delete_volume(api: &dyn Api, volume: &Volume, dry_run: bool) -> Result<(), ApiError> {
+    let options = json!({"preconditions": {"resourceVersion": volume.version}, "dryRun": dry_run.then_some(["All"])});
+    api.change(
+        Method::DELETE,
+        &format!("{VOLUMES}/{}", volume.name),
+        &options,
+    )
+}
+
+/// Gives the claim an event, unless it has one with that text.
+pub fn warn(api: &dyn Api, claim: &Claim, message: &str) -> Result<(), ApiError> {
+    let mut digest = DefaultHasher::new();
+    message.hash(&mut digest);
+    let now = humantime::format_rfc3339_seconds(SystemTime::now()).to_string();
+    let event = json!({
+        "metadata": {"name": format!("{}.{:x}", claim.uid, digest.finish())},
+        "involvedObject": reference(claim),
+        "type": "Warning",
+        "reason": if claim.waits { "ProvisioningFailed" } else { "VolumeResizeFailed" },
+        "message": message,
+        "source": {"component": "two-node-ha"},
+        "firstTimestamp": now, "lastTimestamp": now, "count": 1,
+    });
+    match api.change(
+        Method::POST,
+        &format!("/api/v1/namespaces/{}/events", claim.namespace),
+        &event,
+    ) {
+        Err(error) if error.is_outdated() => Ok(()),
+        done => done,
+    }
+}

@@ -1,0 +1,102 @@
+use super::*;
+
+fn claim(uid: &str, wanted: u64) -> Claim {
+    Claim {
+        uid: uid.into(),
+        waits: true,
+        wanted,
+        ..Claim::default()
+    }
+}
+
+/// A directory of 10 bytes whose volume is given up, and 5 bytes that are free.
+fn released() -> View {
+    let volume = Volume {
+        name: "pvc-a".into(),
+        path: Some("/c/pvc-a/data".into()),
+        claim_uid: "a".into(),
+        is_ours: true,
+        is_given_up: true,
+        ..Volume::default()
+    };
+    View {
+        root: "/c".into(),
+        volumes: vec![volume],
+        claims: Vec::new(),
+        directories: [("pvc-a".into(), 10)].into(),
+        free: 5,
+    }
+}
+
+#[test]
+fn data_is_deleted_only_for_our_own_volume_that_is_given_up() {
+    let view = released();
+    assert_eq!(plan(&view), [ClaimStep::Delete(&view.volumes[0])]);
+    let changes: [fn(&mut View); 7] = [
+        |view| view.volumes.clear(),
+        |view| view.volumes[0].is_ours = false,
+        |view| view.volumes[0].is_given_up = false,
+        |view| view.volumes[0].name = "a-copy-by-hand".into(),
+        |view| view.volumes[0].path = Some("/elsewhere/pvc-a/data".into()),
+        |view| view.claims.push(claim("a", 10)),
+        |view| {
+            view.volumes.push(Volume {
+                path: Some("/c/pvc-a/data/part".into()),
+                ..Volume::default()
+            })
+        },
+    ];
+    for change in changes {
+        let mut view = released();
+        change(&mut view);
+        assert_eq!(plan(&view), [], "{view:?}");
+    }
+}
+
+#[test]
+fn room_is_promised_once_and_a_refusal_holds_up_no_other_claim() {
+    let block = Claim {
+        unsupported: Some("a block volume"),
+        ..claim("e", 1)
+    };
+    let foreign = Claim {
+        waits: false,
+        ..claim("f", 1)
+    };
+    let claims = vec![
+        block,
+        claim("b", 3),
+        claim("c", 3),
+        claim("d", 2),
+        claim("a", 10),
+        foreign,
+    ];
+    let view = View {
+        claims,
+        volumes: Vec::new(),
+        ..released()
+    };
+    let served: Vec<_> = plan(&view)
+        .iter()
+        .map(|step| matches!(step, ClaimStep::Provide(_)))
+        .collect();
+    assert_eq!(served, [false, true, false, true, true]);
+}
+
+#[test]
+fn a_claim_grows_by_what_is_free() {
+    let asking = |wanted| View {
+        claims: vec![Claim {
+            waits: false,
+            granted: Some(10),
+            ..claim("a", wanted)
+        }],
+        ..released()
+    };
+    assert_eq!(plan(&asking(10)), []);
+    assert!(matches!(
+        plan(&asking(15))[..],
+        [ClaimStep::Enlarge(_, _, "pvc-a")]
+    ));
+    assert!(matches!(plan(&asking(16))[..], [ClaimStep::Refuse(..)]));
+}
