@@ -26,9 +26,9 @@ PROGRAMS := two-node-ha two-node-ha-generator two-node-ha-hook
 CARGO_HOME_DIR := $(or $(CARGO_HOME),$(HOME)/.cargo)
 RELEASE_FLAGS  := --remap-path-prefix=$(CARGO_HOME_DIR)=/cargo --remap-path-prefix=$(CURDIR)=/two-node-ha
 
-# For the targets that run the lab: DATASTORE=etcd or k8s-dqlite, API_SERVER=real or stand-in, SNAPD=real, WORKLOADS=1.
+# For the targets that run the lab: DATASTORE=etcd or k8s-dqlite, API_SERVER=real or stand-in, SNAPD=real, WORKLOADS=1, STORAGE=1.
 LAB_SNAP := $(if $(DATASTORE),--datastore $(DATASTORE)) $(if $(API_SERVER),--api-server $(API_SERVER)) \
-	$(if $(SNAPD),--snapd $(SNAPD)) $(if $(WORKLOADS),--workloads)
+	$(if $(SNAPD),--snapd $(SNAPD)) $(if $(WORKLOADS),--workloads) $(if $(STORAGE),--storage)
 MIXED    := $(if $(strip $(LAB_SNAP) $(SUITE)),,--mixed)
 
 # Makes two targets at once. Linking and installing Debian's packages each keep only one processor busy. With `make -j2`
@@ -70,6 +70,10 @@ test-images:
 .PHONY: test
 test: ## everything that CI runs (STEPS="format clippy" for some of it)
 	tests/run $(STEPS)
+
+.PHONY: quick
+quick: ## for a contributor: lint and the quicker tests, without root and without the lab
+	tests/run format clippy quick
 
 .PHONY: model
 model: ## two nodes explored together, with three faults each time (some minutes, some gigabytes)

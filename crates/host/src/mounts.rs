@@ -218,4 +218,13 @@ mod tests {
         assert!(!found[0].is_drbd() && found[1].is_drbd());
         assert_eq!(all(""), []);
     }
+
+    #[test]
+    fn a_mount_point_that_hides_something_or_is_a_link_is_not_sealed() {
+        let dir = tempfile::tempdir().unwrap();
+        let (full, link) = (dir.path().canonicalize().unwrap(), dir.path().join("link"));
+        std::os::unix::fs::symlink(&full, &link).unwrap();
+        assert!(seal(&full).unwrap_err().contains("not empty"));
+        assert!(seal(&link).unwrap_err().contains("symbolic link"));
+    }
 }

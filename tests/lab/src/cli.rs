@@ -321,14 +321,15 @@ pub fn main() -> Result<i32> {
             up: mut args,
             order,
         } => {
-            if order.compares_releases() {
+            if order.compares_releases() || order.needs_storage() {
                 args.datastore = Datastore::Etcd;
             }
-            if order.compares_datastores() || order.compares_releases() {
+            if order.compares_datastores() || (order.compares_releases() || order.needs_storage()) {
                 args.api_server.get_or_insert(ApiServer::Real);
                 args.token.get_or_insert(form::Token::Product);
             }
             args.workloads |= order.moves_pods();
+            args.storage |= order.needs_storage();
             bench::run(&places, plan(&places, &args)?, &order).map(|()| 0)
         }
         Command::Upgrade {
@@ -415,7 +416,7 @@ fn serving(lab: &Lab) -> Result<()> {
 fn command_demo(places: &Places, mut args: UpArgs) -> Result<i32> {
     args.token.get_or_insert(form::Token::Product);
     if args.datastore == Datastore::Etcd && args.api_server.is_none() {
-        args.workloads |= image::kubernetes(places)
+        args.storage |= image::kubernetes(places)
             .inspect_err(|why| {
                 eprintln!("the demo has stand-ins for Kubernetes, and no application: {why:#}")
             })

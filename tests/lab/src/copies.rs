@@ -44,10 +44,19 @@ pub fn print_sums(device: &Path, blocks: Range<usize>, piece: usize) -> Result<(
 
 /// Fails unless each block is the same on both nodes. One that is being written has `limit` to become so.
 pub fn compare(lab: &Lab, limit: Duration) -> Result<()> {
-    let sectors = lab.run(Node::One, &["cat", "/sys/block/drbd0/size"], READ)?;
+    (0..=u32::from(lab.snap().storage)).try_for_each(|minor| compare_volume(lab, minor, limit))
+}
+
+fn compare_volume(lab: &Lab, minor: u32, limit: Duration) -> Result<()> {
+    let sectors = lab.run(
+        Node::One,
+        &["cat", &format!("/sys/block/drbd{minor}/size")],
+        READ,
+    )?;
     let sectors: usize = sectors.trim().parse().context("the volume's size")?;
     ensure!(sectors > 0, "the volume has no size");
-    let devices = crate::both(|node| lab.run(node, &["drbdadm", "sh-ll-dev", "r0"], READ))?;
+    let devices =
+        crate::both(|node| lab.run(node, &["drbdadm", "sh-ll-dev", &format!("r{minor}")], READ))?;
     let read = |blocks: Range<usize>, piece: usize| {
         let numbers = [blocks.start, blocks.end, piece].map(|number| number.to_string());
         crate::both(|node| {

@@ -115,4 +115,7 @@ pub struct Snap {
     /// Whether the pair has a witness in place of its fence devices.
     #[serde(default)]
     pub witness: bool,
+    /// Whether the pair has `[storage]`, with PostgreSQL on it.
+    #[serde(default)]
+    pub storage: bool,
 }

@@ -86,7 +86,7 @@ pub fn parts(places: &Places, plan: &Plan) -> Result<Parts> {
     })?;
     let etcd = (plan.snap.datastore == Datastore::Etcd).then(|| image::etcd(places));
     let kubernetes = (plan.snap.api_server == ApiServer::Real).then(|| image::kubernetes(places));
-    let debs = |wanted: bool, names| {
+    let debs = |wanted: bool, names: &[&str]| {
         wanted
             .then(|| image::debs(places, &base, names))
             .transpose()
@@ -97,9 +97,11 @@ pub fn parts(places: &Places, plan: &Plan) -> Result<Parts> {
         kubernetes: kubernetes.transpose()?,
         containers: debs(
             plan.snap.workloads,
-            &["containerd", "runc", "busybox-static"],
+            &["containerd", "runc", "busybox-static", "postgresql"]
+                [..3 + usize::from(plan.snap.storage)],
         )?,
         snapd: debs(plan.snap.snapd == Snapd::Real, &["snapd"])?,
+        xfs: debs(plan.snap.storage, &["xfsprogs"])?,
         modules: places.modules.clone(),
         base,
         standins,

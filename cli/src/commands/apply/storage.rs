@@ -141,12 +141,10 @@ pub fn add(options: &Options, this: &ThisNode, typed: &[Overwrite]) -> Result<Ou
         ),
         (
             Step::Pacemaker,
-            format!(
-                "have Pacemaker mount it on the voter:\n{}",
-                super::lines(&change.drifts).trim_end()
-            ),
+            "have Pacemaker mount it on the voter".into(),
         ),
     ];
+    out!("Pacemaker:\n{}", super::lines(&change.drifts));
     if !options.approve(&steps)? {
         return Ok(Outcome::Left);
     }
@@ -271,4 +269,46 @@ fn make_file_system(nodes: &Nodes<'_>, voter: usize, made: &[Answer]) -> Result<
         .into_iter()
         .chain([Task::FileSystem])
         .try_for_each(|task| nodes.ask(voter, &task).map(drop))
+}
+
+#[cfg(test)]
+mod tests {
+    use two_node_ha_copies::Generation;
+
+    use super::*;
+
+    fn made(content: Content, just_created: bool) -> Answer {
+        let drbd = Generation {
+            drbd: String::new(),
+            current: String::new(),
+            others: Vec::new(),
+            device: String::new(),
+            consistent: false,
+            up_to_date: false,
+            just_created,
+        };
+        Answer::Backing(BackingDevice {
+            size: 1,
+            drbd: Some(drbd),
+            content,
+        })
+    }
+
+    #[test]
+    fn a_copy_is_forced_only_on_a_new_one_and_skipped_only_between_zeros() {
+        let beside = |other| first_generation(&[made(Content::Zero, true), other]);
+        assert_eq!(
+            beside(made(Content::Zero, true)),
+            Some(Task::Equal {
+                nothing_to_copy: true
+            })
+        );
+        assert_eq!(
+            beside(made(Content::Blank, true)),
+            Some(Task::Equal {
+                nothing_to_copy: false
+            })
+        );
+        assert_eq!(beside(made(Content::FileSystem("xfs".into()), false)), None);
+    }
 }

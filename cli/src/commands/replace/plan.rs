@@ -463,4 +463,45 @@ mod tests {
             assert!(why.contains(words), "{words}: {why}");
         }
     }
+
+    #[test]
+    fn a_new_machine_has_its_copy_of_the_storage_before_pacemaker_starts_there() {
+        let own = Config {
+            storage: two_node_ha_planner::world::storage(),
+            ..config()
+        }
+        .for_storage()
+        .unwrap();
+        let add = |there: &NodeState| {
+            let seen = Seen {
+                here: &working("haone"),
+                there,
+                is_online: false,
+                is_copied: false,
+                volume: 1 << 29,
+            };
+            let mut steps = Vec::from([Files, Key, Start].map(|step| (step, String::new())));
+            add_storage(&mut steps, &seen, &own, &[])
+                .map(|()| Vec::from_iter(steps.iter().map(|one| one.0)))
+        };
+        assert_eq!(
+            add(&new_machine()).unwrap(),
+            [
+                Files,
+                Step::Storage { overwrite: false },
+                Key,
+                Start,
+                Step::CopyStorage
+            ]
+        );
+        let used = NodeState {
+            backing: working("hatwo").backing,
+            ..new_machine()
+        };
+        assert!(
+            add(&used)
+                .unwrap_err()
+                .contains("--overwrite hatwo:/opt/drbd1-backstore")
+        );
+    }
 }

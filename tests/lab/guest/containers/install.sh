@@ -26,15 +26,22 @@ mkdir -p "$drop_ins"
 printf '%s\n' '[Service]' Delegate=yes "ExecStartPre=$lab/prepare-containers" "ExecStartPost=$lab/import-image" \
     >"$drop_ins/lab-containers.conf"
 
-# One image, in the format of `docker save`. Without a command it is the pods' sandbox.
+# Images in the format of `docker save`. Without a command the first one is the pods' sandbox.
 mkdir -p "$work/layer/bin"
 take busybox "$work/layer/bin/"
 for name in sh sleep mkdir httpd; do ln -s busybox "$work/layer/bin/$name"; done
 install -m 0755 "$sources"/image/* "$work/layer/bin/"
-tar --directory "$work/layer" --create --file "$work/layer.tar" bin
-cat >"$work/config.json" <<END
-{"os": "linux", "architecture": "amd64", "config": {"Env": ["PATH=/bin"], "Cmd": ["pause"]},
+pack() { # NAME SIGNAL
+    tar --directory "$work/layer" --create --file "$work/layer.tar" .
+    cat >"$work/config.json" <<END
+{"os": "linux", "architecture": "amd64", "config": {"Env": ["PATH=/bin"], "Cmd": ["pause"], "StopSignal": "$2"},
  "rootfs": {"type": "layers", "diff_ids": ["sha256:$(sha256sum <"$work/layer.tar" | head --bytes=64)"]}}
 END
-echo '[{"RepoTags": ["localhost/lab:1"], "Config": "config.json", "Layers": ["layer.tar"]}]' >"$work/manifest.json"
-tar --directory "$work" --create --file "$root$lab/image.tar" manifest.json config.json layer.tar
+    printf '[{"RepoTags": ["localhost/%s:1"], "Config": "config.json", "Layers": ["layer.tar"]}]' "$1" >"$work/manifest.json"
+    tar --directory "$work" --create --file "$root$lab/$1.tar" manifest.json config.json layer.tar
+}
+pack lab SIGTERM
+if [ -d "$work/debs/usr/lib/postgresql" ]; then
+    "$sources/postgresql/install.sh" "$work/debs" "$root" "$work/layer"
+    pack postgresql SIGINT
+fi

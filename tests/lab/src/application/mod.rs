@@ -1,10 +1,14 @@
 //! The application of a lab with workloads: a Deployment, a StatefulSet, and one with an attached volume.
 
 pub mod api;
+mod clerk;
 mod placement;
 pub mod pod_log;
+mod postgres;
+pub mod shop;
 mod visitor;
 
+pub use clerk::Clerk;
 pub use placement::{gather, give_lease_to_the_dead, leaders_renew};
 pub use visitor::{PORT, Visitor};
 
@@ -34,6 +38,14 @@ const THEIR_TAINT: &str = "lab/theirs";
 
 /// Installs the application, unless it is there, and waits until it serves. Does nothing in a lab without workloads.
 pub fn settle(lab: &Lab) -> Result<()> {
+    settle_without_storage(lab)?;
+    if lab.snap().storage {
+        shop::settle(lab)?;
+    }
+    Ok(())
+}
+
+pub fn settle_without_storage(lab: &Lab) -> Result<()> {
     if !lab.snap().workloads {
         return Ok(());
     }

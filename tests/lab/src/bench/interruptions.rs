@@ -35,7 +35,7 @@ pub fn run(places: &Places, plan: &up::Plan, order: &Order) -> Result<()> {
         }
         let mut note = |figure, value| table.add(side, figure, value);
         let measured = Stage::raise(places, &plan, Length::Smoke).and_then(|mut stage| {
-            measure(&mut stage, side, order.runs.unwrap_or(5), &mut note)
+            measure(&mut stage, side, order, &mut note)
                 .inspect_err(|_| artefacts::collect(&stage.lab, "bench"))
         });
         outcome = outcome.and(measured.inspect_err(|error| eprintln!("{side:?}: {error:#}")));
@@ -47,10 +47,11 @@ pub fn run(places: &Places, plan: &up::Plan, order: &Order) -> Result<()> {
 fn measure(
     stage: &mut Stage,
     side: Side,
-    runs: u32,
+    order: &Order,
     note: &mut dyn FnMut(Figure, f64),
 ) -> Result<()> {
     stage.settle()?;
+    let runs = order.runs.unwrap_or(5);
     for run in (0..runs).filter(|_| side != Side::Larger) {
         let voter = whole(&stage.lab)?;
         let cost = move_back::move_under_writes(stage, voter, &format!("move{run}"))?;
@@ -58,6 +59,9 @@ fn measure(
         note(Figure::Failed, cost.failed.len() as f64);
         note(Figure::Missed, cost.missed.len() as f64);
         note(Figure::Restarted, cost.restarted.len() as f64);
+    }
+    if !order.case.is_empty() {
+        return stage.check_writes();
     }
     let mut voter = whole(&stage.lab)?;
     for run in 0..runs {

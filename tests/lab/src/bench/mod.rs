@@ -14,6 +14,7 @@ mod ratios;
 mod resync;
 mod sampler;
 mod starts;
+mod storage;
 mod table;
 mod takeover;
 mod workloads;
@@ -44,7 +45,7 @@ pub struct Order {
     /// Only this one in `datastores` [default: both]
     #[arg(long, value_enum, value_name = "DATASTORE")]
     only: Vec<Datastore>,
-    /// Repetitions of each measurement [default: 5 in `interruptions`, 10 in `workloads`]
+    /// Repetitions of each measurement [default: 5 in `interruptions`, 3 in `storage`, 10 in `workloads`]
     #[arg(long, value_name = "N")]
     runs: Option<u32>,
     /// In `interruptions`: only these columns [default: all]
@@ -67,6 +68,8 @@ enum What {
     Datastores,
     /// A reboot, a planned move and a power cut on etcd, beside the last release; only by itself
     Interruptions,
+    /// A takeover without the storage, with it, during its resync, and with 200 claims; only by itself
+    Storage,
     /// From the first write after a power cut until the pods are ready on the survivor
     Workloads,
 }
@@ -110,6 +113,12 @@ impl Order {
         self.what.contains(&What::Interruptions)
     }
 
+    /// Whether the order needs a lab with the storage.
+    #[must_use]
+    pub fn needs_storage(&self) -> bool {
+        self.what.contains(&What::Storage)
+    }
+
     /// Whether the order needs a lab with workloads.
     #[must_use]
     pub fn moves_pods(&self) -> bool {
@@ -119,9 +128,14 @@ impl Order {
     /// Refuses what would be ignored.
     fn check(&self) -> Result<()> {
         ensure!(
-            !self.compares_releases()
-                || (self.what.len() == 1 && self.case.is_empty() && self.size.is_empty()),
-            "`interruptions` is measured by itself, without --case and --size"
+            !(self.compares_releases() || self.needs_storage())
+                || (self.what.len() == 1
+                    && self
+                        .case
+                        .iter()
+                        .all(|case| *case == Case::Move && self.compares_releases())
+                    && self.size.is_empty()),
+            "`interruptions` and `storage` are measured by themselves, without --size; only the first takes `--case move`"
         );
         if self.compares_datastores() {
             ensure!(
@@ -165,6 +179,9 @@ impl Order {
 /// Brings up a lab of its own, measures, and ends it.
 pub fn run(places: &Places, mut plan: up::Plan, order: &Order) -> Result<()> {
     order.check()?;
+    if order.needs_storage() {
+        return storage::run(places, &plan, order.runs.unwrap_or(3));
+    }
     if order.compares_releases() {
         return interruptions::run(places, &plan, order);
     }

@@ -17,6 +17,9 @@ pub struct Kind {
     /// Whether the pair has a witness in place of fence devices.
     #[serde(default)]
     pub witness: bool,
+    /// Whether PostgreSQL runs on the storage.
+    #[serde(default)]
+    pub storage: bool,
     /// The version that has set the cluster up. Each round begins with the upgrade from it.
     #[serde(default)]
     pub from: Option<Release>,
@@ -43,6 +46,7 @@ impl Kind {
             suite,
             workloads: false,
             witness: false,
+            storage: false,
             from: None,
         }
     }
@@ -67,6 +71,7 @@ impl Kind {
         Self {
             workloads: snap.workloads,
             witness: snap.witness,
+            storage: snap.storage,
             ..Self::new(snap.datastore, suite)
         }
     }
@@ -107,6 +112,9 @@ impl std::fmt::Display for Kind {
         write!(f, "{}, {}", self.datastore, self.suite.name())?;
         if self.workloads {
             f.write_str(", workloads")?;
+        }
+        if self.storage {
+            f.write_str(", storage")?;
         }
         if self.witness {
             f.write_str(", witness")?;

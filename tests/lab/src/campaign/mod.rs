@@ -227,6 +227,9 @@ fn directory(places: &Places, wish: &Wish, asked: Kind) -> PathBuf {
     if asked.datastore != Datastore::K8sDqlite {
         faults += &format!("-{}", asked.datastore);
     }
+    if asked.storage {
+        faults += "-storage";
+    }
     if asked.workloads {
         faults += "-workloads";
     }

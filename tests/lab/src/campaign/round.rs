@@ -8,7 +8,7 @@ use super::leases::{self, Change, Leases};
 use super::record::{Record, Verdict};
 use super::scene::{Scene, Story, strike};
 use super::whole::whole_twice;
-use crate::application::{self, pod_log};
+use crate::application::{self, Clerk, pod_log};
 use crate::cluster::NODES;
 use crate::demo::writer::{self, Ack, Writer};
 use crate::fill::Filler;
@@ -125,6 +125,7 @@ fn struck(blows: Vec<Blow>, stage: &mut Stage, story: &Story, record: &mut Recor
     let writer = Writer::paced(supervisor, &prefix, PACE * slower);
     let first = writer.wait_after(SystemTime::UNIX_EPOCH, COMMAND)?;
     let onlookers = Onlookers::start(lab, &prefix, first.revision)?;
+    let clerk = lab.snap().storage.then(|| Clerk::start(lab)).transpose()?;
     let leases = Leases::start(supervisor, &prefix, slower);
     writer.wait_count(10, COMMAND)?;
     let began = SystemTime::now();
@@ -180,6 +181,14 @@ fn struck(blows: Vec<Blow>, stage: &mut Stage, story: &Story, record: &mut Recor
         story.compacted.get().copied(),
         &mut record.verdict,
     );
+    if let Some(clerk) = clerk.filter(|_| record.verdict.manual.is_none()) {
+        let (rows, lost) = clerk.count(lab)?;
+        story.say(format!("PostgreSQL has committed {rows} rows"));
+        record
+            .verdict
+            .lost
+            .extend(lost.iter().map(|row| format!("the row {row}")));
+    }
     stage.acks.extend(acks);
     judge(stage, &changes, story, record)?;
     struck.into_iter().collect()

@@ -94,6 +94,13 @@ fn whole(lab: &Lab, story: &Story) -> Result<Seen<Node>> {
     });
     let apart = apart.and_then(|apart| match apart {
         None if lab.snap().workloads => application::is_whole(lab, voter)
+            .and_then(|()| {
+                if lab.snap().storage {
+                    application::shop::check(lab, voter)
+                } else {
+                    Ok(())
+                }
+            })
             .context("the application")
             .map(|()| None),
         apart => Ok(apart),

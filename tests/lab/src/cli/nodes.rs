@@ -31,6 +31,9 @@ pub struct UpArgs {
     /// workloads`, and in the demo on etcd without --api-server]
     #[arg(long, conflicts_with = "api_server")]
     pub workloads: bool,
+    /// The same with the storage, and PostgreSQL on a claim [default: in `bench storage`, and in that demo]
+    #[arg(long, conflicts_with_all = ["api_server", "bare"])]
+    pub storage: bool,
     /// A third machine as the witness, and no fence device
     #[arg(long, conflicts_with = "bare")]
     pub witness: bool,
@@ -64,7 +67,8 @@ pub fn plan(places: &Places, args: &UpArgs) -> Result<up::Plan> {
         from: None,
         room: args
             .volume
-            .map_or(form::Room::usual(snap.datastore), form::Room::around),
+            .map_or(form::Room::usual(snap.datastore), form::Room::around)
+            .beside(if snap.storage { 2048 } else { 0 }),
         token: args.token.unwrap_or_default(),
     })
 }
@@ -73,7 +77,7 @@ pub fn plan(places: &Places, args: &UpArgs) -> Result<up::Plan> {
 pub fn snap(places: &Places, args: &UpArgs) -> Snap {
     let datastore = args.datastore;
     let mut api_server = args.api_server.unwrap_or_default();
-    if args.workloads {
+    if args.workloads || args.storage {
         api_server = ApiServer::Real;
     } else if api_server == ApiServer::Real {
         if let Err(why) = image::kubernetes(places) {
@@ -85,7 +89,8 @@ pub fn snap(places: &Places, args: &UpArgs) -> Snap {
         datastore,
         api_server,
         snapd: args.snapd,
-        workloads: args.workloads,
+        workloads: args.workloads || args.storage,
+        storage: args.storage,
         witness: args.witness,
     }
 }

@@ -1,6 +1,6 @@
 //! How long the application was away, as its clients see it.
 
-use crate::application::{self, ADDRESS, Visitor};
+use crate::application::{self, ADDRESS, Clerk, Visitor};
 use crate::client::Lab;
 use crate::cluster::Node;
 use crate::journal::epoch;
@@ -12,27 +12,44 @@ use std::time::SystemTime;
 pub struct Away {
     last_answer: SystemTime,
     first_answer: SystemTime,
+    /// PostgreSQL's first row on the survivor, and the number of all its rows.
+    rows: Option<(SystemTime, usize)>,
 }
 
 /// Puts pods and leaders on the voter, which is the worst case, and begins to ask. `None` without workloads.
-pub fn prepare(lab: &Lab, voter: Node) -> Result<Option<Visitor>> {
+pub fn prepare(lab: &Lab, voter: Node) -> Result<Option<(Visitor, Option<Clerk>)>> {
     if !lab.snap().workloads {
         return Ok(None);
     }
     application::arrange(lab, voter, voter)?;
     let visitor = Visitor::start(lab.status()?.supervisor);
     visitor.first_from(voter)?;
-    Ok(Some(visitor))
+    Ok(Some((
+        visitor,
+        lab.snap().storage.then(|| Clerk::start(lab)).transpose()?,
+    )))
 }
 
 impl Away {
     /// Waits until all pods are ready on the survivor.
-    pub fn until_back(lab: &Lab, visitor: Visitor, survivor: Node) -> Result<Self> {
+    pub fn until_back(
+        lab: &Lab,
+        (visitor, clerk): (Visitor, Option<Clerk>),
+        survivor: Node,
+    ) -> Result<Self> {
         let away = Self {
             first_answer: visitor.first_from(survivor)?,
             last_answer: visitor
                 .last_from(survivor.peer())
                 .context("the pod never answered")?,
+            rows: clerk
+                .map(|clerk| {
+                    anyhow::Ok((
+                        clerk.wait_for_row(survivor, SystemTime::UNIX_EPOCH)?,
+                        clerk.finish(lab)?,
+                    ))
+                })
+                .transpose()?,
         };
         drop(visitor);
         let ready = application::ready_on(lab, survivor, SETTLE)?;
@@ -55,5 +72,11 @@ impl Away {
         }
         let away = epoch(self.first_answer) - epoch(self.last_answer);
         println!("\nthe application was away for {away:.1} s");
+        if let Some((first, rows)) = self.rows {
+            println!(
+                "PostgreSQL takes rows again {:.1} s after the cut, and has all {rows} that it has committed",
+                epoch(first) - epoch(cut)
+            );
+        }
     }
 }

@@ -49,6 +49,15 @@ impl Room {
         }
     }
 
+    /// With so many MiB more on the disk.
+    #[must_use]
+    pub const fn beside(self, more: u32) -> Self {
+        Self {
+            beyond: self.beyond + more,
+            ..self
+        }
+    }
+
     /// Enough for a small datastore.
     #[must_use]
     pub const fn usual(datastore: Datastore) -> Self {

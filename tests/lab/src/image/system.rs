@@ -28,6 +28,8 @@ pub struct Parts {
     pub containers: Option<PathBuf>,
     /// The packages of the real snapd, in place of its stand-in.
     pub snapd: Option<PathBuf>,
+    /// The packages for the storage.
+    pub xfs: Option<PathBuf>,
     /// The project's package, where it is wanted.
     pub package: Option<PathBuf>,
 }
@@ -52,6 +54,7 @@ pub fn system(places: &Places, parts: &Parts) -> Result<PathBuf> {
         &parts.kubernetes,
         &parts.containers,
         &parts.snapd,
+        &parts.xfs,
     ]
     .into_iter()
     .flatten()
@@ -110,7 +113,7 @@ mount -t proc proc "$dir/tree/proc"
 cp "$setup" "$dir/tree/setup.sh"
 mkdir "$dir/tree/debs"
 if [ -n "$package" ]; then cp "$package" "$dir/tree/debs/package.deb"; fi
-if [ -n "$snapd" ]; then cp "$snapd"/*.deb "$dir/tree/debs/"; fi
+for debs in "$snapd" "$xfs"; do [ -z "$debs" ] || cp "$debs"/*.deb "$dir/tree/debs/"; done
 chroot "$dir/tree" /usr/bin/env -i PATH=/usr/sbin:/usr/bin LANG=C.UTF-8 sh /setup.sh >&2
 rm -r "$dir/tree/setup.sh" "$dir/tree/debs"
 umount "$dir/tree/proc"
@@ -138,6 +141,7 @@ rm -rf "$dir/upper" "$dir/work" "$dir/tree"
             "CONTAINER_DEBS",
             parts.containers.as_ref().unwrap_or(&empty),
         )
+        .env("xfs", parts.xfs.as_ref().unwrap_or(&empty))
         .env("snapd", parts.snapd.as_ref().unwrap_or(&empty))
         .env(
             "SNAPD",

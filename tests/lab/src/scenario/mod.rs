@@ -88,6 +88,10 @@ mod snap_changes;
 mod spare_dies;
 mod split_brain;
 mod stage;
+mod storage_claims;
+mod storage_moves;
+pub mod storage_stale;
+mod storage_upkeep;
 mod stranger;
 mod stubborn;
 pub mod two_outlets;
@@ -146,6 +150,9 @@ impl Scenario {
         if NEED_STORE.contains(&self.name) && snap.snapd == Snapd::Real {
             return Some("it needs a store, which only snapd's stand-in has".to_owned());
         }
+        if self.name.starts_with("storage-") {
+            return (!snap.storage).then(|| "it needs --storage".to_owned());
+        }
         if NEED_WITNESS.contains(&self.name) && !snap.witness {
             return Some("it needs --witness".to_owned());
         }
@@ -178,7 +185,7 @@ impl Scenario {
 
 /// All of them, in the order in which they are taken: what the product is for comes first, and long
 /// ones before short ones, so that all lanes end at about the same time.
-pub static SCENARIOS: [Scenario; 109] = [
+pub static SCENARIOS: [Scenario; 115] = [
     first_start::SCENARIO,
     power_cut::SCENARIO,
     // Before a machine is replaced, which has no old revision.
@@ -188,6 +195,12 @@ pub static SCENARIOS: [Scenario; 109] = [
     snap_answers::SCENARIO,
     pods_move::SCENARIO,
     pod_on_volume::SCENARIO,
+    storage_moves::MOVES,
+    storage_moves::RELEASE,
+    storage_claims::SCENARIO,
+    storage_stale::STALE,
+    storage_stale::SPLIT,
+    storage_upkeep::SCENARIO,
     dns_stays::SCENARIO,
     pods_stay::LEFT,
     pods_stay::UNFENCED,
@@ -401,6 +414,9 @@ fn copies_are_trusted(lab: &Lab) -> Result<Node> {
     for node in NODES {
         undoubted(lab, node)?;
     }
+    if lab.snap().storage {
+        application::shop::wait_for_replica(lab, voter)?;
+    }
     Ok(voter)
 }
 
@@ -420,9 +436,9 @@ pub fn copies_are_verified(lab: &Lab) -> Result<()> {
     let voter = copies_are_trusted(lab)?;
     // DRBD feels its way up to the rate that a disk can take, which is kind to a database, and takes longer
     // than the comparison of so small a volume.
-    let quickly = "drbdadm disk-options --c-plan-ahead=0 --resync-rate=200M r0
+    let quickly = "drbdadm disk-options --c-plan-ahead=0 --resync-rate=200M all
         two-node-ha verify
-        drbdadm adjust r0";
+        drbdadm adjust all";
     progress::step("two-node-ha verify", || {
         lab.sh(voter, quickly, SETTLE).map(drop)
     })

@@ -1,0 +1,118 @@
+//! A client outside the cluster that inserts rows on whichever node takes them, and logs each one that is committed. Rows
+//! that a second server took would be missing in the end.
+
+use super::api::until;
+use super::postgres::Session;
+use super::shop;
+use crate::client::Lab;
+use crate::cluster::{NODES, Node};
+use crate::scenario::SETTLE;
+use crate::{agent, net};
+use anyhow::{Context, Result, ensure};
+use std::collections::BTreeSet;
+use std::sync::{Arc, Mutex, PoisonError, Weak};
+use std::time::{Duration, SystemTime, UNIX_EPOCH};
+
+const PAUSE: Duration = Duration::from_millis(100);
+
+/// A server that is starting forks for each attempt.
+const RECONNECT: Duration = Duration::from_millis(400);
+
+#[derive(Clone)]
+struct Row {
+    id: String,
+    by: Node,
+    sent: SystemTime,
+    committed: SystemTime,
+}
+
+/// Inserts until it is dropped.
+pub struct Clerk(Arc<Mutex<Vec<Row>>>);
+
+impl Clerk {
+    /// Returns after the first row.
+    pub fn start(lab: &Lab) -> Result<Self> {
+        let (clerk, supervisor) = (Self(Arc::default()), lab.status()?.supervisor);
+        for node in NODES {
+            let log = Arc::downgrade(&clerk.0);
+            std::thread::spawn(move || {
+                net::enter(supervisor)?;
+                while log.strong_count() > 0 && insert(node, &log).is_err() {
+                    std::thread::sleep(RECONNECT);
+                }
+                anyhow::Ok(())
+            });
+        }
+        clerk.wait_for_row(agent::voter(lab, SETTLE)?, UNIX_EPOCH)?;
+        Ok(clerk)
+    }
+
+    /// Inserts no more rows, and keeps the log.
+    pub fn pause(self) -> Self {
+        Self(Arc::new(self.rows().into()))
+    }
+
+    fn rows(&self) -> Vec<Row> {
+        self.0
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner)
+            .clone()
+    }
+
+    /// Returns when that node committed the first row that was sent after that moment.
+    pub fn wait_for_row(&self, by: Node, after: SystemTime) -> Result<SystemTime> {
+        until(&format!("PostgreSQL on {by}"), || {
+            let first = self
+                .rows()
+                .into_iter()
+                .find(|row| row.by == by && row.sent > after);
+            Ok(first.context("it has taken no row")?.committed)
+        })
+    }
+
+    /// Returns the number of committed rows, and those that the voter's server lacks.
+    pub fn count(self, lab: &Lab) -> Result<(usize, Vec<String>)> {
+        let (rows, voter) = (self.rows(), agent::voter(lab, SETTLE)?);
+        drop(self);
+        let there = until("all rows", || {
+            shop::query(lab, voter, "select id from sales")
+        })?;
+        let there: BTreeSet<_> = there.into_iter().collect();
+        Ok((
+            rows.len(),
+            rows.into_iter()
+                .map(|row| row.id)
+                .filter(|id| !there.contains(id))
+                .collect(),
+        ))
+    }
+
+    /// Fails if a row is lost, or if two servers have run. Returns the number of rows.
+    pub fn finish(self, lab: &Lab) -> Result<usize> {
+        let (rows, lost) = self.count(lab)?;
+        ensure!(lost.is_empty(), "committed rows are lost: {lost:?}");
+        super::ran_once(lab)?;
+        eprintln!("none of {rows} committed rows is lost");
+        Ok(rows)
+    }
+}
+
+fn insert(by: Node, log: &Weak<Mutex<Vec<Row>>>) -> Result<()> {
+    let mut session = Session::open(by)?;
+    loop {
+        let sent = SystemTime::now();
+        let id = format!("{by}-{}", sent.duration_since(UNIX_EPOCH)?.as_micros());
+        session.query(&format!("insert into sales values ('{id}')"))?;
+        let row = Row {
+            id,
+            by,
+            sent,
+            committed: SystemTime::now(),
+        };
+        match log.upgrade() {
+            Some(log) => log.lock().unwrap_or_else(PoisonError::into_inner).push(row),
+            None => return Ok(()),
+        }
+        std::thread::sleep(PAUSE);
+    }
+}

@@ -1,0 +1,105 @@
+//! The storage of a lab, and the PostgreSQL that has a claim on it.
+
+use super::api::{Api, until};
+use super::postgres::Session;
+use crate::client::Lab;
+use crate::cluster::{NODES, Node};
+use crate::scenario::{COMMAND, SETTLE};
+use crate::{agent, form, net, progress};
+use anyhow::{Context, Result, ensure};
+use serde_json::{Value, json};
+
+pub const CLAIMS: &str = "/api/v1/namespaces/default/persistentvolumeclaims";
+
+const TABLE: &str =
+    "[storage]\nbacking_file = \"/opt/drbd1-backstore\"\nsize = \"400MiB\"\nreclaim = \"delete\"";
+
+/// Adds the storage and PostgreSQL, unless they are there, and waits until both are well.
+pub fn settle(lab: &Lab) -> Result<()> {
+    let voter = agent::voter(lab, SETTLE)?;
+    if agent::status(lab, voter)?.storage.is_none() {
+        progress::step("adding the storage", || {
+            for node in NODES {
+                lab.sh(
+                    node,
+                    &format!("echo '{TABLE}' >>/etc/two-node-ha.toml; sync"),
+                    COMMAND,
+                )?;
+            }
+            type_for_both(lab, voter, "two-node-ha apply --yes")
+        })?;
+        progress::step("starting PostgreSQL on a claim", || {
+            lab.write(voter, "/run/shop.yaml", include_bytes!("shop.yaml"))?;
+            let apply = format!(
+                "/snap/bin/{} kubectl apply --validate=false -f /run/shop.yaml",
+                lab.datastore().snap()
+            );
+            until("the StatefulSet", || lab.sh(voter, &apply, SETTLE))?;
+            until("the table", || {
+                query(lab, voter, "create table if not exists sales (id text)")
+            })
+        })?;
+    }
+    until("the storage and PostgreSQL", || check(lab, voter))
+}
+
+/// Types a command that logs in to the other node.
+pub fn type_for_both(lab: &Lab, node: Node, command: &str) -> Result<()> {
+    form::log_in(lab, node)?;
+    eprint!("{}", lab.sh(node, command, SETTLE)?);
+    form::log_out(lab)
+}
+
+/// Fails unless PostgreSQL answers on the voter, and the spare could take the storage over.
+pub fn check(lab: &Lab, voter: Node) -> Result<()> {
+    query(lab, voter, "select id from sales limit 1").context("PostgreSQL")?;
+    check_replica(lab, voter)
+}
+
+pub fn wait_for_replica(lab: &Lab, voter: Node) -> Result<()> {
+    until("the storage's replica", || check_replica(lab, voter))
+}
+
+fn check_replica(lab: &Lab, voter: Node) -> Result<()> {
+    let status = agent::status(lab, voter.peer())?;
+    let own = status
+        .storage
+        .as_ref()
+        .context("the spare has no storage")?;
+    ensure!(
+        own.drbd.equal && !own.unconfirmed && !own.excluded && own.trust.doubt.is_none(),
+        "the spare's storage: {own:?}"
+    );
+    let rules = lab.run(voter, &["cibadmin", "-Q", "-o", "constraints"], COMMAND)?;
+    ensure!(
+        !rules.contains("by-handler") && !rules.contains("two-node-ha-storage"),
+        "a constraint is left: {rules}"
+    );
+    Ok(())
+}
+
+pub fn query(lab: &Lab, node: Node, sql: &str) -> Result<Vec<String>> {
+    net::inside(lab.status()?.supervisor, || Session::open(node)?.query(sql))
+}
+
+pub fn claim(name: &str, size: &str) -> Value {
+    json!({"metadata": {"name": name}, "spec": {
+        "storageClassName": "two-node-ha", "accessModes": ["ReadWriteOnce"], "resources": {"requests": {"storage": size}},
+    }})
+}
+
+/// Waits until a claim has that size, and returns the name of its volume.
+pub fn wait_for_size(api: Api, name: &str, size: &str) -> Result<String> {
+    until(&format!("the claim {name}"), || {
+        let claim = api.get(&format!("{CLAIMS}/{name}"))?;
+        ensure!(
+            claim["status"]["capacity"]["storage"] == size,
+            "{}",
+            claim["status"]
+        );
+        Ok(claim["spec"]["volumeName"]
+            .as_str()
+            .context("no volume")?
+            .to_owned())
+    })
+}
