@@ -137,7 +137,7 @@ relapses: ## faults of the past, put back one at a time: the campaign has to fin
 	tests/relapse $(FAULTS)
 
 .PHONY: upgrades
-upgrades: ## a running cluster of each released version, upgraded to this one under writes (FROM=commit)
+upgrades: ## a running cluster of each released version, upgraded to this one under writes (FROM=0.2.0)
 	tests/install-deps demo
 	tests/install-deps release
 	tests/released $(FROM)
@@ -152,7 +152,7 @@ soak: ## hours of service with a power cut each: nothing that the agent and its 
 bench-lab: ## fence handlers against DRBD's own, a resync, takeovers (ORDER='takeover --size 1')
 	tests/install-deps demo
 	$(MAKE) --no-print-directory deb
-	$(if $(filter interruptions,$(ORDER)),tests/released --build 5f117f05)
+	$(if $(filter interruptions,$(ORDER)),tests/released --build 0.2.0)
 	$(CARGO) run --quiet --locked -p two-node-ha-lab -- bench $(LAB_SNAP) $(ORDER)
 
 .PHONY: lint format scripts clippy licences

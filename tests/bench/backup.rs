@@ -229,7 +229,7 @@ fn measure_restore(from: Store) {
     let then = figure(store.file("start"), "") - figure(store.file("stop"), "");
     let memory = figure("/proc/self/status".into(), "VmHWM:") / 1024.0;
     println!(
-        "  a restore keeps the API off for {now:.1} s, {:.2} of 5f117f05's {then:.1} s (goal: 0.33); {memory:.0} MiB",
+        "  a restore keeps the API off for {now:.1} s, {:.2} of 0.2.0's {then:.1} s (goal: 0.33); {memory:.0} MiB",
         now / then
     );
 }

@@ -116,7 +116,7 @@ enum Command {
         #[command(flatten)]
         up: UpArgs,
         /// The released version
-        #[arg(long, value_enum, value_name = "COMMIT")]
+        #[arg(long, value_enum, value_name = "VERSION")]
         from: Release,
         /// An apt repository with a newer one
         #[arg(long, value_name = "DIRECTORY")]

@@ -36,6 +36,7 @@ mod net;
 mod places;
 mod processor;
 mod progress;
+mod readme;
 mod release;
 mod released;
 mod scenario;

@@ -8,19 +8,28 @@ use std::path::PathBuf;
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, clap::ValueEnum)]
 pub enum Release {
     #[serde(rename = "9ec99dc")]
-    #[value(name = "9ec99dc")]
+    #[value(name = "0.1.0", alias = "9ec99dc")]
     First,
     #[serde(rename = "dae1d40")]
-    #[value(name = "dae1d40")]
+    #[value(name = "0.1.1", alias = "dae1d40")]
     Second,
     #[serde(rename = "5f117f05")]
-    #[value(name = "5f117f05")]
+    #[value(name = "0.2.0", alias = "5f117f05")]
     Third,
 }
 
 impl Release {
+    /// Its name in the changelog.
     #[must_use]
-    pub const fn commit(self) -> &'static str {
+    pub const fn version(self) -> &'static str {
+        match self {
+            Self::First => "0.1.0",
+            Self::Second => "0.1.1",
+            Self::Third => "0.2.0",
+        }
+    }
+
+    const fn commit(self) -> &'static str {
         match self {
             Self::First => "9ec99dc",
             Self::Second => "dae1d40",
@@ -34,8 +43,9 @@ impl Release {
         let package = places.repo.join(format!("target/released/{commit}.deb"));
         ensure!(
             package.is_file(),
-            "there is no {}: build it with `tests/released --build {commit}`",
-            package.display()
+            "there is no {}: build it with `tests/released --build {}`",
+            package.display(),
+            self.version()
         );
         Ok(package)
     }

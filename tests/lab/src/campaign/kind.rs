@@ -58,7 +58,7 @@ impl Kind {
         }
     }
 
-    /// The released versions know only k8s-dqlite.
+    /// Versions before 0.2.0 know only k8s-dqlite.
     const fn upgraded(from: Release) -> Self {
         Self {
             from: Some(from),
@@ -120,7 +120,7 @@ impl std::fmt::Display for Kind {
             f.write_str(", witness")?;
         }
         self.from
-            .map_or(Ok(()), |from| write!(f, ", from {}", from.commit()))
+            .map_or(Ok(()), |from| write!(f, ", from {}", from.version()))
     }
 }
 

@@ -5,7 +5,7 @@ use super::{log_in, log_out};
 use crate::agent;
 use crate::client::Lab;
 use crate::cluster::Node;
-use crate::{progress, wait};
+use crate::{progress, readme, wait};
 use anyhow::{Result, bail, ensure};
 use std::time::Duration;
 
@@ -55,16 +55,13 @@ pub fn first_start(lab: &Lab) -> Result<()> {
     agent::wait_for(lab, Node::One, "the voter", STEP, agent::Status::is_voter).map(drop)
 }
 
-/// What an administrator is told to type, once the configuration is written.
-const README: &str = include_str!("../../../../README.md");
-
 /// The same by the README's commands, as they stand there: `init` goes on from where it was told to stop.
 ///
 /// # Errors
 /// When it does not end with two nodes that are set up.
 pub fn first_init(lab: &Lab) -> Result<()> {
     log_in(lab, Node::One)?;
-    for command in commands(README) {
+    for command in readme::commands("First configuration") {
         progress::step(&format!("as the README says: {command}"), || {
             // Nobody is there to be asked.
             let line = match command.contains(" init ") {
@@ -100,34 +97,4 @@ pub fn first_init(lab: &Lab) -> Result<()> {
         log_out(lab)
     })?;
     agent::wait_for(lab, Node::One, "the voter", STEP, agent::Status::is_voter).map(drop)
-}
-
-/// The commands of the first configuration, in their order.
-fn commands(readme: &str) -> Vec<&str> {
-    let section = readme
-        .split("\n## ")
-        .find(|text| text.starts_with("First configuration"));
-    let steps = section.and_then(|text| text.split("\n### ").next());
-    let indented = steps.unwrap_or_default().lines();
-    indented
-        .filter_map(|line| line.strip_prefix("       "))
-        .filter(|line| line.starts_with("two-node-ha "))
-        .collect()
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn the_first_configuration_takes_three_commands() {
-        assert_eq!(
-            commands(README),
-            [
-                "two-node-ha check",
-                "two-node-ha init --ssh root@hatwo",
-                "two-node-ha doctor"
-            ]
-        );
-    }
 }

@@ -1,12 +1,13 @@
 //! The whole example file of a released package, with every default written out, for the lab's nodes.
 
 use crate::cluster::NODES;
-use crate::host;
+use crate::snap::Datastore;
+use crate::{host, up};
 use anyhow::{Context as _, Result, ensure};
 use std::path::Path;
 
 /// Reads the example out of the package.
-pub fn of(package: &Path) -> Result<String> {
+pub fn of(package: &Path, plan: &up::Plan) -> Result<String> {
     let script = "dpkg-deb --fsys-tarfile \"$1\" |
         tar --extract --to-stdout ./usr/share/doc/two-node-ha/two-node-ha.toml.example";
     let args = [
@@ -17,15 +18,19 @@ pub fn of(package: &Path) -> Result<String> {
     ];
     let example = host::run("sh", &args)
         .with_context(|| format!("read the example in {}", package.display()))?;
-    for_the_lab(&example)
+    for_the_lab(&example, plan.snap.datastore, plan.room.volume)
 }
 
-/// Uncomments every default, and replaces the example's machines with the lab's.
-fn for_the_lab(example: &str) -> Result<String> {
+/// Uncomments every default, and replaces the example's machines with the lab's. The defaults of `[k8s]` are those of
+/// k8s-dqlite, so for another datastore that table is left to `init`.
+fn for_the_lab(example: &str, datastore: Datastore, mib: u32) -> Result<String> {
     let mut text = String::new();
-    let mut device = 0;
+    let (mut device, mut has_defaults) = (0, true);
     for line in example.lines() {
-        let line = default_of(line).unwrap_or(line);
+        if line.starts_with('[') {
+            has_defaults = line != "[k8s]" || datastore == Datastore::K8sDqlite;
+        }
+        let line = default_of(line).filter(|_| has_defaults).unwrap_or(line);
         let key = line.split(" = ").next().unwrap_or(line);
         let node = NODES[usize::from(device == 2)];
         text += &match key {
@@ -34,7 +39,7 @@ fn for_the_lab(example: &str) -> Result<String> {
                 "agent = \"fence_lab\"".to_owned()
             }
             "params" => format!("params = {{ port = \"{node}\", outlet = \"yes\" }}"),
-            "size" => "size = \"192MiB\"".to_owned(),
+            "size" => format!("size = \"{mib}MiB\""),
             "token" => "token = \"10s\"".to_owned(),
             "delay" => "delay = \"1s\"".to_owned(),
             _ => line
@@ -75,6 +80,7 @@ mod tests {
         let example = "# Text.\n#key_1 = \"a\"\n## off = 1\naddress = \"10.0.0.1\"\n\
             [[fencing.device]]\nagent = \"x\"\nparams = { a = \"b\" }\n\
             [[fencing.device]]\nagent = \"x\"\nparams = { a = \"b\" }\n";
+        let for_the_lab = |example: &str| for_the_lab(example, Datastore::K8sDqlite, 192);
         let text = for_the_lab(example).unwrap();
         assert_eq!(
             text,
@@ -86,5 +92,15 @@ mod tests {
         assert_eq!(with("192.0.2.").unwrap(), text);
         assert!(with("203.0.113.").is_err());
         assert!(for_the_lab("").is_err());
+    }
+
+    #[test]
+    fn another_datastore_gets_no_default_of_k8s_dqlite() {
+        let example = "[k8s]\n#datastore = \"k8s-dqlite\"\n[volume]\n#size = \"1GiB\"\n\
+            agent = \"x\"\nagent = \"x\"\n";
+        let on = |datastore| for_the_lab(example, datastore, 640).unwrap();
+        assert!(on(Datastore::K8sDqlite).contains("\ndatastore"));
+        assert!(!on(Datastore::Etcd).contains("\ndatastore"));
+        assert!(on(Datastore::Etcd).contains("\nsize = \"640MiB\""));
     }
 }

@@ -13,6 +13,7 @@ use crate::cluster::{NODES, Node};
 use crate::demo::writer::{Writer, longest_gap, missing};
 use crate::places::Places;
 use crate::release::Release;
+use crate::scenario::backed_up::{FILE, RESTORE};
 use crate::scenario::upgraded::carry;
 use crate::scenario::{SETTLE, copies_are_verified, in_sync};
 use crate::wait::{self, Seen};
@@ -28,20 +29,29 @@ const STEP: Duration = Duration::from_secs(120);
 /// version does not come up, or the upgrade costs a write or the role.
 pub fn run(places: &Places, plan: &up::Plan, from: Release, repository: &Path) -> Result<i32> {
     let lab = bring(places, plan, from)?;
-    upgrade(&lab, repository).inspect_err(|_| artefacts::collect(&lab, &places.name))?;
+    // Earlier versions had no backups.
+    let done = if from == Release::Third {
+        restore_after(&lab, || upgrade(&lab, repository))
+    } else {
+        upgrade(&lab, repository)
+    };
+    done.inspect_err(|_| artefacts::collect(&lab, &places.name))?;
     Ok(0)
 }
 
 /// A lab with a cluster of the released version. The first node is the voter, the second one the spare.
 pub fn bring(places: &Places, plan: &up::Plan, from: Release) -> Result<Lab> {
     let package = from.package(places)?;
-    let toml = configuration::of(&package)?;
+    let toml = configuration::of(&package, plan)?;
     let bare = up::Plan {
         package: None,
         ..plan.clone()
     };
     let (kernel, disks) = up::prepare(places, &bare)?;
     let lab = up::lay_out(places, &bare, &kernel, [&disks[0], &disks[1]])?;
+    for node in NODES {
+        form::grow(&places.node(node.name()).join("disk.img"), plan.room.beyond)?;
+    }
     install(&lab, &package, &toml).inspect_err(|_| artefacts::collect(&lab, &places.name))?;
     Ok(lab)
 }
@@ -177,6 +187,33 @@ fn upgrade(lab: &Lab, repository: &Path) -> Result<()> {
         acks.len(),
         progress::seconds(gap.unwrap_or_default())
     );
+    Ok(())
+}
+
+/// Makes a backup before the upgrade, and restores it afterwards.
+fn restore_after(lab: &Lab, upgrade: impl FnOnce() -> Result<()>) -> Result<()> {
+    let supervisor = lab.status()?.supervisor;
+    let write = |name| {
+        let writer = Writer::start(supervisor, name);
+        writer.wait_count(20, STEP).map(|_| writer.stop())
+    };
+    let saved = write("saved")?;
+    lab.run(Node::One, &["two-node-ha", "backup", FILE], SETTLE)?;
+    let later = write("later")?;
+    upgrade()?;
+    form::log_in(lab, Node::One)?;
+    progress::step("restoring the released version's backup", || {
+        lab.sh(Node::One, RESTORE, SETTLE)
+    })?;
+    for node in NODES {
+        let lost = missing(supervisor, node, &saved)?;
+        ensure!(lost.is_empty(), "{node} lacks keys of the backup: {lost:?}");
+        ensure!(
+            missing(supervisor, node, &later)?.len() == later.len(),
+            "{node} still has keys from after the backup"
+        );
+    }
+    println!("restored {} keys of the backup", saved.len());
     Ok(())
 }
 

@@ -8,7 +8,7 @@ mod address;
 mod administrator;
 mod applied;
 mod back_at_once;
-mod backed_up;
+pub mod backed_up;
 mod boot_delay;
 mod broken_config;
 mod cannot_take_over;
@@ -67,6 +67,7 @@ mod ports;
 mod power_cut;
 mod private_mount;
 mod readdressed;
+mod readme;
 mod real_time;
 pub mod refreshed;
 mod removed;
@@ -185,7 +186,7 @@ impl Scenario {
 
 /// All of them, in the order in which they are taken: what the product is for comes first, and long
 /// ones before short ones, so that all lanes end at about the same time.
-pub static SCENARIOS: [Scenario; 115] = [
+pub static SCENARIOS: [Scenario; 116] = [
     first_start::SCENARIO,
     power_cut::SCENARIO,
     // Before a machine is replaced, which has no old revision.
@@ -303,6 +304,8 @@ pub static SCENARIOS: [Scenario; 115] = [
     stranger::SCENARIO,
     // Late, because it leaves a Corosync without real-time priority.
     real_time::SCENARIO,
+    // Late, because it leaves other machines.
+    readme::SCENARIO,
     nothing_left::SCENARIO,
 ];
 
@@ -353,7 +356,8 @@ const NEED_WORKLOADS: [&str; 11] = [
 ];
 
 /// Scenarios about the witness. They are skipped in a lab without one.
-const NEED_WITNESS: [&str; 12] = [
+const NEED_WITNESS: [&str; 13] = [
+    readme::SCENARIO.name,
     witness_decides::VOTER.name,
     witness_decides::SPARE.name,
     witness_decides::CABLES.name,
@@ -386,7 +390,11 @@ const ALSO_WITH_WITNESS: [&str; 13] = [
 ];
 
 /// Scenarios with `two-node-ha refresh`. They are skipped under the real snapd.
-const NEED_STORE: [&str; 2] = [refreshed::SCENARIO.name, refreshed::ACROSS.name];
+const NEED_STORE: [&str; 3] = [
+    readme::SCENARIO.name,
+    refreshed::SCENARIO.name,
+    refreshed::ACROSS.name,
+];
 
 /// Scenarios that copy the datastore within the volume, which is too small for that after some thousand writes. They get a
 /// fresh lab.
