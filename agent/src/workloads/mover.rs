@@ -36,7 +36,7 @@ pub(super) struct Mover<'a> {
     witness: bool,
     here: &'a Node,
     peer: &'a Node,
-    runner: &'a dyn Runner,
+    pub(super) runner: &'a dyn Runner,
     state: &'a WorkloadState,
     /// The last evidence, and when it was obtained.
     evidence: Option<(String, Instant)>,
@@ -164,7 +164,7 @@ impl<'a> Mover<'a> {
             power = self.peer_power(&view, now);
         }
         // If Pacemaker does not answer, there is no evidence, and the marks are still removed.
-        let known = power.clone().unwrap_or(PeerPower::Unconfirmed);
+        let known = power.clone().unwrap_or(PeerPower::Unknown);
         let mut steps = plan(&view, known.fencing(), self.policy);
         if !view.peer_is_tainted() {
             self.lingering = Lingering::default();

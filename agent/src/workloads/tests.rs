@@ -332,6 +332,32 @@ fn a_pod_that_cannot_start_is_named_with_its_reason_until_it_is_ready() {
 }
 
 #[test]
+fn a_pod_that_is_late_is_not_forgotten_while_pacemaker_does_not_answer() {
+    let root = tempfile::tempdir().unwrap();
+    let (config, runner, state) = (config(), pacemaker("success", ""), started(&root));
+    let silent = Scripted::new().absent("stonith_admin");
+    let (mut mover, began) = (
+        Mover::new(&config, &runner, &state).unwrap(),
+        Instant::now(),
+    );
+    mover.turn(&cluster(), began);
+    let mut api = ScriptedApi {
+        pods: vec![pod("db-0", "", "StatefulSet")],
+        ..marked()
+    };
+    api.pods[0]["status"]["conditions"] = json!([]);
+    let later = began + Duration::from_secs(120);
+    for runner in [&silent, &runner] {
+        mover.runner = runner;
+        mover.turn(&api, later);
+        expect_raised("pods-do-not-move", state.report().warning.as_slice());
+    }
+    api.pods = vec![pod("db-0", "alpha", "StatefulSet")];
+    mover.turn(&api, later);
+    assert_eq!(state.report().summary.unwrap().moved, 1);
+}
+
+#[test]
 fn a_marked_node_is_set_unready_in_the_version_that_was_read() {
     let (root, mut api) = (tempfile::tempdir().unwrap(), marked());
     api.nodes[1]["status"] = node("beta")["status"].take();

@@ -19,6 +19,8 @@ pub(super) enum PeerPower {
     On,
     /// It is not in the cluster, and may still run pods.
     Unconfirmed,
+    /// Pacemaker has not answered.
+    Unknown,
     /// It has run no pods since this fencing.
     Off(String),
 }
@@ -27,7 +29,7 @@ impl PeerPower {
     pub(super) fn fencing(&self) -> Option<&str> {
         match self {
             Self::Off(fencing) => Some(fencing),
-            Self::On | Self::Unconfirmed => None,
+            Self::On | Self::Unconfirmed | Self::Unknown => None,
         }
     }
 }
@@ -92,12 +94,13 @@ impl<'a> Tracker<'a> {
                 self.moving = Some((Progress::begin(view), now));
                 self.summary = Summary::default();
             }
-            None if !self.is_moving(now) => self.moving = None,
+            None if *power != PeerPower::Unknown && !self.is_moving(now) => self.moving = None,
             Some(_) | None => {}
         }
         self.follow(view, now);
         let stranded = view.stranded().count();
-        self.warning = if *power == PeerPower::Unconfirmed && stranded > 0 {
+        let is_unconfirmed = matches!(power, PeerPower::Unconfirmed | PeerPower::Unknown);
+        self.warning = if is_unconfirmed && stranded > 0 {
             self.summary.waiting = stranded;
             let what = format!(
                 "{peer} is not in the cluster, and nothing confirms that it is off, so its pods are not moved"
