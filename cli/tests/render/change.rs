@@ -70,7 +70,7 @@ fn after_any_other_configuration_of_any_version_there_is_what_is_wanted_and_noth
         let name = path.file_stem().unwrap().to_string_lossy().into_owned();
         before.push((name, fs::read_to_string(path).unwrap()));
     }
-    assert_eq!(before.len(), 5 + 7);
+    assert_eq!(before.len(), 6 + 7);
     for (to, wanted) in wanted {
         let dir = tempfile::tempdir().unwrap();
         let expected = elements(&cluster(dir.path(), &[&wanted]));
