@@ -113,7 +113,7 @@ static SIGNS: [Sign; 37] = {
         sign("corosync", &["A processor failed"], Corosync, "the peer's token is lost", Begins),
         sign("corosync", &["membership", "Members left"], Corosync, "a membership without the peer", Begins),
         sign("corosync", &["membership", "Members joined"], Corosync, "the peer is a member", Well),
-        sign("pacemaker-schedulerd", &["Actions: Move"], Pacemaker, "a move is planned", Begins),
+        sign("pacemaker-schedulerd", &["Actions: Move"], Pacemaker, "the takeover is planned", Begins),
         sign("pacemaker-fenced", &["Requesting peer fencing"], Pacemaker, "the peer is to be fenced", Begins),
         sign("pacemaker-fenced", &["Operation '", "targeting", ": OK"], Pacemaker, "the peer is fenced", Within),
         sign("pacemaker-fenced", &["Operation '", " targeting ", " by "], Pacemaker, "fencing the peer has failed", Begins),
