@@ -19,7 +19,7 @@ use clap::{Args, Parser, Subcommand};
 use nodes::{UpArgs, plan, snap};
 use std::io::{Read as _, Write as _};
 use std::path::{Path, PathBuf};
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 /// Two real nodes of a two-node-ha cluster in User Mode Linux.
 ///
@@ -233,6 +233,9 @@ struct ScenarioArgs {
     /// Labs side by side, called INSTANCE-1 and so on; each takes the next scenario that waits
     #[arg(long, default_value_t = 2, value_name = "N", value_parser = clap::value_parser!(u8).range(1..=16))]
     lanes: u8,
+    /// Begin no further scenario once this has run for so many minutes
+    #[arg(long, value_name = "N")]
+    minutes: Option<u32>,
 }
 
 /// Does what the command line says; returns the exit code.
@@ -424,12 +427,11 @@ fn command_demo(places: &Places, mut args: UpArgs) -> Result<i32> {
     }
     let lab = up::bring(places, &plan(places, &args)?)?;
     serving(&lab)?;
-    let outcome = demo::fail_over(&lab).inspect_err(|_| artefacts::collect(&lab, "demo"))?;
-    let code = demo::report(&lab, &outcome)?;
-    if code != 0 {
+    let code = demo::fail_over(&lab).and_then(|outcome| demo::report(&lab, &outcome));
+    if !matches!(code, Ok(0)) {
         artefacts::collect(&lab, "demo");
     }
-    Ok(code)
+    code
 }
 
 fn command_scenarios(places: &Places, args: &ScenarioArgs) -> Result<i32> {
@@ -464,7 +466,9 @@ fn command_scenarios(places: &Places, args: &ScenarioArgs) -> Result<i32> {
         lanes: usize::from(args.lanes),
         keep: args.keep,
         first_only: false,
-        until: None,
+        until: args
+            .minutes
+            .map(|minutes| Instant::now() + Duration::from_secs(60) * minutes),
     };
     lanes::run(places, &plan(places, &args.up)?, &order)
 }
