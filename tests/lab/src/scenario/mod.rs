@@ -402,7 +402,8 @@ const NEED_ROOM: [&str; 1] = [damaged_log::SCENARIO.name];
 
 /// After which nothing can be compared, or was before by the scenario itself. After every other one
 /// both copies of the volume are compared: whatever was cut, nothing may differ.
-const COMPARES_NOTHING: [&str; 8] = [
+const COMPARES_NOTHING: [&str; 9] = [
+    sick::ROOM.name,
     nothing_left::SCENARIO.name,
     removed::SCENARIO.name,
     last_one::SCENARIO.name,

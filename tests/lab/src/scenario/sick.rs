@@ -23,7 +23,7 @@ pub const QUOTA: Scenario = Scenario {
 pub const ROOM: Scenario = Scenario {
     name: "out-of-room",
     proves: "a volume with little room is a warning, and afterwards the cause of etcd's end",
-    run: |stage| play(stage, run_out_of_room),
+    run: |stage| play(stage, run_out_of_room).and_then(|()| super::grown::finish(stage)),
 };
 
 pub const LOG: Scenario = Scenario {
