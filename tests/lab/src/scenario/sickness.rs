@@ -70,13 +70,7 @@ pub fn back_up(lab: &Lab, node: Node) -> Result<()> {
 
 /// Runs a script while the datastore stands still, and then kills that.
 pub fn damage(lab: &Lab, voter: Node, script: &str) -> Result<()> {
-    let unit = lab
-        .datastore()
-        .unit_of(if lab.datastore() == crate::snap::Datastore::Etcd {
-            "etcd"
-        } else {
-            "k8s-dqlite"
-        });
+    let unit = lab.datastore().unit();
     let script = format!(
         "pid=$(systemctl show -P MainPID {unit}); test $pid != 0; kill -STOP $pid\n{script}\nsync; cd /; kill -KILL $pid"
     );
