@@ -188,9 +188,11 @@ fn every_key_is_in_the_example() {
 fn a_key_that_is_off_by_default_is_valid_when_it_is_set() {
     let text = read()
         .replace("backing_file = ", "#backing_file = ")
+        .replace("## size = ", "#size = ")
         .replace("#schedule = ", "schedule = ")
         .replace("\n## ", "\n");
     let c = config(&text);
+    assert!(c.storage.is_some());
     assert!(matches!(c.volume.backing, Backing::Device(_)));
     assert!(c.drbd.shared_secret_file.is_some());
     assert!(c.drbd.resync_max_rate.is_some());
