@@ -30,12 +30,13 @@ mod shared;
 mod sickness;
 #[cfg(test)]
 mod socket_tests;
-pub(crate) mod sources;
+mod sources;
 mod split_brain;
 mod standing;
 mod takeover_history;
 #[cfg(test)]
 mod tests;
+pub(crate) mod thread;
 pub(crate) mod trust;
 mod turn;
 mod worker;

@@ -35,6 +35,9 @@ use crate::workloads::{Situation, WorkloadState};
 /// How long a release waits for threads that read the volume. They stop at their next file.
 const READERS_END: Duration = Duration::from_secs(2);
 
+/// Timeout of an operator's request, which may have to wait for the worker's current job.
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(110);
+
 /// The failover unit's connection, by which it holds the role.
 #[derive(Debug)]
 struct Hold {
@@ -98,6 +101,16 @@ impl Shared {
     /// Sends a message to the loop. It is dropped if the agent is ending.
     pub fn send(&self, message: Message) {
         let _ = self.messages.send(message);
+    }
+
+    /// Copies the blocks that differ to the peer, as an operator wants. An error says why that has not begun.
+    pub(super) fn mend_copy(&self) -> Result<(), String> {
+        self.ask_loop(REQUEST_TIMEOUT, |reply| Message::MendCopy { reply })
+    }
+
+    /// Accepts this node's copy of the volume as it is, as an operator wants. An error says why that was not recorded.
+    pub(super) fn trust_copy(&self) -> Result<(), String> {
+        self.ask_loop(REQUEST_TIMEOUT, |reply| Message::SettleDoubt { reply })
     }
 
     /// Has the loop do something and waits for the answer. An error says why it was not done.

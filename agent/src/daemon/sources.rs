@@ -23,6 +23,7 @@ use super::Message;
 use super::disk::Wake;
 use super::peer_copy::PeerCopy;
 use super::shared::Shared;
+use super::thread::spawn;
 use crate::storage::StorageState;
 
 /// Retry interval for `drbdsetup events2`. It fails while DRBD's module is not loaded, which happens only during boot
@@ -31,14 +32,6 @@ const DRBD_RETRY: Duration = Duration::from_secs(3);
 
 /// How often the spare's list of members is read.
 const MEMBERS: Duration = Duration::from_secs(10);
-
-pub fn spawn(name: &str, work: impl FnOnce() + Send + 'static) -> Result<(), String> {
-    std::thread::Builder::new()
-        .name(name.into())
-        .spawn(work)
-        .map(|_| ())
-        .map_err(|error| format!("starting the thread for {name}: {error}"))
-}
 
 /// Ends the loop on SIGTERM and SIGINT. Call this before any other thread is started: threads inherit the signal mask.
 pub fn watch_signals(messages: Sender<Message>) -> Result<(), String> {

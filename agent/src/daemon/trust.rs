@@ -3,7 +3,7 @@
 //! Only the worker thread accesses the record, as with the journal. So an observation queued after an event always sees
 //! that event's effect.
 
-use std::time::{Duration, SystemTime};
+use std::time::SystemTime;
 
 use two_node_ha_command::Runner;
 use two_node_ha_config::Config;
@@ -11,12 +11,6 @@ use two_node_ha_drbd::{CopyEvent, CopySide, Resource, query};
 use two_node_ha_host::store::{self, Record};
 use two_node_ha_node::Paths;
 use two_node_ha_planner::record::{Doubt, Trust};
-
-use super::Message;
-use super::shared::Shared;
-
-/// Timeout of an operator's request, which may have to wait for the worker's current job.
-const REQUEST_TIMEOUT: Duration = Duration::from_secs(110);
 
 /// The trust record, and the cause of the current doubt that the copies are equal.
 #[derive(Debug)]
@@ -143,18 +137,6 @@ impl CopyTrust {
     }
 }
 
-impl Shared {
-    /// Copies the blocks that differ to the peer, as an operator wants. An error says why that has not begun.
-    pub(super) fn mend_copy(&self) -> Result<(), String> {
-        self.ask_loop(REQUEST_TIMEOUT, |reply| Message::MendCopy { reply })
-    }
-
-    /// Accepts this node's copy of the volume as it is, as an operator wants. An error says why that was not recorded.
-    pub(super) fn trust_copy(&self) -> Result<(), String> {
-        self.ask_loop(REQUEST_TIMEOUT, |reply| Message::SettleDoubt { reply })
-    }
-}
-
 fn log_verified(differs: Option<u64>, what: &str) {
     match differs {
         Some(0) => {
@@ -196,6 +178,8 @@ fn mark(now: SystemTime) -> u64 {
 
 #[cfg(test)]
 mod tests {
+    use std::time::Duration;
+
     use two_node_ha_command::scripted::Scripted;
     use two_node_ha_planner::world::config;
 

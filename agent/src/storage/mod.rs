@@ -26,7 +26,7 @@ use two_node_ha_planner::printable::printable;
 use two_node_ha_planner::record::Trust;
 use two_node_ha_protocol::storage::{Order, Usage};
 
-use crate::daemon::sources::spawn;
+use crate::daemon::thread::spawn;
 use crate::daemon::trust::CopyTrust;
 use crate::daemon::{confirmation, disk};
 use claims_thread::ClaimsMessage;

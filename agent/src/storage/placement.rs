@@ -51,7 +51,7 @@ pub fn place(
         api,
         volumes
             .iter()
-            .filter(|volume| volume.directory(root).is_some()),
+            .filter(|volume| volume.directory(&root.to_string_lossy()).is_some()),
     )?;
     pods.retain(|pod| match presence {
         Presence::Absent => false,

@@ -44,7 +44,7 @@ impl Provisioner<'_> {
             capacity: capacity(total),
         };
         let view = View {
-            root: root(point),
+            root: root(point).to_string_lossy().into(),
             volumes,
             claims,
             directories: directories
@@ -159,7 +159,7 @@ fn check(view: &View, directories: &Directories<'_>, point: &Path) -> Vec<Condit
             &left,
             &format!(
                 "take what is needed from {}, and delete that directory",
-                view.root.display()
+                view.root
             ),
         ),
     ];

@@ -196,7 +196,7 @@ fn a_record_of_the_first_version_is_read_and_never_shrinks() {
     let site = Site::new();
     fs::write(
         root(site.point()).join("pvc-grows/claim.json"),
-        r#"{"format": 1, "claim": "a/b", "project": 7, "size": 900}"#,
+        include_str!("../../tests/fixtures/v1/claim.json"),
     )
     .unwrap();
     site.turn(&site.api()).unwrap();

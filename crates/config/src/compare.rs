@@ -12,8 +12,7 @@ use std::time::Duration;
 use serde::{Deserialize, Serialize};
 
 use crate::parse::REMOUNT_RO_ON_ERROR;
-use crate::schema::{Backing, Config};
-use crate::storage::Storage;
+use crate::schema::{Backing, Config, Storage};
 use crate::units::{format_duration, format_size};
 use crate::witness::Witness;
 

@@ -11,7 +11,6 @@ use std::time::Duration;
 use crate::application::{FloatingAddress, Workloads};
 use crate::database::Database;
 use crate::distribution::Distribution;
-use crate::storage::Storage;
 use crate::upkeep::{Backup, Notify, Schedule};
 use crate::witness::Witness;
 
@@ -197,6 +196,36 @@ pub enum AfterSb {
     Consensus,
     /// `call-pri-lost-after-sb` (1 or 2 primaries).
     CallPriLostAfterSb,
+}
+
+/// `[storage]`
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Storage {
+    /// The DRBD device and its file system.
+    pub volume: Volume,
+    /// DRBD's TCP port.
+    pub port: u16,
+    /// The name of the StorageClass.
+    pub class: String,
+    /// Whether a claim without a class gets this one.
+    pub default_class: bool,
+    /// Whether the data of a new claim is deleted with the claim.
+    pub deletes: bool,
+    /// How long pods may take to end before a move.
+    pub stop_timeout: Duration,
+}
+
+impl Storage {
+    /// Pacemaker's resource for DRBD.
+    pub const DRBD: &str = "storage_drbd";
+    /// The promotable clone around that.
+    pub const CLONE: &str = "storage_drbd_clone";
+    /// Pacemaker's resource that mounts the storage.
+    pub const ROLE: &str = "storage_fs";
+    /// The constraint against the loser of a split brain. The agents remove it once both copies are the same.
+    pub const GIVEN_UP: &str = "two-node-ha-storage-given-up";
+    /// The part of that resource's stop time-out that is kept for the unmount.
+    pub const UNMOUNT: Duration = Duration::from_secs(180);
 }
 
 /// `[drbd]`

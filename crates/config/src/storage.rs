@@ -8,7 +8,7 @@ use toml::de::DeTable;
 
 use crate::places::STATE;
 use crate::reader::{Fault, Reader};
-use crate::schema::{AfterSb, Backing, Config, LossAction, NoCopyPolicy, Volume};
+use crate::schema::{AfterSb, Backing, Config, LossAction, NoCopyPolicy, Storage, Volume};
 use crate::{names, rules};
 
 /// mkfs.xfs refuses less than 300 MB.
@@ -28,36 +28,6 @@ const WORDS: [(&str, &str); 11] = [
     ("split-brain show", "split-brain show --storage"),
     ("split-brain resolve", "split-brain resolve --storage"),
 ];
-
-/// `[storage]`
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Storage {
-    /// The DRBD device and its file system.
-    pub volume: Volume,
-    /// DRBD's TCP port.
-    pub port: u16,
-    /// The name of the StorageClass.
-    pub class: String,
-    /// Whether a claim without a class gets this one.
-    pub default_class: bool,
-    /// Whether the data of a new claim is deleted with the claim.
-    pub deletes: bool,
-    /// How long pods may take to end before a move.
-    pub stop_timeout: Duration,
-}
-
-impl Storage {
-    /// Pacemaker's resource for DRBD.
-    pub const DRBD: &str = "storage_drbd";
-    /// The promotable clone around that.
-    pub const CLONE: &str = "storage_drbd_clone";
-    /// Pacemaker's resource that mounts the storage.
-    pub const ROLE: &str = "storage_fs";
-    /// The constraint against the loser of a split brain. The agents remove it once both copies are the same.
-    pub const GIVEN_UP: &str = "two-node-ha-storage-given-up";
-    /// The part of that resource's stop time-out that is kept for the unmount.
-    pub const UNMOUNT: Duration = Duration::from_secs(180);
-}
 
 impl Volume {
     /// Whether this is the storage.

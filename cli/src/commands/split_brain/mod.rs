@@ -31,6 +31,7 @@ pub enum Command {
 pub fn run(command: &Command) -> ExitCode {
     let result = match command {
         Command::Show(args) => show::run(args),
+        Command::Resolve(args) if args.selection.storage => storage::resolve(args),
         Command::Resolve(args) => resolve::run(args),
     };
     result.unwrap_or_else(failed)

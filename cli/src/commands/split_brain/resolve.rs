@@ -38,7 +38,7 @@ pub struct Args {
     #[arg(long, value_name = "DESTINATION", requires = "storage")]
     pub(super) ssh: Option<String>,
     #[command(flatten)]
-    selection: VolumeSelection,
+    pub(super) selection: VolumeSelection,
 }
 
 /// Timeouts of an ordinary step and of the copy step.
@@ -65,9 +65,6 @@ struct Task {
 
 pub fn run(args: &Args) -> Result<ExitCode, Failure> {
     let site = site(&args.selection.selection)?;
-    if args.selection.storage {
-        return super::storage::resolve(args, site);
-    }
     let task = Task {
         winner: args.keep.clone(),
         loser: site.other(&args.keep)?.name.clone(),

@@ -12,6 +12,7 @@ use two_node_ha_protocol::storage::StorageStatus;
 use super::resolve::Args;
 use crate::commands::pair::{Options, take};
 use crate::commands::until_both::until_both;
+use crate::config_file::site;
 use crate::failure::Failure;
 use crate::health::picture::PairStatus;
 use crate::health::picture_of;
@@ -77,8 +78,8 @@ pub(super) fn show(site: &Site, as_json: bool) -> Result<ExitCode, Failure> {
     Ok(code.into())
 }
 
-pub(super) fn resolve(args: &Args, site: Site) -> Result<ExitCode, Failure> {
-    let this = ThisNode::new(site, String::new());
+pub(super) fn resolve(args: &Args) -> Result<ExitCode, Failure> {
+    let this = ThisNode::new(site(&args.selection.selection)?, String::new());
     let (site, within) = (&this.site, Duration::from_secs(args.timeout));
     let (resource, name) = (
         site.for_storage()?.config.volume.resource,

@@ -2,8 +2,7 @@
 //! the others.
 
 use crate::reader::{Fault, Reader};
-use crate::schema::Config;
-use crate::storage::Storage;
+use crate::schema::{Config, Storage};
 
 const FILE: &str = "storage.backing_file";
 const DEVICE: &str = "storage.backing_device";

@@ -7,7 +7,6 @@
 mod tests;
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::path::{Path, PathBuf};
 
 /// A PersistentVolumeClaim.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -40,7 +39,7 @@ pub struct Volume {
     /// The version that was read.
     pub version: String,
     /// Its `hostPath`.
-    pub path: Option<PathBuf>,
+    pub path: Option<String>,
     /// The uid of its claim.
     pub claim_uid: String,
     /// The namespace and the name of its claim.
@@ -56,15 +55,15 @@ pub struct Volume {
 impl Volume {
     /// The name of its directory among the `claims`.
     #[must_use]
-    pub fn directory(&self, claims: &Path) -> Option<&str> {
-        self.path
-            .as_ref()?
-            .strip_prefix(claims)
-            .ok()?
-            .iter()
-            .next()?
-            .to_str()
+    pub fn directory(&self, claims: &str) -> Option<&str> {
+        let mut own = split_path(self.path.as_ref()?);
+        let is_below = split_path(claims).all(|part| own.next() == Some(part));
+        own.next().filter(|_| is_below)
     }
+}
+
+fn split_path(path: &str) -> impl Iterator<Item = &str> {
+    path.split('/').filter(|part| !matches!(*part, "" | "."))
 }
 
 /// The name of the volume that is made for the claim with this uid, and of its directory.
@@ -77,7 +76,7 @@ pub fn volume_name(uid: &str) -> String {
 #[derive(Debug, Clone, Default)]
 pub struct View {
     /// The directory with those of the claims.
-    pub root: PathBuf,
+    pub root: String,
     /// The volumes.
     pub volumes: Vec<Volume>,
     /// The claims.

@@ -41,7 +41,7 @@ fn data_is_deleted_only_for_our_own_volume_that_is_given_up() {
         |view| view.claims.push(claim("a", 10)),
         |view| {
             view.volumes.push(Volume {
-                path: Some("/c/pvc-a/data/part".into()),
+                path: Some("/c//./pvc-a/data/part".into()),
                 ..Volume::default()
             })
         },
