@@ -6,7 +6,7 @@ use std::time::{Duration, Instant};
 use two_node_ha_command::System;
 use two_node_ha_host::wait::Printed;
 use two_node_ha_host::{holder, lock, mounts};
-use two_node_ha_kube::Api;
+use two_node_ha_kube::{Api, KubeClient};
 use two_node_ha_planner::condition::Kind;
 use two_node_ha_planner::observation::Mount;
 
@@ -15,7 +15,6 @@ use super::placement::{Presence, place};
 use super::provisioner::Provisioner;
 use super::quota::Xfs;
 use super::{Reply, Report, StorageState, locked, raise_for};
-use crate::workloads::cached_client::CachedClient;
 
 /// The pause between two turns that wait for something. It grows with the time since the last event.
 const SHORTEST: Duration = Duration::from_millis(500);
@@ -50,10 +49,13 @@ impl StorageState {
         *locked(&self.is_voter) && holder::is_held(&self.paths).unwrap_or(false)
     }
 
+    fn api(&self) -> Result<KubeClient, String> {
+        self.client.get(&System::new(), &self.config, &self.paths)
+    }
+
     pub(super) fn serve_claims(&self, messages: &Receiver<ClaimsMessage>) {
-        let mut client = CachedClient::new(&self.config, &self.paths);
         // A takeover then need not wait for kubectl.
-        let _ = client.get();
+        let _ = self.api();
         let (mut last_event, mut failing, mut logged) = (Instant::now(), None, Printed::default());
         let (mut stop, mut has_arrived): (Option<Reply>, _) = (None, false);
         loop {
@@ -64,7 +66,7 @@ impl StorageState {
             } else {
                 seen
             };
-            let turn = has_api.then(|| client.get().and_then(|api| self.take_turn(api, presence)));
+            let turn = has_api.then(|| self.api().and_then(|api| self.take_turn(&api, presence)));
             has_arrived &= !(presence.is_served() && matches!(turn, Some(Ok(_))));
             let mut report = turn.transpose().map_or_else(
                 |why| Report {
@@ -79,7 +81,7 @@ impl StorageState {
                 .failure
                 .take_if(|_| failing.is_some_and(|since| since.elapsed() < FAILING));
             if let Some(why) = &report.failure {
-                client.forget();
+                self.client.forget();
                 if logged.is_new(why) {
                     tracing::warn!("serving the claims: {why}");
                 }
@@ -165,8 +167,6 @@ impl StorageState {
 
     /// Reports each change in a collection while this node is the voter.
     pub(super) fn watch(&self, collection: &str) {
-        let mut client = CachedClient::new(&self.config, &self.paths);
-        let _ = client.get();
         let mut pause = SHORTEST;
         loop {
             drop(
@@ -174,8 +174,8 @@ impl StorageState {
                     .wait_while(locked(&self.is_voter), |is| !*is),
             );
             let report = || self.tell(ClaimsMessage::Changed);
-            let has_worked = client
-                .get()
+            let has_worked = self
+                .api()
                 .is_ok_and(|api| api.wait_for_change(collection, report).is_ok());
             pause = if has_worked {
                 SHORTEST
@@ -183,7 +183,7 @@ impl StorageState {
                 LONGEST.min(pause * 2)
             };
             if pause == LONGEST {
-                client.forget();
+                self.client.forget();
             }
             std::thread::sleep(pause);
         }

@@ -29,6 +29,7 @@ use two_node_ha_protocol::storage::{Order, Usage};
 use crate::daemon::thread::spawn;
 use crate::daemon::trust::CopyTrust;
 use crate::daemon::{confirmation, disk};
+use crate::workloads::cached_client::CachedClient;
 use claims_thread::ClaimsMessage;
 use replica::ReplicaMessage;
 
@@ -58,6 +59,7 @@ pub struct StorageState {
     paths: Paths,
     node: Node,
     peer: String,
+    client: CachedClient,
     claims: Sender<ClaimsMessage>,
     replica: Sender<ReplicaMessage>,
     disk: Option<disk::Wake>,
@@ -131,6 +133,7 @@ impl StorageState {
             node: config.this_node()?.clone(),
             peer: config.peer_node()?.name.clone(),
             storage,
+            client: CachedClient::default(),
             claims,
             replica,
             disk: None,

@@ -1,38 +1,80 @@
-//! A client of the API server that is made anew when the kubeconfig changes.
+//! A client of the API server that is made anew when the kubeconfig changes. Making one starts kubectl, which takes a
+//! small machine more than a second, so threads with one job share it.
 
+use std::fmt;
+use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::SystemTime;
 
-use two_node_ha_command::System;
+use two_node_ha_command::Runner;
 use two_node_ha_config::Config;
 use two_node_ha_kube::KubeClient;
 use two_node_ha_node::Paths;
 
-pub struct CachedClient<'a> {
-    config: &'a Config,
-    paths: &'a Paths,
-    cached: Option<(Option<SystemTime>, KubeClient)>,
+/// A client, and when its kubeconfig was modified.
+type Cached = Option<(Option<SystemTime>, KubeClient)>;
+
+#[derive(Default)]
+pub struct CachedClient(Mutex<Cached>);
+
+/// Without the client, which has a key.
+impl fmt::Debug for CachedClient {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("CachedClient").finish_non_exhaustive()
+    }
 }
 
-impl<'a> CachedClient<'a> {
-    pub fn new(config: &'a Config, paths: &'a Paths) -> Self {
-        Self {
-            config,
-            paths,
-            cached: None,
-        }
+impl CachedClient {
+    fn lock(&self) -> MutexGuard<'_, Cached> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    pub fn forget(&mut self) {
-        self.cached = None;
+    pub fn forget(&self) {
+        *self.lock() = None;
     }
 
-    pub fn get(&mut self) -> Result<&KubeClient, String> {
-        let file = self.paths.at(&self.config.k8s.kubeconfig);
+    pub fn get(
+        &self,
+        runner: &dyn Runner,
+        config: &Config,
+        paths: &Paths,
+    ) -> Result<KubeClient, String> {
+        let mut cached = self.lock();
+        let file = paths.at(&config.k8s.kubeconfig);
         let modified = file.metadata().and_then(|file| file.modified()).ok();
-        let client = match self.cached.take() {
+        let client = match cached.take() {
             Some((read, client)) if read == modified => client,
-            _ => KubeClient::new(&System::new(), self.config, self.paths)?,
+            _ => KubeClient::new(runner, config, paths)?,
         };
-        Ok(&self.cached.insert((modified, client)).1)
+        *cached = Some((modified, client.clone()));
+        Ok(client)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use two_node_ha_command::scripted::Scripted;
+    use two_node_ha_planner::world;
+
+    use super::*;
+
+    #[test]
+    fn kubectl_runs_again_only_for_a_new_kubeconfig_or_after_a_failure() {
+        let (dir, config) = (tempfile::tempdir().unwrap(), world::config());
+        let (paths, client) = (Paths::rooted(dir.path().into()), CachedClient::default());
+        let said = r#"{"clusters": [{"cluster": {"server": "127.0.0.1:6443"}}]}"#;
+        let runner = Scripted::new().answer("", 0, said);
+        let count_runs = || {
+            client.get(&runner, &config, &paths).unwrap();
+            runner.calls().len()
+        };
+        assert_eq!([count_runs(), count_runs()], [1, 1]);
+
+        let file = paths.at(&config.k8s.kubeconfig);
+        std::fs::create_dir_all(file.parent().unwrap()).unwrap();
+        std::fs::write(file, "").unwrap();
+        assert_eq!([count_runs(), count_runs()], [2, 2]);
+
+        client.forget();
+        assert_eq!(count_runs(), 3);
     }
 }

@@ -3,6 +3,7 @@
 
 use std::time::Duration;
 
+use two_node_ha_command::System;
 use two_node_ha_config::{Config, Node};
 use two_node_ha_kube::{Api, lease};
 use two_node_ha_node::Paths;
@@ -22,11 +23,12 @@ pub fn run(config: &Config, paths: &Paths, state: &WorkloadState) {
     let Some(nodes) = config.this_node().zip(config.peer_node()) else {
         return;
     };
-    let (mut client, mut idle) = (CachedClient::new(config, paths), IdleLeases::default());
+    let (client, mut idle) = (CachedClient::default(), IdleLeases::default());
+    let get_client = || client.get(&System::new(), config, paths);
     loop {
         std::thread::sleep(BETWEEN);
-        let looked = match paths.token().exists().then(|| client.get()) {
-            Some(Ok(api)) => look(api, nodes, state.situation(), &mut idle),
+        let looked = match paths.token().exists().then(get_client) {
+            Some(Ok(api)) => look(&api, nodes, state.situation(), &mut idle),
             Some(Err(why)) => {
                 std::thread::sleep(WITHOUT_CREDENTIALS);
                 Err(why)

@@ -21,20 +21,20 @@ pub fn run(config: &Config, paths: &Paths, state: &WorkloadState) {
     let Some(mut mover) = Mover::new(config, &runner, state) else {
         return;
     };
-    let mut client = CachedClient::new(config, paths);
+    let client = CachedClient::default();
     let mut last_event = Instant::now();
     loop {
         let Situation { voter, connected } = state.situation();
         let next = if voter {
-            match client.get() {
-                Ok(api) => mover.turn(api, Instant::now()),
+            match client.get(&runner, config, paths) {
+                Ok(api) => mover.turn(&api, Instant::now()),
                 Err(why) => mover.without_api(&why, Instant::now()),
             }
         } else {
             let next = mover.stand_by(connected);
             if connected {
                 // A takeover then need not wait for kubectl. It reports the failure, if there still is one.
-                let _ = client.get();
+                let _ = client.get(&runner, config, paths);
             }
             next
         };
