@@ -259,7 +259,15 @@ impl Work<'_> {
             return Ok(());
         }
         // Disconnect, because the resync would overwrite the restored data.
-        self.here(&["drbdadm", "disconnect", resource], QUICK)?;
+        if let Err(why) = self.here(&["drbdadm", "disconnect", resource], QUICK) {
+            // DRBD refuses that where it has dropped the connection by itself.
+            if !self
+                .state()?
+                .is_some_and(|now| now.peers.iter().all(is_alone))
+            {
+                return Err(why);
+            }
+        }
         Err(format!(
             "DRBD does not synchronise from this node, and was disconnected at once; see \
              `journalctl -k` and `drbdadm status {resource}` on both nodes"
@@ -355,9 +363,12 @@ enum Direction {
     Wrong,
 }
 
+fn is_alone(peer: &two_node_ha_drbd::Peer) -> bool {
+    peer.connection == ConnectionState::StandAlone
+}
+
 fn direction(resource: &Resource) -> Direction {
-    let alone = |peer: &two_node_ha_drbd::Peer| peer.connection == ConnectionState::StandAlone;
-    if resource.is_resync_target() || resource.peers.iter().any(alone) {
+    if resource.is_resync_target() || resource.peers.iter().any(is_alone) {
         Direction::Wrong
     } else if resource.peer_connected() && (resource.resyncing() || resource.all_uptodate()) {
         Direction::Out

@@ -39,6 +39,19 @@ fn is_split(picture: &PairStatus) -> Option<bool> {
     Some(sides(picture)?.iter().any(|side| side.split_brain))
 }
 
+/// The calls of drbdadm, each with its node. DRBD refuses to disconnect what is StandAlone, and to connect what is not.
+fn plan_discard(loser: usize, is_alone: [bool; 2]) -> Vec<(usize, &'static [&'static str])> {
+    let (winner, mut calls) = (1 - loser, Vec::<(_, &[_])>::new());
+    if !is_alone[loser] {
+        calls.push((loser, &["disconnect"]));
+    }
+    calls.push((loser, &["connect", "--discard-my-data"]));
+    if is_alone[winner] {
+        calls.push((winner, &["connect"]));
+    }
+    calls
+}
+
 pub(super) fn show(site: &Site, as_json: bool) -> Result<ExitCode, Failure> {
     site.for_storage()?;
     let picture = picture_of(site);
@@ -137,9 +150,12 @@ pub(super) fn resolve(args: &Args) -> Result<ExitCode, Failure> {
                     format!("{why}\nRun this again with more room, or with --without-copy").into()
                 }),
             Step::Discard => {
-                (0..2).try_for_each(|which| drbdadm(which, &["disconnect"]).map(drop))?;
-                drbdadm(loser, &["connect", "--discard-my-data"])?;
-                drbdadm(1 - loser, &["connect"])?;
+                let is_alone = sides(&picture_of(site))
+                    .ok_or("an agent no longer answers: run this again")?
+                    .map(|side| side.drbd.alone);
+                for (which, words) in plan_discard(loser, is_alone) {
+                    drbdadm(which, words)?;
+                }
                 wait_for(&|sides| sides.iter().all(|side| side.drbd.connected))
             }
         })?;
@@ -152,4 +168,24 @@ pub(super) fn resolve(args: &Args) -> Result<ExitCode, Failure> {
     }
     outln!("both copies of the storage are the same");
     Ok(ExitCode::SUCCESS)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_the_loser_discards_and_drbd_refuses_no_call_whichever_side_has_given_up() {
+        for before in [[true, true], [true, false], [false, true], [false, false]] {
+            for loser in 0..2 {
+                let (mut is_alone, mut discards) = (before, [false; 2]);
+                for (which, words) in plan_discard(loser, before) {
+                    assert_eq!(is_alone[which], words[0] == "connect", "{before:?}");
+                    is_alone[which] = !is_alone[which];
+                    discards[which] = words.contains(&"--discard-my-data");
+                }
+                assert_eq!((is_alone, discards), ([false; 2], [loser == 0, loser == 1]));
+            }
+        }
+    }
 }
