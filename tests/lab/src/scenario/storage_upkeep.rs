@@ -69,6 +69,7 @@ fn run(stage: &mut Stage) -> Result<()> {
     )?;
     crate::form::log_in(lab, voter)?;
     expect_refusal(lab, voter, "two-node-ha apply --yes", "which would be lost")?;
+    crate::form::log_out(lab)?;
     type_for_both(
         lab,
         voter,
