@@ -263,7 +263,7 @@ impl Work<'_> {
             // DRBD refuses that where it has dropped the connection by itself.
             if !self
                 .state()?
-                .is_some_and(|now| now.peers.iter().all(is_alone))
+                .is_some_and(|now| now.peers.iter().all(is_standalone))
             {
                 return Err(why);
             }
@@ -363,12 +363,12 @@ enum Direction {
     Wrong,
 }
 
-fn is_alone(peer: &two_node_ha_drbd::Peer) -> bool {
+fn is_standalone(peer: &two_node_ha_drbd::Peer) -> bool {
     peer.connection == ConnectionState::StandAlone
 }
 
 fn direction(resource: &Resource) -> Direction {
-    if resource.is_resync_target() || resource.peers.iter().any(is_alone) {
+    if resource.is_resync_target() || resource.peers.iter().any(is_standalone) {
         Direction::Wrong
     } else if resource.peer_connected() && (resource.resyncing() || resource.all_uptodate()) {
         Direction::Out

@@ -40,13 +40,13 @@ fn is_split(picture: &PairStatus) -> Option<bool> {
 }
 
 /// The calls of drbdadm, each with its node. DRBD refuses to disconnect what is StandAlone, and to connect what is not.
-fn plan_discard(loser: usize, is_alone: [bool; 2]) -> Vec<(usize, &'static [&'static str])> {
+fn plan_discard(loser: usize, is_standalone: [bool; 2]) -> Vec<(usize, &'static [&'static str])> {
     let (winner, mut calls) = (1 - loser, Vec::<(_, &[_])>::new());
-    if !is_alone[loser] {
+    if !is_standalone[loser] {
         calls.push((loser, &["disconnect"]));
     }
     calls.push((loser, &["connect", "--discard-my-data"]));
-    if is_alone[winner] {
+    if is_standalone[winner] {
         calls.push((winner, &["connect"]));
     }
     calls
@@ -150,11 +150,14 @@ pub(super) fn resolve(args: &Args) -> Result<ExitCode, Failure> {
                     format!("{why}\nRun this again with more room, or with --without-copy").into()
                 }),
             Step::Discard => {
-                let is_alone = sides(&picture_of(site))
-                    .ok_or("an agent no longer answers: run this again")?
+                let is_standalone = sides(&picture_of(site))
+                    .ok_or(
+                        "an agent no longer answers: see `two-node-ha status`, and run this again",
+                    )?
                     .map(|side| side.drbd.alone);
-                for (which, words) in plan_discard(loser, is_alone) {
-                    drbdadm(which, words)?;
+                for (which, words) in plan_discard(loser, is_standalone) {
+                    drbdadm(which, words)
+                        .map_err(|why| format!("{why}\nRun the same command again to resume"))?;
                 }
                 wait_for(&|sides| sides.iter().all(|side| side.drbd.connected))
             }
@@ -178,13 +181,16 @@ mod tests {
     fn only_the_loser_discards_and_drbd_refuses_no_call_whichever_side_has_given_up() {
         for before in [[true, true], [true, false], [false, true], [false, false]] {
             for loser in 0..2 {
-                let (mut is_alone, mut discards) = (before, [false; 2]);
+                let (mut is_standalone, mut discards) = (before, [false; 2]);
                 for (which, words) in plan_discard(loser, before) {
-                    assert_eq!(is_alone[which], words[0] == "connect", "{before:?}");
-                    is_alone[which] = !is_alone[which];
+                    assert_eq!(is_standalone[which], words[0] == "connect", "{before:?}");
+                    is_standalone[which] = !is_standalone[which];
                     discards[which] = words.contains(&"--discard-my-data");
                 }
-                assert_eq!((is_alone, discards), ([false; 2], [loser == 0, loser == 1]));
+                assert_eq!(
+                    (is_standalone, discards),
+                    ([false; 2], [loser == 0, loser == 1])
+                );
             }
         }
     }
