@@ -1,5 +1,5 @@
 //! A client of the API server that is made anew when the kubeconfig changes. Making one starts kubectl, which takes a
-//! small machine more than a second, so threads with one job share it.
+//! small machine more than a second, so threads may share it.
 
 use std::fmt;
 use std::sync::{Mutex, MutexGuard, PoisonError};
@@ -58,7 +58,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn kubectl_runs_again_only_for_a_new_kubeconfig_or_after_a_failure() {
+    fn kubectl_runs_again_only_for_a_new_kubeconfig_or_a_forgotten_client() {
         let (dir, config) = (tempfile::tempdir().unwrap(), world::config());
         let (paths, client) = (Paths::rooted(dir.path().into()), CachedClient::default());
         let said = r#"{"clusters": [{"cluster": {"server": "127.0.0.1:6443"}}]}"#;
