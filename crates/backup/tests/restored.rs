@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 use std::io::{Read as _, Write as _};
 
 use proptest::prelude::*;
-use proptest::test_runner::{Config, RngSeed};
+use proptest::test_runner::Config;
 use two_node_ha_backup::{
     Change, Counts, Entry, Error, KeyStore, Origin, Page, plan, read, restore, write,
 };
@@ -332,7 +332,7 @@ fn any_values() -> impl Strategy<Value = Values> {
 }
 
 proptest! {
-    #![proptest_config(Config { cases: 64, rng_seed: RngSeed::Fixed(1), failure_persistence: None, ..Config::default() })]
+    #![proptest_config(Config { cases: 64, failure_persistence: None, ..Config::default() })]
 
     #[test]
     fn a_restore_that_is_cut_anywhere_is_finished_by_the_next_and_writes_only_what_differs(

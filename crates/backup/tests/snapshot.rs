@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 use std::io::{Read as _, Write as _};
 
 use proptest::prelude::*;
-use proptest::test_runner::{Config, RngSeed};
+use proptest::test_runner::Config;
 use two_node_ha_backup::{Error, Origin, Snapshot, read, write};
 
 fn fixture() -> Vec<u8> {
@@ -59,7 +59,7 @@ fn a_snapshot_that_is_cut_off_or_changed_is_refused() {
 }
 
 proptest! {
-    #![proptest_config(Config { rng_seed: RngSeed::Fixed(7), failure_persistence: None, ..Config::default() })]
+    #![proptest_config(Config { failure_persistence: None, ..Config::default() })]
 
     #[test]
     fn a_database_with_wrong_pages_is_refused_or_gives_a_sound_backup(

@@ -53,7 +53,7 @@ mod tests {
     use std::process::{Command, Stdio};
 
     use proptest::prelude::*;
-    use proptest::test_runner::{Config, RngSeed};
+    use proptest::test_runner::Config;
 
     use super::*;
 
@@ -87,7 +87,7 @@ mod tests {
     }
 
     proptest! {
-        #![proptest_config(Config { cases: 500, rng_seed: RngSeed::Fixed(1), failure_persistence: None, ..Config::default() })]
+        #![proptest_config(Config { cases: 500, failure_persistence: None, ..Config::default() })]
 
         #[test]
         fn no_line_that_the_shell_parses_is_called_unfinished(line in r#"a [a "'`$()\\#|&>]{0,9}"#) {

@@ -28,7 +28,7 @@ pub(crate) fn correct_names(scan: &Scan) -> (Cow<'_, Scan>, Vec<Problem>) {
                 let claimed = others().any(|other| {
                     other.first <= last
                         && last_claimed(other) >= Some(segment.first)
-                        && !is_another_spelling(other, segment)
+                        && !is_lesser_twin(other, segment)
                 });
                 // Extending the last closed segment would renumber the entries in open segments. So require a later
                 // closed segment, or empty open ones.
@@ -85,11 +85,11 @@ fn last_claimed(segment: &ClosedSegment) -> Option<u64> {
     }
 }
 
-/// Whether `other` is a duplicate of `segment` with less zero padding in its name, such as `1-5`.
-fn is_another_spelling(other: &ClosedSegment, segment: &ClosedSegment) -> bool {
-    (other.first, other.last) == (segment.first, segment.last)
+/// Whether `other` is a duplicate of `segment` whose name has fewer entries, or less zero padding, such as `1-5`.
+fn is_lesser_twin(other: &ClosedSegment, segment: &ClosedSegment) -> bool {
+    other.first == segment.first
         && other.content == segment.content
-        && other.file.len() < segment.file.len()
+        && (other.last, other.file.len()) < (segment.last, segment.file.len())
 }
 
 /// The last index according to the content, if all of it is sound.

@@ -5,7 +5,7 @@ use crate::checks;
 use crate::real::{Fixture, GENERATIONS, State, repairs};
 use proptest::prelude::*;
 use proptest::sample::Index;
-use two_node_ha_dqlite::{assess, scan};
+use two_node_ha_dqlite::{Verdict, assess, scan};
 
 /// A change of a directory.
 #[derive(Debug, Clone)]
@@ -75,14 +75,35 @@ fn done(state: &State, deed: &Deed) {
     }
 }
 
-/// Number of tested directories. proptest's own variable sets it for longer runs.
-fn cases() -> u32 {
-    let asked = std::env::var("PROPTEST_CASES").ok();
-    asked.and_then(|cases| cases.parse().ok()).unwrap_or(96)
+#[test]
+fn one_segment_under_two_names_loses_nothing_unless_a_name_promises_more() {
+    let fixture = Fixture::unpack(GENERATIONS[0], "healthy");
+    let state = fixture.dir("state");
+    let own = state.scan().closed.pop().unwrap();
+    let content = state.read(&own.file);
+    state.remove(&own.file);
+    let names: Vec<_> = (own.last - 2..own.last + 3)
+        .flat_map(|last| [6, 16].map(|n| (last, format!("{:0n$}-{last:0n$}", own.first))))
+        .collect();
+    for (place, (_, one)) in names.iter().enumerate() {
+        for (last, other) in &names[place + 1..] {
+            state.write(one, &content);
+            state.write(other, &content);
+            let report = state.report();
+            assert_eq!(
+                matches!(report.verdict, Verdict::Lossy(_)),
+                *last > own.last,
+                "{one} and {other}: {report:#?}"
+            );
+            repairs(&state, &report);
+            state.remove(one);
+            state.remove(other);
+        }
+    }
 }
 
 proptest! {
-    #![proptest_config(ProptestConfig::with_cases(cases()))]
+    #![proptest_config(ProptestConfig::with_cases(96))]
     #[test]
     fn the_verdict_and_the_repair_agree_on_what_is_lost(
         generation in 0..GENERATIONS.len(),
