@@ -87,8 +87,9 @@ pub fn last_in_configuration(lab: &Lab, node: Node) -> Result<String> {
     let text = lab
         .read(node, "/etc/two-node-ha.toml")?
         .with_context(|| format!("{node} has no configuration"))?;
-    Ok(match text.split_once("\n[k8s]") {
-        Some((before, table)) => format!("[k8s]{table}{before}"),
+    let appended = ["\n[k8s]", "\n[storage]"].map(|table| text.find(table));
+    Ok(match appended.into_iter().flatten().min() {
+        Some(at) => format!("{}{}", &text[at + 1..], &text[..at]),
         None => text,
     })
 }

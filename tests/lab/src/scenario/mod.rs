@@ -445,11 +445,18 @@ pub fn copies_are_verified(lab: &Lab) -> Result<()> {
     let voter = copies_are_trusted(lab)?;
     // DRBD feels its way up to the rate that a disk can take, which is kind to a database, and takes longer
     // than the comparison of so small a volume.
-    let quickly = "drbdadm disk-options --c-plan-ahead=0 --resync-rate=200M all
+    let storage = match lab.snap().storage {
+        true => "two-node-ha verify --storage",
+        false => "",
+    };
+    let quickly = format!(
+        "drbdadm disk-options --c-plan-ahead=0 --resync-rate=200M all
         two-node-ha verify
-        drbdadm adjust all";
+        {storage}
+        drbdadm adjust all"
+    );
     progress::step("two-node-ha verify", || {
-        lab.sh(voter, quickly, SETTLE).map(drop)
+        lab.sh(voter, &quickly, SETTLE).map(drop)
     })
 }
 

@@ -108,7 +108,9 @@ pub const SLUGGISH: Fault = Fault {
 const FAULTS: &str = "/sys/module/drbd/parameters";
 
 /// DRBD does not reattach a disk by itself after errors.
-const ATTACH: &str = "drbdadm dstate r0 | grep -q ^Diskless && drbdadm attach r0 || true";
+const ATTACH: &str = "for resource in $(drbdadm sh-resources); do
+    drbdadm dstate $resource | grep -q ^Diskless && drbdadm attach $resource || true
+done";
 
 pub const FAILING: Fault = Fault {
     name: "disk-fails",
@@ -144,7 +146,7 @@ pub const READ_ONLY: Fault = Fault {
         scene.say(format!("the file systems of {node} are read-only"));
         // The volume's copy is a file there, and DRBD has had errors, too.
         let back = format!(
-            "for dir in / /mnt/drbd0; do
+            "for dir in / /mnt/drbd0 /mnt/drbd1; do
                 ! mountpoint -q $dir || mount -o remount,rw $dir || {REBOOT}
             done
             {ATTACH}"

@@ -26,13 +26,14 @@ grep -E ' /mnt| /opt| /var/snap' /proc/mounts | cut -d' ' -f1,2 | sed 's/^/mount
 "##;
 
 /// Files that appear with the first fault and are kept on purpose, each within its own limit.
-const KEPT: [&str; 13] = [
+const KEPT: [&str; 16] = [
     // From the first start of etcd after a boot.
     "/run/two-node-ha/etcd.env",
     // How the last backup has ended.
     "/var/lib/two-node-ha/backup.json",
     // When both copies of the volume were compared last.
     "/var/lib/two-node-ha/trust.json",
+    "/var/lib/two-node-ha/storage-trust.json",
     // One for each boot of a service.
     "/tmp/systemd-private-",
     "/var/tmp/systemd-private-",
@@ -41,12 +42,14 @@ const KEPT: [&str; 13] = [
     "/run/two-node-ha/pair.lock",
     "/run/two-node-ha/joining.lock",
     "/run/two-node-ha/defragmenting.lock",
+    "/run/two-node-ha/storage-leaving.lock",
     // Databases that were replaced: the newest few.
     "/var/lib/two-node-ha/quarantine",
     // How this node became the voter, for `status`.
     "/var/lib/two-node-ha/takeover.json",
     // Copies made before a resync, up to the configured number.
     "/opt/.two-node-ha-copies",
+    "/opt/.two-node-ha-storage-copies",
     // Events from DRBD's handlers that the agent has read.
     "/var/lib/two-node-ha/events",
 ];
