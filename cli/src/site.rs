@@ -115,6 +115,7 @@ impl Site {
     /// The agent of the peer, over the channel that the agents use.
     pub fn peer_agent(&self) -> PeerAgent {
         PeerAgent::with(
+            &self.config,
             &self.peer,
             self.runner.peer(&self.paths, &self.config, &self.peer),
         )

@@ -69,6 +69,7 @@ fn confirm(
         Request::Side {
             version: VERSION,
             logs: false,
+            storage: false,
         }
     };
     match peer.ask(&request, config.peer.connect_timeout + DEADLINE) {

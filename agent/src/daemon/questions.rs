@@ -152,7 +152,7 @@ impl Questions for QuestionThreads {
         let thread = thread::Builder::new().name("evidence".into());
         let complete = move || {
             let directory = shared.paths.evidence();
-            evidence::complete(&directory, || shared.side(true), &client);
+            evidence::complete(&directory, || shared.side(true, false), &client);
         };
         if let Err(error) = thread.spawn(complete) {
             tracing::error!("no thread for the evidence: {error}");

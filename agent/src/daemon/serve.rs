@@ -192,11 +192,15 @@ fn control_connection(stream: UnixStream, shared: Arc<Shared>) {
             ),
             None => refuse(&mut out, "the agent has only just started".into()),
         },
-        Ok(Request::Side { logs }) => match shared.side(logs) {
+        Ok(Request::Side { logs, storage }) => match shared.side(logs, storage) {
             Ok(side) => write_line(&mut out, &Response::Side(Box::new(side))),
             Err(reason) => refuse(&mut out, reason),
         },
-        Ok(Request::Resolve { step, resolution }) => match shared.resolve(step, resolution) {
+        Ok(Request::Resolve {
+            step,
+            resolution,
+            storage,
+        }) => match shared.resolve(step, resolution, storage) {
             Ok(()) => write_line(&mut out, &Response::Taken),
             Err(reason) => refuse(&mut out, reason),
         },
@@ -314,13 +318,16 @@ impl server::Agent for Shared {
                     )),
                 }
             }
-            PeerRequest::Side { logs, .. } => match self.side(logs) {
+            PeerRequest::Side { logs, storage, .. } => match self.side(logs, storage) {
                 Ok(side) => PeerResponse::Side(Box::new(side)),
                 Err(reason) => refused(reason),
             },
             PeerRequest::Resolve {
-                step, resolution, ..
-            } => match self.resolve(step, resolution) {
+                step,
+                resolution,
+                storage,
+                ..
+            } => match self.resolve(step, resolution, storage) {
                 Ok(()) => PeerResponse::Taken,
                 Err(reason) => refused(reason),
             },

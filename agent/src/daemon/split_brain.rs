@@ -34,8 +34,11 @@ impl Shared {
         }
     }
 
-    /// This node as one side of a split brain. Fails only while the agent has just started.
-    pub(super) fn side(&self, logs: bool) -> Result<Side, String> {
+    /// This node as one side of a split brain. Fails while the agent has just started, or for a storage that it lacks.
+    pub(super) fn side(&self, logs: bool, storage: bool) -> Result<Side, String> {
+        if storage {
+            return Ok(self.storage()?.side(&System::new()));
+        }
         // Cancel the read of the logs if a release begins or the current hold ends. Having no hold to begin with does
         // not cancel it: the volume may still be mounted after the role ended without a release.
         let (_, hold) = self.request_and_hold();
@@ -56,7 +59,15 @@ impl Shared {
     }
 
     /// Has this node execute a step of a resolution, and waits for the answer. An error says why it was not executed.
-    pub(super) fn resolve(&self, step: Step, resolution: Resolution) -> Result<(), String> {
+    pub(super) fn resolve(
+        &self,
+        step: Step,
+        resolution: Resolution,
+        storage: bool,
+    ) -> Result<(), String> {
+        if storage {
+            return self.storage()?.resolve(&System::new(), &step, &resolution);
+        }
         let within = if step == Step::Copy {
             COPY_TIMEOUT
         } else {

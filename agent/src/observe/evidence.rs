@@ -54,6 +54,7 @@ pub fn complete(directory: &Path, own: impl Fn() -> Result<Side, String>, client
     let request = Request::Side {
         version: VERSION,
         logs: true,
+        storage: false,
     };
     let mut problem = None;
     match client.ask(&request, LOGS_TIMEOUT) {

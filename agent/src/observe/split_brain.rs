@@ -81,7 +81,10 @@ pub fn side(
         Logs::Unread => BTreeMap::new(),
         Logs::Until(left) => databases(here, &mount, role, left),
     };
-    let journal = journal_or_new(&paths.journal(), node).ok();
+    // The journal's epochs are the datastore's.
+    let journal = journal_or_new(&paths.journal(), node)
+        .ok()
+        .filter(|_| !config.volume.is_storage());
     // Read the volume only while the role is held: otherwise Pacemaker unmounts it and kills every process on it. The
     // journal has the volume's last known state.
     let on_volume = match (&mount, role, held && permit.is_some()) {
@@ -109,7 +112,7 @@ pub fn side(
         highest_epoch: journal.map_or(0, |journal| journal.highest_epoch),
         logs,
         mount,
-        evidence: evidence(paths),
+        evidence: evidence(here),
         resolution: live::resolution(paths),
     }
 }
@@ -265,11 +268,17 @@ fn earlier(here: NodeContext<'_>) -> BTreeMap<Database, Log> {
         .unwrap_or_default()
 }
 
-fn evidence(paths: &Paths) -> Vec<String> {
-    two_node_ha_evidence::unresolved(&paths.evidence())
-        .unwrap_or_default()
-        .into_iter()
-        .filter_map(|(path, _)| Some(path.file_name()?.to_string_lossy().into_owned()))
+/// The handlers keep no evidence for the storage. The agent's mark stands for it.
+fn evidence(here: NodeContext<'_>) -> Vec<String> {
+    let files = if here.config.volume.is_storage() {
+        Vec::from_iter(Some(here.paths.storage_split()).filter(|mark| mark.exists()))
+    } else {
+        let unresolved = two_node_ha_evidence::unresolved(&here.paths.evidence());
+        Vec::from_iter(unresolved.into_iter().flatten().map(|(path, _)| path))
+    };
+    files
+        .iter()
+        .filter_map(|path| Some(path.file_name()?.to_string_lossy().into_owned()))
         .collect()
 }
 

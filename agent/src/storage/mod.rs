@@ -6,6 +6,7 @@ mod placement;
 mod provisioner;
 mod quota;
 mod replica;
+mod split_brain;
 mod status;
 #[cfg(test)]
 mod tests;
@@ -18,6 +19,7 @@ use std::time::Duration;
 use two_node_ha_config::{Config, Node, Storage};
 use two_node_ha_drbd::{CopyTracker, Event, Handler};
 use two_node_ha_host::peer::client::Client;
+use two_node_ha_host::store::clear_unfinished;
 use two_node_ha_host::{mounts, volume_size};
 use two_node_ha_kube::claim::{CLAIMS, VOLUMES};
 use two_node_ha_node::Paths;
@@ -68,6 +70,8 @@ pub struct StorageState {
     is_excluded: AtomicBool,
     trust: Mutex<Trust>,
     report: Mutex<Report>,
+    /// Held during a step of a split brain's resolution.
+    resolving: Mutex<()>,
 }
 
 /// All that is locked here is plain values.
@@ -106,6 +110,8 @@ pub fn start(
     if let Some(peer) = config.peer_node() {
         volume_size::prepare_attach(paths, &config.volume, peer.id);
     }
+    clear_unfinished(&paths.trust());
+    clear_unfinished(&paths.resolution());
     confirmation::start(paths, config, peer.clone())?;
     let trust = CopyTrust::read_or_doubt(paths);
     state.disk = Some(disk::start(paths, &config.volume)?);
@@ -142,6 +148,7 @@ impl StorageState {
             is_excluded: AtomicBool::default(),
             trust: Mutex::default(),
             report: Mutex::default(),
+            resolving: Mutex::default(),
         };
         Some((state, for_claims, for_replica))
     }

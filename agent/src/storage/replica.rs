@@ -13,6 +13,7 @@ use two_node_ha_pacemaker::query::DEADLINE;
 use two_node_ha_pacemaker::{ban, ban_against, lock, parse_ban, parse_fencing_constraints};
 use two_node_ha_planner::observation::{Drbd, PeerNode, Suspended};
 use two_node_ha_planner::record::Doubt;
+use two_node_ha_planner::split_brain;
 
 use super::{Reply, StorageState, locked};
 use crate::act::{drbd_reconnect, stale_constraint};
@@ -90,20 +91,6 @@ impl StorageState {
         }
         let xml = cibadmin(runner, &["--query"])?;
         self.ban_doubted(runner, &xml, doubt)?;
-        if let Some(loser) = parse_ban(&xml, Storage::GIVEN_UP)
-            .ok()
-            .flatten()
-            .filter(|_| drbd.equal)
-        {
-            cibadmin(
-                runner,
-                &[
-                    "--delete",
-                    "--xml-text",
-                    &ban_against(Storage::GIVEN_UP, &loser),
-                ],
-            )?;
-        }
         let fencing = parse_fencing_constraints(&xml, &self.config.volume.resource)
             .map_err(|error| error.to_string())?;
         let is_banned = self
@@ -127,6 +114,7 @@ impl StorageState {
     fn needs_handler(&self, runner: &dyn Runner, drbd: &Drbd) -> Result<bool, String> {
         if drbd.connected
             || self.paths.storage_split().exists()
+            || self.paths.resolution().exists()
             || lock::is_held(&self.paths.run(), &self.config.volume.resource)
         {
             return Ok(false);
@@ -174,7 +162,7 @@ impl StorageState {
     fn foreign_bans(&self) -> [String; 2] {
         [
             ban_id(&self.peer, &self.node.name),
-            Storage::GIVEN_UP.into(),
+            split_brain::ban_id(&self.config.volume.resource),
         ]
     }
 

@@ -4,7 +4,6 @@ use std::sync::atomic::Ordering;
 
 use two_node_ha_command::Runner;
 use two_node_ha_copies::unconfirmed::Unconfirmed;
-use two_node_ha_drbd::query;
 use two_node_ha_host::volume_size::STORAGE_GROWING;
 use two_node_ha_host::{backing_disk, mounts, volume_size};
 use two_node_ha_planner::condition::{Condition, Kind};
@@ -13,23 +12,18 @@ use two_node_ha_protocol::storage::StorageStatus;
 
 use super::{StorageState, locked};
 use crate::observe::live;
-use crate::observe::split_brain::{NodeContext, has_unrecorded_resync};
+use crate::observe::split_brain::has_unrecorded_resync;
 
 impl StorageState {
     pub fn status(&self, runner: &dyn Runner) -> StorageStatus {
-        let (state, volume) = (query::now(runner), &self.config.volume);
-        let out_of_sync_kib = state
-            .as_ref()
-            .ok()
-            .and_then(|state| state.resource(&volume.resource)?.out_of_sync_kib());
-        let drbd = live::drbd_of(state, &self.config);
+        let (drbd, volume) = (live::drbd(runner, &self.config), &self.config.volume);
         StorageStatus {
             mount: mounts::of(&self.paths, volume).unwrap_or(Mount::None),
             trust: locked(&self.trust).clone(),
             unconfirmed: Unconfirmed::new(&self.paths.run_of_volume()).is_marked(),
             excluded: self.is_excluded.load(Ordering::Relaxed),
-            split_brain: !drbd.connected && self.paths.storage_split().exists(),
-            out_of_sync_kib,
+            split_brain: !drbd.connected && self.paths.storage_split().exists()
+                || self.paths.resolution().exists(),
             usage: locked(&self.report).usage,
             drbd,
         }
@@ -77,12 +71,7 @@ impl StorageState {
     /// Tells the peer that its copy is the same as this one, or why not.
     pub fn confirm(&self, runner: &dyn Runner) -> Result<(), String> {
         let drbd = live::drbd(runner, &self.config);
-        let here = NodeContext {
-            config: &self.config,
-            paths: &self.paths,
-            node: &self.node.name,
-        };
-        if drbd.equal && !has_unrecorded_resync(here) {
+        if drbd.equal && !has_unrecorded_resync(self.here()) {
             return Ok(());
         }
         Err(format!("DRBD on {} is {}", self.node.name, drbd.summary))

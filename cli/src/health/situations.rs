@@ -158,7 +158,6 @@ pub fn with_storage(change: impl FnOnce(&mut [StorageStatus; 2])) -> PairStatus 
         unconfirmed: false,
         excluded: false,
         split_brain: false,
-        out_of_sync_kib: Some(0),
         usage: status.owner.as_ref().map(|_| Usage::default()),
     });
     change(&mut both);

@@ -49,7 +49,7 @@ impl<'a> Agent<'a> {
         }
     }
 
-    /// Has the status and the orders about copies mean this volume.
+    /// Has the status, the orders about copies and those about a split brain mean this volume.
     pub(super) fn about(self, volume: &Volume) -> Self {
         Self {
             about_storage: volume.is_storage(),
@@ -110,7 +110,10 @@ impl<'a> Agent<'a> {
 
     /// This node as one side of a split brain, with the databases' logs if they are wanted.
     pub fn side(&self, logs: bool) -> Result<Side, Failure> {
-        match self.ask(&Request::Side { logs })? {
+        match self.ask(&Request::Side {
+            logs,
+            storage: self.about_storage,
+        })? {
             Response::Side(side) => Ok(*side),
             other => Err(unexpected(&other)),
         }
@@ -121,6 +124,7 @@ impl<'a> Agent<'a> {
         self.order(&Request::Resolve {
             step: step.clone(),
             resolution: resolution.clone(),
+            storage: self.about_storage,
         })
     }
 

@@ -29,17 +29,20 @@ pub enum NoAnswer {
 pub struct PeerAgent {
     name: String,
     client: Box<dyn Peer>,
+    /// Whether questions and steps of a split brain mean the storage.
+    about_storage: bool,
 }
 
 impl PeerAgent {
     pub fn new(config: &Config, peer: &Node, paths: &Paths) -> Self {
-        Self::with(peer, Box::new(Client::new(config, peer, paths)))
+        Self::with(config, peer, Box::new(Client::new(config, peer, paths)))
     }
 
-    pub(super) fn with(peer: &Node, client: Box<dyn Peer>) -> Self {
+    pub(super) fn with(config: &Config, peer: &Node, client: Box<dyn Peer>) -> Self {
         Self {
             name: peer.name.clone(),
             client,
+            about_storage: config.volume.is_storage(),
         }
     }
 
@@ -62,6 +65,7 @@ impl PeerAgent {
         let request = Request::Side {
             version: VERSION,
             logs,
+            storage: self.about_storage,
         };
         match self.ask(&request, within)? {
             Response::Side(side) => Ok(*side),
@@ -80,6 +84,7 @@ impl PeerAgent {
             version: VERSION,
             step: step.clone(),
             resolution: resolution.clone(),
+            storage: self.about_storage,
         };
         match self.ask(&request, within)? {
             Response::Taken => Ok(()),

@@ -222,8 +222,6 @@ impl Storage {
     pub const CLONE: &str = "storage_drbd_clone";
     /// Pacemaker's resource that mounts the storage.
     pub const ROLE: &str = "storage_fs";
-    /// The constraint against the loser of a split brain. The agents remove it once both copies are the same.
-    pub const GIVEN_UP: &str = "two-node-ha-storage-given-up";
     /// The part of that resource's stop time-out that is kept for the unmount.
     pub const UNMOUNT: Duration = Duration::from_secs(180);
 }

@@ -313,7 +313,7 @@ impl Paths {
     /// The resolution of a split brain that is under way.
     #[must_use]
     pub fn resolution(&self) -> PathBuf {
-        self.state().join("split-brain.json")
+        self.record_of_volume("split-brain.json")
     }
 
     /// The directory with this node's ssh key and the peer's known host keys.

@@ -32,6 +32,9 @@ pub enum Request {
     Side {
         /// Whether the databases' logs have to be read, too.
         logs: bool,
+        /// Whether the storage is meant, and not the datastore's volume.
+        #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+        storage: bool,
     },
     /// Has the agent execute this step of the resolution of a split brain.
     Resolve {
@@ -39,6 +42,9 @@ pub enum Request {
         step: SplitStep,
         /// The resolution that the operator has chosen.
         resolution: Resolution,
+        /// Whether the storage is meant, and not the datastore's volume.
+        #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+        storage: bool,
     },
     /// Overwrites the peer's blocks that are known to differ with this node's data.
     MendCopy,

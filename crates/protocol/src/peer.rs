@@ -76,6 +76,9 @@ pub enum Request {
         version: u32,
         /// Whether the databases' logs have to be read, too.
         logs: bool,
+        /// Whether the storage is meant, and not the datastore's volume.
+        #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+        storage: bool,
     },
     /// Has the peer execute this step of the resolution of a split brain. The response follows once the step is done.
     Resolve {
@@ -85,6 +88,9 @@ pub enum Request {
         step: SplitStep,
         /// The resolution that the operator has chosen.
         resolution: Resolution,
+        /// Whether the storage is meant, and not the datastore's volume.
+        #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+        storage: bool,
     },
     /// Sends this node's configuration; the peer's came with its report. Only sent to an agent whose report has a
     /// configuration, since an older one does not know this request.

@@ -29,10 +29,8 @@ pub struct StorageStatus {
     pub unconfirmed: bool,
     /// Whether a constraint kept this copy from being promoted, at the agent's last look.
     pub excluded: bool,
-    /// Whether DRBD has reported a split brain, and has not connected since.
+    /// Whether DRBD has reported a split brain and has not connected since, or its resolution is not finished.
     pub split_brain: bool,
-    /// What this copy has that the other one lacks, or the reverse, in KiB.
-    pub out_of_sync_kib: Option<u64>,
     /// Where it is mounted: its claims.
     pub usage: Option<Usage>,
 }

@@ -175,7 +175,10 @@ fn a_newer_command_is_refused_and_a_current_one_may_omit_its_version() {
     );
     assert_eq!(
         control::Request::read(&line),
-        Ok(control::Request::Side { logs: true })
+        Ok(control::Request::Side {
+            logs: true,
+            storage: false
+        })
     );
     for nonsense in ["{}", "", "[]", r#"{"request":"status","version":"one"}"#] {
         let why = control::Request::read(nonsense).unwrap_err();
@@ -345,7 +348,7 @@ proptest! {
     ) {
         for request in [
             peer::Request::StopSpare { version: peer::VERSION, node, epoch },
-            peer::Request::Resolve { version: peer::VERSION, step: step.clone(), resolution: resolution() },
+            peer::Request::Resolve { version: peer::VERSION, step: step.clone(), resolution: resolution(), storage: false },
             peer::Request::Configuration { version: peer::VERSION, config: report.config.clone() },
         ] {
             let Printable(plain): Printable<serde_json::Value> = serde_json::from_str(&line(&request)).unwrap();
@@ -364,7 +367,7 @@ proptest! {
             let again: peer::Response = serde_json::from_str(&line(&heard)).unwrap();
             prop_assert_eq!(again, heard);
         }
-        let request = control::Request::Resolve { step, resolution: resolution() };
+        let request = control::Request::Resolve { step, resolution: resolution(), storage: false };
         prop_assert_eq!(control::Request::read(&line(&request)), Ok(request));
         for response in [
             control::Response::Side(Box::new(side)),

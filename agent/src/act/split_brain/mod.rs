@@ -275,10 +275,16 @@ impl Executor<'_> {
         let copy = side.noted().and_then(|noted| noted.copy.clone());
         let copy = copy.map_or_else(String::new, |copy| format!("; copy {}", copy.name));
         let words = format!("the data of {} was kept{copy}", asked.winner);
-        resolve_evidence(&self.here.paths.evidence(), &words)?;
-        let record = self.here.paths.resolution();
-        disk::remove_file_if_there(&record)
-            .map_err(|error| format!("removing {}: {error}", record.display()))?;
+        let remove = |file: &std::path::Path| {
+            disk::remove_file_if_there(file)
+                .map_err(|error| format!("removing {}: {error}", file.display()))
+        };
+        if self.config().volume.is_storage() {
+            remove(&self.here.paths.storage_split())?;
+        } else {
+            resolve_evidence(&self.here.paths.evidence(), &words)?;
+        }
+        remove(&self.here.paths.resolution())?;
         disk::sync_directory(&self.here.paths.state()).map_err(|error| error.to_string())
     }
 

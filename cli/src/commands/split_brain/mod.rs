@@ -2,14 +2,13 @@
 
 mod resolve;
 mod show;
-mod storage;
 
 use std::process::ExitCode;
 use std::time::Duration;
 
 use two_node_ha_planner::split_brain::Side;
 
-use crate::config_file::{VolumeSelection, site};
+use crate::config_file::VolumeSelection;
 use crate::output::failed;
 use crate::site::{NoAnswer, Site};
 
@@ -31,7 +30,6 @@ pub enum Command {
 pub fn run(command: &Command) -> ExitCode {
     let result = match command {
         Command::Show(args) => show::run(args),
-        Command::Resolve(args) if args.selection.storage => storage::resolve(args),
         Command::Resolve(args) => resolve::run(args),
     };
     result.unwrap_or_else(failed)

@@ -10,7 +10,7 @@ use two_node_ha_planner::record::Resolution;
 use two_node_ha_planner::split_brain::plan::{Next, On, Order, Step, asked, next};
 use two_node_ha_planner::split_brain::{Side, predict};
 
-use super::{VolumeSelection, peer_side, site};
+use super::{VolumeSelection, peer_side};
 use crate::commands::typed;
 use crate::exit;
 use crate::failure::Failure;
@@ -21,24 +21,21 @@ use crate::site::{NoAnswer, Site};
 pub struct Args {
     /// The node whose data stays
     #[arg(long, value_name = "NODE")]
-    pub(super) keep: String,
+    keep: String,
     /// Print what would be done, and do nothing
     #[arg(long)]
-    pub(super) dry_run: bool,
+    dry_run: bool,
     /// Do not ask
     #[arg(long)]
-    pub(super) yes: bool,
+    yes: bool,
     /// Discard the other node's data even if no copy of it can be made
     #[arg(long)]
-    pub(super) without_copy: bool,
+    without_copy: bool,
     /// Stop waiting after this long; run it again to resume
     #[arg(long, value_name = "SECONDS", default_value_t = 3600)]
-    pub(super) timeout: u64,
-    /// With --storage: how ssh reaches the other node, as root or with sudo; its address by default
-    #[arg(long, value_name = "DESTINATION", requires = "storage")]
-    pub(super) ssh: Option<String>,
+    timeout: u64,
     #[command(flatten)]
-    pub(super) selection: VolumeSelection,
+    selection: VolumeSelection,
 }
 
 /// Timeouts of an ordinary step and of the copy step.
@@ -64,7 +61,7 @@ struct Task {
 }
 
 pub fn run(args: &Args) -> Result<ExitCode, Failure> {
-    let site = site(&args.selection.selection)?;
+    let site = args.selection.site()?;
     let task = Task {
         winner: args.keep.clone(),
         loser: site.other(&args.keep)?.name.clone(),
@@ -91,6 +88,15 @@ impl Task {
         })
     }
 
+    /// Fits a text of the plan or of an agent to the volume that is meant.
+    fn reword(&self, text: &str) -> String {
+        self.site.config.volume.reword(text)
+    }
+
+    fn refuse(&self, reason: &str, remedy: &str) -> Failure {
+        self.reword(&format!("{reason}; {remedy}")).into()
+    }
+
     fn name(&self, on: On) -> &str {
         match on {
             On::Winner => &self.winner,
@@ -114,7 +120,7 @@ impl Task {
                     predict::take(&mut winner, &mut loser, on, &step, &asked);
                 }
                 Next::Wait(why) => {
-                    outln!("{number:>3}. wait: {why}");
+                    outln!("{number:>3}. wait: {}", self.reword(&why));
                     if !predict::wait(&mut winner, &mut loser) {
                         break;
                     }
@@ -125,7 +131,7 @@ impl Task {
                 }
                 Next::Done => break,
                 Next::Refuse { reason, remedy } => {
-                    return Err(format!("{reason}; {remedy}").into());
+                    return Err(self.refuse(&reason, &remedy));
                 }
             }
         }
@@ -164,11 +170,11 @@ impl Task {
                 match next(&winner, &loser, &self.order) {
                     Next::Done => return Ok(Some(())),
                     Next::Refuse { reason, remedy } => {
-                        return Err(format!("{reason}; {remedy}").into());
+                        return Err(self.refuse(&reason, &remedy));
                     }
                     Next::Wait(why) => {
                         if printed.is_new(&why) {
-                            outln!("  {why}");
+                            outln!("  {}", self.reword(&why));
                         }
                         return Ok(None);
                     }
@@ -213,7 +219,7 @@ impl Task {
             } else {
                 ". The same command resumes once the cause is gone"
             };
-            format!("could not {words}: {why}{more}")
+            self.reword(&format!("could not {words}: {why}{more}"))
         })
     }
 
@@ -242,8 +248,12 @@ impl Task {
         } else {
             "after a copy of it was made there"
         };
+        let data = match self.site.config.volume.is_storage() {
+            true => "storage",
+            false => "data",
+        };
         outln!(
-            "The data of {} stays. The data of {} is discarded, {lost}.",
+            "The {data} of {} stays. The {data} of {} is discarded, {lost}.",
             self.winner,
             self.loser
         );

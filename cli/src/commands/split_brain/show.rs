@@ -10,7 +10,7 @@ use two_node_ha_planner::split_brain::advice::{Advice, Logs, SideComparison, adv
 use two_node_ha_planner::split_brain::generation::Relation;
 use two_node_ha_planner::split_brain::{Cluster, Log, Side};
 
-use super::{VolumeSelection, peer_side, site};
+use super::{VolumeSelection, peer_side};
 use crate::failure::Failure;
 use crate::site::Site;
 use crate::{exit, output};
@@ -43,16 +43,16 @@ struct Shown<'a> {
 /// Prints both sides. Exit 0 when there is no split brain, 3 when there is one, 4 when the other
 /// node cannot be asked.
 pub fn run(args: &Args) -> Result<ExitCode, Failure> {
-    let site = site(&args.selection.selection)?;
-    if args.selection.storage {
-        return super::storage::show(&site, args.json);
-    }
-    let mut here = site.agent().side(true)?;
-    let (mut there, silent) = match peer_side(&site, true) {
+    let (site, has_databases) = (args.selection.site()?, !args.selection.storage);
+    let mut here = site.agent().side(has_databases)?;
+    let (mut there, silent) = match peer_side(&site, has_databases) {
         Ok(side) => (Some(side), None),
-        Err(why) => (earlier(&site), Some(why)),
+        Err(why) => (earlier(&site).filter(|_| has_databases), Some(why)),
     };
-    let comparison = there.as_ref().map(|there| advise(&here, there));
+    let mut comparison = there.as_ref().map(|there| advise(&here, there));
+    if let Some(comparison) = comparison.as_mut().filter(|_| !has_databases) {
+        comparison.logs.clear();
+    }
     let code = code(comparison.as_ref(), silent.is_some());
     // Omit the per-entry checksums from the output: there are thousands, and only the comparison above needs them.
     for side in there.iter_mut().chain([&mut here]) {
@@ -76,7 +76,8 @@ pub fn run(args: &Args) -> Result<ExitCode, Failure> {
         };
         out!("{}", output::json(&shown)?);
     } else {
-        out!("{}", describe(&sides, comparison.as_ref()));
+        let text = describe(&sides, comparison.as_ref(), has_databases);
+        out!("{}", site.config.volume.reword(&text));
         if let Some(why) = &silent {
             outln!("\n{} cannot be asked now: {why}", site.peer.name);
             if there.is_some() {
@@ -105,7 +106,7 @@ fn earlier(site: &Site) -> Option<Side> {
     })
 }
 
-fn describe(sides: &[&Side], comparison: Option<&SideComparison>) -> String {
+fn describe(sides: &[&Side], comparison: Option<&SideComparison>, has_databases: bool) -> String {
     let mut text = String::new();
     let mut row = |label: &str, of: &dyn Fn(&Side) -> String| {
         let _ = write!(text, "{label:<12}");
@@ -135,21 +136,23 @@ fn describe(sides: &[&Side], comparison: Option<&SideComparison>) -> String {
         Mount::ReadOnly => "mounted READ-ONLY".into(),
         Mount::Foreign(what) => format!("{what} in its place"),
     });
-    row("role", &|side| {
-        if side.held { "voter" } else { "not the voter" }.into()
-    });
-    row("databases", &|side| match &side.volume {
-        Some(owned) => format!("of {}, epoch {}", owned.owner, owned.epoch),
-        None => "not known".into(),
-    });
-    for database in Side::databases(sides) {
-        row(database.name(), &|side| match side.logs.get(&database) {
-            Some(Log::Read(prints)) => {
-                format!("to index {}, term {}", prints.last_index, prints.last_term)
-            }
-            _ if !database.is_dqlite() => "not compared".into(),
-            Some(Log::Unknown(_)) | None => "cannot be read now".into(),
+    if has_databases {
+        row("role", &|side| {
+            if side.held { "voter" } else { "not the voter" }.into()
         });
+        row("databases", &|side| match &side.volume {
+            Some(owned) => format!("of {}, epoch {}", owned.owner, owned.epoch),
+            None => "not known".into(),
+        });
+        for database in Side::databases(sides) {
+            row(database.name(), &|side| match side.logs.get(&database) {
+                Some(Log::Read(prints)) => {
+                    format!("to index {}, term {}", prints.last_index, prints.last_term)
+                }
+                _ if !database.is_dqlite() => "not compared".into(),
+                Some(Log::Unknown(_)) | None => "cannot be read now".into(),
+            });
+        }
     }
     row("pacemaker", &|side| match &side.cluster {
         Cluster::Absent => "does not run".into(),
@@ -203,7 +206,13 @@ fn conclude(text: &mut String, sides: &[&Side], comparison: &SideComparison) {
         let _ = writeln!(text, "  {reason}");
     }
     let keep = match &comparison.advice {
-        Advice::None { .. } => return,
+        Advice::None { .. } => {
+            let Some(noted) = a.noted().or(b.noted()) else {
+                return;
+            };
+            let _ = writeln!(text, "  its resolution is not finished yet:");
+            &noted.winner
+        }
         Advice::Keep { node, .. } => node,
         Advice::CannotTell { .. } => "NODE",
     };

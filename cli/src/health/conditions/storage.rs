@@ -189,7 +189,7 @@ pub(super) fn find(pair: &PairStatus) -> Vec<Condition> {
     {
         return vec![
             SPLIT
-                .raise("the storage has a split brain: both nodes have written to their copies")
+                .raise("both nodes have written to their copies of the storage, and that split brain is not over")
                 .with_remedy("`two-node-ha split-brain show --storage`")
                 .on(&voter.name),
         ];

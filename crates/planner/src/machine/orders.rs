@@ -63,11 +63,7 @@ impl Machine {
         noted: (&Known<Resolution>, bool),
     ) -> Option<(Work, Task)> {
         let (noted, reported) = noted;
-        let here = LocalState {
-            seen: o,
-            noted,
-            reported,
-        };
+        let here = LocalState::of(o, noted, reported);
         match order {
             Order::StopSpare {
                 ticket,

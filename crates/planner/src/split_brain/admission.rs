@@ -7,8 +7,8 @@
 //! before the step's effect.
 
 use super::plan::Step;
-use crate::observation::{Known, Mount, Observation, Request, Role};
-use crate::record::Resolution;
+use crate::observation::{Drbd, Known, Mount, Observation, Request, Role};
+use crate::record::{Epoch, Journal, Resolution};
 
 /// A node's reaction to a step that it accepts.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -22,13 +22,37 @@ pub enum Admission {
 /// A node's own state.
 #[derive(Debug, Clone, Copy)]
 pub struct LocalState<'a> {
-    /// The node's observation.
-    pub seen: &'a Observation,
+    /// The node's name.
+    pub node: &'a str,
+    /// The other node's name.
+    pub peer: &'a str,
+    /// DRBD's state of the volume.
+    pub drbd: &'a Drbd,
+    /// Whether the volume is mounted here, or the failover unit is active.
+    pub is_used: bool,
+    /// The node's journal, and the epoch on its volume. The storage has neither.
+    pub epochs: Option<(&'a Journal, &'a Known<Epoch>)>,
     /// The resolution that the node has recorded.
     pub noted: &'a Known<Resolution>,
     /// Whether DRBD reported a split brain here that is not resolved. The observation does not show this fact while a
     /// resolution is recorded.
     pub reported: bool,
+}
+
+impl<'a> LocalState<'a> {
+    /// The state of the datastore's volume.
+    #[must_use]
+    pub fn of(o: &'a Observation, noted: &'a Known<Resolution>, reported: bool) -> Self {
+        Self {
+            node: &o.node,
+            peer: &o.peer,
+            drbd: &o.drbd,
+            is_used: o.mount != Mount::None || o.request != Request::None || o.failover_unit,
+            epochs: Some((&o.journal, &o.epoch)),
+            noted,
+            reported,
+        }
+    }
 }
 
 /// Whether the node takes the step.
@@ -40,8 +64,7 @@ pub fn may_take(
     step: &Step,
     asked: &Resolution,
 ) -> Result<Admission, String> {
-    let o = here.seen;
-    if compare(here.noted, step, asked, &o.node)? == Admission::Taken {
+    if compare(here.noted, step, asked, here.node)? == Admission::Taken {
         return Ok(Admission::Taken);
     }
     match step {
@@ -49,8 +72,8 @@ pub fn may_take(
         Step::Ban => matching_resolution(here, asked).map(|_| Admission::Due),
         Step::Demote => {
             require_loser(here, asked)?;
-            require_unused(o)?;
-            Ok(match o.drbd.role {
+            require_unused(here)?;
+            Ok(match here.drbd.role {
                 Role::Secondary => Admission::Taken,
                 Role::Primary | Role::Unknown => Admission::Due,
             })
@@ -68,16 +91,16 @@ pub fn may_take(
         Step::Discard => {
             let noted = require_idle_loser(here, asked)?;
             if noted.copy.is_none() && !noted.without_copy && noted.discarding.is_none() {
-                return Err(format!("there is no copy of the data of {}", o.node));
+                return Err(format!("there is no copy of the data of {}", here.node));
             }
             Ok(Admission::Due)
         }
         Step::Connect => {
             let noted = matching_resolution(here, asked)?;
-            if noted.winner != o.node {
-                return Err(format!("{} is not the node that is kept", o.node));
+            if noted.winner != here.node {
+                return Err(format!("{} is not the node that is kept", here.node));
             }
-            Ok(if o.drbd.alone {
+            Ok(if here.drbd.alone {
                 Admission::Due
             } else {
                 Admission::Taken
@@ -85,10 +108,10 @@ pub fn may_take(
         }
         Step::Unban | Step::Finish => {
             // Until the copies are equal, Pacemaker must not promote the loser, and the record has to stay.
-            if !o.drbd.equal {
+            if !here.drbd.equal {
                 return Err(format!(
                     "the two copies are not in sync yet ({}); the same command waits for it",
-                    o.drbd.summary
+                    here.drbd.summary
                 ));
             }
             Ok(Admission::Due)
@@ -159,9 +182,8 @@ pub fn compare(
 /// whose handler was called (drbd.conf(5), after-sb), and DRBD discards the data here only if it finds a split brain
 /// itself. A node whose data is kept needs no sign either.
 fn may_begin(here: LocalState<'_>, asked: &Resolution) -> Result<Admission, String> {
-    let o = here.seen;
-    let pair = [&asked.winner, &asked.loser];
-    let both = [&o.node, &o.peer];
+    let pair = [asked.winner.as_str(), asked.loser.as_str()];
+    let both = [here.node, here.peer];
     if pair != both && pair != [both[1], both[0]] {
         return Err(format!(
             "{} and {} are not the two nodes",
@@ -169,22 +191,22 @@ fn may_begin(here: LocalState<'_>, asked: &Resolution) -> Result<Admission, Stri
         ));
     }
     let own = matches!(here.noted, Known::Present(_));
-    if o.drbd.connected && !own {
+    if here.drbd.connected && !own {
         return Err(format!(
             "there is no split brain on {}: DRBD is connected ({}); nothing was changed. `two-node-ha split-brain \
              show` shows the state of both nodes",
-            o.node, o.drbd.summary
+            here.node, here.drbd.summary
         ));
     }
-    let serves = require_unused(o).is_err() || o.drbd.role == Role::Primary;
-    let sees = here.reported || o.drbd.alone;
-    let given_up = matches!(here.noted, Known::Present(noted) if noted.loser == o.node);
-    if asked.loser == o.node && serves && !sees && !given_up {
+    let serves = here.is_used || here.drbd.role == Role::Primary;
+    let sees = here.reported || here.drbd.alone;
+    let given_up = matches!(here.noted, Known::Present(noted) if noted.loser == here.node);
+    if asked.loser == here.node && serves && !sees && !given_up {
         return Err(format!(
             "{} uses the volume, and sees no split brain: DRBD has reported none here, and looks for {} ({}); \
              nothing was changed. `drbdadm connect` the resource on {1}: if the copies have diverged, DRBD says so \
              on both nodes; then try again",
-            o.node, o.peer, o.drbd.summary
+            here.node, here.peer, here.drbd.summary
         ));
     }
     Ok(Admission::Due)
@@ -193,25 +215,27 @@ fn may_begin(here: LocalState<'_>, asked: &Resolution) -> Result<Admission, Stri
 /// Whether this node may disconnect DRBD. Only the node that gives its data up does, and never while the volume is in
 /// use.
 fn may_disconnect(here: LocalState<'_>, asked: &Resolution) -> Result<Admission, String> {
-    let o = here.seen;
     let noted = require_loser(here, asked)?;
-    require_unused(o)?;
-    if o.drbd.role == Role::Primary {
-        return Err(format!("{} is still primary ({})", o.node, o.drbd.summary));
+    require_unused(here)?;
+    if here.drbd.role == Role::Primary {
+        return Err(format!(
+            "{} is still primary ({})",
+            here.node, here.drbd.summary
+        ));
     }
-    if o.drbd.connected {
+    if here.drbd.connected {
         return Err(format!(
             "DRBD has connected the nodes by itself ({}); nothing was changed",
-            o.drbd.summary
+            here.drbd.summary
         ));
     }
-    if noted.discarding.is_some() && !o.drbd.alone {
+    if noted.discarding.is_some() && !here.drbd.alone {
         return Err(format!(
             "the data of {} is being discarded already ({})",
-            o.node, o.drbd.summary
+            here.node, here.drbd.summary
         ));
     }
-    Ok(if o.drbd.alone {
+    Ok(if here.drbd.alone {
         Admission::Taken
     } else {
         Admission::Due
@@ -221,36 +245,36 @@ fn may_disconnect(here: LocalState<'_>, asked: &Resolution) -> Result<Admission,
 /// Whether this node may forget the epochs above `epoch`. Those epochs exist on the loser only; the epoch of a volume
 /// that is mounted here is never forgotten.
 fn may_forget(here: LocalState<'_>, asked: &Resolution, epoch: u64) -> Result<Admission, String> {
-    let o = here.seen;
+    let (journal, on_volume) = here.epochs.ok_or("this volume has no epochs")?;
     let noted = matching_resolution(here, asked)?;
-    if o.drbd.connected {
+    if here.drbd.connected {
         return Err(format!(
             "DRBD has connected the nodes ({}), so that no epoch is given up; nothing was changed",
-            o.drbd.summary
+            here.drbd.summary
         ));
     }
     // Require the loser to be idle and StandAlone. A spare's link may be down without any split brain, and its
     // remembered epochs are what keeps it from taking over a stale volume.
-    if noted.loser == o.node {
+    if noted.loser == here.node {
         require_idle_loser(here, asked)?;
     }
-    let own = o.journal.volume.as_ref();
-    if let Some(kept) = own.filter(|own| noted.winner == o.node && own.epoch > epoch) {
+    let own = journal.volume.as_ref();
+    if let Some(kept) = own.filter(|own| noted.winner == here.node && own.epoch > epoch) {
         return Err(format!(
             "the copy of {}, which is kept, is of epoch {}; nothing was changed",
-            o.node, kept.epoch
+            here.node, kept.epoch
         ));
     }
     if epoch == 0 {
         return Err("no volume is of epoch 0; nothing was changed".into());
     }
-    match &o.epoch {
+    match on_volume {
         Known::Present(volume) if volume.epoch > epoch => Err(format!(
             "the volume that is mounted on {} is of epoch {}, which is not given up; nothing was changed",
-            o.node, volume.epoch
+            here.node, volume.epoch
         )),
         Known::Present(_) | Known::Absent | Known::Unreadable(_) => {
-            Ok(if o.journal.highest_epoch > epoch {
+            Ok(if journal.highest_epoch > epoch {
                 Admission::Due
             } else {
                 Admission::Taken
@@ -264,7 +288,7 @@ fn matching_resolution<'a>(
     here: LocalState<'a>,
     asked: &Resolution,
 ) -> Result<&'a Resolution, String> {
-    let node = &here.seen.node;
+    let node = here.node;
     match here.noted {
         Known::Present(noted) if (&noted.winner, &noted.loser) == (&asked.winner, &asked.loser) => {
             Ok(noted)
@@ -281,16 +305,16 @@ fn matching_resolution<'a>(
 /// Like `matching_resolution`, but also requires this node to be the loser.
 fn require_loser<'a>(here: LocalState<'a>, asked: &Resolution) -> Result<&'a Resolution, String> {
     let noted = matching_resolution(here, asked)?;
-    if noted.loser != here.seen.node {
-        return Err(format!("the data of {} is to be kept", here.seen.node));
+    if noted.loser != here.node {
+        return Err(format!("the data of {} is to be kept", here.node));
     }
     Ok(noted)
 }
 
 /// Checks that the volume is not mounted here, and that the failover unit is inactive.
-fn require_unused(o: &Observation) -> Result<(), String> {
-    if o.mount != Mount::None || o.request != Request::None || o.failover_unit {
-        return Err(format!("the volume is still in use on {}", o.node));
+fn require_unused(here: LocalState<'_>) -> Result<(), String> {
+    if here.is_used {
+        return Err(format!("the volume is still in use on {}", here.node));
     }
     Ok(())
 }
@@ -301,19 +325,18 @@ fn require_idle_loser<'a>(
     here: LocalState<'a>,
     asked: &Resolution,
 ) -> Result<&'a Resolution, String> {
-    let o = here.seen;
     let noted = require_loser(here, asked)?;
-    require_unused(o)?;
-    if o.drbd.role != Role::Secondary {
+    require_unused(here)?;
+    if here.drbd.role != Role::Secondary {
         return Err(format!(
             "the volume is in use on {} ({})",
-            o.node, o.drbd.summary
+            here.node, here.drbd.summary
         ));
     }
-    if !o.drbd.alone {
+    if !here.drbd.alone {
         return Err(format!(
             "DRBD is not disconnected here ({})",
-            o.drbd.summary
+            here.drbd.summary
         ));
     }
     Ok(noted)

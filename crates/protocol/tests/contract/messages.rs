@@ -130,6 +130,7 @@ pub fn peer_requests(version: u32) -> Vec<peer::Request> {
         peer::Request::Side {
             version,
             logs: true,
+            storage: false,
         },
         peer::Request::Configuration {
             version,
@@ -144,6 +145,7 @@ pub fn peer_requests(version: u32) -> Vec<peer::Request> {
                 version,
                 step,
                 resolution: resolution(),
+                storage: false,
             }),
     );
     requests
@@ -185,7 +187,10 @@ pub fn control_requests() -> Vec<control::Request> {
         control::Request::Status,
         control::Request::Watch,
         control::Request::Plan,
-        control::Request::Side { logs: true },
+        control::Request::Side {
+            logs: true,
+            storage: false,
+        },
         control::Request::MendCopy,
         control::Request::TrustCopy,
         control::Request::Hold,
@@ -197,6 +202,7 @@ pub fn control_requests() -> Vec<control::Request> {
             .map(|step| control::Request::Resolve {
                 step,
                 resolution: resolution(),
+                storage: false,
             }),
     );
     requests

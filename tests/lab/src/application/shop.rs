@@ -72,7 +72,13 @@ fn check_replica(lab: &Lab, voter: Node) -> Result<()> {
     );
     let rules = lab.run(voter, &["cibadmin", "-Q", "-o", "constraints"], COMMAND)?;
     ensure!(
-        !rules.contains("by-handler") && !rules.contains("two-node-ha-storage"),
+        ![
+            "by-handler",
+            "two-node-ha-storage",
+            "two-node-ha-split-brain"
+        ]
+        .iter()
+        .any(|id| rules.contains(id)),
         "a constraint is left: {rules}"
     );
     Ok(())

@@ -98,9 +98,19 @@ fn split(stage: &mut Stage) -> Result<()> {
     switch_on(lab, gone)?;
     agent::spare(lab, gone, SETTLE)?;
     let show = wait_for_condition(lab, survivor, "storage-split-brain", "")?;
-    let resolve = format!("{show} || [ $? = 3 ]; two-node-ha split-brain resolve --storage --keep {gone} --ssh root@{gone} --yes
-        {show} --json; two-node-ha copies list --storage | grep r1");
-    shop::type_for_both(lab, survivor, &resolve)?;
+    // The command is killed once it has recorded the resolution, and is typed again on the other node.
+    let resolve = format!("two-node-ha split-brain resolve --storage --keep {gone} --yes");
+    let begin = format!(
+        "{show} || [ $? = 3 ]; {resolve} --dry-run; {resolve} & command=$!
+        until [ -e /var/lib/two-node-ha/storage-split-brain.json ]; do kill -0 $command; sleep 0.2; done; kill -9 $command"
+    );
+    let look = format!(
+        "{show} --json; copy=$(two-node-ha copies list --storage | grep -o 'r1-[0-9][0-9A-Z]*' | head -1)
+        two-node-ha copies mount --storage $copy /run/copy; ls /run/copy/claims/*/data; umount /run/copy"
+    );
+    for (node, command) in [(survivor, begin), (gone, resolve), (survivor, look)] {
+        eprint!("{}", lab.sh(node, &command, SETTLE)?);
+    }
     for node in NODES {
         lab.sh(
             node,

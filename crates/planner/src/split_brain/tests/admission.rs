@@ -15,11 +15,7 @@ fn alone() -> Observation {
 }
 
 fn here<'a>(seen: &'a Observation, noted: &'a Known<Resolution>) -> LocalState<'a> {
-    LocalState {
-        seen,
-        noted,
-        reported: false,
-    }
+    LocalState::of(seen, noted, false)
 }
 
 /// haone is the voter, and hatwo is away.
