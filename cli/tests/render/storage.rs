@@ -118,14 +118,10 @@ fn the_storage_is_stopped_and_taken_out_whole_and_added_without_a_restart() {
 }
 
 #[test]
-fn its_resource_has_its_own_port_and_resyncs_after_the_datastore() {
+fn its_resource_has_its_own_port_and_no_resync_that_waits_for_the_datastores() {
     let text = render(&case("storage"), &["drbd", "--storage", "--drbd", "8.4"]);
-    for part in [
-        "resource r1 {",
-        "resync-after r0/0;",
-        "192.0.2.2:7789;",
-        "/dev/vg0/storage",
-    ] {
+    for part in ["resource r1 {", "192.0.2.2:7789;", "/dev/vg0/storage"] {
         assert!(text.contains(part), "{text}");
     }
+    assert!(!text.contains("resync-after"), "{text}");
 }

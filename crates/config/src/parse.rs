@@ -131,7 +131,7 @@ pub(crate) fn build<'t>(
     let addresses = application::addresses(r, root);
     let backup = upkeep::backup(r, root);
     let notify = upkeep::notify(r, root);
-    let storage = storage::read(r, root, &volume);
+    let storage = storage::read(r, root);
 
     let mut config = Config {
         cluster,
@@ -233,7 +233,7 @@ fn volume(r: &mut Reader<'_>, s: &Section<'_>) -> Volume {
             .texts(s, "mount_options", names::mount_option)
             .unwrap_or_else(|| mount_options(&fstype)),
         fstype,
-        follows: None,
+        is_storage: false,
     }
 }
 

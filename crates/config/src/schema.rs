@@ -179,8 +179,8 @@ pub struct Volume {
     pub fstype: String,
     /// Options for the mount. Default: nosuid, nodev, noexec, and errors=remount-ro with ext4.
     pub mount_options: Vec<String>,
-    /// In the storage: the DRBD resource of the datastore.
-    pub follows: Option<String>,
+    /// Whether this is the storage.
+    pub(crate) is_storage: bool,
 }
 
 /// DRBD's action after a split brain, if the number of primaries allows an automatic decision.

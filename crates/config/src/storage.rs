@@ -33,7 +33,7 @@ impl Volume {
     /// Whether this is the storage.
     #[must_use]
     pub fn is_storage(&self) -> bool {
-        self.follows.is_some()
+        self.is_storage
     }
 
     /// Fits a message of the code that both volumes share, with its keys and commands, to this one.
@@ -101,11 +101,7 @@ impl Config {
     }
 }
 
-pub(crate) fn read<'t>(
-    r: &mut Reader<'_>,
-    root: &'t DeTable<'t>,
-    first: &Volume,
-) -> Option<Storage> {
+pub(crate) fn read<'t>(r: &mut Reader<'_>, root: &'t DeTable<'t>) -> Option<Storage> {
     root.get("storage")?;
     let s = &r.section(Some(root), "storage");
     let device = r.path(s, "device", rules::drbd_device).unwrap_or_default();
@@ -137,7 +133,7 @@ pub(crate) fn read<'t>(
             .unwrap_or_default(),
         fstype: "xfs".into(),
         mount_options: Vec::new(),
-        follows: Some(first.resource.clone()),
+        is_storage: true,
     };
     Some(Storage {
         volume,

@@ -201,7 +201,7 @@ fn every_field_of_the_schema_has_a_key_and_the_reverse() {
         })
         // What a volume has, and is fixed for the storage.
         .filter(|f| {
-            !f.ends_with(".follows")
+            !f.ends_with(".is_storage")
                 && ![
                     "volume",
                     "minor",

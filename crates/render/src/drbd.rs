@@ -165,9 +165,9 @@ fn disk(out: &mut String, c: &Config, generation: Generation) {
     if generation == Generation::V84 {
         *out += &format!("        {}\n", fencing(c));
     }
-    if let Some(first) = &c.volume.follows {
-        *out += &format!("        resync-after {first}/0;\n");
-    }
+    // The storage must not have `resync-after`. If it is attached during the other resource's resync, DRBD 8.4 tells
+    // the peer of the pause before it has read the metadata. The handshake then never ends, the stale disk is called
+    // UpToDate, and the next promotion hangs with the lock that all of DRBD's commands need.
     if let Some(rate) = c.drbd.resync_max_rate {
         // KiB/s, the unit of c-max-rate.
         *out += &format!("        c-max-rate {}k;\n", rate >> 10);

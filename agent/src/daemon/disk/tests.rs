@@ -41,10 +41,8 @@ fn found(appearance: u32) -> Found {
 fn with_disk_in_use(test: impl FnOnce(Watch<'_>)) {
     let root = tempfile::tempdir().unwrap();
     let paths = Paths::rooted(root.path().into());
-    let volume = Volume {
-        backing: Backing::Device("/disk".into()),
-        ..world::config().volume
-    };
+    let mut volume = world::config().volume;
+    volume.backing = Backing::Device("/disk".into());
     let mut block = [0; 4096];
     block[60..64].copy_from_slice(&0x8374_026b_u32.to_be_bytes());
     fs::write(root.path().join("disk"), block).unwrap();
