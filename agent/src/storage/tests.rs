@@ -367,3 +367,12 @@ fn fence_peer_is_asked_again_for_suspended_writes_except_in_a_split_brain() {
         assert_eq!(site.state.confirm(&runner).is_ok(), state == EQUAL);
     }
 }
+
+#[test]
+fn drbd_is_not_connected_again_during_a_resolution() {
+    let (site, runner) = (Site::new(), drbd(LOST));
+    fs::create_dir_all(site.state.paths.state()).unwrap();
+    fs::write(site.state.paths.resolution(), "").unwrap();
+    assert_eq!(site.state.look_after_replica(&runner, None), Ok(false));
+    assert!(!runner.calls().contains(&"drbdadm connect r1".into()));
+}

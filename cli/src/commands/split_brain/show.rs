@@ -234,3 +234,24 @@ fn parted(parting: &FingerprintComparison, a: &str, b: &str) -> String {
         (Order::AAhead | Order::BAhead | Order::Diverged, _) => apart,
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use two_node_ha_planner::split_brain::side::Link;
+
+    use super::*;
+
+    #[test]
+    fn equal_copies_name_the_command_that_finishes_a_recorded_resolution() {
+        let answers =
+            include_str!("../../../../crates/protocol/tests/fixtures/v1/control-responses.jsonl");
+        let mut side: Side = serde_json::from_str(answers.lines().nth(1).unwrap()).unwrap();
+        side.link = Link::Connected;
+        let shown = |side: &Side| describe(&[side, side], Some(&advise(side, side)), true);
+        let text = shown(&side);
+        assert!(text.ends_with("resolve --keep haone\n"), "{text}");
+        side.resolution = Known::Absent;
+        let text = shown(&side);
+        assert!(text.ends_with("both copies are current\n"), "{text}");
+    }
+}
