@@ -51,7 +51,8 @@ impl Runner for Kernel<'_> {
 
 /// Does the job. Returns the connections, and the names of the copies.
 fn play(states: [State; 2], has_peer: bool, has_data: bool) -> (Vec<Option<When>>, Vec<String>) {
-    let root = tempfile::tempdir().unwrap();
+    // Not in /tmp, which may be fuller than a copy may leave it.
+    let root = tempfile::tempdir_in("/dev/shm").unwrap();
     let (paths, config) = (&Paths::rooted(root.path().into()), &config());
     for file in [
         config.volume.backing.path(),
