@@ -1,11 +1,137 @@
-//! Reads the table `[k8s]`, whose defaults depend on the distribution.
+//! The table `[k8s]`, whose defaults depend on the distribution.
 
+use std::path::{Path, PathBuf};
 use std::time::Duration;
 
+use crate::database::Database;
 use crate::distribution::Distribution;
 use crate::names;
 use crate::reader::{Fault, Reader, Section};
-use crate::schema::K8s;
+
+/// `[k8s]`: the snap and its services.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct K8s {
+    /// The distribution and its datastore.
+    pub distribution: &'static Distribution,
+    /// Whether the file has the key `distribution`.
+    pub distribution_given: bool,
+    /// Whether the file has the key `datastore`.
+    pub datastore_given: bool,
+    /// Snap name. Default `k8s`. Units are `snap.<snap>.<service>.service`.
+    pub snap: String,
+    /// The channel of the snap, which is only checked against the supported tracks. Default `1.35-classic/stable`.
+    pub snap_channel: String,
+    /// All services of the snap, in the order of their start. Default: k8sd, containerd, k8s-dqlite, kube-apiserver,
+    /// kubelet, kube-controller-manager, kube-proxy, kube-scheduler.
+    pub services: Vec<String>,
+    /// The services that write a database. These services are gated, and stopped before every change of the role.
+    /// Default `k8s-dqlite`, `k8sd`.
+    pub datastore_services: Vec<String>,
+    /// State directory of k8s-dqlite. Default `/var/snap/k8s/common/var/lib/k8s-dqlite`.
+    pub k8s_dqlite_dir: PathBuf,
+    /// State directory of k8sd. Default `/var/snap/k8s/common/var/lib/k8sd/state`.
+    pub k8sd_dir: PathBuf,
+    /// The snap's kubectl, which asks this node's API server whether it is ready. Default
+    /// `/snap/k8s/current/bin/kubectl`.
+    pub kubectl_path: PathBuf,
+    /// kubectl's configuration for this node's API server. Default `/etc/kubernetes/admin.conf`.
+    pub kubeconfig: PathBuf,
+    /// dqlite port of k8s-dqlite. Default 9000.
+    pub k8s_dqlite_port: u16,
+    /// Port of k8sd. Default 6400.
+    pub k8sd_port: u16,
+    /// Data directory of etcd.
+    pub etcd_dir: PathBuf,
+    /// Port of etcd's clients.
+    pub etcd_port: u16,
+    /// The directory of the cluster's certificates.
+    pub pki_dir: PathBuf,
+    /// How long a started voter may take until its databases answer. Default 90 s.
+    pub ready_timeout: Duration,
+}
+
+impl K8s {
+    /// The databases that fail over, in the order of their recovery.
+    pub fn databases(&self) -> impl Iterator<Item = Database> + Clone + use<> {
+        self.distribution.stores().map(|store| store.database)
+    }
+
+    /// The dqlite-based databases. Only these have logs to compare, to fetch and to repair.
+    pub fn dqlite_databases(&self) -> impl Iterator<Item = Database> + Clone + use<> {
+        self.databases().filter(|database| database.is_dqlite())
+    }
+
+    /// The database that the API servers write to.
+    #[must_use]
+    pub fn datastore(&self) -> Database {
+        self.distribution.datastore.database
+    }
+
+    /// The systemd unit of the datastore.
+    #[must_use]
+    pub fn datastore_unit(&self) -> String {
+        self.unit(self.distribution.datastore.service)
+    }
+
+    /// The file with the arguments of one of the snap's services.
+    #[must_use]
+    pub fn arguments_file(&self, service: &str) -> PathBuf {
+        self.data().join(self.distribution.arguments).join(service)
+    }
+
+    /// The path that such an argument names, in which the snap replaces its variable for the current revision's data.
+    #[must_use]
+    pub fn expand(&self, path: &str) -> PathBuf {
+        let current = self.data().join("current");
+        path.replace("${SNAP_DATA}", "$SNAP_DATA")
+            .replace("$SNAP_DATA", &current.to_string_lossy())
+            .into()
+    }
+
+    /// The directory with the snap's data: `common`, and one directory for each revision.
+    #[must_use]
+    pub fn data(&self) -> PathBuf {
+        Path::new("/var/snap").join(&self.snap)
+    }
+
+    /// The link that leads a database to the volume or to the spare's directory. It is the state directory itself,
+    /// unless that belongs to a revision of the snap.
+    #[must_use]
+    pub fn role_link(&self, database: Database) -> PathBuf {
+        let mut stores = self.distribution.stores();
+        let store = stores.find(|store| store.database == database);
+        match store.and_then(|store| store.role_link) {
+            Some(link) => self.data().join(link),
+            None => self.directory(database).to_owned(),
+        }
+    }
+
+    /// The state directory of a database.
+    #[must_use]
+    pub fn directory(&self, database: Database) -> &Path {
+        match database {
+            Database::K8sDqlite => &self.k8s_dqlite_dir,
+            Database::K8sd => &self.k8sd_dir,
+            Database::Etcd => &self.etcd_dir,
+        }
+    }
+
+    /// The port of a database that the other node connects to.
+    #[must_use]
+    pub fn port(&self, database: Database) -> u16 {
+        match database {
+            Database::K8sDqlite => self.k8s_dqlite_port,
+            Database::K8sd => self.k8sd_port,
+            Database::Etcd => self.etcd_port,
+        }
+    }
+
+    /// The systemd unit of one of the snap's services.
+    #[must_use]
+    pub fn unit(&self, service: &str) -> String {
+        format!("snap.{}.{service}.service", self.snap)
+    }
+}
 
 /// The keys that cannot be set for MicroK8s: it has neither k8sd nor this etcd, and its scripts know one place for the
 /// database.

@@ -63,6 +63,7 @@ pub use distribution::{Distribution, Store};
 pub use encoding::decode;
 pub use file::{ConfigFile, FileContent, read};
 pub use identity::Identity;
+pub use k8s::K8s;
 pub use keys::{KEYS, Key, Kind, TABLES, Table, key};
 pub use masked::without_secrets;
 pub use node_addresses::{with_addresses, without_addresses};
