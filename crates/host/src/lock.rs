@@ -11,8 +11,7 @@ use std::thread;
 use std::time::{Duration, Instant};
 
 use nix::errno::Errno;
-use nix::fcntl::{FcntlArg, fcntl};
-use rustix::fs::{FlockOperation, flock};
+use nix::fcntl::{FcntlArg, Flock, FlockArg, fcntl};
 use two_node_ha_node::Paths;
 
 use crate::release::has_ended;
@@ -23,7 +22,18 @@ const TURN_TIMEOUT: Duration = Duration::from_secs(2);
 /// The lock, held until it is dropped.
 #[derive(Debug)]
 pub struct Lock {
-    _file: File,
+    file: File,
+}
+
+impl Drop for Lock {
+    /// Closing the file is not enough: a child that another thread is starting has it open until its `exec`.
+    fn drop(&mut self) {
+        let unlock = libc::flock {
+            l_type: libc::F_UNLCK as libc::c_short,
+            ..write_lock()
+        };
+        let _ = fcntl(&self.file, FcntlArg::F_OFD_SETLK(&unlock));
+    }
 }
 
 /// The process that has the lock.
@@ -84,16 +94,17 @@ pub fn is_held(path: &Path) -> io::Result<bool> {
 }
 
 /// Locks the parent directory, so that opening the lock file, locking it and writing the PID happen atomically.
-fn acquire_turn(path: &Path) -> io::Result<File> {
-    let directory = File::open(path.parent().unwrap_or(Path::new("/")))?;
+fn acquire_turn(path: &Path) -> io::Result<Flock<File>> {
+    let mut directory = File::open(path.parent().unwrap_or(Path::new("/")))?;
     let since = Instant::now();
     loop {
-        match flock(&directory, FlockOperation::NonBlockingLockExclusive) {
-            Ok(()) => return Ok(directory),
-            Err(rustix::io::Errno::WOULDBLOCK) if since.elapsed() < TURN_TIMEOUT => {
+        match Flock::lock(directory, FlockArg::LockExclusiveNonblock) {
+            Ok(turn) => return Ok(turn),
+            Err((back, Errno::EWOULDBLOCK)) if since.elapsed() < TURN_TIMEOUT => {
+                directory = back;
                 thread::sleep(Duration::from_millis(20));
             }
-            Err(error) => return Err(error.into()),
+            Err((_, error)) => return Err(error.into()),
         }
     }
 }
@@ -136,7 +147,7 @@ fn write_owner(mut file: File) -> Lock {
     if let Err(error) = said {
         tracing::debug!(%error, "the lock file does not name its owner");
     }
-    Lock { _file: file }
+    Lock { file }
 }
 
 fn read_owner(paths: &Paths, path: &Path) -> LockOwner {
@@ -203,6 +214,15 @@ mod tests {
         assert!(node.take().is_err());
         drop(held);
         assert!(!is_held(&path).unwrap());
+        assert!(node.take().is_ok());
+    }
+
+    #[test]
+    fn a_child_between_fork_and_exec_does_not_prolong_the_lock() {
+        let node = Node::new();
+        let held = node.take().unwrap();
+        let _of_the_child = held.file.try_clone().unwrap();
+        drop(held);
         assert!(node.take().is_ok());
     }
 

@@ -3,21 +3,20 @@
 //! `two-node-ha alone` gives it while it runs `drbdadm primary`, and fence-peer asks for it. It is a lock, so it ends
 //! with the command, however that ends. Anything in the CIB could come back with an old file after a power cut.
 
-use std::fs::File;
 use std::path::Path;
 use std::time::Duration;
 
-use crate::lock;
+use crate::lock::{self, Lock};
 
 /// A handler that asks has the lock for a moment.
 const PATIENCE: Duration = Duration::from_secs(1);
 
-/// Gives the consent for as long as the file is open. `dir` is `/run/two-node-ha`.
+/// Gives the consent until the lock is dropped. `dir` is `/run/two-node-ha`.
 ///
 /// # Errors
 ///
 /// Why the lock was not taken, as text.
-pub fn give(dir: &Path, resource: &str) -> Result<File, String> {
+pub fn give(dir: &Path, resource: &str) -> Result<Lock, String> {
     lock::take(dir, &name(resource), PATIENCE)
 }
 

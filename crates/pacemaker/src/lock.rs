@@ -14,6 +14,17 @@ use rustix::fs::{FlockOperation, flock};
 /// The pause between two attempts to take the lock.
 const PAUSE: Duration = Duration::from_millis(20);
 
+/// The lock, held until it is dropped.
+#[derive(Debug)]
+pub struct Lock(File);
+
+impl Drop for Lock {
+    /// Closing the file is not enough: a child that another thread is starting has it open until its `exec`.
+    fn drop(&mut self) {
+        let _ = flock(&self.0, FlockOperation::Unlock);
+    }
+}
+
 /// Whether a fence handler of the resource is running, or another process has its lock.
 #[must_use]
 pub fn is_held(dir: &Path, resource: &str) -> bool {
@@ -21,8 +32,9 @@ pub fn is_held(dir: &Path, resource: &str) -> bool {
     OpenOptions::new()
         .write(true)
         .open(path(dir, resource))
-        .is_ok_and(|file| {
-            flock(&file, FlockOperation::NonBlockingLockShared)
+        .map(Lock)
+        .is_ok_and(|probe| {
+            flock(&probe.0, FlockOperation::NonBlockingLockShared)
                 == Err(rustix::io::Errno::WOULDBLOCK)
         })
 }
@@ -35,13 +47,12 @@ fn path(dir: &Path, resource: &str) -> PathBuf {
     dir.join(format!("fence.{name}.lock"))
 }
 
-/// Takes the lock of a resource's fence handlers, a file in `dir` (`/run/two-node-ha`). The lock is held while the file
-/// is open.
+/// Takes the lock of a resource's fence handlers, a file in `dir` (`/run/two-node-ha`).
 ///
 /// # Errors
 ///
 /// Why the lock was not taken, as text.
-pub fn take(dir: &Path, resource: &str, patience: Duration) -> Result<File, String> {
+pub fn take(dir: &Path, resource: &str, patience: Duration) -> Result<Lock, String> {
     // systemd-tmpfiles or the agent creates the directory; a handler may run before either.
     let _ = std::fs::DirBuilder::new()
         .recursive(true)
@@ -58,7 +69,7 @@ pub fn take(dir: &Path, resource: &str, patience: Duration) -> Result<File, Stri
     let since = Instant::now();
     loop {
         match flock(&file, FlockOperation::NonBlockingLockExclusive) {
-            Ok(()) => return Ok(file),
+            Ok(()) => return Ok(Lock(file)),
             Err(rustix::io::Errno::WOULDBLOCK) if since.elapsed() < patience => {
                 std::thread::sleep(PAUSE);
             }
@@ -81,13 +92,14 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_lock_is_held_while_its_file_is_open_and_asking_does_not_take_it() {
+    fn a_lock_is_held_until_it_is_dropped_and_asking_does_not_take_it() {
         let dir = tempfile::tempdir().unwrap();
         assert!(!is_held(dir.path(), "r0"));
         let lock = take(dir.path(), "r0", Duration::ZERO).unwrap();
         assert!(is_held(dir.path(), "r0"));
         assert!(!is_held(dir.path(), "r1"));
         assert!(take(dir.path(), "r0", Duration::ZERO).is_err());
+        let _of_a_child_before_its_exec = lock.0.try_clone().unwrap();
         drop(lock);
         assert!(!is_held(dir.path(), "r0"));
         assert!(take(dir.path(), "r0", Duration::ZERO).is_ok());

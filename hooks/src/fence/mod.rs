@@ -82,7 +82,7 @@ fn take_lock(
     subject: &Subject,
     deadline: Duration,
     journal: &Journal,
-) -> Option<std::fs::File> {
+) -> Option<lock::Lock> {
     lock::take(
         &call.root.path(RUN),
         &subject.resource,
