@@ -10,11 +10,11 @@ use two_node_ha_datastore::engine;
 use two_node_ha_datastore::logs::LogReader;
 use two_node_ha_disk::immutable;
 use two_node_ha_drbd as drbd;
-use two_node_ha_host::links;
 use two_node_ha_host::snap::membership::microk8s;
 use two_node_ha_host::snap::{datastore_units, gated_units};
 use two_node_ha_host::store::Record;
 use two_node_ha_host::systemd::UnitState;
+use two_node_ha_host::{links, mounts};
 use two_node_ha_node::Paths;
 use two_node_ha_planner::Database;
 use two_node_ha_planner::observation::{
@@ -150,6 +150,10 @@ pub fn mount_point(paths: &Paths, config: &Config, mount: &Mount) -> MountPoint 
     let empty = std::fs::read_dir(&path).map(|mut entries| entries.next().is_none());
     match empty {
         Err(_) => MountPoint::Missing,
+        // Pacemaker may have mounted the volume since `mount` was read.
+        Ok(false) if mounts::of_volume(paths, config).is_ok_and(|now| now != Mount::None) => {
+            MountPoint::Covered
+        }
         Ok(false) => MountPoint::HoldsFiles,
         // A file system without the immutable flag counts as protected. Otherwise the planner would retry forever.
         Ok(true) => match immutable::get(&path) {

@@ -82,3 +82,21 @@ fn a_node_is_seen_to_be_out_of_the_cluster_then_to_join_it_and_then_to_be_anothe
         assert_ne!(node.seen(database).spare, Contents::Former);
     }
 }
+
+#[test]
+fn the_files_of_a_volume_that_was_mounted_during_the_observation_are_no_stray_files() {
+    let Node {
+        root,
+        paths,
+        config,
+    } = &Node::new();
+    fs::create_dir_all(paths.mount_point(config).join("lost+found")).unwrap();
+    let table = root.path().join("proc/self/mountinfo");
+    fs::create_dir_all(table.parent().unwrap()).unwrap();
+    let point = config.volume.mount_point.display();
+    let volume = format!("40 1 147:0 / {point} rw - ext4 /dev/drbd0 rw\n");
+    for (mounts, seen) in [("", MountPoint::HoldsFiles), (&volume, MountPoint::Covered)] {
+        fs::write(&table, mounts).unwrap();
+        assert_eq!(mount_point(paths, config, &Mount::None), seen);
+    }
+}
