@@ -26,16 +26,24 @@ pub(super) fn parse(text: &str) -> Option<u64> {
 
 /// The server shortens this further.
 pub(super) fn format(bytes: u64) -> String {
-    if bytes % (1 << 20) == 0 {
-        format!("{}Mi", bytes >> 20)
-    } else {
-        bytes.to_string()
+    match bytes.trailing_zeros() {
+        20.. => format!("{}Mi", bytes >> 20),
+        10.. => format!("{}Ki", bytes >> 10),
+        _ => bytes.to_string(),
     }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_size_is_written_with_a_suffix_where_that_is_exact() {
+        assert_eq!(
+            [3 << 20, 512 << 10, 1000].map(format),
+            ["3Mi", "512Ki", "1000"]
+        );
+    }
 
     #[test]
     fn each_form_of_a_size_is_read_and_nothing_overflows() {
