@@ -26,10 +26,10 @@ const SILENCE: Duration = Duration::from_secs(4);
 #[derive(Debug)]
 pub(super) struct Route {
     /// The address of etcd. A change ends the connections to the former one.
-    pub target: watch::Sender<SocketAddr>,
+    target: watch::Sender<SocketAddr>,
     /// Held while dialling, so that one attempt at a time is made however many clients wait.
     turn: Mutex<()>,
-    /// Whether the last attempt failed. Only a change of this is logged.
+    /// Whether the last attempt at this target failed. Only a change of this is logged.
     holding: AtomicBool,
 }
 
@@ -39,6 +39,14 @@ impl Route {
             target: watch::Sender::new(target),
             turn: Mutex::default(),
             holding: AtomicBool::new(false),
+        }
+    }
+
+    /// Sends the clients to this etcd from now on.
+    pub fn set_target(&self, target: SocketAddr) {
+        let change = |old: &mut SocketAddr| std::mem::replace(old, target) != target;
+        if self.target.send_if_modified(change) {
+            self.holding.store(false, Ordering::Relaxed);
         }
     }
 
@@ -107,4 +115,20 @@ pub(super) async fn until_closed(
         }
     }
     std::future::pending().await
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_wait_that_was_given_up_does_not_silence_the_wait_for_another_etcd() {
+        let [local, peer] = [1, 2].map(|host| SocketAddr::from(([127, 0, 0, host], 2379)));
+        let route = Route::new(local);
+        route.holding.store(true, Ordering::Relaxed);
+        route.set_target(local);
+        assert!(route.is_holding());
+        route.set_target(peer);
+        assert!(!route.is_holding());
+    }
 }

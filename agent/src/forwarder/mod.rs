@@ -110,9 +110,7 @@ impl Forwarder<'_> {
             Mode::GiveWay => self.settings.local,
         };
         let was_forwarding = self.open_connections() > 0 && !self.route.is_holding();
-        self.route
-            .target
-            .send_if_modified(|old| std::mem::replace(old, target) != target);
+        self.route.set_target(target);
         match (self.mode, &self.listener) {
             (Mode::Listen, None) => self.bind().await,
             (Mode::GiveWay, Some(_)) => {
