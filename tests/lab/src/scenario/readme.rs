@@ -48,7 +48,10 @@ fn run(stage: &mut Stage) -> Result<()> {
     let writer = super::witness_decides::start_writer(stage)?;
     NODES.iter().try_for_each(|node| form::log_in(lab, *node))?;
     lab.auto_boot(true)?;
-    for command in readme::commands("Day to day") {
+    let mut commands = readme::commands("Day to day");
+    // A new pair has no takeover to show.
+    commands.sort_by_key(|command| command.ends_with("timeline"));
+    for command in commands {
         type_command(lab, command)?;
     }
     lab.auto_boot(false)?;
