@@ -53,8 +53,7 @@ pub fn observe(
     database: Option<&Path>,
     minor: Option<u32>,
 ) -> io::Result<GateState> {
-    let mountinfo = std::fs::read_to_string(paths.at(Path::new("/proc/self/mountinfo")))?;
-    let all = mounts::all(&mountinfo);
+    let all = mounts::all(&mounts::list(paths)?);
     let is_ours = |m: &Mounted| m.is_drbd() && minor.is_none_or(|minor| m.device.1 == minor);
     let leads = match database {
         None => None,

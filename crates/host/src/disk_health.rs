@@ -9,6 +9,8 @@ use two_node_ha_disk::space::{Fault, check};
 use two_node_ha_node::Paths;
 use two_node_ha_planner::condition::{Condition, Kind};
 
+use crate::mounts;
+
 /// A file system of this node takes no writes.
 pub const DISK_FULL: Kind = Kind::degraded("disk-full", "A file system is full");
 
@@ -70,14 +72,16 @@ pub fn find_troubles(paths: &Paths, config: &Config, mounted: bool) -> Vec<DiskT
     if mounted {
         directories.push((point, true));
     }
+    let mountinfo = mounts::list(paths).unwrap_or_default();
     let mut seen = BTreeSet::new();
     let mut all = Vec::new();
     for (directory, volume) in directories {
         // A directory that cannot be checked has another problem, which the step has reported.
-        let Ok((device, Some(fault))) = check(&directory) else {
+        let Ok((device, fault)) = check(&directory) else {
             continue;
         };
-        if seen.insert(device) {
+        let stopped = mounts::has_stopped(&mountinfo, &directory).then_some(Fault::ReadOnly);
+        if let Some(fault) = stopped.or(fault).filter(|_| seen.insert(device)) {
             all.push(DiskTrouble {
                 directory,
                 volume,

@@ -3,6 +3,7 @@
 use std::io;
 use std::path::Path;
 
+use rustix::io::Errno;
 use two_node_ha_config::{Config, Volume};
 use two_node_ha_disk::immutable;
 use two_node_ha_node::Paths;
@@ -28,9 +29,12 @@ pub fn read(mountinfo: &str, mount_point: &str, minor: u32) -> Mount {
 struct Line<'a> {
     device: &'a str,
     point: String,
+    kind: &'a str,
     source: &'a str,
     /// Whether the mount is read-only, or the file system itself.
     read_only: bool,
+    /// Whether ext4 says that it has stopped writing. It still shows `rw` then.
+    stopped: bool,
 }
 
 impl<'a> Line<'a> {
@@ -40,18 +44,49 @@ impl<'a> Line<'a> {
             return None;
         };
         // The optional fields end with `-`. The type, the source, and the options of the file system itself follow.
-        let mut of_file_system = rest.iter().skip_while(|field| **field != "-").skip(2);
+        let mut of_file_system = rest.iter().skip_while(|field| **field != "-").skip(1);
+        let kind = of_file_system.next().unwrap_or(&"?");
         let source = of_file_system.next().unwrap_or(&"?");
         let all_options = [options, of_file_system.next().unwrap_or(&"")];
+        let has = |wanted: &str| {
+            let mut all = all_options.iter().flat_map(|options| options.split(','));
+            all.any(|option| option == wanted)
+        };
+        let stopped = has("emergency_ro") || has("shutdown");
         Some(Self {
             device,
             point: unescape(point),
+            kind,
             source,
-            read_only: all_options
-                .iter()
-                .any(|options| options.split(',').any(|option| option == "ro")),
+            read_only: stopped || has("ro"),
+            stopped,
         })
     }
+}
+
+/// Whether the directory's file system has stopped writing after an error, although it counts as mounted read-write.
+/// Waits for no disk.
+pub fn has_stopped(mountinfo: &str, directory: &Path) -> bool {
+    let device = match rustix::fs::stat(directory) {
+        Ok(stat) => stat.st_dev,
+        // XFS fails every call.
+        Err(error) => return error == Errno::IO,
+    };
+    let (major, minor) = (rustix::fs::major(device), rustix::fs::minor(device));
+    let device = format!("{major}:{minor}");
+    let mut lines = mountinfo.lines().filter_map(Line::parse);
+    lines
+        .find(|line| line.device == device)
+        .is_some_and(|line| {
+            // The ext4 of Linux 6.12 to 6.14 shows no option for it, but fails this. On XFS it could wait for a lock.
+            let ask = || rustix::fs::getxattr(directory, "user.none", &mut [0_u8; 0]);
+            line.stopped || line.kind == "ext4" && ask() == Err(Errno::IO)
+        })
+}
+
+/// The text of `mountinfo`.
+pub fn list(paths: &Paths) -> io::Result<String> {
+    std::fs::read_to_string(paths.at(Path::new("/proc/self/mountinfo")))
 }
 
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -146,9 +181,11 @@ pub fn seal(point: &Path) -> Result<(), String> {
 
 /// The mount at the mount point of any volume.
 pub fn of(paths: &Paths, volume: &Volume) -> io::Result<Mount> {
-    let text = std::fs::read_to_string(paths.at(Path::new("/proc/self/mountinfo")))?;
-    let point = volume.mount_point.to_string_lossy();
-    Ok(read(&text, &point, volume.minor))
+    let (text, point) = (list(paths)?, &volume.mount_point);
+    Ok(match read(&text, &point.to_string_lossy(), volume.minor) {
+        Mount::ReadWrite if has_stopped(&text, &paths.at(point)) => Mount::ReadOnly,
+        other => other,
+    })
 }
 
 #[cfg(test)]
@@ -177,8 +214,45 @@ mod tests {
         for line in [
             "40 21 147:0 / /mnt/drbd0 ro,relatime - ext4 /dev/drbd0 rw",
             "40 21 147:0 / /mnt/drbd0 rw,relatime - ext4 /dev/drbd0 ro,errors=remount-ro",
+            "40 21 147:0 / /mnt/drbd0 rw,relatime - ext4 /dev/drbd0 rw,errors=remount-ro,emergency_ro",
+            "40 21 147:0 / /mnt/drbd0 rw,relatime - ext4 /dev/drbd0 rw,errors=remount-ro,shutdown",
         ] {
             assert_eq!(read(line, "/mnt/drbd0", 0), Mount::ReadOnly);
+        }
+    }
+
+    /// Runs only as root, with loop devices.
+    #[test]
+    fn a_file_system_that_has_stopped_is_found_without_an_option_that_says_so() {
+        use std::io::{BufRead, Write};
+        use std::process::{Command, Stdio};
+
+        let script =
+            "truncate -s 300M image; mkfs.$0 -q image; mkdir point; mount -o loop image point
+            mountpoint -d point; read go; xfs_io -x -c shutdown point; echo stopped; read end";
+        for kind in ["ext4", "xfs"] {
+            let dir = tempfile::tempdir().unwrap();
+            // Only the child sees the mount; the test reaches it through /proc.
+            let mut child = Command::new("unshare")
+                .args(["--mount", "sh", "-ec", script, kind])
+                .current_dir(dir.path())
+                .stdin(Stdio::piped())
+                .stdout(Stdio::piped())
+                .spawn()
+                .unwrap();
+            let mut said = io::BufReader::new(child.stdout.take().unwrap()).lines();
+            if let Some(Ok(device)) = said.next() {
+                let point = Path::new("/proc").join(format!("{}/cwd/point", child.id()));
+                let list = format!("40 21 {device} / /mnt rw - {kind} /dev/loop rw");
+                assert!(!has_stopped(&list, &point), "{kind}");
+                assert!(has_stopped(&format!("{list},emergency_ro"), &point));
+                writeln!(child.stdin.as_ref().unwrap()).unwrap();
+                assert_eq!(said.next().unwrap().unwrap(), "stopped");
+                assert!(has_stopped(&list, &point), "{kind}");
+            } else {
+                eprintln!("not tried: {kind} cannot be mounted here");
+            }
+            child.wait().unwrap();
         }
     }
 

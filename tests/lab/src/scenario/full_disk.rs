@@ -1,4 +1,4 @@
-//! The voter cannot write a byte onto its own disk, and has to give up its role.
+//! The voter cannot write a byte onto the volume or its own disk, and has to give up its role.
 
 use super::{COMMAND, SETTLE, Scenario, Stage, return_as_spare};
 use crate::agent;
@@ -17,6 +17,13 @@ pub const SCENARIO: Scenario = Scenario {
     run,
 };
 
+/// It has to follow the scenarios that grow the volume: ext4 remembers the error, and refuses that.
+pub const VOLUME_ERROR: Scenario = Scenario {
+    name: "volume-error",
+    proves: "a voter whose volume has stopped writing after an error says so, and the other node takes over",
+    run: volume_has_error,
+};
+
 /// The unit and the file that keep / full.
 const FULL: &str = "two-node-ha-lab-full.service";
 
@@ -33,6 +40,26 @@ fn run(stage: &mut Stage) -> Result<()> {
 enum Leave {
     Move,
     PowerCut,
+}
+
+/// ext4 then takes no writes, although it still calls itself `rw`.
+fn volume_has_error(stage: &mut Stage) -> Result<()> {
+    let lab = &stage.lab;
+    let voter = agent::voter(lab, SETTLE)?;
+    let before = lab.status()?;
+    let writer = Writer::start(before.supervisor, "error");
+    writer.wait_count(20, Duration::from_secs(120))?;
+    let error = "echo two-node-ha-lab >/sys/fs/ext4/drbd0/trigger_fs_error";
+    lab.sh(voter, error, COMMAND)?;
+    let to = voter.peer();
+    agent::wait_for(lab, to, "the voter", SETTLE, agent::Status::is_voter)?;
+    writer.wait_after(SystemTime::now(), SETTLE)?;
+    stage.acks.extend(writer.stop());
+    let why = "journalctl -b -u two-node-ha | grep 'blocked: the volume is mounted read-only'";
+    lab.sh(voter, why, COMMAND)?;
+    lab.sh(to, "crm_resource --cleanup", COMMAND)?;
+    super::whole_again(lab, to, &before, 0)?;
+    stage.check_writes()
 }
 
 fn full(stage: &mut Stage) -> Result<()> {
@@ -126,7 +153,15 @@ pub(super) fn make_read_only(lab: &Lab, node: Node) -> Result<()> {
         COMMAND,
     )?;
     ensure!(refused.contains("Read-only"), "/ can be written: {refused}");
-    Ok(())
+    wait::until("the status to say so", SETTLE, || {
+        let status = ["two-node-ha", "status", "--json"];
+        let said = lab.try_run(node, &status, COMMAND)?.out;
+        Ok(if said.contains("is read-only") {
+            Seen::Ready(())
+        } else {
+            Seen::NotYet(said)
+        })
+    })
 }
 
 /// Cuts the spare's power and waits for its fencing. Nothing else waits for the spare, so it could otherwise be on

@@ -186,7 +186,7 @@ impl Scenario {
 
 /// All of them, in the order in which they are taken: what the product is for comes first, and long
 /// ones before short ones, so that all lanes end at about the same time.
-pub static SCENARIOS: [Scenario; 116] = [
+pub static SCENARIOS: [Scenario; 117] = [
     first_start::SCENARIO,
     power_cut::SCENARIO,
     // Before a machine is replaced, which has no old revision.
@@ -255,6 +255,7 @@ pub static SCENARIOS: [Scenario; 116] = [
     disk_returns::SCENARIO,
     grown::FULL,
     grown::CUT,
+    full_disk::VOLUME_ERROR,
     backed_up::SCENARIO,
     new_cluster::SCENARIO,
     replaced::MACHINE,
