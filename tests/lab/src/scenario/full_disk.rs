@@ -55,7 +55,7 @@ fn volume_has_error(stage: &mut Stage) -> Result<()> {
     agent::wait_for(lab, to, "the voter", SETTLE, agent::Status::is_voter)?;
     writer.wait_after(SystemTime::now(), SETTLE)?;
     stage.acks.extend(writer.stop());
-    let why = "journalctl -b -u two-node-ha | grep 'blocked: the volume is mounted read-only'";
+    let why = "journalctl -b -t two-node-ha | grep 'blocked: the volume is mounted read-only'";
     lab.sh(voter, why, COMMAND)?;
     lab.sh(to, "crm_resource --cleanup", COMMAND)?;
     super::whole_again(lab, to, &before, 0)?;
