@@ -65,7 +65,7 @@ impl<'a> Line<'a> {
 }
 
 /// Whether the directory's file system has stopped writing after an error, although it counts as mounted read-write.
-/// Waits for no disk.
+/// At the root of a mount that has no extended attributes, this needs no I/O, so a suspended DRBD does not block it.
 pub fn has_stopped(mountinfo: &str, directory: &Path) -> bool {
     let device = match rustix::fs::stat(directory) {
         Ok(stat) => stat.st_dev,
