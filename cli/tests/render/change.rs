@@ -4,13 +4,13 @@ use std::collections::BTreeSet;
 use std::fs;
 use std::io::Write as _;
 use std::path::{Path, PathBuf};
-use std::process::{Command, Output, Stdio};
+use std::process::{Output, Stdio};
 
 use two_node_ha_pacemaker::{Change, change};
 
 use super::crm::elements;
 use super::scheduler::{Cluster, runs};
-use super::{case, cases, cib, program, render, told};
+use super::{case, cases, cib, installed, program, render, told};
 
 /// A cluster that has these.
 pub(crate) fn cluster(dir: &Path, configurations: &[&str]) -> PathBuf {
@@ -24,7 +24,7 @@ pub(crate) fn cluster(dir: &Path, configurations: &[&str]) -> PathBuf {
 }
 
 fn patched(file: &Path, change: &Change) -> Output {
-    let mut child = Command::new("cibadmin")
+    let mut child = installed("cibadmin")
         .args(["--patch", "--xml-pipe"])
         .env("CIB_file", file)
         .stdin(Stdio::piped())
@@ -50,7 +50,7 @@ pub(crate) fn brought(file: &Path, wanted: &str) -> Change {
     }
     assert_eq!(of(file).drifts, []);
     let out = program(
-        Command::new("crm_verify").arg("-V").arg("-x").arg(file),
+        installed("crm_verify").arg("-V").arg("-x").arg(file),
         "pacemaker-cli-utils",
     );
     assert!(out.status.success(), "{}", told(&out));

@@ -4,23 +4,20 @@
 use std::fs;
 use std::io::Write as _;
 use std::path::Path;
-use std::process::{Command, Output, Stdio};
+use std::process::{Output, Stdio};
 
-use super::{case, cases, program, render, told};
+use super::{case, cases, installed, program, render, told};
 
 /// Writes an empty CIB.
 pub(crate) fn empty(file: &Path) {
-    let out = program(
-        Command::new("cibadmin").arg("--empty"),
-        "pacemaker-cli-utils",
-    );
+    let out = program(installed("cibadmin").arg("--empty"), "pacemaker-cli-utils");
     assert!(out.status.success(), "{}", told(&out));
     fs::write(file, out.stdout).unwrap();
 }
 
 /// Applies a document with the command that its first lines name: `cibadmin -M -c -o configuration -p`.
 pub(crate) fn apply(file: &Path, configuration: &str) -> Output {
-    let mut child = Command::new("cibadmin")
+    let mut child = installed("cibadmin")
         .args(["-M", "-c", "-o", "configuration", "-p"])
         .env("CIB_file", file)
         .stdin(Stdio::piped())
@@ -41,7 +38,7 @@ fn applied(file: &Path, configuration: &str) {
 
 fn verify(file: &Path) -> Output {
     program(
-        Command::new("crm_verify").arg("-V").arg("-x").arg(file),
+        installed("crm_verify").arg("-V").arg("-x").arg(file),
         "pacemaker-cli-utils",
     )
 }

@@ -2,9 +2,9 @@
 
 use std::fs;
 use std::path::Path;
-use std::process::{Command, Output};
+use std::process::Output;
 
-use super::{cases, program, render, told};
+use super::{cases, installed, program, render, told};
 
 /// The file with a key in a place of the test, and with this host as one of the nodes: corosync looks for itself among
 /// them.
@@ -20,7 +20,7 @@ pub(crate) fn test(text: &str, dir: &Path) -> Output {
         .replace("to_stderr: no", "to_stderr: yes");
     fs::write(&file, text).unwrap();
     program(
-        Command::new("corosync").arg("-t").arg("-c").arg(&file),
+        installed("corosync").arg("-t").arg("-c").arg(&file),
         "corosync",
     )
 }

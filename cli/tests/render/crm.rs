@@ -3,9 +3,8 @@
 use std::collections::BTreeSet;
 use std::fs;
 use std::path::Path;
-use std::process::Command;
 
-use super::{case, cases, cib, program, render, told, two_node_ha};
+use super::{case, cases, cib, installed, program, render, told, two_node_ha};
 
 /// Each element of the configuration with its attributes, whatever their order. A fencing level cannot be given
 /// an id in crmsh.
@@ -37,7 +36,7 @@ pub(crate) fn load(cib: &Path, config: &Path) {
     fs::write(&commands, render(config, &["pacemaker", "--format", "crm"])).unwrap();
     // Forced: the agents of a real node are not installed here.
     let out = program(
-        Command::new("crm")
+        installed("crm")
             .args(["-F", "configure", "load", "update"])
             .arg(&commands)
             .env("CIB_file", cib)

@@ -4,9 +4,8 @@
 use std::fs::{self, Permissions};
 use std::os::unix::fs::PermissionsExt as _;
 use std::path::Path;
-use std::process::Command;
 
-use super::{case, cases, program, render, told, two_node_ha};
+use super::{case, cases, installed, program, render, told, two_node_ha};
 
 const DRBDADM_84: &str = "/lib/drbd/drbdadm-84";
 
@@ -16,7 +15,7 @@ fn dump(drbdadm: &str, text: &str) -> Result<String, String> {
     let file = dir.path().join("r.res");
     fs::write(&file, text).unwrap();
     let out = program(
-        Command::new(drbdadm).arg("-c").arg(&file).arg("dump"),
+        installed(drbdadm).arg("-c").arg(&file).arg("dump"),
         "drbd-utils",
     );
     if out.status.success() {
@@ -28,7 +27,7 @@ fn dump(drbdadm: &str, text: &str) -> Result<String, String> {
 
 /// Whether `drbdadm` hands over to its 8.4 form here.
 fn kernel_has_84() -> bool {
-    let out = program(Command::new("drbdadm").arg("--version"), "drbd-utils");
+    let out = program(installed("drbdadm").arg("--version"), "drbd-utils");
     String::from_utf8_lossy(&out.stdout).contains("DRBD_KERNEL_VERSION_CODE=0x0804")
 }
 

@@ -1,10 +1,9 @@
 //! Several fence devices of one node, and the head start of the voter, by Pacemaker's scheduler.
 
 use std::fs;
-use std::process::Command;
 
 use super::scheduler::Cluster;
-use super::{case, program, render, told};
+use super::{case, installed, program, render, told};
 
 #[test]
 fn the_devices_of_a_node_are_needed_together_by_level_and_only_the_first_waits() {
@@ -45,7 +44,7 @@ fn with_one_device_for_each_node_there_is_no_topology_and_no_priority() {
 fn waits(cluster: &Cluster, lost: &str) -> String {
     let graph = cluster.dir.path().join("graph.xml");
     let out = program(
-        Command::new("crm_simulate")
+        installed("crm_simulate")
             .arg("-x")
             .arg(&cluster.cib)
             .args(["-S", "-f", lost, "-G"])

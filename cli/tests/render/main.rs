@@ -65,6 +65,13 @@ fn render(config: &Path, args: &[&str]) -> String {
     String::from_utf8(out.stdout).unwrap()
 }
 
+/// A program of Debian's packages. Only root has /usr/sbin in its PATH.
+fn installed(name: &str) -> Command {
+    let mut command = Command::new(name);
+    command.env("PATH", two_node_ha_command::SEARCH_PATH);
+    command
+}
+
 /// Runs a program of the system that the tests need.
 fn program(command: &mut Command, package: &str) -> Output {
     match command.output() {

@@ -2,9 +2,8 @@
 
 use std::fs;
 use std::path::{Path, PathBuf};
-use std::process::Command;
 
-use super::{case, program, render, told};
+use super::{case, installed, program, render, told};
 
 /// A cluster of two nodes as a CIB in a file; each step leaves another.
 pub(crate) struct Cluster {
@@ -60,7 +59,7 @@ impl Cluster {
         self.steps += 1;
         let next = self.dir.path().join(format!("{}.xml", self.steps));
         let out = program(
-            Command::new("crm_simulate")
+            installed("crm_simulate")
                 .arg("-x")
                 .arg(&self.cib)
                 .arg("-S")

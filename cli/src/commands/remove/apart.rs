@@ -95,7 +95,11 @@ mod tests {
         let point = root.path().join("drbd0");
         assert_eq!(give_back(&point), Ok(None));
         fs::create_dir(&point).unwrap();
-        immutable::set_on(&fs::File::open(&point).unwrap(), &point, true).unwrap();
+        if nix::unistd::geteuid().is_root() {
+            immutable::set_on(&fs::File::open(&point).unwrap(), &point, true).unwrap();
+        } else {
+            eprintln!("not tried without root: a mount point that is immutable");
+        }
         assert_eq!(give_back(&point), Ok(None));
         assert!(!point.exists());
         fs::create_dir(&point).unwrap();

@@ -221,10 +221,10 @@ fn two_handlers_of_a_resource_take_turns_and_a_killed_one_leaves_no_lock() {
         .unwrap();
     std::thread::sleep(Duration::from_millis(200));
     node.drbd("Connected", "UpToDate/UpToDate");
-    let (code, decision, _) = node.call("unfence-peer");
+    let (code, decision, reason) = node.call("unfence-peer");
     flock.kill().unwrap();
     flock.wait().unwrap();
-    assert_eq!((code, decision.as_str()), (Some(0), "unfenced"));
+    assert_eq!((code, decision.as_str()), (Some(0), "unfenced"), "{reason}");
     let told = node.machine.records();
     assert!(
         told.iter()

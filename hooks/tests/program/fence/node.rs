@@ -140,6 +140,7 @@ impl Node {
     pub fn cibadmin(&self, args: &[&str]) -> bool {
         let status = Command::new("cibadmin")
             .args(args)
+            .env("PATH", two_node_ha_command::SEARCH_PATH)
             .env("CIB_file", self.path("cib.xml"))
             .stdout(Stdio::null())
             .status();
