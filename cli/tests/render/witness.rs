@@ -78,6 +78,9 @@ fn the_watchdog_stays_the_last_level_as_devices_come_and_go() {
 
 #[test]
 fn levels_that_crmsh_has_made_are_replaced_and_not_doubled() {
+    if crm::is_left_out() {
+        return;
+    }
     let dir = tempfile::tempdir().unwrap();
     let (cib, config) = (
         cluster(dir.path(), &[WITH_SBD]),
