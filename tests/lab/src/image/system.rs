@@ -44,7 +44,7 @@ const DISK: u32 = 2048;
 pub fn system(places: &Places, parts: &Parts) -> Result<PathBuf> {
     let root = places.guest().join("root");
     let setup = places.guest().join("setup.sh");
-    let mut recipe = Recipe::new("system", 1);
+    let mut recipe = Recipe::new("system", 2);
     // Entries of the cache are named by their digests: their paths stand for their contents.
     for layer in [&parts.kernel.program(), &parts.base] {
         recipe.add(layer.as_os_str().as_encoded_bytes());
@@ -92,6 +92,7 @@ pub fn system(places: &Places, parts: &Parts) -> Result<PathBuf> {
 fn build(places: &Places, parts: &Parts, root: &Path, setup: &Path, dir: &Path) -> Result<()> {
     const SCRIPT: &str = r#"
 set -eu
+umask 022
 mkdir "$dir/upper" "$dir/work" "$dir/tree"
 # On some hosts (containers over overlayfs) there is no overlay on top of an overlay: copy.
 if ! mount -t overlay overlay -o "lowerdir=$base,upperdir=$dir/upper,workdir=$dir/work" "$dir/tree" 2>/dev/null; then
@@ -106,8 +107,8 @@ if [ -n "$others" ]; then
         chroot "$dir/tree" /usr/sbin/depmod "$(basename "$version")"
     done
 fi
-cp -a "$root/." "$dir/tree/"
-chown -R 0:0 "$dir/tree/etc/systemd/system"
+# Without -a, which would give / and /etc the owner and the mode of the clone.
+cp -R "$root/." "$dir/tree/"
 if [ -n "$standins" ]; then sh "$install" "$standins" "$dir/tree" "$etcd" "$kubernetes" "${CONTAINER_DEBS:+workloads}"; fi
 mount -t proc proc "$dir/tree/proc"
 cp "$setup" "$dir/tree/setup.sh"
