@@ -377,7 +377,11 @@ pub fn main() -> Result<i32> {
 /// Namespaces, taps and mounts need root: the same command again, through sudo.
 fn as_root() -> Result<i32> {
     use std::os::unix::process::CommandExt as _;
+    // The user's PATH has their micromamba, but on Debian not root's chroot and mke2fs.
+    let mut path = std::env::var_os("PATH").unwrap_or_else(|| "/usr/bin".into());
+    path.push(":/usr/sbin:/sbin");
     let error = std::process::Command::new("sudo")
+        .env("PATH", path)
         .arg("--preserve-env=TWO_NODE_HA_LAB_CACHE,TWO_NODE_HA_LAB_MODULES,PATH")
         .arg(std::env::current_exe()?)
         .args(std::env::args_os().skip(1))
