@@ -62,7 +62,7 @@ fn a_peer_that_is_lost_for_good_is_answered_at_the_deadline_and_by_policy() {
 
 #[test]
 fn a_peer_that_only_seems_alive_is_not_claimed_to_be_and_leaves_no_constraint() {
-    let node = Node::new("stonith", "4s");
+    let node = Node::new("stonith", "12s");
     node.program("crmadmin", SILENT);
     let (code, decision, reason) = node.call("fence-peer");
     assert_eq!((code, decision.as_str()), (Some(1), "undecided"));
@@ -70,7 +70,7 @@ fn a_peer_that_only_seems_alive_is_not_claimed_to_be_and_leaves_no_constraint() 
         reason.contains("does not answer") && reason.contains("no reply"),
         "{reason}"
     );
-    assert_eq!(node.constraint(), None);
+    assert_eq!(node.constraint(), None, "{reason}");
 }
 
 /// A cibadmin that first runs `change` if it is to change the CIB; `real` is the installed program.
