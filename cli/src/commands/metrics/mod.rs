@@ -134,6 +134,9 @@ mod tests {
         fs::create_dir_all(root.path().join("proc/self")).unwrap();
         fs::write(root.path().join("proc/self/mountinfo"), "").unwrap();
 
+        // The end of another test's child can interrupt the read, whose time-out then begins again.
+        let children = nix::sys::signal::SigSet::from(nix::sys::signal::SIGCHLD);
+        children.thread_block().unwrap();
         let began = Instant::now();
         let text = text::text(&look(&Site::new(paths, world::config()).unwrap()));
         let took = began.elapsed();
