@@ -3,4 +3,5 @@
 
 mod anything;
 mod bench;
+mod contract;
 mod real;

@@ -5,4 +5,5 @@ mod constraints;
 mod deadlines;
 mod evidence;
 mod node;
+mod renamed;
 mod witness;

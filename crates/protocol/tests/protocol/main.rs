@@ -1,0 +1,5 @@
+//! Tests of the agents' messages: their format, and their size.
+#![allow(clippy::unwrap_used)] // A test that panics has failed.
+
+mod contract;
+mod largest;

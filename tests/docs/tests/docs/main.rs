@@ -1,0 +1,14 @@
+//! Tests that compare the documents and the scripts with the code.
+#![allow(clippy::expect_used)] // A test that panics has failed.
+
+mod advice;
+mod architecture;
+mod circles;
+mod conditions;
+mod configuration;
+mod contracts;
+mod monitoring;
+mod papers;
+mod runbook;
+mod side_by_side;
+mod steps;
