@@ -82,19 +82,15 @@ mod tests {
 
     /// Runs the real program for many names at once; `None` if systemd is not installed.
     fn systemd_escape(mode: &[&str], inputs: &[String]) -> Option<Vec<String>> {
-        let output = match Command::new("systemd-escape")
+        if two_node_ha_sample::skip::SYSTEMD.is_missing() {
+            return None;
+        }
+        let output = Command::new("systemd-escape")
             .args(mode)
             .arg("--")
             .args(inputs)
             .output()
-        {
-            Ok(output) => output,
-            Err(error) if error.kind() == std::io::ErrorKind::NotFound => {
-                eprintln!("SKIPPED: systemd-escape is not installed, nothing to compare with");
-                return None;
-            }
-            Err(error) => panic!("systemd-escape: {error}"),
-        };
+            .unwrap();
         assert!(output.status.success(), "{output:?}");
         let text = String::from_utf8(output.stdout).unwrap();
         Some(text.trim_end().split(' ').map(str::to_owned).collect())

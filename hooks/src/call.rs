@@ -1,7 +1,7 @@
 //! One call of a handler, from its start to its exit code.
 
-use std::sync::OnceLock;
 use std::sync::atomic::{AtomicBool, AtomicI32, Ordering};
+use std::sync::{Mutex, OnceLock};
 use std::time::Instant;
 
 use two_node_ha_config::LossAction;
@@ -9,6 +9,7 @@ use two_node_ha_drbd::Decision;
 use two_node_ha_events::Event;
 use two_node_ha_fence::answer::{Answer, Code, Level};
 
+use crate::clock::Clock;
 use crate::handler::HandlerDefaults;
 use crate::journal::{Journal, Record};
 use crate::reboot;
@@ -24,6 +25,8 @@ pub struct Call {
     pub root: Root,
     /// When the call began, for deadlines.
     pub started: Instant,
+    /// The time since then.
+    pub clock: Clock,
     /// The event file's content at the start of the call, with its time.
     event: Event,
     /// The exit code, or [`UNDECIDED`].
@@ -37,10 +40,16 @@ pub struct Call {
 impl Call {
     pub fn new(request: HandlerRequest, root: Root) -> Self {
         let event = Event::new(request.handler.clone());
+        let started = Instant::now();
+        let clock = match root.simulates_time() {
+            true => Clock::Simulated(Mutex::default()),
+            false => Clock::Real(started),
+        };
         Self {
             request,
             root,
-            started: Instant::now(),
+            started,
+            clock,
             event,
             code: AtomicI32::new(UNDECIDED),
             reboots: AtomicBool::new(false),
@@ -101,7 +110,7 @@ impl Call {
             exit_code: answer.code.number(),
             reason: answer.reason.clone(),
             duration_us: self
-                .started
+                .clock
                 .elapsed()
                 .as_micros()
                 .try_into()

@@ -10,6 +10,7 @@
 
 mod alert;
 mod call;
+mod clock;
 mod evidence;
 mod fence;
 mod finish;

@@ -3,6 +3,7 @@
 use std::ffi::OsString;
 use std::io;
 use std::path::{Path, PathBuf};
+use std::time::Duration;
 
 use two_node_ha_command::{Call, Error, Output, Runner};
 use two_node_ha_drbd::ReadOnly;
@@ -17,6 +18,8 @@ pub struct Programs {
     programs: Option<PathBuf>,
     /// A file that Pacemaker's tools use as the CIB.
     cib: Option<PathBuf>,
+    /// The time limit of each program, in place of its own.
+    limit: Option<Duration>,
 }
 
 impl Programs {
@@ -25,6 +28,7 @@ impl Programs {
             system: ReadOnly::rooted(root.path("/")),
             programs: root.programs(),
             cib: root.cib(),
+            limit: root.real_time_limit(),
         }
     }
 }
@@ -35,6 +39,7 @@ impl Runner for Programs {
             return self.system.run(call);
         }
         let mut call = call.clone();
+        call.deadline = self.limit.unwrap_or(call.deadline);
         let stand_in = self.programs.as_ref().map(|dir| dir.join(&call.program));
         if let Some(program) = stand_in.filter(|program| program.exists()) {
             call.program = program.into_os_string();

@@ -28,8 +28,20 @@ impl Root {
         if self.is_real() {
             return None;
         }
-        let value = std::env::var("TWO_NODE_HA_HOOK_DEADLINE_MS").ok()?;
-        value.parse().ok().map(Duration::from_millis)
+        let value = std::env::var("TWO_NODE_HA_HOOK_DEADLINE_MS").ok();
+        let given = value.and_then(|value| value.parse().ok());
+        given.map(Duration::from_millis).or(self.real_time_limit())
+    }
+
+    /// `TWO_NODE_HA_HOOK_SIMULATED_TIME`: whether a test has given the handler a clock of its own. Ignored unless a
+    /// test root is set.
+    pub fn simulates_time(&self) -> bool {
+        !self.is_real() && std::env::var_os("TWO_NODE_HA_HOOK_SIMULATED_TIME").is_some()
+    }
+
+    /// In simulated time, the limit that the handler and each of its programs have in place of their own.
+    pub fn real_time_limit(&self) -> Option<Duration> {
+        self.simulates_time().then_some(Duration::from_secs(300))
     }
 
     /// `TWO_NODE_HA_HOOK_PANIC`: a failpoint for tests. Ignored unless a test root is set.
@@ -84,6 +96,7 @@ impl Runner for Root {
         if !self.is_real() && Path::new(&call.program).is_relative() {
             call.program = self.0.join("usr/bin").join(&call.program).into();
         }
+        call.deadline = self.real_time_limit().unwrap_or(call.deadline);
         ReadOnly::rooted("/").run(&call)
     }
 

@@ -116,6 +116,7 @@ mod tests {
 
     #[test]
     fn only_the_host_with_an_admitted_key_is_the_peer_also_during_a_rotation() {
+        two_node_ha_sample::skip_without!(SSH);
         let root = tempfile::tempdir().unwrap();
         let paths = |name| Paths::rooted(root.path().join(name));
         let site = Site::new(paths("here"), config()).unwrap();

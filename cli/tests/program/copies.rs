@@ -157,13 +157,8 @@ fn a_restore_is_refused_while_a_process_has_the_backing_file_open() {
 
 #[test]
 fn a_copy_is_mounted_read_only_and_not_over_what_is_there() {
+    two_node_ha_sample::skip_without!(ROOT, EXT4);
     let node = Node::new();
-    let is_root = fs::metadata("/proc/self")
-        .is_ok_and(|meta| std::os::unix::fs::MetadataExt::uid(&meta) == 0);
-    if !is_root {
-        eprintln!("SKIPPED: not tried without root, which mounting needs");
-        return;
-    }
     let backing = node.backing();
     fs::File::create(&backing)
         .unwrap()
@@ -198,7 +193,7 @@ fn a_copy_is_mounted_read_only_and_not_over_what_is_there() {
         String::from_utf8_lossy(&output.stderr),
     );
     if output.status.code() == Some(77) && !fs::exists("/dev/loop-control").unwrap() {
-        eprintln!("SKIPPED: no loop devices here");
+        two_node_ha_sample::skip::report("no loop devices here");
         return;
     }
     assert_eq!(output.status.code(), Some(0), "{out}{error}");

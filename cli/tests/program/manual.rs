@@ -1,6 +1,5 @@
 //! two-node-ha(8) and the README against the program itself.
 
-
 use std::process::Command;
 
 use two_node_ha_docs::{items, plain, read, sources};

@@ -1,6 +1,5 @@
 //! The release of the volume as systemd runs it: the real program, below a root in which hardly anything works.
 
-
 use std::fs::{self, File};
 use std::io::{BufRead, BufReader, Write};
 use std::os::unix::fs::symlink;

@@ -50,6 +50,7 @@ mod tests {
 
     #[test]
     fn drbdmeta_sees_the_flag_only_in_metadata_that_has_yet_to_move() {
+        two_node_ha_sample::skip_without!(DRBD);
         for (format, create, show, field) in [
             ("v08", "create-md", "get-gi", 8),
             ("v09", "create-md 1", "get-gi --node-id=2", 14),

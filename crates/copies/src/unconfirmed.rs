@@ -123,6 +123,7 @@ mod tests {
 
     #[test]
     fn a_resync_is_not_recorded_while_drbdmeta_has_the_peer_outdated() {
+        two_node_ha_sample::skip_without!(DRBD);
         for (format, create, outdate) in [
             ("v08", "create-md", "set-gi :::::::::1"),
             ("v09", "create-md 1", "set-gi --node-id=2 ::::::::::::1"),

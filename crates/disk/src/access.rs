@@ -257,10 +257,7 @@ mod tests {
         let (_root, [_, dir, file]) = tree();
         mode(&dir, 0o1777);
         assert_eq!(find_write_exposure(&file).unwrap(), None);
-        if effective_uid() != 0 {
-            eprintln!("SKIPPED: only root can give a file away");
-            return;
-        }
+        two_node_ha_sample::skip_without!(ROOT);
         chown(&file, Some(65534), None).unwrap();
         assert_eq!(find_path_exposure(&file).unwrap().unwrap().path, dir);
         mode(&dir, 0o755);

@@ -91,14 +91,14 @@ mod tests {
                 .stderr(std::process::Stdio::null())
                 .spawn();
             let Ok(mut child) = child else {
-                eprintln!("not tried: no namespace of mounts to be had");
+                two_node_ha_sample::skip::report("no user namespace may be made here");
                 return;
             };
             let mut line = String::new();
             let mut said = io::BufReader::new(child.stdout.take().unwrap());
             io::BufRead::read_line(&mut said, &mut line).unwrap();
             if line.is_empty() {
-                eprintln!("not tried: no namespace of mounts to be had");
+                two_node_ha_sample::skip::report("no user namespace may be made here");
             } else {
                 let root = format!("/proc/{}/root", child.id());
                 let there = Path::new(&root).join(dir.path().strip_prefix("/").unwrap());

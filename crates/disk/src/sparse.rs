@@ -228,7 +228,7 @@ mod tests {
     fn preallocated_space_does_not_count_as_data_once_it_was_read() {
         let ahead = file(&[(28 << 10, 1)]);
         if let Err(Errno::EOPNOTSUPP) = fallocate(&ahead, FallocateFlags::empty(), 0, 8 << 20) {
-            eprintln!("not tried: this file system allocates nothing ahead");
+            two_node_ha_sample::skip::report("this file system allocates nothing ahead");
             return;
         }
         ahead.sync_all().unwrap();

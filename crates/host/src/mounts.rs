@@ -221,9 +221,9 @@ mod tests {
         }
     }
 
-    /// Runs only as root, with loop devices.
     #[test]
     fn a_file_system_that_has_stopped_is_found_without_an_option_that_says_so() {
+        two_node_ha_sample::skip_without!(ROOT, EXT4, XFS);
         use std::io::{BufRead, Write};
         use std::process::{Command, Stdio};
 
@@ -250,7 +250,7 @@ mod tests {
                 assert_eq!(said.next().unwrap().unwrap(), "stopped");
                 assert!(has_stopped(&list, &point), "{kind}");
             } else {
-                eprintln!("not tried: {kind} cannot be mounted here");
+                two_node_ha_sample::skip::report(&format!("{kind} cannot be mounted here"));
             }
             child.wait().unwrap();
         }

@@ -111,7 +111,7 @@ fn a_second_instance_waits_for_the_lock_of_the_first() {
 fn the_two_steps_of_old_kernels_attach_as_the_one_of_new_ones_does() {
     let host = Host::default();
     let Ok(control) = OpenOptions::new().write(true).open("/dev/loop-control") else {
-        eprintln!("SKIPPED: no loop devices here");
+        two_node_ha_sample::skip::report("no loop devices here");
         return;
     };
     let dir = tempfile::tempdir().unwrap();

@@ -82,10 +82,7 @@ mod tests {
 
     #[test]
     fn a_backing_file_of_another_user_becomes_roots_before_it_is_attached() {
-        if !nix::unistd::geteuid().is_root() {
-            eprintln!("SKIPPED: only root can give a file away");
-            return;
-        }
+        two_node_ha_sample::skip_without!(ROOT);
         let dir = tempfile::tempdir().unwrap();
         let path = dir.path().join("backing");
         fs::write(&path, "x").unwrap();
@@ -128,10 +125,7 @@ mod tests {
         let path = dir.join("backing");
         fs::write(&path, "x").unwrap();
         check_directories(&path).unwrap();
-        if !nix::unistd::geteuid().is_root() {
-            eprintln!("SKIPPED: only root can give a file away");
-            return;
-        }
+        two_node_ha_sample::skip_without!(ROOT);
         std::os::unix::fs::chown(&path, Some(65534), None).unwrap();
         assert!(check_directories(&path).is_err());
         // Another user's directory is refused whatever its mode is.

@@ -4,6 +4,7 @@
 //! The tests of the schema and of the generator have their own configurations, which are what they test.
 
 pub mod contract;
+pub mod skip;
 
 macro_rules! nodes {
     () => {

@@ -2,7 +2,6 @@
 //! `/tmp` is empty, no variable sets the root, the host's name identifies the node, and errors go to `/dev/kmsg`.
 
 use std::fs;
-use std::io::ErrorKind;
 use std::path::Path;
 use std::process::{Command, Output};
 
@@ -18,6 +17,9 @@ struct Run {
 
 /// Runs a case on a host of that name; `None`, with a message, if bubblewrap is missing.
 fn run(case: &str, hostname: &str) -> Option<Run> {
+    if two_node_ha_sample::skip::SANDBOX.is_missing() {
+        return None;
+    }
     let case = Case::named(case);
     case.set_time_of_acceptance();
     let place = tempfile::tempdir().unwrap();
@@ -61,13 +63,7 @@ fn run(case: &str, hostname: &str) -> Option<Run> {
             ("SYSTEMD_VIRTUALIZATION", "vm:kvm"),
             ("SYSTEMD_ARCHITECTURE", "x86-64"),
         ]);
-    let output = match command.output() {
-        Err(error) if error.kind() == ErrorKind::NotFound => {
-            eprintln!("SKIPPED: bubblewrap is not installed, no sandbox to run the generator in");
-            return None;
-        }
-        other => other.unwrap(),
-    };
+    let output = command.output().unwrap();
     Some(Run {
         output,
         tree: read_tree(&run),
@@ -193,6 +189,9 @@ fn a_renamed_host_keeps_its_nodes_units_and_logs_that() {
 fn run_with_room_for(pages: usize) -> Option<(String, Vec<String>)> {
     let case = Case::named("01-example");
     let script = "\"$0\" /run/systemd/normal; echo \"exit $?\"; cd /run/systemd/normal && find .";
+    if two_node_ha_sample::skip::SANDBOX.is_missing() {
+        return None;
+    }
     let output = Command::new("bwrap")
         .args(["--ro-bind", "/", "/", "--size", &(pages * 4096).to_string()])
         .args([
@@ -209,13 +208,7 @@ fn run_with_room_for(pages: usize) -> Option<(String, Vec<String>)> {
         .env("TWO_NODE_HA_NODE", "haone")
         .env("TWO_NODE_HA_ROOT", "/tmp/in")
         .output();
-    let output = match output {
-        Err(error) if error.kind() == ErrorKind::NotFound => {
-            eprintln!("SKIPPED: bubblewrap is not installed, no small file system to be had");
-            return None;
-        }
-        other => other.unwrap(),
-    };
+    let output = output.unwrap();
     let said = String::from_utf8(output.stderr).unwrap();
     let mut lines: Vec<String> = String::from_utf8(output.stdout)
         .unwrap()
@@ -271,6 +264,7 @@ fn without_room_nothing_half_written_is_left_and_the_gates_come_first() {
 
 #[test]
 fn the_gates_stand_before_the_configuration_is_opened() {
+    two_node_ha_sample::skip_without!(STRACE);
     for name in [
         "01-example",
         "30-syntax-error",
@@ -284,13 +278,7 @@ fn the_gates_stand_before_the_configuration_is_opened() {
         command.args(["-qq", "-e", "trace=%file", "-o"]).arg(&trace);
         command.arg(GENERATOR);
         case.prepare(&mut command, out.path());
-        match command.output() {
-            Err(error) if error.kind() == ErrorKind::NotFound => {
-                eprintln!("SKIPPED: strace is not installed, the order cannot be seen");
-                return;
-            }
-            other => assert!(other.unwrap().status.success()),
-        }
+        assert!(command.output().unwrap().status.success());
         let trace = fs::read_to_string(&trace).unwrap();
         let at = |what: &dyn Fn(&str) -> bool| trace.lines().position(what).unwrap();
         let gate =
@@ -302,6 +290,7 @@ fn the_gates_stand_before_the_configuration_is_opened() {
 
 #[test]
 fn no_other_process_is_started_and_no_socket_opened() {
+    two_node_ha_sample::skip_without!(STRACE);
     let case = Case::named("01-example");
     let out = tempfile::tempdir().unwrap();
     let trace = out.path().join("trace");
@@ -311,13 +300,7 @@ fn no_other_process_is_started_and_no_socket_opened() {
         .arg(&trace)
         .arg(GENERATOR);
     case.prepare(&mut command, out.path());
-    match command.output() {
-        Err(error) if error.kind() == ErrorKind::NotFound => {
-            eprintln!("SKIPPED: strace is not installed, children cannot be counted");
-            return;
-        }
-        other => assert!(other.unwrap().status.success()),
-    }
+    assert!(command.output().unwrap().status.success());
     let calls: Vec<String> = fs::read_to_string(&trace)
         .unwrap()
         .lines()

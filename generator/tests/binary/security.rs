@@ -22,6 +22,7 @@ const MOST: [(&str, u32); 6] = [
 
 #[test]
 fn no_unit_is_more_exposed_than_its_job_needs() {
+    two_node_ha_sample::skip_without!(SYSTEMD);
     for (unit, most) in MOST {
         let path = Path::new(env!("CARGO_MANIFEST_DIR"))
             .join("../units")

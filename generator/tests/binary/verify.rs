@@ -170,22 +170,9 @@ fn verify(root: &Path, unit: &str) -> String {
     said
 }
 
-fn systemd_is_missing() -> bool {
-    let missing = Command::new("systemd-analyze")
-        .arg("--version")
-        .output()
-        .is_err();
-    if missing {
-        eprintln!("SKIPPED: systemd-analyze is not installed, the units are not verified");
-    }
-    missing
-}
-
 #[test]
 fn systemd_accepts_every_unit_of_every_case_and_finds_no_ordering_cycle() {
-    if systemd_is_missing() {
-        return;
-    }
+    two_node_ha_sample::skip_without!(SYSTEMD);
     for case in Case::all() {
         let root = tempfile::tempdir().unwrap();
         make_root(root.path());
@@ -222,9 +209,7 @@ fn systemd_accepts_every_unit_of_every_case_and_finds_no_ordering_cycle() {
 
 #[test]
 fn the_verification_sees_a_cycle_through_pacemaker() {
-    if systemd_is_missing() {
-        return;
-    }
+    two_node_ha_sample::skip_without!(SYSTEMD);
     let root = tempfile::tempdir().unwrap();
     make_root(root.path());
     // This is the mistake that must not be made: the failover unit starts after the services that wait for Pacemaker.

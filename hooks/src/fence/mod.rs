@@ -54,7 +54,7 @@ pub fn fence(call: &Call, settings: &Settings) -> Answer {
         runner: &programs,
         subject: &subject,
         minors: &minors(call.request.minors(), configured),
-        started: call.started,
+        clock: &call.clock,
         deadline,
         note: &note,
     }

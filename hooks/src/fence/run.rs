@@ -3,13 +3,14 @@
 //! Pacemaker tells no program that the CIB has changed, except by its private protocol. So the CIB is read again after
 //! a pause that grows with the time already waited: a fencing that takes a second is noticed a tenth of a second later.
 
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use two_node_ha_command::Runner;
 use two_node_ha_pacemaker::fence::{self, ChangeError};
 use two_node_ha_pacemaker::{FencingConstraint, PeerMembership, query};
 
 use super::disks;
+use crate::clock::Clock;
 use two_node_ha_fence::answer::Answer;
 use two_node_ha_fence::decide::{FENCING_START_LIMIT, Next, decide};
 use two_node_ha_fence::situation::{Cluster, Done, FencerRecord, Removal, Situation};
@@ -35,8 +36,8 @@ pub struct Run<'a> {
     pub subject: &'a Subject,
     /// The resource's minors, if they are known.
     pub minors: &'a [u32],
-    /// When the call began.
-    pub started: Instant,
+    /// The time since the call began.
+    pub clock: &'a Clock,
     /// The watchdog's deadline for this call.
     pub deadline: Duration,
     /// Logs the reason for waiting, each time that it changes.
@@ -61,7 +62,7 @@ impl Run<'_> {
                 first = false;
             }
             let disks = self.disks();
-            let elapsed = self.started.elapsed();
+            let elapsed = self.clock.elapsed();
             done.lost_since = match &*cluster {
                 Cluster::Seen(view) if view.peer == PeerMembership::UncleanOffline => {
                     done.lost_since.or(Some(elapsed))
@@ -165,7 +166,7 @@ impl Run<'_> {
         let peer = &self.subject.peer;
         let fenced = fence::is_being_fenced(self.runner, peer, self.limit(ASK_LIMIT));
         if fenced != Ok(false) {
-            done.lost_since = Some(self.started.elapsed());
+            done.lost_since = Some(self.clock.elapsed());
             return;
         }
         done.fencing_requested = true;
@@ -175,7 +176,7 @@ impl Run<'_> {
              {peer} from here",
             FENCING_START_LIMIT.as_secs()
         ));
-        let left = self.last_attempt().saturating_sub(self.started.elapsed());
+        let left = self.last_attempt().saturating_sub(self.clock.elapsed());
         if let Err(why) = fence::reboot(self.runner, peer, self.limit(left)) {
             (self.note)(&format!("{peer} was not fenced from here: {why}"));
         }
@@ -321,13 +322,13 @@ impl Run<'_> {
 
     /// The time limit of a program: `most`, or the remaining time minus a little for the answer itself.
     fn limit(&self, most: Duration) -> Duration {
-        let left = self.deadline.saturating_sub(self.started.elapsed());
+        let left = self.deadline.saturating_sub(self.clock.elapsed());
         let left = left.saturating_sub(Duration::from_millis(200));
         most.min(left).max(Duration::from_millis(50))
     }
 
     fn pause(&self) {
-        std::thread::sleep(self.pause_after(self.started.elapsed()));
+        self.clock.sleep(self.pause_after(self.clock.elapsed()));
     }
 
     /// A tenth of the time already waited, but not beyond the last attempt.

@@ -228,8 +228,23 @@ fn local_disk(call: &Call, config: &Config, until: Instant) -> LocalDisk {
 
 /// When work on the protected copies must be finished, so that this handler answers before its watchdog does.
 fn until(call: &Call, settings: &Settings) -> Instant {
-    let deadline = settings.deadline(&call.request.handler);
-    let last = ANSWER_MARGIN.min(deadline / ANSWER_FRACTION);
-    let allowed = deadline.saturating_sub(last);
+    let allowed = time_for_work(settings.deadline(&call.request.handler));
     call.started.checked_add(allowed).unwrap_or(call.started)
+}
+
+fn time_for_work(deadline: Duration) -> Duration {
+    deadline.saturating_sub(ANSWER_MARGIN.min(deadline / ANSWER_FRACTION))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_work_ends_before_the_watchdog_answers() {
+        for (deadline, work) in [(1_000, 900), (20_000, 19_000)] {
+            let allowed = time_for_work(Duration::from_millis(deadline));
+            assert_eq!(allowed, Duration::from_millis(work));
+        }
+    }
 }

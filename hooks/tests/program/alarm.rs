@@ -5,7 +5,6 @@ use std::fs;
 use std::os::unix::fs::PermissionsExt;
 use std::path::PathBuf;
 use std::process::{Command, Output, Stdio};
-use std::time::{Duration, Instant};
 
 use tempfile::TempDir;
 use two_node_ha_events::{Event, take_all};
@@ -13,6 +12,8 @@ use two_node_ha_evidence::{AgentValue, Evidence};
 use two_node_ha_planner::Step;
 use two_node_ha_planner::record::Journal;
 use two_node_ha_sample::UNFENCED;
+
+use crate::machine::SIMULATED_TIME;
 
 const EVENTS2: &str = "\
 exists resource name:r0 role:Primary suspended:no
@@ -71,15 +72,20 @@ impl Machine {
         fs::read_to_string(self.path("said").join(name)).unwrap_or_default()
     }
 
-    fn call(&self, handler: &str) -> Output {
-        Command::new(env!("CARGO_BIN_EXE_two-node-ha-hook"))
+    fn command(&self, handler: &str) -> Command {
+        let mut command = Command::new(env!("CARGO_BIN_EXE_two-node-ha-hook"));
+        command
             .args([handler, "minor-0"])
             .env_clear()
             .env("TWO_NODE_HA_ROOT", self.0.path())
             .envs([("DRBD_RESOURCE", "r0"), ("DRBD_PEER", "beta")])
             .stdin(Stdio::null())
-            .output()
-            .unwrap()
+            .env(SIMULATED_TIME, "1");
+        command
+    }
+
+    fn call(&self, handler: &str) -> Output {
+        self.command(handler).output().unwrap()
     }
 
     fn event(&self) -> Event {
@@ -176,11 +182,12 @@ fn a_drbd_a_terminal_and_a_pacemaker_that_hang_do_not_keep_the_evidence_nor_the_
     for name in ["drbdsetup", "wall", "attrd_updater"] {
         machine.program(name, "sleep 60");
     }
-    let started = Instant::now();
-    assert_eq!(machine.call("split-brain").status.code(), Some(0));
-    let took = started.elapsed();
-    // 2 s for DRBD, 3 s for the others together; a busy machine needs more.
-    assert!(took < Duration::from_secs(13), "{took:?}");
+    let mut handler = machine.command("split-brain");
+    let status = handler.env_remove(SIMULATED_TIME).status().unwrap();
+    assert_eq!(status.code(), Some(0));
+    // The watchdog would have ended the handler before it had noted that the others were killed.
+    let told = fs::read_to_string(machine.path("dev/kmsg")).unwrap();
+    assert_eq!(told.matches("was killed").count(), 2, "{told}");
     assert_eq!(machine.event().handler.as_str(), "split-brain");
     let evidence = machine.evidence();
     assert!(evidence[0].problems[0].contains("had not ended"));

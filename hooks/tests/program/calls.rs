@@ -6,7 +6,7 @@ use std::os::unix::process::CommandExt;
 use std::path::Path;
 use std::process::Command;
 
-use crate::machine::{CONFIG, DRBDADM_84, HOOK, Machine};
+use crate::machine::{CONFIG, DRBDADM_84, HOOK, Machine, SIMULATED_TIME};
 
 const ALL: [&str; 14] = [
     "before-resync-target",
@@ -355,7 +355,8 @@ fn an_alert_that_hangs_does_not_hold_up_the_answer_beyond_the_deadline() {
     let pid = machine.root.path().join("pid");
     let config = machine.alert(&format!("echo $$ > {}; exec sleep 1000", pid.display()));
     fs::write(machine.root.path().join("etc/two-node-ha.toml"), config).unwrap();
-    let output = machine.call(&["split-brain"], &DRBDADM_84);
+    let mut handler = machine.command(&["split-brain"], &DRBDADM_84);
+    let output = handler.env_remove(SIMULATED_TIME).output().unwrap();
     assert_eq!(output.status.code(), Some(0));
     let records = machine.records();
     assert!(records[1]["MESSAGE"].contains("was killed"), "{records:?}");

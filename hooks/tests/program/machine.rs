@@ -2,14 +2,19 @@
 
 use std::collections::BTreeMap;
 use std::fs;
+use std::io::{Read as _, Write as _};
 use std::os::unix::fs::PermissionsExt;
 use std::os::unix::net::UnixDatagram;
-use std::process::{Command, Output, Stdio};
+use std::path::Path;
+use std::process::{Child, Command, Output, Stdio};
 
 use tempfile::TempDir;
 use two_node_ha_events::{Event, take_all};
 
 pub const HOOK: &str = env!("CARGO_BIN_EXE_two-node-ha-hook");
+
+/// Gives a handler a clock on which only its own pauses take time. A test of the real time limits removes it.
+pub const SIMULATED_TIME: &str = "TWO_NODE_HA_HOOK_SIMULATED_TIME";
 
 /// Two nodes, no fencing.
 pub const CONFIG: &str = two_node_ha_sample::UNFENCED;
@@ -44,6 +49,7 @@ impl Machine {
             .args(args)
             .env_clear()
             .env("TWO_NODE_HA_ROOT", self.root.path())
+            .env(SIMULATED_TIME, "1")
             .envs(env.iter().copied())
             .stdin(Stdio::null());
         command
@@ -79,6 +85,21 @@ impl Machine {
         fs::set_permissions(&path, fs::Permissions::from_mode(0o755)).unwrap();
         format!("{CONFIG}[hooks]\nalert_command = \"{}\"\n", path.display())
     }
+}
+
+/// Starts a single process that has the lock until it is killed or dropped, and returns once it has.
+pub fn hold_lock(lock: &Path) -> Child {
+    fs::create_dir_all(lock.parent().unwrap()).unwrap();
+    let mut holder = Command::new("flock")
+        .args(["--no-fork".as_ref(), lock.as_os_str(), "cat".as_ref()])
+        .stdin(Stdio::piped())
+        .stdout(Stdio::piped())
+        .spawn()
+        .unwrap();
+    holder.stdin.as_mut().unwrap().write_all(b"held").unwrap();
+    let echo = holder.stdout.as_mut().unwrap();
+    echo.read_exact(&mut [0; 4]).unwrap();
+    holder
 }
 
 /// Parses a datagram of journald's native protocol.

@@ -2,7 +2,6 @@
 //! prints it.
 
 use std::fs::{self, File};
-use std::io::{Read, Write};
 use std::os::unix::fs::FileExt;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Output, Stdio};
@@ -15,7 +14,7 @@ use two_node_ha_copies::{Copies, Listing};
 use two_node_ha_events::{Event, take_all};
 use two_node_ha_sample::UNFENCED;
 
-const HOOK: &str = env!("CARGO_BIN_EXE_two-node-ha-hook");
+use crate::machine::{HOOK, SIMULATED_TIME, hold_lock};
 
 const ENV: [(&str, &str); 4] = [
     ("DRBD_RESOURCE", "r0"),
@@ -27,6 +26,8 @@ const ENV: [(&str, &str); 4] = [
 struct Machine {
     root: TempDir,
     config: String,
+    /// Whether the watchdog answers at the deadline. Without it, a busy machine delays the handler and changes nothing.
+    watchdog: bool,
 }
 
 impl Machine {
@@ -39,7 +40,11 @@ impl Machine {
         let config = format!("{UNFENCED}[hooks]\n{hooks}\n");
         fs::write(root.path().join("etc/two-node-ha.toml"), &config).unwrap();
         fs::write(root.path().join("sys/module/drbd/version"), "8.4.11\n").unwrap();
-        let machine = Self { root, config };
+        let machine = Self {
+            root,
+            config,
+            watchdog: false,
+        };
         machine.drbd("WFSyncUUID", "Outdated");
         fs::write(machine.backing(), vec![7; 1 << 20]).unwrap();
         machine
@@ -65,6 +70,7 @@ impl Machine {
             .env_clear()
             .env("TWO_NODE_HA_ROOT", self.root.path())
             .envs(ENV)
+            .envs((!self.watchdog).then_some((SIMULATED_TIME, "1")))
             .stdin(Stdio::null());
         command
     }
@@ -165,29 +171,12 @@ fn another_resource_and_another_minor_are_not_taken_for_the_volume() {
     }
 }
 
-/// Another process holds the lock, and the call waits. It must answer by itself before its deadline.
+/// Another process holds the lock, and the call waits. It must answer by itself, without the watchdog.
 #[test]
 fn while_another_copies_the_call_waits_and_answers_by_the_policy_in_time() {
     for (policy, code) in [("proceed", 0), ("refuse", 1)] {
         let machine = Machine::new(&format!("no_copy = \"{policy}\"\nresync_deadline = \"1s\""));
-        let dir = machine.root.path().join("srv/.two-node-ha-copies");
-        fs::create_dir(&dir).unwrap();
-        let lock = dir.join("r0.lock");
-        // This is a single process, whose output shows that it has the lock.
-        let mut holder = Command::new("flock")
-            .args(["--no-fork".as_ref(), lock.as_os_str(), "cat".as_ref()])
-            .stdin(Stdio::piped())
-            .stdout(Stdio::piped())
-            .spawn()
-            .unwrap();
-        holder.stdin.as_mut().unwrap().write_all(b"held").unwrap();
-        let mut word = [0; 4];
-        holder
-            .stdout
-            .as_mut()
-            .unwrap()
-            .read_exact(&mut word)
-            .unwrap();
+        let mut holder = hold_lock(&machine.root.path().join("srv/.two-node-ha-copies/r0.lock"));
         let began = Instant::now();
         let decision = if code == 0 { "no-copy" } else { "refuse" };
         let reason = machine.told("before-resync-target", code, decision);
@@ -195,6 +184,8 @@ fn while_another_copies_the_call_waits_and_answers_by_the_policy_in_time() {
         assert!(began.elapsed() >= Duration::from_millis(800));
         holder.kill().unwrap();
         holder.wait().unwrap();
+        let unhurried = machine.config.replace("\"1s\"", "\"20s\"");
+        fs::write(machine.root.path().join("etc/two-node-ha.toml"), unhurried).unwrap();
         machine.told("before-resync-target", 0, "copied");
     }
 }
@@ -203,7 +194,9 @@ fn while_another_copies_the_call_waits_and_answers_by_the_policy_in_time() {
 #[test]
 fn a_disk_that_hangs_is_answered_for_by_the_policy_at_the_deadline() {
     for (policy, code) in [("proceed", 0), ("refuse", 1)] {
-        let machine = Machine::new(&format!("no_copy = \"{policy}\"\nresync_deadline = \"1s\""));
+        let mut machine =
+            Machine::new(&format!("no_copy = \"{policy}\"\nresync_deadline = \"1s\""));
+        machine.watchdog = true;
         // Reading the state hangs, which has the same effect.
         let proc = machine.root.path().join("proc/drbd");
         fs::remove_file(&proc).unwrap();
@@ -222,7 +215,8 @@ fn a_disk_that_hangs_is_answered_for_by_the_policy_at_the_deadline() {
 /// part of it stays listed. A disk that is fast enough yields a copy.
 #[test]
 fn a_copy_that_is_too_slow_is_never_half_there() {
-    let machine = Machine::new("resync_deadline = \"1s\"");
+    let mut machine = Machine::new("resync_deadline = \"1s\"");
+    machine.watchdog = true;
     let size: u64 = 512 << 20;
     let file = File::create(machine.backing()).unwrap();
     file.set_len(size).unwrap();

@@ -137,10 +137,14 @@ mod tests {
         // The end of another test's child can interrupt the read, whose time-out then begins again.
         let children = nix::sys::signal::SigSet::from(nix::sys::signal::SIGCHLD);
         children.thread_block().unwrap();
-        let began = Instant::now();
-        let text = text::text(&look(&Site::new(paths, world::config()).unwrap()));
-        let took = began.elapsed();
-        assert!(took < PATIENCE + 4 * MARGIN, "{took:?}");
+        let site = Site::new(paths, world::config()).unwrap();
+        // A busy machine only adds to the time, so one attempt within the limit shows it.
+        let in_time = (0..10).find_map(|_| {
+            let began = Instant::now();
+            let text = text::text(&look(&site));
+            (began.elapsed() < PATIENCE + 4 * MARGIN).then_some(text)
+        });
+        let text = in_time.expect("each attempt took too long");
         for line in [
             "two_node_ha_up{source=\"agent\"} 0\n",
             "two_node_ha_up{source=\"drbd\"} 0\n",

@@ -95,10 +95,8 @@ mod tests {
         let point = root.path().join("drbd0");
         assert_eq!(give_back(&point), Ok(None));
         fs::create_dir(&point).unwrap();
-        if nix::unistd::geteuid().is_root() {
+        if !two_node_ha_sample::skip::ROOT.is_missing() {
             immutable::set_on(&fs::File::open(&point).unwrap(), &point, true).unwrap();
-        } else {
-            eprintln!("not tried without root: a mount point that is immutable");
         }
         assert_eq!(give_back(&point), Ok(None));
         assert!(!point.exists());

@@ -26,6 +26,7 @@ fn running() -> Cluster {
 
 #[test]
 fn the_address_moves_to_the_survivor() {
+    two_node_ha_sample::skip_without!(PACEMAKER);
     let status = running().step(&["--node-fail", "haone"]);
     is_voter(&status, "hatwo");
     assert!(runs(&status, ADDRESS, "hatwo"), "{status}");
@@ -33,6 +34,7 @@ fn the_address_moves_to_the_survivor() {
 
 #[test]
 fn no_failure_of_the_address_moves_the_voter() {
+    two_node_ha_sample::skip_without!(PACEMAKER);
     for failure in [
         "monitor_20000@haone=7",
         "start_0@haone=1",
@@ -51,6 +53,7 @@ fn no_failure_of_the_address_moves_the_voter() {
 
 #[test]
 fn a_survivor_that_cannot_have_the_address_still_takes_over() {
+    two_node_ha_sample::skip_without!(PACEMAKER);
     let mut cluster = running();
     cluster.step(&["--op-inject", &format!("{ADDRESS}_start_0@hatwo=5")]);
     is_voter(&cluster.step(&["--node-fail", "haone"]), "hatwo");
@@ -58,6 +61,7 @@ fn a_survivor_that_cannot_have_the_address_still_takes_over() {
 
 #[test]
 fn an_address_is_changed_and_removed_without_interrupting_the_datastore() {
+    two_node_ha_sample::skip_without!(PACEMAKER);
     // Nothing runs, or crm_verify would warn of a removed address until Pacemaker has stopped it.
     let cluster = Cluster::new(&case("example"), |_| rendered(TABLE));
     let ipv6 = "[[address]]\nip = \"2001:db8::5/64\"\n";

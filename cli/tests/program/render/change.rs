@@ -59,6 +59,7 @@ pub(crate) fn brought(file: &Path, wanted: &str) -> Change {
 
 #[test]
 fn after_any_other_configuration_of_any_version_there_is_what_is_wanted_and_nothing_else() {
+    two_node_ha_sample::skip_without!(PACEMAKER);
     let mut before: Vec<(String, String)> = cases()
         .iter()
         .map(|(name, config)| (name.clone(), render(config, &["pacemaker"])))
@@ -85,6 +86,7 @@ fn after_any_other_configuration_of_any_version_there_is_what_is_wanted_and_noth
 /// pcs gives operations other ids. Pacemaker would see an operation with both ids as two.
 #[test]
 fn a_cib_made_by_pcs_converges_to_the_same_configuration() {
+    two_node_ha_sample::skip_without!(PACEMAKER);
     let dir = tempfile::tempdir().unwrap();
     let wanted = render(&case("two-supplies"), &["pacemaker"]);
     let expected = elements(&cluster(dir.path(), &[&wanted]));
@@ -107,6 +109,7 @@ fn a_cib_made_by_pcs_converges_to_the_same_configuration() {
 
 #[test]
 fn a_head_start_that_was_moved_is_shown_and_is_no_longer_where_it_was() {
+    two_node_ha_sample::skip_without!(PACEMAKER);
     let dir = tempfile::tempdir().unwrap();
     let before = render(&case("example"), &["pacemaker"]);
     let file = cluster(dir.path(), &[&before]);
@@ -160,6 +163,7 @@ const OF_OTHERS: &str = "<configuration><crm_config><cluster_property_set id=\"c
 
 #[test]
 fn foreign_cib_entries_stay() {
+    two_node_ha_sample::skip_without!(PACEMAKER);
     let dir = tempfile::tempdir().unwrap();
     let example = render(&case("example"), &["pacemaker"]);
     let ours = elements(&cluster(dir.path(), &[&example]));
@@ -181,6 +185,7 @@ fn foreign_cib_entries_stay() {
 
 #[test]
 fn a_renamed_file_system_stops_first_and_foreign_references_are_listed() {
+    two_node_ha_sample::skip_without!(PACEMAKER);
     let dir = tempfile::tempdir().unwrap();
     let before = render(&case("example"), &["pacemaker"]);
     let after = before.replace("fs_res", "data");
@@ -206,6 +211,7 @@ fn a_renamed_file_system_stops_first_and_foreign_references_are_listed() {
 /// Fencing would fail by a level that lacks a device.
 #[test]
 fn a_device_that_somebody_has_put_into_a_level_with_another_is_not_taken_away() {
+    two_node_ha_sample::skip_without!(PACEMAKER);
     let dir = tempfile::tempdir().unwrap();
     let level = "<configuration><resources><primitive id=\"outlet\" class=\"stonith\" type=\"fence_x\"/></resources>\
         <fencing-topology><fencing-level id=\"both\" target=\"haone\" index=\"3\" devices=\"fence_haone-2,outlet\"/>\
@@ -226,6 +232,7 @@ fn a_device_that_somebody_has_put_into_a_level_with_another_is_not_taken_away() 
 /// The steps of `apply --interrupt`, played by Pacemaker's scheduler.
 #[test]
 fn a_renamed_file_system_starts_under_its_new_name_once_the_old_one_has_stopped() {
+    two_node_ha_sample::skip_without!(PACEMAKER);
     let mut cluster = Cluster::new(&case("example"), |c| c);
     let status = cluster.step(&[]);
     assert!(runs(&status, "fs_res", "haone"), "{status}");
@@ -263,6 +270,7 @@ fn a_renamed_file_system_starts_under_its_new_name_once_the_old_one_has_stopped(
 /// An earlier version added the resource under its new name, and left the old one.
 #[test]
 fn a_second_file_system_on_the_volume_is_found_though_no_constraint_names_it() {
+    two_node_ha_sample::skip_without!(PACEMAKER);
     let dir = tempfile::tempdir().unwrap();
     let before = render(&case("example"), &["pacemaker"]);
     let after = before.replace("fs_res", "data");
@@ -272,6 +280,7 @@ fn a_second_file_system_on_the_volume_is_found_though_no_constraint_names_it() {
 
 #[test]
 fn the_master_of_old_becomes_a_clone() {
+    two_node_ha_sample::skip_without!(PACEMAKER);
     let dir = tempfile::tempdir().unwrap();
     let file = cluster(
         dir.path(),
@@ -290,6 +299,7 @@ fn the_master_of_old_becomes_a_clone() {
 
 #[test]
 fn a_change_that_pacemaker_refuses_is_refused_as_a_whole() {
+    two_node_ha_sample::skip_without!(PACEMAKER);
     let dir = tempfile::tempdir().unwrap();
     let before = render(&case("example"), &["pacemaker"]);
     let file = cluster(dir.path(), &[&before]);

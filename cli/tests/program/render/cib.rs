@@ -55,6 +55,7 @@ fn attribute(file: &Path, id: &str, name: &str) -> Option<String> {
 
 #[test]
 fn every_case_is_applied_and_valid_and_applying_it_again_changes_nothing() {
+    two_node_ha_sample::skip_without!(PACEMAKER);
     for (name, config) in cases() {
         let dir = tempfile::tempdir().unwrap();
         let file = dir.path().join("cib.xml");
@@ -79,6 +80,7 @@ fn every_case_is_applied_and_valid_and_applying_it_again_changes_nothing() {
 
 #[test]
 fn crm_verify_refuses_what_is_wrong_so_that_the_test_is_not_vain() {
+    two_node_ha_sample::skip_without!(PACEMAKER);
     let dir = tempfile::tempdir().unwrap();
     let file = dir.path().join("cib.xml");
     empty(&file);
@@ -91,6 +93,7 @@ fn crm_verify_refuses_what_is_wrong_so_that_the_test_is_not_vain() {
 
 #[test]
 fn the_fencing_constraint_of_a_handler_survives_an_application() {
+    two_node_ha_sample::skip_without!(PACEMAKER);
     let dir = tempfile::tempdir().unwrap();
     let file = dir.path().join("cib.xml");
     empty(&file);
@@ -113,6 +116,7 @@ fn the_fencing_constraint_of_a_handler_survives_an_application() {
 
 #[test]
 fn it_turns_the_guides_colocation_round_and_its_fencing_on() {
+    two_node_ha_sample::skip_without!(PACEMAKER);
     let dir = tempfile::tempdir().unwrap();
     let file = dir.path().join("cib.xml");
     empty(&file);
@@ -146,6 +150,7 @@ fn it_turns_the_guides_colocation_round_and_its_fencing_on() {
 
 #[test]
 fn values_arrive_as_they_were_written() {
+    two_node_ha_sample::skip_without!(PACEMAKER);
     let dir = tempfile::tempdir().unwrap();
     let file = dir.path().join("cib.xml");
     empty(&file);

@@ -27,6 +27,7 @@ pub(crate) fn test(text: &str, dir: &Path) -> Output {
 
 #[test]
 fn corosync_reads_every_case() {
+    two_node_ha_sample::skip_without!(COROSYNC);
     for (name, config) in cases() {
         let dir = tempfile::tempdir().unwrap();
         let out = test(&render(&config, &["corosync"]), dir.path());
@@ -37,6 +38,7 @@ fn corosync_reads_every_case() {
 
 #[test]
 fn corosync_refuses_what_is_wrong_so_that_the_test_is_not_vain() {
+    two_node_ha_sample::skip_without!(COROSYNC);
     let (_, config) = &cases()[1];
     let text = render(config, &["corosync"]);
     assert!(text.contains("crypto_cipher: aes256"), "{text}");

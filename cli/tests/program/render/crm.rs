@@ -30,15 +30,6 @@ pub(crate) fn elements(file: &Path) -> BTreeSet<String> {
         .collect()
 }
 
-/// Says so if crmsh cannot run: it ends unless it may write its log in /var/log.
-pub(crate) fn is_left_out() -> bool {
-    let is_root = nix::unistd::geteuid().is_root();
-    if !is_root {
-        eprintln!("not tried without root, which crmsh needs");
-    }
-    !is_root
-}
-
 /// Has crmsh load what is rendered for the configuration into the CIB's file.
 pub(crate) fn load(cib: &Path, config: &Path) {
     let commands = cib.with_extension("commands");
@@ -57,9 +48,8 @@ pub(crate) fn load(cib: &Path, config: &Path) {
 
 #[test]
 fn crmsh_makes_the_same_cluster_as_cibadmin() {
-    if is_left_out() {
-        return;
-    }
+    // crmsh ends unless it may write its log in /var/log.
+    two_node_ha_sample::skip_without!(ROOT, CRMSH, PACEMAKER);
     for (name, config) in cases() {
         let dir = tempfile::tempdir().unwrap();
         let by_cibadmin = dir.path().join("cibadmin.xml");

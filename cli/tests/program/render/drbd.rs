@@ -33,6 +33,7 @@ fn kernel_has_84() -> bool {
 
 #[test]
 fn drbdadm_for_8_4_reads_every_case() {
+    two_node_ha_sample::skip_without!(DRBD);
     for (name, config) in cases() {
         let text = render(&config, &["drbd", "--drbd", "8.4"]);
         let dump = dump(DRBDADM_84, &text).unwrap_or_else(|e| panic!("{name}: {e}"));
@@ -42,8 +43,9 @@ fn drbdadm_for_8_4_reads_every_case() {
 
 #[test]
 fn drbdadm_for_9_reads_every_case() {
+    two_node_ha_sample::skip_without!(DRBD);
     if kernel_has_84() {
-        eprintln!("not tried: under this kernel drbdadm reads the grammar of 8.4 only");
+        two_node_ha_sample::skip::report("under this kernel drbdadm reads the grammar of 8.4 only");
         return;
     }
     for (name, config) in cases() {
@@ -55,12 +57,14 @@ fn drbdadm_for_9_reads_every_case() {
 
 #[test]
 fn the_generations_do_differ_so_that_neither_test_is_vain() {
+    two_node_ha_sample::skip_without!(DRBD);
     let nine = render(&case("example"), &["drbd", "--drbd", "9"]);
     assert!(dump(DRBDADM_84, &nine).is_err());
 }
 
 #[test]
 fn drbdadm_understands_quoted_and_ipv6_values_as_they_were_meant() {
+    two_node_ha_sample::skip_without!(DRBD);
     let text = render(&case("ipv6-two-links-device"), &["drbd", "--drbd", "8.4"]);
     let dump = dump(DRBDADM_84, &text).unwrap();
     for line in [
@@ -89,6 +93,7 @@ fn with_secret(dir: &Path, secret: &str, mode: u32) -> std::path::PathBuf {
 
 #[test]
 fn the_shared_secret_is_read_from_its_file_and_quoted() {
+    two_node_ha_sample::skip_without!(DRBD);
     let dir = tempfile::tempdir().unwrap();
     let config = with_secret(dir.path(), "s3cr3t; with } {\nsecond line\n", 0o600);
     for generation in ["8.4", "9"] {

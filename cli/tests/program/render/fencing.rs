@@ -69,6 +69,7 @@ fn waits(cluster: &Cluster, lost: &str) -> String {
 
 #[test]
 fn the_node_without_the_voter_waits_before_it_has_the_other_fenced() {
+    two_node_ha_sample::skip_without!(PACEMAKER);
     let mut cluster = Cluster::new(&case("two-supplies"), |c| c);
     cluster.step(&[]);
     assert_eq!(waits(&cluster, "haone"), "15");

@@ -97,6 +97,7 @@ const FAILED_START: [&str; 2] = ["-F", "ha_k8s_failover_service_start_0@haone=1"
 
 #[test]
 fn one_node_becomes_primary_mounts_and_holds_the_role() {
+    two_node_ha_sample::skip_without!(PACEMAKER);
     let mut cluster = Cluster::new(&case("example"), |c| c);
     let status = cluster.step(&[]);
     is_voter(&status, "haone");
@@ -105,6 +106,7 @@ fn one_node_becomes_primary_mounts_and_holds_the_role() {
 
 #[test]
 fn each_fence_device_runs_where_it_can_shoot() {
+    two_node_ha_sample::skip_without!(PACEMAKER);
     let mut cluster = Cluster::new(&case("example"), |c| c);
     let status = cluster.step(&[]);
     let on = |device: &str, node: &str| runs(&status, device, node);
@@ -116,6 +118,7 @@ fn each_fence_device_runs_where_it_can_shoot() {
 
 #[test]
 fn the_survivor_of_a_power_cut_takes_over_and_keeps_the_role() {
+    two_node_ha_sample::skip_without!(PACEMAKER);
     let mut cluster = Cluster::new(&case("example"), |c| c);
     cluster.step(&[]);
     let status = cluster.step(&["-f", "haone"]);
@@ -127,6 +130,7 @@ fn the_survivor_of_a_power_cut_takes_over_and_keeps_the_role() {
 
 #[test]
 fn one_failed_start_does_not_drag_the_primary_away() {
+    two_node_ha_sample::skip_without!(PACEMAKER);
     let mut cluster = Cluster::new(&case("example"), |c| c);
     cluster.simulate(&FAILED_START);
     let status = cluster.step(&[]);
@@ -147,6 +151,7 @@ fn without_a_voter(c: &str) -> String {
 
 #[test]
 fn a_voter_that_can_start_nowhere_leaves_the_volume_mounted() {
+    two_node_ha_sample::skip_without!(PACEMAKER);
     let mut cluster = Cluster::new(&case("example"), |c| without_a_voter(&c));
     let status = cluster.step(&[]);
     assert!(runs(&status, "fs_res", "haone"), "{status}");
@@ -155,6 +160,7 @@ fn a_voter_that_can_start_nowhere_leaves_the_volume_mounted() {
 /// The colocation of the two-node guide has the fault that this configuration corrects.
 #[test]
 fn with_the_guides_colocation_it_would_not_even_be_mounted() {
+    two_node_ha_sample::skip_without!(PACEMAKER);
     let ours = "rsc=\"ha_k8s_failover_service\" with-rsc=\"fs_res\"";
     let guides = "rsc=\"fs_res\" with-rsc=\"ha_k8s_failover_service\"";
     let mut cluster = Cluster::new(&case("example"), |c| {
@@ -170,6 +176,7 @@ fn with_the_guides_colocation_it_would_not_even_be_mounted() {
 
 #[test]
 fn after_the_configured_number_of_failures_the_other_node_is_tried() {
+    two_node_ha_sample::skip_without!(PACEMAKER);
     let mut cluster = Cluster::new(&case("example"), |c| c);
     for failure in 1..=3 {
         let status = cluster.simulate(&FAILED_START);
@@ -184,6 +191,7 @@ fn after_the_configured_number_of_failures_the_other_node_is_tried() {
 
 #[test]
 fn a_voter_that_cannot_be_stopped_is_fenced() {
+    two_node_ha_sample::skip_without!(PACEMAKER);
     let mut cluster = Cluster::new(&case("example"), |c| c);
     cluster.step(&[]);
     let cib = fs::read_to_string(&cluster.cib).unwrap();

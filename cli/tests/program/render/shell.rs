@@ -68,6 +68,7 @@ fn run(config: &Path) -> Run {
 
 #[test]
 fn the_script_runs_and_pushes_at_its_end() {
+    two_node_ha_sample::skip_without!(PACEMAKER);
     for (name, config) in cases() {
         let Run { calls, .. } = run(&config);
         assert_eq!(calls[0][..2], ["cluster", "cib"], "{name}");
@@ -79,12 +80,14 @@ fn the_script_runs_and_pushes_at_its_end() {
 
 #[test]
 fn pcs_gets_each_value_as_one_word() {
+    two_node_ha_sample::skip_without!(PACEMAKER);
     let run = run(&case("ipv6-two-links-device"));
     assert!(run.says("directory=/srv/k8s data"));
 }
 
 #[test]
 fn no_program_is_given_a_password_among_its_arguments_where_everybody_reads_it() {
+    two_node_ha_sample::skip_without!(PACEMAKER);
     let password = "a b&<c>\"d'e\\$f=g|;#`%";
     let run = run(&case("ipv6-two-links-device"));
     let all = run.calls.concat().join("\n");
@@ -100,6 +103,7 @@ fn no_program_is_given_a_password_among_its_arguments_where_everybody_reads_it()
 
 #[test]
 fn the_fence_devices_are_those_that_cibadmin_makes_of_the_whole() {
+    two_node_ha_sample::skip_without!(PACEMAKER);
     /// The fence devices in a CIB, each as its whole element.
     fn devices(file: &Path) -> Vec<String> {
         let text = fs::read_to_string(file).unwrap();

@@ -38,6 +38,7 @@ fn running(scores: [Option<u32>; 2]) -> Cluster {
 
 #[test]
 fn no_state_of_the_storage_moves_or_blocks_the_voter() {
+    two_node_ha_sample::skip_without!(PACEMAKER);
     let each = [None, Some(10), Some(10000)];
     for scores in each
         .into_iter()
@@ -71,6 +72,7 @@ fn no_state_of_the_storage_moves_or_blocks_the_voter() {
 
 #[test]
 fn no_failure_of_the_storage_moves_the_voter() {
+    two_node_ha_sample::skip_without!(PACEMAKER);
     for failure in [
         "fs_monitor_20000@haone=1",
         "fs_start_0@haone=5",
@@ -90,6 +92,7 @@ fn no_failure_of_the_storage_moves_the_voter() {
 
 #[test]
 fn the_storage_is_stopped_and_taken_out_whole_and_added_without_a_restart() {
+    two_node_ha_sample::skip_without!(PACEMAKER);
     let cluster = Cluster::new(&case("storage"), |xml| xml);
     let without = cluster.dir.path().join("without.toml");
     fs::write(

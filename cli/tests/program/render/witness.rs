@@ -31,6 +31,7 @@ fn with_levels(dir: &Path, levels: &[u32]) -> PathBuf {
 
 #[test]
 fn corosync_takes_the_quorum_device_in_place_of_two_node() {
+    two_node_ha_sample::skip_without!(COROSYNC);
     let dir = tempfile::tempdir().unwrap();
     let text = render(&with_levels(dir.path(), &[]), &["corosync"]);
     let out = corosync::test(&text, dir.path());
@@ -43,6 +44,7 @@ fn corosync_takes_the_quorum_device_in_place_of_two_node() {
 
 #[test]
 fn the_watchdog_stays_the_last_level_as_devices_come_and_go() {
+    two_node_ha_sample::skip_without!(PACEMAKER);
     let dir = tempfile::tempdir().unwrap();
     let cib = cluster(dir.path(), &[WITH_SBD]);
     for (levels, expected) in [
@@ -78,9 +80,7 @@ fn the_watchdog_stays_the_last_level_as_devices_come_and_go() {
 
 #[test]
 fn levels_that_crmsh_has_made_are_replaced_and_not_doubled() {
-    if crm::is_left_out() {
-        return;
-    }
+    two_node_ha_sample::skip_without!(ROOT, CRMSH, PACEMAKER);
     let dir = tempfile::tempdir().unwrap();
     let (cib, config) = (
         cluster(dir.path(), &[WITH_SBD]),

@@ -1,6 +1,5 @@
 //! The choice between the configuration and the accepted one.
 
-
 use std::fs;
 use std::os::unix::fs::symlink;
 use std::path::Path;

@@ -1,6 +1,5 @@
 //! No file causes a panic, and every reported position is in the file.
 
-
 use proptest::prelude::*;
 use proptest::sample::{Index, select};
 

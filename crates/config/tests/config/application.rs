@@ -1,6 +1,5 @@
 //! `[workloads]` and `[[address]]`.
 
-
 use two_node_ha_config::{Diagnostics, Host, Parsed, PodFailover, parse_with_warnings};
 
 const NODES: &str = "node = [{ name = 'a', address = '192.0.2.1' }, { name = 'b', address = '192.0.2.2' }]\n\

@@ -1,6 +1,5 @@
 //! The comparison of the two nodes' configurations.
 
-
 use two_node_ha_config::{Facts, Host, KEYS, differences, facts, parse};
 
 const GOOD: &str = r#"

@@ -1,6 +1,5 @@
 //! The rules for any number of fence devices.
 
-
 use two_node_ha_config::{Host, parse, parse_with_warnings};
 
 const NODES: &str = r#"

@@ -1,7 +1,6 @@
 //! The diagnostics of each mistake: `bad/NN-name.toml`, with `NN-name.expected` beside it.
 //! `UPDATE_GOLDEN=1 cargo test -p two-node-ha-config diagnostics::` writes them again.
 
-
 use std::path::{Path, PathBuf};
 
 use two_node_ha_config::*;

@@ -1,7 +1,6 @@
 //! `two-node-ha.toml.example` is written from the table of keys, so that both have the same keys.
 //! `UPDATE_GOLDEN=1 cargo test -p two-node-ha-config example::` writes it again.
 
-
 use std::path::PathBuf;
 
 use two_node_ha_config::*;

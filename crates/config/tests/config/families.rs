@@ -1,6 +1,5 @@
 //! An address family belongs to a link, not to the node.
 
-
 use two_node_ha_config::*;
 
 /// Both nodes, each with its address and further lines.

@@ -1,7 +1,6 @@
 //! The keys in two-node-ha.toml(5) are written from the table of keys.
 //! `UPDATE_GOLDEN=1 cargo test -p two-node-ha-config manual::` writes them again.
 
-
 use two_node_ha_config::*;
 
 const PAGE: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../../man/two-node-ha.toml.5");

@@ -1,6 +1,5 @@
 //! A file that a released version accepted stays valid. `released/README` describes the files.
 
-
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 

@@ -1,6 +1,5 @@
 //! No secret of a configuration is shown, wherever it is and whatever is wrong around it.
 
-
 use two_node_ha_config::*;
 
 const GOOD: &str = r#"[[node]]

@@ -36,7 +36,7 @@ fn node(free: u64, fails: bool) -> Option<(Node, Loop)> {
         .output();
     let output = output.ok().filter(|output| output.status.success());
     let Some(output) = output else {
-        eprintln!("SKIPPED: not tried without losetup, root and loop devices");
+        two_node_ha_sample::skip::report("it needs root and loop devices");
         return None;
     };
     let device = Loop(String::from_utf8(output.stdout).unwrap().trim().into());
@@ -163,8 +163,13 @@ fn where_a_snapshot_fails_or_has_no_room_the_data_is_copied() {
 
 #[test]
 fn a_program_of_lvms_that_hangs_leaves_time_for_copying_the_data() {
+    const LIMIT: Duration = Duration::from_secs(20);
     let hanging = |call: &Call| {
-        std::thread::sleep(call.deadline);
+        assert!(
+            call.deadline <= LIMIT / 2,
+            "{call} may take {:?}",
+            call.deadline
+        );
         Err(Unanswered::Deadline {
             call: call.to_string(),
             deadline: call.deadline,
@@ -179,7 +184,7 @@ fn a_program_of_lvms_that_hangs_leaves_time_for_copying_the_data() {
         node.copies = node
             .copies
             .with_runner(Box::new(runner.answer("lvs ", 0, volume)));
-        let limits = Limits::until(Instant::now() + Duration::from_secs(4));
+        let limits = Limits::until(Instant::now() + LIMIT);
         match node
             .copies
             .before_resync(&local_disk(Outdated), limits, false, When::Now)

@@ -3,7 +3,7 @@
 
 use std::fs::{self, File};
 use std::path::{Path, PathBuf};
-use std::process::{Command, Stdio};
+use std::process::Command;
 
 use nix::mount::{MsFlags, mount};
 use nix::sched::{CloneFlags, unshare};
@@ -30,27 +30,6 @@ fn open(root: &Path, volume: &str) -> Copies {
     Copies::open(&config, root)
 }
 
-/// Whether these programs are installed; prints a message if one is missing.
-pub fn have(programs: &[&str]) -> bool {
-    for program in programs {
-        let found = Command::new(program)
-            .arg("--version")
-            .stdin(Stdio::null())
-            .stdout(Stdio::null())
-            .stderr(Stdio::null())
-            .status();
-        if found.is_err() {
-            eprintln!("SKIPPED: not tried without {program}");
-            return false;
-        }
-    }
-    if !nix::unistd::Uid::effective().is_root() {
-        eprintln!("SKIPPED: not tried without root, which mounting needs");
-        return false;
-    }
-    true
-}
-
 /// Moves this thread into its own mount namespace, with its own `/dev/shm`: a directory that is mounted on cannot be
 /// removed. The mounts, their loop devices and their files end with the thread. Returns false, with a message, if the
 /// system does not allow that.
@@ -62,7 +41,7 @@ pub fn own_mounts() -> bool {
         .and_then(|()| mount(none, "/", none, flags, none))
         .and_then(|()| mount(tmpfs, "/dev/shm", tmpfs, MsFlags::empty(), none));
     if let Err(error) = done {
-        eprintln!("SKIPPED: not tried without a mount namespace ({error})");
+        two_node_ha_sample::skip::report(&format!("no mount namespace may be made here ({error})"));
     }
     done.is_ok()
 }
@@ -86,7 +65,7 @@ pub fn file_system(root: &Path, kind: &str, size: u64) -> bool {
         .status()
         .is_ok_and(|status| status.success());
     if !mounted {
-        eprintln!("SKIPPED: not tried where {kind} cannot be mounted");
+        two_node_ha_sample::skip::report(&format!("{kind} cannot be mounted here"));
     }
     mounted
 }

@@ -2,7 +2,7 @@
 use std::fs::{self, File};
 use std::os::unix::fs::FileExt;
 
-use crate::bench::{Loop, file_system, have, of_device, of_file, own_mounts, pattern, run, text};
+use crate::bench::{Loop, file_system, of_device, of_file, own_mounts, pattern, run, text};
 use two_node_ha_copies::{CopyReason, Error, Limits, Method, Progress, Refused, Target};
 
 const MIB: usize = 1 << 20;
@@ -41,23 +41,19 @@ fn a_reflink_is_whole_and_stays_when_the_backing_file_changes(kind: &'static str
 
 #[test]
 fn on_btrfs_a_copy_is_a_reflink() {
-    if have(&["mkfs.btrfs"]) {
-        a_reflink_is_whole_and_stays_when_the_backing_file_changes("btrfs");
-    }
+    two_node_ha_sample::skip_without!(ROOT, BTRFS);
+    a_reflink_is_whole_and_stays_when_the_backing_file_changes("btrfs");
 }
 
 #[test]
 fn on_xfs_a_copy_is_a_reflink() {
-    if have(&["mkfs.xfs"]) {
-        a_reflink_is_whole_and_stays_when_the_backing_file_changes("xfs");
-    }
+    two_node_ha_sample::skip_without!(ROOT, XFS);
+    a_reflink_is_whole_and_stays_when_the_backing_file_changes("xfs");
 }
 
 #[test]
 fn on_btrfs_a_file_that_is_exempt_from_copy_on_write_is_cloned_too() {
-    if !have(&["mkfs.btrfs", "chattr"]) {
-        return;
-    }
+    two_node_ha_sample::skip_without!(ROOT, BTRFS, EXT4);
     apart(|| {
         if !own_mounts() {
             return;
@@ -80,9 +76,7 @@ fn on_btrfs_a_file_that_is_exempt_from_copy_on_write_is_cloned_too() {
 /// A clone takes no space at first, but each block that DRBD writes from then on does.
 #[test]
 fn no_reflink_is_made_where_the_backing_file_could_then_not_be_written() {
-    if !have(&["mkfs.xfs", "fallocate"]) {
-        return;
-    }
+    two_node_ha_sample::skip_without!(ROOT, XFS);
     apart(|| {
         if !own_mounts() {
             return;
@@ -121,9 +115,7 @@ impl Progress for Filler {
 
 #[test]
 fn a_file_system_that_fills_up_meanwhile_ends_the_copy_and_gets_its_space_back() {
-    if !have(&["mount"]) {
-        return;
-    }
+    two_node_ha_sample::skip_without!(ROOT);
     apart(|| {
         if !own_mounts() {
             return;
@@ -152,9 +144,7 @@ fn a_file_system_that_fills_up_meanwhile_ends_the_copy_and_gets_its_space_back()
 
 #[test]
 fn a_full_file_system_is_reported_before_anything_is_written_and_an_older_copy_makes_room() {
-    if !have(&["mount"]) {
-        return;
-    }
+    two_node_ha_sample::skip_without!(ROOT);
     apart(|| {
         if !own_mounts() {
             return;
@@ -190,9 +180,7 @@ fn a_full_file_system_is_reported_before_anything_is_written_and_an_older_copy_m
 
 #[test]
 fn a_device_is_read_past_the_page_cache_and_claimed_for_a_restore() {
-    if !have(&["losetup", "mkfs.ext4"]) {
-        return;
-    }
+    two_node_ha_sample::skip_without!(ROOT, EXT4);
     apart(|| {
         if !own_mounts() {
             return;

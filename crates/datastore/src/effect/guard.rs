@@ -139,7 +139,9 @@ mod tests {
             .status();
         match status.map(|status| status.code()) {
             // There are no namespaces here.
-            Err(_) | Ok(Some(77)) => eprintln!("not tried: no namespace of mounts to be had"),
+            Err(_) | Ok(Some(77)) => {
+                two_node_ha_sample::skip::report("no user namespace may be made here")
+            }
             Ok(code) => assert_eq!(code, Some(0)),
         }
     }

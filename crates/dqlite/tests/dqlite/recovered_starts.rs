@@ -311,7 +311,7 @@ impl Drop for Node {
 #[ignore = "needs real dqlite: run by tests/against-dqlite"]
 fn a_running_node_that_has_a_lock_is_noticed_and_nothing_is_changed() {
     if generation() == "1.11" {
-        println!("not tried: dqlite 1.11 has no lock");
+        two_node_ha_sample::skip::report("dqlite 1.11 has no lock");
         return;
     }
     let dir = tempfile::tempdir().unwrap();

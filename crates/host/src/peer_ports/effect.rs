@@ -6,7 +6,7 @@ use std::io::ErrorKind;
 use std::net::{IpAddr, SocketAddr, TcpListener, TcpStream};
 use std::sync::mpsc::{Receiver, Sender, channel};
 use std::thread;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use nix::sched::{CloneFlags, unshare};
 use two_node_ha_command::{Call, System, succeed};
@@ -15,6 +15,9 @@ use super::{Changed, open, refuse};
 
 /// Shortest time that a call to a dead node takes: until its packet is repeated for the first time.
 const WAITED: Duration = Duration::from_secs(1);
+/// Only what `connect` itself answers comes within this limit.
+const AT_ONCE: Duration = Duration::from_nanos(1);
+const AMPLE: Duration = Duration::from_secs(60);
 
 const K8SD: u16 = 6400;
 const SSH: u16 = 22;
@@ -62,15 +65,11 @@ impl Host {
         })
     }
 
-    /// Dials an address. Returns how that ends, and how long it takes.
-    fn dial(&self, address: SocketAddr) -> (Result<(), ErrorKind>, Duration) {
+    /// Dials an address. Returns how that has ended within the limit.
+    fn dial(&self, address: SocketAddr, limit: Duration) -> Result<(), ErrorKind> {
         self.run(move || {
-            let began = Instant::now();
-            let dialled = TcpStream::connect_timeout(&address, WAITED);
-            (
-                dialled.map(drop).map_err(|error| error.kind()),
-                began.elapsed(),
-            )
+            let dialled = TcpStream::connect_timeout(&address, limit);
+            dialled.map(drop).map_err(|error| error.kind())
         })
     }
 
@@ -94,11 +93,11 @@ fn at(host: &str, port: u16) -> SocketAddr {
 
 /// This node and its peer, linked. `None` if they cannot be made.
 fn linked() -> Option<(Host, Host)> {
-    let made = Host::new().zip(Host::new());
-    let installed =
-        std::path::Path::new("/usr/sbin/ip").exists() || std::path::Path::new("/sbin/ip").exists();
-    let Some((here, peer)) = made.filter(|_| installed) else {
-        eprintln!("skipped: needs root, for a network namespace, and iproute2");
+    if two_node_ha_sample::skip::IPROUTE.is_missing() {
+        return None;
+    }
+    let Some((here, peer)) = Host::new().zip(Host::new()) else {
+        two_node_ha_sample::skip::report("only root may make a network namespace");
         return None;
     };
     here.ip(&format!(
@@ -124,21 +123,23 @@ fn a_refused_port_of_the_peer_is_answered_at_once_and_nothing_else_is_touched() 
             peer.listen(ssh),
             here.listen(at(own, K8SD)),
         ];
-        assert_eq!(here.dial(k8sd).0, Ok(()), "before");
+        assert_eq!(here.dial(k8sd, AMPLE), Ok(()), "before");
         let both = [k8sd, at(its, 9000)];
         assert_eq!(here.refuse_ports(&both).added, 2);
-        let (dialled, took) = here.dial(k8sd);
-        assert_eq!(dialled, Err(ErrorKind::NetworkUnreachable));
-        assert!(took < WAITED / 10, "{took:?}");
-        assert_eq!(here.dial(ssh).0, Ok(()), "another port");
-        assert_eq!(peer.dial(at(own, K8SD)).0, Ok(()), "the other direction");
+        assert_eq!(here.dial(k8sd, AT_ONCE), Err(ErrorKind::NetworkUnreachable));
+        assert_eq!(here.dial(ssh, AMPLE), Ok(()), "another port");
+        assert_eq!(
+            peer.dial(at(own, K8SD), AMPLE),
+            Ok(()),
+            "the other direction"
+        );
         assert_eq!(
             here.refuse_ports(&both),
             Changed::default(),
             "there already"
         );
         assert_eq!(here.open_ports().removed, 2);
-        assert_eq!(here.dial(k8sd).0, Ok(()), "afterwards");
+        assert_eq!(here.dial(k8sd, AMPLE), Ok(()), "afterwards");
     }
 }
 
@@ -155,15 +156,11 @@ fn an_unanswered_connection_waits_only_without_the_rule() {
         ));
         peer.ip("link set v0 up");
         let k8sd = at(its, K8SD);
-        let (dialled, took) = here.dial(k8sd);
-        assert_eq!(dialled, Err(ErrorKind::TimedOut));
-        assert!(took >= WAITED, "{took:?}");
+        assert_eq!(here.dial(k8sd, WAITED), Err(ErrorKind::TimedOut));
         here.refuse_ports(&[k8sd]);
-        let (dialled, took) = here.dial(k8sd);
-        assert_eq!(dialled, Err(ErrorKind::NetworkUnreachable));
-        assert!(took < WAITED / 10, "{took:?}");
+        assert_eq!(here.dial(k8sd, AT_ONCE), Err(ErrorKind::NetworkUnreachable));
         here.open_ports();
-        assert_eq!(here.dial(k8sd).0, Err(ErrorKind::TimedOut));
+        assert_eq!(here.dial(k8sd, WAITED), Err(ErrorKind::TimedOut));
     }
 }
 

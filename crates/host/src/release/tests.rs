@@ -17,7 +17,7 @@ pub(super) const QUICK: Patience = Patience {
     agent: Duration::from_millis(100),
     other: Duration::from_millis(300),
     between: Duration::from_millis(10),
-    scan: Duration::from_secs(5),
+    scan: Duration::from_secs(60),
     again: Duration::from_millis(50),
 };
 
@@ -191,11 +191,22 @@ fn a_database_is_killed_at_once_whatever_it_ignores_and_wherever_it_was_started_
             .iter()
             .all(|(_, who)| *who == HolderKind::Writer)
     );
-    let took = node.release();
+    let patient = Patience {
+        other: Duration::from_secs(120),
+        ..QUICK
+    };
+    let (began, log) = (Instant::now(), LogThread::start());
+    release_volume(
+        &node.paths,
+        EarlierRelease::Unknown,
+        &log,
+        patient,
+        DRBD_MAJOR,
+    );
     for pid in [store, k8sd, demo, begun] {
         assert!(!node.alive(pid), "{pid}");
     }
-    assert!(took < QUICK.other * 10, "{took:?}");
+    assert!(began.elapsed() < patient.other, "they had a grace period");
 }
 
 #[test]

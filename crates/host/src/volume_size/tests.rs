@@ -64,6 +64,7 @@ fn each_layer_that_has_yet_to_grow_is_a_condition() {
 
 #[test]
 fn a_mounted_xfs_is_measured_right_after_it_has_grown() {
+    two_node_ha_sample::skip_without!(ROOT, XFS);
     let root = tempfile::tempdir().unwrap();
     let paths = Paths::rooted(root.path().into());
     let volume = configure(&paths, "400MiB");
@@ -74,7 +75,7 @@ fn a_mounted_xfs_is_measured_right_after_it_has_grown() {
     if !run(&["mkfs.xfs", "-d", "size=320m"], &device)
         || !run(&["mount", device.to_str().unwrap()], &point)
     {
-        eprintln!("SKIPPED: no XFS can be mounted here");
+        two_node_ha_sample::skip::report("no XFS can be mounted here");
         return;
     }
     let before = file_system_size(&paths, &volume);

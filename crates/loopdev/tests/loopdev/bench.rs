@@ -24,7 +24,9 @@ impl Bench {
     pub fn new(name: &str) -> Option<Self> {
         let control = OpenOptions::new().write(true).open("/dev/loop-control");
         if let Err(error) = control {
-            eprintln!("SKIPPED: no loop devices here (/dev/loop-control: {error})");
+            two_node_ha_sample::skip::report(&format!(
+                "no loop devices here (/dev/loop-control: {error})"
+            ));
             return None;
         }
         let dir = tempfile::tempdir().unwrap();

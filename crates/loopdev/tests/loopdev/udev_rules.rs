@@ -17,17 +17,9 @@ fn rules() -> PathBuf {
         .join(RULES)
 }
 
-/// Finds udevadm, which is not in every `PATH` and not on every machine.
+/// Finds udevadm, which is not on every machine.
 fn udevadm() -> Option<PathBuf> {
-    let path = std::env::var_os("PATH").unwrap_or_default();
-    let found = std::env::split_paths(&path)
-        .chain(["/bin".into(), "/sbin".into()])
-        .map(|dir| dir.join("udevadm"))
-        .find(|path| path.exists());
-    if found.is_none() {
-        eprintln!("SKIPPED: udev is not installed, the rules are not tried");
-    }
-    found
+    (!two_node_ha_sample::skip::UDEV.is_missing()).then(|| "/bin/udevadm".into())
 }
 
 #[test]
@@ -40,7 +32,7 @@ fn udev_finds_no_fault_in_the_rules() {
         .unwrap();
     let said = String::from_utf8_lossy(&output.stderr) + String::from_utf8_lossy(&output.stdout);
     if said.contains("Unknown command verb") {
-        eprintln!("SKIPPED: this udevadm, older than 254, cannot verify rules");
+        two_node_ha_sample::skip::report("this udevadm, older than 254, cannot verify rules");
         return;
     }
     assert!(output.status.success(), "{said}");
@@ -108,13 +100,12 @@ fn udev_test_made_up(udevadm: &Path, action: &str, name: &str) -> Option<String>
     said(&mut bwrap)
 }
 
-/// Output of bubblewrap; `None`, with a message, if it is not installed.
+/// Output of bubblewrap; `None`, with a message, if it cannot run.
 fn said(bwrap: &mut Command) -> Option<String> {
+    if two_node_ha_sample::skip::SANDBOX.is_missing() {
+        return None;
+    }
     match bwrap.output() {
-        Err(error) if error.kind() == std::io::ErrorKind::NotFound => {
-            eprintln!("SKIPPED: bubblewrap is not installed, the rules are not tried");
-            None
-        }
         Err(error) => panic!("bwrap: {error}"),
         Ok(output) => Some(
             String::from_utf8_lossy(&output.stdout).into_owned()

@@ -1,6 +1,5 @@
 //! The CIB as a fence handler reads it, and the calls that change it.
 
-
 #[path = "../checks/mod.rs"]
 mod checks;
 

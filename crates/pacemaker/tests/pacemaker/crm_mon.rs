@@ -1,7 +1,6 @@
 //! The output of Pacemaker 2.1.5 and 3.0.0 for our cluster in each situation (recorded from the real `crm_mon` by
 //! `fixtures/record.py`), and the values that are read from it.
 
-
 use two_node_ha_command::scripted::Scripted;
 use two_node_ha_command::{Exit, Output};
 use two_node_ha_pacemaker::{

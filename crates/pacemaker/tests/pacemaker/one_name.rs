@@ -1,7 +1,6 @@
 //! Several entries of one name: after a change of node ids, a cluster keeps the old entries, and only the id
 //! distinguishes them.
 
-
 use proptest::prelude::*;
 use two_node_ha_pacemaker::{Node, PeerMembership, Status, parse_cib, parse_crm_mon};
 

@@ -1,6 +1,5 @@
 //! A node that was down and comes back, from its reappearance until it has joined.
 
-
 use std::time::Duration;
 
 use two_node_ha_command::scripted::Scripted;

@@ -20,7 +20,6 @@ pub struct Search<'a> {
     pub depth: usize,
     /// One in this many worlds has to lead to a voter without a person's help; 0 checks none.
     pub sample: u64,
-    pub within: Duration,
     /// Events happen in their usual order only, apart from the faults and as many exceptions as the start allows. Each
     /// takeover is then followed to its end.
     pub orderly: bool,
@@ -186,12 +185,7 @@ impl Search<'_> {
         let mut level = vec![first];
         let (mut depth, mut runs, mut before, mut thinned) = (0, 0, 0, false);
         let mut found = None;
-        while !level.is_empty()
-            && depth < self.depth
-            && found.is_none()
-            && count() < self.most
-            && began.elapsed() < self.within
-        {
+        while !level.is_empty() && depth < self.depth && found.is_none() && count() < self.most {
             let grown = level.len() as f64 / before.max(1) as f64;
             before = level.len();
             thinned |= self.thin(&mut level, count(), grown);

@@ -22,7 +22,6 @@ mod trace;
 mod witness;
 
 use std::collections::{BTreeMap, HashMap};
-use std::time::Duration;
 
 use agents::{Agents, Driver, ModelInput, Mutant};
 use explore::{Explored, Search, fair};
@@ -216,14 +215,15 @@ fn holds_with_fencing(what: &str, orderly: bool, config: Config) -> Agents {
         start.delays = u8::try_from(number("TWO_NODE_HA_MODEL_DELAYS").unwrap_or(0)).unwrap();
     }
     start.writes = 2;
+    let most = number("TWO_NODE_HA_MODEL_WORLDS").unwrap_or(1_500_000);
+    let depth = number("TWO_NODE_HA_MODEL_DEPTH").unwrap_or(usize::MAX);
     let explored = Search {
         agents: &agents,
         start,
         faults: &faults,
-        most: number("TWO_NODE_HA_MODEL_WORLDS").unwrap_or(1_500_000),
-        depth: number("TWO_NODE_HA_MODEL_DEPTH").unwrap_or(usize::MAX),
+        most,
+        depth,
         sample: 16,
-        within: Duration::from_secs(3600),
         orderly,
         boots: true,
     }
@@ -231,6 +231,21 @@ fn holds_with_fencing(what: &str, orderly: bool, config: Config) -> Agents {
     print(what, &explored);
     if let Some((broken, way)) = &explored.found {
         panic!("{broken:?}\n{}", trace::render(&agents, &start, way));
+    }
+    if !explored.all {
+        let Explored {
+            worlds,
+            depth: steps,
+            ..
+        } = explored;
+        // The last levels are thinned out by an estimate, which may leave the search a little short of its limit.
+        assert!(
+            worlds >= most / 2 || steps == depth,
+            "{what}: only {worlds} worlds"
+        );
+        two_node_ha_sample::skip::report(&format!(
+            "it stopped after {worlds} worlds, {steps} steps deep"
+        ));
     }
     agents
 }

@@ -1,8 +1,6 @@
 //! Faults of earlier versions, put back one at a time. The search finds each of them, and shows how it came about.
 //! Other tests show what nothing but fencing prevents.
 
-use std::time::Duration;
-
 use two_node_ha_config::{Host, parse};
 
 use super::agents::{Agents, Mutant};
@@ -33,7 +31,6 @@ fn in_order<'a>(agents: &'a Agents, start: World, faults: &'a [Did], sample: u64
         most: 1_500_000,
         depth: usize::MAX,
         sample,
-        within: Duration::from_secs(600),
         orderly: true,
         boots: agents.mutant == Mutant::WaitsForJoin,
     }

@@ -51,7 +51,7 @@ fn of<T>(
         runner,
         subject: &subject,
         minors: &[0],
-        started: Instant::now().checked_sub(seconds(ago)).unwrap(),
+        clock: &Clock::Simulated(seconds(ago).into()),
         deadline: seconds(deadline),
         note: &|_| {},
     })
@@ -132,9 +132,11 @@ fn the_pause_grows_with_what_was_waited_and_ends_with_the_time() {
         let paused = run(&Scripted::new(), 60, 0, |run| run.pause_after(elapsed));
         assert_eq!(paused, Duration::from_millis(pause), "{elapsed:?}");
     }
-    let began = Instant::now();
-    run(&Scripted::new(), 60, 0, |run| run.pause());
-    assert!(began.elapsed() >= PAUSE.0);
+    let paused = run(&Scripted::new(), 60, 0, |run| {
+        run.pause();
+        run.clock.elapsed()
+    });
+    assert_eq!(paused, PAUSE.0);
 }
 
 #[test]
@@ -172,7 +174,7 @@ fn the_same_trouble_is_noted_once() {
         runner: &runner,
         subject: &subject,
         minors: &[0],
-        started: Instant::now(),
+        clock: &Clock::Simulated(seconds(0).into()),
         deadline: seconds(60),
         note: &|text| noted.borrow_mut().push(text.to_owned()),
     };

@@ -49,7 +49,7 @@ impl Agent {
             return Some(fence::remove_and_verify(
                 &programs,
                 &read,
-                Duration::from_secs(5),
+                Duration::from_secs(300),
             ));
         }
         if let Some(read) = self.read.take() {
@@ -74,6 +74,7 @@ fn of_the_script(node: &str) -> String {
 
 #[test]
 fn a_cut_link_is_fenced_in_the_cib_and_unfenced_once_both_are_up_to_date() {
+    two_node_ha_sample::skip_without!(PACEMAKER);
     let node = Node::new("stonith", "20s");
     let (code, decision, reason) = node.call("fence-peer");
     assert_eq!((code, decision.as_str()), (Some(4), "excluded"), "{reason}");
@@ -101,6 +102,7 @@ fn a_cut_link_is_fenced_in_the_cib_and_unfenced_once_both_are_up_to_date() {
 
 #[test]
 fn unfence_looks_at_the_stored_cib_first_and_starts_no_program_where_nothing_is_there() {
+    two_node_ha_sample::skip_without!(PACEMAKER);
     const STORED: &str = "var/lib/pacemaker/cib/cib.xml";
     // Pacemaker keeps no status on the disk.
     let stored = |cib: &str| {
@@ -138,6 +140,7 @@ fn unfence_looks_at_the_stored_cib_first_and_starts_no_program_where_nothing_is_
 
 #[test]
 fn the_constraint_of_drbds_own_script_is_known_and_its_unfence_knows_ours() {
+    two_node_ha_sample::skip_without!(PACEMAKER);
     let node = Node::new("stonith", "20s");
     assert!(node.cibadmin(&["-C", "-o", "constraints", "-X", &of_the_script("alpha")]));
     let (code, decision, reason) = node.call("fence-peer");
@@ -161,6 +164,7 @@ fn the_constraint_of_drbds_own_script_is_known_and_its_unfence_knows_ours() {
 
 #[test]
 fn an_old_schema_gets_the_old_role_name() {
+    two_node_ha_sample::skip_without!(PACEMAKER);
     let node = Node::new("stonith", "20s");
     // The old schema has the old names everywhere.
     let old = CIB
@@ -175,6 +179,7 @@ fn an_old_schema_gets_the_old_role_name() {
 
 #[test]
 fn a_refused_constraint_is_named_with_what_cibadmin_said() {
+    two_node_ha_sample::skip_without!(PACEMAKER);
     let node = Node::new("stonith", "4s");
     node.program(
         "cibadmin",
@@ -191,6 +196,7 @@ fn a_refused_constraint_is_named_with_what_cibadmin_said() {
 
 #[test]
 fn drbd_nine_is_asked_by_events_and_its_answer_is_the_same() {
+    two_node_ha_sample::skip_without!(PACEMAKER);
     let node = Node::new("stonith", "20s");
     node.file("sys/module/drbd/version", "9.2.12\n");
     node.program(
@@ -225,6 +231,7 @@ fn drbd_nine_is_asked_by_events_and_its_answer_is_the_same() {
 
 #[test]
 fn a_constraint_that_a_handler_relies_on_stays_wherever_the_agent_was_stopped() {
+    two_node_ha_sample::skip_without!(PACEMAKER);
     let node = Node::new("stonith", "60s");
     assert!(node.cibadmin(&["-C", "-o", "constraints", "-X", &of_the_script("alpha")]));
     let mut renewed = 0;
@@ -267,6 +274,7 @@ fn a_constraint_that_a_handler_relies_on_stays_wherever_the_agent_was_stopped() 
 
 #[test]
 fn unfence_that_names_an_old_mark_takes_nothing_away_and_says_what_stays() {
+    two_node_ha_sample::skip_without!(PACEMAKER);
     const STORED: &str = "var/lib/pacemaker/cib/cib.xml";
     let node = Node::new("stonith", "20s");
     assert_eq!(node.call("fence-peer").0, Some(4));
@@ -283,6 +291,7 @@ fn unfence_that_names_an_old_mark_takes_nothing_away_and_says_what_stays() {
 
 #[test]
 fn unfence_leaves_the_constraint_of_a_primary_peer_to_that_peer() {
+    two_node_ha_sample::skip_without!(PACEMAKER);
     let node = Node::new("stonith", "20s");
     assert!(node.cibadmin(&["-C", "-o", "constraints", "-X", &of_the_script("beta")]));
     node.drbd_with("Connected", "Secondary/Primary", "UpToDate/UpToDate");
@@ -297,6 +306,7 @@ fn unfence_leaves_the_constraint_of_a_primary_peer_to_that_peer() {
 
 #[test]
 fn a_constraint_that_cannot_be_renewed_supports_no_answer() {
+    two_node_ha_sample::skip_without!(PACEMAKER);
     let node = Node::new("stonith", "4s");
     assert!(node.cibadmin(&["-C", "-o", "constraints", "-X", &of_the_script("alpha")]));
     node.program(
@@ -322,6 +332,7 @@ fn a_constraint_that_cannot_be_renewed_supports_no_answer() {
 
 #[test]
 fn the_bar_of_a_resolution_that_was_turned_round_is_not_taken_away_by_the_one_before() {
+    two_node_ha_sample::skip_without!(PACEMAKER);
     use two_node_ha_pacemaker::{ban, ban_against};
     let id = "two-node-ha-split-brain-r0";
     let node = Node::new("stonith", "20s");

@@ -2,13 +2,40 @@
 //! its answer then.
 
 use std::fs;
-use std::process::Command;
-use std::time::{Duration, Instant};
+use std::process::{Child, Command};
+use std::time::Duration;
+
+use two_node_ha_events::Event;
 
 use super::node::{CIB, Node, SILENT};
+use crate::machine::hold_lock;
+
+const LOCK: &str = "run/two-node-ha/fence.r0.lock";
+
+/// How long the call took, by the handler's clock.
+fn duration(event: &Event) -> Duration {
+    Duration::from_micros(event.duration_us)
+}
+
+/// Starts fence-peer, and returns once it has said that it waits for its lost peer.
+fn start_waiting(node: &Node) -> Child {
+    let mut child = node.command_in_real_time("fence-peer").spawn().unwrap();
+    loop {
+        assert!(child.try_wait().unwrap().is_none(), "did not wait");
+        if let Some(record) = node.machine.records().first() {
+            assert!(
+                record["MESSAGE"].contains("waiting: beta is lost"),
+                "{record:?}"
+            );
+            return child;
+        }
+        std::thread::sleep(Duration::from_millis(20));
+    }
+}
 
 #[test]
 fn a_peer_is_waited_for_until_it_is_fenced_and_then_the_answer_is_seven() {
+    two_node_ha_sample::skip_without!(PACEMAKER);
     for (lost, down) in [
         (
             "in_ccm=\"false\" crmd=\"offline\" join=\"down\" expected=\"member\"",
@@ -22,46 +49,36 @@ fn a_peer_is_waited_for_until_it_is_fenced_and_then_the_answer_is_seven() {
     ] {
         let node = Node::new("stonith", "60s");
         node.peer(lost);
-        let mut child = node.command("fence-peer").spawn().unwrap();
-        std::thread::sleep(Duration::from_millis(700));
-        assert!(child.try_wait().unwrap().is_none(), "did not wait");
+        let mut child = start_waiting(&node);
         assert_eq!(node.constraint(), None, "placed without need");
-        let since = Instant::now();
         node.peer(down);
         assert_eq!(child.wait().unwrap().code(), Some(7));
-        assert!(
-            since.elapsed() < Duration::from_secs(20),
-            "slept through it"
-        );
+        let took = duration(&node.machine.events()[0]);
+        assert!(took < Duration::from_secs(40), "slept through it");
         assert!(node.constraint().is_some());
         let records = node.machine.records();
-        let waiting = &records[0]["MESSAGE"];
-        assert!(waiting.contains("waiting: beta is lost"), "{waiting}");
-        assert!(records[1]["MESSAGE"].contains("12:00:00"), "{records:?}");
+        assert!(records[0]["MESSAGE"].contains("12:00:00"), "{records:?}");
     }
 }
 
 #[test]
 fn a_peer_that_is_lost_for_good_is_answered_at_the_deadline_and_by_policy() {
+    two_node_ha_sample::skip_without!(PACEMAKER);
     let lost = "in_ccm=\"0\" crmd=\"0\" join=\"down\" expected=\"member\"";
     for (mode, code, decision) in [("stonith", 1, "undecided"), ("constraint", 5, "assumed")] {
         let node = Node::new(mode, "4s");
         node.peer(lost);
-        let since = Instant::now();
-        let answer = node.call("fence-peer");
-        assert_eq!(
-            (answer.0, answer.1.as_str()),
-            (Some(code), decision),
-            "{}",
-            answer.2
-        );
-        assert!(since.elapsed() >= Duration::from_millis(1500));
+        let event = node.run(node.command("fence-peer"));
+        let answer = (event.exit_code, event.decision.as_str());
+        assert_eq!(answer, (code, decision), "{}", event.reason);
+        assert_eq!(duration(&event).as_secs(), 2);
         assert_eq!(node.constraint().is_some(), mode == "constraint");
     }
 }
 
 #[test]
 fn a_peer_that_only_seems_alive_is_not_claimed_to_be_and_leaves_no_constraint() {
+    two_node_ha_sample::skip_without!(PACEMAKER);
     let node = Node::new("stonith", "12s");
     node.program("crmadmin", SILENT);
     let (code, decision, reason) = node.call("fence-peer");
@@ -83,6 +100,7 @@ fn cibadmin(node: &Node, change: &str) {
 
 #[test]
 fn a_call_that_gives_up_takes_its_constraint_away_although_the_first_tries_meet_no_dc() {
+    two_node_ha_sample::skip_without!(PACEMAKER);
     let node = Node::new("stonith", "16s");
     node.program("crmadmin", SILENT);
     let tries = node.path("tries");
@@ -102,6 +120,7 @@ fn a_call_that_gives_up_takes_its_constraint_away_although_the_first_tries_meet_
 
 #[test]
 fn a_constraint_that_was_made_although_no_dc_answered_does_not_outlive_a_call_that_gives_up() {
+    two_node_ha_sample::skip_without!(PACEMAKER);
     let node = Node::new("stonith", "12s");
     let old = node.path("old.xml");
     fs::copy(node.path("cib.xml"), &old).unwrap();
@@ -121,13 +140,14 @@ fn a_constraint_that_was_made_although_no_dc_answered_does_not_outlive_a_call_th
 
 #[test]
 fn a_call_that_could_not_take_its_constraint_away_says_so_in_time() {
+    two_node_ha_sample::skip_without!(PACEMAKER);
     let node = Node::new("stonith", "8s");
     node.program("crmadmin", SILENT);
     cibadmin(&node, "case $1 in --delete) exit 124;; esac");
-    let since = Instant::now();
-    let (code, decision, reason) = node.call("fence-peer");
-    assert_eq!((code, decision.as_str()), (Some(1), "undecided"));
-    assert!(since.elapsed() < Duration::from_secs(8), "the watchdog's");
+    let event = node.run(node.command("fence-peer"));
+    assert_eq!((event.exit_code, event.decision.as_str()), (1, "undecided"));
+    assert!(duration(&event) < Duration::from_secs(8), "the watchdog's");
+    let reason = event.reason;
     assert!(
         reason.contains("may still be there and keep beta from being promoted"),
         "{reason}"
@@ -140,6 +160,7 @@ fn a_call_that_could_not_take_its_constraint_away_says_so_in_time() {
 
 #[test]
 fn a_cibadmin_that_hangs_is_killed_and_the_answer_comes_in_time() {
+    two_node_ha_sample::skip_without!(PACEMAKER);
     let node = Node::new("stonith", "4s");
     let (pids, own_end) = (node.path("pids"), node.path("own-end"));
     node.program(
@@ -152,7 +173,7 @@ fn a_cibadmin_that_hangs_is_killed_and_the_answer_comes_in_time() {
     );
     // On a busy machine the program may reach its time limit before it has begun to hang.
     let hung = loop {
-        let mut handler = node.command("fence-peer");
+        let mut handler = node.command_in_real_time("fence-peer");
         // This tests the handler's own limits; the watchdog would end the handler.
         handler.env("TWO_NODE_HA_HOOK_DEADLINE_MS", "600000");
         assert_eq!(handler.status().unwrap().code(), Some(1));
@@ -181,6 +202,7 @@ fn a_cibadmin_that_hangs_is_killed_and_the_answer_comes_in_time() {
 
 #[test]
 fn a_stale_cib_is_tried_again_at_once() {
+    two_node_ha_sample::skip_without!(PACEMAKER);
     for stale in [103, 205] {
         let node = Node::new("stonith", "60s");
         let script = format!(
@@ -189,72 +211,53 @@ fn a_stale_cib_is_tried_again_at_once() {
             node.path("tries").display()
         );
         node.program("cibadmin", &script);
-        let since = Instant::now();
-        let (code, _, reason) = node.call("fence-peer");
-        assert_eq!(code, Some(4), "{reason}");
-        assert!(since.elapsed() < Duration::from_secs(30));
+        let event = node.run(node.command("fence-peer"));
+        assert_eq!(event.exit_code, 4, "{}", event.reason);
+        assert!(duration(&event) < Duration::from_secs(1));
         assert!(node.constraint().is_some());
     }
 }
 
 #[test]
 fn two_handlers_of_a_resource_take_turns_and_a_killed_one_leaves_no_lock() {
+    two_node_ha_sample::skip_without!(PACEMAKER);
     let node = Node::new("stonith", "60s");
     node.peer("in_ccm=\"0\" crmd=\"0\" join=\"down\" expected=\"member\"");
-    let mut first = node.command("fence-peer").spawn().unwrap();
-    std::thread::sleep(Duration::from_millis(300));
+    let mut first = start_waiting(&node);
     first.kill().unwrap();
     first.wait().unwrap();
     node.file("cib.xml", CIB);
-    let since = Instant::now();
     assert_eq!(node.call("fence-peer").0, Some(4));
-    assert!(
-        since.elapsed() < Duration::from_secs(10),
-        "waited for the dead"
-    );
+    let went_without_lock = || {
+        let told = node.machine.records();
+        told.iter()
+            .any(|r| r["MESSAGE"].contains("continues without a lock"))
+    };
+    assert!(!went_without_lock(), "waited for the dead");
     // The handler does not wait for a lock that is held for too long.
-    let mut flock = Command::new("flock")
-        .args(["--exclusive", "--no-fork"])
-        .arg(node.path("run/two-node-ha/fence.r0.lock"))
-        .args(["sleep", "100"])
-        .spawn()
-        .unwrap();
-    std::thread::sleep(Duration::from_millis(200));
+    let mut flock = hold_lock(&node.path(LOCK));
     node.drbd("Connected", "UpToDate/UpToDate");
     let (code, decision, reason) = node.call("unfence-peer");
     flock.kill().unwrap();
     flock.wait().unwrap();
     assert_eq!((code, decision.as_str()), (Some(0), "unfenced"), "{reason}");
-    let told = node.machine.records();
-    assert!(
-        told.iter()
-            .any(|r| r["MESSAGE"].contains("continues without a lock")),
-        "{told:?}"
-    );
+    assert!(went_without_lock());
 }
 
 #[test]
 fn a_stopped_process_that_holds_the_lock_does_not_keep_fence_peer_from_answering_in_time() {
-    let node = Node::new("stonith", "12s");
-    fs::create_dir_all(node.path("run/two-node-ha")).unwrap();
-    let mut holder = Command::new("flock")
-        .args(["--exclusive", "--no-fork"])
-        .arg(node.path("run/two-node-ha/fence.r0.lock"))
-        .args(["sleep", "100"])
-        .spawn()
-        .unwrap();
-    std::thread::sleep(Duration::from_millis(300));
+    two_node_ha_sample::skip_without!(PACEMAKER);
+    let node = Node::new("stonith", "40s");
+    let mut holder = hold_lock(&node.path(LOCK));
     let stop = Command::new("kill")
         .args(["-STOP", &holder.id().to_string()])
         .status();
     assert!(stop.unwrap().success());
-    let since = Instant::now();
-    let (code, decision, reason) = node.call("fence-peer");
-    let took = since.elapsed();
+    let event = node.run(node.command_in_real_time("fence-peer"));
     holder.kill().unwrap();
     holder.wait().unwrap();
-    assert_eq!((code, decision.as_str()), (Some(4), "excluded"), "{reason}");
-    // The handler waits for the lock for a quarter of its deadline, and answers before the deadline.
-    assert!(took >= Duration::from_secs(3), "{took:?}");
-    assert!(took < Duration::from_secs(12), "{took:?}");
+    // The handler waits for the lock for a quarter of its deadline. At the deadline the watchdog would answer 1.
+    let answer = (event.exit_code, event.decision.as_str());
+    assert_eq!(answer, (4, "excluded"), "{}", event.reason);
+    assert!(duration(&event) >= Duration::from_secs(10), "{event:?}");
 }

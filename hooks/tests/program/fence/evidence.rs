@@ -4,6 +4,7 @@ use super::node::{ALIVE, FENCED, Node, SILENT};
 
 #[test]
 fn a_peer_that_did_not_answer_at_first_is_asked_again_after_each_wait() {
+    two_node_ha_sample::skip_without!(PACEMAKER);
     let node = Node::new("stonith", "30s");
     let asked = node.path("asked");
     let script = format!(
@@ -19,6 +20,7 @@ fn a_peer_that_did_not_answer_at_first_is_asked_again_after_each_wait() {
 
 #[test]
 fn a_peer_that_was_down_before_the_constraint_and_is_back_since_is_not_called_down() {
+    two_node_ha_sample::skip_without!(PACEMAKER);
     let node = Node::new("stonith", "6s");
     node.peer("in_ccm=\"false\" crmd=\"offline\" join=\"down\" expected=\"down\"");
     // The peer comes back at the moment at which the constraint is made, and its controller does not answer.
@@ -45,6 +47,7 @@ fn a_peer_that_was_down_before_the_constraint_and_is_back_since_is_not_called_do
 
 #[test]
 fn a_constraint_stays_until_both_copies_are_current_this_nodes_own_too() {
+    two_node_ha_sample::skip_without!(PACEMAKER);
     let node = Node::new("stonith", "20s");
     assert_eq!(node.call("fence-peer").0, Some(4));
     for disks in [
@@ -74,6 +77,7 @@ const BACK: [&str; 2] = [
 
 #[test]
 fn a_peer_that_was_fenced_and_is_back_before_drbd_asks_is_not_waited_for() {
+    two_node_ha_sample::skip_without!(PACEMAKER);
     for state in BACK {
         let node = Node::new("stonith", "60s");
         node.peer_that_ran(state, "");
@@ -91,6 +95,7 @@ fn a_peer_that_was_fenced_and_is_back_before_drbd_asks_is_not_waited_for() {
 
 #[test]
 fn a_record_that_is_only_being_replaced_at_the_end_of_a_join_makes_no_old_fencing_a_new_one() {
+    two_node_ha_sample::skip_without!(PACEMAKER);
     let node = Node::new("stonith", "6s");
     node.peer_that_ran(BACK[0], "");
     // The peer is back by the time that the fencer reports a fencing of the day before.

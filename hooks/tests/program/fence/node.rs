@@ -5,7 +5,9 @@ use std::os::unix::fs::PermissionsExt;
 use std::path::PathBuf;
 use std::process::{Command, Stdio};
 
-use crate::machine::{CONFIG, DRBDADM_84, Machine};
+use two_node_ha_events::Event;
+
+use crate::machine::{CONFIG, DRBDADM_84, Machine, SIMULATED_TIME};
 
 pub const CIB: &str = include_str!("../../../../crates/pacemaker/tests/fixtures/cib.2.1.5.xml");
 pub const ID: &str = "drbd-fence-by-handler-r0-drbd_master_slave";
@@ -128,12 +130,28 @@ impl Node {
         command
     }
 
-    /// Calls a handler; returns its exit code, decision and reason.
-    pub fn call(&self, handler: &str) -> (Option<i32>, String, String) {
-        let status = self.command(handler).status().unwrap();
+    pub fn command_in_real_time(&self, handler: &str) -> Command {
+        let mut command = self.command(handler);
+        command.env_remove(SIMULATED_TIME);
+        command
+    }
+
+    /// Runs a handler; returns its event.
+    pub fn run(&self, mut handler: Command) -> Event {
+        let status = handler.status().unwrap();
         let event = self.machine.events().pop().unwrap();
         assert_eq!(Some(event.exit_code), status.code());
-        (status.code(), event.decision.to_string(), event.reason)
+        event
+    }
+
+    /// Calls a handler; returns its exit code, decision and reason.
+    pub fn call(&self, handler: &str) -> (Option<i32>, String, String) {
+        let event = self.run(self.command(handler));
+        (
+            Some(event.exit_code),
+            event.decision.to_string(),
+            event.reason,
+        )
     }
 
     /// Runs the real cibadmin.

@@ -4,6 +4,7 @@ use super::node::Node;
 
 #[test]
 fn a_host_with_another_name_fences_its_peer_as_the_node_that_it_was() {
+    two_node_ha_sample::skip_without!(PACEMAKER);
     let node = Node::new("stonith", "20s");
     node.file("var/lib/two-node-ha/accepted-node", "alpha\n");
     node.file("proc/sys/kernel/hostname", "vm-17\n");

@@ -26,6 +26,7 @@ fn decision(node: &Node) -> String {
 
 #[test]
 fn an_old_constraint_has_no_consistent_copy_promoted_unless_a_person_consents() {
+    two_node_ha_sample::skip_without!(PACEMAKER);
     assert_eq!(
         decision(&booted_alone(Node::new("stonith", "20s"))),
         "fenced"
@@ -42,6 +43,7 @@ fn an_old_constraint_has_no_consistent_copy_promoted_unless_a_person_consents() 
 
 #[test]
 fn a_peer_in_the_cluster_does_not_make_a_consistent_copy_the_newest() {
+    two_node_ha_sample::skip_without!(PACEMAKER);
     for (node, disk, decided) in [
         (Node::new("stonith", "20s"), "Consistent", "excluded"),
         (Node::with_witness(), "Consistent", "stale"),
@@ -56,6 +58,7 @@ fn a_peer_in_the_cluster_does_not_make_a_consistent_copy_the_newest() {
 
 #[test]
 fn corosyncs_quorum_device_shows_a_witness_that_the_configuration_lacks() {
+    two_node_ha_sample::skip_without!(PACEMAKER);
     for (quorum, decided) in [
         ("    two_node: 1\n", "fenced"),
         ("    device {\n        model: net\n    }\n", "stale"),
@@ -78,6 +81,7 @@ fn marks(node: &Node) -> Unconfirmed {
 
 #[test]
 fn the_target_of_a_resync_goes_on_alone_only_once_the_peer_has_confirmed_its_copy() {
+    two_node_ha_sample::skip_without!(PACEMAKER);
     for roles in ["Secondary/Unknown", "Primary/Unknown"] {
         for (is_down, later) in [(true, "fenced"), (false, "excluded")] {
             let node = Node::with_witness();
@@ -98,6 +102,7 @@ fn the_target_of_a_resync_goes_on_alone_only_once_the_peer_has_confirmed_its_cop
 
 #[test]
 fn a_resync_whose_target_cannot_be_marked_is_refused() {
+    two_node_ha_sample::skip_without!(PACEMAKER);
     let node = Node::with_witness();
     node.file("run/two-node-ha/unconfirmed", "no directory");
     let (code, _, reason) = node.call("before-resync-target");
@@ -108,6 +113,7 @@ fn a_resync_whose_target_cannot_be_marked_is_refused() {
 
 #[test]
 fn without_a_witness_a_mark_stops_only_a_secondary() {
+    two_node_ha_sample::skip_without!(PACEMAKER);
     for (roles, decided) in [
         ("Secondary/Unknown", "stale"),
         ("Primary/Unknown", "excluded"),
@@ -122,6 +128,7 @@ fn without_a_witness_a_mark_stops_only_a_secondary() {
 
 #[test]
 fn under_an_agent_that_would_remove_no_mark_none_is_made() {
+    two_node_ha_sample::skip_without!(PACEMAKER);
     let node = Node::new("stonith", "20s");
     assert_eq!(node.call("before-resync-target").0, Some(0));
     assert!(!marks(&node).is_marked());

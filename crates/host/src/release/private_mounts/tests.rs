@@ -178,15 +178,19 @@ fn shell(script: &str, argument: &Path) {
 
 /// Runs a test in a mount namespace of its own, which takes all mounts along when it ends.
 fn among_own_mounts(test: impl FnOnce() + Send + 'static) {
-    let test = thread::spawn(move || {
+    // A skip is reported under the name of its thread.
+    let name = thread::current().name().unwrap_or_default().to_owned();
+    let test = thread::Builder::new().name(name).spawn(move || {
         if let Err(error) = unshare(CloneFlags::CLONE_NEWNS) {
-            eprintln!("SKIPPED: only root may make a mount namespace here ({error})");
+            two_node_ha_sample::skip::report(&format!(
+                "only root may make a mount namespace here ({error})"
+            ));
             return;
         }
         shell("mount --make-rprivate /", Path::new("/"));
         test();
     });
-    if let Err(panic) = test.join() {
+    if let Err(panic) = test.unwrap().join() {
         std::panic::resume_unwind(panic);
     }
 }
@@ -258,7 +262,7 @@ fn a_copy_that_the_kernel_does_not_unmount_ends_with_the_processes_that_see_it()
             .args(["--map-root-user", "true"])
             .output();
         if !users.unwrap().status.success() {
-            eprintln!("SKIPPED: no user namespace may be made here");
+            two_node_ha_sample::skip::report("no user namespace may be made here");
             return;
         }
         let mut host = Host::new();

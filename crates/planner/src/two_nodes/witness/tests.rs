@@ -4,7 +4,6 @@
 //! a takeover.
 
 use std::collections::HashMap;
-use std::time::Duration;
 
 use super::super::agents::{Agents, Driver, Mutant};
 use super::super::explore::{Explored, Search, fair};
@@ -117,7 +116,6 @@ impl<'a> Story<'a> {
             most: number("TWO_NODE_HA_MODEL_WORLDS").unwrap_or(30_000_000),
             depth: usize::MAX,
             sample,
-            within: Duration::from_secs(3600),
             orderly: true,
             boots: number("TWO_NODE_HA_MODEL_BOOTS").is_some(),
         };
@@ -170,6 +168,8 @@ fn no_fault_loses_a_write_makes_two_voters_or_runs_a_pod_twice() {
 fn no_pod_runs_twice_after_a_second_fencing_either() {
     if is_thorough() {
         println!("{} worlds", crate::workloads::explore::holds(Some(2)));
+    } else {
+        two_node_ha_sample::skip::report("`make test-all` runs it");
     }
 }
 
