@@ -8,7 +8,7 @@
 # Needs root, and Go's module proxy while modules are missing: GOPROXY and the proxies of the environment hold. Each
 # module is checked against go.sum.
 # STANDINS_GOCACHE=DIR and STANDINS_GOMODCACHE=DIR keep Go's build cache and its modules there between runs.
-# STANDINS_VET=1 also runs gofmt and go vet, and fails on any finding.
+# STANDINS_VET=1 runs gofmt, go vet and the tests in place of the build, and fails on any finding.
 set -eu
 
 if [ $# -ne 3 ]; then
@@ -41,7 +41,7 @@ export sources tree out work go cache modules
 unshare --mount --propagation private sh -eu <<'INSIDE'
 mount -t overlay overlay -o "lowerdir=$tree,upperdir=$work/upper,workdir=$work/work" "$work/root"
 root=$work/root
-mkdir -p "$root/sources" "$root/gocache" "$root/gomodules" "$root/out" "$root/proc" "$root/dev"
+mkdir -p "$root/sources" "$root/gocache" "$root/gomodules" "$root/out" "$root/proc" "$root/dev" "$root/etc/ssl/certs"
 mount -t proc proc "$root/proc"
 mount --bind /dev "$root/dev"
 mount --bind "$cache" "$root/gocache"
@@ -53,10 +53,10 @@ for file in /etc/resolv.conf /etc/hosts /etc/ssl/certs/ca-certificates.crt; do
     if [ -e "$file" ]; then cp -L "$file" "$root$file"; fi
 done
 # GONOSUMDB: Canonical's modules are not in the checksum database. CGO_LDFLAGS_ALLOW: Debian's hardening flags come
-# through pkg-config.
+# through pkg-config. GOGC and -dwarf make the compiler quicker, and change nothing in a stripped program.
 chroot "$root" /usr/bin/env -i \
     PATH="$go:/usr/sbin:/usr/bin:/sbin:/bin" HOME=/root TMPDIR=/tmp LANG=C.UTF-8 \
-    GOCACHE=/gocache GOMODCACHE=/gomodules GOTOOLCHAIN=local GOFLAGS='-p=2 -mod=readonly' \
+    GOCACHE=/gocache GOMODCACHE=/gomodules GOTOOLCHAIN=local GOGC=400 GOFLAGS='-p=2 -mod=readonly -gcflags=all=-dwarf=false' \
     ${GOPROXY:+"GOPROXY=$GOPROXY"} GONOSUMDB='github.com/canonical/*' \
     ${HTTP_PROXY:+"HTTP_PROXY=$HTTP_PROXY"} ${http_proxy:+"http_proxy=$http_proxy"} \
     ${HTTPS_PROXY:+"HTTPS_PROXY=$HTTPS_PROXY"} ${https_proxy:+"https_proxy=$https_proxy"} \

@@ -7,19 +7,19 @@ use crate::cluster::{NODES, Node};
 use crate::places::Places;
 use crate::release::Release;
 use crate::scenario::Length;
-use crate::snap::{ApiServer, Datastore};
+use crate::snap::{ApiServer, Datastore, Setup};
 use crate::supervisor::protocol::Event;
 use crate::{
     agent, application, artefacts, bench, campaign, control, copies, demo, ending, form, image,
-    interrupt, lanes, launch, logs, progress, released, scenario, shell, soak, supervisor, trouble,
-    up,
+    interrupt, lanes, launch, logs, progress, released, scenario, shell, skip, soak, supervisor,
+    trouble, up,
 };
-use anyhow::{Context, Result};
+use anyhow::{Context, Result, ensure};
 use clap::{Args, Parser, Subcommand};
 use nodes::{UpArgs, plan, snap};
 use std::io::{Read as _, Write as _};
 use std::path::{Path, PathBuf};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 /// Two real nodes of a two-node-ha cluster in User Mode Linux.
 ///
@@ -233,9 +233,6 @@ struct ScenarioArgs {
     /// Labs side by side, called INSTANCE-1 and so on; each takes the next scenario that waits
     #[arg(long, default_value_t = 2, value_name = "N", value_parser = clap::value_parser!(u8).range(1..=16))]
     lanes: u8,
-    /// Begin no further scenario once this has run for so many minutes
-    #[arg(long, value_name = "N")]
-    minutes: Option<u32>,
 }
 
 /// Does what the command line says; returns the exit code.
@@ -265,10 +262,6 @@ pub fn main() -> Result<i32> {
         } => return copies::print_sums(device, *from..*to, *piece).map(|()| 0),
         _ => {}
     }
-    if !nix::unistd::geteuid().is_root() {
-        return as_root();
-    }
-    interrupt::listen()?;
     let usual = match cli.command {
         Command::Demo(_) => "demo",
         Command::Smoke(_) => "smoke",
@@ -279,6 +272,10 @@ pub fn main() -> Result<i32> {
         _ => "default",
     };
     let places = Places::new(cli.instance.as_deref().unwrap_or(usual))?;
+    if !nix::unistd::geteuid().is_root() {
+        return as_root(&places);
+    }
+    interrupt::listen()?;
     let connect = || Lab::connect(&places);
     match cli.command {
         Command::Up(args) => command_up(&places, &args),
@@ -301,10 +298,10 @@ pub fn main() -> Result<i32> {
         Command::Campaign { up: args, wish } if wish.is_a_question() => campaign::answer(
             &places,
             &wish,
-            campaign::Kind::of(args.suite, snap(&places, &args)),
+            campaign::Kind::of(args.suite, snap(&places, &args)?),
         ),
         Command::Campaign { up: mut args, wish } => {
-            let asked = campaign::Kind::of(args.suite, snap(&places, &args));
+            let asked = campaign::Kind::of(args.suite, snap(&places, &args)?);
             campaign::run(&places, asked, &wish, &mut |kind| {
                 (args.datastore, args.suite, args.workloads) =
                     (kind.datastore, kind.suite, kind.workloads);
@@ -375,18 +372,13 @@ pub fn main() -> Result<i32> {
 }
 
 /// Namespaces, taps and mounts need root: the same command again, through sudo.
-fn as_root() -> Result<i32> {
+fn as_root(places: &Places) -> Result<i32> {
     use std::os::unix::process::CommandExt as _;
-    // The user's PATH has their micromamba, but on Debian not root's chroot and mke2fs.
-    let mut path = std::env::var_os("PATH").unwrap_or_else(|| "/usr/bin".into());
-    path.push(":/usr/sbin:/sbin");
-    let error = std::process::Command::new("sudo")
-        .env("PATH", path)
-        .arg("--preserve-env=TWO_NODE_HA_LAB_CACHE,TWO_NODE_HA_LAB_MODULES,PATH")
+    let error = std::process::Command::new(places.repo.join("tests/as-root"))
         .arg(std::env::current_exe()?)
         .args(std::env::args_os().skip(1))
         .exec();
-    Err(error).context("the lab needs root, and sudo cannot be started")
+    Err(error).context("the lab needs root, and tests/as-root cannot be started")
 }
 
 fn command_up(places: &Places, args: &UpArgs) -> Result<i32> {
@@ -423,12 +415,16 @@ fn serving(lab: &Lab) -> Result<()> {
 fn command_demo(places: &Places, mut args: UpArgs) -> Result<i32> {
     args.token.get_or_insert(form::Token::Product);
     if args.datastore == Datastore::Etcd && args.api_server.is_none() {
-        args.storage |= image::kubernetes(places)
-            .inspect_err(|why| {
-                eprintln!("the demo has stand-ins for Kubernetes, and no application: {why:#}")
-            })
-            .is_ok();
+        match image::kubernetes(places) {
+            Ok(_) => args.storage = true,
+            Err(why) => skip::report(
+                places,
+                "the demo's containers and PostgreSQL",
+                &format!("{why:#}; Kubernetes is a stand-in"),
+            )?,
+        }
     }
+    args.setup.get_or_insert(Setup::New);
     let lab = up::bring(places, &plan(places, &args)?)?;
     serving(&lab)?;
     let code = demo::fail_over(&lab).and_then(|outcome| demo::report(&lab, &outcome));
@@ -443,24 +439,35 @@ fn command_scenarios(places: &Places, args: &ScenarioArgs) -> Result<i32> {
         true => Length::Whole,
         false => Length::Smoke,
     };
-    let snap = snap(places, &args.up);
-    let hindrance = |scenario: &scenario::Scenario| scenario.hindrance(snap);
-    let (scenarios, skipped): (Vec<_>, Vec<_>) = scenario::choose(&args.only)?
-        .into_iter()
-        .partition(|scenario| hindrance(scenario).is_none());
-    for scenario in skipped {
-        eprintln!(
-            "{} is skipped: {}",
-            scenario.name,
-            hindrance(scenario).unwrap_or_default()
-        );
+    let snap = snap(places, &args.up)?;
+    let (mut scenarios, mut unfit) = (Vec::new(), Vec::new());
+    for scenario in scenario::choose(&args.only)? {
+        match scenario.hindrance(snap) {
+            None => scenarios.push(scenario),
+            Some(why) => unfit.push((scenario.name, why)),
+        }
     }
-    if args.list || scenarios.is_empty() {
+    let list_unfit = || {
+        for (name, why) in &unfit {
+            eprintln!("{name:<16} does not fit this lab: {why}");
+        }
+    };
+    if args.list {
+        list_unfit();
         for scenario in scenarios {
             println!("{:<16} {}", scenario.name, scenario.proves);
         }
         return Ok(0);
     }
+    if !args.only.is_empty() {
+        for (name, why) in &unfit {
+            skip::report(places, &format!("scenario {name}"), why)?;
+        }
+    }
+    ensure!(
+        !scenarios.is_empty(),
+        "no scenario that was named fits this lab"
+    );
     let order = lanes::Order {
         tasks: scenarios
             .into_iter()
@@ -470,11 +477,9 @@ fn command_scenarios(places: &Places, args: &ScenarioArgs) -> Result<i32> {
         lanes: usize::from(args.lanes),
         keep: args.keep,
         first_only: false,
-        until: args
-            .minutes
-            .map(|minutes| Instant::now() + Duration::from_secs(60) * minutes),
+        until: None,
     };
-    lanes::run(places, &plan(places, &args.up)?, &order)
+    lanes::run(places, &plan(places, &args.up)?, &order).inspect(|_| list_unfit())
 }
 
 fn command_logs(lab: &Lab, node: Option<&str>, follow: bool) -> Result<()> {

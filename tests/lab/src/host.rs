@@ -8,6 +8,12 @@ use std::process::{Command, Stdio};
 /// This program, also where its file was replaced by a new build meanwhile.
 pub const SELF: &str = "/proc/self/exe";
 
+/// As [`SELF`], for another program to open.
+#[must_use]
+pub fn own_path() -> PathBuf {
+    PathBuf::from(format!("/proc/{}/exe", std::process::id()))
+}
+
 /// Runs a program to its end and returns its standard output.
 pub fn run<S: AsRef<OsStr>>(program: &str, args: &[S]) -> Result<String> {
     let mut command = Command::new(program);

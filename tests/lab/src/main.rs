@@ -41,6 +41,7 @@ mod release;
 mod released;
 mod scenario;
 mod shell;
+mod skip;
 mod snap;
 mod snapd;
 mod soak;

@@ -5,6 +5,9 @@ use anyhow::{Context as _, Result};
 
 const README: &str = include_str!("../../../README.md");
 
+/// The size of its volume in MiB, which is the default.
+pub const VOLUME: u32 = 4096;
+
 fn section(title: &str) -> &'static str {
     let found = README.split("\n## ").find(|text| text.starts_with(title));
     found.unwrap_or_default()

@@ -103,6 +103,18 @@ pub enum Snapd {
     Real,
 }
 
+/// How the pair comes to its first start.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, ValueEnum, Serialize, Deserialize)]
+pub enum Setup {
+    /// From cached disks, on which the lab's configuration has been prepared.
+    #[default]
+    Cached,
+    /// From new machines, in their first boot, with the lab's configuration.
+    New,
+    /// The same with the README's first configuration, which has a witness.
+    Readme,
+}
+
 /// One choice of each.
 #[derive(Debug, Clone, Copy, Default, Serialize, Deserialize)]
 pub struct Snap {
@@ -118,4 +130,6 @@ pub struct Snap {
     /// Whether the pair has `[storage]`, with PostgreSQL on it.
     #[serde(default)]
     pub storage: bool,
+    #[serde(default)]
+    pub setup: Setup,
 }

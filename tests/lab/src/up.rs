@@ -5,7 +5,7 @@ use crate::cluster::{NODES, Node};
 use crate::image::{self, Parts};
 use crate::places::Places;
 use crate::release::Release;
-use crate::snap::{ApiServer, Datastore, Snap, Snapd};
+use crate::snap::{ApiServer, Datastore, Setup, Snap, Snapd};
 use crate::supervisor::protocol::Spec;
 use crate::supervisor::try_lock;
 use crate::wait::{self, Seen};
@@ -71,20 +71,28 @@ pub fn images(places: &Places, plan: &Plan) -> Result<(image::Kernel, PathBuf)> 
 /// Makes or finds what goes into the nodes' image.
 pub fn parts(places: &Places, plan: &Plan) -> Result<Parts> {
     // Side by side: the one is waiting for a mirror, the other compiles.
-    let (kernel, base, standins) = std::thread::scope(|scope| {
-        let standins = scope.spawn(|| {
-            let there = places.guest().join("standins/compile.sh").is_file();
-            there.then(|| image::standins(places)).transpose()
+    std::thread::scope(|scope| {
+        let compiled = scope.spawn(|| {
+            let standins = image::standins(places)?;
+            let etcd = (plan.snap.datastore == Datastore::Etcd).then(|| image::etcd(places));
+            anyhow::Ok((Some(standins), etcd.transpose()?))
         });
-        let made =
-            image::kernel(places).and_then(|kernel| Ok((kernel, image::base(places, plan.suite)?)));
-        let standins = standins
+        let fetched = fetch_parts(places, plan);
+        let compiled = compiled
             .join()
             .unwrap_or_else(|_| bail!("the making of the stand-ins panicked"));
-        let (kernel, base) = made?;
-        anyhow::Ok((kernel, base, standins?))
-    })?;
-    let etcd = (plan.snap.datastore == Datastore::Etcd).then(|| image::etcd(places));
+        let (fetched, (standins, etcd)) = (fetched?, compiled?);
+        Ok(Parts {
+            standins,
+            etcd,
+            ..fetched
+        })
+    })
+}
+
+/// The parts that are not compiled.
+fn fetch_parts(places: &Places, plan: &Plan) -> Result<Parts> {
+    let (kernel, base) = (image::kernel(places)?, image::base(places, plan.suite)?);
     let kubernetes = (plan.snap.api_server == ApiServer::Real).then(|| image::kubernetes(places));
     let debs = |wanted: bool, names: &[&str]| {
         wanted
@@ -93,7 +101,8 @@ pub fn parts(places: &Places, plan: &Plan) -> Result<Parts> {
     };
     Ok(Parts {
         snap: plan.snap.datastore.snap(),
-        etcd: etcd.transpose()?,
+        standins: None,
+        etcd: None,
         kubernetes: kubernetes.transpose()?,
         containers: debs(
             plan.snap.workloads,
@@ -104,7 +113,6 @@ pub fn parts(places: &Places, plan: &Plan) -> Result<Parts> {
         xfs: debs(plan.snap.storage, &["xfsprogs"])?,
         modules: places.modules.clone(),
         base,
-        standins,
         package: plan.package.clone(),
         kernel,
     })
@@ -117,8 +125,8 @@ pub fn parts(places: &Places, plan: &Plan) -> Result<Parts> {
 pub fn prepare(places: &Places, plan: &Plan) -> Result<(image::Kernel, [PathBuf; 2])> {
     let (kernel, system) = images(places, plan)?;
     let disks = match plan.package {
-        Some(_) => form::disks(places, plan, &kernel, &system)?,
-        None => [system.clone(), system],
+        Some(_) if plan.snap.setup == Setup::Cached => form::disks(places, plan, &kernel, &system)?,
+        Some(_) | None => [system.clone(), system],
     };
     Ok((kernel, disks))
 }
@@ -130,12 +138,15 @@ pub fn prepare(places: &Places, plan: &Plan) -> Result<(image::Kernel, [PathBuf;
 pub fn bring(places: &Places, plan: &Plan) -> Result<Lab> {
     let (kernel, disks) = prepare(places, plan)?;
     let lab = lay_out(places, plan, &kernel, [&disks[0], &disks[1]])?;
-    boot(&lab, &NODES)
-        .and_then(|()| match plan.snap.witness {
+    let ready = if plan.snap.setup == Setup::Cached {
+        boot(&lab, &NODES).and_then(|()| match plan.snap.witness {
             true => witness::prepare(&lab, plan),
             false => Ok(()),
         })
-        .inspect_err(|_| artefacts::collect(&lab, &places.name))?;
+    } else {
+        form::new_machines::prepare(&lab, plan)
+    };
+    ready.inspect_err(|_| artefacts::collect(&lab, &places.name))?;
     Ok(lab)
 }
 
@@ -205,8 +216,7 @@ pub fn copy_disk(from: &Path, to: &Path) -> Result<()> {
 
 /// This program, where the nodes find it: it is their hands and their fence agent, too.
 pub fn install_hands(to: &Path) -> Result<()> {
-    // As `host::SELF`, but for another program to open.
-    let own = PathBuf::from(format!("/proc/{}/exe", std::process::id()));
+    let own = host::own_path();
     // Smaller is faster: the nodes read it page by page through hostfs.
     if host::find("strip").is_none()
         || host::run("strip", &["-o".as_ref(), to.as_os_str(), own.as_os_str()]).is_err()

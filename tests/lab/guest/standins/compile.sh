@@ -13,6 +13,7 @@ if [ -n "$VET" ]; then
         go vet -trimpath -tags "$tags" .
         go test -trimpath -tags "$tags" .
     done
+    exit 0
 fi
 # The old kind of rpath, which holds for the libraries of libraries, too.
 lib=/usr/lib/two-node-ha-lab/lib
@@ -20,7 +21,7 @@ own="-s -w -linkmode external -extldflags \"-Wl,--dynamic-linker=$lib/ld.so -Wl,
 go build -trimpath -tags libsqlite3 -ldflags "$own" -o /out/standins.new .
 go build -trimpath -tags libsqlite3,k8sd -ldflags "$own" -o /out/k8sd.new .
 go build -trimpath -tags libsqlite3,etcd -ldflags "$own" -o /out/lab-etcd.new .
-cc -shared -fPIC -nostdlib -O2 -Wall -Werror -o /out/go_clock.so clock/go_clock.c
+gcc -shared -fPIC -nostdlib -O2 -Wall -Werror -o /out/go_clock.so clock/go_clock.c
 rm -rf /out/lib.new /out/lib
 mkdir /out/lib.new
 loader=$(readlink -f /lib64/ld-linux-x86-64.so.2)

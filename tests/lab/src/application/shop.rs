@@ -1,6 +1,6 @@
 //! The storage of a lab, and the PostgreSQL that has a claim on it.
 
-use super::api::{Api, until};
+use super::api::{Api, each, until};
 use super::postgres::Session;
 use crate::client::Lab;
 use crate::cluster::{NODES, Node};
@@ -11,7 +11,10 @@ use serde_json::{Value, json};
 
 pub const CLAIMS: &str = "/api/v1/namespaces/default/persistentvolumeclaims";
 
-const TABLE: &str =
+const STATEFUL_SETS: &str = "/apis/apps/v1/namespaces/default/statefulsets";
+
+/// What the configuration needs for the storage.
+pub const TABLE: &str =
     "[storage]\nbacking_file = \"/opt/drbd1-backstore\"\nsize = \"400MiB\"\nreclaim = \"delete\"";
 
 /// Adds the storage and PostgreSQL, unless they are there, and waits until both are well.
@@ -28,7 +31,9 @@ pub fn settle(lab: &Lab) -> Result<()> {
             }
             type_for_both(lab, voter, "two-node-ha apply --yes")
         })?;
-        progress::step("starting PostgreSQL on a claim", || {
+    }
+    progress::step("waiting for PostgreSQL on its claim", || {
+        if !is_installed(lab, voter)? {
             lab.write(voter, "/run/shop.yaml", include_bytes!("shop.yaml"))?;
             let apply = format!(
                 "/snap/bin/{} kubectl apply --validate=false -f /run/shop.yaml",
@@ -37,10 +42,16 @@ pub fn settle(lab: &Lab) -> Result<()> {
             until("the StatefulSet", || lab.sh(voter, &apply, SETTLE))?;
             until("the table", || {
                 query(lab, voter, "create table if not exists sales (id text)")
-            })
-        })?;
-    }
-    until("the storage and PostgreSQL", || check(lab, voter))
+            })?;
+        }
+        until("the storage and PostgreSQL", || check(lab, voter))
+    })
+}
+
+fn is_installed(lab: &Lab, voter: Node) -> Result<bool> {
+    let api = Api::of(lab, voter)?;
+    let sets = until("the StatefulSets", || api.get(STATEFUL_SETS))?;
+    Ok(each(&sets["items"]).any(|set| set["metadata"]["name"] == "shop"))
 }
 
 /// Types a command that logs in to the other node.

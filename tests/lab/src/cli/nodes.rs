@@ -1,9 +1,9 @@
 //! The options that say what the nodes are made of.
 
 use crate::places::Places;
-use crate::snap::{ApiServer, Datastore, Snap, Snapd};
-use crate::{form, host, image, up};
-use anyhow::Result;
+use crate::snap::{ApiServer, Datastore, Setup, Snap, Snapd};
+use crate::{form, host, image, readme, skip, up};
+use anyhow::{Result, ensure};
 use clap::Args;
 use std::path::PathBuf;
 
@@ -37,6 +37,9 @@ pub struct UpArgs {
     /// A third machine as the witness, and no fence device
     #[arg(long, conflicts_with = "bare")]
     pub witness: bool,
+    /// How the pair comes to its first start [default: new in the demo, else cached]
+    #[arg(long, value_enum, value_name = "HOW", conflicts_with = "bare")]
+    pub setup: Option<Setup>,
     /// Memory of each node in MiB [default: 768, with a real API server 1536]
     #[arg(long, value_name = "MIB")]
     pub memory: Option<u32>,
@@ -55,7 +58,11 @@ pub fn plan(places: &Places, args: &UpArgs) -> Result<up::Plan> {
     } else {
         Some(package(places, args)?)
     };
-    let snap = snap(places, args);
+    let snap = snap(places, args)?;
+    let usual = match snap.setup {
+        Setup::Readme => form::Room::around(readme::VOLUME),
+        Setup::Cached | Setup::New => form::Room::usual(snap.datastore),
+    };
     Ok(up::Plan {
         snap,
         suite: args.suite,
@@ -67,32 +74,42 @@ pub fn plan(places: &Places, args: &UpArgs) -> Result<up::Plan> {
         from: None,
         room: args
             .volume
-            .map_or(form::Room::usual(snap.datastore), form::Room::around)
+            .map_or(usual, form::Room::around)
             .beside(if snap.storage { 2048 } else { 0 }),
         token: args.token.unwrap_or_default(),
     })
 }
 
 /// The snap that was asked for, with the stand-in if the real API server cannot be installed and no workloads need it.
-pub fn snap(places: &Places, args: &UpArgs) -> Snap {
+pub fn snap(places: &Places, args: &UpArgs) -> Result<Snap> {
     let datastore = args.datastore;
     let mut api_server = args.api_server.unwrap_or_default();
     if args.workloads || args.storage {
         api_server = ApiServer::Real;
     } else if api_server == ApiServer::Real {
         if let Err(why) = image::kubernetes(places) {
-            eprintln!("the nodes get the stand-in for kube-apiserver: {why:#}");
+            skip::report(
+                places,
+                "the real kube-apiserver",
+                &format!("{why:#}; the nodes get its stand-in"),
+            )?;
             api_server = ApiServer::StandIn;
         }
     }
-    Snap {
+    let setup = args.setup.unwrap_or_default();
+    ensure!(
+        setup != Setup::Readme || args.volume.is_none(),
+        "--setup readme takes the README's configuration as it stands: leave --volume out"
+    );
+    Ok(Snap {
+        setup,
         datastore,
         api_server,
         snapd: args.snapd,
         workloads: args.workloads || args.storage,
         storage: args.storage,
-        witness: args.witness,
-    }
+        witness: args.witness || setup == Setup::Readme,
+    })
 }
 
 /// The package asked for, or the newest one built.

@@ -2,6 +2,7 @@
 //! before the first start. The result is two disks in the cache, so that each later `up` begins
 //! there.
 
+pub mod new_machines;
 mod start;
 mod token;
 
@@ -86,12 +87,7 @@ pub fn disks(
     kernel: &Kernel,
     system: &Path,
 ) -> Result<[PathBuf; 2]> {
-    let toml = fs::read_to_string(places.repo.join("tests/lab/two-node-ha.toml"))
-        .context("read the cluster's TOML file")?;
-    let mut toml = with_volume(&plan.token.apply(&toml), plan.room.volume)?;
-    if plan.snap.workloads {
-        toml.insert_str(0, &format!("[[address]]\nip = \"{ADDRESS}/{PREFIX}\"\n\n"));
-    }
+    let toml = with_address(own_configuration(places, plan)?, plan);
     let mut recipe = image::Recipe::new("formed", 1);
     recipe.add(system.as_os_str().as_encoded_bytes());
     recipe.add(toml.as_bytes());
@@ -124,6 +120,21 @@ pub fn disks(
         },
     )?;
     Ok(NODES.map(|n| dir.join(n.name())))
+}
+
+/// The lab's TOML file, with the plan's token and volume.
+fn own_configuration(places: &Places, plan: &up::Plan) -> Result<String> {
+    let toml = fs::read_to_string(places.repo.join("tests/lab/two-node-ha.toml"))
+        .context("read the cluster's TOML file")?;
+    with_volume(&plan.token.apply(&toml), plan.room.volume)
+}
+
+/// With the application's address, if the lab has workloads.
+fn with_address(toml: String, plan: &up::Plan) -> String {
+    match plan.snap.workloads {
+        true => format!("[[address]]\nip = \"{ADDRESS}/{PREFIX}\"\n\n{toml}"),
+        false => toml,
+    }
 }
 
 /// The cluster's TOML file with a volume of this size.
@@ -199,6 +210,14 @@ pub fn kubernetes(lab: &Lab) -> Result<()> {
     if lab.datastore() == Datastore::Microk8s {
         return progress::step("forming the MicroK8s cluster", || microk8s::form(lab));
     }
+    join(lab)?;
+    // The spare first, so that the voter has nobody to hand over to.
+    snapd::change(lab, Node::Two, "snap stop k8s")?;
+    snapd::change(lab, Node::One, "snap stop k8s").map(drop)
+}
+
+/// Makes a cluster of the k8s snap, and leaves it running.
+fn join(lab: &Lab) -> Result<()> {
     progress::step("forming the k8s cluster", || {
         let [one, two] = NODES;
         lab.run(
@@ -213,10 +232,7 @@ pub fn kubernetes(lab: &Lab) -> Result<()> {
             JOIN,
         )?;
         lab.run(one, &["lab-cluster", "wait", "--members", "2"], STEP)?;
-        crate::etcd::wait_for_members(lab, &NODES)?;
-        // The spare first, so that the voter has nobody to hand over to.
-        snapd::change(lab, two, "snap stop k8s")?;
-        snapd::change(lab, one, "snap stop k8s").map(drop)
+        crate::etcd::wait_for_members(lab, &NODES)
     })
 }
 

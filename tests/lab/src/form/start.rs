@@ -5,6 +5,7 @@ use super::{log_in, log_out};
 use crate::agent;
 use crate::client::Lab;
 use crate::cluster::Node;
+use crate::snap::Setup;
 use crate::{progress, readme, wait};
 use anyhow::{Result, bail, ensure};
 use std::time::Duration;
@@ -24,7 +25,7 @@ const VOTER: Duration = Duration::from_secs(420);
 /// # Errors
 /// When Pacemaker does not take them.
 pub fn first_start(lab: &Lab) -> Result<()> {
-    if lab.snap().witness {
+    if lab.snap().witness || lab.snap().setup != Setup::Cached {
         return first_init(lab);
     }
     progress::step("waiting for the cluster manager", || {

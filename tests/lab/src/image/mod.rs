@@ -2,19 +2,20 @@
 //!
 //! | layer | made of | cost when cold |
 //! |---|---|---|
-//! | kernel | forky's `user-mode-linux`, or trixie's, with the C library that it needs and a host may not have | 10 s |
+//! | kernel | forky's `user-mode-linux`, or trixie's if that does not boot, with the C library that it needs and a host may not have | 10 s |
 //! | preload | `host/preload`, preloaded into the kernel: what it cannot live with on some hosts, or at all | 1 s |
-//! | builder | trixie, or bookworm, with a Go compiler and libdqlite | a minute and a half |
-//! | stand-ins | their sources and the modules of `go.sum`, in a builder of trixie with a newer Go | a minute and a half |
+//! | builder | trixie's libdqlite and a newer Go, only unpacked | 20 s |
+//! | stand-ins | their sources and the modules of `go.sum`, in the builder | a minute and a half |
 //! | etcd | the modules of `guest/etcd/go.sum`, in the same builder | a minute |
 //! | kubernetes | conda-forge's control plane, kubelet and kubectl | half a minute |
 //! | debs | containerd, runc and busybox, or snapd, for the base | seconds |
-//! | real dqlite | `crates/dqlite`'s test program, in the builder of trixie or bookworm | half a minute |
+//! | real dqlite | `crates/dqlite`'s test program, in a tree of trixie or bookworm with Go | two minutes |
 //! | base | trixie, or bookworm, with `guest/packages` | a minute or two |
 //! | system | base, stand-ins, guest files, the project's package, as an ext4 image | seconds |
 
 mod cache;
 mod debs;
+mod kernel;
 mod kubernetes;
 mod system;
 
@@ -27,6 +28,7 @@ use std::process::Command;
 
 pub use cache::{Recipe, entry as cache_entry};
 pub use debs::debs;
+pub use kernel::{Kernel, kernel};
 pub use kubernetes::kubernetes;
 pub use system::{Parts, system};
 
@@ -64,107 +66,12 @@ impl Suite {
 /// Debian of the stand-ins, which bring their libraries.
 const STANDINS_SUITE: &str = "trixie";
 
-/// Debian of the nodes' kernel, whatever that of the nodes is: the first that can be had. Since 6.16 its programs are
-/// no longer traced (`seccomp=`), and start in half the time; a cluster's agents are shell scripts.
-const KERNEL_SUITES: [&str; 2] = ["forky", "trixie"];
+/// Debian testing, whose kernel the nodes have whatever their own suite is.
+const TESTING: &str = "forky";
 
 /// Gives a tree the suite's backports, too, from the mirror that it has already. A package of theirs is taken only where
 /// the suite has none of that name.
 const WITH_BACKPORTS: &str = r#"sed -n 's/^\(deb .*\) main$/\1-backports main/p;T;q' "$1/etc/apt/sources.list" >"$1/etc/apt/sources.list.d/backports.list""#;
-
-/// A kernel tree: `usr/bin/linux.uml` and `usr/lib/uml/modules/VERSION`; and what is preloaded into it.
-#[derive(Debug, Clone)]
-pub struct Kernel {
-    tree: PathBuf,
-    preload: PathBuf,
-}
-
-impl Kernel {
-    /// The program.
-    #[must_use]
-    pub fn program(&self) -> PathBuf {
-        self.tree.join("usr/bin/linux.uml")
-    }
-
-    /// The C library that it was linked with, and the loader beside it.
-    #[must_use]
-    pub fn libraries(&self) -> PathBuf {
-        self.tree.join("usr/lib/x86_64-linux-gnu")
-    }
-
-    /// The library that lets it live with more registers than it knows of, and with a fork that is killed.
-    #[must_use]
-    pub fn preload(&self) -> PathBuf {
-        self.preload.join("preload.so")
-    }
-
-    /// Its configuration, compressed.
-    #[must_use]
-    pub fn options(&self) -> PathBuf {
-        self.tree.join("usr/share/doc/user-mode-linux/config.gz")
-    }
-
-    /// Directory with one directory of modules, named by version.
-    #[must_use]
-    pub fn modules(&self) -> PathBuf {
-        self.tree.join("usr/lib/uml/modules")
-    }
-}
-
-/// The kernel, fetched if it is not cached.
-///
-/// # Errors
-/// When it cannot be fetched.
-pub fn kernel(places: &Places) -> Result<Kernel> {
-    let recipe = Recipe::new("kernel", 3);
-    let path = cache::entry(
-        &places.cache,
-        "kernel",
-        "fetching the kernel of the nodes",
-        recipe,
-        |dir| {
-            let packages = ["user-mode-linux".to_owned(), "libc6".to_owned()];
-            let fetch = |suite| {
-                // What another suite has left there is none of this one's.
-                let _ = fs::remove_dir_all(dir);
-                mmdebstrap(suite, "extract", &packages, None, dir)
-            };
-            let [newest, known] = KERNEL_SUITES;
-            fetch(newest).or_else(|why| {
-                eprintln!(
-                    "the kernel of {newest} is not to be had, and that of {known} is taken: {why:#}"
-                );
-                fetch(known)
-            })
-        },
-    )?;
-    Ok(Kernel {
-        tree: path,
-        preload: preload(places)?,
-    })
-}
-
-/// `tests/lab/host/preload`, compiled for this machine.
-fn preload(places: &Places) -> Result<PathBuf> {
-    let sources = places.repo.join("tests/lab/host/preload");
-    let mut recipe = Recipe::new("preload", 1);
-    recipe.add_tree(&sources)?;
-    cache::entry(
-        &places.cache,
-        "preload",
-        "compiling what is preloaded into the nodes' kernel",
-        recipe,
-        |dir| {
-            let mut command = Command::new("cc");
-            command
-                .args(["-shared", "-fPIC", "-O2", "-Wall", "-Werror", "-o"])
-                .arg(dir.join("preload.so"))
-                .args(["xstate.c", "broken_fork.c"].map(|name| sources.join(name)))
-                .arg("-ldl");
-            host::run_command(&mut command).map(drop)
-        },
-    )
-}
 
 /// The tree of installed packages.
 ///
@@ -172,10 +79,11 @@ fn preload(places: &Places) -> Result<PathBuf> {
 /// When it cannot be made.
 pub fn base(places: &Places, suite: Suite) -> Result<PathBuf> {
     let packages = package_list(&places.guest().join("packages"))?;
+    let what = "installing the packages of the nodes (a minute or two, once)";
     tree(
         places,
-        "base",
-        "installing the packages of the nodes (a minute or two, once)",
+        ("base", "minbase"),
+        what,
         suite.name(),
         &packages,
         None,
@@ -217,12 +125,7 @@ fn go_programs(places: &Places, name: &str, what: &str, vet: bool) -> Result<Pat
         command
             .envs(vet.then_some(("STANDINS_VET", "1")))
             .arg(&script)
-            .arg(builder(
-                places,
-                STANDINS_SUITE,
-                &packages,
-                Some(WITH_BACKPORTS),
-            )?)
+            .arg(builder(places, &packages)?)
             .arg(dir)
             .arg(&sources)
             .env("STANDINS_GOCACHE", go_cache(places, "go-build")?)
@@ -251,30 +154,35 @@ pub fn real_dqlite(places: &Places, suite: &str) -> Result<PathBuf> {
         &format!("compiling a program with the dqlite of {suite}"),
         recipe,
         |dir| {
+            let what = format!("installing a Go compiler of {suite} (a minute or two, once)");
+            let builder = tree(
+                places,
+                ("builder", "minbase"),
+                &what,
+                suite,
+                &packages,
+                None,
+            )?;
             let mut command = Command::new(sources.join("build"));
             command
                 .arg(dir)
-                .arg(builder(places, suite, &packages, None)?)
+                .arg(builder)
                 .env("MAKE_GOCACHE", go_cache(places, "go-build")?);
             host::run_long(&command).map(drop)
         },
     )
 }
 
-/// The tree to compile in.
-fn builder(
-    places: &Places,
-    suite: &str,
-    packages: &[String],
-    setup: Option<&str>,
-) -> Result<PathBuf> {
+/// The tree to compile the nodes' programs in. Its packages are unpacked and not set up, so it has `gcc` but no `cc`.
+fn builder(places: &Places, packages: &[String]) -> Result<PathBuf> {
+    let (kind, what) = (("builder", "extract"), "unpacking a Go compiler");
     tree(
         places,
-        "builder",
-        &format!("installing a Go compiler of {suite} (a minute or two, once)"),
-        suite,
+        kind,
+        what,
+        STANDINS_SUITE,
         packages,
-        setup,
+        Some(WITH_BACKPORTS),
     )
 }
 
@@ -287,7 +195,7 @@ fn go_cache(places: &Places, name: &str) -> Result<PathBuf> {
 
 fn tree(
     places: &Places,
-    kind: &str,
+    (kind, variant): (&str, &str),
     what: &str,
     suite: &str,
     packages: &[String],
@@ -300,7 +208,7 @@ fn tree(
         recipe.add(setup.as_bytes());
     }
     let path = cache::entry(&places.cache, kind, what, recipe, |dir| {
-        mmdebstrap(suite, "minbase", packages, setup, &dir.join("tree"))
+        mmdebstrap(suite, variant, packages, setup, &dir.join("tree"))
     })?;
     Ok(path.join("tree"))
 }
@@ -334,7 +242,7 @@ fn mmdebstrap(
         .arg("--keyring=/usr/share/keyrings/debian-archive-keyring.gpg")
         .arg("--aptopt=Acquire::Retries \"3\"")
         .arg("--aptopt=APT::Install-Recommends \"false\"");
-    if suite == KERNEL_SUITES[0] {
+    if suite == TESTING {
         // Lists of a testing suite expire after a week, and a mirror may stand still. They are signed all the same.
         command.arg("--aptopt=Acquire::Check-Valid-Until \"false\"");
     }

@@ -374,7 +374,8 @@ const NEED_WITNESS: [&str; 13] = [
 ];
 
 /// The other scenarios that run in a lab with a witness.
-const ALSO_WITH_WITNESS: [&str; 13] = [
+const ALSO_WITH_WITNESS: [&str; 14] = [
+    power_cut::SCENARIO.name,
     witness_unconfirmed::RESYNCED.name,
     first_start::SCENARIO.name,
     move_back::SCENARIO.name,

@@ -5,7 +5,7 @@ use super::{SETTLE, Scenario, Stage, runbook};
 use crate::client::Lab;
 use crate::cluster::{NODES, Node};
 use crate::wait::{self, Seen};
-use crate::{form, readme, snapd, up, witness};
+use crate::{form, readme};
 use anyhow::Result;
 
 pub const SCENARIO: Scenario = Scenario {
@@ -20,20 +20,10 @@ fn run(stage: &mut Stage) -> Result<()> {
     }
     stage.acks.clear();
     // For a volume of the default size, and a copy of it.
-    stage.plan.room = form::Room::around(4096);
+    stage.plan.room = form::Room::around(readme::VOLUME);
     empty_disks(stage, &NODES)?;
     let lab = &stage.lab;
-    up::boot(lab, &NODES)?;
-    form::kubernetes(lab)?;
-    for node in NODES {
-        snapd::change(lab, node, &format!("snap start {}", lab.datastore().snap()))?;
-    }
-    witness::install(lab, &stage.plan)?;
-    lab.write(
-        Node::One,
-        witness::TOML,
-        readme::configuration()?.as_bytes(),
-    )?;
+    form::new_machines::boot_and_configure(lab, &stage.plan, &readme::configuration()?)?;
     form::first_init(lab)?;
 
     let shown = readme::healthy_status()?;

@@ -1,0 +1,155 @@
+//! The nodes' kernel: User Mode Linux, from the newest Debian whose kernel boots on this machine.
+
+use super::{Recipe, TESTING, cache, mmdebstrap};
+use crate::host;
+use crate::places::Places;
+use anyhow::{Context, Result, ensure};
+use std::fs;
+use std::path::{Path, PathBuf};
+use std::process::Command;
+
+/// Debian of the kernel if that of testing fails. Since 6.16 a kernel's programs are no longer traced (`seccomp=`), and
+/// start in half the time; a cluster's agents are shell scripts.
+const STABLE: &str = "trixie";
+
+/// Seconds for a trial boot, which takes one.
+const TRIAL_LIMIT: &str = "120";
+
+/// A kernel tree: `usr/bin/linux.uml` and `usr/lib/uml/modules/VERSION`; and what is preloaded into it.
+#[derive(Debug, Clone)]
+pub struct Kernel {
+    tree: PathBuf,
+    preload: PathBuf,
+}
+
+impl Kernel {
+    /// The program.
+    #[must_use]
+    pub fn program(&self) -> PathBuf {
+        self.tree.join("usr/bin/linux.uml")
+    }
+
+    /// The C library that it was linked with, and the loader beside it.
+    #[must_use]
+    pub fn libraries(&self) -> PathBuf {
+        self.tree.join("usr/lib/x86_64-linux-gnu")
+    }
+
+    /// The library that lets it live with more registers than it knows of, and with a fork that is killed.
+    #[must_use]
+    pub fn preload(&self) -> PathBuf {
+        self.preload.join("preload.so")
+    }
+
+    /// Its configuration, compressed.
+    #[must_use]
+    pub fn options(&self) -> PathBuf {
+        self.tree.join("usr/share/doc/user-mode-linux/config.gz")
+    }
+
+    /// Directory with one directory of modules, named by version.
+    #[must_use]
+    pub fn modules(&self) -> PathBuf {
+        self.tree.join("usr/lib/uml/modules")
+    }
+}
+
+/// The kernel, fetched and tried if it is not cached.
+pub fn kernel(places: &Places) -> Result<Kernel> {
+    let preload = preload(places)?;
+    let at = |tree: &Path| Kernel {
+        tree: tree.to_owned(),
+        preload: preload.clone(),
+    };
+    let what = "fetching the kernel of the nodes";
+    let recipe = Recipe::new("kernel", 4);
+    let tree = cache::entry(&places.cache, "kernel", what, recipe, |dir| {
+        let packages = ["user-mode-linux", "libc6", "busybox-static"].map(str::to_owned);
+        choose_suite(|suite| {
+            // What another suite has left there is none of this one's.
+            let _ = fs::remove_dir_all(dir);
+            mmdebstrap(suite, "extract", &packages, None, dir)?;
+            boot_once(&at(dir))
+        })
+    })?;
+    Ok(at(&tree))
+}
+
+/// Takes the kernel of testing, or says why not and takes the stable one.
+fn choose_suite(mut take: impl FnMut(&str) -> Result<()>) -> Result<()> {
+    take(TESTING).or_else(|why| {
+        eprintln!("the kernel of Debian {TESTING} is of no use here, so the slower one of {STABLE} is taken: {why:#}");
+        take(STABLE).context("no kernel for the nodes works on this machine; `make quick` needs none")
+    })
+}
+
+/// Boots the kernel as a node's is started, on its own tree, and has a shell start a program.
+fn boot_once(kernel: &Kernel) -> Result<()> {
+    let mut command = Command::new("timeout");
+    command
+        .args(["--signal=KILL", TRIAL_LIMIT])
+        .arg(host::own_path())
+        .args(["internal-keeper", "0"])
+        .args([kernel.libraries(), kernel.preload(), kernel.program()])
+        .args([
+            "uml_dir=/dev/shm/",
+            "con=null",
+            "con0=null,fd:1",
+            "ssl=null",
+        ])
+        .args(["seccomp=auto", "mem=128M", "quiet", "rootfstype=hostfs"])
+        .arg(format!("hostfs={}", kernel.tree.display()))
+        .args(["init=/usr/bin/busybox", "--", "sh", "-c"])
+        .arg("\"echo booted-$(/usr/bin/busybox expr 1 + 1); /usr/bin/busybox poweroff -f\"");
+    let console = host::run_command(&mut command).context("it does not boot")?;
+    ensure!(
+        console.contains("booted-2"),
+        "it starts no program:\n{console}"
+    );
+    Ok(())
+}
+
+/// `tests/lab/host/preload`, compiled for this machine.
+fn preload(places: &Places) -> Result<PathBuf> {
+    let sources = places.repo.join("tests/lab/host/preload");
+    let mut recipe = Recipe::new("preload", 1);
+    recipe.add_tree(&sources)?;
+    cache::entry(
+        &places.cache,
+        "preload",
+        "compiling what is preloaded into the nodes' kernel",
+        recipe,
+        |dir| {
+            let mut command = Command::new("cc");
+            command
+                .args(["-shared", "-fPIC", "-O2", "-Wall", "-Werror", "-o"])
+                .arg(dir.join("preload.so"))
+                .args(["xstate.c", "broken_fork.c"].map(|name| sources.join(name)))
+                .arg("-ldl");
+            host::run_command(&mut command).map(drop)
+        },
+    )
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_stable_kernel_is_taken_only_if_that_of_testing_fails() {
+        for (working, tried, works) in [
+            (&[TESTING, STABLE][..], &[TESTING][..], true),
+            (&[STABLE], &[TESTING, STABLE], true),
+            (&[], &[TESTING, STABLE], false),
+        ] {
+            let mut taken = Vec::new();
+            let chosen = choose_suite(|suite| {
+                taken.push(suite.to_owned());
+                ensure!(working.contains(&suite), "it does not boot");
+                Ok(())
+            });
+            assert_eq!(taken, tried);
+            assert_eq!(chosen.is_ok(), works);
+        }
+    }
+}
