@@ -1,4 +1,4 @@
-# `make help` lists the targets. What `make test` does, step by step, is in tests/run.
+# `make help` lists the targets. What `make test` does, step by step, is in tests/steps.
 
 SHELL := /bin/bash
 .SHELLFLAGS := -euo pipefail -c
@@ -46,6 +46,7 @@ build: ## the three programs, optimised
 
 .PHONY: demo
 demo: ## a failover of two real nodes from one TOML file, until the application is back (DATASTORE=etcd|k8s-dqlite|microk8s)
+	@tests/check-machine demo $$PPID
 	tests/install-deps demo
 	$(DEMO_BUILD) --bin two-node-ha-lab
 	$(call side_by_side,demo-programs demo-images)
@@ -56,24 +57,20 @@ demo: ## a failover of two real nodes from one TOML file, until the application 
 demo-programs:
 	$(DEMO_BUILD)
 demo-images:
-	$(TARGET)/demo/two-node-ha-lab images $(or $(strip $(LAB_SNAP)),--datastore etcd --api-server real)
-
-.PHONY: deb-and-images test-images
-deb-and-images:
-	$(call side_by_side,deb test-images)
-test-images:
-	tests/run-lab images --datastore etcd --api-server real --snapd real --vet
-	tests/run-lab images --suite bookworm
-	tests/run-lab dqlite trixie
-	tests/run-lab dqlite bookworm
+	$(TARGET)/demo/two-node-ha-lab images $(or $(strip $(LAB_SNAP)),--datastore etcd $(if $(shell type -P micromamba mamba conda),--storage))
 
 .PHONY: test
 test: ## everything that CI runs (STEPS="format clippy" for some of it)
 	tests/run $(STEPS)
 
+.PHONY: test-all
+test-all: ## that and the rest: every cut and pause, the optimised package, more labs; goes on where it was interrupted
+	tests/run --tier test-all
+
 .PHONY: quick
 quick: ## for a contributor: lint and the quicker tests, without root and without the lab
-	tests/run format clippy quick
+	pkg-config --exists libudev || tests/install-deps build
+	tests/run --tier quick
 
 .PHONY: model
 model: ## two nodes explored together, with three faults each time (some minutes, some gigabytes)

@@ -11,7 +11,7 @@ installer() {
 check "without the programs it installs nothing" fails installer
 cp "$scratch/output" "$scratch/said"
 check "and says which to name" grep -q 'two-node-ha-generator two-node-ha-hook' "$scratch/said"
-cp "${CARGO_TARGET_DIR:-target}"/release/two-node-ha{,-generator,-hook} "$root/cargo-bin/"
+cp "$release"/two-node-ha{,-generator,-hook} "$root/cargo-bin/"
 
 files >"$scratch/before"
 calls >/dev/null

@@ -16,7 +16,7 @@ files() {
     listing | grep -v '^[^ ]* d ' || true
 }
 files >"$scratch/before"
-check "make install installs" make --no-print-directory install DESTDIR="$root"
+check "make install installs" make --no-print-directory install DESTDIR="$root" RELEASE="$release"
 touch "$root/agent.runs"
 check "make uninstall is refused beneath a running agent" fails uninstall
 check "the program is still there" inside two-node-ha --version

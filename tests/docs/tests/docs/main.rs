@@ -1,5 +1,5 @@
 //! Tests that compare the documents and the scripts with the code.
-#![allow(clippy::expect_used)] // A test that panics has failed.
+#![allow(clippy::expect_used, clippy::unwrap_used)] // A test that panics has failed.
 
 mod advice;
 mod architecture;
@@ -7,6 +7,8 @@ mod circles;
 mod conditions;
 mod configuration;
 mod contracts;
+mod layout;
+mod machine;
 mod monitoring;
 mod papers;
 mod runbook;
