@@ -92,3 +92,16 @@ fn missing_packages_are_named_before_anything_is_installed() {
         "{unmet}"
     );
 }
+
+#[test]
+fn conda_is_missed_only_if_none_of_its_installers_is_there() {
+    let is_missed = |script| {
+        let unmet = String::from_utf8(check("test", &[], script).stdout).unwrap();
+        unmet.lines().any(|line| line.starts_with("conda\t"))
+    };
+    assert!(!is_missed(""));
+    // The machine's own programs, without any installer.
+    let without = "mkdir bin; ln -s /usr/bin/* bin
+        rm -f micromamba bin/micromamba bin/mamba bin/conda; PATH=$PWD:$PWD/bin";
+    assert!(is_missed(without));
+}

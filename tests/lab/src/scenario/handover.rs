@@ -1,14 +1,14 @@
 //! Somebody kills the voter's k8s-dqlite with a plain `kill`: on SIGTERM it hands its role over to the
 //! spare, which acknowledges writes on its own disk from then on.
 
-use super::{COMMAND, SETTLE, Scenario, Stage, link, return_as_spare, service};
+use super::{COMMAND, SETTLE, Scenario, Stage, link, ports, return_as_spare, service};
 use crate::agent;
 use crate::client::Lab;
 use crate::cluster::Node;
 use crate::demo::writer::Writer;
 use crate::progress;
 use crate::wait::{self, Seen};
-use anyhow::{Result, ensure};
+use anyhow::{Context as _, Result, ensure};
 use std::time::{Duration, SystemTime};
 
 pub const SCENARIO: Scenario = Scenario {
@@ -39,9 +39,10 @@ fn noticed(stage: &mut Stage) -> Result<()> {
         std::thread::sleep(Duration::from_secs(span.into()));
         Ok(())
     })?;
+    let port = ports::ports(lab.datastore()).last().context("no port")?;
     wait::until("raft's voter to be on the volume again", SETTLE, || {
         let voters = service::voters(lab, voter, "/mnt/drbd0/k8s-dqlite");
-        let own = format!("{}:9000", voter.address());
+        let own = format!("{}:{port}", voter.address());
         Ok(match voters {
             Ok(voters) if voters == [own] => Seen::Ready(()),
             Ok(voters) => Seen::NotYet(format!("the voters are {}", voters.join(", "))),

@@ -10,8 +10,8 @@ use anyhow::{Result, ensure};
 /// The mark of the agent's rules in `ip rule show`.
 const MARK: &str = "proto 147";
 
-/// The ports of the dqlite databases.
-const fn ports(datastore: Datastore) -> &'static [u16] {
+/// The ports of the dqlite databases; that of k8s-dqlite is the last.
+pub const fn ports(datastore: Datastore) -> &'static [u16] {
     match datastore {
         Datastore::Etcd => &[6400],
         Datastore::K8sDqlite => &[6400, 9000],
