@@ -413,7 +413,9 @@ fn serving(lab: &Lab) -> Result<()> {
 }
 
 fn command_demo(places: &Places, mut args: UpArgs) -> Result<i32> {
-    args.token.get_or_insert(form::Token::Product);
+    if *args.setup.get_or_insert(Setup::New) != Setup::Readme {
+        args.token.get_or_insert(form::Token::Product);
+    }
     if args.datastore == Datastore::Etcd && args.api_server.is_none() {
         match image::kubernetes(places) {
             Ok(_) => args.storage = true,
@@ -424,7 +426,6 @@ fn command_demo(places: &Places, mut args: UpArgs) -> Result<i32> {
             )?,
         }
     }
-    args.setup.get_or_insert(Setup::New);
     let lab = up::bring(places, &plan(places, &args)?)?;
     serving(&lab)?;
     let code = demo::fail_over(&lab).and_then(|outcome| demo::report(&lab, &outcome));

@@ -55,8 +55,13 @@ fn a_stand_in_for_kubernetes_is_a_skip() {
 }
 
 #[test]
-fn the_readmes_configuration_takes_no_other_volume() {
+fn the_readmes_configuration_takes_no_other_volume_or_token() {
     two_node_ha_sample::skip_without!(ROOT);
-    let (passed, said) = run("smoke --list --setup readme --volume 500", false);
-    assert!(!passed && said.contains("leave --volume out"), "{said}");
+    for option in ["--volume 500", "--token lab"] {
+        let (passed, said) = run(&format!("smoke --list --setup readme {option}"), false);
+        assert!(
+            !passed && said.contains("leave --volume and --token out"),
+            "{said}"
+        );
+    }
 }

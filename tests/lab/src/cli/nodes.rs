@@ -98,8 +98,8 @@ pub fn snap(places: &Places, args: &UpArgs) -> Result<Snap> {
     }
     let setup = args.setup.unwrap_or_default();
     ensure!(
-        setup != Setup::Readme || args.volume.is_none(),
-        "--setup readme takes the README's configuration as it stands: leave --volume out"
+        setup != Setup::Readme || (args.volume.is_none() && args.token.is_none()),
+        "--setup readme takes the README's configuration as it stands: leave --volume and --token out"
     );
     Ok(Snap {
         setup,

@@ -45,7 +45,11 @@ fn run(stage: &mut Stage) -> Result<()> {
             id: "cannot-fence",
             why: &format!("it cannot fence {voter}"),
             cause: fencing::BREAK,
-            cure: &format!("{}; crm_resource --cleanup -r fence_{voter}", fencing::MEND),
+            cure: &format!(
+                "{}; {}",
+                fencing::MEND,
+                super::clean_up(&format!("-r fence_{voter}"))
+            ),
         },
         Fault {
             id: "older-etcd",

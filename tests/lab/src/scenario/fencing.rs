@@ -42,10 +42,10 @@ fn mend(lab: &Lab, voter: Node) -> Result<()> {
         lab.sh(node, MEND, COMMAND)?;
         // Clear the device's failures, so that Pacemaker uses it again.
         let device = format!("fence_{node}");
-        lab.run(
+        lab.sh(
             voter,
-            &["crm_resource", "--cleanup", "--resource", &device],
-            COMMAND,
+            &super::clean_up(&format!("--resource {device}")),
+            super::SETTLE,
         )?;
     }
     Ok(())

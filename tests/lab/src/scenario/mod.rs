@@ -487,8 +487,14 @@ fn whole_again(lab: &Lab, voter: Node, before: &Status, fencings: usize) -> Resu
 
 /// Pacemaker remembers no failure of the scenarios before: the screens of this one would tell of them.
 fn failures_forgotten(lab: &Lab) -> Result<()> {
-    let forget = "crm_resource --cleanup && stonith_admin --cleanup --history '*'";
-    lab.sh(NODES[0], forget, COMMAND).map(drop)
+    let forget = format!("{} && stonith_admin --cleanup --history '*'", clean_up(""));
+    lab.sh(NODES[0], &forget, SETTLE).map(drop)
+}
+
+/// A script for `crm_resource --cleanup`, which first lets Pacemaker finish what it is doing. A cleanup beside the start of
+/// a fence device can end Pacemaker 3.0's controller, and the node then has no score for DRBD's promotion.
+fn clean_up(options: &str) -> String {
+    format!("crm_resource --wait --timeout=30s || true; crm_resource --cleanup {options}")
 }
 
 /// Runs it on the stage, raised or settled before as it needs.

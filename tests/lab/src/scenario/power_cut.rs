@@ -13,12 +13,13 @@ pub const SCENARIO: Scenario = Scenario {
 fn run(stage: &mut Stage) -> Result<()> {
     let before = agent::status(&stage.lab, agent::voter(&stage.lab, SETTLE)?)?.epoch;
     let outcome = demo::fail_over(&stage.lab)?;
-    demo::report(&stage.lab, &outcome)?;
+    let verdict = demo::report(&stage.lab, &outcome)?;
     ensure!(
         outcome.lost.is_empty(),
         "{} acknowledged writes are lost",
         outcome.lost.len()
     );
+    ensure!(verdict == 0, "too few writes were acknowledged");
     ensure!(outcome.in_flight > 0, "no write was under way at the cut");
     let fenced = stage
         .lab
