@@ -79,7 +79,7 @@ pub fn on_deadline(call: &Arc<Call>, allowed: Duration) -> ! {
         answer_fallback(call, &answer);
     }
     // The answer was decided in time, but the event file or an alert still delays it.
-    thread::sleep(grace(call));
+    thread::sleep(GRACE);
     call.end();
 }
 
@@ -111,16 +111,9 @@ fn write_event_within_grace(call: &Arc<Call>, event: Event) {
         let _ = done.send(());
     });
     if started.is_ok() {
-        let _ = kept.recv_timeout(grace(call));
-    }
-}
-
-/// Longer under test: the tests check the event file, and parallel tests slow the disk down.
-fn grace(call: &Call) -> Duration {
-    if call.root.is_real() {
-        GRACE
-    } else {
-        GRACE * 60
+        // Wait longer under test: the tests check the event file, and parallel tests slow the disk down.
+        let tested = !call.root.is_real();
+        let _ = kept.recv_timeout(if tested { GRACE * 60 } else { GRACE });
     }
 }
 

@@ -481,7 +481,7 @@ fn a_confirmation_reports_what_is_missing_and_retries_until_its_deadline() {
         ..Told::default()
     };
     let mut said = Vec::new();
-    let within = Duration::from_millis(700);
+    let (began, within) = (Instant::now(), Duration::from_millis(700));
     let error = confirm(
         &told,
         Distribution::K8S_DQLITE,
@@ -492,7 +492,23 @@ fn a_confirmation_reports_what_is_missing_and_retries_until_its_deadline() {
         },
     )
     .unwrap_err();
-    assert!(told.reads.get() >= 3);
+    assert!(began.elapsed() >= within);
+    assert_eq!(told.reads.take() as usize, said.len() + 1);
+    // How many tries fit into a deadline depends on the machine, so these are ended by their number.
+    let interrupt = Interrupt::default();
+    let mut count = |text: &str| {
+        said.push(text.to_owned());
+        interrupt.set(told.reads.get() == 2);
+    };
+    confirm(
+        &told,
+        Distribution::K8S_DQLITE,
+        LONG,
+        &interrupt,
+        &mut count,
+    )
+    .unwrap_err();
+    assert_eq!(told.reads.get(), 3);
     let sentence = "waiting for the voter: the datastore does not answer a read: \
                     connection refused";
     assert!(said.iter().all(|text| text == sentence), "{said:?}");

@@ -9,7 +9,10 @@ const MIB: usize = 1 << 20;
 
 /// Runs a test in its own thread, because the mount namespace belongs to the thread.
 fn apart(test: impl FnOnce() + Send + 'static) {
-    std::thread::spawn(test).join().unwrap();
+    // A skip is reported under the name of its thread.
+    let name = std::thread::current().name().unwrap_or_default().to_owned();
+    let thread = std::thread::Builder::new().name(name).spawn(test);
+    thread.unwrap().join().unwrap();
 }
 
 fn a_reflink_is_whole_and_stays_when_the_backing_file_changes(kind: &'static str) {

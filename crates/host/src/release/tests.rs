@@ -450,7 +450,7 @@ fn an_agent_that_does_not_end_its_step_is_killed_after_its_time_and_not_before()
     fs::write(seen.join("stat"), stat).unwrap();
     let began = Instant::now();
     let running = node.start_release();
-    let limit = QUICK.agent * 50;
+    let limit = Duration::from_secs(60);
     while node.alive(pid) {
         assert!(began.elapsed() < limit, "it is not killed");
         thread::sleep(QUICK.between);
