@@ -180,6 +180,10 @@ fn test_all_goes_on_after_what_has_passed_whole_on_the_same_sources() {
     );
     project.write("target/unmet", "");
     project.write("target/mended", "");
+    // A step that has passed alone does not count.
+    project
+        .run(&["tests/run", "last"], false)
+        .expect(true, "last", &[]);
     all().expect(
         true,
         "boot first fragile last",
@@ -188,6 +192,22 @@ fn test_all_goes_on_after_what_has_passed_whole_on_the_same_sources() {
     for (file, text) in [("new", "1"), ("new", "2"), (".gitignore", "target\n")] {
         project.write(file, text);
         all().expect(true, "boot first fragile last second", &[]);
+    }
+}
+
+#[test]
+fn a_step_during_which_the_sources_have_changed_is_repeated() {
+    let project = Project::new();
+    project.write("tests/steps", &STEPS.replace("note last", "touch edited"));
+    project.write("target/mended", "");
+    for _ in 0..2 {
+        let run = project.run(&["tests/run", "--tier", "test-all"], false);
+        assert!(
+            run.passed && run.said.contains("=== last: touch edited"),
+            "{}",
+            run.said
+        );
+        fs::remove_file(project.0.path().join("edited")).unwrap();
     }
 }
 
