@@ -65,7 +65,7 @@ fn after_any_other_configuration_of_any_version_there_is_what_is_wanted_and_noth
         .map(|(name, config)| (name.clone(), render(config, &["pacemaker"])))
         .collect();
     let wanted = before.clone();
-    let released = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/render/released");
+    let released = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/program/render/released");
     for entry in fs::read_dir(released).unwrap() {
         let path = entry.unwrap().path();
         let name = path.file_stem().unwrap().to_string_lossy().into_owned();

@@ -22,7 +22,7 @@ const COMPONENTS: [(&str, &[&str]); 8] = [
 
 #[test]
 fn every_component_gets_what_was_agreed() {
-    let dir = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/render/cases");
+    let dir = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/program/render/cases");
     let mut wrong = Vec::new();
     for (name, config) in super::cases() {
         for (component, args) in COMPONENTS {

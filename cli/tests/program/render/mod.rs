@@ -25,7 +25,7 @@ fn cases() -> Vec<(String, PathBuf)> {
         "example".to_owned(),
         root.join("../two-node-ha.toml.example"),
     )];
-    for entry in std::fs::read_dir(root.join("tests/render/cases")).unwrap() {
+    for entry in std::fs::read_dir(root.join("tests/program/render/cases")).unwrap() {
         let path = entry.unwrap().path();
         if path.extension().is_some_and(|e| e == "toml") {
             let name = path.file_stem().unwrap().to_str().unwrap().to_owned();
