@@ -3,7 +3,7 @@
 use std::fs;
 use std::path::{Path, PathBuf};
 
-use two_node_ha_docs::{read, repository, sources};
+use two_node_ha_docs::{read, repository};
 
 fn list(directory: &Path) -> Vec<PathBuf> {
     let entries = fs::read_dir(directory).into_iter().flatten();
@@ -57,6 +57,17 @@ fn expect_all_declared(root: &Path) {
     }
 }
 
+/// Every Rust file at or below this path.
+fn find_rust_files(path: &Path) -> Vec<PathBuf> {
+    if path.extension().is_some_and(|end| end == "rs") {
+        return vec![path.to_owned()];
+    }
+    let below = list(path)
+        .into_iter()
+        .filter(|path| !path.ends_with("target"));
+    below.flat_map(|path| find_rust_files(&path)).collect()
+}
+
 #[test]
 fn each_crate_has_one_test_program_with_all_of_its_files() {
     let programs = find_programs();
@@ -74,8 +85,20 @@ fn each_crate_has_one_test_program_with_all_of_its_files() {
 
 #[test]
 fn no_test_prints_a_skip_which_cargo_would_hide() {
-    for (path, text) in sources() {
-        let text = text.to_lowercase().replace("(\n", "(");
+    let folders = [
+        "agent",
+        "cli",
+        "crates",
+        "generator",
+        "hooks",
+        "packaging",
+        "tests/lab",
+    ];
+    let files = folders.map(|folder| find_rust_files(&repository().join(folder)));
+    assert!(files.iter().all(|found| !found.is_empty()));
+    for path in files.concat() {
+        let text = fs::read_to_string(&path).unwrap().to_lowercase();
+        let text = text.lines().map(str::trim).collect::<String>();
         for words in ["println!(\"skip", "println!(\"not tried"] {
             assert!(
                 !text.contains(words),
