@@ -9,6 +9,7 @@ mod configuration;
 pub(crate) mod confirmation;
 mod corosync;
 #[cfg(test)]
+#[path = "../../tests/crash/mod.rs"]
 mod crash;
 mod datastore_monitor;
 pub(crate) mod disk;

@@ -33,6 +33,7 @@ pub mod timeline;
 pub mod verify;
 
 #[cfg(test)]
+#[path = "../../tests/explore/mod.rs"]
 mod explore;
 mod joining;
 mod pair;

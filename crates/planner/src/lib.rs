@@ -19,6 +19,7 @@ mod step;
 #[cfg(test)]
 mod tests;
 #[cfg(test)]
+#[path = "../tests/two_nodes/mod.rs"]
 mod two_nodes;
 pub mod workloads;
 #[cfg(any(test, feature = "world"))]
