@@ -8,6 +8,6 @@ mod act;
 pub mod daemon;
 pub mod forwarder;
 pub mod gate;
-pub mod observe;
+mod observe;
 mod storage;
 mod workloads;

@@ -14,6 +14,7 @@
 
 use std::time::Duration;
 
+use two_node_ha_host::live;
 use two_node_ha_command::{Call, Runner, succeed};
 use two_node_ha_config::Config;
 use two_node_ha_disk as disk;
@@ -22,7 +23,7 @@ use two_node_ha_pacemaker::lock;
 use two_node_ha_planner::observation::{Drbd, Known, Role, Suspended};
 
 use super::{Actor, Error, Outcome};
-use crate::observe::live;
+use crate::observe::node;
 
 /// Timeout for the handlers' lock. It is short because the planner retries the step if a handler is running.
 const LOCK: Duration = Duration::from_millis(500);
@@ -116,8 +117,8 @@ fn require_own_disconnect(paths: &Paths, drbd: &Drbd) -> Result<(), Error> {
             drbd.summary
         )));
     }
-    let resolving = matches!(live::resolution(paths), Known::Present(_));
-    if resolving || live::split_brain_reported(paths) {
+    let resolving = matches!(node::resolution(paths), Known::Present(_));
+    if resolving || node::split_brain_reported(paths) {
         return Err(Error::guard("both nodes have written to their copies"));
     }
     Ok(())

@@ -2,12 +2,12 @@
 
 use std::time::Duration;
 
+use two_node_ha_host::live;
 use two_node_ha_command::{Call, succeed};
 use two_node_ha_planner::observation::PeerNode;
 use two_node_ha_protocol::peer::{Request, Response, VERSION};
 
 use super::{Actor, Error, Outcome, Progress};
-use crate::observe::live;
 
 /// Timeout of the last request to the peer's agent before fencing.
 const LAST_ANSWER: Duration = Duration::from_secs(10);

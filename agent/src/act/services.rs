@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use two_node_ha_host::live;
 use two_node_ha_command::Interrupt;
 use two_node_ha_datastore::effect::Pin;
 use two_node_ha_datastore::engine;
@@ -16,7 +17,7 @@ use two_node_ha_planner::observation::{Contents, Known, LinkTarget, Role};
 use super::{Actor, Error, Outcome, Progress};
 use crate::forwarder::control::{self, Mode};
 use crate::forwarder::socket;
-use crate::observe::live;
+use crate::observe::node;
 
 /// How long a service may take to stop. After the snap's own limit of 30 s systemd kills it.
 pub(super) const STOP: Duration = Duration::from_secs(60);
@@ -225,7 +226,7 @@ impl Actor {
                 database == config.k8s.datastore() && config.k8s.distribution.manager.is_some()
             }
             LinkTarget::Directory => {
-                let found = live::directories(paths, config, database, false);
+                let found = node::directories(paths, config, database, false);
                 found.original == Contents::NoMember
             }
             LinkTarget::ToVolume | LinkTarget::ToSpare | LinkTarget::Elsewhere(_) => false,
@@ -298,7 +299,7 @@ impl Actor {
         let mut units = gated_units(&self.config);
         units.extend(datastore_units(&self.config));
         let states = self.systemd.states(&units)?;
-        let down = live::down(&self.config, &states);
+        let down = node::down(&self.config, &states);
         let manager = self.config.k8s.distribution.manager.as_ref();
         if let Some(manager) = manager.filter(|store| down.contains(store.service)) {
             engine(manager.database).prepare_start(self.context());
@@ -356,7 +357,7 @@ impl Actor {
     /// start (`crate::gate`). The returned `Pin` also keeps the volume mounted until the datastore has started. Nothing
     /// waits for k8sd's start, so k8sd relies on the gate alone.
     fn require_startable(&self, database: Database) -> Result<Option<Pin>, Error> {
-        let found = live::directories(&self.paths, &self.config, database, true);
+        let found = node::directories(&self.paths, &self.config, database, true);
         let (holds, pin) = match &found.leads {
             LinkTarget::ToVolume => {
                 let pin = self.context().pin_volume()?;

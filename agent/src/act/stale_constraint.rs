@@ -3,13 +3,13 @@
 use std::path::Path;
 use std::time::Duration;
 
+use two_node_ha_host::live;
 use two_node_ha_command::{Runner, describe_error};
 use two_node_ha_config::Config;
 use two_node_ha_pacemaker::fence::{self, ChangeError};
 use two_node_ha_pacemaker::{lock, query};
 
 use super::{Actor, Error, Outcome};
-use crate::observe::live;
 
 /// How long to wait for a running fence handler.
 const LOCK: Duration = Duration::from_secs(5);

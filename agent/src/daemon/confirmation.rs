@@ -3,6 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use two_node_ha_host::live;
 use two_node_ha_command::{Runner, System, describe_error};
 use two_node_ha_config::{Config, FencingMode};
 use two_node_ha_copies::unconfirmed::Unconfirmed;
@@ -17,7 +18,6 @@ use two_node_ha_planner::split_brain::side::{Disk, Link};
 use two_node_ha_protocol::peer::{Request, Response, VERSION};
 
 use super::on_new_file;
-use crate::observe::live;
 
 /// The pause between two tries. Nobody can take over meanwhile.
 const AGAIN: Duration = Duration::from_secs(1);

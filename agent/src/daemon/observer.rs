@@ -3,6 +3,7 @@
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Instant;
 
+use two_node_ha_host::live;
 use two_node_ha_datastore::logs::LogReader;
 use two_node_ha_drbd::query::CachedQuery;
 use two_node_ha_host::{links, mounts};
@@ -15,7 +16,7 @@ use two_node_ha_planner::record::Trust;
 use super::shared::Shared;
 use crate::act::Actor;
 use crate::observe::volume::{self, VolumeReader};
-use crate::observe::{live, units};
+use crate::observe::{node, units};
 
 /// Observes this node. Keeps what the next observation can reuse.
 #[derive(Debug, Default)]
@@ -64,10 +65,10 @@ impl Observer {
             volume.read(drbd.suspended.is_some(), volume::PATIENCE, move || {
                 // One read at a time. A poisoned lock is safe to use, because the reader holds only plain values.
                 let mut log_reader = log_reader.lock().unwrap_or_else(PoisonError::into_inner);
-                live::volume(&paths, &config, &mut log_reader)
+                node::volume(&paths, &config, &mut log_reader)
             })
         };
-        let databases = live::databases(paths, config, &on_volume, log_reader);
+        let databases = node::databases(paths, config, &on_volume, log_reader);
         if token && databases.values().any(|d| d.leads == LinkTarget::Nowhere) {
             // `k8s remove-node` may have changed the directories meanwhile. It has snapd stop services that do not count
             // as down.
@@ -81,7 +82,7 @@ impl Observer {
         let spare_epoch = spare_epoch.filter(|_| spare_runs && drbd.connected);
         Observed {
             standing: shared.standing.observe(spare_epoch),
-            mount_point: live::mount_point(paths, config, &mount),
+            mount_point: node::mount_point(paths, config, &mount),
             request,
             hold,
             failover_unit: systemd.failover,
@@ -97,8 +98,8 @@ impl Observer {
             down: systemd.down,
             snap: systemd.snap,
             token,
-            resolution: live::resolution(paths),
-            split_brain_reported: !drbd.connected && live::split_brain_reported(paths),
+            resolution: node::resolution(paths),
+            split_brain_reported: !drbd.connected && node::split_brain_reported(paths),
             drbd,
             mount,
         }

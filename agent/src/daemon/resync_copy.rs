@@ -3,6 +3,7 @@
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use two_node_ha_host::live;
 use two_node_ha_command::{Call, Runner, System, succeed};
 use two_node_ha_config::Config;
 use two_node_ha_copies::postponed::Postponed;
@@ -14,7 +15,6 @@ use two_node_ha_planner::condition::{Condition, Kind};
 use two_node_ha_planner::observation::{Drbd, Role};
 
 use super::on_new_file;
-use crate::observe::live;
 use crate::observe::split_brain::{NodeContext, writes};
 
 /// How long DRBD may take to disconnect, and to call the handler after the connection.

@@ -14,7 +14,7 @@ use two_node_ha_planner::observation::Known;
 use two_node_ha_planner::split_brain::Side;
 use two_node_ha_protocol::peer::{Request, Response, VERSION};
 
-use crate::observe::live;
+use crate::observe::node;
 
 /// Timeout for the peer, which has to read its databases' logs.
 const LOGS_TIMEOUT: Duration = Duration::from_secs(60);
@@ -109,7 +109,7 @@ fn note_ends(runner: &dyn Runner, paths: &Paths, resource: &str) -> bool {
         return true;
     }
     // Leave this to the resolution in progress, which also records whose data was kept and where the backup is.
-    if live::resolution(paths) != Known::Absent {
+    if node::resolution(paths) != Known::Absent {
         return false;
     }
     // Query DRBD after reading the evidence. In the other order, a split brain in between would be marked as ended.

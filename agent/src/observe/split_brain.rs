@@ -6,6 +6,7 @@ use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
+use two_node_ha_host::live;
 use two_node_ha_command::{Call, Error, Exit, Output, Runner, succeed};
 use two_node_ha_config::Config;
 use two_node_ha_copies::unconfirmed::has_recorded_resync;
@@ -24,7 +25,7 @@ use two_node_ha_planner::split_brain::ban_id;
 use two_node_ha_planner::split_brain::generation::Generation;
 use two_node_ha_planner::split_brain::side::{Cluster, Disk, Link, Log, Side};
 
-use crate::observe::live;
+use crate::observe::node;
 use crate::observe::volume_access::VolumeAccess;
 use shared_work::SharedWork;
 
@@ -113,7 +114,7 @@ pub fn side(
         logs,
         mount,
         evidence: evidence(here),
-        resolution: live::resolution(paths),
+        resolution: node::resolution(paths),
     }
 }
 

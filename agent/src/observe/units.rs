@@ -8,7 +8,7 @@ use two_node_ha_host::systemd::{UnitState, Units};
 use two_node_ha_node::FORWARDER_UNIT;
 use two_node_ha_planner::observation::{Services, Snap};
 
-use super::live;
+use super::node;
 
 /// The state of the units.
 #[derive(Debug, PartialEq, Eq)]
@@ -32,13 +32,13 @@ pub fn observe(systemd: &dyn Units, config: &Config, failover: &str, forwards: b
     match systemd.states(&units) {
         Ok(states) => {
             let unit = states.get(failover).copied();
-            let mut down = live::down(config, &states);
+            let mut down = node::down(config, &states);
             let unsteady = systemd.unsteady();
             let again = |service: &&String| unsteady.contains(&config.k8s.unit(service));
-            down.extend(live::beside_the_datastore(config).filter(again).cloned());
+            down.extend(node::beside_the_datastore(config).filter(again).cloned());
             let services = match states.get(FORWARDER_UNIT) {
                 Some(UnitState::Active) => Services::Running,
-                _ => live::services(config, &states),
+                _ => node::services(config, &states),
             };
             let some_down = services != Services::Running || !down.is_empty();
             UnitStates {

@@ -258,7 +258,7 @@ mod tests {
             std::fs::write(elsewhere.join("open-1"), "").unwrap();
             std::fs::create_dir_all(place.parent().unwrap()).unwrap();
             std::os::unix::fs::symlink(&elsewhere, &place).unwrap();
-            let view = super::super::live::volume(&paths, &config, &mut Default::default());
+            let view = super::super::node::volume(&paths, &config, &mut Default::default());
             let found = &view.databases[&database];
             assert!(
                 matches!(found, Contents::Trap(why) if why.contains("is a link")),

@@ -4,6 +4,7 @@ use std::sync::atomic::Ordering;
 use std::sync::mpsc::Receiver;
 use std::time::{Duration, Instant, SystemTime};
 
+use two_node_ha_host::live;
 use two_node_ha_command::{Call, Runner, System, succeed};
 use two_node_ha_config::Storage;
 use two_node_ha_disk::remove_file_if_there;
@@ -18,7 +19,6 @@ use two_node_ha_planner::split_brain;
 use super::{Reply, StorageState, locked};
 use crate::act::{drbd_reconnect, stale_constraint};
 use crate::daemon::trust::CopyTrust;
-use crate::observe::live;
 
 /// DRBD's events come in bursts, and its own call of a handler comes first.
 const SETTLING: Duration = Duration::from_secs(2);

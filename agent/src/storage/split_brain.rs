@@ -2,6 +2,7 @@
 
 use std::sync::{Arc, TryLockError};
 
+use two_node_ha_host::live;
 use two_node_ha_command::{Interrupt, Runner};
 use two_node_ha_host::mounts;
 use two_node_ha_planner::observation::Mount;
@@ -14,7 +15,7 @@ use super::StorageState;
 use super::replica::ReplicaMessage;
 use crate::act::split_brain::Executor;
 use crate::act::split_brain::copy::Copies;
-use crate::observe::live;
+use crate::observe::node;
 use crate::observe::split_brain::{self as sides, Logs, NodeContext};
 use crate::observe::volume_access::VolumeAccess;
 
@@ -59,7 +60,7 @@ impl StorageState {
                 Ok(Mount::None)
             ),
             epochs: None,
-            noted: &live::resolution(&self.paths),
+            noted: &node::resolution(&self.paths),
             reported: self.paths.storage_split().exists(),
         };
         if may_take(here, step, asked)? == Admission::Taken {

@@ -2,6 +2,7 @@
 
 use std::sync::atomic::Ordering;
 
+use two_node_ha_host::live;
 use two_node_ha_command::Runner;
 use two_node_ha_copies::unconfirmed::Unconfirmed;
 use two_node_ha_host::volume_size::STORAGE_GROWING;
@@ -11,7 +12,6 @@ use two_node_ha_planner::observation::Mount;
 use two_node_ha_protocol::storage::StorageStatus;
 
 use super::{StorageState, locked};
-use crate::observe::live;
 use crate::observe::split_brain::has_unrecorded_resync;
 
 impl StorageState {

@@ -3,7 +3,7 @@
 use std::process::ExitCode;
 use std::time::{Duration, Instant};
 
-use two_node_ha_agent::observe::live;
+use two_node_ha_host::live;
 use two_node_ha_command::{Call, Runner, succeed};
 use two_node_ha_config::Difference;
 use two_node_ha_host::wait::{self, Printed};

@@ -2,7 +2,7 @@
 
 use std::time::SystemTime;
 
-use two_node_ha_agent::observe::live;
+use two_node_ha_host::live;
 use two_node_ha_command::describe_error;
 use two_node_ha_config::format_ago;
 use two_node_ha_pacemaker::{ManualConstraint, query};

@@ -3,7 +3,7 @@
 use std::thread;
 use std::time::{Duration, Instant};
 
-use two_node_ha_agent::observe::live;
+use two_node_ha_host::live;
 use two_node_ha_command::Runner;
 use two_node_ha_copies::time;
 use two_node_ha_drbd::{Resource, query as drbd};

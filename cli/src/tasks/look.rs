@@ -4,7 +4,7 @@ use std::fs;
 use std::path::Path;
 
 use sha2::{Digest as _, Sha256};
-use two_node_ha_agent::observe::live;
+use two_node_ha_datastore::directories;
 use two_node_ha_disk::space;
 use two_node_ha_host::snap::installed::Installed;
 use two_node_ha_host::snap::members;
@@ -23,7 +23,7 @@ impl Node<'_> {
     pub(super) fn look(&self) -> Result<NodeState, String> {
         let (config, paths) = (self.config, self.paths);
         let present = configuration::compare(paths, self.toml)?;
-        let look = |database| live::directories(paths, config, database, false);
+        let look = |database| directories(paths, config, database, false);
         let found: Vec<_> = config.k8s.databases().map(look).collect();
         let xml = cluster::wanted(config, paths);
         let secret = secret::there(config, paths)?;

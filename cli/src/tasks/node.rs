@@ -4,6 +4,7 @@ use std::path::Path;
 use std::time::Duration;
 use std::{fs, io};
 
+use two_node_ha_host::links::have_moved;
 use two_node_ha_command::{Call, Runner, succeed};
 use two_node_ha_config::{Host, decode, parse_with_warnings};
 use two_node_ha_disk::{atomic, effects, remove_file_if_there, rename_new};
@@ -15,7 +16,6 @@ use two_node_ha_node::Paths;
 
 use super::local::{COROSYNC_KEY, Node, part};
 use super::{Answer, Ask, Readdressing, Task, configuration, newcomer, readdressing};
-use crate::commands::remove::databases::have_moved;
 use crate::setup::rendered::secret;
 use crate::setup::witness::{self, Certificate};
 

@@ -4,7 +4,7 @@ use std::path::{Path, PathBuf};
 use std::{fs, io};
 
 use nix::fcntl::posix_fallocate;
-use two_node_ha_agent::observe::live;
+use two_node_ha_host::live;
 use two_node_ha_command::describe_error;
 use two_node_ha_config::Backing;
 use two_node_ha_copies::postponed::Postponed;

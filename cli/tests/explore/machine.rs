@@ -160,7 +160,7 @@ impl Machine {
     }
 
     pub fn has_moved(&self, config: &Config) -> bool {
-        databases::have_moved(&self.paths, config)
+        two_node_ha_host::links::have_moved(&self.paths, config)
     }
 
     /// The file that stands for a voter's database in the snap's own directory.

@@ -7,6 +7,7 @@
 
 mod api;
 pub mod confirm;
+mod directories;
 pub mod dqlite;
 pub mod effect;
 mod emptying;
@@ -29,6 +30,7 @@ pub mod testing;
 
 use two_node_ha_config::Database;
 
+pub use directories::directories;
 pub use engine::Engine;
 pub use local::Local;
 pub use probe::{Datastore, PATIENCE};

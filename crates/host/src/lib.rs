@@ -12,6 +12,7 @@ pub mod disk_health;
 pub mod holder;
 pub mod http;
 pub mod links;
+pub mod live;
 pub mod lock;
 pub mod mounts;
 pub mod peer;

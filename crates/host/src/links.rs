@@ -36,3 +36,14 @@ pub fn forwards(paths: &Paths, config: &Config) -> bool {
             _ => false,
         }
 }
+
+/// Whether a state directory was ever replaced by a link.
+pub fn have_moved(paths: &Paths, config: &Config) -> bool {
+    let has = |database| {
+        matches!(
+            leads(paths, config, database),
+            LinkTarget::ToVolume | LinkTarget::ToSpare
+        )
+    };
+    config.k8s.databases().any(has)
+}

@@ -3,6 +3,7 @@
 pub mod arguments;
 pub mod installed;
 pub mod members;
+pub mod join;
 pub mod membership;
 pub mod revision;
 pub mod snapd;

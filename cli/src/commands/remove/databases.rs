@@ -28,16 +28,6 @@ pub fn are_on_the_volume(paths: &Paths, config: &Config) -> bool {
     config.k8s.databases().any(is)
 }
 
-/// Whether a state directory was ever replaced by a link.
-pub fn have_moved(paths: &Paths, config: &Config) -> bool {
-    let has = |database| {
-        matches!(
-            links::leads(paths, config, database),
-            LinkTarget::ToVolume | LinkTarget::ToSpare
-        )
-    };
-    config.k8s.databases().any(has)
-}
 
 /// Lists the timestamped backups of the snap's original databases (`NAME.before-two-node-ha-TIME`). A backup gets its
 /// timestamp from [`settle`], or when the node rejoins the cluster and a newer backup needs the plain name.

@@ -3,7 +3,7 @@
 use std::net::SocketAddr;
 use std::thread;
 
-use two_node_ha_agent::observe::live;
+use two_node_ha_datastore::directories;
 use two_node_ha_drbd::{Resource, query};
 use two_node_ha_host::store::{hold, journal_or_new};
 use two_node_ha_planner::State;
@@ -74,7 +74,7 @@ fn check_unmoved(
     journal: &Journal,
     said_voter: bool,
 ) -> Result<(), String> {
-    let look = |database| live::directories(&site.paths, &site.config, database, false);
+    let look = |database| directories(&site.paths, &site.config, database, false);
     let found: Vec<_> = site.config.k8s.databases().map(look).collect();
     let is_copied = etcd::is_only_member(site)
         || original_voter(&found) == Some(true) && journal.highest_epoch > 0;

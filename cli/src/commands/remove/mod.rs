@@ -12,6 +12,7 @@ use std::path::PathBuf;
 use std::process::ExitCode;
 use std::time::Duration;
 
+use two_node_ha_host::links;
 use two_node_ha_command::{Call, succeed};
 use two_node_ha_config::Config;
 use two_node_ha_host::store::Record as _;
@@ -70,7 +71,7 @@ pub(super) fn go(args: &Args, this: &ThisNode) -> Result<(), Failure> {
     let site = &this.site;
     let Site { paths, config, .. } = site;
     if !paths.accepted().exists()
-        && !databases::have_moved(paths, config)
+        && !links::have_moved(paths, config)
         && !databases::are_plain(paths, config)
     {
         return Err(format!(

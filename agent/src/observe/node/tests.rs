@@ -5,6 +5,7 @@ use std::path::Path;
 
 use two_node_ha_dqlite::{NodeInfo, Role as Raft, write_info};
 use two_node_ha_node::database::raft_directory;
+use two_node_ha_planner::observation::Contents;
 use two_node_ha_planner::world;
 
 use super::*;

@@ -2,12 +2,13 @@
 
 use std::path::Path;
 
-use two_node_ha_host::lock;
 use two_node_ha_node::Paths;
+
+use crate::lock;
 
 /// Whether `k8s join-cluster`, `k8s bootstrap` or `microk8s join` runs here. Each ends when the node's services are up. A
 /// join of ours also lasts while k8sd undoes it after a failure.
-pub(super) fn is_running(paths: &Paths) -> bool {
+pub fn is_running(paths: &Paths) -> bool {
     if lock::is_held(&paths.joining()).unwrap_or(false) {
         return true;
     }
