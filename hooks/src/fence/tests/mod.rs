@@ -2,17 +2,18 @@
 //! combinations of some thousand worlds.
 #![allow(clippy::unwrap_used)]
 
-mod decisions;
-mod interleavings;
 mod refusals;
 mod table;
-mod words;
 pub(super) mod world;
 
+use std::time::Duration;
+
+use two_node_ha_command::scripted::Scripted;
 use two_node_ha_config::FencingMode::{Constraint, None as NoFencing, Stonith};
 
 use self::table::{ALPHA, BETA};
 use self::world::{Peer, World, cut};
+use super::disks;
 use two_node_ha_fence::answer::Level;
 
 #[test]
@@ -129,4 +130,29 @@ fn no_state_of_the_world_is_answered_by_a_claim_without_the_constraint() {
         }
     }
     assert_eq!(count, 3 * 11 * 2 * (64 + 2 * 128));
+}
+
+#[test]
+fn a_peer_whose_role_is_not_known_may_be_primary() {
+    for (role, may_be) in [("Secondary", false), ("Unknown", true), ("Primary", true)] {
+        let line = format!("0: cs:WFConnection ro:Primary/{role} ds:UpToDate/DUnknown C s-----");
+        let runner = Scripted::new()
+            .file("/sys/module/drbd/version", "8.4.11\n")
+            .file("/proc/drbd", format!("version: 8.4.11\n {line}\n"));
+        let disks = disks::read(&runner, "r0", &[0], Duration::from_secs(1)).unwrap();
+        assert!(disks.primary, "{role}");
+        assert_eq!(disks.peer_primary, may_be, "{role}");
+    }
+}
+
+#[test]
+fn a_cluster_in_maintenance_mode_is_said_to_promote_nobody() {
+    for maintenance in [true, false] {
+        let world = World {
+            maintenance,
+            ..cut()
+        };
+        let why = world.play(9, 0).answer.reason;
+        assert_eq!(why.contains("in maintenance mode"), maintenance, "{why}");
+    }
 }

@@ -2,12 +2,10 @@
 
 use std::time::Duration;
 
-use two_node_ha_command::scripted::Scripted;
 use two_node_ha_config::FencingMode;
 use two_node_ha_drbd::{Decision, DiskState};
 use two_node_ha_pacemaker::{FencingConstraint, PeerMembership, parse_cib};
 
-use super::super::disks;
 use two_node_ha_fence::answer::{Answer, Level};
 use two_node_ha_fence::decide::{Next, decide};
 use two_node_ha_fence::situation::{Cluster, Done, Situation};
@@ -274,18 +272,6 @@ fn a_cluster_that_does_not_say_whether_it_has_quorum_has_none() {
     assert!(!seen(&CIB.replace("have-quorum=\"1\"", "")));
 }
 
-#[test]
-fn a_peer_whose_role_is_not_known_may_be_primary() {
-    for (role, may_be) in [("Secondary", false), ("Unknown", true), ("Primary", true)] {
-        let line = format!("0: cs:WFConnection ro:Primary/{role} ds:UpToDate/DUnknown C s-----");
-        let runner = Scripted::new()
-            .file("/sys/module/drbd/version", "8.4.11\n")
-            .file("/proc/drbd", format!("version: 8.4.11\n {line}\n"));
-        let disks = disks::read(&runner, "r0", &[0], Duration::from_secs(1)).unwrap();
-        assert!(disks.primary, "{role}");
-        assert_eq!(disks.peer_primary, may_be, "{role}");
-    }
-}
 
 #[test]
 fn an_unfenced_lost_peer_is_fenced_from_here_once_where_pacemaker_would() {

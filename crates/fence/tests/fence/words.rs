@@ -5,7 +5,6 @@ use two_node_ha_drbd::{Decision, DiskState};
 use two_node_ha_pacemaker::PeerMembership;
 
 use super::decisions::{Case, case, constraint, view};
-use super::world::{World, cut};
 use two_node_ha_fence::answer::{Answer, Level};
 use two_node_ha_fence::decide::Next;
 use two_node_ha_fence::situation::Removal;
@@ -132,17 +131,6 @@ fn each_peer_state_has_a_reason_for_waiting() {
     }
 }
 
-#[test]
-fn a_cluster_in_maintenance_mode_is_said_to_promote_nobody() {
-    for maintenance in [true, false] {
-        let world = World {
-            maintenance,
-            ..cut()
-        };
-        let why = world.play(9, 0).answer.reason;
-        assert_eq!(why.contains("in maintenance mode"), maintenance, "{why}");
-    }
-}
 
 #[test]
 fn the_constraint_that_stands_is_found_and_named_by_its_id() {
