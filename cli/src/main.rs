@@ -21,7 +21,7 @@ mod site;
 mod tasks;
 mod token_keys;
 mod units;
-mod without_witness;
+mod witness;
 mod workloads;
 
 use std::ffi::OsString;

@@ -2,9 +2,9 @@
 
 use std::time::Duration;
 
-use two_node_ha_host::live;
 use two_node_ha_command::{Call, Interrupt, Runner, succeed};
 use two_node_ha_config::Config;
+use two_node_ha_host::live;
 use two_node_ha_planner::observation::Role;
 
 use super::Actor;

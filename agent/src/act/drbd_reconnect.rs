@@ -14,10 +14,10 @@
 
 use std::time::Duration;
 
-use two_node_ha_host::live;
 use two_node_ha_command::{Call, Runner, succeed};
 use two_node_ha_config::Config;
 use two_node_ha_disk as disk;
+use two_node_ha_host::live;
 use two_node_ha_node::Paths;
 use two_node_ha_pacemaker::lock;
 use two_node_ha_planner::observation::{Drbd, Known, Role, Suspended};

@@ -2,8 +2,8 @@
 
 use std::time::Duration;
 
-use two_node_ha_host::live;
 use two_node_ha_command::{Call, succeed};
+use two_node_ha_host::live;
 use two_node_ha_planner::observation::PeerNode;
 use two_node_ha_protocol::peer::{Request, Response, VERSION};
 

@@ -2,11 +2,11 @@
 
 use std::time::Duration;
 
-use two_node_ha_host::live;
 use two_node_ha_command::Interrupt;
 use two_node_ha_datastore::effect::Pin;
 use two_node_ha_datastore::engine;
 use two_node_ha_disk as disk;
+use two_node_ha_host::live;
 use two_node_ha_host::snap::{datastore_units, gated_units};
 use two_node_ha_host::systemd::{self, UnitState, Units};
 use two_node_ha_host::{holder, links, release};

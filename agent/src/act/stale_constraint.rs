@@ -3,9 +3,9 @@
 use std::path::Path;
 use std::time::Duration;
 
-use two_node_ha_host::live;
 use two_node_ha_command::{Runner, describe_error};
 use two_node_ha_config::Config;
+use two_node_ha_host::live;
 use two_node_ha_pacemaker::fence::{self, ChangeError};
 use two_node_ha_pacemaker::{lock, query};
 

@@ -3,11 +3,11 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use two_node_ha_host::live;
 use two_node_ha_command::{Runner, System, describe_error};
 use two_node_ha_config::{Config, FencingMode};
 use two_node_ha_copies::unconfirmed::Unconfirmed;
 use two_node_ha_host::conditions::COPY_UNCONFIRMED;
+use two_node_ha_host::live;
 use two_node_ha_host::peer::client::{Client, Peer};
 use two_node_ha_node::Paths;
 use two_node_ha_pacemaker::query::DEADLINE;

@@ -3,9 +3,9 @@
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Instant;
 
-use two_node_ha_host::live;
 use two_node_ha_datastore::logs::LogReader;
 use two_node_ha_drbd::query::CachedQuery;
+use two_node_ha_host::live;
 use two_node_ha_host::{links, mounts};
 use two_node_ha_node::FAILOVER_UNIT;
 use two_node_ha_pacemaker::lock;

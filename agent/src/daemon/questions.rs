@@ -6,9 +6,9 @@ use std::sync::mpsc::Sender;
 use std::thread;
 use std::time::Duration;
 
-use two_node_ha_host::live;
 use two_node_ha_command::System;
 use two_node_ha_config::{Config, Facts, Node};
+use two_node_ha_host::live;
 use two_node_ha_host::peer::client::{Client, Peer};
 use two_node_ha_planner::machine::Input;
 use two_node_ha_planner::report::{Report, digest};
@@ -16,7 +16,7 @@ use two_node_ha_protocol::peer::{Request, Response, VERSION};
 
 use super::shared::Shared;
 use super::{Message, failures, takeover_history};
-use crate::observe::{evidence};
+use crate::observe::evidence;
 
 /// Added to ssh's connect timeout, because a peer that is still booting answers slowly.
 const ANSWER_MARGIN: Duration = Duration::from_secs(15);

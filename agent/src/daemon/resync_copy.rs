@@ -3,12 +3,12 @@
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use two_node_ha_host::live;
 use two_node_ha_command::{Call, Runner, System, succeed};
 use two_node_ha_config::Config;
 use two_node_ha_copies::postponed::Postponed;
 use two_node_ha_copies::{Copies, Error, LocalDisk, Progress, Refused};
 use two_node_ha_drbd::query;
+use two_node_ha_host::live;
 use two_node_ha_host::wait;
 use two_node_ha_node::Paths;
 use two_node_ha_planner::condition::{Condition, Kind};

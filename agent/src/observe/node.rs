@@ -3,14 +3,14 @@
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 
 use two_node_ha_config::Config;
-use two_node_ha_datastore::{directories, engine};
 use two_node_ha_datastore::logs::LogReader;
+use two_node_ha_datastore::{directories, engine};
 use two_node_ha_disk::immutable;
 use two_node_ha_drbd as drbd;
+use two_node_ha_host::mounts;
 use two_node_ha_host::snap::{datastore_units, gated_units};
 use two_node_ha_host::store::Record;
 use two_node_ha_host::systemd::UnitState;
-use two_node_ha_host::mounts;
 use two_node_ha_node::Paths;
 use two_node_ha_planner::Database;
 use two_node_ha_planner::observation::{Directories, Known, Mount, MountPoint, Services};
@@ -102,7 +102,6 @@ pub fn databases(
     };
     config.k8s.databases().map(look).collect()
 }
-
 
 /// The state of the services, reduced to what decisions need.
 pub fn services(config: &Config, states: &HashMap<String, UnitState>) -> Services {

@@ -6,13 +6,13 @@ use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use two_node_ha_host::live;
 use two_node_ha_command::{Call, Error, Exit, Output, Runner, succeed};
 use two_node_ha_config::Config;
 use two_node_ha_copies::unconfirmed::has_recorded_resync;
 use two_node_ha_dqlite as dqlite;
 use two_node_ha_dqlite::IsCancelled;
 use two_node_ha_drbd as drbd;
+use two_node_ha_host::live;
 use two_node_ha_host::mounts;
 use two_node_ha_host::store::{Record, journal_or_new};
 use two_node_ha_node::Paths;

@@ -4,11 +4,11 @@ use std::sync::atomic::Ordering;
 use std::sync::mpsc::Receiver;
 use std::time::{Duration, Instant, SystemTime};
 
-use two_node_ha_host::live;
 use two_node_ha_command::{Call, Runner, System, succeed};
 use two_node_ha_config::Storage;
 use two_node_ha_disk::remove_file_if_there;
 use two_node_ha_drbd::CopyEvent;
+use two_node_ha_host::live;
 use two_node_ha_host::wait::Printed;
 use two_node_ha_pacemaker::query::DEADLINE;
 use two_node_ha_pacemaker::{ban, ban_against, lock, parse_ban, parse_fencing_constraints};

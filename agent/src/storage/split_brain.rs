@@ -2,8 +2,8 @@
 
 use std::sync::{Arc, TryLockError};
 
-use two_node_ha_host::live;
 use two_node_ha_command::{Interrupt, Runner};
+use two_node_ha_host::live;
 use two_node_ha_host::mounts;
 use two_node_ha_planner::observation::Mount;
 use two_node_ha_planner::record::Resolution;

@@ -2,9 +2,9 @@
 
 use std::sync::atomic::Ordering;
 
-use two_node_ha_host::live;
 use two_node_ha_command::Runner;
 use two_node_ha_copies::unconfirmed::Unconfirmed;
+use two_node_ha_host::live;
 use two_node_ha_host::volume_size::STORAGE_GROWING;
 use two_node_ha_host::{backing_disk, mounts, volume_size};
 use two_node_ha_planner::condition::{Condition, Kind};

@@ -122,7 +122,7 @@ pub(super) fn go(args: &Args, this: &ThisNode, bytes: &[u8]) -> Result<bool, Fai
             outcome.map(|outcome| so_far.max(outcome))
         })
     };
-    if args.renew_witness || crate::setup::witness::is_unapplied(&site.config, &site.paths) {
+    if args.renew_witness || crate::witness::is_unapplied(&site.config, &site.paths) {
         // The witness first: a growth restarts the agents with the new configuration.
         let is_changed = witness::change(args, this)?;
         return Ok(grow()? != Outcome::Left && is_changed);

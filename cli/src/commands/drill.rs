@@ -296,7 +296,7 @@ mod tests {
 
     #[test]
     fn nobody_is_told_to_pull_a_plug_that_would_stop_the_writes() {
-        let mut config = crate::setup::witness::tests::config("");
+        let mut config = crate::witness::tests::config("");
         config
             .fencing
             .devices

@@ -3,9 +3,9 @@
 use std::process::ExitCode;
 use std::time::{Duration, Instant};
 
-use two_node_ha_host::live;
 use two_node_ha_command::{Call, Runner, succeed};
 use two_node_ha_config::Difference;
+use two_node_ha_host::live;
 use two_node_ha_host::wait::{self, Printed};
 use two_node_ha_planner::State;
 use two_node_ha_planner::observation::{Asked, Drbd, Promotion};

@@ -2,9 +2,9 @@
 
 use std::time::SystemTime;
 
-use two_node_ha_host::live;
 use two_node_ha_command::describe_error;
 use two_node_ha_config::format_ago;
+use two_node_ha_host::live;
 use two_node_ha_pacemaker::{ManualConstraint, query};
 use two_node_ha_planner::State;
 use two_node_ha_protocol::history::Drill;

@@ -238,7 +238,7 @@ fn watchdog(node: &Node<'_>) -> Option<Finding> {
 }
 
 /// Parses `SBD_DEVICE="/dev/x;/dev/y"` as a shell would.
-pub(super) fn sbd_disk(settings: &str) -> Option<String> {
+pub fn sbd_disk(settings: &str) -> Option<String> {
     let lines = settings.lines().map(str::trim);
     let value = lines
         .filter_map(|line| line.strip_prefix("SBD_DEVICE="))

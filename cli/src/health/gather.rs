@@ -3,10 +3,10 @@
 use std::thread;
 use std::time::{Duration, Instant};
 
-use two_node_ha_host::live;
 use two_node_ha_command::Runner;
 use two_node_ha_copies::time;
 use two_node_ha_drbd::{Resource, query as drbd};
+use two_node_ha_host::live;
 use two_node_ha_host::peer::client::Error;
 use two_node_ha_host::{conditions, mounts};
 use two_node_ha_node::Paths;
@@ -16,8 +16,8 @@ use two_node_ha_protocol::control::Status;
 use super::picture::{Node, PairStatus, Resync, Seen, WitnessState};
 use super::quorum::Votes;
 use super::silence::{NoCluster, Silence};
-use crate::setup::witness::is_unapplied;
 use crate::site::{NoAnswer, Site};
+use crate::witness::is_unapplied;
 
 /// Timeout for a DRBD query. It is short because the kernel module either answers at once or hangs.
 const KERNEL: Duration = Duration::from_millis(2500);

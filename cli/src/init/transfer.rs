@@ -3,8 +3,8 @@
 use std::time::Duration;
 
 use super::plan::{InitStep, Plan};
-use crate::pair::WitnessHost;
 use crate::tasks::{Answer, Content, Nodes, Task};
+use crate::witness::host::WitnessHost;
 
 /// How long DRBD may take to find the other node.
 const CONNECT: Duration = Duration::from_secs(60);

@@ -7,7 +7,6 @@ mod identity;
 mod locking;
 mod login;
 mod transport;
-mod witness;
 pub mod worker;
 mod worker_client;
 
@@ -20,7 +19,6 @@ use two_node_ha_node::Paths;
 pub use locking::{lock, lock_and_ask_peer};
 use login::Ssh;
 pub use transport::{Channel, Remote, Transport};
-pub use witness::WitnessHost;
 
 use two_node_ha_host::systemd::JOB;
 

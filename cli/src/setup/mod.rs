@@ -12,4 +12,3 @@ pub mod offline_volume;
 pub mod rendered;
 pub mod saved_cib;
 pub mod watchdog;
-pub mod witness;

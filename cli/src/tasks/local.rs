@@ -13,7 +13,7 @@ pub(super) const COROSYNC_KEY: &str = "/etc/corosync/authkey";
 /// Timeout for `create-md` to write its bitmap, and for `mkfs` to write its tables.
 const WRITES: Duration = Duration::from_secs(20 * 60);
 
-pub(super) struct Node<'a> {
+pub struct Node<'a> {
     pub config: &'a Config,
     /// The text of the configuration, which the node may not have yet.
     pub toml: &'a str,
@@ -22,7 +22,7 @@ pub(super) struct Node<'a> {
 }
 
 impl Node<'_> {
-    pub(super) fn run(&self, program: &str, arguments: &[&str]) -> Result<(), String> {
+    pub fn run(&self, program: &str, arguments: &[&str]) -> Result<(), String> {
         let call = Call::new(program, WRITES).args(arguments.iter().copied());
         succeed(self.runner, &call).map(drop)
     }

@@ -5,7 +5,7 @@ mod backing_device;
 pub mod configuration;
 mod growth;
 mod leftover;
-mod local;
+pub mod local;
 mod look;
 mod membership;
 mod newcomer;
@@ -18,7 +18,6 @@ mod source_address;
 mod state;
 mod storage;
 mod volume;
-mod witness;
 
 pub use backing_device::{BackingDevice, Content};
 pub use growth::{Growth, Measured, Replica};

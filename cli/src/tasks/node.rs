@@ -4,10 +4,10 @@ use std::path::Path;
 use std::time::Duration;
 use std::{fs, io};
 
-use two_node_ha_host::links::have_moved;
 use two_node_ha_command::{Call, Runner, succeed};
 use two_node_ha_config::{Host, decode, parse_with_warnings};
 use two_node_ha_disk::{atomic, effects, remove_file_if_there, rename_new};
+use two_node_ha_host::links::have_moved;
 use two_node_ha_host::peer::{keys, next_key};
 use two_node_ha_host::snap::membership::k8s::join_options::JoinOptions;
 use two_node_ha_host::store::hold;
@@ -17,7 +17,7 @@ use two_node_ha_node::Paths;
 use super::local::{COROSYNC_KEY, Node, part};
 use super::{Answer, Ask, Readdressing, Task, configuration, newcomer, readdressing};
 use crate::setup::rendered::secret;
-use crate::setup::witness::{self, Certificate};
+use crate::witness::{self, Certificate};
 
 const COMMAND: Duration = Duration::from_secs(120);
 
@@ -54,7 +54,7 @@ pub fn answer(
 }
 
 impl Node<'_> {
-    pub(super) fn take(&self, task: &Task) -> Result<Answer, String> {
+    pub fn take(&self, task: &Task) -> Result<Answer, String> {
         let (config, paths, runner) = (self.config, self.paths, self.runner);
         let resource = config.volume.resource.as_str();
         match task {

@@ -8,7 +8,7 @@ use serde::{Deserialize, Serialize};
 use two_node_ha_host::peer::keys::KeyExchange;
 
 use super::{BackingDevice, Growth, Measured, NodeState, Readdressing};
-use crate::setup::witness::Certificate;
+use crate::witness::Certificate;
 
 /// A request from the node where the command was typed, on the standard input of `init-node`.
 #[derive(Debug, Serialize, Deserialize)]

@@ -4,12 +4,12 @@ use std::path::{Path, PathBuf};
 use std::{fs, io};
 
 use nix::fcntl::posix_fallocate;
-use two_node_ha_host::live;
 use two_node_ha_command::describe_error;
 use two_node_ha_config::Backing;
 use two_node_ha_copies::postponed::Postponed;
 use two_node_ha_disk::{effects, remove_file_if_there, rename_new};
 use two_node_ha_drbd as drbd;
+use two_node_ha_host::live;
 
 use super::backing_device::zero_both_ends;
 use super::local::{Node, part};

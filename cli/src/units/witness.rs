@@ -16,7 +16,7 @@ use crate::failure::Failure;
 use crate::health::copy::{self, Freshness};
 use crate::output::{failed, finished};
 use crate::setup::watchdog;
-use crate::without_witness;
+use crate::witness::waiver;
 
 #[derive(Debug, Clone, clap::Subcommand)]
 pub enum Command {
@@ -46,7 +46,7 @@ pub fn run(command: &Command) -> ExitCode {
             })
         }
         Command::Rejoin => {
-            while without_witness::end(&System::new()) != Ok(true) {
+            while waiver::end(&System::new()) != Ok(true) {
                 std::thread::sleep(Duration::from_secs(5));
             }
             outln!("the other node is back, and the witness counts again");

@@ -5,8 +5,8 @@ use std::net::{IpAddr, SocketAddr};
 use std::path::Path;
 use std::time::Duration;
 
-use two_node_ha_host::live;
 use two_node_ha_config::{Config, Node};
+use two_node_ha_host::live;
 use two_node_ha_host::peer::client::{Error, Peer};
 use two_node_ha_kube::{Api, ApiError};
 use two_node_ha_node::Paths;

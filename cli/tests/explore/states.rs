@@ -14,8 +14,8 @@ use super::world::{On, TOML, World};
 use crate::pair;
 use crate::setup::dated;
 use crate::setup::rendered::secret;
-use crate::setup::witness::SBD;
 use crate::tasks::Readdressing;
+use crate::witness::SBD;
 
 type State = (&'static str, fn(&On));
 

@@ -7,7 +7,7 @@ use two_node_ha_command::Call;
 
 use super::world::{Trouble, World};
 use crate::pair::{Channel, Remote};
-use crate::setup::witness::tests::certificate;
+use crate::witness::tests::certificate;
 
 pub const ADDRESS: &str = "192.0.2.99";
 

@@ -2,8 +2,8 @@
 
 pub mod arguments;
 pub mod installed;
-pub mod members;
 pub mod join;
+pub mod members;
 pub mod membership;
 pub mod revision;
 pub mod snapd;

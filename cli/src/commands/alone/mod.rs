@@ -27,7 +27,7 @@ use crate::health::picture::PairStatus;
 use crate::health::{copy, picture_of, quorum};
 use crate::output::finished;
 use crate::site::Site;
-use crate::without_witness;
+use crate::witness::waiver;
 use steps::{AloneStep, Seen};
 
 /// Continue without the other node, after you have made sure that it is off
@@ -152,7 +152,7 @@ fn go_on(
     carry_out::confirm(runner, &seen.peer)?;
     if seen.waits {
         match config.witness {
-            Some(_) => without_witness::begin(runner)?,
+            Some(_) => waiver::begin(runner)?,
             None => quorum::cancel_wait_for_all(runner)?,
         }
         seen.waits = false;

@@ -13,12 +13,13 @@ use crate::doctor::STORAGE;
 use crate::health::picture::PairStatus;
 use crate::health::picture_of;
 use crate::pair::ThisNode;
+use crate::setup::change;
 use crate::setup::cluster::{self, ClusterState};
-use crate::setup::{change, witness};
 use crate::site::Site;
 use crate::tasks::{
     Answer, BackingDevice, Configuration, Content, NodeState, Nodes, Overwrite, Task,
 };
+use crate::witness;
 
 const CONNECT: Duration = Duration::from_secs(60);
 const MOUNT: Duration = Duration::from_secs(300);

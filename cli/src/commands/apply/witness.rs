@@ -18,11 +18,12 @@ use crate::health::gather::never_set_up;
 use crate::health::picture::PairStatus;
 use crate::health::picture_of;
 use crate::health::quorum::Votes;
-use crate::pair::{ThisNode, WitnessHost};
+use crate::pair::ThisNode;
 use crate::setup::change;
 use crate::setup::cluster::{self, ClusterState};
 use crate::site::Site;
 use crate::tasks::{Configuration, HERE, NodeState, Nodes, Task};
+use crate::witness::host::WitnessHost;
 
 /// How long the cluster may take to form again, and to settle.
 const SETTLE: Duration = Duration::from_secs(300);
@@ -284,7 +285,7 @@ mod tests {
             let change = two_node_ha_pacemaker::change(&before, &cluster::wanted(config, &paths));
             require_no_interruption(&ClusterState::Drift(change.unwrap()))
         };
-        let mut config = crate::setup::witness::tests::config("");
+        let mut config = crate::witness::tests::config("");
         assert_eq!(check(&config), Ok(()));
         config.volume.mount_options.push("sync".into());
         assert!(check(&config).unwrap_err().contains("a step of its own"));

@@ -28,7 +28,6 @@ pub fn are_on_the_volume(paths: &Paths, config: &Config) -> bool {
     config.k8s.databases().any(is)
 }
 
-
 /// Lists the timestamped backups of the snap's original databases (`NAME.before-two-node-ha-TIME`). A backup gets its
 /// timestamp from [`settle`], or when the node rejoins the cluster and a newer backup needs the plain name.
 pub fn first_days(paths: &Paths, config: &Config) -> Result<Vec<PathBuf>, String> {

@@ -12,9 +12,9 @@ use std::path::PathBuf;
 use std::process::ExitCode;
 use std::time::Duration;
 
-use two_node_ha_host::links;
 use two_node_ha_command::{Call, succeed};
 use two_node_ha_config::Config;
+use two_node_ha_host::links;
 use two_node_ha_host::store::Record as _;
 use two_node_ha_host::wait;
 use two_node_ha_node::Paths;
@@ -27,8 +27,9 @@ use crate::health::picture_of;
 use crate::output::finished;
 use crate::pair::ThisNode;
 use crate::setup::offline_volume::OfflineVolume;
-use crate::setup::{dated, file, witness};
+use crate::setup::{dated, file};
 use crate::site::Site;
+use crate::witness;
 use part::Part;
 use services::Services;
 

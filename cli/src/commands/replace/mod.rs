@@ -17,9 +17,9 @@ use crate::health::picture::PairStatus;
 use crate::health::picture_of;
 use crate::output::finished;
 use crate::pair::ThisNode;
-use crate::setup::witness;
 use crate::site::Site;
 use crate::tasks::{HERE, NodeState, Nodes, Overwrite, THERE, Task};
+use crate::witness;
 use plan::{Seen, Step};
 
 /// Put a new machine, or a new disk, in the place of one that is gone, while the datastore goes on

@@ -8,17 +8,17 @@ mod roles;
 mod storage;
 #[cfg(test)]
 mod tests;
-mod witness;
 
 use two_node_ha_planner::condition::{Condition, Severity};
 
 use super::picture::PairStatus;
+use crate::witness::conditions as witness;
+pub use crate::witness::conditions::{WITNESS_AWAY, WITNESS_UNAPPLIED};
 pub use agents::INIT;
 pub use cluster::START;
 pub use fencing::{CANNOT_FENCE, FENCING_OFF, UNFENCED};
 pub use roles::{ETCD_VERSION_UNKNOWN, OLDER_ETCD};
 pub use storage::OF_STORAGE;
-pub use witness::{WITNESS_AWAY, WITNESS_UNAPPLIED};
 
 impl PairStatus {
     /// All that is wrong, the worst first.

@@ -272,7 +272,6 @@ fn a_cluster_that_does_not_say_whether_it_has_quorum_has_none() {
     assert!(!seen(&CIB.replace("have-quorum=\"1\"", "")));
 }
 
-
 #[test]
 fn an_unfenced_lost_peer_is_fenced_from_here_once_where_pacemaker_would() {
     let lost = || View {

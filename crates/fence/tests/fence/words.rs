@@ -131,7 +131,6 @@ fn each_peer_state_has_a_reason_for_waiting() {
     }
 }
 
-
 #[test]
 fn the_constraint_that_stands_is_found_and_named_by_its_id() {
     let id = "drbd-fence-by-handler-r0-drbd_master_slave";

@@ -15,7 +15,7 @@ pub const WITNESS_UNAPPLIED: Kind = Kind::degraded(
 );
 
 /// The conditions have no node: those of the voter would count as warnings.
-pub(super) fn find(pair: &PairStatus) -> Vec<Condition> {
+pub fn find(pair: &PairStatus) -> Vec<Condition> {
     let votes = match &pair.witness {
         None => return Vec::new(),
         Some(WitnessState::Unapplied) => {
@@ -117,7 +117,7 @@ mod tests {
 
     fn with(state: WitnessState) -> PairStatus {
         let mut pair = healthy();
-        pair.config.witness = crate::setup::witness::tests::config("").witness;
+        pair.config.witness = crate::witness::tests::config("").witness;
         pair.witness = Some(state);
         pair
     }

@@ -29,7 +29,7 @@ fn set_votes(runner: &dyn Runner, votes: &str) -> Result<(), String> {
 }
 
 /// Gives this node a quorum. The caller must have made sure that the peer is down, or both nodes could write.
-pub(super) fn begin(runner: &dyn Runner) -> Result<(), String> {
+pub fn begin(runner: &dyn Runner) -> Result<(), String> {
     if run(runner, "systemctl", &["is-active", UNIT]).is_err() {
         let unit = [
             "--collect",

@@ -5,13 +5,13 @@ use std::time::Duration;
 use two_node_ha_command::succeed;
 use two_node_ha_config::Witness;
 
-use super::{Remote, ThisNode};
-use crate::setup::witness::Certificate;
+use crate::pair::{Remote, ThisNode};
 use crate::site::Site;
 use crate::tasks::{NodeState, Nodes, Task};
+use crate::witness::Certificate;
 
 const COMMAND: Duration = Duration::from_secs(120);
-const SCRIPT: &str = include_str!("witness.sh");
+const SCRIPT: &str = include_str!("host.sh");
 const TLS_REQUIRED: &str = "Required (client certificate required)";
 
 /// A witness that can take this pair.

@@ -7,13 +7,13 @@ use two_node_ha_command::{Call, describe_error, succeed};
 use two_node_ha_host::systemd::JOB;
 use two_node_ha_pacemaker::query;
 
-use super::local::Node;
-use crate::setup::witness;
+use crate::tasks::local::Node;
+use crate::witness;
 
 const CONNECT: Duration = Duration::from_secs(10);
 
 impl Node<'_> {
-    pub(super) fn reach_witness(&self) -> Result<(), String> {
+    pub fn reach_witness(&self) -> Result<(), String> {
         let Some(endpoint) = self.config.witness.as_ref().map(|one| one.endpoint()) else {
             return Ok(());
         };
@@ -34,7 +34,7 @@ impl Node<'_> {
     }
 
     /// Without the last two changes, a node would be reset for its quorum, and Pacemaker would not start without sbd.
-    pub(super) fn unmanage(&self) -> Result<(), String> {
+    pub fn unmanage(&self) -> Result<(), String> {
         if !self.runs_pacemaker()? {
             return Ok(());
         }
@@ -48,7 +48,7 @@ impl Node<'_> {
         self.run("crm_resource", &["--wait", "--timeout", "10min"])
     }
 
-    pub(super) fn stop_pacemaker(&self) -> Result<(), String> {
+    pub fn stop_pacemaker(&self) -> Result<(), String> {
         if !self.runs_pacemaker()? {
             return Ok(());
         }
@@ -61,7 +61,7 @@ impl Node<'_> {
         self.run("systemctl", &["stop", "pacemaker"])
     }
 
-    pub(super) fn switch_witness(&self) -> Result<(), String> {
+    pub fn switch_witness(&self) -> Result<(), String> {
         if self.runs_pacemaker()? {
             return Err("Pacemaker runs again, so Corosync is not stopped".into());
         }

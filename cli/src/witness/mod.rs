@@ -1,4 +1,10 @@
-//! What a node has for the witness: files, sbd, and the pair's certificate.
+//! The witness. This file has what a node needs for it: files, sbd, and the pair's certificate.
+
+pub mod checks;
+pub mod conditions;
+pub mod host;
+mod tasks;
+pub mod waiver;
 
 use std::fs;
 use std::io;
@@ -14,7 +20,7 @@ use two_node_ha_disk::{atomic, effects};
 use two_node_ha_node::Paths;
 use two_node_ha_render::witness::PATHS;
 
-use super::file::{self, State, Wanted, of_witness};
+use crate::setup::file::{self, State, Wanted, of_witness};
 
 pub const SBD: &str = "/usr/sbin/sbd";
 /// Where corosync-qdevice looks for its certificate.

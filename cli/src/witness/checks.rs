@@ -7,14 +7,14 @@ use std::time::Duration;
 use two_node_ha_command::Call;
 use two_node_ha_render::witness::{PATHS, WATCHDOG_LINK};
 
-use super::setup::sbd_disk;
-use super::{Finding, Node, WITNESS};
+use crate::doctor::setup::sbd_disk;
+use crate::doctor::{Finding, Node, WITNESS};
 use crate::setup::watchdog;
-use crate::setup::witness::{Certificate, SBD};
+use crate::witness::{Certificate, SBD};
 
 const WATCHDOG: &str = "watchdog";
 
-pub(super) fn examine(node: &Node<'_>) -> Vec<Finding> {
+pub fn examine(node: &Node<'_>) -> Vec<Finding> {
     let mut all: Vec<_> = check_machine(node).into_iter().collect();
     if !all.is_empty() {
         all.extend(check_certificate(node));
@@ -24,7 +24,7 @@ pub(super) fn examine(node: &Node<'_>) -> Vec<Finding> {
 }
 
 /// What has to be there before the set-up.
-pub(super) fn check_machine(node: &Node<'_>) -> Option<Finding> {
+pub fn check_machine(node: &Node<'_>) -> Option<Finding> {
     let witness = node.config.witness.as_ref()?;
     let exists = |path: &Path| node.paths.at(path).exists();
     let programs = ["/usr/sbin/corosync-qdevice", SBD];
@@ -105,7 +105,7 @@ mod tests {
 
     use super::*;
     use crate::doctor::Grade;
-    use crate::setup::witness::tests::{certificate, config};
+    use crate::witness::tests::{certificate, config};
 
     #[test]
     fn each_thing_that_a_node_lacks_for_its_witness_is_named_in_turn() {
