@@ -39,9 +39,15 @@ fn pacemaker(status: &str, record: &str) -> Scripted {
 }
 
 fn fenced_by(delegate: &str, status: &str, record: &str) -> Scripted {
+    with_history(
+        &format!("action='reboot' target='beta' status='{status}' delegate='{delegate}'"),
+        record,
+    )
+}
+
+fn with_history(event: &str, record: &str) -> Scripted {
     let history = format!(
-        "<pacemaker-result><fence_event action='reboot' target='beta' client='c' origin='alpha' status='{status}' \
-         delegate='{delegate}' completed='noon'/></pacemaker-result>"
+        "<pacemaker-result><fence_event {event} client='c' origin='alpha' completed='noon'/></pacemaker-result>"
     );
     let cib = format!(
         "<cib dc-uuid='1'><configuration><crm_config/><nodes><node id='2' uname='beta'/></nodes><resources/>\
@@ -130,6 +136,8 @@ fn a_clean_leave_or_a_failed_fencing_changes_nothing_and_names_alone() {
         pacemaker("success", "<lrm/>"),
         pacemaker("failed", ""),
         pacemaker("pending", ""),
+        with_history("action='on' target='beta' status='success'", ""),
+        with_history("action='reboot' target='alpha' status='success'", ""),
         Scripted::new().absent("stonith_admin"),
     ] {
         let root = tempfile::tempdir().unwrap();

@@ -1,6 +1,6 @@
 //! DRBD's state as typed values: one model for the 8.4 of mainline kernels and for LINBIT's DRBD 9.
 //!
-//! [`parse_events2`], [`Event`], [`parse_status`], [`parse_status_json`] and [`parse_proc_drbd`] turn text into values.
+//! [`parse_events2`], [`Event`] and [`parse_proc_drbd`] turn text into values.
 //! [`query`] is the only interface to the running system. That module only reads, using calls that are safe everywhere,
 //! inside a handler too. No code in this crate changes DRBD's state, and [`ReadOnly`] is a runner that refuses all
 //! calls of DRBD's programs that could.
@@ -13,14 +13,12 @@ mod copy_tracker;
 mod event;
 mod generation;
 mod handler;
-mod json;
 mod model;
 mod proc;
 pub mod query;
 mod read_only;
 pub mod request;
 mod states;
-mod status;
 mod string_enum;
 
 pub use apply::{Applied, parse_events2};
@@ -28,9 +26,7 @@ pub use copy_tracker::{CopyEvent, CopySide, CopyTracker};
 pub use event::{Event, HelperStatus, Key, ParseError, Snapshot, Target};
 pub use generation::{Generation, Version};
 pub use handler::{Decision, Handler};
-pub use json::{JsonError, parse_status_json};
 pub use model::{Path, Peer, PeerVolume, Resource, State, Volume};
 pub use proc::{ProcDrbd, ProcMinor, parse_proc_drbd};
 pub use read_only::ReadOnly;
 pub use states::{ConnectionState, DiskState, ReplicationState, Role, Suspension};
-pub use status::parse_status;

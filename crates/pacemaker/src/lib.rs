@@ -42,4 +42,4 @@ pub use parse::{Error, parse_crm_mon};
 pub use status::{
     FailedOperation, FenceEvent, FenceStatus, Node, ResourceInstance, ResourceRole, Status,
 };
-pub use verdict::{PeerMembership, PeerVerdict};
+pub use verdict::PeerMembership;

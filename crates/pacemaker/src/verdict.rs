@@ -2,7 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 
-use crate::status::{FenceEvent, FenceStatus, Node, Status};
+use crate::status::{Node, Status};
 
 /// The state of a node.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Serialize, Deserialize)]
@@ -31,26 +31,6 @@ impl PeerMembership {
             Self::UncleanOffline => 3,
             Self::Unknown => 4,
         }
-    }
-}
-
-/// The peer's state, and whether fencing it has been confirmed.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
-pub struct PeerVerdict {
-    /// The state of the peer.
-    pub state: PeerMembership,
-    /// Whether a fence device has confirmed that the peer is off: fencing is enabled, the node is offline and clean,
-    /// and the last entry of its history is a successful `off` or `reboot`.
-    pub fenced: bool,
-    /// Whether a fencing of the peer is running.
-    pub fencing: bool,
-}
-
-impl PeerVerdict {
-    /// Whether the node certainly runs nothing: it was fenced, or has left cleanly.
-    #[must_use]
-    pub fn certainly_down(self) -> bool {
-        self.fenced || self.state == PeerMembership::CleanOffline
     }
 }
 
@@ -83,33 +63,5 @@ impl Status {
             Some(node) if self.dc.is_some() => node.peer_state(),
             _ => PeerMembership::Unknown,
         }
-    }
-
-    /// The state of the node of that name, and whether it was fenced.
-    #[must_use]
-    pub fn peer_verdict(&self, name: &str) -> PeerVerdict {
-        let state = self.peer_state(name);
-        let fencing = self
-            .fence_events(name)
-            .any(|event| event.status == FenceStatus::Pending);
-        let fenced = state == PeerMembership::CleanOffline
-            && self.stonith_enabled == Some(true)
-            && !fencing
-            && self
-                .fence_events(name)
-                .next()
-                .is_some_and(FenceEvent::powered_off);
-        PeerVerdict {
-            state,
-            fenced,
-            fencing,
-        }
-    }
-
-    /// The fencing history of a node, the newest first.
-    pub fn fence_events<'a>(&'a self, name: &str) -> impl Iterator<Item = &'a FenceEvent> {
-        self.fence_history
-            .iter()
-            .filter(move |event| event.target == name)
     }
 }

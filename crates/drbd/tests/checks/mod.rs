@@ -7,20 +7,14 @@
 )]
 
 use two_node_ha_drbd::{
-    Applied, Event, PeerVolume, Resource, State, parse_events2, parse_proc_drbd, parse_status,
-    parse_status_json,
+    Applied, Event, PeerVolume, Resource, State, parse_events2, parse_proc_drbd,
 };
 
 /// Parses bytes, and panics if the result contradicts itself.
 pub type Check = fn(&[u8]);
 
 /// The parsers by name. The fuzz targets and the folders of seeds have the same names.
-pub const PARSERS: [(&str, Check); 4] = [
-    ("events2", events2),
-    ("json", json),
-    ("proc", proc),
-    ("status", status),
-];
+pub const PARSERS: [(&str, Check); 2] = [("events2", events2), ("proc", proc)];
 
 /// The live stream line by line, and the whole as a snapshot.
 pub fn events2(bytes: &[u8]) {
@@ -83,24 +77,6 @@ pub fn proc(bytes: &[u8]) {
         state
     };
     assert_eq!(bare(merged), bare(known));
-}
-
-pub fn json(bytes: &[u8]) {
-    if let Ok(state) = parse_status_json(bytes) {
-        assert!(!state.stale);
-        well_formed(&state);
-    }
-}
-
-pub fn status(bytes: &[u8]) {
-    let text = String::from_utf8_lossy(bytes);
-    if let Ok(state) = parse_status(&text) {
-        assert!(!state.stale);
-        well_formed(&state);
-        for resource in &state.resources {
-            assert!(text.contains(&resource.name));
-        }
-    }
 }
 
 fn volumes(state: &mut State) -> impl Iterator<Item = &mut PeerVolume> {

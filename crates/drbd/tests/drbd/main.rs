@@ -4,6 +4,5 @@
 mod copy_tracker;
 mod request;
 mod robust;
-mod status;
 mod v84;
 mod v9;

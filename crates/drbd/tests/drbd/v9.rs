@@ -1,11 +1,11 @@
 //! DRBD 9. Its module was not available. The real drbdsetup printed the texts in `fixtures/9.34`, from messages of its
-//! own test program. The two texts in `fixtures/9` have what those messages lack; they follow the code that prints them
-//! (`print_*` in `user/v9/drbdsetup_events2.c`, `*_status_json` in `user/v9/drbdsetup.c` of drbd-utils 9.3x).
+//! own test program. The text in `fixtures/9` has what those messages lack; it follows the code that prints it
+//! (`print_*` in `user/v9/drbdsetup_events2.c` of drbd-utils 9.3x).
 
 use two_node_ha_command::scripted::Scripted;
 use two_node_ha_drbd::{
     Applied, ConnectionState, DiskState, Event, Generation, HelperStatus, ReplicationState, Role,
-    State, parse_events2, parse_status_json, query,
+    State, parse_events2, query,
 };
 
 const RESYNC: &str = include_str!("../fixtures/9/resync.events2");
@@ -17,7 +17,6 @@ const LIVE: [(&str, &str); 3] = [
         include_str!("../fixtures/9.34/live-statistics"),
     ),
 ];
-const RESYNC_JSON: &[u8] = include_bytes!("../fixtures/9/resync.json");
 
 #[test]
 fn a_resync_is_read_whole() {
@@ -43,23 +42,6 @@ fn a_resync_is_read_whole() {
     assert_eq!(peer.volumes[0].replication, ReplicationState::SyncSource);
     assert_eq!(r0.resync_done(), Some(37.5));
     assert_eq!(r0.out_of_sync_kib(), Some(30720));
-}
-
-#[test]
-fn json_and_events2_say_the_same() {
-    let mut from_events = parse_events2(RESYNC).unwrap();
-    let mut from_json = parse_status_json(RESYNC_JSON).unwrap();
-    for resource in &mut from_events.resources {
-        // JSON has no promotion score.
-        resource.may_promote = None;
-        resource.promotion_score = None;
-    }
-    for volume in from_json.resources.iter_mut().flat_map(|r| &mut r.volumes) {
-        // JSON has no backing device either.
-        assert_eq!(volume.backing_dev, None);
-        volume.backing_dev = Some("/dev/lodrbd".to_owned());
-    }
-    assert_eq!(from_json, from_events);
 }
 
 #[test]
@@ -189,18 +171,7 @@ fn a_percentage_beyond_100_and_an_amount_that_was_not_said_are_no_numbers() {
     assert!(r0.is_resync_target());
     // The last value that was reported stays.
     assert_eq!(r0.resync_done(), Some(37.5));
-    let json = String::from_utf8_lossy(RESYNC_JSON)
-        .replace(
-            "\"percent-resync-done\": 37.50",
-            "\"percent-resync-done\": 1e300",
-        )
-        .replace(
-            "\"out-of-sync\": 30720",
-            "\"out-of-sync\": 9223372036854775807",
-        );
-    let state = parse_status_json(json.as_bytes()).unwrap();
-    assert_eq!(state.resources[0].resync_done(), None);
-    assert_eq!(state.resources[0].out_of_sync_kib(), None);
+    assert_eq!(r0.out_of_sync_kib(), Some(30720));
 }
 
 #[test]
@@ -258,14 +229,6 @@ fn a_line_that_is_no_event_is_named() {
     }
     let error = parse_events2("exists resource name:r0 role:Primary\nexists device\n").unwrap_err();
     assert!(error.to_string().starts_with("line 2 "), "{error}");
-}
-
-#[test]
-fn json_that_is_none_and_json_without_resources() {
-    assert_eq!(parse_status_json(b"[\n]\n").unwrap(), State::default());
-    for text in [&b""[..], b"{}", b"[{}]", b"[{\"name\": \"r0\"}]", b"\xff"] {
-        assert!(parse_status_json(text).is_err(), "{text:?}");
-    }
 }
 
 #[test]

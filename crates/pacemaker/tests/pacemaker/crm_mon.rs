@@ -89,7 +89,6 @@ fn a_lost_peer_is_unclean_although_pacemaker_without_fencing_calls_it_clean() {
         assert_eq!(status.stonith_enabled, Some(false));
         assert!(!status.node("beta").unwrap().unclean);
         assert_eq!(status.peer_state("beta"), PeerMembership::UncleanOffline);
-        assert!(!status.peer_verdict("beta").certainly_down());
     }
 }
 
@@ -97,7 +96,6 @@ fn a_lost_peer_is_unclean_although_pacemaker_without_fencing_calls_it_clean() {
 fn a_node_of_another_cluster_is_unknown() {
     for status in both_versions!("healthy") {
         assert_eq!(status.peer_state("gamma"), PeerMembership::Unknown);
-        assert!(!status.peer_verdict("gamma").certainly_down());
     }
 }
 
@@ -157,18 +155,15 @@ fn with_history(xml: &str, events: &str) -> Status {
 }
 
 const FENCED: &str = include_str!("../fixtures/peer-fenced.3.0.0.xml");
-const LOST: &str = include_str!("../fixtures/peer-lost.3.0.0.xml");
 const SUCCESS: &str = r#"<fence_event action="reboot" target="beta"
     client="pacemaker-controld.742" origin="alpha" delegate="alpha" status="success"
     completed="2023-11-14 22:13:25.123456Z"/>"#;
 const FAILED: &str = r#"<fence_event action="off" target="beta" client="stonith_admin.99"
     origin="alpha" status="failed" exit-reason="No such device"
     completed="2023-11-14 22:12:25.123456Z"/>"#;
-const PENDING: &str = r#"<fence_event action="off" target="beta" client="c" origin="alpha"
-    status="pending" extended-status="executing"/>"#;
 
 #[test]
-fn a_confirmed_fencing_makes_the_peer_certainly_down() {
+fn the_history_of_fencings_is_read_with_delegate_and_reason() {
     let status = with_history(FENCED, &[SUCCESS, FAILED].concat());
     assert_eq!(status.fence_history[0].delegate.as_deref(), Some("alpha"));
     assert_eq!(status.fence_history[1].status, FenceStatus::Failed);
@@ -176,36 +171,16 @@ fn a_confirmed_fencing_makes_the_peer_certainly_down() {
         status.fence_history[1].reason.as_deref(),
         Some("No such device")
     );
-    let verdict = status.peer_verdict("beta");
-    assert!(verdict.fenced && verdict.certainly_down() && !verdict.fencing);
 }
 
 #[test]
-fn fencing_counts_only_when_it_is_the_last_event_about_the_peer() {
-    for (xml, events) in [
-        (FENCED, String::new()),
-        (FENCED, FAILED.to_owned()),
-        (FENCED, [FAILED, SUCCESS].concat()),
-        (FENCED, [PENDING, SUCCESS].concat()),
-        (FENCED, SUCCESS.replace("beta", "alpha")),
-        (FENCED, SUCCESS.replace("reboot", "on")),
-        // Fenced once, back since, and lost again.
-        (LOST, SUCCESS.to_owned()),
-    ] {
-        assert!(
-            !with_history(xml, &events).peer_verdict("beta").fenced,
-            "{events}"
-        );
+fn whether_fencing_is_switched_off_is_read_under_both_names() {
+    for name in ["stonith-enabled", "fencing-enabled"] {
+        for is_on in [true, false] {
+            let xml = FENCED.replace("stonith-enabled=\"true\"", &format!("{name}=\"{is_on}\""));
+            assert_eq!(parse_crm_mon(&xml).unwrap().stonith_enabled, Some(is_on));
+        }
     }
-    assert!(with_history(LOST, PENDING).peer_verdict("beta").fencing);
-}
-
-#[test]
-fn fencing_that_is_switched_off_confirms_nothing() {
-    let xml = FENCED.replace("stonith-enabled=\"true\"", "stonith-enabled=\"false\"");
-    assert!(!with_history(&xml, SUCCESS).peer_verdict("beta").fenced);
-    let renamed = FENCED.replace("stonith-enabled", "fencing-enabled");
-    assert!(with_history(&renamed, SUCCESS).peer_verdict("beta").fenced);
 }
 
 #[test]

@@ -140,18 +140,31 @@ fn the_pause_grows_with_what_was_waited_and_ends_with_the_time() {
 }
 
 #[test]
-fn a_fencing_that_failed_is_no_fencing() {
-    for (status, confirmed) in [("success", true), ("failed", false)] {
-        let event = format!(
-            "<pacemaker-result api-version=\"2.25\" request=\"x\"><fence_history target=\"beta\">\
-             <fence_event action=\"off\" target=\"beta\" client=\"c\" origin=\"alpha\" status=\"{status}\" \
-             delegate=\"alpha\" completed=\"2026-07-28 18:31:04\"/></fence_history>\
-             <status code=\"0\" message=\"OK\"/></pacemaker-result>"
+fn a_fencing_counts_only_if_it_is_the_peers_last_one_and_has_powered_it_off() {
+    let event = |action: &str, target: &str, status: &str| {
+        format!(
+            "<fence_event action='{action}' target='{target}' client='c' origin='alpha' status='{status}' \
+             delegate='alpha' completed='2026-07-28 18:31:04'/>"
+        )
+    };
+    let [done, failed, pending] =
+        ["success", "failed", "pending"].map(|status| event("off", "beta", status));
+    for (newest_first, confirmed) in [
+        (done.clone(), true),
+        (done.clone() + &failed, true),
+        (String::new(), false),
+        (failed + &done, false),
+        (pending + &done, false),
+        (event("off", "alpha", "success"), false),
+        (event("on", "beta", "success"), false),
+    ] {
+        let history = format!(
+            "<pacemaker-result><fence_history>{newest_first}</fence_history></pacemaker-result>"
         );
-        let runner = Scripted::new().answer("stonith_admin", 0, event);
+        let runner = Scripted::new().answer("stonith_admin", 0, history);
         let fenced = run(&runner, 60, 0, |run| run.fenced(ASK_LIMIT));
         let is = matches!(&fenced, FencerRecord::Confirmed(how) if how.starts_with("`off` at "));
-        assert_eq!(is, confirmed, "{status}: {fenced:?}");
+        assert_eq!(is, confirmed, "{newest_first}: {fenced:?}");
     }
 }
 
