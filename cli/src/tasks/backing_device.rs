@@ -5,11 +5,9 @@ use std::io;
 use std::os::unix::fs::{FileExt as _, FileTypeExt as _};
 use std::path::Path;
 
-use rustix::fs::{SeekFrom, seek};
-use rustix::io::Errno;
 use serde::{Deserialize, Serialize};
 use two_node_ha_copies::Generation;
-use two_node_ha_disk::{effects, growing};
+use two_node_ha_disk::{effects, find_data, growing};
 
 /// Bytes that are read at either end of a device: every file system and volume manager leaves a signature there.
 const END: u64 = 1 << 20;
@@ -102,19 +100,11 @@ fn metadata(file: &File, size: u64) -> io::Result<(Option<Generation>, u64)> {
 /// Finds the first non-zero byte of a file, skipping holes and unwritten extents.
 fn data(file: &File, end: u64) -> io::Result<Option<u64>> {
     let mut from = 0;
-    while from < end {
-        let begin = match seek(file, SeekFrom::Data(from)) {
-            Ok(begin) => begin,
-            Err(Errno::NXIO) => return Ok(None),
-            // The file system does not support `SEEK_DATA`.
-            Err(Errno::INVAL) => return find(file, from, end),
-            Err(error) => return Err(error.into()),
-        };
-        let hole = seek(file, SeekFrom::Hole(begin))?.min(end);
+    while let Some((begin, hole)) = find_data(file, from, end)? {
         if let Some(at) = find(file, begin, hole)? {
             return Ok(Some(at));
         }
-        from = hole.max(begin + 1);
+        from = hole;
     }
     Ok(None)
 }

@@ -21,7 +21,6 @@ mod drop;
 mod error;
 pub mod extended;
 mod limits;
-mod lock;
 mod lvm;
 mod make;
 mod metadata;

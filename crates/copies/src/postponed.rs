@@ -5,13 +5,14 @@
 //! takes that result. Without an agent, the handler makes the copy itself.
 
 use std::path::{Path, PathBuf};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 use std::{fs, io};
 
+use two_node_ha_disk::lock::{self, Kind, Lock};
 use two_node_ha_disk::remove_file_if_there;
 
 use crate::error::{Error, io_error};
-use crate::lock::Lock;
+use crate::store::take_lock;
 
 /// Locked by the agent.
 const OFFER: &str = "agent";
@@ -62,14 +63,11 @@ impl Postponed {
         if self.has_result() {
             self.rename(RESULT, WANTED)?;
         }
-        Lock::take(&self.0.join(OFFER), None).map(|lock| Offer { _lock: lock })
+        take_lock(self.0.join(OFFER), Duration::from_secs(10)).map(|lock| Offer { _lock: lock })
     }
 
     fn is_offered(&self) -> bool {
-        matches!(
-            Lock::take(&self.0.join(OFFER), Some(Instant::now())),
-            Err(Error::Busy { .. })
-        )
+        lock::is_held(&self.0.join(OFFER), Kind::Flock).unwrap_or(false)
     }
 
     /// Whether an agent is making a copy, or is about to. No resync may begin then.

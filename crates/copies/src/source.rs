@@ -6,8 +6,7 @@ use std::os::unix::fs::{FileExt, FileTypeExt, MetadataExt, OpenOptionsExt};
 use std::path::Path;
 
 use nix::errno::Errno;
-use nix::unistd::Whence;
-use two_node_ha_disk::growing;
+use two_node_ha_disk::{find_data, growing};
 
 use crate::error::{Error, io_error};
 use crate::metadata::{BLOCK, Generation};
@@ -84,23 +83,7 @@ impl Source {
 
     /// The next range that may contain data, from an offset on; `None` if only a hole follows. A device is one range.
     pub fn data(&self, from: u64) -> io::Result<Option<(u64, u64)>> {
-        if from >= self.size {
-            return Ok(None);
-        }
-        let seek = |from: u64, whence| {
-            let from = i64::try_from(from).map_err(|_| Errno::EOVERFLOW)?;
-            nix::unistd::lseek(&self.file, from, whence).map(i64::unsigned_abs)
-        };
-        let begin = match seek(from, Whence::SeekData) {
-            Ok(begin) if begin >= self.size => return Ok(None),
-            Ok(begin) => begin,
-            Err(Errno::ENXIO) => return Ok(None),
-            // Devices and some file systems do not report holes.
-            Err(Errno::EINVAL | Errno::EOPNOTSUPP) => return Ok(Some((from, self.size))),
-            Err(errno) => return Err(errno.into()),
-        };
-        let end = seek(begin, Whence::SeekHole).unwrap_or(self.size);
-        Ok(Some((begin, end.min(self.size))))
+        find_data(&self.file, from, self.size)
     }
 
     /// DRBD's generation identifiers, if there are any.

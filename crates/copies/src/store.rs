@@ -4,14 +4,14 @@ use std::fs;
 use std::io;
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use serde::{Deserialize, Serialize};
+use two_node_ha_disk::lock::{Kind, Lock};
 use two_node_ha_disk::{self as disk, atomic};
 use two_node_ha_versioned::{Unreadable, Versioned};
 
 use crate::error::{Error, io_error};
-use crate::lock::Lock;
 use crate::record::{Method, Record, VERSION};
 use crate::{Copies, time};
 
@@ -241,7 +241,11 @@ impl Copies {
     /// Creates the directory if necessary and takes the lock, waiting until `until`.
     pub(crate) fn lock(&self, until: Option<Instant>) -> Result<Lock, Error> {
         disk::private_directory(&self.dir).map_err(io_error("create", &self.dir))?;
-        Lock::take(&self.dir.join(format!("{}.lock", self.resource)), until)
+        // Without a deadline, the holder has the time for the longest copy.
+        let within = until.map_or(Duration::from_secs(24 * 3600), |until| {
+            until.saturating_duration_since(Instant::now())
+        });
+        take_lock(self.dir.join(format!("{}.lock", self.resource)), within)
     }
 
     /// The resync that has begun and has not been seen to end. An unreadable record still counts as one, without
@@ -294,6 +298,11 @@ pub fn part(path: &Path) -> PathBuf {
     let mut name = path.as_os_str().to_owned();
     name.push(PART);
     name.into()
+}
+
+pub(crate) fn take_lock(path: PathBuf, waited: Duration) -> Result<Lock, Error> {
+    let lock = Lock::take(&path, Kind::Flock, waited).map_err(io_error("lock", &path))?;
+    lock.ok_or(Error::Busy { path, waited })
 }
 
 #[cfg(test)]

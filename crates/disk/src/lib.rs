@@ -15,6 +15,7 @@ pub mod growing;
 pub mod immutable;
 pub mod link;
 pub mod linked_copy;
+pub mod lock;
 #[cfg(any(test, feature = "power"))]
 #[allow(clippy::unwrap_used, reason = "a part of tests")]
 pub mod power;
@@ -25,7 +26,7 @@ pub mod tree;
 
 pub use compare::Error;
 pub use effects::sync_directory;
-pub use sparse::SparseReader;
+pub use sparse::{SparseReader, find_data};
 
 use std::io;
 use std::path::Path;

@@ -47,25 +47,11 @@ impl SparseReader {
 
     /// Determines whether the current position lies in data or in a hole, and where that ends.
     fn locate(&mut self) -> io::Result<()> {
-        let data = match seek(&self.file, self.position, Whence::SeekData) {
-            Ok(at) => at,
-            Err(error) if lacks_hole_support(&error) => {
-                (self.until, self.is_hole) = (u64::MAX, false);
-                return Ok(());
-            }
-            Err(error) => return Err(error),
-        };
-        self.is_hole = data != Some(self.position);
-        self.until = if self.is_hole {
-            match data {
-                Some(data) => data,
-                // The hole reaches to the end of the file; the position may already be there.
-                None => self.file.metadata()?.len(),
-            }
-        } else {
-            let hole = seek(&self.file, self.position, Whence::SeekHole)?;
-            // The file may have been truncated meanwhile; the next read reports it.
-            hole.unwrap_or(0).max(self.position + 1)
+        (self.until, self.is_hole) = match find_data(&self.file, self.position, u64::MAX)? {
+            Some((start, _)) if start > self.position => (start, true),
+            Some((_, end)) => (end, false),
+            // The hole reaches to the end of the file; the position may already be there.
+            None => (self.file.metadata()?.len(), true),
         };
         Ok(())
     }
@@ -110,22 +96,29 @@ impl Seek for SparseReader {
 pub(crate) fn data_ranges(file: &File, length: u64) -> io::Result<Vec<(u64, u64)>> {
     let mut ranges = Vec::new();
     let mut from = 0;
-    while from < length {
-        let start = match seek(file, from, Whence::SeekData) {
-            Ok(Some(start)) => start,
-            Ok(None) => break,
-            Err(error) if lacks_hole_support(&error) => return Ok(vec![(0, length)]),
-            Err(error) => return Err(error),
-        };
-        let end = seek(file, start, Whence::SeekHole)?;
-        let end = end.unwrap_or(length).min(length);
-        ranges.push((start, end));
-        from = end.max(start + 1);
+    while let Some(range) = find_data(file, from, length)? {
+        ranges.push(range);
+        from = range.1;
     }
     if ranges != [(0, length)] {
         disable_readahead(file);
     }
     Ok(ranges)
+}
+
+/// The first range between two offsets that may contain bytes other than zero. It is never empty. Devices and some file
+/// systems report no holes, and are one range.
+pub fn find_data(file: &File, from: u64, end: u64) -> io::Result<Option<(u64, u64)>> {
+    let start = match seek(file, from, Whence::SeekData) {
+        Err(error) if lacks_hole_support(&error) => return Ok((from < end).then_some((from, end))),
+        start => start?,
+    };
+    let Some(start) = start.filter(|start| *start < end) else {
+        return Ok(None);
+    };
+    // The file may have been truncated meanwhile; the next read reports it.
+    let hole = seek(file, start, Whence::SeekHole)?.unwrap_or(0);
+    Ok(Some((start, hole.clamp(start + 1, end))))
 }
 
 /// Asks the kernel to read only the requested ranges.
@@ -145,7 +138,7 @@ fn seek(file: &File, from: u64, whence: Whence) -> io::Result<Option<u64>> {
 }
 
 fn lacks_hole_support(error: &io::Error) -> bool {
-    error.raw_os_error() == Some(libc::EINVAL)
+    matches!(error.raw_os_error(), Some(libc::EINVAL | libc::EOPNOTSUPP))
 }
 
 #[cfg(test)]

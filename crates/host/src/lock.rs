@@ -1,40 +1,19 @@
-//! Locks that only one process of a node can have at a time. The kernel keeps them on files below `/run`, and releases
-//! them when the process ends, in whatever way. The file names the process, for the error message of another one that
-//! wants the lock.
+//! Locks in `/run` whose file names the process that has them, for the error message of another one that wants them.
 
 use std::fmt;
 use std::fs::{self, File};
 use std::io::{self, Seek, Write};
-use std::os::unix::fs::OpenOptionsExt;
 use std::path::Path;
-use std::thread;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
-use nix::errno::Errno;
-use nix::fcntl::{FcntlArg, Flock, FlockArg, fcntl};
+pub use two_node_ha_disk::lock::Lock;
+use two_node_ha_disk::lock::{self, Kind};
 use two_node_ha_node::Paths;
 
 use crate::release::has_ended;
 
 /// How long to wait for a process that is just acquiring the lock.
 const TURN_TIMEOUT: Duration = Duration::from_secs(2);
-
-/// The lock, held until it is dropped.
-#[derive(Debug)]
-pub struct Lock {
-    file: File,
-}
-
-impl Drop for Lock {
-    /// Closing the file is not enough: a child that another thread is starting has it open until its `exec`.
-    fn drop(&mut self) {
-        let unlock = libc::flock {
-            l_type: libc::F_UNLCK as libc::c_short,
-            ..write_lock()
-        };
-        let _ = fcntl(&self.file, FcntlArg::F_OFD_SETLK(&unlock));
-    }
-}
 
 /// The process that has the lock.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -61,10 +40,14 @@ impl fmt::Display for LockOwner {
 /// device. Such a lock is broken by replacing the file: the old process will never run again, and its successor may be
 /// needed to resume the I/O.
 pub fn take(paths: &Paths, path: &Path) -> io::Result<Result<Lock, LockOwner>> {
-    let _turn = acquire_turn(path)?;
-    let file = open(path)?;
-    if lock(&file)? {
-        return Ok(Ok(write_owner(file)));
+    // Under a lock of the directory, so that nobody sees the file between its locking and the writing of the PID.
+    let directory = File::open(path.parent().unwrap_or(Path::new("/")))?;
+    let _turn =
+        Lock::take_open(directory, Kind::Flock, TURN_TIMEOUT)?.ok_or(io::ErrorKind::WouldBlock)?;
+    let take =
+        || Ok::<_, io::Error>(Lock::take(path, Kind::Record, Duration::ZERO)?.inspect(write_owner));
+    if let Some(lock) = take()? {
+        return Ok(Ok(lock));
     }
     let other = read_owner(paths, path);
     let ended = |pid: i32| has_ended(&paths.at(Path::new("/proc")), pid);
@@ -73,73 +56,18 @@ pub fn take(paths: &Paths, path: &Path) -> io::Result<Result<Lock, LockOwner>> {
     }
     tracing::warn!("{other} was killed and has not exited yet; its lock is ignored");
     fs::remove_file(path)?;
-    let file = open(path)?;
     // The file is new, and no other process uses it.
-    Ok(if lock(&file)? {
-        Ok(write_owner(file))
-    } else {
-        Err(other)
-    })
+    Ok(take()?.ok_or(other))
 }
 
 /// Whether any process holds the lock. The check does not acquire the lock, so it cannot block another process.
 pub fn is_held(path: &Path) -> io::Result<bool> {
-    let file = match File::open(path) {
-        Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(false),
-        other => other?,
-    };
-    let mut lock = write_lock();
-    fcntl(&file, FcntlArg::F_OFD_GETLK(&mut lock))?;
-    Ok(lock.l_type != libc::F_UNLCK as libc::c_short)
-}
-
-/// Locks the parent directory, so that opening the lock file, locking it and writing the PID happen atomically.
-fn acquire_turn(path: &Path) -> io::Result<Flock<File>> {
-    let mut directory = File::open(path.parent().unwrap_or(Path::new("/")))?;
-    let since = Instant::now();
-    loop {
-        match Flock::lock(directory, FlockArg::LockExclusiveNonblock) {
-            Ok(turn) => return Ok(turn),
-            Err((back, Errno::EWOULDBLOCK)) if since.elapsed() < TURN_TIMEOUT => {
-                directory = back;
-                thread::sleep(Duration::from_millis(20));
-            }
-            Err((_, error)) => return Err(error.into()),
-        }
-    }
-}
-
-fn open(path: &Path) -> io::Result<File> {
-    File::options()
-        .read(true)
-        .write(true)
-        .create(true)
-        .truncate(false)
-        .mode(0o600)
-        .open(path)
-}
-
-fn lock(file: &File) -> io::Result<bool> {
-    match fcntl(file, FcntlArg::F_OFD_SETLK(&write_lock())) {
-        Ok(_) => Ok(true),
-        Err(Errno::EAGAIN | Errno::EACCES) => Ok(false),
-        Err(error) => Err(error.into()),
-    }
-}
-
-/// A write lock on the whole file.
-fn write_lock() -> libc::flock {
-    libc::flock {
-        l_type: libc::F_WRLCK as libc::c_short,
-        l_whence: libc::SEEK_SET as libc::c_short,
-        l_start: 0,
-        l_len: 0,
-        l_pid: 0,
-    }
+    lock::is_held(path, Kind::Record)
 }
 
 /// Writes this process's PID to the file. If `/run` is full, the lock is still held but the file names no owner.
-fn write_owner(mut file: File) -> Lock {
+fn write_owner(lock: &Lock) {
+    let mut file = lock.file();
     let said = file
         .set_len(0)
         .and_then(|()| file.rewind())
@@ -147,7 +75,6 @@ fn write_owner(mut file: File) -> Lock {
     if let Err(error) = said {
         tracing::debug!(%error, "the lock file does not name its owner");
     }
-    Lock { file }
 }
 
 fn read_owner(paths: &Paths, path: &Path) -> LockOwner {
@@ -214,15 +141,6 @@ mod tests {
         assert!(node.take().is_err());
         drop(held);
         assert!(!is_held(&path).unwrap());
-        assert!(node.take().is_ok());
-    }
-
-    #[test]
-    fn a_child_between_fork_and_exec_does_not_prolong_the_lock() {
-        let node = Node::new();
-        let held = node.take().unwrap();
-        let _of_the_child = held.file.try_clone().unwrap();
-        drop(held);
         assert!(node.take().is_ok());
     }
 

@@ -9,8 +9,8 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use nix::errno::Errno;
-use nix::fcntl::{Flock, FlockArg};
 use two_node_ha_disk::growing;
+use two_node_ha_disk::lock::{Kind, Lock};
 
 use crate::blocks::{self, Allocation};
 use crate::error::io as failed;
@@ -178,22 +178,14 @@ pub(crate) fn open_backing(path: &Path) -> Result<File, Error> {
 ///
 /// The lock needs a separate descriptor: the loop driver keeps the attached one open, so a lock on that would outlive
 /// this process.
-pub(crate) fn lock(path: &Path) -> Result<Flock<File>, Error> {
-    const STEP: Duration = Duration::from_millis(50);
-    let steps = LOCK_SECONDS * 1000 / 50;
-    let mut file = File::open(path).map_err(failed("open", path))?;
-    for _ in 0..steps {
-        file = match Flock::lock(file, FlockArg::LockExclusiveNonblock) {
-            Ok(lock) => return Ok(lock),
-            Err((file, Errno::EWOULDBLOCK | Errno::EINTR)) => file,
-            Err((_, e)) => return Err(failed("lock", path)(e)),
-        };
-        std::thread::sleep(STEP);
-    }
-    Err(Error::Locked {
-        path: path.into(),
-        seconds: LOCK_SECONDS,
-    })
+pub(crate) fn lock(path: &Path) -> Result<Lock, Error> {
+    let file = File::open(path).map_err(failed("open", path))?;
+    let lock = Lock::take_open(file, Kind::Flock, Duration::from_secs(LOCK_SECONDS));
+    lock.map_err(failed("lock", path))?
+        .ok_or_else(|| Error::Locked {
+            path: path.into(),
+            seconds: LOCK_SECONDS,
+        })
 }
 
 /// Finds the device that the file is attached to, by file system and inode.

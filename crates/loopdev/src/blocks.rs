@@ -13,7 +13,7 @@ use std::path::Path;
 use nix::errno::Errno;
 use nix::fcntl::{FallocateFlags, PosixFadviseAdvice, fallocate, posix_fadvise};
 use nix::sys::statvfs::fstatvfs;
-use nix::unistd::{Whence, lseek};
+use two_node_ha_disk::find_data;
 
 use crate::{Host, sys};
 
@@ -113,21 +113,12 @@ pub fn write_zeros(file: &File, progress: &mut dyn FnMut(u64, u64)) -> io::Resul
 fn unwritten(file: &File) -> io::Result<Vec<Range<u64>>> {
     let size = file.metadata()?.len();
     let (mut at, mut found) = (0, Vec::new());
-    while let Some(from) = next(file, at, Whence::SeekHole)?.filter(|from| *from < size) {
-        at = next(file, from, Whence::SeekData)?.unwrap_or(size);
-        found.push(from..at);
+    while at < size {
+        let (start, end) = find_data(file, at, size)?.unwrap_or((size, size));
+        found.extend((at < start).then_some(at..start));
+        at = end;
     }
     Ok(found)
-}
-
-/// Position of the next hole or data; `None` after the last one, or if the file system does not report them.
-fn next(file: &File, at: u64, what: Whence) -> io::Result<Option<u64>> {
-    let at = i64::try_from(at).map_err(|_| io::ErrorKind::InvalidInput)?;
-    match lseek(file, at, what) {
-        Ok(found) => Ok(u64::try_from(found).ok()),
-        Err(Errno::ENXIO | Errno::EINVAL) => Ok(None),
-        Err(error) => Err(error.into()),
-    }
 }
 
 /// Makes the device refuse discards, so that its users cannot release blocks of the file.

@@ -5,7 +5,7 @@ use std::io::{self, Seek as _, SeekFrom};
 use std::ops::Range;
 use std::path::Path;
 
-use nix::fcntl::Flock;
+use two_node_ha_disk::lock::Lock;
 use two_node_ha_disk::{effects, growing};
 
 use crate::attach::{find, lock, open_backing};
@@ -19,7 +19,7 @@ const PIECE: usize = 4 << 20;
 struct InUse {
     file: File,
     device: File,
-    _lock: Flock<File>,
+    _lock: Lock,
 }
 
 fn open(host: &Host, path: &Path) -> Result<InUse, Error> {

@@ -4,39 +4,17 @@
 //! stale. The lock only keeps two handlers from undoing each other's changes. The cluster creates the constraint
 //! atomically without it, so a handler goes on when it has waited long enough.
 
-use std::fs::{File, OpenOptions};
-use std::os::unix::fs::{DirBuilderExt, OpenOptionsExt};
+use std::os::unix::fs::DirBuilderExt;
 use std::path::{Path, PathBuf};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
-use rustix::fs::{FlockOperation, flock};
-
-/// The pause between two attempts to take the lock.
-const PAUSE: Duration = Duration::from_millis(20);
-
-/// The lock, held until it is dropped.
-#[derive(Debug)]
-pub struct Lock(File);
-
-impl Drop for Lock {
-    /// Closing the file is not enough: a child that another thread is starting has it open until its `exec`.
-    fn drop(&mut self) {
-        let _ = flock(&self.0, FlockOperation::Unlock);
-    }
-}
+pub use two_node_ha_disk::lock::Lock;
+use two_node_ha_disk::lock::{self, Kind};
 
 /// Whether a fence handler of the resource is running, or another process has its lock.
 #[must_use]
 pub fn is_held(dir: &Path, resource: &str) -> bool {
-    // This probe takes the lock briefly. A handler that starts at the same moment simply retries.
-    OpenOptions::new()
-        .write(true)
-        .open(path(dir, resource))
-        .map(Lock)
-        .is_ok_and(|probe| {
-            flock(&probe.0, FlockOperation::NonBlockingLockShared)
-                == Err(rustix::io::Errno::WOULDBLOCK)
-        })
+    lock::is_held(&path(dir, resource), Kind::Flock).unwrap_or(false)
 }
 
 fn path(dir: &Path, resource: &str) -> PathBuf {
@@ -59,32 +37,15 @@ pub fn take(dir: &Path, resource: &str, patience: Duration) -> Result<Lock, Stri
         .mode(0o755)
         .create(dir);
     let path = path(dir, resource);
-    let file = OpenOptions::new()
-        .create(true)
-        .truncate(false)
-        .write(true)
-        .mode(0o600)
-        .open(&path)
-        .map_err(|error| format!("cannot open the lock {}: {error}", path.display()))?;
-    let since = Instant::now();
-    loop {
-        match flock(&file, FlockOperation::NonBlockingLockExclusive) {
-            Ok(()) => return Ok(Lock(file)),
-            Err(rustix::io::Errno::WOULDBLOCK) if since.elapsed() < patience => {
-                std::thread::sleep(PAUSE);
-            }
-            Err(rustix::io::Errno::WOULDBLOCK) => {
-                return Err(format!(
-                    "another handler has held {} for {:.1} s",
-                    path.display(),
-                    since.elapsed().as_secs_f64()
-                ));
-            }
-            Err(error) => {
-                return Err(format!("cannot lock {}: {error}", path.display()));
-            }
-        }
-    }
+    Lock::take(&path, Kind::Flock, patience)
+        .map_err(|error| format!("cannot lock {}: {error}", path.display()))?
+        .ok_or_else(|| {
+            format!(
+                "another handler has held {} for {:.1} s",
+                path.display(),
+                patience.as_secs_f64()
+            )
+        })
 }
 
 #[cfg(test)]
@@ -99,7 +60,6 @@ mod tests {
         assert!(is_held(dir.path(), "r0"));
         assert!(!is_held(dir.path(), "r1"));
         assert!(take(dir.path(), "r0", Duration::ZERO).is_err());
-        let _of_a_child_before_its_exec = lock.0.try_clone().unwrap();
         drop(lock);
         assert!(!is_held(dir.path(), "r0"));
         assert!(take(dir.path(), "r0", Duration::ZERO).is_ok());
