@@ -10,6 +10,9 @@ use std::time::{Duration, UNIX_EPOCH};
 /// The generator that cargo built for these tests.
 pub const GENERATOR: &str = env!("CARGO_BIN_EXE_two-node-ha-generator");
 
+/// Begins the line with an entry's path in the file `expected`.
+pub const ENTRY: &str = "=== ";
+
 /// An entry of a tree.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Entry {
@@ -100,13 +103,35 @@ impl Case {
         env
     }
 
-    /// The messages that the kernel's log should have, from the file `log`.
+    /// The messages that the kernel's log should have: what the file `expected` has before its first entry.
     pub fn log(&self) -> String {
-        self.file("log")
+        let text = self.file("expected");
+        text.split_inclusive('\n')
+            .take_while(|line| !line.starts_with(ENTRY))
+            .collect()
     }
 
+    /// The tree of the file `expected`, without modes.
     pub fn expected(&self) -> Tree {
-        read_tree(&self.dir.join("expected"))
+        let (mut tree, mut file) = (Tree::new(), "");
+        let text = self.file("expected");
+        for line in text.split_inclusive('\n') {
+            if let Some(head) = line.trim_end().strip_prefix(ENTRY) {
+                let entry;
+                (file, entry) = match head.split_once(" -> ") {
+                    Some((link, target)) => (link, Entry::Link(target.into())),
+                    None => (head, Entry::File(0, String::new())),
+                };
+                tree.extend(
+                    file.match_indices('/')
+                        .map(|(end, _)| (file[..end].into(), Entry::Dir(0))),
+                );
+                tree.insert(file.into(), entry);
+            } else if let Some(Entry::File(_, content)) = tree.get_mut(file) {
+                *content += line;
+            }
+        }
+        tree
     }
 
     /// Whether the generator gets only one directory.

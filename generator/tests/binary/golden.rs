@@ -1,7 +1,7 @@
 //! Whole trees: the output of the real binary for a configuration, compared file by file.
 //!
-//! `tests/cases/NN-name/` has `in/etc/` and `in/var/` (the files on the system), `expected/` (the tree; without it, no
-//! output is expected), and optionally `env` (variables), `log` (the kernel's log) and `arguments` (`1` for a single
+//! `tests/cases/NN-name/` has `in/etc/` and `in/var/` (the files on the system), `expected` (the kernel's log, and then
+//! each file and link of the tree below a line with its path), and optionally `env` (variables) and `arguments` (`1` for a single
 //! directory). `UPDATE_GOLDEN=1 cargo test -p two-node-ha-generator --test binary golden` writes the binary's output
 //! into the cases; read the difference with `git diff`.
 
@@ -9,7 +9,7 @@ use std::fs;
 use std::os::unix::fs::symlink;
 use std::process::Command;
 
-use crate::common::{Case, Entry, Tree, assert_run, make_dirs, read_tree};
+use crate::common::{Case, ENTRY, Entry, Tree, assert_run, make_dirs, read_tree};
 
 /// Whether the expected files are to be written again.
 fn update() -> bool {
@@ -17,21 +17,15 @@ fn update() -> bool {
 }
 
 fn store(case: &Case, tree: &Tree, log: &str) {
-    let expected = case.dir.join("expected");
-    let _ = fs::remove_dir_all(&expected);
+    let mut text = log.to_owned();
     for (path, entry) in tree {
-        let path = expected.join(path);
-        fs::create_dir_all(path.parent().unwrap()).unwrap();
         match entry {
-            Entry::Dir(_) => fs::create_dir_all(path).unwrap(),
-            Entry::File(_, content) => fs::write(path, content).unwrap(),
-            Entry::Link(target) => symlink(target, path).unwrap(),
+            Entry::Dir(_) => {}
+            Entry::File(_, content) => text += &format!("{ENTRY}{path}\n{content}"),
+            Entry::Link(target) => text += &format!("{ENTRY}{path} -> {target}\n"),
         }
     }
-    let _ = fs::remove_file(case.dir.join("log"));
-    if !log.is_empty() {
-        fs::write(case.dir.join("log"), log).unwrap();
-    }
+    fs::write(case.dir.join("expected"), text).unwrap();
 }
 
 /// The entries without their modes, of which git keeps only one bit.
