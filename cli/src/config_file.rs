@@ -3,6 +3,7 @@
 use std::io::{self, IsTerminal as _};
 use std::path::{Path, PathBuf};
 
+use two_node_ha_config::VolumeKind;
 use two_node_ha_config::{
     ACCEPTED, ACCEPTED_NODE, ChosenConfig, Config, ConfigFile, Diagnostics, Fallback, FileContent,
     Host, Identity, Parsed, decode, parse_with_warnings,
@@ -10,7 +11,7 @@ use two_node_ha_config::{
 use two_node_ha_node::Paths;
 
 use crate::failure::Failure;
-use crate::site::Site;
+use crate::site::{Site, VolumeSite};
 
 /// Which configuration, and which of its nodes this host is.
 #[derive(Debug, Clone, Default, clap::Args)]
@@ -34,13 +35,13 @@ pub struct VolumeSelection {
 }
 
 impl VolumeSelection {
-    pub fn site(&self) -> Result<Site, Failure> {
-        let site = site(&self.selection)?;
-        Ok(if self.storage {
-            site.for_storage()?
+    pub fn site(&self) -> Result<VolumeSite, Failure> {
+        let kind = if self.storage {
+            VolumeKind::Storage
         } else {
-            site
-        })
+            VolumeKind::Datastore
+        };
+        Ok(site(&self.selection)?.volume(kind)?)
     }
 }
 

@@ -17,14 +17,6 @@ pub struct Failure {
 }
 
 impl Failure {
-    /// Fits the reason to this volume.
-    pub fn about(self, volume: &two_node_ha_config::Volume) -> Self {
-        Self {
-            reason: volume.reword(&self.reason),
-            ..self
-        }
-    }
-
     /// Converts an error, and checks its causes for a permission error.
     pub fn of(error: impl Error + 'static) -> Self {
         Self {

@@ -3,12 +3,14 @@
 mod agent;
 mod outside;
 mod peer;
+mod volume;
 
 pub use agent::{Agent, changes};
 #[cfg(test)]
 pub use outside::Outside;
 pub use outside::SharedOutside;
 pub use peer::{NoAnswer, PeerAgent};
+pub use volume::{VolumeSite, VolumeStatus};
 
 use two_node_ha_command::System;
 use two_node_ha_config::{Config, Database, Node};
@@ -17,7 +19,7 @@ use two_node_ha_kube::Api;
 use two_node_ha_node::Paths;
 
 /// A pair of nodes, seen from one of them.
-#[derive(Debug)]
+#[derive(Debug, Clone)]
 pub struct Site {
     pub paths: Paths,
     pub config: Config,
@@ -62,21 +64,7 @@ impl Site {
 
     /// The agent of this node.
     pub fn agent(&self) -> Agent<'_> {
-        Agent::new(&self.paths)
-            .through(&*self.runner)
-            .about(&self.config.volume)
-    }
-
-    /// The same site with the storage in the place of the volume.
-    pub fn for_storage(&self) -> Result<Self, String> {
-        let config = self
-            .config
-            .for_storage()
-            .ok_or("the configuration has no [storage]")?;
-        Ok(Self {
-            paths: self.paths.for_volume(&config.volume),
-            ..self.with_config(config)?
-        })
+        Agent::new(&self.paths).through(&*self.runner)
     }
 
     /// The difference between the nodes' versions of etcd. Fails if one of them is not known.
@@ -115,7 +103,6 @@ impl Site {
     /// The agent of the peer, over the channel that the agents use.
     pub fn peer_agent(&self) -> PeerAgent {
         PeerAgent::with(
-            &self.config,
             &self.peer,
             self.runner.peer(&self.paths, &self.config, &self.peer),
         )

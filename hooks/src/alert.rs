@@ -7,6 +7,7 @@ use std::thread;
 use std::time::Duration;
 
 use two_node_ha_command::{Call, Error, Runner};
+use two_node_ha_config::VolumeKind;
 use two_node_ha_disk::access;
 use two_node_ha_events::Event;
 
@@ -44,7 +45,7 @@ pub fn all(
         open.is_none()
     });
     let calls: Vec<Call> = [
-        Some(wall(event)),
+        Some(wall(event, settings.volume())),
         program.map(|program| command(program.into(), event, files)),
         settings
             .alert_attribute()
@@ -99,11 +100,12 @@ fn subject(event: &Event) -> String {
 }
 
 /// With `-t 2`, wall(1) gives up on a terminal that does not read for two seconds.
-fn wall(event: &Event) -> Call {
+fn wall(event: &Event, volume: VolumeKind) -> Call {
     let text = format!(
         "SPLIT BRAIN of DRBD {}: both nodes have written. Nothing is discarded. \
-         What to do: two-node-ha split-brain show",
-        subject(event)
+         What to do: {}",
+        subject(event),
+        volume.command("split-brain show")
     );
     Call::new("wall", OTHERS).args(["-t", "2", &text])
 }

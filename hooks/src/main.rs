@@ -34,6 +34,7 @@ use crate::call::Call;
 use crate::root::Root;
 use crate::settings::Settings;
 use crate::watchdog::Watchdog;
+use two_node_ha_config::VolumeKind;
 use two_node_ha_drbd::Handler;
 use two_node_ha_drbd::request::{self, HandlerRequest};
 
@@ -101,8 +102,10 @@ fn main() -> ExitCode {
     while call.root.hangs() {
         std::thread::park();
     }
-    let answer = refusal.unwrap_or_else(|| handlers::answer(&call, &settings));
-    finish::finish(&call, &settings.adapt(answer), &settings)
+    let mut answer = refusal.unwrap_or_else(|| handlers::answer(&call, &settings));
+    // Evidence about the storage would have the agent take the datastore for split.
+    answer.evidence &= settings.volume() == VolumeKind::Datastore;
+    finish::finish(&call, &answer, &settings)
 }
 
 /// Finds the first option among the arguments of a manual call. An argument from DRBD is always a resource name, even

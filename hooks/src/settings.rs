@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use two_node_ha_config::{
     ACCEPTED, ACCEPTED_NODE, ChosenConfig, Config, ConfigFile, FencingMode, Host, Identity,
-    LossAction, NoCopyPolicy, NoUsableConfig, PATH, choose, read,
+    LossAction, NoCopyPolicy, NoUsableConfig, PATH, VolumeKind, choose, read,
 };
 use two_node_ha_node::Paths;
 use two_node_ha_pacemaker::corosync;
@@ -14,7 +14,7 @@ use crate::handler::HandlerDefaults;
 use crate::root::Root;
 use two_node_ha_drbd::Handler;
 use two_node_ha_drbd::request::HandlerRequest;
-use two_node_ha_fence::answer::{Answer, Code, ResyncCode};
+use two_node_ha_fence::answer::{Code, ResyncCode};
 
 const HOSTNAME: &str = "/proc/sys/kernel/hostname";
 
@@ -93,13 +93,11 @@ impl Settings {
         }
     }
 
-    /// Fits an answer to the volume. Evidence would have the agent take the datastore for split.
-    pub fn adapt(&self, mut answer: Answer) -> Answer {
-        if let Some(config) = &self.config {
-            answer.reason = config.volume.reword(&answer.reason);
-            answer.evidence &= !config.volume.is_storage();
-        }
-        answer
+    /// The volume that the request is about.
+    pub fn volume(&self) -> VolumeKind {
+        self.config
+            .as_ref()
+            .map_or(VolumeKind::Datastore, |config| config.volume.kind())
     }
 
     /// The deadline of a handler.

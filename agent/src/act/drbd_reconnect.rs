@@ -85,7 +85,8 @@ pub fn resync_marked(runner: &dyn Runner, paths: &Paths, config: &Config) -> Res
     // From a secondary the blocks would be copied in the wrong direction, and a running resync copies them anyway.
     if drbd.role != Role::Primary || !drbd.equal {
         return Err(Error::guard(format!(
-            "this node does not have both the volume and an intact local copy ({})",
+            "this node does not have both {} and an intact local copy ({})",
+            config.volume.kind(),
             drbd.summary
         )));
     }

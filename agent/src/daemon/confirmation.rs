@@ -32,7 +32,7 @@ pub fn start(paths: &Paths, config: &Arc<Config>, peer: Client) -> Result<(), St
 }
 
 fn confirm_all(unconfirmed: &Unconfirmed, config: &Config, peer: &dyn Peer) {
-    let (mut logged, what) = (String::new(), config.volume.reword("the volume"));
+    let (mut logged, what) = (String::new(), config.volume.kind());
     while unconfirmed.is_marked() {
         let Err(why) = confirm(unconfirmed, config, &System::new(), peer) else {
             tracing::info!("the peer has confirmed this node's copy of {what}");

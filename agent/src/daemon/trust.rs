@@ -6,7 +6,7 @@
 use std::time::SystemTime;
 
 use two_node_ha_command::Runner;
-use two_node_ha_config::Config;
+use two_node_ha_config::{Config, VolumeKind};
 use two_node_ha_drbd::{CopyEvent, CopySide, Resource, query};
 use two_node_ha_host::store::{self, Record};
 use two_node_ha_node::Paths;
@@ -61,14 +61,14 @@ impl CopyTrust {
         (paths, config): (&Paths, &Config),
     ) {
         let before = self.trust.clone();
-        let mark = mark(now);
+        let (mark, volume) = (mark(now), config.volume.kind());
         match news {
             CopyEvent::Skipped(side) => {
                 let copy = node_name(config, side);
                 self.skipped = self.trust.note_skipped_resync(copy, mark);
                 tracing::warn!(
                     "the resync towards {copy} was interrupted, and DRBD does not resume it: it considers the two \
-                     copies of the volume the same"
+                     copies of {volume} the same"
                 );
             }
             CopyEvent::GoesOn => {
@@ -93,11 +93,11 @@ impl CopyTrust {
                         .and_then(follower)
                         .map(|side| node_name(config, side));
                     self.trust.note_verification(differs, follower, mark);
-                    log_verified(differs, &config.volume.reword("the volume"));
+                    log_verified(differs, volume);
                 }
             }
             CopyEvent::VerifyBroken => {
-                tracing::warn!("an online verification of the volume ended early");
+                tracing::warn!("an online verification of {volume} ended early");
             }
         }
         self.write_changes(&before, paths);
@@ -115,13 +115,13 @@ impl CopyTrust {
     }
 
     /// Clears the doubt: an operator accepts the copy here as it is. If that cannot be written, the doubt stays.
-    pub fn settle(&mut self, paths: &Paths) -> Result<(), String> {
+    pub fn settle(&mut self, paths: &Paths, volume: VolumeKind) -> Result<(), String> {
         let mut settled = self.trust.clone();
         settled.settle();
         settled
             .write(&paths.trust())
             .map_err(|error| error.to_string())?;
-        tracing::warn!("an operator has accepted this node's copy of the volume as it is");
+        tracing::warn!("an operator has accepted this node's copy of {volume} as it is");
         self.trust = settled;
         Ok(())
     }
@@ -137,7 +137,7 @@ impl CopyTrust {
     }
 }
 
-fn log_verified(differs: Option<u64>, what: &str) {
+fn log_verified(differs: Option<u64>, what: VolumeKind) {
     match differs {
         Some(0) => {
             tracing::info!("an online verification found both copies of {what} the same")
@@ -274,9 +274,15 @@ mod tests {
         let mut node = Node::new();
         node.records(CopyEvent::Skipped(CopySide::Here), &drbd("Secondary", ""));
         let elsewhere = Paths::rooted(node.paths.root().join("no/such"));
-        assert!(node.copy_trust.settle(&elsewhere).is_err());
+        assert!(
+            node.copy_trust
+                .settle(&elsewhere, VolumeKind::Datastore)
+                .is_err()
+        );
         assert_eq!(node.doubted(), Some("haone"));
-        node.copy_trust.settle(&node.paths).unwrap();
+        node.copy_trust
+            .settle(&node.paths, VolumeKind::Datastore)
+            .unwrap();
         assert_eq!(node.doubted(), None);
         assert_eq!(CopyTrust::read(&node.paths).unwrap().trust().doubt, None);
     }

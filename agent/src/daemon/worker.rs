@@ -202,7 +202,9 @@ impl Worker {
                 None
             }
             Job::SettleDoubt(ticket) => {
-                let settled = self.trust.settle(&self.actor.paths);
+                let settled = self
+                    .trust
+                    .settle(&self.actor.paths, self.actor.config.volume.kind());
                 Some(JobResult::Answered(*ticket, settled))
             }
             Job::MendCopy(ticket) => {

@@ -63,7 +63,7 @@ impl StorageState {
                 ReplicaMessage::Trust(reply) => {
                     let _ = reply.send(
                         self.lift_foreign_bans(runner)
-                            .and_then(|()| trust.settle(&self.paths)),
+                            .and_then(|()| trust.settle(&self.paths, self.config.volume.kind())),
                     );
                 }
             }

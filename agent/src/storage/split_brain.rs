@@ -52,6 +52,7 @@ impl StorageState {
             }
         };
         let here = LocalState {
+            volume: self.config.volume.kind(),
             node: &self.node.name,
             peer: &self.peer,
             drbd: &live::drbd(runner, &self.config),

@@ -36,7 +36,7 @@ impl StorageState {
         let works = status.mount == Mount::ReadWrite
             && status.drbd.connected
             && status.drbd.suspended.is_none();
-        let mut all = self.adopt(
+        let mut all = Self::adopt(
             backing_disk::check(&self.paths, volume),
             volume_size::check(&self.paths, volume, works),
         );
@@ -50,8 +50,7 @@ impl StorageState {
     }
 
     /// Gives the conditions of any volume kinds of their own: these say nothing about the datastore.
-    pub(super) fn adopt(&self, disk: Option<Condition>, size: Option<Condition>) -> Vec<Condition> {
-        let volume = &self.config.volume;
+    pub(super) fn adopt(disk: Option<Condition>, size: Option<Condition>) -> Vec<Condition> {
         let both = [
             (
                 Kind::warning("storage-disk", "A disk has vanished or failed"),
@@ -61,8 +60,8 @@ impl StorageState {
         ];
         let adopt = |(kind, found): (Kind, Option<Condition>)| {
             found.map(|one| {
-                kind.raise(volume.reword(&one.what))
-                    .with_remedy(volume.reword(&one.remedy.unwrap_or_default()))
+                kind.raise(one.what)
+                    .with_remedy(one.remedy.unwrap_or_default())
             })
         };
         both.into_iter().filter_map(adopt).collect()

@@ -250,9 +250,19 @@ fn what_is_wrong_with_claims_is_named() {
         "claims-not-served",
         &site.state.find_conditions(&site.state.status(&drbd(EQUAL))),
     );
-    let any = Some(volume_size::UNFINISHED.raise("volume.size"));
-    let all = site.state.adopt(any.clone(), any);
-    assert_eq!(expect_raised("storage-growing", &all).what, "storage.size");
+    let sizes = volume_size::Sizes {
+        disk: 1 << 20,
+        recorded: None,
+        drbd: 1 << 20,
+        file_system: None,
+    };
+    let any = sizes.condition(&site.state.config.volume);
+    let all = StorageState::adopt(any.clone(), any);
+    assert!(
+        expect_raised("storage-growing", &all)
+            .what
+            .starts_with("storage.size is not applied")
+    );
     expect_raised("storage-disk", &all);
 }
 

@@ -117,8 +117,7 @@ pub(super) fn go(args: &Args, this: &ThisNode, bytes: &[u8]) -> Result<bool, Fai
     }
     let grow = || {
         site.config.volumes().try_fold(added, |so_far, volume| {
-            let outcome =
-                growth::apply(&args.options, this, volume).map_err(|why| volume.reword(&why));
+            let outcome = growth::apply(&args.options, this, volume);
             outcome.map(|outcome| so_far.max(outcome))
         })
     };

@@ -8,17 +8,17 @@ use std::process::ExitCode;
 use std::time::{Duration, Instant};
 
 use two_node_ha_command::{Call, describe_error, succeed};
+use two_node_ha_config::VolumeKind;
 use two_node_ha_copies::Progress as _;
 use two_node_ha_drbd::{Resource, query};
 use two_node_ha_host::wait::{self, Printed};
-use two_node_ha_protocol::control::Status;
 
 use super::copies::progress::Bar;
 use crate::config_file::VolumeSelection;
 use crate::exit;
 use crate::failure::Failure;
 use crate::output::failed;
-use crate::site::Site;
+use crate::site::{VolumeSite, VolumeStatus};
 
 /// Compare the two copies of the volume, while the cluster runs
 ///
@@ -66,11 +66,13 @@ pub fn run(args: &Args) -> ExitCode {
 }
 
 /// Returns whether any copies differ.
-fn go_through_volumes(args: &Args, site: &Site) -> Result<bool, Failure> {
+fn go_through_volumes(args: &Args, site: &VolumeSite) -> Result<bool, Failure> {
+    let means_both = site.kind == VolumeKind::Datastore && !args.trust && !args.mend;
     let storage = site
-        .for_storage()
+        .pair
+        .volume(VolumeKind::Storage)
         .ok()
-        .filter(|_| !args.trust && !args.mend);
+        .filter(|_| means_both);
     let mut differ = false;
     for site in [site].into_iter().chain(&storage) {
         let found = match args {
@@ -80,9 +82,8 @@ fn go_through_volumes(args: &Args, site: &Site) -> Result<bool, Failure> {
                 scheduled: true, ..
             } => when_possible(site),
             _ => compare(site).map_err(|stopped| stopped.why),
-        };
-        let found = found.map_err(|why| why.about(&site.config.volume))?;
-        out!("{}", site.config.volume.reword(&found.text));
+        }?;
+        out!("{}", found.text);
         differ |= found.differ;
     }
     Ok(differ)
@@ -122,7 +123,7 @@ impl From<String> for Stopped {
     }
 }
 
-fn drbd(site: &Site) -> Result<Resource, String> {
+fn drbd(site: &VolumeSite) -> Result<Resource, String> {
     let name = &site.config.volume.resource;
     let state = query::now(&site.runner).map_err(|error| describe_error(&error))?;
     let resource = state.resource(name).cloned();
@@ -132,21 +133,21 @@ fn drbd(site: &Site) -> Result<Resource, String> {
 }
 
 /// Waits until the agent has no steps left to take, and returns its status. On a timeout, returns the current status.
-fn settled(site: &Site) -> Result<Status, Failure> {
+fn settled(site: &VolumeSite) -> Result<VolumeStatus, Failure> {
     let deadline = wait::deadline(OBSERVED);
     let settled = wait::until(deadline, LOOK_AT_AGENT, || {
-        let status = site.agent().status()?;
-        let settled = status.settled && status.doing.is_none();
+        let status = site.status()?;
+        let settled = status.unsettled.is_none();
         // Stop waiting if DRBD is disconnected: a comparison needs the connection, which will not return soon.
         let hopeless = !status.drbd.connected;
         Ok::<_, Failure>((settled || hopeless).then_some(status))
     })?;
-    settled.map_or_else(|| site.agent().status(), Ok)
+    settled.map_or_else(|| site.status(), Ok)
 }
 
 /// The timer's run, which retries until a comparison is possible. The timer fires on both nodes, but only the DRBD
 /// primary compares.
-fn when_possible(site: &Site) -> Result<Found, Failure> {
+fn when_possible(site: &VolumeSite) -> Result<Found, Failure> {
     let mut printed = Printed::default();
     let found = wait::until(wait::deadline(PATIENCE), NEXT_TRY, || {
         if !drbd(site).is_ok_and(|resource| resource.is_primary()) {
@@ -171,7 +172,7 @@ fn when_possible(site: &Site) -> Result<Found, Failure> {
     })
 }
 
-fn compare(site: &Site) -> Result<Found, Stopped> {
+fn compare(site: &VolumeSite) -> Result<Found, Stopped> {
     let before = settled(site)?;
     let resource = drbd(site)?;
     if !resource.verifying() {
@@ -188,13 +189,13 @@ fn compare(site: &Site) -> Result<Found, Stopped> {
     show_progress(site, "comparing", size, |resource| resource.verifying())?;
     // Wait for the agent to record the result of this comparison.
     let recorded = wait::until(wait::deadline(OBSERVED), LOOK_AT_AGENT, || {
-        let now = site.agent().status()?.trust.verified;
+        let now = site.status()?.trust.verified;
         Ok::<_, Failure>(now.filter(|now| Some(now) != before.trust.verified.as_ref()))
     })?;
     let Some(verified) = recorded else {
         return Err(Stopped::from(format!(
             "the comparison ended early; DRBD: {}",
-            site.agent().status()?.drbd.summary
+            site.status()?.drbd.summary
         )));
     };
     Ok(result(
@@ -205,7 +206,7 @@ fn compare(site: &Site) -> Result<Found, Stopped> {
     ))
 }
 
-fn result(site: &Site, differ: Option<u64>, size: u64, took: Duration) -> Found {
+fn result(site: &VolumeSite, differ: Option<u64>, size: u64, took: Duration) -> Found {
     let name = &site.config.volume.resource;
     let took = took.as_secs();
     let mut text = String::new();
@@ -218,7 +219,8 @@ fn result(site: &Site, differ: Option<u64>, size: u64, took: Duration) -> Found 
         Some(kib) => writeln!(
             text,
             "{kib} KiB of {name} DIFFER between the two nodes. The voter has the good copy; on the voter, \
-             `two-node-ha verify --mend` copies the differing blocks to the other node"
+             `{} --mend` copies the differing blocks to the other node",
+            site.kind.command("verify")
         ),
         None => writeln!(
             text,
@@ -232,26 +234,27 @@ fn result(site: &Site, differ: Option<u64>, size: u64, took: Duration) -> Found 
 }
 
 /// Copies the differing blocks to the peer by reconnecting DRBD, which resyncs them only when it connects.
-fn mend(site: &Site) -> Result<Found, Failure> {
+fn mend(site: &VolumeSite) -> Result<Found, Failure> {
     let (name, peer) = (&site.config.volume.resource, &site.peer.name);
     let status = settled(site)?;
     let resource = drbd(site)?;
     if !resource.is_primary() {
         return Err(format!(
-            "this node does not have the volume, and the differing blocks would be copied from here; run this on \
-             {peer}"
+            "this node does not have {}, and the differing blocks would be copied from here; run this on \
+             {peer}", site.kind
         )
         .into());
     }
     may_begin(&resource, &status)?;
     let differs = resource.out_of_sync_kib().unwrap_or_default();
     if differs == 0 {
-        return Err(
-            "nothing is known to differ, and nothing was done; `two-node-ha verify` compares"
-                .into(),
-        );
+        return Err(format!(
+            "nothing is known to differ, and nothing was done; `{}` compares",
+            site.kind.command("verify")
+        )
+        .into());
     }
-    site.agent().mend_copy()?;
+    site.pair.agent().mend_copy(site.kind)?;
     let connected = wait::until(wait::deadline(OBSERVED), LOOK_AT_AGENT, || {
         let now = drbd(site)?;
         // The peer disconnects again while it makes its protected copy.
@@ -271,7 +274,7 @@ fn mend(site: &Site) -> Result<Found, Failure> {
         !resource.all_uptodate()
     })?;
     if drbd(site)?.out_of_sync_kib() != Some(0) {
-        let summary = site.agent().status()?.drbd.summary;
+        let summary = site.status()?.drbd.summary;
         return Err(format!("{name} is not in sync yet: {summary}").into());
     }
     Ok(Found::done(format!(
@@ -279,9 +282,9 @@ fn mend(site: &Site) -> Result<Found, Failure> {
     )))
 }
 
-fn trust(site: &Site, yes: bool) -> Result<Found, Failure> {
+fn trust(site: &VolumeSite, yes: bool) -> Result<Found, Failure> {
     let (name, peer) = (&site.config.volume.resource, &site.peer.name);
-    let status = site.agent().status()?;
+    let status = site.status()?;
     if status.trust.doubt.is_none() {
         return Ok(Found::done(
             "this node's copy is not in doubt; nothing to do\n".into(),
@@ -289,7 +292,8 @@ fn trust(site: &Site, yes: bool) -> Result<Found, Failure> {
     }
     if status.drbd.connected {
         return Err(format!(
-            "{peer} is connected, and its copy can be compared with this one: `two-node-ha verify`"
+            "{peer} is connected, and its copy can be compared with this one: `{}`",
+            site.kind.command("verify")
         )
         .into());
     }
@@ -300,7 +304,7 @@ fn trust(site: &Site, yes: bool) -> Result<Found, Failure> {
         )
         .into());
     }
-    site.agent().trust_copy()?;
+    site.pair.agent().trust_copy(site.kind)?;
     Ok(Found::done(
         "this node's copy is accepted as it is; `two-node-ha status` says what comes next\n".into(),
     ))
@@ -308,7 +312,7 @@ fn trust(site: &Site, yes: bool) -> Result<Found, Failure> {
 
 /// Shows the progress on a terminal as long as DRBD `goes_on`.
 fn show_progress(
-    site: &Site,
+    site: &VolumeSite,
     doing: &'static str,
     kib: u64,
     goes_on: impl Fn(&Resource) -> bool,
@@ -330,7 +334,7 @@ fn show_progress(
 }
 
 /// Refuses to start during a resync or a takeover: both need the disk, and a takeover needs the link as well.
-fn may_begin(resource: &Resource, status: &Status) -> Result<(), String> {
+fn may_begin(resource: &Resource, status: &VolumeStatus) -> Result<(), String> {
     if resource.resyncing() {
         return Err(format!(
             "a resync is under way ({}); when it is over `two-node-ha status` says so",
@@ -343,10 +347,9 @@ fn may_begin(resource: &Resource, status: &Status) -> Result<(), String> {
             status.drbd.summary
         ));
     }
-    if !status.settled || status.doing.is_some() {
+    if let Some(why) = &status.unsettled {
         return Err(format!(
-            "this node is not settled ({}); see `two-node-ha status`",
-            status.reasons.join("; ")
+            "this node is not settled ({why}); see `two-node-ha status`"
         ));
     }
     Ok(())

@@ -1,5 +1,6 @@
 //! Asks the planner where the newest data is, by what both agents have answered.
 
+use two_node_ha_config::VolumeKind;
 use two_node_ha_planner::State;
 use two_node_ha_planner::newest::{Disk, Newest, Service, Side, locate};
 
@@ -15,6 +16,14 @@ impl PairStatus {
     pub fn newest(&self) -> Newest {
         let mut statuses = self.nodes.iter().flat_map(|node| &node.status);
         locate(self.sides(), statuses.all(|status| status.drbd.connected))
+    }
+
+    /// The same for either volume.
+    pub fn newest_of(&self, volume: VolumeKind) -> Newest {
+        match volume {
+            VolumeKind::Datastore => self.newest(),
+            VolumeKind::Storage => self.locate_storage(),
+        }
     }
 
     /// Fails unless the other node than `name` has every write on its own disk.

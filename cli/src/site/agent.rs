@@ -5,7 +5,7 @@ use std::thread;
 use std::time::Duration;
 
 use two_node_ha_command::System;
-use two_node_ha_config::Volume;
+use two_node_ha_config::VolumeKind;
 use two_node_ha_host::connection::Connection;
 use two_node_ha_node::Paths;
 use two_node_ha_planner::Decision;
@@ -28,7 +28,6 @@ pub struct Agent<'a> {
     paths: &'a Paths,
     within: Option<Duration>,
     outside: Option<&'a dyn Outside>,
-    about_storage: bool,
 }
 
 impl<'a> Agent<'a> {
@@ -38,21 +37,12 @@ impl<'a> Agent<'a> {
             paths,
             within: None,
             outside: None,
-            about_storage: false,
         }
     }
 
     pub(super) fn through(self, outside: &'a dyn Outside) -> Self {
         Self {
             outside: Some(outside),
-            ..self
-        }
-    }
-
-    /// Has the status, the orders about copies and those about a split brain mean this volume.
-    pub(super) fn about(self, volume: &Volume) -> Self {
-        Self {
-            about_storage: volume.is_storage(),
             ..self
         }
     }
@@ -67,18 +57,6 @@ impl<'a> Agent<'a> {
 
     pub fn status(&self) -> Result<Status, Failure> {
         match self.ask(&Request::Status)? {
-            Response::Status(status) if self.about_storage => {
-                let own = status
-                    .storage
-                    .clone()
-                    .ok_or("the agent runs without [storage]: `two-node-ha apply`")?;
-                Ok(Status {
-                    drbd: own.drbd,
-                    mount: own.mount,
-                    trust: own.trust,
-                    ..*status
-                })
-            }
             Response::Status(status) => Ok(*status),
             other => Err(unexpected(&other)),
         }
@@ -109,10 +87,10 @@ impl<'a> Agent<'a> {
     }
 
     /// This node as one side of a split brain, with the databases' logs if they are wanted.
-    pub fn side(&self, logs: bool) -> Result<Side, Failure> {
+    pub fn side(&self, volume: VolumeKind, logs: bool) -> Result<Side, Failure> {
         match self.ask(&Request::Side {
             logs,
-            storage: self.about_storage,
+            storage: volume == VolumeKind::Storage,
         })? {
             Response::Side(side) => Ok(*side),
             other => Err(unexpected(&other)),
@@ -120,22 +98,27 @@ impl<'a> Agent<'a> {
     }
 
     /// Has the agent take a step of a split brain's resolution.
-    pub fn resolve(&self, step: &Step, resolution: &Resolution) -> Result<(), Failure> {
+    pub fn resolve(
+        &self,
+        volume: VolumeKind,
+        step: &Step,
+        resolution: &Resolution,
+    ) -> Result<(), Failure> {
         self.order(&Request::Resolve {
             step: step.clone(),
             resolution: resolution.clone(),
-            storage: self.about_storage,
+            storage: volume == VolumeKind::Storage,
         })
     }
 
     /// Asks DRBD to copy the out-of-sync blocks from this node to the peer.
-    pub fn mend_copy(&self) -> Result<(), Failure> {
-        self.order_for_volume(Request::MendCopy, Order::MendCopy)
+    pub fn mend_copy(&self, volume: VolumeKind) -> Result<(), Failure> {
+        self.order_for_volume(volume, Request::MendCopy, Order::MendCopy)
     }
 
     /// Tells the agent to accept this node's copy as it is.
-    pub fn trust_copy(&self) -> Result<(), Failure> {
-        self.order_for_volume(Request::TrustCopy, Order::TrustCopy)
+    pub fn trust_copy(&self, volume: VolumeKind) -> Result<(), Failure> {
+        self.order_for_volume(volume, Request::TrustCopy, Order::TrustCopy)
     }
 
     /// Has the agent check at once whether the peer's pods may move.
@@ -150,8 +133,13 @@ impl<'a> Agent<'a> {
         })
     }
 
-    fn order_for_volume(&self, request: Request, order: Order) -> Result<(), Failure> {
-        self.order(&if self.about_storage {
+    fn order_for_volume(
+        &self,
+        volume: VolumeKind,
+        request: Request,
+        order: Order,
+    ) -> Result<(), Failure> {
+        self.order(&if volume == VolumeKind::Storage {
             Request::Storage { order }
         } else {
             request
@@ -244,10 +232,13 @@ mod tests {
             "",
         ]);
         let agent = Agent::new(&paths);
-        assert_eq!(agent.mend_copy(), Ok(()));
+        assert_eq!(agent.mend_copy(VolumeKind::Datastore), Ok(()));
         let why = agent.status().unwrap_err().to_string();
         assert_eq!(why, "the agent answered with Taken");
-        assert_eq!(agent.trust_copy(), Err("not now".into()));
+        assert_eq!(
+            agent.trust_copy(VolumeKind::Datastore),
+            Err("not now".into())
+        );
         let why = agent.plan().unwrap_err().to_string();
         assert!(
             why.starts_with("the agent ended without an answer"),

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use two_node_ha_config::{Config, Node};
+use two_node_ha_config::{Config, Node, VolumeKind};
 use two_node_ha_host::peer::client::{Client, Error, Peer};
 use two_node_ha_node::Paths;
 use two_node_ha_planner::record::Resolution;
@@ -29,20 +29,17 @@ pub enum NoAnswer {
 pub struct PeerAgent {
     name: String,
     client: Box<dyn Peer>,
-    /// Whether questions and steps of a split brain mean the storage.
-    about_storage: bool,
 }
 
 impl PeerAgent {
     pub fn new(config: &Config, peer: &Node, paths: &Paths) -> Self {
-        Self::with(config, peer, Box::new(Client::new(config, peer, paths)))
+        Self::with(peer, Box::new(Client::new(config, peer, paths)))
     }
 
-    pub(super) fn with(config: &Config, peer: &Node, client: Box<dyn Peer>) -> Self {
+    pub(super) fn with(peer: &Node, client: Box<dyn Peer>) -> Self {
         Self {
             name: peer.name.clone(),
             client,
-            about_storage: config.volume.is_storage(),
         }
     }
 
@@ -61,11 +58,11 @@ impl PeerAgent {
     }
 
     /// The peer as one side of a split brain, with the databases' logs if they are wanted.
-    pub fn side(&self, logs: bool, within: Duration) -> Result<Side, NoAnswer> {
+    pub fn side(&self, volume: VolumeKind, logs: bool, within: Duration) -> Result<Side, NoAnswer> {
         let request = Request::Side {
             version: VERSION,
             logs,
-            storage: self.about_storage,
+            storage: volume == VolumeKind::Storage,
         };
         match self.ask(&request, within)? {
             Response::Side(side) => Ok(*side),
@@ -76,6 +73,7 @@ impl PeerAgent {
     /// Has the agent take a step of a split brain's resolution.
     pub fn resolve(
         &self,
+        volume: VolumeKind,
         step: &Step,
         resolution: &Resolution,
         within: Duration,
@@ -84,7 +82,7 @@ impl PeerAgent {
             version: VERSION,
             step: step.clone(),
             resolution: resolution.clone(),
-            storage: self.about_storage,
+            storage: volume == VolumeKind::Storage,
         };
         match self.ask(&request, within)? {
             Response::Taken => Ok(()),

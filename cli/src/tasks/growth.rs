@@ -173,7 +173,7 @@ impl Node<'_> {
 fn may_grow_file_system(now: &Measured) -> Result<(), String> {
     require_equal(now.replica)?;
     let mounted = now.sizes.file_system.map(drop);
-    mounted.ok_or_else(|| "the volume is no longer mounted here".into())
+    mounted.ok_or_else(|| "it is no longer mounted here".into())
 }
 
 fn require_equal(replica: Replica) -> Result<(), String> {

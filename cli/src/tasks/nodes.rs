@@ -2,7 +2,7 @@
 
 use std::time::{Duration, Instant};
 
-use two_node_ha_config::Config;
+use two_node_ha_config::{Config, VolumeKind};
 use two_node_ha_host::snap::{datastore_units, gated_units};
 use two_node_ha_host::wait::{self, Printed};
 
@@ -31,6 +31,8 @@ pub struct Nodes<'a> {
     pub interfaces: [&'a dyn NodeInterface; 2],
     /// Interval for polling DRBD.
     pub pause: Duration,
+    /// The volume that the tasks are about.
+    pub volume: VolumeKind,
 }
 
 impl<'a> Nodes<'a> {
@@ -39,6 +41,7 @@ impl<'a> Nodes<'a> {
             names,
             interfaces,
             pause: Duration::from_secs(1),
+            volume: VolumeKind::Datastore,
         }
     }
 
@@ -205,7 +208,13 @@ impl<'a> Nodes<'a> {
     }
 
     pub fn wait_until_equal(&self, which: usize, say: &mut dyn FnMut(&str)) -> Result<(), String> {
-        self.wait(which, "to copy the volume", None, |is| is.equal, say)
+        self.wait(
+            which,
+            &format!("to copy {}", self.volume),
+            None,
+            |is| is.equal,
+            say,
+        )
     }
 
     fn wait(
@@ -249,9 +258,9 @@ impl<'a> Nodes<'a> {
         })?;
         over.ok_or_else(|| {
             format!(
-                "{}: DRBD has failed {what} ({last}). Is the port of drbd.port open between the nodes? `journalctl \
+                "{}: DRBD has failed {what} ({last}). Is the port of {} open between the nodes? `journalctl \
                  -k` on both says more",
-                self.names[which]
+                self.names[which], self.volume.port_key()
             )
         })
     }

@@ -2,6 +2,7 @@
 
 use std::fs;
 
+use two_node_ha_config::VolumeKind;
 use two_node_ha_disk::{atomic, private_directory};
 use two_node_ha_host::mounts;
 
@@ -76,6 +77,7 @@ impl Nodes<'_> {
             interfaces: [&one, &other],
             names: self.names,
             pause: self.pause,
+            volume: VolumeKind::Storage,
         })
     }
 }

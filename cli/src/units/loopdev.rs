@@ -90,7 +90,7 @@ fn filling(file: &Path) -> impl FnMut(u64, u64) + use<'_> {
         let (file, done, all) = (file.display(), done >> 20, all >> 20);
         match last {
             None => errln!(
-                "{file}: {all} MiB of it were never written, and are filled with zeros, once; the volume and \
+                "{file}: {all} MiB of it were never written, and are filled with zeros, once; DRBD and \
                  Pacemaker start after that"
             ),
             Some(_) => errln!("{file}: {done} of {all} MiB are filled"),

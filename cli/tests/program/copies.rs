@@ -2,9 +2,13 @@
 //! (8.4) is not up unless a test says so.
 
 use std::fs;
+use std::io::{BufRead as _, BufReader, Write as _};
+use std::os::unix::fs::PermissionsExt as _;
+use std::os::unix::net::UnixListener;
 use std::path::PathBuf;
 use std::process::{Command, Output, Stdio};
 
+use serde_json::json;
 use two_node_ha_sample::UNFENCED;
 
 struct Node(tempfile::TempDir);
@@ -25,15 +29,19 @@ impl Node {
         self.0.path().join("srv/drbd0")
     }
 
-    fn run(&self, args: &[&str]) -> Output {
-        Command::new(env!("CARGO_BIN_EXE_two-node-ha"))
+    fn command(&self, args: &[&str]) -> Command {
+        let mut command = Command::new(env!("CARGO_BIN_EXE_two-node-ha"));
+        command
             .arg("copies")
             .args(args)
             .env("TWO_NODE_HA_ROOT", self.0.path())
             .env("TWO_NODE_HA_NODE", "alpha")
-            .stdin(Stdio::null())
-            .output()
-            .unwrap()
+            .stdin(Stdio::null());
+        command
+    }
+
+    fn run(&self, args: &[&str]) -> Output {
+        self.command(args).output().unwrap()
     }
 
     fn good(&self, args: &[&str]) -> String {
@@ -219,4 +227,75 @@ fn the_copy_from_before_an_unfinished_resync_stays_while_no_voter_is_known() {
         node.refused(&["drop", "--all", "--yes"])
             .contains("only whole data")
     );
+}
+
+/// The spare's copy of the storage is half overwritten, and both nodes' datastores are well.
+#[test]
+fn the_storages_copy_from_before_a_resync_stays_unless_the_peers_storage_is_whole() {
+    for is_whole in [false, true] {
+        let node = Node::new();
+        let at = |path: &str| node.0.path().join(path);
+        let write = |path: &str, text: &str| {
+            fs::create_dir_all(at(path).parent().unwrap()).unwrap();
+            fs::write(at(path), text).unwrap();
+            fs::set_permissions(at(path), fs::Permissions::from_mode(0o700)).unwrap();
+        };
+        write(
+            "etc/two-node-ha.toml",
+            &format!(
+                "{}[storage]\nbacking_file = '/srv/drbd1'\nsize = '1GiB'\n",
+                two_node_ha_sample::FENCED
+            ),
+        );
+        write("srv/drbd1", "rows");
+        let made = node.good(&["make", "--storage"]);
+        let name = made.split(' ').next().unwrap();
+        let unfinished = json!({"format": 1, "since": 1, "copy": name});
+        write(
+            "srv/.two-node-ha-storage-copies/r1.unfinished.json",
+            &unfinished.to_string(),
+        );
+
+        let status = |state: &str, mount: &str, has_storage: bool| {
+            let text = include_str!("../../../crates/protocol/tests/fixtures/v2/status.json");
+            let mut status: serde_json::Value = serde_json::from_str(text).unwrap();
+            (status["response"], status["state"]) = ("status".into(), state.into());
+            (status["drbd"]["connected"], status["drbd"]["suspended"]) = (true.into(), json!(null));
+            status["storage"] = json!({
+                "drbd": status["drbd"], "mount": mount, "trust": status["trust"],
+                "unconfirmed": false, "excluded": false, "split_brain": false, "usage": null,
+            });
+            status["storage"]["drbd"]["up_to_date"] = has_storage.into();
+            status
+        };
+        let voter = status("primary-running", "read-write", is_whole);
+        write(
+            "programs/ssh",
+            &format!("#!/bin/sh\nread -r request\necho '{voter}'\n"),
+        );
+        write("var/lib/two-node-ha/peer/id_ed25519", "");
+        write("run/two-node-ha/other", "");
+        let agent = UnixListener::bind(at("run/two-node-ha/agent.sock")).unwrap();
+        std::thread::spawn(move || {
+            let (mut stream, _) = agent.accept().unwrap();
+            BufReader::new(&stream)
+                .read_line(&mut String::new())
+                .unwrap();
+            writeln!(stream, "{}", status("secondary-running", "none", false)).unwrap();
+        });
+
+        let mut drop = node.command(&["drop", "--storage", "--yes", name]);
+        let ended = drop.env("PATH", at("programs")).output().unwrap();
+        let said = String::from_utf8_lossy(&ended.stderr);
+        assert_eq!(ended.status.success(), is_whole, "{said}");
+        assert_eq!(
+            said.contains("may be the only whole data"),
+            !is_whole,
+            "{said}"
+        );
+        assert_eq!(
+            node.good(&["list", "--storage"]).starts_with(name),
+            !is_whole
+        );
+    }
 }

@@ -72,6 +72,7 @@ pub use places::{ACCEPTED, ACCEPTED_NODE, PATH, PEER_HOME, STATE};
 pub use pulled_plug::PulledPlug;
 pub use readable_passwords::readable_passwords;
 pub use schema::*;
+pub use storage::VolumeKind;
 pub use units::{
     format_ago, format_duration, format_rfc3339, format_size, format_time, rounded_size,
 };

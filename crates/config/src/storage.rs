@@ -14,20 +14,53 @@ use crate::{names, rules};
 /// mkfs.xfs refuses less than 300 MB.
 const SMALLEST: u64 = 320 << 20;
 
-/// What a text about the datastore's volume says, and what it has to say about the storage.
-const WORDS: [(&str, &str); 11] = [
-    ("the volume", "the storage"),
-    ("volume.size", "storage.size"),
-    ("[volume]", "[storage]"),
-    ("drbd.port", "storage.port"),
-    ("two-node-ha alone", "two-node-ha alone --storage"),
-    ("two-node-ha verify", "two-node-ha verify --storage"),
-    ("copies list", "copies list --storage"),
-    ("copies make", "copies make --storage"),
-    ("copies drop", "copies drop --storage"),
-    ("split-brain show", "split-brain show --storage"),
-    ("split-brain resolve", "split-brain resolve --storage"),
-];
+/// One of the two volumes. Code that both share makes its texts from this, which is displayed as the volume's name.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub enum VolumeKind {
+    /// `[volume]`
+    Datastore,
+    /// `[storage]`
+    Storage,
+}
+
+impl VolumeKind {
+    fn choose<T>(self, datastore: T, storage: T) -> T {
+        match self {
+            Self::Datastore => datastore,
+            Self::Storage => storage,
+        }
+    }
+
+    /// The name of its table in the configuration.
+    #[must_use]
+    pub fn table(self) -> &'static str {
+        self.choose("volume", "storage")
+    }
+
+    /// The key of its TCP port.
+    #[must_use]
+    pub fn port_key(self) -> &'static str {
+        self.choose("drbd.port", "storage.port")
+    }
+
+    /// The key that moves its protected copies, if there is one.
+    #[must_use]
+    pub fn copies_key(self) -> Option<&'static str> {
+        self.choose(Some("hooks.copy_dir"), None)
+    }
+
+    /// What to type for a command that works on either volume, such as `copies list`.
+    #[must_use]
+    pub fn command(self, words: &str) -> String {
+        format!("two-node-ha {words}{}", self.choose("", " --storage"))
+    }
+}
+
+impl std::fmt::Display for VolumeKind {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.write_str(self.choose("the volume", "the storage"))
+    }
+}
 
 impl Volume {
     /// Whether this is the storage.
@@ -36,11 +69,14 @@ impl Volume {
         self.is_storage
     }
 
-    /// Fits a message of the code that both volumes share, with its keys and commands, to this one.
+    /// Which of the two this is.
     #[must_use]
-    pub fn reword(&self, text: &str) -> String {
-        let words = WORDS.iter().filter(|_| self.is_storage());
-        words.fold(text.to_owned(), |text, (from, to)| text.replace(from, to))
+    pub fn kind(&self) -> VolumeKind {
+        if self.is_storage {
+            VolumeKind::Storage
+        } else {
+            VolumeKind::Datastore
+        }
     }
 }
 
@@ -94,7 +130,7 @@ impl Config {
     }
 
     /// The volumes, the datastore's first.
-    pub fn volumes(&self) -> impl Iterator<Item = &Volume> {
+    pub fn volumes(&self) -> impl DoubleEndedIterator<Item = &Volume> {
         [&self.volume]
             .into_iter()
             .chain(self.storage.iter().map(|storage| &storage.volume))

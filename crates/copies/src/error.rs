@@ -5,6 +5,7 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use thiserror::Error as ThisError;
+use two_node_ha_config::VolumeKind;
 
 /// Why an operation on copies failed.
 #[derive(Debug, ThisError)]
@@ -32,8 +33,10 @@ pub enum Error {
         waited: Duration,
     },
     /// No copy has this name.
-    #[error("there is no copy `{name}` in {}; `two-node-ha copies list` shows those that there are", dir.display())]
+    #[error("there is no copy `{name}` in {}; `{}` shows those that there are", dir.display(), volume.command("copies list"))]
     NoSuchCopy {
+        /// Whose copies they are.
+        volume: VolumeKind,
         /// The requested name.
         name: String,
         /// The directory of the copies.
@@ -67,10 +70,12 @@ pub enum Refused {
     /// Too little space is free.
     #[error(
         "a copy may need {needed}, and can use {free} of {} ({reserve} stay free for other programs); \
-         free some space, or set hooks.copy_dir to another directory",
-        path.display()
+         free some space{}",
+        path.display(), key.map(|key| format!(", or set {key} to another directory")).unwrap_or_default()
     )]
     Space {
+        /// The key that would put the copy elsewhere.
+        key: Option<&'static str>,
         /// Size of the copy, as text.
         needed: String,
         /// Usable free space, as text.

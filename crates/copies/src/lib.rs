@@ -44,7 +44,7 @@ mod tests;
 use std::path::{Path, PathBuf};
 
 use two_node_ha_command::{Runner, System};
-use two_node_ha_config::Config;
+use two_node_ha_config::{Config, VolumeKind};
 
 pub use error::{Error, Refused};
 pub use limits::{Limits, Progress};
@@ -67,8 +67,8 @@ pub struct Copies {
     backing: PathBuf,
     /// How many copies from before a resync are kept; 0 disables copies.
     keep: u32,
-    /// Whether only a reflink or a snapshot is tried before a resync.
-    only_snapshots: bool,
+    /// For the storage, only a reflink or a snapshot is tried before a resync.
+    volume: VolumeKind,
     /// Root directory for all paths; tests use another than `/`.
     root: PathBuf,
     runner: Box<dyn Runner>,
@@ -85,7 +85,7 @@ impl Copies {
             dir: rooted(&config.hooks.copy_dir),
             backing: rooted(backing),
             keep: config.hooks.copies,
-            only_snapshots: config.volume.is_storage(),
+            volume: config.volume.kind(),
             root: root.to_owned(),
             runner: Box::new(System::new()),
         }

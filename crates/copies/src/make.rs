@@ -6,6 +6,7 @@ use std::path::Path;
 use std::time::Instant;
 
 use nix::errno::Errno;
+use two_node_ha_config::VolumeKind;
 use two_node_ha_disk::effects::{self, Change};
 use two_node_ha_disk::{self as disk, atomic};
 
@@ -117,7 +118,7 @@ impl Copies {
             Err(MethodError::Unsupported) => None,
             Err(MethodError::Failed(refused)) => Some(refused),
         };
-        if self.only_snapshots && record.why == CopyReason::BeforeResync {
+        if self.volume == VolumeKind::Storage && record.why == CopyReason::BeforeResync {
             return Err(before.unwrap_or(Refused::NoSnapshot));
         }
         match (self.sparse(name, source, record, limits, progress), before) {
@@ -192,9 +193,11 @@ impl Copies {
                 free: volume.free,
                 reserve: 0,
             };
-            return Err(MethodError::Failed(
-                space.refusal(needed, Path::new(&volume.group)),
-            ));
+            return Err(MethodError::Failed(space.refusal(
+                needed,
+                Path::new(&volume.group),
+                None,
+            )));
         }
         record.method = Method::LvmSnapshot;
         record.snapshot = Some(format!("{}/{name}", volume.group));
@@ -249,7 +252,7 @@ impl Copies {
         let replaced = self.replaced_by(record)?;
         let more: u64 = replaced.iter().filter_map(|copy| copy.stored).sum();
         if space.usable().saturating_add(more) < needed {
-            return Err(space.refusal(needed, &self.dir));
+            return Err(space.refusal(needed, &self.dir, self.volume.copies_key()));
         }
         for copy in &replaced {
             self.remove(copy, limits.of_program(Share::Quarter))?;

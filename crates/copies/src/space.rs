@@ -34,8 +34,9 @@ impl Space {
     }
 
     /// The error for a copy that may need more space than there is.
-    pub fn refusal(self, needed: u64, path: &Path) -> Refused {
+    pub fn refusal(self, needed: u64, path: &Path, key: Option<&'static str>) -> Refused {
         Refused::Space {
+            key,
             needed: format_size(round(needed)),
             free: format_size(round(self.usable())),
             reserve: format_size(round(self.reserve)),

@@ -213,7 +213,7 @@ fn check_space(target: &File, path: &Path) -> Result<(), Refused> {
         .map_err(|errno| write_error("ask for the free space of", path, errno.into()))?;
     let space = Space::from(&stat);
     if space.free < space.reserve {
-        return Err(space.refusal(WINDOW, path.parent().unwrap_or(path)));
+        return Err(space.refusal(WINDOW, path.parent().unwrap_or(path), None));
     }
     Ok(())
 }
@@ -223,7 +223,7 @@ fn write_error(doing: &'static str, path: &Path, error: io::Error) -> Refused {
     if matches!(errno, Some(Errno::ENOSPC | Errno::EDQUOT)) {
         let dir = path.parent().unwrap_or(path);
         if let Ok(space) = Space::of(dir) {
-            return space.refusal(WINDOW, dir);
+            return space.refusal(WINDOW, dir, None);
         }
     }
     Refused::Failed(io_error(doing, path)(error))

@@ -100,6 +100,7 @@ impl Copies {
     pub fn get(&self, name: &str) -> Result<Copy, Error> {
         if !self.is_name(name) || !self.record_path(name).exists() {
             return Err(Error::NoSuchCopy {
+                volume: self.volume,
                 name: name.to_owned(),
                 dir: self.dir.clone(),
             });

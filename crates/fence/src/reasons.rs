@@ -21,7 +21,8 @@ fn consequence(subject: &Subject) -> String {
             "Answered 1, nothing is claimed about {peer}: if this node is the primary, its I/O \
              stays suspended until the replication link is back, or until the agent sees that {peer} \
              was fenced, and has DRBD ask again. If you know that {peer} is powered off: \
-             `two-node-ha alone`"
+             `{}`",
+            subject.volume.command("alone")
         ),
         FencingMode::Constraint | FencingMode::None => format!(
             "Answered 1, nothing is claimed about {peer}, and {peer} may be promoted with older \
@@ -88,9 +89,10 @@ pub fn stale(subject: &Subject, disks: &Disks) -> String {
     let Subject { peer, .. } = subject;
     format!(
         "{peer} is absent, and this node's data is only {}: {peer}'s may be newer, so this node must not be \
-         promoted; answered 1. Bring {peer} back. If that is not possible: `two-node-ha alone` on this node says \
+         promoted; answered 1. Bring {peer} back. If that is not possible: `{}` on this node says \
          which copy is newer, and continues from this one",
-        Disks::words(&disks.local)
+        Disks::words(&disks.local),
+        subject.volume.command("alone")
     )
 }
 
@@ -111,7 +113,8 @@ pub fn unconfirmed(subject: &Subject) -> String {
     format!(
         "{peer} has not confirmed this node's copy since the last resync or the start of Pacemaker, and may have \
          written more: this node must not go on alone; answered 1. Bring {peer} back. If that is not possible: \
-         `two-node-ha alone`"
+         `{}`",
+        subject.volume.command("alone")
     )
 }
 
@@ -213,11 +216,12 @@ pub fn returning(s: &Situation<'_>, view: &View, fenced: Option<&String>) -> Str
         None => "has left cleanly".to_owned(),
     };
     format!(
-        "{0} {was} and has not joined the cluster since, so it runs nothing of the volume; the constraint \
+        "{0} {was} and has not joined the cluster since, so it runs nothing of {3}; the constraint \
          {1} keeps {0} from being promoted until it is up to date again{2}",
         s.subject.peer,
         view.id(),
-        maintenance(view)
+        maintenance(view),
+        s.subject.volume
     )
 }
 

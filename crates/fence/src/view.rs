@@ -1,12 +1,14 @@
 //! The cluster as fence handlers need it: the CIB, reduced to the facts that decide.
 
-use two_node_ha_config::FencingMode;
+use two_node_ha_config::{FencingMode, VolumeKind};
 use two_node_ha_pacemaker::fence::Returning;
 use two_node_ha_pacemaker::{Cib, FencingConstraint, PeerMembership};
 
 /// The resource, the two nodes and the policy that a call is about.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Subject {
+    /// Which volume it is, for the commands in the answers.
+    pub volume: VolumeKind,
     /// The DRBD resource.
     pub resource: String,
     /// This node's name in Pacemaker.

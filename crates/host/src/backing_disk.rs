@@ -174,7 +174,8 @@ impl Record {
         let disk = format!("{path} ({})", self.disk);
         let replace = "`two-node-ha replace` on the other node sets up a new disk";
         let by_hand = format!(
-            "see `journalctl -k`. If the disk is good, `drbdadm attach {resource}` on its node, and then `two-node-ha verify --mend` on the voter; {replace}"
+            "see `journalctl -k`. If the disk is good, `drbdadm attach {resource}` on its node, and then `{} --mend` on the voter; {replace}",
+            volume.kind().command("verify")
         );
         let (what, remedy) = match (&self.place, &self.distrust) {
             (Place::Gone, distrust) => {

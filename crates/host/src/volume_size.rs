@@ -54,9 +54,11 @@ impl Sizes {
     /// The lowest layer that has yet to grow.
     pub fn condition(&self, volume: &Volume) -> Option<Condition> {
         let (path, disk) = (volume.backing.path().display(), format_size(self.disk));
+        let kind = volume.kind();
         if let Some(wanted) = self.wanted(volume) {
             let what = format!(
-                "volume.size is not applied: it is {}, and {disk} of {path} are in use",
+                "{}.size is not applied: it is {}, and {disk} of {path} are in use",
+                kind.table(),
                 format_size(wanted)
             );
             return Some(UNAPPLIED.raise(what).with_remedy(format!(
@@ -75,7 +77,7 @@ impl Sizes {
                 self.drbd >> 20
             )
         };
-        let condition = UNFINISHED.raise(format!("the volume has not finished growing: {what}"));
+        let condition = UNFINISHED.raise(format!("{kind} has not finished growing: {what}"));
         Some(condition.with_remedy("`two-node-ha apply`"))
     }
 }
@@ -100,7 +102,8 @@ pub fn prepare_attach(paths: &Paths, volume: &Volume, peer: u32) {
             "{name} has grown beneath DRBD, so the next resync copies the whole volume"
         ),
         Err(error) => tracing::error!(
-            "{name} has grown beneath DRBD, whose metadata cannot be marked: {error}. Run `two-node-ha verify`"
+            "{name} has grown beneath DRBD, whose metadata cannot be marked: {error}. Run `{}`",
+            volume.kind().command("verify")
         ),
     }
 }

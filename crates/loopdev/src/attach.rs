@@ -108,7 +108,7 @@ pub fn attach(
     };
     if let Err(error) = blocks::disable_discards(host, &device.device) {
         warnings.push(format!(
-            "{:?} still passes discards on ({error}): trimming the file system on the volume makes \
+            "{:?} still passes discards on ({error}): trimming the file system on it makes \
              {path:?} sparse",
             device.device
         ));

@@ -9,19 +9,19 @@ pub enum Error {
     /// The file does not exist.
     #[error(
         "the backing file {0:?} does not exist; make it on this node with \
-         `(umask 077; fallocate -l SIZE {0:?})`, or correct volume.backing_file"
+         `(umask 077; fallocate -l SIZE {0:?})`, or correct backing_file in the configuration"
     )]
     Missing(PathBuf),
     /// The path is a block device.
     #[error(
-        "{0:?} is a block device, which needs no loop device; give it as volume.backing_device"
+        "{0:?} is a block device, which needs no loop device; give it as backing_device in the configuration"
     )]
     BlockDevice(PathBuf),
     /// Other users can write to a directory on the path, and so replace the volume's file.
     #[error(
         "others can write into {dir:?} (mode {mode:04o}, owner {owner}), and so put another file in the \
          place of {path:?}; run `chown root: {dir:?} && chmod go-w {dir:?}`, or move the file and correct \
-         volume.backing_file"
+         backing_file in the configuration"
     )]
     OpenDirectory {
         /// The backing file.
@@ -73,10 +73,7 @@ pub enum Error {
         seconds: u64,
     },
     /// The stable name is taken by something other than a link.
-    #[error(
-        "{link:?} exists and is not a link to the loop device of the volume; remove it, or choose another \
-         volume.loop_symlink"
-    )]
+    #[error("{link:?} exists and is not a link to the loop device; remove it, or move it aside")]
     LinkTaken {
         /// The path of the stable name.
         link: PathBuf,

@@ -27,7 +27,7 @@ pub(crate) fn restrict(path: &Path, file: &File) -> Result<Option<String>, Error
     file.set_permissions(Permissions::from_mode(mode & 0o700))
         .map_err(failed("restrict the mode of", path))?;
     Ok(Some(format!(
-        "{path:?} had {was}, so that other users could read every secret on the volume, or change it \
+        "{path:?} had {was}, so that other users could read every secret in it, or change it \
          without DRBD; the file belongs to root now, with mode {:04o}",
         mode & 0o700
     )))

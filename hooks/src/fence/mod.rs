@@ -116,6 +116,7 @@ fn subject(call: &Call, settings: &Settings, programs: &Programs) -> Result<Subj
     };
     let (witness, run) = (settings.has_witness(&call.root), call.root.path(RUN));
     Ok(Subject {
+        volume: settings.volume(),
         witness,
         consent: consent::is_given(&run, &resource),
         unconfirmed: Unconfirmed::new(&settings.paths(&call.root).run_of_volume()).is_marked(),

@@ -172,9 +172,10 @@ impl Run<'_> {
         done.fencing_requested = true;
         (self.note)(&format!(
             "{peer} is lost, and for {} s nobody has begun to fence it: Pacemaker does so only when its pending \
-             actions have finished, and those that write to the volume finish only after the fencing. Fencing \
+             actions have finished, and those that write to {} finish only after the fencing. Fencing \
              {peer} from here",
-            FENCING_START_LIMIT.as_secs()
+            FENCING_START_LIMIT.as_secs(),
+            self.subject.volume
         ));
         let left = self.last_attempt().saturating_sub(self.clock.elapsed());
         if let Err(why) = fence::reboot(self.runner, peer, self.limit(left)) {

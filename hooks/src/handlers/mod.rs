@@ -24,7 +24,7 @@ pub fn answer(call: &Call, settings: &Settings) -> Answer {
         Handler::AfterResyncTarget => resync::after_target(call, settings),
         Handler::FencePeer => fence::fence(call, settings),
         Handler::UnfencePeer => fence::unfence(call, settings),
-        Handler::SplitBrain => split_brain::unresolved(),
+        Handler::SplitBrain => split_brain::unresolved(settings.volume()),
         Handler::InitialSplitBrain => split_brain::initial(),
         Handler::LocalIoError => loss::local_io_error(action),
         Handler::PriLost => loss::primary_lost(action),

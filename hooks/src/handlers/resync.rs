@@ -69,10 +69,11 @@ pub fn before_target(call: &Call, settings: &Settings) -> Answer {
             Decision::Copied,
             Level::Notice,
             format!(
-                "{ABOUT}; it is kept in the copy {} ({}, {} ms), which `two-node-ha copies` shows",
+                "{ABOUT}; it is kept in the copy {} ({}, {} ms), which `{}` shows",
                 copy.name,
                 copy.record.method.words(),
-                copy.record.took_ms
+                copy.record.took_ms,
+                settings.volume().command("copies list")
             ),
         ),
         Protection::Kept(copy, why) => proceed(

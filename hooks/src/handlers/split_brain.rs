@@ -1,14 +1,18 @@
 //! Split brain: each side has changes that the other side lacks.
 
+use two_node_ha_config::VolumeKind;
 use two_node_ha_fence::answer::{Answer, Level};
 
 /// DRBD could not resolve the split brain, and has closed the connection. Nothing is discarded here: only a person
 /// knows which side's writes are worth more.
-pub fn unresolved() -> Answer {
-    let reason = "SPLIT BRAIN: both nodes have written since they last saw each other, and DRBD has cut the \
-                  connection. Neither side is being discarded. `two-node-ha split-brain show` compares both sides, \
-                  and `two-node-ha split-brain resolve --keep NODE` ends it, with a copy of the other side's data \
-                  first";
+pub fn unresolved(volume: VolumeKind) -> Answer {
+    let reason = format!(
+        "SPLIT BRAIN: both nodes have written since they last saw each other, and DRBD has cut the connection. Neither \
+         side is being discarded. `{}` compares both sides, and `{} --keep NODE` ends it, with a copy of the other \
+         side's data first",
+        volume.command("split-brain show"),
+        volume.command("split-brain resolve")
+    );
     Answer {
         alert: true,
         evidence: true,

@@ -73,7 +73,12 @@ impl Executor<'_> {
         progress: &mut Progress<'_>,
     ) -> Result<(), String> {
         let side = self.observe();
-        match compare(&side.resolution, step, asked, self.here.node)? {
+        match compare(
+            &side.resolution,
+            step,
+            asked,
+            (self.here.node, self.config().volume.kind()),
+        )? {
             Admission::Due => {}
             Admission::Taken => return Ok(()),
         }
@@ -170,7 +175,10 @@ impl Executor<'_> {
             return Err(format!("the data of {} is to be kept", self.here.node));
         }
         if side.mount != Mount::None || side.held {
-            return Err("the volume is still in use here".into());
+            return Err(format!(
+                "{} is still in use here",
+                self.config().volume.kind()
+            ));
         }
         Ok(())
     }
@@ -183,8 +191,11 @@ impl Executor<'_> {
         }
         if side.role != Role::Secondary || side.mount != Mount::None || side.held {
             return Err(format!(
-                "the volume is in use on {} ({}, {:?})",
-                self.here.node, side.summary, side.mount
+                "{} is in use on {} ({}, {:?})",
+                self.config().volume.kind(),
+                self.here.node,
+                side.summary,
+                side.mount
             ));
         }
         if side.link != Link::StandAlone {

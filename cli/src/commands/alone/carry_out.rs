@@ -3,7 +3,7 @@
 use std::time::{Duration, Instant};
 
 use two_node_ha_command::{Call, Runner, describe_error, succeed};
-use two_node_ha_config::Config;
+use two_node_ha_config::{Config, Volume};
 use two_node_ha_host::wait;
 use two_node_ha_pacemaker::{FencingConstraint, fence, query};
 
@@ -77,7 +77,7 @@ pub fn take_copy(
     given_up: bool,
 ) -> Result<(), String> {
     let resource = &config.volume.resource;
-    go_on_with(runner, resource, here, given_up)?;
+    go_on_with(runner, &config.volume, here, given_up)?;
     // DRBD promotes an outdated copy only with `--force`.
     let force = (worth == Some(Freshness::Older)).then_some("--force");
     let words = ["primary"]
@@ -96,10 +96,11 @@ pub fn take_copy(
 /// Places the constraint that lets this node alone be promoted. It is removed once both copies are the same.
 fn go_on_with(
     runner: &dyn Runner,
-    resource: &str,
+    volume: &Volume,
     here: &str,
     given_up: bool,
 ) -> Result<(), String> {
+    let resource = &volume.resource;
     let cib = fence::local_cib(runner, COMMAND).map_err(|error| describe_error(&error))?;
     let clone = cib
         .clone_of(resource)
@@ -107,7 +108,7 @@ fn go_on_with(
     if cib.fencing(resource).any(|one| one.allows_only(here)) {
         return Ok(());
     }
-    remove_foreign(runner, cib.fencing(resource), here, given_up)?;
+    remove_foreign(runner, volume, cib.fencing(resource), here, given_up)?;
     let ours = FencingConstraint::new(resource, clone, here).marked();
     fence::place(runner, &ours, cib.promoted_role(), COMMAND)
         .map_err(|error| describe_error(&error))
@@ -116,18 +117,20 @@ fn go_on_with(
 /// Lets Pacemaker promote a copy that DRBD calls UpToDate. Nobody has told DRBD if the peer went on without its link.
 pub fn allow_promotion(
     runner: &dyn Runner,
-    resource: &str,
+    volume: &Volume,
     here: &str,
     given_up: bool,
 ) -> Result<(), String> {
+    let resource = &volume.resource;
     let constraints =
         query::fencing_constraints(runner, resource).map_err(|error| describe_error(&error))?;
-    remove_foreign(runner, constraints.iter(), here, given_up)
+    remove_foreign(runner, volume, constraints.iter(), here, given_up)
 }
 
 /// Removes the constraint that the peer's handler has placed when the peer continued alone.
 fn remove_foreign<'a>(
     runner: &dyn Runner,
+    volume: &Volume,
     all: impl Iterator<Item = &'a FencingConstraint>,
     here: &str,
     given_up: bool,
@@ -136,8 +139,9 @@ fn remove_foreign<'a>(
         if !given_up {
             return Err(format!(
                 "the constraint {} says that the other node has continued without this one, so its copy is newer. \
-                 Switch it on. Only if it is permanently lost: `two-node-ha alone --give-up` with its name",
-                constraint.id
+                 Switch it on. Only if it is permanently lost: `{} --give-up` with its name",
+                constraint.id,
+                volume.kind().command("alone")
             ));
         }
         fence::remove(runner, constraint, COMMAND).map_err(|error| describe_error(&error))?;
@@ -229,7 +233,7 @@ mod tests {
         ] {
             let constraint = FencingConstraint::new("r0", "drbd_master_slave", allowed);
             let runner = cluster(&constraint.element("Promoted"));
-            let done = allow_promotion(&runner, "r0", "haone", given_up);
+            let done = allow_promotion(&runner, &world::config().volume, "haone", given_up);
             assert_eq!((done.is_ok(), changes(&runner).len()), result, "{done:?}");
         }
     }

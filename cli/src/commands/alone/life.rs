@@ -48,6 +48,7 @@ fn sign_of_life(picture: &PairStatus, peer: &str) -> Option<&'static str> {
     let connected = picture.nodes.iter().any(|node| {
         let status = node.status.as_ref();
         status.is_ok_and(|status| status.drbd.connected)
+            || node.storage().is_some_and(|own| own.drbd.connected)
     });
     let answers = |name: &str| {
         picture.nodes.iter().any(|node| {
@@ -130,5 +131,16 @@ mod tests {
             "Pacemaker does not run here".into(),
         ));
         assert_eq!(sign(&picture), None);
+    }
+
+    #[test]
+    fn a_storage_that_is_connected_shows_it_too() {
+        let mut picture = on("haone", crate::health::situations::with_storage(|_| ()));
+        silent(&mut picture, "hatwo");
+        picture.nodes[0].status.as_mut().unwrap().drbd.connected = false;
+        assert_eq!(
+            sign_of_life(&picture, "hatwo"),
+            Some("DRBD is connected to it")
+        );
     }
 }

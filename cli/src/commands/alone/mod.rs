@@ -14,7 +14,7 @@ use std::process::ExitCode;
 use std::time::{Duration, Instant};
 
 use two_node_ha_command::Runner;
-use two_node_ha_config::Config;
+use two_node_ha_config::{Config, VolumeKind};
 use two_node_ha_copies::unconfirmed::Unconfirmed;
 use two_node_ha_host::wait;
 use two_node_ha_pacemaker::consent;
@@ -26,7 +26,7 @@ use crate::failure::Failure;
 use crate::health::picture::PairStatus;
 use crate::health::{copy, picture_of, quorum};
 use crate::output::finished;
-use crate::site::Site;
+use crate::site::{Site, VolumeSite};
 use crate::witness::waiver;
 use steps::{AloneStep, Seen};
 
@@ -71,7 +71,9 @@ pub(super) fn go(args: &Args, site: &Site) -> Result<(), Failure> {
         return pods::only(site, args.yes, Duration::from_secs(args.timeout));
     }
     let Site { config, runner, .. } = site;
+    let own = site.volume(VolumeKind::Datastore)?;
     let mut seen = Seen {
+        volume: own.kind,
         here: here.clone(),
         peer: peer.clone(),
         waits: waits(runner, config)?,
@@ -98,7 +100,7 @@ pub(super) fn go(args: &Args, site: &Site) -> Result<(), Failure> {
     }
     life::confirm_off(site, args.yes)?;
     let deadline = wait::deadline(Duration::from_secs(args.timeout));
-    let older = go_on(site, &mut seen, deadline, given_up, |seen| {
+    let older = go_on(&own, &mut seen, deadline, given_up, |seen| {
         if agreed { Ok(()) } else { agree(args, seen) }
     })?;
     until_both(site, wait::left(deadline), |picture| {
@@ -106,7 +108,7 @@ pub(super) fn go(args: &Args, site: &Site) -> Result<(), Failure> {
     })?;
     outln!(
         "{here} is the voter, and writes continue. {}",
-        steps::afterwards(peer, older)
+        steps::afterwards(own.kind, peer, older)
     );
     if config.storage.is_some() {
         outln!(
@@ -142,13 +144,13 @@ fn agree(args: &Args, seen: &Seen) -> Result<(), String> {
 /// Runs the remaining steps, and returns whether this node's copy was known to be older than the peer's. The copy's
 /// state may be unknown until DRBD is up, so `agreed` can ask the operator for consent at that point.
 fn go_on(
-    site: &Site,
+    site: &VolumeSite,
     seen: &mut Seen,
     deadline: Option<Instant>,
     given_up: bool,
     agreed: impl Fn(&Seen) -> Result<(), String>,
 ) -> Result<bool, String> {
-    let Site { config, runner, .. } = site;
+    let VolumeSite { config, runner, .. } = site;
     carry_out::confirm(runner, &seen.peer)?;
     if seen.waits {
         match config.witness {
@@ -172,7 +174,7 @@ fn go_on(
         agreed(seen)?;
     }
     if !left.contains(&AloneStep::TakeCopy) {
-        carry_out::allow_promotion(runner, resource, &seen.here, given_up)?;
+        carry_out::allow_promotion(runner, &config.volume, &seen.here, given_up)?;
     }
     if needs_consent {
         Unconfirmed::new(&site.paths.run_of_volume())

@@ -2,13 +2,14 @@
 
 use std::time::SystemTime;
 
-use two_node_ha_config::format_time;
+use two_node_ha_config::{VolumeKind, format_time};
 
 use crate::health::copy::{Copy, Freshness};
 
 /// The state of both nodes before the first step.
 #[derive(Debug, Clone)]
 pub struct Seen {
+    pub volume: VolumeKind,
     pub here: String,
     pub peer: String,
     /// Corosync has not seen the other node since its start.
@@ -46,7 +47,9 @@ impl AloneStep {
 /// because Pacemaker needs it to start DRBD. `given_up` means that the operator passed `--give-up`, and so accepts the
 /// loss of the peer's writes.
 pub fn left(seen: &Seen, given_up: bool) -> Result<Vec<AloneStep>, String> {
-    let Seen { here, peer, .. } = seen;
+    let Seen {
+        volume, here, peer, ..
+    } = seen;
     let mut steps = vec![AloneStep::Confirm];
     if seen.waits {
         steps.push(AloneStep::StopWaiting);
@@ -58,21 +61,23 @@ pub fn left(seen: &Seen, given_up: bool) -> Result<Vec<AloneStep>, String> {
         Some(Freshness::Older) if given_up => steps.push(AloneStep::TakeCopy),
         Some(Freshness::Older) => {
             return Err(format!(
-                "{here}'s copy of the volume is known to be older than {peer}'s: {}. Switch {peer} on, and nothing \
-                 is lost. Only if it is permanently lost: `two-node-ha alone --give-up {peer}`",
-                lost(seen)
+                "{here}'s copy of {volume} is known to be older than {peer}'s: {}. Switch {peer} on, and nothing \
+                 is lost. Only if it is permanently lost: `{} --give-up {peer}`",
+                lost(seen),
+                volume.command("alone")
             ));
         }
         Some(Freshness::Partial) => {
             return Err(format!(
-                "{here}'s copy of the volume was being overwritten by {peer}'s when that node was lost, and is \
+                "{here}'s copy of {volume} was being overwritten by {peer}'s when that node was lost, and is \
                  neither the old one nor the new one. Switch {peer} on. If it is permanently lost, {here} may have \
-                 an earlier copy: `two-node-ha copies list`"
+                 an earlier copy: `{}`",
+                volume.command("copies list")
             ));
         }
         Some(Freshness::None) => {
             return Err(format!(
-                "{here} has no copy of the volume that can be read. See `drbdadm status` and \
+                "{here} has no copy of {volume} that can be read. See `drbdadm status` and \
                  `journalctl -k`, or switch {peer} on"
             ));
         }
@@ -94,7 +99,9 @@ fn lost(seen: &Seen) -> String {
 
 /// The purpose, the effect and the risk of a step.
 pub fn explained(step: AloneStep, seen: &Seen) -> String {
-    let Seen { here, peer, .. } = seen;
+    let Seen {
+        volume, here, peer, ..
+    } = seen;
     match step {
         AloneStep::Confirm => format!(
             "Nobody has made sure that {peer} is off. Pacemaker will treat it as off.\n     If it is not, both \
@@ -105,7 +112,7 @@ pub fn explained(step: AloneStep, seen: &Seen) -> String {
              stop waiting for {peer}."
         ),
         AloneStep::WaiveConfirmation => format!(
-            "{peer} has not confirmed {here}'s copy of the volume since a resync or a restart of Pacemaker.\n     It \
+            "{peer} has not confirmed {here}'s copy of {volume} since a resync or a restart of Pacemaker.\n     It \
              will count as the newest. If {peer} continued alone, {}.",
             lost(seen)
         ),
@@ -115,12 +122,12 @@ pub fn explained(step: AloneStep, seen: &Seen) -> String {
                     worth: Freshness::Older,
                     ..
                 }) => {
-                    format!("{here}'s copy of the volume is OLDER than {peer}'s.")
+                    format!("{here}'s copy of {volume} is OLDER than {peer}'s.")
                 }
                 Some(Copy {
                     written_here: true, ..
                 }) => format!(
-                    "{here} was the voter when it stopped, and its copy of the volume has every write that was \
+                    "{here} was the voter when it stopped, and its copy of {volume} has every write that was \
                      acknowledged until then."
                 ),
                 Some(Copy {
@@ -128,7 +135,7 @@ pub fn explained(step: AloneStep, seen: &Seen) -> String {
                     ..
                 })
                 | None => format!(
-                    "{here} was the spare when it stopped, and its copy of the volume has every write that was \
+                    "{here} was the spare when it stopped, and its copy of {volume} has every write that was \
                      acknowledged while {peer} was connected."
                 ),
             };
@@ -143,17 +150,18 @@ pub fn explained(step: AloneStep, seen: &Seen) -> String {
 /// Describes what DRBD will do when the peer returns. Promoting this copy has started a new data generation, whose
 /// ancestor both copies share. The peer's copy is resynchronised if it is still at that ancestor, but not if the peer
 /// has continued on its own.
-pub fn afterwards(peer: &str, older: bool) -> String {
+pub fn afterwards(volume: VolumeKind, peer: &str, older: bool) -> String {
+    let show = volume.command("split-brain show");
     if older {
         return format!(
-            "When {peer} is switched on again, DRBD reports a split brain, since its copy of the volume has writes \
-             that this one lacks. Nothing is overwritten: `two-node-ha split-brain show` compares both"
+            "When {peer} is switched on again, DRBD reports a split brain, since its copy of {volume} has writes \
+             that this one lacks. Nothing is overwritten: `{show}` compares both"
         );
     }
     format!(
-        "Switch {peer} on when it is repaired: its copy of the volume is brought up to date from this one, and it \
+        "Switch {peer} on when it is repaired: its copy of {volume} is brought up to date from this one, and it \
          becomes the spare. If it has written anything on its own since, DRBD reports a split brain, nothing is \
-         overwritten, and `two-node-ha split-brain show` compares both"
+         overwritten, and `{show}` compares both"
     )
 }
 
@@ -165,6 +173,7 @@ mod tests {
 
     fn seen(waits: bool, worth: Freshness, written_here: bool) -> Seen {
         Seen {
+            volume: VolumeKind::Datastore,
             here: "haone".into(),
             peer: "hatwo".into(),
             waits,
@@ -232,8 +241,8 @@ mod tests {
 
     #[test]
     fn the_peers_coming_resync_or_split_brain_is_announced() {
-        assert!(afterwards("hatwo", false).contains("it becomes the spare"));
-        let older = afterwards("hatwo", true);
+        assert!(afterwards(VolumeKind::Datastore, "hatwo", false).contains("it becomes the spare"));
+        let older = afterwards(VolumeKind::Datastore, "hatwo", true);
         assert!(
             !older.contains("spare") && older.contains("split brain"),
             "{older}"

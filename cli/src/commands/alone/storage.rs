@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use two_node_ha_config::VolumeKind;
 use two_node_ha_copies::unconfirmed::Unconfirmed;
 use two_node_ha_host::wait;
 
@@ -15,7 +16,11 @@ use crate::health::picture::PairStatus;
 use crate::site::Site;
 
 pub(super) fn go(args: &Args, site: &Site, picture: &PairStatus) -> Result<(), Failure> {
-    let (own, here, peer) = (site.for_storage()?, &site.me.name, &site.peer.name);
+    let (own, here, peer) = (
+        site.volume(VolumeKind::Storage)?,
+        &site.me.name,
+        &site.peer.name,
+    );
     if !picture.is_voter_here() {
         return Err(
             "nothing was done: the storage follows the voter. First: `two-node-ha alone`".into(),
@@ -27,6 +32,7 @@ pub(super) fn go(args: &Args, site: &Site, picture: &PairStatus) -> Result<(), F
     }
     let (volume, given_up) = (&own.config.volume, args.give_up.is_some());
     let mut seen = Seen {
+        volume: own.kind,
         here: here.clone(),
         peer: peer.clone(),
         waits: false,
@@ -34,19 +40,15 @@ pub(super) fn go(args: &Args, site: &Site, picture: &PairStatus) -> Result<(), F
         unconfirmed: Unconfirmed::new(&own.paths.run_of_volume()).is_marked(),
         contact: None,
     };
-    let refused = |why: String| volume.reword(&format!("nothing was done: {why}"));
+    let refused = |why: String| format!("nothing was done: {why}");
     let left = steps::left(&seen, given_up).map_err(refused)?;
     for (number, step) in left.iter().enumerate() {
-        outln!(
-            "  {}. {}",
-            number + 1,
-            volume.reword(&steps::explained(*step, &seen))
-        );
+        outln!("  {}. {}", number + 1, steps::explained(*step, &seen));
     }
     if !given_up && picture.me().storage().is_some_and(|own| own.excluded) {
-        return Err(refused(format!("{peer} has writes that this copy lacks. To lose them: `two-node-ha alone --give-up {peer}`")).into());
+        return Err(refused(format!("{peer} has writes that this copy lacks. To lose them: `two-node-ha alone --storage --give-up {peer}`")).into());
     } else if args.yes && !given_up {
-        return Err(refused(format!("`--yes` does not accept the loss of {peer}'s writes: `two-node-ha alone --yes --give-up {peer}`")).into());
+        return Err(refused(format!("`--yes` does not accept the loss of {peer}'s writes: `two-node-ha alone --storage --yes --give-up {peer}`")).into());
     } else if !given_up {
         typed(
             &format!("To continue from {here}'s copy of the storage, type {here}: "),
@@ -56,17 +58,16 @@ pub(super) fn go(args: &Args, site: &Site, picture: &PairStatus) -> Result<(), F
     }
     life::confirm_off(site, args.yes)?;
     if given_up {
-        own.agent().trust_copy()?;
+        site.agent().trust_copy(own.kind)?;
     }
     let deadline = wait::deadline(Duration::from_secs(args.timeout));
-    let older = go_on(&own, &mut seen, deadline, given_up, |_| Ok(()))
-        .map_err(|why| volume.reword(&why))?;
+    let older = go_on(&own, &mut seen, deadline, given_up, |_| Ok(()))?;
     until_both(site, wait::left(deadline), |picture| {
         picture.me().serves_storage()
     })?;
     outln!(
         "{here} has the storage mounted. {}",
-        volume.reword(&steps::afterwards(peer, older))
+        steps::afterwards(own.kind, peer, older)
     );
     Ok(())
 }

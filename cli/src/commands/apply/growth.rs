@@ -44,7 +44,6 @@ pub(super) fn check_size(paths: &Paths, volume: &Volume) -> Result<(), String> {
     let Some(Err(why)) = sizes.map(|sizes| refuse_to_shrink(volume, &sizes)) else {
         return Ok(());
     };
-    let why = volume.reword(&why);
     // A pair may always have had a larger file than its configuration says.
     if volume_size::configured_in(&paths.accepted(), volume)
         .is_some_and(|size| Some(size) != volume.backing.size())
@@ -79,13 +78,13 @@ pub(super) fn apply(
         return Ok(Outcome::NotDue);
     }
     if this.toml.is_empty() {
-        outln!("left: the volume grows only by {PATH} itself");
+        outln!("left: {} grows only by {PATH} itself", volume.kind());
         return Ok(Outcome::Left);
     }
     // The other changes may be what brings the peer back.
     let drbd = query::now(&site.runner).unwrap_or_default();
-    if let Err(why) = require_replica(Replica::of(drbd.resource(&volume.resource))) {
-        outln!("left: {}", volume.reword(&why));
+    if let Err(why) = require_replica(volume, Replica::of(drbd.resource(&volume.resource))) {
+        outln!("left: {why}");
         return Ok(Outcome::Left);
     }
     let pair = this.log_in(options.ssh.as_deref())?;
@@ -98,10 +97,13 @@ pub(super) fn apply(
     // The question may have stood for hours.
     check().map_err(refused)?;
     pair::take(&steps, |step| take(&nodes, volume, *step)).map_err(|why| {
-        format!("the volume has not finished growing: {why}\nRun the same command again to resume")
+        format!(
+            "{} has not finished growing: {why}\nRun the same command again to resume",
+            volume.kind()
+        )
     })?;
     let [one, other] = measure(&nodes, volume)?.map(|node| node.sizes);
-    outln!("{} has {} MiB", volume.reword("the volume"), one.drbd >> 20);
+    outln!("{} has {} MiB", volume.kind(), one.drbd >> 20);
     if one.disk.abs_diff(other.disk) >= SMALLEST_STEP {
         let smaller = nodes.names[usize::from(other.disk < one.disk)];
         outln!(
@@ -118,27 +120,30 @@ fn refuse_to_shrink(volume: &Volume, sizes: &Sizes) -> Result<(), String> {
     };
     let (path, disk) = (volume.backing.path().display(), format_size(sizes.disk));
     Err(format!(
-        "volume.size is {}, {path} has {disk}, and a volume cannot shrink. Write `size = \"{disk}\"` into [volume] of {PATH}",
-        format_size(size)
+        "{table}.size is {}, {path} has {disk}, and a volume cannot shrink. Write `size = \"{disk}\"` into [{table}] of {PATH}",
+        format_size(size),
+        table = volume.kind().table()
     ))
 }
 
-fn require_replica(replica: Replica) -> Result<(), String> {
+fn require_replica(volume: &Volume, replica: Replica) -> Result<(), String> {
     let until = match replica {
         Replica::Equal | Replica::Resyncing => return Ok(()),
         Replica::Verifying => "DRBD has finished comparing the copies",
         Replica::Missing => "DRBD has both copies",
     };
     Err(format!(
-        "the volume cannot grow until {until}: see `two-node-ha status`, and run this again"
+        "{} cannot grow until {until}: see `two-node-ha status`, and run this again",
+        volume.kind()
     ))
 }
 
 fn check_node(volume: &Volume, node: &Measured) -> Result<(), String> {
-    require_replica(node.replica)?;
+    require_replica(volume, node.replica)?;
+    let (kind, table) = (volume.kind(), volume.kind().table());
     if volume.backing.size().is_some() && !node.has_configuration {
         return Err(format!(
-            "it has another {PATH}, and the volume grows on both nodes at once: copy the file there"
+            "it has another {PATH}, and {kind} grows on both nodes at once: copy the file there"
         ));
     }
     let Some(size) = node.sizes.wanted(volume) else {
@@ -147,26 +152,27 @@ fn check_node(volume: &Volume, node: &Measured) -> Result<(), String> {
     let (path, disk) = (volume.backing.path().display(), node.sizes.disk);
     if size - disk < SMALLEST_STEP {
         return Err(format!(
-            "{path} has {}, and grows by at least {}: raise volume.size",
+            "{path} has {}, and grows by at least {}: raise {table}.size",
             format_size(disk),
             format_size(SMALLEST_STEP)
         ));
     }
     if node.room < size + RESERVE {
         return Err(format!(
-            "{path} cannot grow to {}: its file system lacks {} MiB. Make room (`df -h {path}`, `two-node-ha copies`), or lower volume.size",
+            "{path} cannot grow to {}: its file system lacks {} MiB. Make room (`df -h {path}`, `{}`), or lower {table}.size",
             format_size(size),
-            (size + RESERVE - node.room).div_ceil(1 << 20)
+            (size + RESERVE - node.room).div_ceil(1 << 20),
+            kind.command("copies list")
         ));
     }
     Ok(())
 }
 
-fn find_mounted(seen: &[Measured; 2]) -> Result<usize, String> {
+fn find_mounted(volume: &Volume, seen: &[Measured; 2]) -> Result<usize, String> {
     let mounted = seen
         .iter()
         .position(|node| node.sizes.file_system.is_some());
-    mounted.ok_or_else(|| "the volume grows only while it is mounted for writing, and no node has it so: see `two-node-ha status`".into())
+    mounted.ok_or_else(|| format!("{} grows only while it is mounted for writing, and no node has it so: see `two-node-ha status`", volume.kind()))
 }
 
 fn plan(
@@ -177,7 +183,7 @@ fn plan(
     for (name, node) in names.iter().zip(seen) {
         check_node(volume, node).map_err(|why| format!("{name}: {why}"))?;
     }
-    let primary = find_mounted(seen)?;
+    let primary = find_mounted(volume, seen)?;
     let mut steps = Vec::new();
     if let Some(size) = seen.iter().find_map(|node| node.sizes.wanted(volume)) {
         let (path, size) = (volume.backing.path().display(), format_size(size));
@@ -210,7 +216,7 @@ fn plan(
 }
 
 fn take(nodes: &Nodes<'_>, volume: &Volume, step: Step) -> Result<(), String> {
-    let primary = find_mounted(&wait_until_equal(nodes, volume)?)?;
+    let primary = find_mounted(volume, &wait_until_equal(nodes, volume)?)?;
     match step {
         Step::Files => nodes.both(|_| task(volume, Growth::File)).map(drop),
         Step::Drbd => {

@@ -168,12 +168,7 @@ pub fn add(options: &Options, this: &ThisNode, typed: &[Overwrite]) -> Result<Ou
             &change,
         ),
     })
-    .map_err(|why| {
-        format!(
-            "{}\nRun the same command again to resume",
-            volume.reword(&why)
-        )
-    })?;
+    .map_err(|why| format!("{why}\nRun the same command again to resume"))?;
     until_both(site, MOUNT, |pair| {
         pair.voter().is_some_and(|voter| voter.serves_storage())
     })

@@ -6,6 +6,7 @@
 use std::path::Path;
 use std::time::Duration;
 
+use two_node_ha_config::VolumeKind;
 use two_node_ha_drbd::{ConnectionState, Resource, query};
 use two_node_ha_host::store::Record;
 use two_node_ha_host::systemd::JOB;
@@ -101,7 +102,8 @@ pub fn run(
 ) -> Result<String, Failure> {
     let site = &this.site;
     let (here, there) = (&site.me, &site.peer);
-    let copy = copies(site).get(name).map_err(Failure::of)?;
+    let volume = &site.volume(VolumeKind::Datastore)?;
+    let copy = copies(volume).get(name).map_err(Failure::of)?;
     let pair = this.log_in(destination)?;
     let work = Work {
         site,
@@ -125,7 +127,7 @@ pub fn run(
         let taken = match step {
             RestoreStep::Stop => work.stop(),
             RestoreStep::Restore => {
-                let said = restore::put_back(site, &copy, true, keep)?;
+                let said = restore::put_back(volume, &copy, true, keep)?;
                 out!("{said}");
                 Ok(())
             }

@@ -7,10 +7,10 @@ use two_node_ha_copies::{Copies, Error, holders};
 use super::{copies, loops};
 use crate::failure::Failure;
 use crate::health::picture_of;
-use crate::site::Site;
+use crate::site::VolumeSite;
 
 /// Drops one copy, or all copies including the incomplete ones left by a crash.
-pub fn run(site: &Site, name: Option<&str>, yes: bool) -> Result<String, Failure> {
+pub fn run(site: &VolumeSite, name: Option<&str>, yes: bool) -> Result<String, Failure> {
     let copies = copies(site);
     let listing = copies.list().map_err(Failure::of)?;
     let names: Vec<String> = match name {
@@ -35,11 +35,11 @@ pub fn run(site: &Site, name: Option<&str>, yes: bool) -> Result<String, Failure
     let needed = listing.unfinished.and_then(|note| note.copy);
     let needed = needed.filter(|needed| names.contains(needed));
     if let Some(name) = needed.as_ref().filter(|_| yes) {
-        let newest = picture_of(site).newest();
+        let newest = picture_of(&site.pair).newest_of(site.kind);
         if !newest.may_be_on(0) && !newest.is_on(1) {
             return Err(format!(
                 "nothing was dropped: {name} is from before a resync that has not finished, and may be the only whole data \
-                 until a voter runs. See `two-node-ha status`"
+                 until a node serves {} from a whole copy. See `two-node-ha status`", site.kind
             ).into());
         }
     }
@@ -70,7 +70,7 @@ pub fn run(site: &Site, name: Option<&str>, yes: bool) -> Result<String, Failure
 }
 
 /// Fails if the protected copy is mounted or open. LVM snapshots are skipped, because LVM does this check itself.
-fn in_use(site: &Site, copies: &Copies, name: &str) -> Result<(), Failure> {
+fn in_use(site: &VolumeSite, copies: &Copies, name: &str) -> Result<(), Failure> {
     let Ok(copy) = copies.get(name) else {
         return Ok(());
     };

@@ -17,7 +17,7 @@ use crate::config_file::VolumeSelection;
 use crate::failure::Failure;
 use crate::output::failed;
 use crate::pair::{self, ThisNode};
-use crate::site::Site;
+use crate::site::VolumeSite;
 use progress::Bar;
 
 /// What to do with copies.
@@ -96,12 +96,12 @@ pub enum Command {
 }
 
 /// Returns a handle to this node's protected copies, without reading them.
-fn copies(site: &Site) -> Copies {
+fn copies(site: &VolumeSite) -> Copies {
     Copies::open(&site.config, site.paths.root())
 }
 
 /// The loop devices that a file is attached to.
-fn loops(site: &Site, file: &Path) -> Result<Vec<PathBuf>, Failure> {
+fn loops(site: &VolumeSite, file: &Path) -> Result<Vec<PathBuf>, Failure> {
     let host = Host::rooted(site.paths.root());
     let devices = two_node_ha_loopdev::status(&host).map_err(Failure::of)?;
     let file = file.canonicalize().unwrap_or_else(|_| file.to_owned());
@@ -142,9 +142,8 @@ fn go(command: &Command) -> Result<String, Failure> {
         } => {
             let site = selection.site()?;
             match (both, yes) {
-                (false, _) => { let _lock = pair::lock(&site.paths)?; let volume = &site.config.volume;
-restore::run(&site, copy, *yes, !*no_copy).map(|text| volume.reword(&text)).map_err(|why| why.about(volume)) }
-                (true, true) => both::run(&ThisNode::new(site, String::new()), copy, ssh.as_deref(), !*no_copy),
+                (false, _) => pair::lock(&site.paths).map_err(Failure::from).and_then(|_lock| restore::run(&site, copy, *yes, !*no_copy)),
+                (true, true) => both::run(&ThisNode::new(site.pair, String::new()), copy, ssh.as_deref(), !*no_copy),
                 (true, false) => Err(format!(
                     "this would stop the cluster, put {copy} back on this node, and make the other one follow it: \
                      later writes are discarded, after a copy is made on each node. Add --yes to proceed"
@@ -161,7 +160,7 @@ restore::run(&site, copy, *yes, !*no_copy).map(|text| volume.reword(&text)).map_
     }
 }
 
-fn make(site: &Site) -> Result<String, Failure> {
+fn make(site: &VolumeSite) -> Result<String, Failure> {
     let copies = copies(site);
     if restore::state(site)?.is_some_and(|drbd| drbd.primary) {
         return Err(format!(

@@ -10,13 +10,13 @@ use two_node_ha_disk as disk;
 use super::copies;
 use crate::failure::Failure;
 use crate::setup::offline_volume::HARMLESS;
-use crate::site::Site;
+use crate::site::VolumeSite;
 
 /// Timeout for a mount, which reads a superblock.
 const DEADLINE: Duration = Duration::from_secs(60);
 
 /// Mounts a copy, read-only, until it is unmounted or the node restarts.
-pub fn run(site: &Site, name: &str, dir: Option<&Path>) -> Result<String, Failure> {
+pub fn run(site: &VolumeSite, name: &str, dir: Option<&Path>) -> Result<String, Failure> {
     let copy = copies(site).get(name).map_err(Failure::of)?;
     let dir = match dir {
         Some(dir) => std::path::absolute(dir)

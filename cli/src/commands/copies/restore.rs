@@ -19,7 +19,7 @@ use two_node_ha_host::volume_size::record_metadata;
 use super::progress::Bar;
 use super::{copies, loops};
 use crate::failure::Failure;
-use crate::site::Site;
+use crate::site::VolumeSite;
 
 /// The state of the resource on this node.
 pub struct Drbd {
@@ -30,7 +30,7 @@ pub struct Drbd {
 }
 
 /// The resource on this node; `None` when it is down.
-pub fn state(site: &Site) -> Result<Option<Drbd>, String> {
+pub fn state(site: &VolumeSite) -> Result<Option<Drbd>, String> {
     let state = query::now(&site.runner).map_err(|error| describe_error(&error))?;
     let resource = state.resource(&site.config.volume.resource);
     Ok(resource.map(|resource| Drbd {
@@ -43,14 +43,14 @@ pub fn state(site: &Site) -> Result<Option<Drbd>, String> {
 }
 
 /// Restores a copy on this node. Returns a text that lists the next steps.
-pub fn run(site: &Site, name: &str, yes: bool, keep: bool) -> Result<String, Failure> {
+pub fn run(site: &VolumeSite, name: &str, yes: bool, keep: bool) -> Result<String, Failure> {
     let copy = copies(site).get(name).map_err(Failure::of)?;
     let said = put_back(site, &copy, yes, keep)?;
     Ok(said + &next(site, &copy))
 }
 
 /// Restores a copy on this node, and returns a report.
-pub fn put_back(site: &Site, copy: &Copy, yes: bool, keep: bool) -> Result<String, Failure> {
+pub fn put_back(site: &VolumeSite, copy: &Copy, yes: bool, keep: bool) -> Result<String, Failure> {
     let name = &copy.name;
     let copies = copies(site);
     let resource = copies.resource();
@@ -97,8 +97,9 @@ pub fn put_back(site: &Site, copy: &Copy, yes: bool, keep: bool) -> Result<Strin
         drop(bar);
         let kept = kept.map_err(|refused| {
             format!(
-                "nothing was changed: the current data cannot be saved: {refused}. `two-node-ha copies drop` makes \
-                 room; --no-copy skips the copy"
+                "nothing was changed: the current data cannot be saved: {refused}. `{}` makes \
+                 room; --no-copy skips the copy",
+                site.kind.command("copies drop")
             )
         })?;
         Some(kept)
@@ -114,14 +115,14 @@ pub fn put_back(site: &Site, copy: &Copy, yes: bool, keep: bool) -> Result<Strin
     })?;
     if restored.has_grown {
         move_metadata(site, copy).map_err(|why| {
-            format!("{name} is restored, but the volume has grown since, and DRBD's metadata was not moved to its end: {why}. Run the restore again")
+            format!("{name} is restored, but {} has grown since, and DRBD's metadata was not moved to its end: {why}. Run the restore again", site.kind)
         })?;
     }
     Ok(done(copy, kept.as_ref(), restored))
 }
 
 /// Moves the metadata of a copy from before a growth to the end of the disk.
-fn move_metadata(site: &Site, copy: &Copy) -> Result<(), String> {
+fn move_metadata(site: &VolumeSite, copy: &Copy) -> Result<(), String> {
     let volume = &site.config.volume;
     let generation = generation_on(&copy.path).ok_or("the copy's metadata cannot be read")?;
     record_metadata(&site.paths, volume, copy.record.size, &generation.device)?;
@@ -153,8 +154,9 @@ fn done(copy: &Copy, kept: Option<&Copy>, restored: Restored) -> String {
 }
 
 /// Describes the manual steps that must follow. `--both` runs them automatically.
-fn next(site: &Site, copy: &Copy) -> String {
+fn next(site: &VolumeSite, copy: &Copy) -> String {
     let resource = &site.config.volume.resource;
+    let make = site.kind.command("copies make");
     let (this, other) = (&site.me.name, &site.peer.name);
     let force = if is_a_source(&copy.record) {
         String::new()
@@ -168,7 +170,7 @@ fn next(site: &Site, copy: &Copy) -> String {
         true => (
             "the storage",
             "crm resource start storage_drbd_clone\n\n\
-                 If the other node is lost for good: start it now, and then `two-node-ha alone`",
+                 If the other node is lost for good: start it now, and then `two-node-ha alone --storage`",
         ),
         false => (
             "Pacemaker",
@@ -179,7 +181,7 @@ fn next(site: &Site, copy: &Copy) -> String {
     format!(
         "\nDRBD considers the other node's data newer: if they connect now, it overwrites what was\n\
          restored. So, with {stopped} stopped on both nodes:\n\n\
-         {other}:  two-node-ha copies make\n        (saves the data that would be lost there)\n\
+         {other}:  {make}\n        (saves the data that would be lost there)\n\
          {other}:  drbdadm down {resource}; drbdadm create-md --force {resource}\n        (forgets that it has \
          newer data)\n\
          {this}:  drbdadm up {resource}\n\

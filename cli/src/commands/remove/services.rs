@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use two_node_ha_drbd::query;
 use two_node_ha_host::snap::{datastore_units, gated_units};
 use two_node_ha_host::systemd::JOB;
 use two_node_ha_node::FORWARDER_UNIT;
@@ -26,9 +27,11 @@ impl Services<'_> {
             &["disable", "--now", "pacemaker.service", "corosync.service"],
             &[],
         )?;
-        for site in self.site.for_storage().iter().chain([self.site]) {
-            if guards::drbd(site)?.is_some() {
-                let down = ["drbdadm", "down", &site.config.volume.resource];
+        let drbd = query::now(&self.site.runner)
+            .map_err(|error| format!("DRBD does not answer: {error}"))?;
+        for volume in self.site.config.volumes().rev() {
+            if drbd.resource(&volume.resource).is_some() {
+                let down = ["drbdadm", "down", &volume.resource];
                 self.nodes.run(HERE, &down, COMMAND)?;
             }
         }

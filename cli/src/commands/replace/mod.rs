@@ -7,6 +7,7 @@ use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 use std::time::Duration;
 
+use two_node_ha_config::VolumeKind;
 use two_node_ha_host::snap::membership;
 use two_node_ha_host::snap::membership::k8s::join_options::JoinOptions;
 
@@ -17,7 +18,7 @@ use crate::health::picture::PairStatus;
 use crate::health::picture_of;
 use crate::output::finished;
 use crate::pair::ThisNode;
-use crate::site::Site;
+use crate::site::{Site, VolumeSite};
 use crate::tasks::{HERE, NodeState, Nodes, Overwrite, THERE, Task};
 use crate::witness;
 use plan::{Seen, Step};
@@ -81,7 +82,7 @@ pub(super) fn go(args: &Args, this: &ThisNode) -> Result<(), Failure> {
         there: &there,
         is_online: cluster.node(name).is_some_and(|node| node.online),
         is_copied: site.agent().status()?.drbd.equal,
-        volume: volume_size(site)?,
+        volume: volume_size(&site.volume(VolumeKind::Datastore)?)?,
     };
     let mut steps = plan::plan(&seen, &site.config, &args.overwrite)
         .map_err(|why| format!("nothing was done:\n{why}"))?;
@@ -92,7 +93,7 @@ pub(super) fn go(args: &Args, this: &ThisNode) -> Result<(), Failure> {
             .storage()
             .is_some_and(|theirs| theirs.drbd.up_to_date)
     {
-        let (own, refused) = (site.for_storage()?, |why| {
+        let (own, refused) = (site.volume(VolumeKind::Storage)?, |why| {
             format!("nothing was done: {why}")
         });
         let has_data = picture.require_storage_beside(name);
@@ -201,7 +202,7 @@ fn own_options(site: &Site, nodes: &Nodes<'_>) -> Result<String, String> {
     }
 }
 
-fn volume_size(site: &Site) -> Result<u64, String> {
+fn volume_size(site: &VolumeSite) -> Result<u64, String> {
     let file = format!("/sys/block/drbd{}/size", site.config.volume.minor);
     let text = std::fs::read_to_string(site.paths.at(Path::new(&file)));
     let sectors = text.ok().and_then(|text| text.trim().parse::<u64>().ok());

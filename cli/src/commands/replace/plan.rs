@@ -147,7 +147,7 @@ pub fn add_storage(
         there.key.is_some() && there.key == seen.here.key,
         overwrite,
     ) {
-        return Err(config.volume.reword(&why));
+        return Err(why);
     }
     let verb = if overwrite { "OVERWRITE" } else { "prepare" };
     let words = format!(
@@ -249,7 +249,9 @@ fn disk_obstacle(
     let needed = seen.volume + seen.volume / 32_768 + (36 << 10);
     if size < needed {
         return Some(format!(
-            "{name}: {path} has {size} bytes, and the volume needs {needed}: use a larger disk, or raise volume.size"
+            "{name}: {path} has {size} bytes, and {} needs {needed}: use a larger disk, or raise {}.size",
+            config.volume.kind(),
+            config.volume.kind().table()
         ));
     }
     let what = held(seen.there.backing.as_ref()?, is_ours).filter(|_| !overwrite)?;

@@ -10,7 +10,7 @@ use two_node_ha_planner::split_brain::Side;
 
 use crate::config_file::VolumeSelection;
 use crate::output::failed;
-use crate::site::{NoAnswer, Site};
+use crate::site::{NoAnswer, VolumeSite};
 
 /// What to do about it.
 #[derive(Debug, Clone, clap::Subcommand)]
@@ -39,9 +39,9 @@ pub fn run(command: &Command) -> ExitCode {
 const SIDE: Duration = Duration::from_secs(60);
 
 /// The peer as one side of the split brain.
-fn peer_side(site: &Site, logs: bool) -> Result<Side, String> {
+fn peer_side(site: &VolumeSite, logs: bool) -> Result<Side, String> {
     let within = site.config.peer.connect_timeout + SIDE;
-    match site.peer_agent().side(logs, within) {
+    match site.pair.peer_agent().side(site.kind, logs, within) {
         Ok(side) if side.node == site.peer.name => Ok(side),
         Ok(side) => Err(format!(
             "a node named {} answers instead of {}",

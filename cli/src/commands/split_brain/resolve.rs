@@ -14,7 +14,7 @@ use super::{VolumeSelection, peer_side};
 use crate::commands::typed;
 use crate::exit;
 use crate::failure::Failure;
-use crate::site::{NoAnswer, Site};
+use crate::site::{NoAnswer, VolumeSite};
 
 /// Arguments of `resolve`.
 #[derive(Debug, Clone, clap::Args)]
@@ -54,7 +54,7 @@ fn mark() -> String {
 
 /// The resolution that the operator has requested.
 struct Task {
-    site: Site,
+    site: VolumeSite,
     winner: String,
     loser: String,
     order: Order,
@@ -64,8 +64,9 @@ pub fn run(args: &Args) -> Result<ExitCode, Failure> {
     let site = args.selection.site()?;
     let task = Task {
         winner: args.keep.clone(),
-        loser: site.other(&args.keep)?.name.clone(),
+        loser: site.pair.other(&args.keep)?.name.clone(),
         order: Order {
+            volume: site.kind,
             without_copy: args.without_copy,
         },
         site,
@@ -79,22 +80,13 @@ pub fn run(args: &Args) -> Result<ExitCode, Failure> {
 impl Task {
     /// Queries both nodes. Returns the state of the node whose data is kept, then that of the other.
     fn look(&self) -> Result<(Side, Side), Failure> {
-        let here = self.site.agent().side(false)?;
+        let here = self.site.pair.agent().side(self.site.kind, false)?;
         let there = peer_side(&self.site, false)?;
         Ok(if here.node == self.winner {
             (here, there)
         } else {
             (there, here)
         })
-    }
-
-    /// Fits a text of the plan or of an agent to the volume that is meant.
-    fn reword(&self, text: &str) -> String {
-        self.site.config.volume.reword(text)
-    }
-
-    fn refuse(&self, reason: &str, remedy: &str) -> Failure {
-        self.reword(&format!("{reason}; {remedy}")).into()
     }
 
     fn name(&self, on: On) -> &str {
@@ -120,7 +112,7 @@ impl Task {
                     predict::take(&mut winner, &mut loser, on, &step, &asked);
                 }
                 Next::Wait(why) => {
-                    outln!("{number:>3}. wait: {}", self.reword(&why));
+                    outln!("{number:>3}. wait: {why}");
                     if !predict::wait(&mut winner, &mut loser) {
                         break;
                     }
@@ -131,7 +123,7 @@ impl Task {
                 }
                 Next::Done => break,
                 Next::Refuse { reason, remedy } => {
-                    return Err(self.refuse(&reason, &remedy));
+                    return Err(format!("{reason}; {remedy}").into());
                 }
             }
         }
@@ -170,11 +162,11 @@ impl Task {
                 match next(&winner, &loser, &self.order) {
                     Next::Done => return Ok(Some(())),
                     Next::Refuse { reason, remedy } => {
-                        return Err(self.refuse(&reason, &remedy));
+                        return Err(format!("{reason}; {remedy}").into());
                     }
                     Next::Wait(why) => {
                         if printed.is_new(&why) {
-                            outln!("  {}", self.reword(&why));
+                            outln!("  {why}");
                         }
                         return Ok(None);
                     }
@@ -219,7 +211,7 @@ impl Task {
             } else {
                 ". The same command resumes once the cause is gone"
             };
-            self.reword(&format!("could not {words}: {why}{more}"))
+            format!("could not {words}: {why}{more}")
         })
     }
 
@@ -232,10 +224,19 @@ impl Task {
         within: Duration,
     ) -> Result<(), String> {
         if node == self.site.me.name {
-            let done = self.site.agent().resolve(step, asked);
+            let done = self
+                .site
+                .pair
+                .agent()
+                .within(within)
+                .resolve(self.site.kind, step, asked);
             return done.map_err(|why| why.to_string());
         }
-        let done = self.site.peer_agent().resolve(step, asked, within);
+        let done = self
+            .site
+            .pair
+            .peer_agent()
+            .resolve(self.site.kind, step, asked, within);
         done.map_err(|why| match why {
             NoAnswer::Refused { reason, .. } => reason,
             other => other.to_string(),

@@ -4,6 +4,7 @@ use std::fmt::Write as _;
 use std::process::ExitCode;
 
 use serde::Serialize;
+use two_node_ha_config::VolumeKind;
 use two_node_ha_dqlite::{FingerprintComparison, IndexRange, Relation as Order};
 use two_node_ha_planner::observation::{Known, Mount};
 use two_node_ha_planner::split_brain::advice::{Advice, Logs, SideComparison, advise};
@@ -12,7 +13,7 @@ use two_node_ha_planner::split_brain::{Cluster, Log, Side};
 
 use super::{VolumeSelection, peer_side};
 use crate::failure::Failure;
-use crate::site::Site;
+use crate::site::VolumeSite;
 use crate::{exit, output};
 
 /// Arguments of `show`.
@@ -44,7 +45,7 @@ struct Shown<'a> {
 /// node cannot be asked.
 pub fn run(args: &Args) -> Result<ExitCode, Failure> {
     let (site, has_databases) = (args.selection.site()?, !args.selection.storage);
-    let mut here = site.agent().side(has_databases)?;
+    let mut here = site.pair.agent().side(site.kind, has_databases)?;
     let (mut there, silent) = match peer_side(&site, has_databases) {
         Ok(side) => (Some(side), None),
         Err(why) => (earlier(&site).filter(|_| has_databases), Some(why)),
@@ -76,8 +77,7 @@ pub fn run(args: &Args) -> Result<ExitCode, Failure> {
         };
         out!("{}", output::json(&shown)?);
     } else {
-        let text = describe(&sides, comparison.as_ref(), has_databases);
-        out!("{}", site.config.volume.reword(&text));
+        out!("{}", describe(&sides, comparison.as_ref(), site.kind));
         if let Some(why) = &silent {
             outln!("\n{} cannot be asked now: {why}", site.peer.name);
             if there.is_some() {
@@ -98,7 +98,7 @@ fn code(comparison: Option<&SideComparison>, silent: bool) -> u8 {
 }
 
 /// The peer's side as it was when the split brain was found.
-fn earlier(site: &Site) -> Option<Side> {
+fn earlier(site: &VolumeSite) -> Option<Side> {
     let unresolved = two_node_ha_evidence::unresolved(&site.paths.evidence()).ok()?;
     unresolved.into_iter().rev().find_map(|(_, evidence)| {
         let sides: Vec<Side> = evidence.sides?.known()?;
@@ -106,7 +106,7 @@ fn earlier(site: &Site) -> Option<Side> {
     })
 }
 
-fn describe(sides: &[&Side], comparison: Option<&SideComparison>, has_databases: bool) -> String {
+fn describe(sides: &[&Side], comparison: Option<&SideComparison>, volume: VolumeKind) -> String {
     let mut text = String::new();
     let mut row = |label: &str, of: &dyn Fn(&Side) -> String| {
         let _ = write!(text, "{label:<12}");
@@ -130,13 +130,13 @@ fn describe(sides: &[&Side], comparison: Option<&SideComparison>, has_databases:
         Ok(generation) if generation.bitmap != 0 => format!("{:016X}", generation.bitmap),
         Ok(_) | Err(_) => "-".into(),
     });
-    row("volume", &|side| match &side.mount {
+    row(volume.table(), &|side| match &side.mount {
         Mount::None => "not mounted".into(),
         Mount::ReadWrite => "mounted".into(),
         Mount::ReadOnly => "mounted READ-ONLY".into(),
         Mount::Foreign(what) => format!("{what} in its place"),
     });
-    if has_databases {
+    if volume == VolumeKind::Datastore {
         row("role", &|side| {
             if side.held { "voter" } else { "not the voter" }.into()
         });
@@ -171,12 +171,12 @@ fn describe(sides: &[&Side], comparison: Option<&SideComparison>, has_databases:
         Known::Unreadable(_) => "its record cannot be read".into(),
     });
     if let Some(comparison) = comparison {
-        conclude(&mut text, sides, comparison);
+        conclude(&mut text, sides, comparison, volume);
     }
     text
 }
 
-fn conclude(text: &mut String, sides: &[&Side], comparison: &SideComparison) {
+fn conclude(text: &mut String, sides: &[&Side], comparison: &SideComparison, volume: VolumeKind) {
     let [a, b] = sides else { return };
     let _ = writeln!(text);
     let relation = match comparison.relation {
@@ -216,7 +216,11 @@ fn conclude(text: &mut String, sides: &[&Side], comparison: &SideComparison) {
         Advice::Keep { node, .. } => node,
         Advice::CannotTell { .. } => "NODE",
     };
-    let _ = writeln!(text, "  two-node-ha split-brain resolve --keep {keep}");
+    let _ = writeln!(
+        text,
+        "  {} --keep {keep}",
+        volume.command("split-brain resolve")
+    );
 }
 
 fn parted(parting: &FingerprintComparison, a: &str, b: &str) -> String {
@@ -247,7 +251,13 @@ mod tests {
             include_str!("../../../../crates/protocol/tests/fixtures/v1/control-responses.jsonl");
         let mut side: Side = serde_json::from_str(answers.lines().nth(1).unwrap()).unwrap();
         side.link = Link::Connected;
-        let shown = |side: &Side| describe(&[side, side], Some(&advise(side, side)), true);
+        let shown = |side: &Side| {
+            describe(
+                &[side, side],
+                Some(&advise(side, side)),
+                VolumeKind::Datastore,
+            )
+        };
         let text = shown(&side);
         assert!(text.ends_with("resolve --keep haone\n"), "{text}");
         side.resolution = Known::Absent;

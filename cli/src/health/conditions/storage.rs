@@ -2,6 +2,7 @@
 
 use two_node_ha_config::Storage;
 use two_node_ha_planner::condition::{Condition, Kind};
+use two_node_ha_planner::newest::{Disk, Newest, Service, Side, locate};
 use two_node_ha_planner::observation::Mount;
 use two_node_ha_protocol::storage::StorageStatus;
 
@@ -63,6 +64,31 @@ impl PairStatus {
             )),
             None => Ok(()),
         }
+    }
+
+    /// Where the newest data of the storage is, by both nodes' answers about it. This node first.
+    pub(crate) fn locate_storage(&self) -> Newest {
+        let all = || self.nodes.iter().filter_map(Node::storage);
+        let side = |node: &Node| Side {
+            service: match node.storage() {
+                _ if node.serves_storage() => Service::Voter,
+                Some(own) if own.mount == Mount::ReadWrite => Service::Suspended,
+                _ => Service::Other,
+            },
+            disk: match (node.storage(), self.explain_staleness(node)) {
+                (_, None) => Disk::Current,
+                (None, _) if all().any(|own| own.drbd.equal) && !self.doubts_storage(node) => {
+                    Disk::Current
+                }
+                (None, _) => Disk::Unknown,
+                (Some(_), Some(_)) => Disk::Stale,
+            },
+            epoch: None,
+        };
+        locate(
+            [self.me(), self.peer()].map(side),
+            all().all(|own| own.drbd.connected),
+        )
     }
 
     /// Why a node's own copy may lack writes.

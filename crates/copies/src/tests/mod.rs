@@ -9,6 +9,7 @@ use std::fs;
 use std::path::{Path, PathBuf};
 
 use two_node_ha_command::scripted::Scripted;
+use two_node_ha_config::VolumeKind;
 use two_node_ha_drbd::DiskState;
 
 use crate::metadata::tests::block_84;

@@ -44,6 +44,7 @@ pub(super) fn view() -> View {
 pub(super) fn case(view: View) -> Case {
     Case {
         subject: Subject {
+            volume: two_node_ha_config::VolumeKind::Datastore,
             resource: "r0".into(),
             me: "alpha".into(),
             peer: "beta".into(),

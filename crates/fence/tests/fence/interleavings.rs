@@ -152,6 +152,7 @@ fn decided(rules: Rules, seen: &Seen, up: bool) -> Deed {
     });
     let next = decide(&Situation {
         subject: &Subject {
+            volume: two_node_ha_config::VolumeKind::Datastore,
             resource: "r0".into(),
             me: "alpha".into(),
             peer: "beta".into(),

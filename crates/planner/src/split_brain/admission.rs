@@ -6,6 +6,8 @@
 //! constraint, and writes since the protected copy was made. The command checks those, and so does the guard right
 //! before the step's effect.
 
+use two_node_ha_config::VolumeKind;
+
 use super::plan::Step;
 use crate::observation::{Drbd, Known, Mount, Observation, Request, Role};
 use crate::record::{Epoch, Journal, Resolution};
@@ -22,6 +24,8 @@ pub enum Admission {
 /// A node's own state.
 #[derive(Debug, Clone, Copy)]
 pub struct LocalState<'a> {
+    /// The volume that is meant.
+    pub volume: VolumeKind,
     /// The node's name.
     pub node: &'a str,
     /// The other node's name.
@@ -44,6 +48,7 @@ impl<'a> LocalState<'a> {
     #[must_use]
     pub fn of(o: &'a Observation, noted: &'a Known<Resolution>, reported: bool) -> Self {
         Self {
+            volume: VolumeKind::Datastore,
             node: &o.node,
             peer: &o.peer,
             drbd: &o.drbd,
@@ -64,7 +69,7 @@ pub fn may_take(
     step: &Step,
     asked: &Resolution,
 ) -> Result<Admission, String> {
-    if compare(here.noted, step, asked, here.node)? == Admission::Taken {
+    if compare(here.noted, step, asked, (here.node, here.volume))? == Admission::Taken {
         return Ok(Admission::Taken);
     }
     match step {
@@ -129,7 +134,7 @@ pub fn compare(
     noted: &Known<Resolution>,
     step: &Step,
     asked: &Resolution,
-    node: &str,
+    (node, volume): (&str, VolumeKind),
 ) -> Result<Admission, String> {
     let noted = match noted {
         Known::Present(noted) => Some(noted),
@@ -165,8 +170,8 @@ pub fn compare(
         |noted| format!("another resolution, which keeps {}", noted.winner),
     );
     Err(format!(
-        "{node} has since recorded {what}; nothing was changed. `two-node-ha split-brain show` shows the state of \
-         both nodes"
+        "{node} has since recorded {what}; nothing was changed. `{}` shows the state of both nodes",
+        volume.command("split-brain show")
     ))
 }
 
@@ -193,9 +198,10 @@ fn may_begin(here: LocalState<'_>, asked: &Resolution) -> Result<Admission, Stri
     let own = matches!(here.noted, Known::Present(_));
     if here.drbd.connected && !own {
         return Err(format!(
-            "there is no split brain on {}: DRBD is connected ({}); nothing was changed. `two-node-ha split-brain \
-             show` shows the state of both nodes",
-            here.node, here.drbd.summary
+            "there is no split brain on {}: DRBD is connected ({}); nothing was changed. `{}` shows the state of both nodes",
+            here.node,
+            here.drbd.summary,
+            here.volume.command("split-brain show")
         ));
     }
     let serves = here.is_used || here.drbd.role == Role::Primary;
@@ -203,10 +209,13 @@ fn may_begin(here: LocalState<'_>, asked: &Resolution) -> Result<Admission, Stri
     let given_up = matches!(here.noted, Known::Present(noted) if noted.loser == here.node);
     if asked.loser == here.node && serves && !sees && !given_up {
         return Err(format!(
-            "{} uses the volume, and sees no split brain: DRBD has reported none here, and looks for {} ({}); \
+            "{} uses {volume}, and sees no split brain: DRBD has reported none here, and looks for {} ({}); \
              nothing was changed. `drbdadm connect` the resource on {1}: if the copies have diverged, DRBD says so \
              on both nodes; then try again",
-            here.node, here.peer, here.drbd.summary
+            here.node,
+            here.peer,
+            here.drbd.summary,
+            volume = here.volume
         ));
     }
     Ok(Admission::Due)
@@ -314,7 +323,7 @@ fn require_loser<'a>(here: LocalState<'a>, asked: &Resolution) -> Result<&'a Res
 /// Checks that the volume is not mounted here, and that the failover unit is inactive.
 fn require_unused(here: LocalState<'_>) -> Result<(), String> {
     if here.is_used {
-        return Err(format!("the volume is still in use on {}", here.node));
+        return Err(format!("{} is still in use on {}", here.volume, here.node));
     }
     Ok(())
 }
@@ -329,8 +338,8 @@ fn require_idle_loser<'a>(
     require_unused(here)?;
     if here.drbd.role != Role::Secondary {
         return Err(format!(
-            "the volume is in use on {} ({})",
-            here.node, here.drbd.summary
+            "{} is in use on {} ({})",
+            here.volume, here.node, here.drbd.summary
         ));
     }
     if !here.drbd.alone {

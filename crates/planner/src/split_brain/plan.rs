@@ -17,6 +17,7 @@
 //! 6. Once both copies are equal, the constraint is removed, and both nodes forget the resolution.
 
 use serde::{Deserialize, Serialize};
+use two_node_ha_config::VolumeKind;
 
 use super::generation::{Relation, compare};
 use super::side::{Cluster, Disk, Link, Side};
@@ -26,6 +27,8 @@ use crate::record::Resolution;
 /// The operator's options for a resolution.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Order {
+    /// The volume that is meant.
+    pub volume: VolumeKind,
     /// Whether the loser's data may be given up without a protected copy.
     pub without_copy: bool,
 }
@@ -151,7 +154,7 @@ pub fn next(winner: &Side, loser: &Side, order: &Order) -> Next {
     if healed(winner, loser) {
         return finish(winner, loser);
     }
-    if let Some(next) = reversed(winner, loser) {
+    if let Some(next) = reversed(winner, loser, order.volume) {
         return next;
     }
     // A backup copy and the order to discard become invalid once the loser writes again.
@@ -170,7 +173,7 @@ pub fn next(winner: &Side, loser: &Side, order: &Order) -> Next {
     if !winner.noted().is_some_and(same) {
         return Next::Take(On::Winner, Step::Begin);
     }
-    if let Some(next) = free_loser(winner, loser) {
+    if let Some(next) = free_loser(winner, loser, order.volume) {
         return next;
     }
     if noted.discarding.is_some() {
@@ -206,7 +209,7 @@ pub fn asked(
 }
 
 /// The next action if a resolution in the opposite direction is recorded.
-fn reversed(winner: &Side, loser: &Side) -> Option<Next> {
+fn reversed(winner: &Side, loser: &Side, volume: VolumeKind) -> Option<Next> {
     for (on, side) in [(On::Loser, loser), (On::Winner, winner)] {
         let Some(noted) = side.noted().filter(|noted| noted.winner != winner.node) else {
             continue;
@@ -222,7 +225,8 @@ fn reversed(winner: &Side, loser: &Side) -> Option<Next> {
                     noted.winner, noted.loser
                 ),
                 format!(
-                    "finish it: `two-node-ha split-brain resolve --keep {}`",
+                    "finish it: `{} --keep {}`",
+                    volume.command("split-brain resolve"),
                     noted.winner
                 ),
             )
@@ -317,7 +321,7 @@ fn is_stale(noted: &Resolution, loser: &Side) -> bool {
 }
 
 /// The next action until the loser is banned, and nothing uses its volume.
-fn free_loser(winner: &Side, loser: &Side) -> Option<Next> {
+fn free_loser(winner: &Side, loser: &Side, volume: VolumeKind) -> Option<Next> {
     for (on, side) in [(On::Loser, loser), (On::Winner, winner)] {
         match &side.cluster {
             Cluster::Absent => {}
@@ -350,7 +354,7 @@ fn free_loser(winner: &Side, loser: &Side) -> Option<Next> {
     }
     Some(match (&loser.cluster, &loser.mount) {
         (Cluster::Here { .. }, _) => Next::Wait(format!(
-            "Pacemaker is taking the volume away from {}",
+            "Pacemaker is taking {volume} away from {}",
             loser.node
         )),
         (_, Mount::None) if !loser.held && loser.role == Role::Primary => {
@@ -358,7 +362,7 @@ fn free_loser(winner: &Side, loser: &Side) -> Option<Next> {
         }
         _ => refuse(
             format!(
-                "the volume is in use on {}, and Pacemaker does not run there",
+                "{volume} is in use on {}, and Pacemaker does not run there",
                 loser.node
             ),
             "stop the processes that use it and unmount it there, or start Pacemaker",

@@ -189,6 +189,7 @@ impl Case {
             PeerStatus::Lost | PeerStatus::Down | PeerStatus::Back => Mutant::TrustsOldConstraint,
         };
         let subject = Subject {
+            volume: two_node_ha_config::VolumeKind::Datastore,
             resource: "r0".into(),
             me: NAMES[n].into(),
             peer: NAMES[other(n)].into(),

@@ -20,6 +20,7 @@ const NOT_CONNECTED: i32 = 102;
 
 fn subject(mode: FencingMode) -> Subject {
     Subject {
+        volume: two_node_ha_config::VolumeKind::Datastore,
         resource: "r0".into(),
         me: "alpha".into(),
         peer: "beta".into(),

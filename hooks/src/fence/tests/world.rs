@@ -224,6 +224,7 @@ impl World {
     pub fn play(&self, generation: u32, spelling: usize) -> Played {
         let mut world = self.clone();
         let subject = Subject {
+            volume: two_node_ha_config::VolumeKind::Datastore,
             resource: "r0".into(),
             me: "alpha".into(),
             peer: "beta".into(),

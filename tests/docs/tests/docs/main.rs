@@ -14,3 +14,4 @@ mod papers;
 mod runbook;
 mod side_by_side;
 mod steps;
+mod storage_words;

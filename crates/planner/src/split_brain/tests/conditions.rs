@@ -8,6 +8,7 @@ use crate::split_brain::side::{Disk, Link};
 use crate::split_brain::{Cluster, Side, predict};
 
 const ORDER: Order = Order {
+    volume: two_node_ha_config::VolumeKind::Datastore,
     without_copy: false,
 };
 
@@ -176,7 +177,14 @@ fn changing_the_copy_option_restarts_a_resolution_until_copy_or_discard() {
         let (mut winner, mut loser) = (winner.clone(), loser.clone());
         winner.resolution = Known::Present(noted.clone());
         loser.resolution = Known::Present(noted.clone());
-        let next = next(&winner, &loser, &Order { without_copy });
+        let next = next(
+            &winner,
+            &loser,
+            &Order {
+                volume: two_node_ha_config::VolumeKind::Datastore,
+                without_copy,
+            },
+        );
         next == Next::Take(On::Loser, Step::Begin)
     };
     for without_copy in [true, false] {

@@ -240,7 +240,10 @@ fn over(world: &World, order: &Order) -> bool {
 #[test]
 fn from_every_world_a_way_leads_to_the_end_and_nothing_is_given_up_that_should_not_be() {
     for without_copy in [false, true] {
-        let order = Order { without_copy };
+        let order = Order {
+            volume: two_node_ha_config::VolumeKind::Datastore,
+            without_copy,
+        };
         let (starts, graph) = explore(&order);
         assert!(starts >= 48 && graph.len() > 1000, "{}", graph.len());
         // Walks backwards from the final worlds.
@@ -269,6 +272,7 @@ fn from_every_world_a_way_leads_to_the_end_and_nothing_is_given_up_that_should_n
 #[test]
 fn at_the_end_nothing_of_the_resolution_is_left_and_the_winners_data_is_on_both() {
     let order = Order {
+        volume: two_node_ha_config::VolumeKind::Datastore,
         without_copy: false,
     };
     let (_, graph) = explore(&order);
@@ -291,6 +295,7 @@ fn at_the_end_nothing_of_the_resolution_is_left_and_the_winners_data_is_on_both(
 #[test]
 fn the_winners_copy_is_never_touched() {
     let order = Order {
+        volume: two_node_ha_config::VolumeKind::Datastore,
         without_copy: false,
     };
     let (_, graph) = explore(&order);

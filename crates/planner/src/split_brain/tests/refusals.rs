@@ -8,6 +8,7 @@ use crate::split_brain::plan::{Next, On, Order, Step, asked, next};
 use crate::split_brain::side::{Disk, Link, Side};
 
 const ORDER: Order = Order {
+    volume: two_node_ha_config::VolumeKind::Datastore,
     without_copy: false,
 };
 
