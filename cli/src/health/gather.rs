@@ -12,6 +12,7 @@ use two_node_ha_host::{conditions, mounts};
 use two_node_ha_node::Paths;
 use two_node_ha_pacemaker::query as pacemaker;
 use two_node_ha_protocol::control::Status;
+use two_node_ha_protocol::peer::Refusal;
 
 use super::picture::{Node, PairStatus, Resync, Seen, WitnessState};
 use super::quorum::Votes;
@@ -122,7 +123,10 @@ fn ask_peer(site: &Site, within: Duration) -> Result<Status, Silence> {
     let peer = site.peer_agent();
     peer.status(within).map_err(|why| match why {
         // An older agent does not know the `Status` request, so fall back to the shorter `Report`.
-        NoAnswer::Refused { reason, .. } if reason.contains("this is no request") => {
+        NoAnswer::Refused {
+            kind: Refusal::UnknownRequest,
+            ..
+        } => {
             let left = within.saturating_sub(began.elapsed());
             Silence::Older(peer.report(left).ok().map(Box::new))
         }

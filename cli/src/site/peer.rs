@@ -10,13 +10,17 @@ use two_node_ha_planner::report::Report;
 use two_node_ha_planner::split_brain::Side;
 use two_node_ha_planner::split_brain::plan::Step;
 use two_node_ha_protocol::control::Status;
-use two_node_ha_protocol::peer::{Request, Response, VERSION};
+use two_node_ha_protocol::peer::{Refusal, Request, Response, VERSION};
 
 /// Why a call to the peer's agent failed.
 #[derive(Debug, thiserror::Error)]
 pub enum NoAnswer {
     #[error("{peer} answers: {reason}")]
-    Refused { peer: String, reason: String },
+    Refused {
+        peer: String,
+        kind: Refusal,
+        reason: String,
+    },
     /// The response has the wrong type for this call.
     #[error("{peer} answered with {response}")]
     Unexpected { peer: String, response: String },
@@ -93,6 +97,7 @@ impl PeerAgent {
     fn ask(&self, request: &Request, within: Duration) -> Result<Response, NoAnswer> {
         match self.client.ask(request, within)? {
             Response::Refused { reason } => Err(NoAnswer::Refused {
+                kind: Refusal::read(&reason),
                 peer: self.name.clone(),
                 reason,
             }),

@@ -25,6 +25,28 @@ const LARGEST: usize = 1 << 20;
 /// The size of what precedes each message: a flag for compression, and the message's length.
 pub(super) const PREFIX: usize = 5;
 
+/// Why a call has no result.
+#[derive(Debug, PartialEq, Eq, thiserror::Error)]
+pub(super) enum Error {
+    /// The server has answered with a status other than OK.
+    #[error("it answered: {message} (gRPC status {code})")]
+    Status { code: u32, message: String },
+    #[error("{0}")]
+    NoAnswer(String),
+}
+
+impl From<String> for Error {
+    fn from(why: String) -> Self {
+        Self::NoAnswer(why)
+    }
+}
+
+impl From<Error> for String {
+    fn from(error: Error) -> Self {
+        error.to_string()
+    }
+}
+
 /// etcd's RangeRequest with the only field that is needed (rpc.proto).
 #[derive(Clone, PartialEq, Message)]
 pub(super) struct RangeRequest {
@@ -105,7 +127,7 @@ pub(super) async fn call<R: Message + Default>(
     path: &str,
     message: &impl Message,
     within: Duration,
-) -> Result<R, String> {
+) -> Result<R, Error> {
     let mut answer = BytesMut::new();
     call_in_parts(sender, path, message, within, |part| {
         answer.extend_from_slice(part);
@@ -115,7 +137,7 @@ pub(super) async fn call<R: Message + Default>(
         }
     })
     .await?;
-    unframe(&mut answer.freeze())
+    Ok(unframe(&mut answer.freeze())?)
 }
 
 /// Sends one message, and passes the answer to `take` as it arrives. That returns whether it wants more.
@@ -125,7 +147,7 @@ pub(super) async fn call_in_parts(
     message: &impl Message,
     within: Duration,
     take: impl FnMut(&[u8]) -> Result<bool, String>,
-) -> Result<(), String> {
+) -> Result<(), Error> {
     let mut sender = sender.ready().await.map_err(describe)?;
     let (answer, mut body) = sender
         .send_request(request(path, within)?, false)
@@ -163,10 +185,10 @@ pub(super) fn frame(message: &impl Message) -> Bytes {
 async fn check_answer(
     answer: Response<RecvStream>,
     mut take: impl FnMut(&[u8]) -> Result<bool, String>,
-) -> Result<(), String> {
+) -> Result<(), Error> {
     let (head, mut body) = answer.into_parts();
     if head.status != StatusCode::OK {
-        return Err(format!("it answered with HTTP {}", head.status));
+        return Err(format!("it answered with HTTP {}", head.status).into());
     }
     // An error response without a body may carry its status in the headers (gRPC's "Trailers-Only").
     let early = read_status(&head.headers)?;
@@ -183,11 +205,11 @@ async fn check_answer(
     let trailers = body.trailers().await.map_err(describe)?.unwrap_or_default();
     read_status(&trailers)?
         .or(early)
-        .ok_or("its answer has no outcome (grpc-status)")?
+        .ok_or_else(|| "its answer has no outcome (grpc-status)".to_owned())?
 }
 
 /// The gRPC status in headers or trailers, if there is one. The outer error is a status that cannot be read.
-pub(super) fn read_status(headers: &HeaderMap) -> Result<Option<Result<(), String>>, String> {
+pub(super) fn read_status(headers: &HeaderMap) -> Result<Option<Result<(), Error>>, String> {
     let text = |name| headers.get(name).and_then(|value| value.to_str().ok());
     let Some(status) = headers.get("grpc-status") else {
         return Ok(None);
@@ -199,10 +221,10 @@ pub(super) fn read_status(headers: &HeaderMap) -> Result<Option<Result<(), Strin
         .ok_or_else(|| format!("its outcome (grpc-status) is {status:?}"))?;
     Ok(Some(match code {
         0 => Ok(()),
-        code => Err(format!(
-            "it answered: {} (gRPC status {code})",
-            text("grpc-message").map_or_else(|| "no reason given".into(), decode_percent)
-        )),
+        code => Err(Error::Status {
+            code,
+            message: text("grpc-message").map_or_else(|| "no reason given".into(), decode_percent),
+        }),
     }))
 }
 

@@ -118,6 +118,30 @@ pub enum Request {
     },
 }
 
+/// Begins the reason for which an agent refuses a request that it does not know. Every version keeps these words.
+const NO_REQUEST: &str = "this is no request";
+
+/// What a [`Response::Refused`] means. On the wire it is only a text, also from the first version.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Refusal {
+    /// The agent is older than the request.
+    UnknownRequest,
+    /// The agent has understood it.
+    Other,
+}
+
+impl Refusal {
+    /// Reads a reason.
+    #[must_use]
+    pub fn read(reason: &str) -> Self {
+        if reason.starts_with(NO_REQUEST) {
+            Self::UnknownRequest
+        } else {
+            Self::Other
+        }
+    }
+}
+
 impl Versioned for Request {
     const VERSION: u32 = VERSION;
     const FIELD: &'static str = "version";
@@ -131,7 +155,7 @@ impl Request {
     /// A text for the administrator of the node that asks.
     pub fn read(line: &str) -> Result<Self, String> {
         Self::from_json(line.as_bytes()).map_err(|why| match why {
-            Unreadable::Malformed(why) => format!("this is no request: {why}"),
+            Unreadable::Malformed(why) => format!("{NO_REQUEST}: {why}"),
             Unreadable::Newer { found, known, .. } => format!(
                 "the peer speaks version {found} of the protocol, this node {known}: install the same \
                  two-node-ha on both"

@@ -6,7 +6,7 @@ use two_node_ha_host::snap::installed::Offered;
 use two_node_ha_host::snap::revision;
 use two_node_ha_host::wait;
 
-use super::snap::{QUICK, Snap};
+use super::snap::{QUICK, RefreshError, Snap};
 use super::{Args, BETWEEN, plan};
 use crate::commands::confirmed;
 use crate::failure::Failure;
@@ -49,8 +49,10 @@ pub(super) fn refresh(args: &Args, this: &ThisNode) -> Result<(), Failure> {
     let question = "The snap of this node is refreshed, and its API server restarted. Continue?";
     confirmed(args.options.yes, question, "nothing was done")?;
     let said = when_snapd_is_free(QUICK, || {
-        may_be_stopped(&picture_of(site))?;
-        nodes.run(HERE, &refresh, DOWNLOAD)
+        may_be_stopped(&picture_of(site)).map_err(RefreshError::Other)?;
+        nodes
+            .run(HERE, &refresh, DOWNLOAD)
+            .map_err(RefreshError::read)
     });
     // Disable automatic refreshes even if this one failed: snapd might otherwise refresh from the new channel by
     // itself.
@@ -99,15 +101,16 @@ fn wait_for_new_revision(site: &Site, within: Duration) -> Result<(), Failure> {
 /// k8sd is still starting the services through snapd.
 fn when_snapd_is_free<T>(
     within: Duration,
-    mut command: impl FnMut() -> Result<T, String>,
+    mut command: impl FnMut() -> Result<T, RefreshError>,
 ) -> Result<T, String> {
     let mut refusal = String::new();
     let done = wait::until(wait::deadline(within), BETWEEN, || match command() {
-        Err(why) if why.contains("change in progress") => {
+        Err(RefreshError::Conflict(why)) => {
             refusal = why;
             Ok(None)
         }
-        result => result.map(Some),
+        Err(RefreshError::Other(why)) => Err(why),
+        Ok(said) => Ok(Some(said)),
     })?;
     done.ok_or(refusal)
 }
@@ -134,10 +137,14 @@ mod tests {
     fn only_a_refresh_that_snapd_is_too_busy_for_is_repeated() {
         let busy = r#"error: snap "k8s" has "service-control" change in progress"#;
         let after = |first: &str, within| {
-            let mut answers = [Err(first.to_owned()), Ok(())].into_iter();
+            let mut answers = [Err(RefreshError::read(first.into())), Ok(())].into_iter();
             when_snapd_is_free(within, || answers.next().unwrap())
         };
         assert_eq!(after(busy, QUICK), Ok(()));
+        assert_eq!(
+            after("error: snap \"k8s\" has changes in\n    progress", QUICK),
+            Ok(())
+        );
         assert_eq!(after(busy, Duration::ZERO), Err(busy.into()));
         assert_eq!(after("no space", QUICK), Err("no space".into()));
     }

@@ -8,6 +8,27 @@ use crate::tasks::Nodes;
 
 pub(super) const QUICK: Duration = Duration::from_secs(60);
 
+/// Why a refresh has not happened.
+#[derive(Debug, PartialEq, Eq)]
+pub(super) enum RefreshError {
+    /// snapd has refused it for another change of the snap, and has done nothing.
+    Conflict(String),
+    Other(String),
+}
+
+impl RefreshError {
+    /// `snap` passes on only the message of snapd's error, which it breaks into lines.
+    pub(super) fn read(why: String) -> Self {
+        let words: Vec<_> = why.split_whitespace().collect();
+        let is_conflict = |words: &[&str]| matches!(words, ["change" | "changes", "in", end] if end.starts_with("progress"));
+        if words.windows(3).any(is_conflict) {
+            Self::Conflict(why)
+        } else {
+            Self::Other(why)
+        }
+    }
+}
+
 pub(super) struct Snap<'a> {
     pub nodes: &'a Nodes<'a>,
     pub which: usize,

@@ -47,7 +47,7 @@ fn peer_side(site: &VolumeSite, logs: bool) -> Result<Side, String> {
             "a node named {} answers instead of {}",
             side.node, site.peer.name
         )),
-        Err(NoAnswer::Refused { peer, reason }) => Err(format!("{peer}: {reason}")),
+        Err(NoAnswer::Refused { peer, reason, .. }) => Err(format!("{peer}: {reason}")),
         Err(error) => Err(error.to_string()),
     }
 }

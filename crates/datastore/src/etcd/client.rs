@@ -152,12 +152,24 @@ impl EtcdClient {
         method: &str,
         request: &impl Message,
     ) -> Result<R, String> {
-        let path = format!("/etcdserverpb.{method}");
-        let call = |sender| grpc::call(sender, &path, request, self.within);
+        self.try_call(method, request)
+            .map_err(|error| self.describe(method, &error))
+    }
+
+    pub(super) fn try_call<R: Message + Default>(
+        &self,
+        method: &str,
+        request: &impl Message,
+    ) -> Result<R, grpc::Error> {
+        let path = &format!("/etcdserverpb.{method}");
+        let call = |sender| async move { Ok(grpc::call(sender, path, request, self.within).await) };
         socket::ask(self.within, async {
             grpc::over(self.connect().await?, call).await
-        })
-        .map_err(|why| format!("{method} of etcd on {}: {why}", self.address.ip()))
+        })?
+    }
+
+    pub(super) fn describe(&self, method: &str, error: &grpc::Error) -> String {
+        format!("{method} of etcd on {}: {error}", self.address.ip())
     }
 
     pub(crate) async fn connect(&self) -> Result<TlsStream<TcpStream>, String> {

@@ -3,6 +3,7 @@
 use prost::Message;
 
 use super::client::{EtcdClient, Membership as _};
+use crate::grpc;
 
 /// CompactionRequest.
 #[derive(Clone, PartialEq, Message)]
@@ -24,21 +25,28 @@ struct Alarm {
     kind: i32,
 }
 
+/// A revision of the future has the same code. etcd's own client tells them apart by this message (`rpctypes`).
+const OUT_OF_RANGE: u32 = 11;
+const COMPACTED: &str = "etcdserver: mvcc: required revision has been compacted";
 const DEACTIVATE: i32 = 2;
 const NOSPACE: i32 = 1;
 
 impl EtcdClient {
     /// Discards the versions from before a revision, and waits for that.
     pub fn compact(&self, revision: i64) -> Result<(), String> {
-        match self.call(
-            "KV/Compact",
+        const METHOD: &str = "KV/Compact";
+        match self.try_call(
+            METHOD,
             &Compaction {
                 revision,
                 physical: true,
             },
         ) {
-            Err(why) if why.contains("has been compacted") => Ok(()),
-            done => done,
+            Err(grpc::Error::Status {
+                code: OUT_OF_RANGE,
+                message,
+            }) if message == COMPACTED => Ok(()),
+            done => done.map_err(|error| self.describe(METHOD, &error)),
         }
     }
 

@@ -375,3 +375,14 @@ proptest! {
         }
     }
 }
+
+#[test]
+fn a_request_that_is_not_known_is_told_from_one_that_is_refused_with_a_quote_of_that() {
+    use two_node_ha_protocol::peer::{Refusal, Request};
+    let unknown = Request::read(r#"{"version": 1, "request": "of-tomorrow"}"#).unwrap_err();
+    assert_eq!(Refusal::read(&unknown), Refusal::UnknownRequest);
+    assert_eq!(
+        Refusal::read(&format!("hatwo says: {unknown}")),
+        Refusal::Other
+    );
+}
