@@ -8,6 +8,8 @@ mod act;
 pub mod daemon;
 pub mod forwarder;
 pub mod gate;
+mod keepers;
 mod observe;
 mod storage;
+mod thread;
 mod workloads;

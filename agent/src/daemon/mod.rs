@@ -6,26 +6,21 @@
 //! systemd's watchdog and for periodic checks, such as those of the datastore.
 
 mod configuration;
-pub(crate) mod confirmation;
-mod corosync;
 #[cfg(test)]
 #[path = "../../tests/crash/mod.rs"]
 mod crash;
 mod datastore_monitor;
-pub(crate) mod disk;
 mod failures;
 mod housekeeping;
 mod instance_lock;
 mod notify;
 mod observer;
-mod on_new_file;
 mod peer_copy;
 #[cfg(test)]
 mod peer_files;
 mod ports;
 mod questions;
 mod reporting;
-mod resync_copy;
 mod serve;
 mod shared;
 mod sickness;
@@ -37,7 +32,6 @@ mod standing;
 mod takeover_history;
 #[cfg(test)]
 mod tests;
-pub(crate) mod thread;
 pub(crate) mod trust;
 mod turn;
 mod worker;
@@ -49,7 +43,7 @@ use std::sync::mpsc::{Receiver, RecvTimeoutError, Sender, channel};
 use std::time::{Duration, Instant, SystemTime};
 
 use two_node_ha_command::{Interrupt, System};
-use two_node_ha_config::{ChosenConfig, Config, Database};
+use two_node_ha_config::{ChosenConfig, Config, Database, VolumeKind};
 use two_node_ha_datastore as datastore;
 use two_node_ha_drbd::CopyEvent;
 use two_node_ha_events::Pending;
@@ -59,12 +53,15 @@ use two_node_ha_host::snap::gated_units;
 use two_node_ha_host::store::{clear_unfinished, journal_or_new};
 use two_node_ha_host::systemd::{BusEvent, Systemd};
 use two_node_ha_node::{FAILOVER_UNIT, FORWARDER_UNIT, Paths};
+use two_node_ha_planner::keepers::corosync;
 use two_node_ha_planner::machine::{Input, Machine, Moment, Ticket};
 use two_node_ha_planner::record::Resolution;
 use two_node_ha_planner::split_brain::plan::Step as Resolving;
 use two_node_ha_protocol::control::Response;
 
 use crate::act::Actor;
+use crate::keepers::{self, Name};
+use crate::thread::spawn;
 use configuration::ConfigSource;
 use datastore_monitor::DatastoreMonitor;
 use housekeeping::Housekeeping;
@@ -205,44 +202,34 @@ pub fn run(chosen: ChosenConfig, paths: Paths) -> Result<(), String> {
     watched.push(FAILOVER_UNIT.into());
     watched.extend((config.k8s.datastore() == Database::Etcd).then(|| FORWARDER_UNIT.into()));
     watched.extend(corosync::UNITS.map(String::from));
-    let (changed, changes) = channel();
-    let systemd = Systemd::connect(&watched, move |event| {
-        // A closed channel means that the loop has ended, or that nothing supervises Corosync.
-        let _ = match event {
-            BusEvent::UnitChanged(unit) if corosync::UNITS.contains(&unit) => {
-                changed.send(()).is_ok()
-            }
-            BusEvent::UnitChanged(_) => wake.send(Input::Changed.into()).is_ok(),
-            BusEvent::ConnectionLost => wake.send(Message::BusLost).is_ok(),
-        };
-    })
-    .map_err(|error| error.to_string())?;
-    corosync::start(&paths, &peer.name, changes)?;
-    let ports = ports::start(&config, &paths, (&node, &peer))?;
-    let client = Client::new(&config, &peer, &paths);
-    resync_copy::start(&paths, &config, &node.name)?;
-    confirmation::start(&paths, &config, client.clone())?;
-    let storage = crate::storage::start(&config, &paths, &client)?;
     let mut shared = Shared::new(
         Arc::clone(&config),
         paths.clone(),
         node.clone(),
         sender.clone(),
     );
-    shared.storage.clone_from(&storage);
+    let board = Arc::clone(&shared.keepers);
+    let systemd = Systemd::connect(&watched, move |event| {
+        // A closed channel means that the loop has ended.
+        match event {
+            BusEvent::UnitChanged(unit) if corosync::UNITS.contains(&unit) => {
+                board.wake((VolumeKind::Datastore, Name::Corosync))
+            }
+            BusEvent::UnitChanged(_) => drop(wake.send(Input::Changed.into())),
+            BusEvent::ConnectionLost => drop(wake.send(Message::BusLost)),
+        }
+    })
+    .map_err(|error| error.to_string())?;
+    let ports = ports::start(&config, &paths, (&node, &peer))?;
+    let client = Client::new(&config, &peer, &paths);
+    shared.storage = crate::storage::start(&config, &paths, &shared.keepers)?;
+    keepers::start(&config, &paths, &shared.keepers, &client)?;
     let shared = Arc::new(shared);
     start_workloads(Arc::clone(&shared))?;
     serve::start(&shared, &instance_lock)?;
-    sources::watch_mounts(storage.clone(), sender.clone())?;
-    let disk = disk::start(&paths, &config.volume)?;
-    let drbd_process = sources::watch_drbd(
-        &paths,
-        &config.volume.resource,
-        disk.clone(),
-        storage.clone(),
-        sender.clone(),
-    )?;
-    sources::watch_hooks(&paths, disk, storage, sender.clone())?;
+    sources::watch_mounts(shared.storage.clone(), sender.clone())?;
+    let drbd_process = sources::watch_drbd(Arc::clone(&shared), sender.clone())?;
+    sources::watch_hooks(Arc::clone(&shared), sender.clone())?;
     if config.k8s.distribution.begins_alone {
         sources::watch_members(&paths, sender.clone())?;
     }
@@ -477,17 +464,10 @@ fn start_workloads(shared: Arc<Shared>) -> Result<(), String> {
         let run = move || {
             crate::workloads::idle_leases::run(&shared.config, &shared.paths, &shared.workloads)
         };
-        let thread = std::thread::Builder::new().name("leases".into());
-        thread
-            .spawn(run)
-            .map_err(|error| format!("starting the thread for the leases: {error}"))?;
+        spawn("leases", run)?;
     }
     let run = move || crate::workloads::run(&shared.config, &shared.paths, &shared.workloads);
-    let thread = std::thread::Builder::new().name("workloads".into());
-    thread
-        .spawn(run)
-        .map(drop)
-        .map_err(|error| format!("starting the thread for the workloads: {error}"))
+    spawn("workloads", run)
 }
 
 /// Removes half-written records: the previous agent may have died while it replaced one, or a hook while it wrote an

@@ -188,6 +188,7 @@ fn control_connection(stream: UnixStream, shared: Arc<Shared>) {
                 &Response::Plan {
                     observation: Box::new(observation),
                     decision: Box::new(decision),
+                    keepers: shared.keepers.list_intents(),
                 },
             ),
             None => refuse(&mut out, "the agent has only just started".into()),

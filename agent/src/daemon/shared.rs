@@ -28,6 +28,7 @@ use two_node_ha_protocol::control::{Response, Status};
 use super::Message;
 use super::sickness::Sickness;
 use super::standing::StandingMonitor;
+use crate::keepers::{Board, confirmation, resync};
 use crate::observe::volume_access::VolumeAccess;
 use crate::storage::StorageState;
 use crate::workloads::{Situation, WorkloadState};
@@ -67,6 +68,7 @@ pub struct Shared {
     pub volume: VolumeAccess,
     pub workloads: WorkloadState,
     pub storage: Option<Arc<StorageState>>,
+    pub keepers: Arc<Board>,
     pub standing: StandingMonitor,
     etcd: InstalledVersion,
     pub(super) sickness: Sickness,
@@ -79,6 +81,7 @@ impl Shared {
     pub fn new(config: Arc<Config>, paths: Paths, node: Node, messages: Sender<Message>) -> Self {
         Self {
             workloads: WorkloadState::new(paths.clone()),
+            keepers: Arc::new(Board::new(&config)),
             config,
             paths,
             node,
@@ -282,12 +285,8 @@ impl Shared {
                 storage.find_conditions(status.storage.insert(storage.status(&System::new()))),
             );
         }
-        all.extend(super::resync_copy::check(&self.paths));
-        all.extend(super::confirmation::check(
-            &self.paths,
-            &self.config,
-            &status.drbd,
-        ));
+        all.extend(resync::check(&self.paths));
+        all.extend(confirmation::check(&self.paths, &self.config, &status.drbd));
         if let Some((files, (observation, _))) = files.zip(self.last()) {
             all.extend(
                 self.sickness

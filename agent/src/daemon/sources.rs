@@ -12,6 +12,7 @@ use std::time::Duration;
 
 use nix::poll::{PollFd, PollFlags, PollTimeout, poll};
 use nix::sys::signal::{SigSet, Signal};
+use two_node_ha_config::VolumeKind;
 use two_node_ha_datastore::Local;
 use two_node_ha_drbd::{CopyTracker, Decision, Event as DrbdEvent, Suspension, Target};
 use two_node_ha_events::Pending;
@@ -20,11 +21,11 @@ use two_node_ha_node::Paths;
 use two_node_ha_planner::machine::{FollowUp, Input};
 
 use super::Message;
-use super::disk::Wake;
 use super::peer_copy::PeerCopy;
 use super::shared::Shared;
-use super::thread::spawn;
+use crate::keepers::Name;
 use crate::storage::StorageState;
+use crate::thread::spawn;
 
 /// Retry interval for `drbdsetup events2`. It fails while DRBD's module is not loaded, which happens only during boot
 /// and set-up.
@@ -160,17 +161,11 @@ fn messages_for(line: &str, resource: &str, copies: &mut CopyTracker) -> Vec<Mes
 
 /// Follows `drbdsetup events2`; each line triggers an observation. Polling would not do: a skipped resync, which may
 /// leave a copy without some writes, shows only in the sequence of events.
-pub fn watch_drbd(
-    paths: &Paths,
-    resource: &str,
-    disk: Wake,
-    storage: Option<Arc<StorageState>>,
-    messages: Sender<Message>,
-) -> Result<DrbdProcess, String> {
+pub fn watch_drbd(shared: Arc<Shared>, messages: Sender<Message>) -> Result<DrbdProcess, String> {
     let program = DrbdProcess::default();
     let running = program.clone();
-    let (paths, resource) = (paths.clone(), resource.to_owned());
     spawn("drbd", move || {
+        let (resource, storage) = (&shared.config.volume.resource, &shared.storage);
         loop {
             let child = Command::new("drbdsetup")
                 .arg("events2")
@@ -186,16 +181,16 @@ pub fn watch_drbd(
                     let stdout = child.stdout.take();
                     *running.lock() = Some(child);
                     if let Some(stdout) = stdout {
-                        let mut copies = CopyTracker::new(&resource);
-                        let mut peer_copy = PeerCopy::new(&paths, &resource);
+                        let mut copies = CopyTracker::new(resource);
+                        let mut peer_copy = PeerCopy::new(&shared.paths, resource);
                         let mut of_storage = storage.as_ref().map(|storage| storage.follow_drbd());
                         for line in BufReader::new(stdout).lines().map_while(Result::ok) {
                             if of_storage.as_mut().is_some_and(|take| take(&line)) {
                                 continue;
                             }
                             peer_copy.follow(&line);
-                            disk.wake();
-                            for message in messages_for(&line, &resource, &mut copies) {
+                            shared.keepers.wake((VolumeKind::Datastore, Name::Disk));
+                            for message in messages_for(&line, resource, &mut copies) {
                                 if messages.send(message).is_err() {
                                     running.end();
                                     return;
@@ -215,13 +210,8 @@ pub fn watch_drbd(
 
 /// Watches for event files of the hooks, logs them, and passes them to the loop. The loop removes a file once its event
 /// is dealt with.
-pub(super) fn watch_hooks(
-    paths: &Paths,
-    disk: Wake,
-    storage: Option<Arc<StorageState>>,
-    messages: Sender<Message>,
-) -> Result<(), String> {
-    let directory = paths.events();
+pub(super) fn watch_hooks(shared: Arc<Shared>, messages: Sender<Message>) -> Result<(), String> {
+    let directory = shared.paths.events();
     let mut watcher =
         two_node_ha_events::Watcher::new(&directory).map_err(|error| error.to_string())?;
     spawn("hooks", move || {
@@ -229,7 +219,8 @@ pub(super) fn watch_hooks(
         loop {
             // Files that were written before the watch began are read first.
             for pending in new_events(&directory, &mut delivered) {
-                if storage
+                if shared
+                    .storage
                     .as_ref()
                     .is_some_and(|storage| storage.take_event(&pending.event))
                 {
@@ -238,8 +229,7 @@ pub(super) fn watch_hooks(
                     return;
                 }
             }
-            storage.iter().for_each(|storage| storage.wake_disk());
-            disk.wake();
+            shared.keepers.wake_each(Name::Disk);
             if messages.send(Input::Changed.into()).is_err() {
                 return;
             }
@@ -278,7 +268,7 @@ fn new_events(directory: &Path, delivered: &mut BTreeSet<PathBuf>) -> Vec<Pendin
             continue;
         }
         let event = &pending.event;
-        // It only wakes the thread of the disk, which looks for itself.
+        // It only wakes the keeper of the disk, which looks for itself.
         if event.handler.as_str() == two_node_ha_events::UDEV {
             remove_event(pending);
             continue;

@@ -11,32 +11,32 @@ mod status;
 #[cfg(test)]
 mod tests;
 
-use std::sync::atomic::AtomicBool;
 use std::sync::mpsc::{Receiver, RecvTimeoutError, Sender, channel};
-use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError};
-use std::time::Duration;
+use std::sync::{Arc, Condvar, Mutex};
+use std::time::{Duration, Instant};
 
-use two_node_ha_config::{Config, Node, Storage};
+use two_node_ha_config::{Config, Node, Storage, VolumeKind};
 use two_node_ha_drbd::{CopyTracker, Event, Handler};
-use two_node_ha_host::peer::client::Client;
 use two_node_ha_host::store::clear_unfinished;
 use two_node_ha_host::{mounts, volume_size};
 use two_node_ha_kube::claim::{CLAIMS, VOLUMES};
 use two_node_ha_node::Paths;
 use two_node_ha_planner::condition::{Condition, Kind};
 use two_node_ha_planner::printable::printable;
-use two_node_ha_planner::record::Trust;
 use two_node_ha_protocol::storage::{Order, Usage};
 
-use crate::daemon::thread::spawn;
 use crate::daemon::trust::CopyTrust;
-use crate::daemon::{confirmation, disk};
+use crate::keepers::{Board, Name};
+use crate::thread::{locked, spawn};
 use crate::workloads::cached_client::CachedClient;
 use claims_thread::ClaimsMessage;
 use replica::ReplicaMessage;
 
 /// How many names a condition lists.
 const NAMED: usize = 5;
+
+/// How long an order is waited for, beyond the time that the pods have.
+const ORDER_TIMEOUT: Duration = Duration::from_secs(50);
 
 type Reply = Sender<Result<(), String>>;
 
@@ -64,19 +64,12 @@ pub struct StorageState {
     client: CachedClient,
     claims: Sender<ClaimsMessage>,
     replica: Sender<ReplicaMessage>,
-    disk: Option<disk::Wake>,
+    keepers: Arc<Board>,
     is_voter: Mutex<bool>,
     became_voter: Condvar,
-    is_excluded: AtomicBool,
-    trust: Mutex<Trust>,
     report: Mutex<Report>,
     /// Held during a step of a split brain's resolution.
     resolving: Mutex<()>,
-}
-
-/// All that is locked here is plain values.
-fn locked<T>(value: &Mutex<T>) -> MutexGuard<'_, T> {
-    value.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 /// A condition with the first of these names, if there are any.
@@ -97,9 +90,10 @@ fn raise_for(kind: Kind, what: &str, names: &[String], remedy: &str) -> Option<C
 pub fn start(
     config: &Config,
     paths: &Paths,
-    peer: &Client,
+    keepers: &Arc<Board>,
 ) -> Result<Option<Arc<StorageState>>, String> {
-    let Some((mut state, claims, replica)) = StorageState::new(config, paths) else {
+    let Some((state, claims, replica)) = StorageState::new(config, paths, Arc::clone(keepers))
+    else {
         return Ok(None);
     };
     let (config, paths) = (&state.config, &state.paths);
@@ -112,14 +106,12 @@ pub fn start(
     }
     clear_unfinished(&paths.trust());
     clear_unfinished(&paths.resolution());
-    confirmation::start(paths, config, peer.clone())?;
     let trust = CopyTrust::read_or_doubt(paths);
-    state.disk = Some(disk::start(paths, &config.volume)?);
-    state.trust = trust.trust().clone().into();
+    keepers.storage_trust().clone_from(trust.trust());
 
     let state = Arc::new(state);
     let [one, two, three, four] = [&state; 4].map(Arc::clone);
-    spawn("storage", move || one.tend_replica(trust, &replica))?;
+    spawn("storage-trust", move || one.keep_trust(trust, &replica))?;
     spawn("claims", move || two.serve_claims(&claims))?;
     spawn("watch-claims", move || three.watch(CLAIMS))?;
     spawn("watch-volumes", move || four.watch(VOLUMES))?;
@@ -130,6 +122,7 @@ impl StorageState {
     fn new(
         config: &Config,
         paths: &Paths,
+        keepers: Arc<Board>,
     ) -> Option<(Self, Receiver<ClaimsMessage>, Receiver<ReplicaMessage>)> {
         let storage = config.storage.clone()?;
         let ((claims, for_claims), (replica, for_replica)) = (channel(), channel());
@@ -142,11 +135,9 @@ impl StorageState {
             client: CachedClient::default(),
             claims,
             replica,
-            disk: None,
+            keepers,
             is_voter: Mutex::default(),
             became_voter: Condvar::new(),
-            is_excluded: AtomicBool::default(),
-            trust: Mutex::default(),
             report: Mutex::default(),
             resolving: Mutex::default(),
         };
@@ -182,15 +173,15 @@ impl StorageState {
             }
             let is_ours = line.split(' ').any(|word| word == name);
             if is_ours {
-                let _ = self.replica.send(ReplicaMessage::Changed);
-                self.wake_disk();
+                self.wake_keeper();
+                self.keepers.wake((VolumeKind::Storage, Name::Disk));
             }
             is_ours
         }
     }
 
-    pub fn wake_disk(&self) {
-        self.disk.iter().for_each(disk::Wake::wake);
+    fn wake_keeper(&self) {
+        self.keepers.wake((VolumeKind::Storage, Name::Storage));
     }
 
     /// Takes a handler's event if it is about the storage, and says whether it was.
@@ -200,7 +191,7 @@ impl StorageState {
             if let Err(error) = std::fs::write(self.paths.storage_split(), "") {
                 tracing::error!("the split brain of the storage cannot be noted: {error}");
             }
-            let _ = self.replica.send(ReplicaMessage::Changed);
+            self.wake_keeper();
         }
         is_ours
     }
@@ -213,7 +204,9 @@ impl StorageState {
             Order::MendCopy => drop(self.replica.send(ReplicaMessage::Mend(reply))),
             Order::TrustCopy => drop(self.replica.send(ReplicaMessage::Trust(reply))),
         }
-        loop {
+        // Pacemaker's stop has its own limit for the pods, which is shorter.
+        let deadline = Instant::now() + self.storage.stop_timeout + ORDER_TIMEOUT;
+        while Instant::now() < deadline {
             match done.recv_timeout(Duration::from_millis(200)) {
                 Ok(answer) => return answer,
                 Err(RecvTimeoutError::Disconnected) => return Err("the agent is ending".into()),
@@ -224,5 +217,6 @@ impl StorageState {
                 Err(_) => {}
             }
         }
+        Err("the agent is still busy with the storage: see `two-node-ha plan`".into())
     }
 }

@@ -12,7 +12,6 @@ use two_node_ha_planner::split_brain::admission::{Admission, LocalState, may_tak
 use two_node_ha_planner::split_brain::plan::Step;
 
 use super::StorageState;
-use super::replica::ReplicaMessage;
 use crate::act::split_brain::Executor;
 use crate::act::split_brain::copy::Copies;
 use crate::observe::node;
@@ -78,7 +77,7 @@ impl StorageState {
             interrupt: &Interrupt::default(),
         };
         let taken = executor.take(step, asked, &mut |_| {});
-        let _ = self.replica.send(ReplicaMessage::Changed);
+        self.wake_keeper();
         taken
     }
 }
@@ -103,7 +102,9 @@ mod tests {
         let mut config = world::config();
         config.storage = world::storage();
         let paths = Paths::rooted(root.path().into());
-        StorageState::new(&config, &paths).unwrap().0
+        StorageState::new(&config, &paths, Arc::default())
+            .unwrap()
+            .0
     }
 
     /// Not in /tmp, which may be fuller than a copy may leave it.

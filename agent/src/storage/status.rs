@@ -19,9 +19,9 @@ impl StorageState {
         let (drbd, volume) = (live::drbd(runner, &self.config), &self.config.volume);
         StorageStatus {
             mount: mounts::of(&self.paths, volume).unwrap_or(Mount::None),
-            trust: locked(&self.trust).clone(),
+            trust: self.keepers.storage_trust().clone(),
             unconfirmed: Unconfirmed::new(&self.paths.run_of_volume()).is_marked(),
-            excluded: self.is_excluded.load(Ordering::Relaxed),
+            excluded: self.keepers.is_storage_excluded.load(Ordering::Relaxed),
             split_brain: !drbd.connected && self.paths.storage_split().exists()
                 || self.paths.resolution().exists(),
             usage: locked(&self.report).usage,

@@ -19,6 +19,8 @@ use super::placement::{Presence, place};
 use super::provisioner::{Provisioner, warn_of_full};
 use super::quota::{Quota, Xfs};
 use super::*;
+use crate::act::tests::Nobody;
+use crate::keepers::tests::{Place, play};
 
 #[derive(Default)]
 struct Limits(RefCell<BTreeMap<u32, u64>>);
@@ -44,7 +46,8 @@ impl Site {
         let (dir, mut config) = (tempfile::tempdir().unwrap(), world::config());
         config.storage = world::storage();
         config.storage.as_mut().unwrap().volume.mount_point = dir.path().join("mnt");
-        let (state, ..) = StorageState::new(&config, &Paths::rooted(dir.path().into())).unwrap();
+        let (state, ..) =
+            StorageState::new(&config, &Paths::rooted(dir.path().into()), Arc::default()).unwrap();
         fs::create_dir_all(state.paths.run_of_volume()).unwrap();
         let site = Self {
             dir,
@@ -56,6 +59,13 @@ impl Site {
             fs::write(data(site.point(), name).join("rows"), name).unwrap();
         }
         site
+    }
+
+    /// A turn of the storage's keeper. Returns whether something is left to do.
+    fn keep(&self, runner: &Scripted) -> bool {
+        let place = Place::new(&self.state.config, &self.state.paths);
+        let mut keeper = crate::keepers::storage::Storage::default();
+        play(&mut keeper, &place.context(&place.outside(runner, &Nobody)))
     }
 
     fn point(&self) -> &Path {
@@ -369,10 +379,7 @@ fn fence_peer_is_asked_again_for_suspended_writes_except_in_a_split_brain() {
                 .take_event(&event(if is_split { "r1" } else { "r0" })),
             is_split
         );
-        assert_eq!(
-            site.state.look_after_replica(&runner, None),
-            Ok(state == EQUAL)
-        );
+        assert_eq!(site.keep(&runner), state != EQUAL);
         assert_eq!(runner.calls().contains(&"drbdadm connect r1".into()), asks);
         assert_eq!(site.state.confirm(&runner).is_ok(), state == EQUAL);
     }
@@ -383,6 +390,6 @@ fn drbd_is_not_connected_again_during_a_resolution() {
     let (site, runner) = (Site::new(), drbd(LOST));
     fs::create_dir_all(site.state.paths.state()).unwrap();
     fs::write(site.state.paths.resolution(), "").unwrap();
-    assert_eq!(site.state.look_after_replica(&runner, None), Ok(false));
+    assert!(site.keep(&runner));
     assert!(!runner.calls().contains(&"drbdadm connect r1".into()));
 }

@@ -28,7 +28,7 @@ fn go_on(bench: &Bench) {
 }
 
 /// Kills the agent before its `nth` change from now on. Returns the count of its changes.
-fn kill_before(nth: u64) -> Rc<Cell<u64>> {
+pub(super) fn kill_before(nth: u64) -> Rc<Cell<u64>> {
     let counted = Rc::new(Cell::new(0));
     let seen = Rc::clone(&counted);
     power::before_each(Some(Rc::new(move |_, _: &Change<'_>| {

@@ -16,6 +16,7 @@ mod flushes;
 mod full;
 mod handover;
 mod invariants;
+mod keepers;
 mod microk8s_lives;
 mod outside;
 mod pause;

@@ -410,7 +410,7 @@ impl Work {
 /// volume.
 fn first(xml: &str, site: &Site) -> Result<(), Failure> {
     let (here, peer) = (&site.me.name, &site.peer.name);
-    let (seen, _) = site.agent().plan()?;
+    let (seen, ..) = site.agent().plan()?;
     let unmoved: Vec<_> = seen
         .databases
         .values()

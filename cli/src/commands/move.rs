@@ -173,7 +173,7 @@ fn configured_apart(differences: &[Difference], peer: &str) -> Option<String> {
 }
 
 fn there(site: &Site, target: &str) -> Result<There, Failure> {
-    let (seen, decision) = site.agent().plan()?;
+    let (seen, decision, _) = site.agent().plan()?;
     let peer_is_voter =
         matches!(&seen.peer_report, Asked::Answer(report) if report.voter && report.node == target);
     let arrived = if seen.node == target {

@@ -5,6 +5,7 @@ use std::process::ExitCode;
 
 use serde::Deserialize;
 use two_node_ha_node::Paths;
+use two_node_ha_planner::keepers::Intent;
 use two_node_ha_planner::observation::{Observation, VERSION};
 use two_node_ha_planner::{Decision, State, plan};
 use two_node_ha_versioned::{Unreadable, Versioned};
@@ -34,14 +35,15 @@ pub fn run(args: &Args) -> ExitCode {
 }
 
 fn go(args: &Args) -> Result<ExitCode, Failure> {
-    let (observation, decision) = decide(args)?;
+    let (observation, decision, keepers) = decide(args)?;
     let text = match args.json {
         true => output::json_lines(&serde_json::json!({
             "format": VERSION,
             "observation": observation,
             "decision": decision,
+            "keepers": keepers,
         }))?,
-        false => describe(&decision),
+        false => describe(&decision, &keepers),
     };
     out!("{text}");
     Ok(code(decision.state, decision.settled))
@@ -56,12 +58,12 @@ pub fn code(state: State, settled: bool) -> ExitCode {
     }
 }
 
-fn decide(args: &Args) -> Result<(Observation, Decision), Failure> {
+fn decide(args: &Args) -> Result<(Observation, Decision, Vec<Intent>), Failure> {
     let paths = Paths::from_env();
     let Some(file) = &args.observation else {
-        let (observation, decision) = Agent::new(&paths).plan()?;
+        let (observation, decision, keepers) = Agent::new(&paths).plan()?;
         warn_beside(&paths, &decision.warnings);
-        return Ok((observation, decision));
+        return Ok((observation, decision, keepers));
     };
     let text =
         std::fs::read(file).map_err(|error| format!("reading {}: {error}", file.display()))?;
@@ -75,7 +77,7 @@ fn decide(args: &Args) -> Result<(Observation, Decision), Failure> {
         failure.with_help("name the configuration of the observed node with --config FILE")
     })?;
     let decision = plan(&observation, &config);
-    Ok((observation, decision))
+    Ok((observation, decision, Vec::new()))
 }
 
 /// The output of `plan --json`.
@@ -103,7 +105,7 @@ fn saved(file: &Path, text: &[u8]) -> Result<Observation, String> {
     observation.map_err(|error| format!("{file} is not an observation: {error}"))
 }
 
-fn describe(decision: &Decision) -> String {
+fn describe(decision: &Decision, keepers: &[Intent]) -> String {
     use std::fmt::Write as _;
     let mut text = String::new();
     let mut line = |label: &str, words: &str| {
@@ -121,6 +123,14 @@ fn describe(decision: &Decision) -> String {
     }
     for (index, step) in decision.steps.iter().enumerate() {
         line(if index == 0 { "next" } else { "then" }, &step.describe());
+    }
+    for one in keepers {
+        let of = one.resource.as_ref().map(|name| format!(" of {name}"));
+        line(
+            "keeper",
+            &format!("{}{}: {}", one.keeper, of.unwrap_or_default(), one.reason),
+        );
+        one.step.iter().for_each(|step| line("  next", step));
     }
     text
 }
@@ -148,6 +158,25 @@ mod tests {
                  two-node-ha that printed it",
                 VERSION + 1
             )
+        );
+    }
+
+    #[test]
+    fn each_keeper_is_shown_with_its_reason_and_its_step() {
+        let intent = |keeper: &str, resource: Option<&str>, step: Option<&str>| Intent {
+            keeper: keeper.into(),
+            resource: resource.map(Into::into),
+            reason: "why".into(),
+            step: step.map(Into::into),
+        };
+        let keepers = [
+            intent("corosync", None, None),
+            intent("disk", Some("r1"), Some("attach")),
+        ];
+        let text = describe(&plan(&world::booted(), &world::config()), &keepers);
+        assert!(
+            text.ends_with("keeper   corosync: why\nkeeper   disk of r1: why\n  next   attach\n"),
+            "{text}"
         );
     }
 }

@@ -9,6 +9,7 @@ use two_node_ha_config::VolumeKind;
 use two_node_ha_host::connection::Connection;
 use two_node_ha_node::Paths;
 use two_node_ha_planner::Decision;
+use two_node_ha_planner::keepers::Intent;
 use two_node_ha_planner::observation::Observation;
 use two_node_ha_planner::record::Resolution;
 use two_node_ha_planner::split_brain::Side;
@@ -75,13 +76,14 @@ impl<'a> Agent<'a> {
         )?))
     }
 
-    /// The last observation, and the decision from it.
-    pub fn plan(&self) -> Result<(Observation, Decision), Failure> {
+    /// The last observation, the decision from it, and those of the keepers.
+    pub fn plan(&self) -> Result<(Observation, Decision, Vec<Intent>), Failure> {
         match self.ask(&Request::Plan)? {
             Response::Plan {
                 observation,
                 decision,
-            } => Ok((*observation, *decision)),
+                keepers,
+            } => Ok((*observation, *decision, keepers)),
             other => Err(unexpected(&other)),
         }
     }

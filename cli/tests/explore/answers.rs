@@ -75,6 +75,7 @@ impl Outside for On {
         Ok(Response::Plan {
             observation: seen.into(),
             decision: decision.into(),
+            keepers: Vec::new(),
         })
     }
 

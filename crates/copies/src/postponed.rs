@@ -8,6 +8,7 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 use std::{fs, io};
 
+use two_node_ha_disk::effects::{self, Change};
 use two_node_ha_disk::lock::{self, Kind, Lock};
 use two_node_ha_disk::remove_file_if_there;
 
@@ -139,11 +140,12 @@ impl Postponed {
 
     fn write(&self, name: &str, text: &[u8]) -> Result<(), Error> {
         let path = self.0.join(name);
-        fs::write(&path, text).map_err(io_error("write", &path))
+        effects::apply(Change::Other("write", &path), || fs::write(&path, text))
+            .map_err(io_error("write", &path))
     }
 
     fn rename(&self, from: &str, to: &str) -> Result<(), Error> {
         let from = self.0.join(from);
-        fs::rename(&from, self.0.join(to)).map_err(io_error("rename", &from))
+        effects::rename(&from, &self.0.join(to)).map_err(io_error("rename", &from))
     }
 }

@@ -3,6 +3,7 @@
 
 use serde::{Deserialize, Serialize};
 use two_node_ha_planner::condition::Condition;
+use two_node_ha_planner::keepers::Intent;
 use two_node_ha_planner::observation::{Drbd, Mount, Observation, Request as Wanted, Services};
 use two_node_ha_planner::record::{Resolution, Trust};
 use two_node_ha_planner::split_brain::Side;
@@ -118,6 +119,9 @@ pub enum Response {
         observation: Box<Observation>,
         /// The decision for it.
         decision: Box<Decision>,
+        /// What each keeper is about to do.
+        #[serde(default, skip_serializing_if = "Vec::is_empty")]
+        keepers: Vec<Intent>,
     },
     /// The response to [`Request::Side`].
     Side(Box<Side>),

@@ -28,6 +28,8 @@ const SHARED: &[&str] = &[
     "agent/src/act/drbd_reconnect.rs",
     "agent/src/act/split_brain/",
     "agent/src/daemon/trust.rs",
+    "agent/src/keepers/disk",
+    "agent/src/keepers/storage.rs",
     "agent/src/storage/",
     "cli/src/commands/alone/carry_out.rs",
     "cli/src/commands/alone/steps.rs",
@@ -43,6 +45,7 @@ const SHARED: &[&str] = &[
     "crates/copies/",
     "crates/fence/",
     "crates/loopdev/",
+    "crates/planner/src/keepers/",
     "crates/planner/src/split_brain/plan.rs",
     "hooks/",
 ];

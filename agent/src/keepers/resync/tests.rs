@@ -2,12 +2,13 @@ use std::cell::RefCell;
 use std::path::Path;
 use std::{fs, io};
 
-use two_node_ha_command::{Error, Output};
+use two_node_ha_command::{Error, Output, Runner};
 use two_node_ha_copies::postponed::When;
 use two_node_ha_planner::condition::expect_raised;
 
 use super::*;
-use crate::act::tests::{config, drbd};
+use crate::act::tests::{Nobody, config, drbd};
+use crate::keepers::tests::{self, Place};
 
 /// Role, connection and KiB written.
 type State = (&'static str, &'static str, u32);
@@ -67,7 +68,7 @@ fn play(states: [State; 2], has_peer: bool, has_data: bool) -> (Vec<Option<When>
         &Postponed::new(&paths.run()),
         &Copies::open(config, root.path()),
     );
-    let _offer = postponed.offer().unwrap();
+    let mut keeper = Resync::new(paths).unwrap();
     postponed.ask().unwrap();
     expect_raised("resync-postponed", check(paths).as_slice());
     let kernel = Kernel {
@@ -76,19 +77,13 @@ fn play(states: [State; 2], has_peer: bool, has_data: bool) -> (Vec<Option<When>
         handler: has_peer.then_some(postponed),
         connections: RefCell::default(),
     };
-    let here = NodeContext {
-        config,
-        paths,
-        node: "haone",
-    };
-    Job {
-        here,
-        runner: &kernel,
-        postponed,
-        patience: Duration::ZERO,
+    let place = Place::new(config, paths);
+    let outside = place.outside(&kernel, &Nobody);
+    let mut cx = place.context(&outside);
+    // The way ends with the handler's next call.
+    while kernel.connections.borrow().iter().all(Option::is_none) && tests::play(&mut keeper, &cx) {
+        cx.now += TIMEOUT / 2;
     }
-    .run()
-    .unwrap();
     assert!(check(paths).is_none() && !postponed.has_result());
     let names = copies
         .list()

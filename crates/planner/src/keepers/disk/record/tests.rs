@@ -1,5 +1,5 @@
-use two_node_ha_planner::condition::expect_raised;
-use two_node_ha_planner::world;
+use crate::condition::expect_raised;
+use crate::world;
 
 use super::Seen::{Idle, InUse, Nothing, Unused};
 use super::*;

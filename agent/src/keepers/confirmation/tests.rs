@@ -1,13 +1,15 @@
 use std::path::Path;
 
 use two_node_ha_command::scripted::Scripted;
-use two_node_ha_host::peer::client::Error;
+use two_node_ha_host::peer::client::{Error, Peer};
 use two_node_ha_planner::condition::expect_raised;
 use two_node_ha_planner::observation::Suspended;
+use two_node_ha_planner::split_brain::side::Disk;
 use two_node_ha_planner::world::witness_config;
 
 use super::*;
 use crate::act::tests::drbd;
+use crate::keepers::tests::{Place, play};
 use crate::observe::split_brain::{Logs, NodeContext, side};
 use crate::observe::volume_access::VolumeAccess;
 
@@ -73,11 +75,15 @@ fn marked() -> (tempfile::TempDir, Paths, Unconfirmed) {
 
 #[test]
 fn a_mark_stays_until_both_nodes_are_members_and_both_have_seen_the_resync_end() {
-    let (_root, _, unconfirmed) = marked();
+    let (_root, paths, unconfirmed) = marked();
     let stays = |here, cib: &str, source: Source| {
         let cib = cib.replace("alpha", "haone").replace("beta", "hatwo");
         let runner = connected(here).answer("cibadmin", 0, cib);
-        let _ = confirm(&unconfirmed, &witness_config(), &runner, &source);
+        let place = Place::new(&witness_config(), &paths);
+        play(
+            &mut Confirmation::default(),
+            &place.context(&place.outside(&runner, &source)),
+        );
         unconfirmed.is_marked()
     };
     let done = DONE.replication;

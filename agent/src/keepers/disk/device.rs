@@ -8,23 +8,17 @@ use std::{fs, io, iter};
 use two_node_ha_command::{Call, Runner, succeed};
 use two_node_ha_config::{Backing, Volume};
 use two_node_ha_disk::{atomic, remove_file_if_there};
-use two_node_ha_host::backing_disk::Disk;
 use two_node_ha_node::Paths;
+use two_node_ha_planner::keepers::disk::Disk;
 use udev::{Device, DeviceType};
+
+use crate::keepers::keeper::Found;
 
 const RULE: &str = include_str!("../../../../udev-rules/backing-device.rules.in");
 const RELOAD: Duration = Duration::from_secs(10);
 
-/// The device at the configured path.
-#[derive(Debug, Clone)]
-pub(super) struct Found {
-    pub disk: Disk,
-    /// Whether DRBD has this very device open. It keeps one that has vanished until a write fails.
-    pub is_held: bool,
-}
-
 /// `None` also for a device that udev has not finished with: its event follows.
-pub(super) fn find(paths: &Paths, volume: &Volume) -> Option<Found> {
+pub fn find(paths: &Paths, volume: &Volume) -> Option<Found> {
     let node = paths.at(volume.backing.path()).metadata().ok();
     let node = node.filter(|node| node.file_type().is_block_device())?;
     let device = Device::from_devnum(DeviceType::Block, node.rdev())
@@ -76,11 +70,7 @@ fn rule(resource: &str, device: &Path) -> String {
 }
 
 /// Gives udev the rule for a backing device. A backing file has none.
-pub(super) fn install_rule(
-    paths: &Paths,
-    volume: &Volume,
-    runner: &dyn Runner,
-) -> Result<(), String> {
+pub fn install_rule(paths: &Paths, volume: &Volume, runner: &dyn Runner) -> Result<(), String> {
     let path = paths.udev_rule(volume);
     let failed = |error: io::Error| format!("changing {}: {error}", path.display());
     let Backing::Device(device) = &volume.backing else {

@@ -1,0 +1,120 @@
+//! What the keepers share with each other, and with the rest of the agent.
+
+use std::collections::BTreeMap;
+use std::sync::atomic::AtomicBool;
+use std::sync::{Condvar, Mutex, MutexGuard, PoisonError, TryLockError};
+use std::time::Duration;
+
+use two_node_ha_config::{Config, VolumeKind};
+use two_node_ha_node::Paths;
+use two_node_ha_pacemaker::lock;
+use two_node_ha_planner::keepers::Intent;
+use two_node_ha_planner::record::Trust;
+
+use crate::thread::locked;
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Name {
+    Corosync,
+    Disk,
+    Resync,
+    Confirmation,
+    Storage,
+}
+
+/// A keeper. That of Corosync counts as the datastore's.
+pub type Id = (VolumeKind, Name);
+
+#[derive(Debug, Default)]
+struct Slot {
+    is_woken: bool,
+    intent: Option<Intent>,
+}
+
+#[derive(Debug, Default)]
+pub struct Board {
+    slots: Mutex<BTreeMap<Id, Slot>>,
+    woken: Condvar,
+    /// DRBD's resource of each volume, and who works on it.
+    drbd: BTreeMap<VolumeKind, (String, Mutex<()>)>,
+    storage_trust: Mutex<Trust>,
+    /// At the last look of the storage's keeper.
+    pub is_storage_excluded: AtomicBool,
+}
+
+impl Board {
+    pub fn new(config: &Config) -> Self {
+        let drbd = config
+            .volumes()
+            .map(|one| (one.kind(), (one.resource.clone(), Mutex::default())));
+        Self {
+            drbd: drbd.collect(),
+            ..Self::default()
+        }
+    }
+
+    /// Has a keeper look again.
+    pub fn wake(&self, id: Id) {
+        locked(&self.slots).entry(id).or_default().is_woken = true;
+        self.woken.notify_all();
+    }
+
+    /// Has this keeper of each volume look again.
+    pub fn wake_each(&self, name: Name) {
+        self.drbd
+            .keys()
+            .for_each(|volume| self.wake((*volume, name)));
+    }
+
+    /// Returns whether the keeper was woken.
+    pub(super) fn sleep(&self, id: Id, within: Duration) -> bool {
+        let sleeps = |slots: &mut BTreeMap<Id, Slot>| !slots.entry(id).or_default().is_woken;
+        let waited = self
+            .woken
+            .wait_timeout_while(locked(&self.slots), within, sleeps);
+        let (mut slots, _) = waited.unwrap_or_else(PoisonError::into_inner);
+        std::mem::take(&mut slots.entry(id).or_default().is_woken)
+    }
+
+    pub(super) fn publish(&self, id: Id, intent: Intent) {
+        locked(&self.slots).entry(id).or_default().intent = Some(intent);
+    }
+
+    pub fn list_intents(&self) -> Vec<Intent> {
+        locked(&self.slots)
+            .values()
+            .filter_map(|slot| slot.intent.clone())
+            .collect()
+    }
+
+    pub fn storage_trust(&self) -> MutexGuard<'_, Trust> {
+        locked(&self.storage_trust)
+    }
+
+    /// The right to work on a volume's DRBD resource, or who is in the way. On 8.4 all resources share locks of the kernel,
+    /// so the storage also gives way to the datastore's handlers. The datastore never waits for the storage (V2).
+    pub fn take_drbd(
+        &self,
+        volume: VolumeKind,
+        paths: &Paths,
+    ) -> Result<MutexGuard<'_, ()>, String> {
+        let (resource, turn) = self.drbd.get(&volume).ok_or("it is not configured")?;
+        let turn = match turn.try_lock() {
+            Ok(turn) => turn,
+            Err(TryLockError::Poisoned(turn)) => turn.into_inner(),
+            Err(TryLockError::WouldBlock) => {
+                return Err(format!(
+                    "the agent is working on {resource}: see `two-node-ha plan`"
+                ));
+            }
+        };
+        let mut ahead = self
+            .drbd
+            .range(..=volume)
+            .map(|(_, (resource, _))| resource);
+        match ahead.find(|resource| lock::is_held(&paths.run(), resource)) {
+            Some(resource) => Err(format!("a handler of {resource} is running")),
+            None => Ok(turn),
+        }
+    }
+}

@@ -1,0 +1,164 @@
+//! The one loop of all keepers: observe, decide, take one step, start again.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+use std::time::Duration;
+
+use nix::time::{ClockId, clock_gettime};
+use two_node_ha_config::Config;
+use two_node_ha_node::Paths;
+use two_node_ha_planner::keepers::{Intent, Next, Step as _};
+
+use super::board::{Board, Id, Name};
+use super::keeper::{Context, Keeper, Outside};
+
+/// The pause between two looks while somebody else works on DRBD.
+const BUSY: Duration = Duration::from_secs(1);
+/// How many different lines are remembered as logged.
+const LINES: usize = 64;
+
+/// A keeper of any kind.
+pub trait Driven: Send {
+    fn name(&self) -> String;
+
+    /// Returns when the next turn is due without an event.
+    fn turn(&mut self, outside: &Outside<'_>, now: Duration) -> Duration;
+
+    fn run(&mut self, outside: &Outside<'_>);
+}
+
+pub struct Driver<K> {
+    keeper: K,
+    config: Config,
+    paths: Paths,
+    board: Arc<Board>,
+    /// The step of the last turn, and when it may be taken again.
+    last: Option<(String, Duration)>,
+    /// Each line is logged once, until the keeper rests.
+    logged: BTreeSet<String>,
+}
+
+impl<K: Keeper + Send + 'static> Driver<K> {
+    pub fn boxed(keeper: K, config: &Config, paths: &Paths, board: &Arc<Board>) -> Box<dyn Driven> {
+        let (config, paths, board) = (
+            config.clone(),
+            paths.for_volume(&config.volume),
+            Arc::clone(board),
+        );
+        Box::new(Self {
+            keeper,
+            config,
+            paths,
+            board,
+            last: None,
+            logged: BTreeSet::new(),
+        })
+    }
+
+    fn id(&self) -> Id {
+        (self.config.volume.kind(), K::NAME)
+    }
+
+    fn publish(&self, step: Option<&str>, reason: &str) {
+        let resource = (K::NAME != Name::Corosync).then(|| self.config.volume.resource.clone());
+        let intent = Intent {
+            keeper: self.name(),
+            resource,
+            reason: reason.into(),
+            step: step.map(Into::into),
+        };
+        self.board.publish(self.id(), intent);
+    }
+
+    fn report(&mut self, step: Option<&str>, reason: &str, is_warning: bool) {
+        self.publish(step, reason);
+        let what = if K::NAME == Name::Corosync {
+            "the cluster".into()
+        } else {
+            self.id().0.to_string()
+        };
+        let line = format!(
+            "{what}: {}{reason}",
+            step.map(|step| format!("{step}: ")).unwrap_or_default()
+        );
+        if self.logged.len() == LINES {
+            self.logged.clear();
+        }
+        match self.logged.insert(line.clone()) {
+            true if is_warning => tracing::warn!(keeper = self.name(), "{line}"),
+            true => tracing::info!(keeper = self.name(), "{line}"),
+            false => {}
+        }
+    }
+}
+
+impl<K: Keeper + Send + 'static> Driven for Driver<K> {
+    fn name(&self) -> String {
+        format!("{:?}", K::NAME).to_lowercase()
+    }
+
+    fn turn(&mut self, outside: &Outside<'_>, now: Duration) -> Duration {
+        let (board, last) = (Arc::clone(&self.board), self.last.take());
+        let (config, paths) = (&self.config.clone(), &self.paths.clone());
+        let cx = &Context {
+            config,
+            paths,
+            board: &board,
+            outside,
+            now,
+        };
+        let next = self.keeper.observe(cx).map_or_else(
+            |error| Next::Blocked(error.to_string(), K::PAUSE),
+            |view| K::DECIDE(&view),
+        );
+        let (step, why) = match &next {
+            Next::Rest(why) => {
+                self.logged.clear();
+                self.publish(None, why);
+                return Duration::MAX;
+            }
+            Next::Wait(why, pause) | Next::Blocked(why, pause) => {
+                self.report(None, why, matches!(next, Next::Blocked(..)));
+                return *pause;
+            }
+            Next::Take(step, why) => (step, why),
+        };
+        let words = step.describe();
+        // It has failed, or has had no effect.
+        if let Some((_, due)) = last.filter(|(taken, due)| *taken == words && now < *due) {
+            self.last = Some((words, due));
+            return due - now;
+        }
+        let turn = step
+            .uses_drbd()
+            .then(|| board.take_drbd(self.id().0, paths))
+            .transpose();
+        if let Err(other) = &turn {
+            self.report(Some(&words), &format!("{why}; but {other}"), false);
+            return BUSY;
+        }
+        self.report(Some(&words), why, K::NAME == Name::Corosync);
+        if let Err(error) = self.keeper.take(step, cx) {
+            self.report(
+                Some(&words),
+                &format!("{why}; that has failed: {error}"),
+                true,
+            );
+        }
+        self.last = Some((words, now + K::PAUSE));
+        Duration::ZERO
+    }
+
+    fn run(&mut self, outside: &Outside<'_>) {
+        loop {
+            // A change of the clock does not move this one.
+            let now = clock_gettime(ClockId::CLOCK_BOOTTIME).map_or(Duration::ZERO, Duration::from);
+            let pause = self.turn(outside, now);
+            if !pause.is_zero() && self.board.sleep(self.id(), pause) {
+                std::thread::sleep(K::SETTLING);
+                // The next look covers all events until now.
+                self.board.sleep(self.id(), Duration::ZERO);
+            }
+        }
+    }
+}

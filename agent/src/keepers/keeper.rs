@@ -1,0 +1,69 @@
+//! The shape of a keeper, and what it is given.
+
+use std::time::Duration;
+
+use two_node_ha_command::Runner;
+use two_node_ha_config::{Config, Volume};
+use two_node_ha_host::peer::client::Peer;
+use two_node_ha_node::Paths;
+use two_node_ha_planner::keepers::{Next, Step, disk};
+
+use super::board::Board;
+pub use super::board::Name;
+use crate::act::Error;
+
+pub type Decide<K> = fn(&<K as Keeper>::View) -> Next<<K as Keeper>::Step>;
+
+/// Its fields are what it remembers between two turns. They are lost with the agent, at any point.
+pub trait Keeper {
+    type View;
+    type Step: Step;
+    const NAME: Name;
+    /// The pause after a failed look, and before the same step is taken again.
+    const PAUSE: Duration;
+    /// The pause between an event and the look.
+    const SETTLING: Duration = Duration::ZERO;
+    /// The planner's function.
+    const DECIDE: Decide<Self>;
+
+    /// Changes nothing on the node.
+    fn observe(&mut self, cx: &Context<'_>) -> Result<Self::View, Error>;
+
+    /// Checks the step's guard, and has its effect.
+    fn take(&mut self, step: &Self::Step, cx: &Context<'_>) -> Result<(), Error>;
+}
+
+/// The interfaces through which the keepers reach the outside world.
+pub struct Outside<'a> {
+    pub runner: &'a dyn Runner,
+    pub peer: &'a dyn Peer,
+    pub find_device: &'a dyn Fn(&Paths, &Volume) -> Option<Found>,
+}
+
+/// The device at the configured path.
+#[derive(Debug, Clone)]
+pub struct Found {
+    pub disk: disk::Disk,
+    /// Whether DRBD has this very device open. It keeps one that has vanished until a write fails.
+    pub is_held: bool,
+}
+
+/// One turn of a keeper. The configuration and the paths are those of its volume.
+pub struct Context<'a> {
+    pub config: &'a Config,
+    pub paths: &'a Paths,
+    pub board: &'a Board,
+    pub outside: &'a Outside<'a>,
+    /// The time since the boot.
+    pub now: Duration,
+}
+
+impl Context<'_> {
+    pub fn node_name(&self) -> &str {
+        self.config.this_node().map_or("", |node| &node.name)
+    }
+
+    pub fn peer_name(&self) -> &str {
+        self.config.peer_node().map_or("", |node| &node.name)
+    }
+}

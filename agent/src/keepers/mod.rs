@@ -1,0 +1,127 @@
+//! The keepers: what acts beside the machine, by the decisions of [`two_node_ha_planner::keepers`]. Each has a thread,
+//! so that none waits for a copy that takes hours or for a program that hangs, and the machine for none (V2).
+
+mod board;
+pub mod confirmation;
+mod corosync;
+mod disk;
+pub mod driver;
+pub mod keeper;
+pub mod resync;
+pub mod storage;
+#[cfg(test)]
+pub mod tests;
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use nix::errno::Errno;
+use nix::sys::inotify::{AddWatchFlags, InitFlags, Inotify};
+use two_node_ha_command::System;
+use two_node_ha_config::{Backing, Config};
+use two_node_ha_copies::postponed::Postponed;
+use two_node_ha_copies::unconfirmed::Unconfirmed;
+use two_node_ha_host::peer::client::Client;
+use two_node_ha_node::Paths;
+
+use crate::thread::spawn;
+pub use board::{Board, Name};
+use driver::{Driven, Driver};
+use keeper::Outside;
+
+/// The keepers of this configuration. From now on the handlers leave their marks and requests, in every mode of fencing.
+pub fn create(
+    config: &Config,
+    paths: &Paths,
+    board: &Arc<Board>,
+) -> Result<Vec<Box<dyn Driven>>, String> {
+    let mut all = vec![
+        Driver::boxed(corosync::Corosync::default(), config, paths, board),
+        Driver::boxed(resync::Resync::new(paths)?, config, paths, board),
+    ];
+    for config in config.per_volume() {
+        let volume = &config.volume;
+        Unconfirmed::new(&paths.for_volume(volume).run_of_volume()).enable()?;
+        all.push(Driver::boxed(
+            confirmation::Confirmation::default(),
+            &config,
+            paths,
+            board,
+        ));
+        if matches!(volume.backing, Backing::Device(_)) {
+            all.push(Driver::boxed(
+                disk::Disk::new(paths, volume),
+                &config,
+                paths,
+                board,
+            ));
+        }
+        if volume.is_storage() {
+            all.push(Driver::boxed(
+                storage::Storage::default(),
+                &config,
+                paths,
+                board,
+            ));
+        }
+    }
+    Ok(all)
+}
+
+/// Starts their threads. The board must have the storage's trust already, or a ban would be lifted.
+pub fn start(
+    config: &Arc<Config>,
+    paths: &Paths,
+    board: &Arc<Board>,
+    peer: &Client,
+) -> Result<(), String> {
+    let all = create(config, paths, board)?;
+    watch_marks(config, paths, Arc::clone(board))?;
+    for mut keeper in all {
+        let peer = peer.clone();
+        spawn(&keeper.name(), move || {
+            keeper.run(&Outside {
+                runner: &System::new(),
+                peer: &peer,
+                find_device: &disk::device::find,
+            });
+        })?;
+    }
+    let (config, paths, board) = (Arc::clone(config), paths.clone(), Arc::clone(board));
+    spawn("udev", move || {
+        for volume in config.volumes() {
+            if let Err(why) = disk::device::install_rule(&paths, volume, &System::new()) {
+                tracing::warn!("udev may not report the backing device: {why}");
+            }
+        }
+        board.wake_each(Name::Disk);
+    })
+}
+
+/// Wakes the keepers that a handler leaves files for.
+fn watch_marks(config: &Config, paths: &Paths, board: Arc<Board>) -> Result<(), String> {
+    let marks = |volume| {
+        Unconfirmed::new(&paths.for_volume(volume).run_of_volume())
+            .directory()
+            .to_owned()
+    };
+    let news = Inotify::init(InitFlags::IN_CLOEXEC)
+        .map_err(|error| format!("watching the handlers' marks: {error}"))?;
+    for directory in config
+        .volumes()
+        .map(marks)
+        .chain([Postponed::new(&paths.run()).directory().into()])
+    {
+        news.add_watch(&directory, AddWatchFlags::IN_CREATE)
+            .map_err(|error| format!("watching {}: {error}", directory.display()))?;
+    }
+    spawn("marks", move || {
+        loop {
+            if news.read_events().is_err_and(|error| error != Errno::EINTR) {
+                std::thread::sleep(Duration::from_secs(1));
+            }
+            board.wake_each(Name::Confirmation);
+            board.wake_each(Name::Resync);
+        }
+    })
+}

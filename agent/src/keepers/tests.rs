@@ -1,0 +1,221 @@
+//! The loop of the keepers, and what the tests of each one begin with.
+
+use std::fs;
+
+use two_node_ha_command::Runner;
+use two_node_ha_command::scripted::Scripted;
+use two_node_ha_config::VolumeKind::{Datastore, Storage};
+use two_node_ha_host::holder;
+use two_node_ha_host::peer::client::Peer;
+use two_node_ha_pacemaker::lock;
+use two_node_ha_planner::keepers::corosync::{Start, UNITS};
+use two_node_ha_planner::keepers::{Next, Step, storage::Step as OfStorage};
+use two_node_ha_planner::world;
+
+use super::keeper::{Context, Decide, Keeper};
+use super::*;
+use crate::act::Error;
+use crate::act::tests::Nobody;
+
+pub struct Place {
+    pub config: Config,
+    pub paths: Paths,
+    board: Arc<Board>,
+}
+
+impl Place {
+    pub fn new(config: &Config, paths: &Paths) -> Self {
+        Self {
+            config: config.clone(),
+            paths: paths.clone(),
+            board: Arc::new(Board::new(config)),
+        }
+    }
+
+    pub fn outside<'a>(&self, runner: &'a dyn Runner, peer: &'a dyn Peer) -> Outside<'a> {
+        Outside {
+            runner,
+            peer,
+            find_device: &|_, _| None,
+        }
+    }
+
+    pub fn context<'a>(&'a self, outside: &'a Outside<'a>) -> Context<'a> {
+        Context {
+            config: &self.config,
+            paths: &self.paths,
+            board: &self.board,
+            outside,
+            now: Duration::ZERO,
+        }
+    }
+}
+
+/// One turn without the loop's pauses. Returns false if the keeper rests.
+pub fn play<K: Keeper>(keeper: &mut K, cx: &Context<'_>) -> bool {
+    let next = K::DECIDE(&keeper.observe(cx).unwrap());
+    if let Next::Take(step, _) = &next {
+        let _ = keeper.take(step, cx);
+    }
+    !matches!(next, Next::Rest(_))
+}
+
+/// A node with a storage.
+fn node() -> (tempfile::TempDir, Place) {
+    let (root, mut config) = (tempfile::tempdir().unwrap(), world::config());
+    config.storage = world::storage();
+    let paths = Paths::rooted(root.path().into());
+    fs::create_dir_all(paths.run()).unwrap();
+    (root, Place::new(&config, &paths))
+}
+
+/// A keeper that always wants to run `drbdadm`, which has no effect.
+struct Eager;
+
+impl Step for Eager {
+    fn describe(&self) -> String {
+        "run drbdadm".into()
+    }
+
+    fn uses_drbd(&self) -> bool {
+        true
+    }
+}
+
+impl Keeper for Eager {
+    type View = ();
+    type Step = Self;
+    const NAME: Name = Name::Disk;
+    const PAUSE: Duration = Duration::from_secs(5);
+    const DECIDE: Decide<Self> = |()| Next::Take(Self, "it is eager".into());
+
+    fn observe(&mut self, _: &Context<'_>) -> Result<(), Error> {
+        Ok(())
+    }
+
+    fn take(&mut self, _: &Self, cx: &Context<'_>) -> Result<(), Error> {
+        assert!(
+            cx.board
+                .take_drbd(cx.config.volume.kind(), cx.paths)
+                .is_err(),
+            "DRBD is free for others"
+        );
+        cx.outside
+            .runner
+            .run(&two_node_ha_command::Call::new("drbdadm", Self::PAUSE))
+            .unwrap();
+        Ok(())
+    }
+}
+
+/// Whether a turn at this second takes the step.
+fn acts(place: &Place, keeper: &mut dyn Driven, second: u64) -> bool {
+    let runner = Scripted::new().answer("drbdadm", 0, "");
+    let pause = keeper.turn(
+        &place.outside(&runner, &Nobody),
+        Duration::from_secs(second),
+    );
+    assert_eq!(pause.is_zero(), !runner.calls().is_empty());
+    pause.is_zero()
+}
+
+#[test]
+fn a_step_without_effect_is_taken_again_only_after_the_pause() {
+    let (_root, place) = node();
+    let mut keeper = Driver::boxed(Eager, &place.config, &place.paths, &place.board);
+    let taken = [0, 0, 4, 5, 9, 10].map(|second| acts(&place, &mut *keeper, second));
+    assert_eq!(taken, [true, false, false, true, false, true]);
+}
+
+#[test]
+fn nobody_works_on_drbd_beside_another_keeper_or_a_handler_and_the_datastore_never_waits_for_the_storage()
+ {
+    let (_root, place) = node();
+    let Place {
+        config,
+        paths,
+        board,
+    } = &place;
+    let who_acts = || {
+        let each = config
+            .per_volume()
+            .map(|config| acts(&place, &mut *Driver::boxed(Eager, &config, paths, board), 0));
+        each.collect::<Vec<_>>()
+    };
+    assert_eq!(who_acts(), [true, true]);
+    for (volume, expected) in [(Datastore, [false, true]), (Storage, [true, false])] {
+        let _other = board.take_drbd(volume, paths).unwrap();
+        assert_eq!(who_acts(), expected, "beside a keeper of {volume}");
+    }
+    for (resource, expected) in [("r0", [false, false]), ("r1", [true, false])] {
+        let _handler = lock::take(&paths.run(), resource, Duration::ZERO).unwrap();
+        assert_eq!(who_acts(), expected, "beside a handler of {resource}");
+    }
+    let shown = board.list_intents().pop().unwrap();
+    assert_eq!(
+        (
+            &*shown.keeper,
+            shown.resource.as_deref(),
+            shown.step.as_deref()
+        ),
+        ("disk", Some("r1"), Some("run drbdadm"))
+    );
+    assert_eq!(shown.reason, "it is eager; but a handler of r1 is running");
+}
+
+#[test]
+fn a_wake_is_kept_for_its_keeper_alone_and_counts_once() {
+    let (_root, Place { board, .. }) = node();
+    board.wake_each(Name::Disk);
+    assert!(!board.sleep((Storage, Name::Storage), Duration::ZERO));
+    assert!(board.sleep((Storage, Name::Disk), Duration::MAX));
+    assert!(!board.sleep((Storage, Name::Disk), Duration::ZERO));
+    assert!(board.sleep((Datastore, Name::Disk), Duration::ZERO));
+}
+
+#[test]
+fn nothing_is_killed_or_started_once_corosync_runs_again_or_the_node_has_the_role() {
+    let (_root, place) = node();
+    let verbs = |corosync: &str| {
+        let runner = Scripted::new()
+            .answer(
+                "systemctl show",
+                0,
+                format!("ActiveState={corosync}\n\nActiveState=activating\n"),
+            )
+            .answer("systemctl", 1, "");
+        let _ = corosync::Corosync::default().take(
+            &Start(UNITS.into()),
+            &place.context(&place.outside(&runner, &Nobody)),
+        );
+        let calls = runner.calls();
+        calls
+            .iter()
+            .filter_map(|call| call.split(' ').nth(1))
+            .collect::<Vec<_>>()
+            .join(" ")
+    };
+    assert_eq!(verbs("failed"), "show kill start");
+    assert_eq!(verbs("active"), "show");
+    let _role = holder::take(&place.paths).unwrap();
+    assert_eq!(verbs("failed"), "show");
+}
+
+#[test]
+fn the_storages_marks_and_bans_stay_if_their_cause_is_back() {
+    let (_root, place) = node();
+    let runner = crate::act::tests::drbd("Secondary", "no", "StandAlone", "Off", "DUnknown");
+    fs::write(place.paths.storage_split(), "").unwrap();
+    place
+        .board
+        .storage_trust()
+        .note_verification(Some(4), Some("hatwo"), 1);
+    for step in [OfStorage::ClearMarks, OfStorage::Unban("hatwo".into())] {
+        let taken = storage::Storage::default()
+            .take(&step, &place.context(&place.outside(&runner, &Nobody)));
+        assert!(
+            taken.is_err() && place.paths.storage_split().exists(),
+            "{step:?}"
+        );
+    }
+}

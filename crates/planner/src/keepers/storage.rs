@@ -1,0 +1,126 @@
+//! Does for the storage's DRBD resource what the machine's steps do for the datastore's.
+
+use std::time::Duration;
+
+use super::Next;
+use crate::observation::{Drbd, PeerNode, Suspended};
+
+/// The pause between two looks while the copies are not the same, and between two calls of fence-peer.
+pub const AGAIN: Duration = Duration::from_secs(15);
+
+#[derive(Debug, Clone)]
+pub struct View {
+    pub drbd: Drbd,
+    pub has_split_mark: bool,
+    /// Whether this agent has disconnected DRBD, and not connected it again.
+    pub has_disconnect_mark: bool,
+    pub is_resolving: bool,
+    pub is_handler_running: bool,
+    /// Whether fence-peer was asked within [`AGAIN`].
+    pub has_just_asked: bool,
+    /// Pacemaker is asked only if [`Self::waits_for_fencing`].
+    pub peer: Option<PeerNode>,
+    /// The node whose copy this agent doubts.
+    pub doubted: Option<String>,
+    pub constraints: Result<Constraints, String>,
+}
+
+#[derive(Debug, Clone, Default)]
+pub struct Constraints {
+    /// The nodes that this agent has banned for its doubt.
+    pub own_bans: Vec<String>,
+    /// Whether the peer's doubt, a split brain's resolution or fence-peer keeps this node's copy from being promoted.
+    pub is_excluded: bool,
+    /// The ids of those by which fence-peer has let this node go on alone.
+    pub own_fencing: Vec<String>,
+}
+
+impl View {
+    fn may_reconnect(&self) -> bool {
+        !(self.drbd.connected
+            || self.has_split_mark
+            || self.is_resolving
+            || self.is_handler_running
+            || self.has_just_asked)
+    }
+
+    /// DRBD calls fence-peer once, and the peer may be fenced only after that has given up.
+    #[must_use]
+    pub fn waits_for_fencing(&self) -> bool {
+        self.may_reconnect() && !self.drbd.alone && self.drbd.suspended == Some(Suspended::Fencing)
+    }
+}
+
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum Step {
+    ClearMarks,
+    AskFencePeer,
+    /// Keeps this node's copy, which may lack writes, from being promoted (V3).
+    Ban(String),
+    Unban(String),
+    RemoveConstraint(String),
+}
+
+impl super::Step for Step {
+    fn describe(&self) -> String {
+        match self {
+            Self::ClearMarks => "forget why DRBD was disconnected".into(),
+            Self::AskFencePeer => "connect DRBD anew, so that it asks fence-peer again".into(),
+            Self::Ban(node) => format!("keep Pacemaker from promoting the copy on {node}"),
+            Self::Unban(node) => format!("let Pacemaker promote the copy on {node} again"),
+            Self::RemoveConstraint(id) => format!("remove the constraint {id}"),
+        }
+    }
+
+    /// A mend sets its mark while DRBD is still connected.
+    fn uses_drbd(&self) -> bool {
+        matches!(self, Self::ClearMarks | Self::AskFencePeer)
+    }
+}
+
+#[must_use]
+pub fn decide(view: &View) -> Next<Step> {
+    let (take, wait) = (
+        |step, why: &str| Next::Take(step, why.into()),
+        |why: &str| Next::Wait(why.into(), AGAIN),
+    );
+    let drbd = &view.drbd;
+    if view.may_reconnect() && drbd.alone && view.has_disconnect_mark {
+        return take(Step::AskFencePeer, "the agent has left it disconnected");
+    }
+    if view.waits_for_fencing() && matches!(view.peer, Some(PeerNode::Down | PeerNode::Online)) {
+        return take(
+            Step::AskFencePeer,
+            "writes are suspended, and Pacemaker knows the peer's state by now",
+        );
+    }
+    let unbanned = |node: &&String| {
+        view.constraints
+            .as_ref()
+            .is_ok_and(|all| !all.own_bans.contains(node))
+    };
+    if let Some(node) = view.doubted.as_ref().filter(unbanned) {
+        return take(Step::Ban(node.clone()), "it may lack writes");
+    }
+    if drbd.connected && (view.has_split_mark || view.has_disconnect_mark) {
+        return take(Step::ClearMarks, "it is connected again");
+    }
+    let all = match &view.constraints {
+        Ok(all) => all,
+        Err(why) => return wait(why),
+    };
+    let needless = all
+        .own_bans
+        .iter()
+        .find(|node| view.doubted.as_ref() != Some(node));
+    match (needless, all.own_fencing.first()) {
+        (Some(node), _) => take(Step::Unban(node.clone()), "it is no longer in doubt"),
+        _ if !drbd.equal => wait("the two copies are not the same"),
+        (None, Some(id)) => take(
+            Step::RemoveConstraint(id.clone()),
+            "both copies are the same again",
+        ),
+        _ if all.is_excluded => wait("a constraint keeps this node's copy from being promoted"),
+        (None, None) => Next::Rest("both copies are the same"),
+    }
+}
