@@ -21,6 +21,7 @@ mod site;
 mod tasks;
 mod token_keys;
 mod units;
+mod waiting;
 mod witness;
 mod workloads;
 

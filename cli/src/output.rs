@@ -11,6 +11,7 @@ use std::fmt;
 use std::io::{self, BufRead as _, BufReader, IsTerminal, Read, Write};
 use std::process::{Command, ExitCode, ExitStatus, Stdio};
 use std::sync::{Mutex, PoisonError};
+use std::time::{Duration, Instant};
 
 use serde::Serialize;
 
@@ -19,6 +20,9 @@ use crate::failure::Failure;
 
 /// The reason why output was lost, if it was.
 static LOST: Mutex<Option<io::Error>> = Mutex::new(None);
+
+/// When something was last printed.
+static PRINTED: Mutex<Option<Instant>> = Mutex::new(None);
 
 /// As `print!`.
 macro_rules! out {
@@ -65,10 +69,17 @@ fn say(to: &mut (impl Write + IsTerminal), words: fmt::Arguments<'_>) -> io::Res
     if cfg!(test) {
         return Ok(());
     }
+    *PRINTED.lock().unwrap_or_else(PoisonError::into_inner) = Some(Instant::now());
     match to.is_terminal() {
         true => to.write_all(for_terminal(&words.to_string()).as_bytes()),
         false => to.write_fmt(words),
     }
+}
+
+/// For how long nothing has been printed.
+pub fn measure_silence() -> Duration {
+    let printed = PRINTED.lock().unwrap_or_else(PoisonError::into_inner);
+    printed.map_or(Duration::MAX, |at| at.elapsed())
 }
 
 /// The colour sequences that this program emits. They are allowed anywhere in a text.

@@ -21,6 +21,7 @@ use crate::config_file::{Selection, site};
 use crate::failure::Failure;
 use crate::output::{self, finished};
 use crate::site::Site;
+use crate::waiting::waiting_for;
 
 /// Write a backup of the datastore, on either node, without an interruption
 ///
@@ -127,6 +128,7 @@ fn is_time(site: &Site) -> bool {
         return false;
     }
     let keys = Keys::new(&site.paths, &site.config);
+    let _waiting = waiting_for("the datastore");
     // If it never answers, the backup says why.
     let _ = wait::until(wait::deadline(BOOT), Duration::from_secs(5), || {
         Ok::<_, ()>(keys.revision().ok())

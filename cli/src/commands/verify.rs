@@ -11,7 +11,7 @@ use two_node_ha_command::{Call, describe_error, succeed};
 use two_node_ha_config::VolumeKind;
 use two_node_ha_copies::Progress as _;
 use two_node_ha_drbd::{Resource, query};
-use two_node_ha_host::wait::{self, Printed};
+use two_node_ha_host::wait::{self, Printed, Stall};
 
 use super::copies::progress::Bar;
 use crate::config_file::VolumeSelection;
@@ -19,6 +19,7 @@ use crate::exit;
 use crate::failure::Failure;
 use crate::output::failed;
 use crate::site::{VolumeSite, VolumeStatus};
+use crate::waiting::waiting_for;
 
 /// Compare the two copies of the volume, while the cluster runs
 ///
@@ -134,6 +135,7 @@ fn drbd(site: &VolumeSite) -> Result<Resource, String> {
 
 /// Waits until the agent has no steps left to take, and returns its status. On a timeout, returns the current status.
 fn settled(site: &VolumeSite) -> Result<VolumeStatus, Failure> {
+    let _waiting = waiting_for("the agent to settle");
     let deadline = wait::deadline(OBSERVED);
     let settled = wait::until(deadline, LOOK_AT_AGENT, || {
         let status = site.status()?;
@@ -187,6 +189,7 @@ fn compare(site: &VolumeSite) -> Result<Found, Stopped> {
     let began = Instant::now();
     let size: u64 = resource.volumes.iter().filter_map(|v| v.size_kib).sum();
     show_progress(site, "comparing", size, |resource| resource.verifying())?;
+    let _waiting = waiting_for("the agent to record the result");
     // Wait for the agent to record the result of this comparison.
     let recorded = wait::until(wait::deadline(OBSERVED), LOOK_AT_AGENT, || {
         let now = site.status()?.trust.verified;
@@ -255,6 +258,7 @@ fn mend(site: &VolumeSite) -> Result<Found, Failure> {
         .into());
     }
     site.pair.agent().mend_copy(site.kind)?;
+    let _waiting = waiting_for(format!("{name} to connect again"));
     let connected = wait::until(wait::deadline(OBSERVED), LOOK_AT_AGENT, || {
         let now = drbd(site)?;
         // The peer disconnects again while it makes its protected copy.
@@ -317,13 +321,14 @@ fn show_progress(
     kib: u64,
     goes_on: impl Fn(&Resource) -> bool,
 ) -> Result<(), String> {
-    let mut bar = Bar::new(doing);
+    let (mut bar, mut stall) = (Bar::new(doing), Stall::default());
     wait::until(None, LOOK, || {
         let resource = drbd(site)?;
         if !goes_on(&resource) {
             return Ok(Some(()));
         }
         let done = resource.verify_done().or_else(|| resource.resync_done());
+        stall.check(done.map_or(0, f32::to_bits).into(), Instant::now())?;
         if let Some(percent) = done {
             let of = kib << 10;
             bar.step((of as f64 * f64::from(percent) / 100.0) as u64, of);

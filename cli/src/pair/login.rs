@@ -14,6 +14,7 @@ use two_node_ha_node::Paths;
 use super::transport::{Channel, Remote, Transport};
 use super::worker_client::{self, ARGUMENTS};
 use crate::output::each_line;
+use crate::waiting::waiting_for;
 
 /// Name prefix of a connection's control socket. The PID follows, and after a dot a number for each login.
 const SOCKET: &str = "ssh-";
@@ -21,6 +22,8 @@ const SOCKET: &str = "ssh-";
 const GREETING: &str = "two-node-ha-login";
 /// The limit for the output of a login script, in bytes.
 const LONGEST: u64 = 1 << 20;
+/// The time for a password and for the login scripts.
+const LOGIN: Duration = Duration::from_secs(300);
 /// The time for sudo to answer.
 const SUDO: Duration = Duration::from_secs(30);
 
@@ -91,7 +94,10 @@ impl Login {
         let complaints = master.stderr.take();
         let complaining =
             std::thread::spawn(move || each_line(complaints, |line| errln!("{line}")));
-        let greeted = master.stdout.take().and_then(greeted);
+        let (output, (say, greeting)) = (master.stdout.take(), std::sync::mpsc::channel());
+        std::thread::spawn(move || say.send(output.and_then(greeted)));
+        let _waiting = waiting_for(format!("`ssh {destination}` to log in"));
+        let greeted = greeting.recv_timeout(LOGIN).ok().flatten();
         // From here on, dropping `Login` closes the connection on any failure.
         let (user, host) = greeted.clone().unwrap_or_default();
         let login = Self {

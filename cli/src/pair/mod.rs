@@ -24,6 +24,7 @@ use two_node_ha_host::systemd::JOB;
 
 use crate::site::Site;
 use crate::tasks::{Answer, Ask, NodeInterface, Nodes, Pending, Task};
+use crate::waiting::waiting_for;
 
 /// The node where the command was typed.
 pub struct ThisNode {
@@ -199,7 +200,19 @@ impl NodeInterface for End<'_> {
             toml: self.toml.clone(),
             task: task.clone(),
         });
-        Box::new(move || sent.and_then(|()| worker.receive()))
+        let node = if self.login.is_some() {
+            &self.site.peer
+        } else {
+            &self.site.me
+        };
+        let (what, within) = (
+            format!("{}: {}", node.name, task.describe()),
+            task.timeout(),
+        );
+        Box::new(move || {
+            let _waiting = waiting_for(what);
+            sent.and_then(|()| worker.receive(within))
+        })
     }
 }
 

@@ -30,5 +30,5 @@ pub trait Remote {
 pub trait Channel {
     fn send(&self, ask: &Ask) -> Result<(), String>;
 
-    fn receive(&self) -> Result<Answer, String>;
+    fn receive(&self, within: Duration) -> Result<Answer, String>;
 }

@@ -4,7 +4,7 @@
 //! which the command shows that it is alive. The worker then kills the program that it runs, revokes its token, and only
 //! then frees the lock.
 
-use std::io::{self, BufRead as _, Read as _};
+use std::io::{self, BufRead as _, Read as _, Write as _};
 use std::os::unix::process::CommandExt as _;
 use std::path::Path;
 use std::process::{Command, Stdio};
@@ -21,13 +21,23 @@ use crate::tasks::{Answer, Ask, Task, answer};
 
 /// Begins the line of an answer. All other output is for the person.
 pub(super) const ANSWER: &str = "two-node-ha-answer ";
-/// After this long without a line, the command's node counts as off.
-const SILENCE: Duration = Duration::from_secs(100);
+/// Precedes the first answer of a worker that shows by empty lines that it is alive. An older one does not.
+pub(super) const SHOWS_LIFE: &str = "two-node-ha-alive";
+/// The time between two signs of life.
+pub(super) const ALIVE: Duration = Duration::from_secs(5);
+/// After this long without a line, the other end counts as off.
+pub(super) const SILENCE: Duration = Duration::from_secs(100);
 /// Maximum size of a request, whose longest part is the configuration.
 pub const LONGEST: u64 = 8 << 20;
 
 /// The first answer says whether the node is locked.
 pub fn serve(hostname: &str, paths: &Paths) {
+    outln!("{SHOWS_LIFE}");
+    thread::spawn(|| {
+        while writeln!(io::stdout()).is_ok() {
+            thread::sleep(ALIVE);
+        }
+    });
     let _lock = match lock(paths) {
         Ok(lock) => lock,
         Err(why) => return reply(&Err(why)),
@@ -71,7 +81,6 @@ fn answer_all(
 }
 
 fn reply(answer: &Result<Answer, String>) {
-    use io::Write as _;
     // Not by `out!`, which escapes for a terminal. If this fails the command has ended, and so will the input.
     let _ = writeln!(io::stdout(), "\n{ANSWER}{}", serde_json::json!(answer));
 }

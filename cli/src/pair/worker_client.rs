@@ -1,61 +1,86 @@
 //! The command's end of a [worker](super::worker).
 
-use std::cell::RefCell;
-use std::io::{BufRead as _, BufReader, Read as _, Write as _};
+use std::cell::Cell;
+use std::io::{BufRead as _, BufReader, Read, Write as _};
 use std::os::unix::process::CommandExt as _;
-use std::process::{Child, ChildStdin, ChildStdout, Command, Stdio};
-use std::sync::mpsc::{Receiver, RecvTimeoutError, Sender, channel};
-use std::thread::{self, JoinHandle};
+use std::process::{Child, ChildStdin, Command, Stdio};
+use std::sync::mpsc::{Receiver, RecvTimeoutError, Sender, SyncSender, channel, sync_channel};
+use std::thread;
 use std::time::Duration;
 
+use two_node_ha_host::wait;
+
 use super::transport::Channel;
-use super::worker::{ANSWER, LONGEST};
-use crate::output::each_line;
+use super::worker::{ALIVE, ANSWER, LONGEST, SHOWS_LIFE, SILENCE};
 use crate::tasks::{Answer, Ask};
+use crate::waiting::waiting_for;
 
 pub(super) const ARGUMENTS: [&str; 2] = ["init-node", "--worker"];
-/// The time between two signs of life.
-const ALIVE: Duration = Duration::from_secs(5);
+/// How long a worker may take for a task that runs to its end, after its command.
+const ENDING: Duration = Duration::from_secs(15 * 60);
 /// clap's exit code for an option that it does not know.
 const USAGE: i32 = 2;
 const LOST: &str = "the connection to it was lost";
 
+enum Line {
+    Out(String),
+    Err(String),
+}
+
 struct WorkerClient {
     child: Child,
     requests: Option<Sender<String>>,
-    output: RefCell<BufReader<ChildStdout>>,
-    complaints: Option<JoinHandle<()>>,
+    lines: Receiver<Line>,
+    /// How long it may be without a line.
+    silence: Duration,
+    is_given_up: Cell<bool>,
 }
 
 /// Starts a worker, and waits until it has the lock. `None` if the program has no worker.
 pub(super) fn start(command: &mut Command) -> Result<Option<Box<dyn Channel>>, String> {
-    let failed = |error| format!("starting `two-node-ha init-node`: {error}");
+    start_within(command, SILENCE)
+}
+
+fn start_within(
+    command: &mut Command,
+    silence: Duration,
+) -> Result<Option<Box<dyn Channel>>, String> {
     // Ctrl-C must not reach the worker, which has to clean up.
     let command = command.process_group(0).stdin(Stdio::piped());
     let command = command.stdout(Stdio::piped()).stderr(Stdio::piped());
-    let mut child = command.spawn().map_err(failed)?;
-    let (input, output) = child.stdin.take().zip(child.stdout.take()).ok_or(LOST)?;
-    let mut output = BufReader::new(output);
-    let Some(locked) = next_answer(&mut output, |_| {}) else {
-        drop(input);
-        let ended = child.wait_with_output().map_err(failed)?;
-        if ended.status.code() == Some(USAGE) {
+    let mut child = command
+        .spawn()
+        .map_err(|error| format!("starting `two-node-ha init-node`: {error}"))?;
+    let ((requests, to_write), (read, lines)) = (channel(), sync_channel(0));
+    let input = child.stdin.take().ok_or(LOST)?;
+    thread::spawn(move || write_lines(input, &to_write));
+    read_lines(child.stdout.take().ok_or(LOST)?, Line::Out, read.clone());
+    read_lines(child.stderr.take().ok_or(LOST)?, Line::Err, read);
+    let mut client = WorkerClient {
+        child,
+        requests: Some(requests),
+        lines,
+        silence,
+        is_given_up: false.into(),
+    };
+    let (mut shows_life, mut complaints, _waiting) =
+        (false, Vec::new(), waiting_for("a worker to start"));
+    let locked = client.next_answer(silence, |line| match line {
+        Line::Out(line) => shows_life |= line == SHOWS_LIFE,
+        Line::Err(line) => complaints.push(line),
+    });
+    let Some(locked) = locked else {
+        if client.end().is_some_and(|code| code == USAGE) {
             return Ok(None);
         }
         return Err(format!(
             "two-node-ha does not start ({}). Install the same package on both nodes",
-            String::from_utf8_lossy(&ended.stderr).trim()
+            complaints.join("\n").trim()
         ));
     };
-    let ((requests, lines), errors) = (channel(), child.stderr.take());
-    thread::spawn(move || write_lines(input, &lines));
-    let client = WorkerClient {
-        child,
-        requests: Some(requests),
-        output: output.into(),
-        complaints: Some(thread::spawn(|| each_line(errors, |line| errln!("{line}")))),
-    };
+    complaints.iter().for_each(|line| errln!("{line}"));
     locked?;
+    client.silence = if shows_life { silence } else { Duration::MAX };
     Ok(Some(Box::new(client)))
 }
 
@@ -72,48 +97,146 @@ fn write_lines(mut input: ChildStdin, lines: &Receiver<String>) {
     }
 }
 
-/// Passes the lines before the answer to `say`. `None` if the worker has ended.
-fn next_answer(
-    output: &mut BufReader<ChildStdout>,
-    say: impl Fn(&str),
-) -> Option<Result<Answer, String>> {
-    loop {
-        let mut line = Vec::new();
-        output
-            .by_ref()
-            .take(LONGEST)
-            .read_until(b'\n', &mut line)
+fn read_lines(from: impl Read + Send + 'static, kind: fn(String) -> Line, to: SyncSender<Line>) {
+    let mut from = BufReader::new(from);
+    thread::spawn(move || -> Option<()> {
+        loop {
+            let mut line = Vec::new();
+            from.by_ref()
+                .take(LONGEST)
+                .read_until(b'\n', &mut line)
+                .ok()
+                .filter(|count| *count > 0)?;
+            to.send(kind(
+                String::from_utf8_lossy(&line)
+                    .trim_end_matches(['\r', '\n'])
+                    .into(),
+            ))
             .ok()?;
-        let line = String::from_utf8_lossy(line.strip_suffix(b"\n")?);
-        if let Some(answer) = line.strip_prefix(ANSWER) {
-            // The parser's error could quote a secret.
-            let invalid =
-                |_| Err("its answer is invalid: install the same two-node-ha on both".into());
-            return Some(serde_json::from_str(answer).unwrap_or_else(invalid));
         }
-        if !line.is_empty() {
-            say(&line);
+    });
+}
+
+fn show(line: Line) {
+    match line {
+        Line::Out(line) if line.is_empty() => {}
+        Line::Out(line) => outln!("{line}"),
+        Line::Err(line) => errln!("{line}"),
+    }
+}
+
+impl WorkerClient {
+    /// Passes the lines before the answer to `say`. `None` if the worker has ended.
+    fn next_answer(
+        &self,
+        within: Duration,
+        mut say: impl FnMut(Line),
+    ) -> Option<Result<Answer, String>> {
+        let (deadline, silence) = (wait::deadline(within), self.silence);
+        // A late answer would pass for that of the next task.
+        while !self.is_given_up.get() {
+            let left = wait::left(deadline);
+            match self.lines.recv_timeout(silence.min(left)) {
+                Ok(Line::Out(line)) if line.starts_with(ANSWER) => {
+                    // The parser's error could quote a secret.
+                    let invalid = |_| {
+                        Err("its answer is invalid: install the same two-node-ha on both".into())
+                    };
+                    return Some(
+                        serde_json::from_str(&line[ANSWER.len()..]).unwrap_or_else(invalid),
+                    );
+                }
+                Ok(line) => say(line),
+                Err(RecvTimeoutError::Disconnected) => return None,
+                Err(RecvTimeoutError::Timeout) => {
+                    self.is_given_up.set(true);
+                    return Some(Err(format!(
+                        "its worker has not answered for {} s, and is given up. `pgrep -a two-node-ha` and `journalctl -k` \
+                         there show what holds it; then run this again",
+                        if silence < left { silence } else { within }.as_secs()
+                    )));
+                }
+            }
         }
+        Some(Err(LOST.into()))
+    }
+
+    /// Waits for the worker, so that the next command finds the lock free, and returns its exit code.
+    fn end(&mut self) -> Option<i32> {
+        self.requests = None;
+        let (deadline, _waiting) = (
+            wait::deadline(ENDING),
+            waiting_for("a worker to finish its task"),
+        );
+        while self.next_answer(wait::left(deadline), show).is_some() && !self.is_given_up.get() {}
+        if self.is_given_up.get() {
+            // It is not waited for: a disk may hold it.
+            return self.child.kill().ok().and(None);
+        }
+        self.child.wait().ok()?.code()
     }
 }
 
 impl Channel for WorkerClient {
     fn send(&self, ask: &Ask) -> Result<(), String> {
         let line = serde_json::to_string(ask).map_err(|error| error.to_string())?;
-        let sent = self.requests.as_ref().and_then(|to| to.send(line).ok());
-        Ok(sent.ok_or(LOST)?)
+        let requests = self.requests.as_ref().filter(|_| !self.is_given_up.get());
+        Ok(requests.and_then(|to| to.send(line).ok()).ok_or(LOST)?)
     }
 
-    fn receive(&self) -> Result<Answer, String> {
-        next_answer(&mut self.output.borrow_mut(), |line| outln!("{line}")).ok_or(LOST)?
+    fn receive(&self, within: Duration) -> Result<Answer, String> {
+        self.next_answer(within, show).ok_or(LOST)?
     }
 }
 
 impl Drop for WorkerClient {
-    /// Waits for the worker, so that the next command finds the lock free.
     fn drop(&mut self) {
-        self.requests = None;
-        let _ = self.child.wait();
-        let _ = self.complaints.take().map(JoinHandle::join);
+        self.end();
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const SHORT: Duration = Duration::from_millis(200);
+    const HOUR: Duration = Duration::from_secs(3600);
+
+    /// A worker that has the lock, and then runs this.
+    fn start_worker(greeting: &str, then: &str, silence: Duration) -> Box<dyn Channel> {
+        let script =
+            format!("done='{ANSWER}{{\"Ok\":\"done\"}}'; echo {greeting}; echo \"$done\"; {then}");
+        loop {
+            // A busy machine may not even start it in time.
+            match start_within(Command::new("sh").args(["-c", &script]), silence) {
+                Err(why) if why.contains("has not answered") => {}
+                started => return started.unwrap().unwrap(),
+            }
+        }
+    }
+
+    #[test]
+    fn a_worker_that_is_silent_or_never_finishes_is_given_up_and_holds_up_no_end() {
+        let never_starts = start_within(Command::new("sleep").arg("3600"), SHORT);
+        assert!(never_starts.is_err_and(|why| why.contains("has not answered")));
+        for (then, silence, within) in [
+            ("exec sleep 3600", SHORT, HOUR),
+            ("while echo; do sleep 0.01; done", HOUR, SHORT),
+        ] {
+            let worker = start_worker(SHOWS_LIFE, then, silence);
+            assert!(
+                worker
+                    .receive(within)
+                    .unwrap_err()
+                    .contains("has not answered")
+            );
+            assert_eq!(worker.receive(HOUR), Err(LOST.into()));
+        }
+    }
+
+    #[test]
+    fn an_older_worker_may_be_silent_during_its_task() {
+        let worker = start_worker("", "sleep 1; echo \"$done\"", SHORT);
+        assert_eq!(worker.receive(HOUR), Ok(Answer::Done));
     }
 }

@@ -8,6 +8,7 @@ use two_node_ha_host::wait;
 use two_node_ha_pacemaker::{Change, Drift, query};
 
 use super::cluster::{COMMAND, away, compared, load};
+use crate::waiting::waiting_for;
 
 /// How long a replaced resource may take to stop. The resource's own stop time-outs expire earlier, and cause fencing.
 const STOP: Duration = Duration::from_secs(10 * 60);
@@ -102,6 +103,7 @@ impl Bans {
 fn stopped(runner: &dyn Runner, resources: &[String]) -> Result<(), String> {
     let is = |name: &str| resources.iter().any(|resource| resource == name);
     let mut last = String::new();
+    let _waiting = waiting_for(format!("Pacemaker to stop {}", resources.join(", ")));
     let stopped = wait::until(wait::deadline(STOP), BETWEEN, || {
         let status = query::status(runner).map_err(|error| describe_error(&error))?;
         let mut active = status.resources.iter().filter(|r| r.active);

@@ -19,7 +19,10 @@ use two_node_ha_protocol::storage::Order;
 
 use super::outside::Outside;
 use crate::failure::Failure;
+use crate::waiting::waiting_for;
 
+/// Above the agent's own limit for an order, so that its reason arrives.
+const TIMEOUT: Duration = Duration::from_secs(120);
 /// Delay between attempts to connect to an unreachable agent.
 const RECONNECT: Duration = Duration::from_secs(1);
 
@@ -27,16 +30,16 @@ const RECONNECT: Duration = Duration::from_secs(1);
 #[derive(Debug, Clone, Copy)]
 pub struct Agent<'a> {
     paths: &'a Paths,
-    within: Option<Duration>,
+    within: Duration,
     outside: Option<&'a dyn Outside>,
 }
 
 impl<'a> Agent<'a> {
-    /// Creates a client without a timeout.
+    /// Creates a client that waits for each answer for [`TIMEOUT`].
     pub fn new(paths: &'a Paths) -> Self {
         Self {
             paths,
-            within: None,
+            within: TIMEOUT,
             outside: None,
         }
     }
@@ -50,10 +53,7 @@ impl<'a> Agent<'a> {
 
     /// Sets a timeout for each answer.
     pub fn within(self, within: Duration) -> Self {
-        Self {
-            within: Some(within),
-            ..self
-        }
+        Self { within, ..self }
     }
 
     pub fn status(&self) -> Result<Status, Failure> {
@@ -72,7 +72,7 @@ impl<'a> Agent<'a> {
         Ok(Statuses(Connection::open_within(
             self.paths,
             &request,
-            self.within,
+            (!watch).then_some(self.within),
         )?))
     }
 
@@ -156,9 +156,10 @@ impl<'a> Agent<'a> {
     }
 
     fn ask(&self, request: &Request) -> Result<Response, Failure> {
+        let _waiting = waiting_for("this node's agent");
         self.outside
             .unwrap_or(&System::new())
-            .ask_agent(self.paths, request, self.within)
+            .ask_agent(self.paths, request, Some(self.within))
     }
 }
 

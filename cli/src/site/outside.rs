@@ -19,6 +19,7 @@ use two_node_ha_node::Paths;
 use two_node_ha_protocol::control::{Request, Response};
 
 use crate::failure::Failure;
+use crate::waiting::waiting_for;
 
 /// Programs, both agents, Kubernetes and the network.
 pub trait Outside: Runner + Send + Sync {
@@ -93,6 +94,7 @@ impl Deref for SharedOutside {
 
 impl Runner for SharedOutside {
     fn run(&self, call: &Call) -> Result<Output, Error> {
+        let _waiting = waiting_for(format!("`{call}`"));
         self.0.run(call)
     }
 

@@ -12,6 +12,8 @@ use two_node_ha_planner::split_brain::plan::Step;
 use two_node_ha_protocol::control::Status;
 use two_node_ha_protocol::peer::{Refusal, Request, Response, VERSION};
 
+use crate::waiting::waiting_for;
+
 /// Why a call to the peer's agent failed.
 #[derive(Debug, thiserror::Error)]
 pub enum NoAnswer {
@@ -95,6 +97,7 @@ impl PeerAgent {
     }
 
     fn ask(&self, request: &Request, within: Duration) -> Result<Response, NoAnswer> {
+        let _waiting = waiting_for(format!("the agent on {}", self.name));
         match self.client.ask(request, within)? {
             Response::Refused { reason } => Err(NoAnswer::Refused {
                 kind: Refusal::read(&reason),

@@ -225,7 +225,7 @@ impl<'a> Nodes<'a> {
         arrived: impl Fn(&Replication) -> bool,
         say: &mut dyn FnMut(&str),
     ) -> Result<(), String> {
-        let mut first = None;
+        let (mut first, mut stall) = (None, wait::Stall::default());
         let mut last = String::new();
         let mut printed = Printed::default();
         let over = wait::until(within.and_then(wait::deadline), self.pause, || {
@@ -241,6 +241,7 @@ impl<'a> Nodes<'a> {
             if arrived(&Replication { connected, equal }) {
                 return Ok(Some(()));
             }
+            stall.check(done.map_or(0, f32::to_bits).into(), Instant::now())?;
             last = summary;
             let words = match done {
                 Some(done) if !equal => {

@@ -154,6 +154,33 @@ pub enum Task {
 }
 
 impl Task {
+    /// Its name, without what it carries, which may be secret.
+    pub fn describe(&self) -> String {
+        match self {
+            Self::ForStorage(task) => format!("{} for the storage", task.describe()),
+            Self::Run { words, .. } => format!("`{}`", words.join(" ")),
+            Self::Command(words) => format!("`two-node-ha {}`", words.join(" ")),
+            task => format!("the task {task:?}")
+                .split(['(', '{'])
+                .next()
+                .unwrap_or_default()
+                .trim()
+                .into(),
+        }
+    }
+
+    /// How long its answer is waited for. Each program in it has a shorter limit, but a read of a sick disk has none.
+    pub fn timeout(&self) -> Duration {
+        const HOUR: Duration = Duration::from_secs(3600);
+        match self {
+            Self::ForStorage(task) => task.timeout(),
+            Self::Run { within, .. } => within.saturating_add(Duration::from_secs(60)),
+            // These may read or write a whole disk.
+            Self::Look | Self::Backing { .. } | Self::Grow { .. } | Self::Command(_) => 24 * HOUR,
+            _ => HOUR,
+        }
+    }
+
     /// Whether the task goes on when its command has ended. The snap cannot go on with half a join or removal, and
     /// without its mark nothing would show that the control plane is off.
     pub fn runs_to_its_end(&self) -> bool {
@@ -205,4 +232,20 @@ pub enum Answer {
         /// The state in words.
         summary: String,
     },
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_task_is_named_without_its_secret() {
+        let join = Task::Join {
+            token: "hunter2".into(),
+            options: String::new(),
+        };
+        assert_eq!(join.describe(), "the task Join");
+        let secret = Task::ForStorage(Task::Secret(Some("hunter2".into())).into());
+        assert_eq!(secret.describe(), "the task Secret for the storage");
+    }
 }

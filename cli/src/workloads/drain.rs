@@ -9,6 +9,7 @@ use two_node_ha_kube::{Api, ApiError, pod};
 use two_node_ha_planner::workloads::{Controller, Pod, unmark};
 
 use crate::site::Site;
+use crate::waiting::waiting_for;
 
 const PAUSE: Duration = Duration::from_secs(1);
 /// How long the API may be away, as it is during a move of the voter.
@@ -100,6 +101,7 @@ fn change<T: Default>(
 }
 
 pub(super) fn retried<T>(request: impl Fn() -> Result<T, ApiError>) -> Result<T, ApiError> {
+    let _waiting = waiting_for("Kubernetes' API");
     let answer = wait::until(wait::deadline(API_TIMEOUT), PAUSE, || match request() {
         Err(error) if matches!(error.status, None | Some(409 | 429 | 500..)) => Ok(None),
         answer => answer.map(Some),

@@ -8,6 +8,7 @@ use two_node_ha_kube::Api;
 use two_node_ha_kube::node::{self, Labelling, NodeObject};
 
 use super::drain::retried;
+use crate::waiting::waiting_for;
 
 /// `None` if Kubernetes has no such Node.
 pub fn read(api: &dyn Api, node: &Node) -> Result<Option<Labelling>, String> {
@@ -28,6 +29,7 @@ pub fn restore(
             .transpose()
     };
     let mut why = String::new();
+    let _waiting = waiting_for("the kubelet to register its Node");
     let done = wait::until(wait::deadline(within), Duration::from_secs(1), || {
         let labelled = label();
         why = labelled.as_ref().map_or_else(ToString::to_string, |_| {

@@ -74,7 +74,7 @@ impl Channel for Worker {
         Ok(())
     }
 
-    fn receive(&self) -> Result<Answer, String> {
+    fn receive(&self, _: Duration) -> Result<Answer, String> {
         self.answers.borrow_mut().pop_front().unwrap()
     }
 }

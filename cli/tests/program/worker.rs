@@ -97,3 +97,39 @@ fn a_locked_node_takes_only_the_commands_of_its_worker() {
     let said = String::from_utf8(worker.0.wait_with_output().unwrap().stderr).unwrap();
     assert!(said.contains("gamma is neither"), "{said}");
 }
+
+#[test]
+fn a_worker_shows_that_it_is_alive() {
+    let root = node();
+    let mut child = program(root.path(), "init-node --worker").spawn().unwrap();
+    let mut lines = BufReader::new(child.stdout.take().unwrap())
+        .lines()
+        .map(Result::unwrap);
+    assert_eq!(lines.next().unwrap(), "two-node-ha-alive");
+    lines
+        .find(|line| line.starts_with("two-node-ha-answer"))
+        .unwrap();
+    assert_eq!(lines.next().unwrap(), "");
+    drop(child.stdin.take());
+    child.wait().unwrap();
+}
+
+#[test]
+fn a_command_says_after_ten_seconds_what_it_waits_for() {
+    let root = node();
+    let run = root.path().join("run/two-node-ha");
+    fs::create_dir_all(&run).unwrap();
+    let _silent = std::os::unix::net::UnixListener::bind(run.join("agent.sock")).unwrap();
+    let mut child = program(root.path(), "plan").spawn().unwrap();
+    let said = BufReader::new(child.stderr.take().unwrap())
+        .lines()
+        .next()
+        .unwrap()
+        .unwrap();
+    child.kill().unwrap();
+    child.wait().unwrap();
+    assert!(
+        said.starts_with("waiting for this node's agent ("),
+        "{said}"
+    );
+}

@@ -7,6 +7,8 @@ use std::time::Duration;
 use two_node_ha_node::Paths;
 use two_node_ha_protocol::control::{Request, Response};
 
+use crate::wait;
+
 /// Why there is no connection.
 #[derive(Debug)]
 pub enum Error {
@@ -18,6 +20,8 @@ pub enum Error {
 #[derive(Debug)]
 pub struct Connection {
     lines: BufReader<UnixStream>,
+    /// How long each answer may take.
+    within: Option<Duration>,
 }
 
 impl Connection {
@@ -27,11 +31,10 @@ impl Connection {
         request: &Request,
         within: Option<Duration>,
     ) -> Result<Self, Error> {
-        let connection = Self::open(paths, request)?;
-        if let Some(within) = within {
-            connection.wait_at_most(within).map_err(Error::Failed)?;
-        }
-        Ok(connection)
+        Ok(Self {
+            within,
+            ..Self::open(paths, request)?
+        })
     }
 
     /// Connects and sends the request.
@@ -49,16 +52,12 @@ impl Connection {
         })?;
         let mut connection = Self {
             lines: BufReader::new(stream),
+            within: None,
         };
         connection.send(request).map_err(Error::Failed)?;
         Ok(connection)
     }
 
-    /// Limits the time that each answer may take from here on.
-    pub fn wait_at_most(&self, within: Duration) -> Result<(), String> {
-        let set = self.lines.get_ref().set_read_timeout(Some(within));
-        set.map_err(|error| error.to_string())
-    }
 
     /// Sends a further request.
     pub fn send(&mut self, request: &Request) -> Result<(), String> {
@@ -73,22 +72,31 @@ impl Connection {
     /// The next answer; `None` when the agent has closed the connection.
     #[allow(clippy::should_implement_trait, reason = "it can fail")]
     pub fn next(&mut self) -> Result<Option<Response>, String> {
-        let mut line = String::new();
-        let read = self
-            .lines
-            .read_line(&mut line)
-            .map_err(|error| match error.kind() {
-                // A read timeout arrives as EAGAIN, whose text ("Resource temporarily unavailable") would mislead.
-                ErrorKind::WouldBlock => {
+        let (mut line, deadline) = (Vec::new(), self.within.and_then(wait::deadline));
+        // Not by `read_line`: the socket's time-out would begin anew with each signal, and with each part of the line.
+        while !line.ends_with(b"\n") {
+            let left = deadline.map(|_| wait::left(deadline));
+            if left.is_some_and(|left| left.is_zero()) {
+                return Err(
                     "the agent is running but does not answer; see `journalctl -u two-node-ha-k8s`"
-                        .into()
-                }
-                _ => format!("the agent's answer: {error}"),
-            })?;
-        if read == 0 {
-            return Ok(None);
+                        .into(),
+                );
+            }
+            let read = self
+                .lines
+                .get_ref()
+                .set_read_timeout(left)
+                .and_then(|()| self.lines.fill_buf()?.read_until(b'\n', &mut line));
+            match read {
+                Ok(0) if line.is_empty() => return Ok(None),
+                Ok(0) => break,
+                Ok(count) => self.lines.consume(count),
+                Err(error)
+                    if matches!(error.kind(), ErrorKind::Interrupted | ErrorKind::WouldBlock) => {}
+                Err(error) => return Err(format!("the agent's answer: {error}")),
+            }
         }
-        Response::read(&line).map(Some)
+        Response::read(&String::from_utf8_lossy(&line)).map(Some)
     }
 
     /// A second handle on the connection, on which another thread can send.
@@ -108,5 +116,32 @@ impl Connection {
             Some(Response::Refused { reason }) => Err(reason),
             Some(response) => Ok(response),
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// A signal ends a read as a part of a line does, and the next read begins.
+    #[test]
+    fn an_answer_that_never_ends_is_given_up_however_often_the_read_begins_anew() {
+        let (here, mut agent) = UnixStream::pair().unwrap();
+        let mut connection = Connection {
+            lines: BufReader::new(here),
+            within: Some(Duration::from_millis(300)),
+        };
+        agent.write_all(b"{\"response\":\"taken\"}\n").unwrap();
+        assert_eq!(connection.next(), Ok(Some(Response::Taken)));
+        std::thread::spawn(move || {
+            for _ in 0..6000 {
+                std::thread::sleep(Duration::from_millis(10));
+                if agent.write_all(b" ").is_err() {
+                    return;
+                }
+            }
+            agent.write_all(b"\n").unwrap();
+        });
+        assert!(connection.next().unwrap_err().contains("does not answer"));
     }
 }

@@ -70,6 +70,23 @@ pub fn until_woken<T, E>(
     }
 }
 
+/// The limit for work that takes as long as its disk is large, such as a resync.
+#[derive(Debug, Default)]
+pub struct Stall(Option<(u64, Instant)>);
+
+impl Stall {
+    const LIMIT: Duration = Duration::from_secs(3600);
+
+    /// Fails once the measure of DRBD's progress has stayed the same for too long.
+    pub fn check(&mut self, progress: u64, now: Instant) -> Result<(), String> {
+        self.0.take_if(|(last, _)| *last != progress);
+        if now - self.0.get_or_insert((progress, now)).1 < Self::LIMIT {
+            return Ok(());
+        }
+        Err("DRBD has made no progress for an hour, and is not waited for any longer: see `drbdadm status` on both nodes".into())
+    }
+}
+
 /// The text that a polling loop printed last, kept to avoid repeating it.
 #[derive(Debug, Default)]
 pub struct Printed(String);
@@ -123,5 +140,16 @@ mod tests {
         let mut printed = Printed::default();
         let new = ["a", "a", "b", "a"].map(|text| printed.is_new(text));
         assert_eq!(new, [true, false, true, true]);
+    }
+
+    #[test]
+    fn only_an_hour_without_progress_ends_a_long_wait() {
+        let (mut stall, began) = (Stall::default(), Instant::now());
+        let goes_on = [(1, 0), (1, 59), (2, 100), (2, 159), (2, 160)].map(|(progress, minutes)| {
+            stall
+                .check(progress, began + Duration::from_secs(60 * minutes))
+                .is_ok()
+        });
+        assert_eq!(goes_on, [true, true, true, true, false]);
     }
 }

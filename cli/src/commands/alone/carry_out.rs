@@ -8,6 +8,7 @@ use two_node_ha_host::wait;
 use two_node_ha_pacemaker::{FencingConstraint, fence, query};
 
 use crate::health::copy::{Freshness, attached, worth};
+use crate::waiting::waiting_for;
 
 const COMMAND: Duration = Duration::from_secs(60);
 /// Timeout for Pacemaker to schedule DRBD's start and attach the disk on a busy node.
@@ -44,6 +45,7 @@ pub fn drbd_is_up(
 ) -> Result<(), String> {
     let name = &config.volume.resource;
     let deadline = wait::deadline(START.min(wait::left(deadline)));
+    let _waiting = waiting_for(format!("Pacemaker to start {name}"));
     let mut is_up = false;
     wait::until(deadline, BETWEEN, || {
         let copy = attached(runner, name)?.as_ref().map(worth);
@@ -155,6 +157,7 @@ pub fn wait_for_promotion(
     resource: &str,
     deadline: Option<Instant>,
 ) -> Result<bool, String> {
+    let _waiting = waiting_for(format!("Pacemaker to promote {resource}"));
     let promoted = wait::until(deadline, BETWEEN, || {
         let current = attached(runner, resource)?.filter(|one| one.is_uptodate());
         Ok::<_, String>(current.map_or(Some(false), |one| one.is_primary().then_some(true)))
@@ -164,6 +167,7 @@ pub fn wait_for_promotion(
 
 /// Retries a failing command: Pacemaker's monitor may briefly hold DRBD's lock, or udev may have the device open.
 fn patiently(runner: &dyn Runner, call: &Call) -> Result<(), String> {
+    let _waiting = waiting_for(format!("`{call}` to succeed"));
     let mut why = String::new();
     let done = wait::until(wait::deadline(COMMAND), BETWEEN, || {
         let done = succeed(runner, call).map_err(|failed| why = failed);

@@ -10,6 +10,7 @@ use two_node_ha_planner::workloads::View;
 use super::{carry_out, life};
 use crate::failure::Failure;
 use crate::site::Site;
+use crate::waiting::waiting_for;
 
 /// What follows from the confirmation, for the person who is asked for it.
 pub fn consequence(site: &Site) -> Option<String> {
@@ -39,6 +40,7 @@ pub fn only(site: &Site, yes: bool, within: Duration) -> Result<(), Failure> {
     life::confirm_off(site, yes)?;
     carry_out::confirm(&site.runner, peer)?;
     site.agent().check_workloads()?;
+    let _waiting = waiting_for(format!("the agent to mark {peer} out of service"));
     let marked = wait::until(wait::deadline(within), Duration::from_millis(500), || {
         let status = site.agent().status()?;
         Ok::<_, Failure>(status.workloads.filter(|pods| pods.out_of_service))

@@ -16,11 +16,13 @@ use crate::commands::pair::{self, Options};
 use crate::health::picture_of;
 use crate::pair::ThisNode;
 use crate::tasks::{Answer, Growth, Measured, Nodes, Replica, Task};
+use crate::waiting::waiting_for;
 
 /// What the backing file leaves free on its file system. A node with a full disk cannot take over.
 pub(super) const RESERVE: u64 = 256 << 20;
 /// How long the nodes may disagree about the volume without a resync.
 const AGREE: Duration = Duration::from_secs(120);
+const RESYNC: Duration = Duration::from_secs(24 * 3600);
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Step {
@@ -236,11 +238,14 @@ fn take(nodes: &Nodes<'_>, volume: &Volume, step: Step) -> Result<(), String> {
     }
 }
 
-/// A resync has all the time that it needs.
 fn wait_until_equal(nodes: &Nodes<'_>, volume: &Volume) -> Result<[Measured; 2], String> {
+    let _waiting = waiting_for(format!(
+        "DRBD to make both copies of {} equal",
+        volume.kind()
+    ));
     let mut since = Instant::now();
     let mut was_equal = false;
-    let equal = wait::until(None, nodes.pause, || {
+    let equal = wait::until(wait::deadline(RESYNC), nodes.pause, || {
         let seen = measure(nodes, volume)?;
         let is_equal = seen.iter().all(|node| node.replica == Replica::Equal)
             && seen[0].sizes.drbd == seen[1].sizes.drbd;
@@ -254,7 +259,7 @@ fn wait_until_equal(nodes: &Nodes<'_>, volume: &Volume) -> Result<[Measured; 2],
         // Twice, because DRBD shows the new size a moment before it begins the resync.
         Ok((std::mem::replace(&mut was_equal, is_equal) && is_equal).then_some(seen))
     })?;
-    equal.ok_or_else(|| "the wait for DRBD was interrupted".into())
+    equal.ok_or_else(|| "DRBD has not finished its resync: see `drbdadm status`".into())
 }
 
 fn task(volume: &Volume, growth: Growth) -> Task {

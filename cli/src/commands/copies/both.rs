@@ -4,7 +4,7 @@
 //! that a reboot discards it: Pacemaker starts DRBD at boot, after which all steps must be repeated.
 
 use std::path::Path;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use two_node_ha_config::VolumeKind;
 use two_node_ha_drbd::{ConnectionState, Resource, query};
@@ -279,7 +279,7 @@ impl Work<'_> {
 
     fn synchronise(&self) -> Result<(), Failure> {
         let mut bar = Bar::new("synchronising");
-        let mut all = None;
+        let (mut all, mut stall) = (None, wait::Stall::default());
         wait::until(None, Duration::from_secs(1), || {
             let now = self.state()?.ok_or("DRBD is down again on this node")?;
             if now.all_uptodate() && !now.resyncing() {
@@ -292,6 +292,7 @@ impl Work<'_> {
                 )));
             }
             let left = now.out_of_sync_kib().unwrap_or(0) << 10;
+            stall.check(left, Instant::now())?;
             let all = *all.get_or_insert(left);
             two_node_ha_copies::Progress::step(&mut bar, all.saturating_sub(left), all);
             Ok(None)

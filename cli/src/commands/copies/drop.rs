@@ -8,6 +8,7 @@ use super::{copies, loops};
 use crate::failure::Failure;
 use crate::health::picture_of;
 use crate::site::VolumeSite;
+use crate::waiting::waiting_for;
 
 /// Drops one copy, or all copies including the incomplete ones left by a crash.
 pub fn run(site: &VolumeSite, name: Option<&str>, yes: bool) -> Result<String, Failure> {
@@ -58,6 +59,7 @@ pub fn run(site: &VolumeSite, name: Option<&str>, yes: bool) -> Result<String, F
         }
         .into());
     }
+    let _waiting = waiting_for("the copies to be dropped");
     let mut text = String::new();
     for name in &names {
         copies.drop_copy(name).map_err(Failure::of)?;

@@ -5,6 +5,8 @@ use std::time::{Duration, Instant};
 
 use two_node_ha_copies::Progress;
 
+use crate::waiting::{Waiting, waiting_for};
+
 const FIRST: Duration = Duration::from_secs(1);
 const EACH: Duration = Duration::from_millis(200);
 
@@ -13,7 +15,8 @@ pub struct Bar {
     doing: &'static str,
     next: Instant,
     terminal: bool,
-    shown: bool,
+    /// Until the line is shown, which may be never.
+    waiting: Option<Waiting>,
 }
 
 impl Bar {
@@ -22,7 +25,7 @@ impl Bar {
             doing,
             next: Instant::now() + FIRST,
             terminal: stderr().is_terminal(),
-            shown: false,
+            waiting: Some(waiting_for(format!("the end of {doing}"))),
         }
     }
 }
@@ -34,7 +37,7 @@ impl Progress for Bar {
             return;
         }
         self.next = now + EACH;
-        self.shown = true;
+        self.waiting = None;
         let percent = done.saturating_mul(100).checked_div(total).unwrap_or(100);
         let (done, total) = (done >> 20, total >> 20);
         let _ = write!(
@@ -48,7 +51,7 @@ impl Progress for Bar {
 
 impl Drop for Bar {
     fn drop(&mut self) {
-        if self.shown {
+        if self.waiting.is_none() {
             let _ = write!(stderr(), "\r\x1b[K");
         }
     }

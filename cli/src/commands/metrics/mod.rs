@@ -134,9 +134,6 @@ mod tests {
         fs::create_dir_all(root.path().join("proc/self")).unwrap();
         fs::write(root.path().join("proc/self/mountinfo"), "").unwrap();
 
-        // The end of another test's child can interrupt the read, whose time-out then begins again.
-        let children = nix::sys::signal::SigSet::from(nix::sys::signal::SIGCHLD);
-        children.thread_block().unwrap();
         let site = Site::new(paths, world::config()).unwrap();
         // A busy machine only adds to the time, so one attempt within the limit shows it.
         let in_time = (0..10).find_map(|_| {

@@ -29,6 +29,7 @@ use crate::pair::ThisNode;
 use crate::setup::offline_volume::OfflineVolume;
 use crate::setup::{dated, file};
 use crate::site::Site;
+use crate::waiting::waiting_for;
 use crate::witness;
 use part::Part;
 use services::Services;
@@ -118,6 +119,7 @@ pub(super) fn go(args: &Args, this: &ThisNode) -> Result<(), Failure> {
     services
         .start()
         .map_err(|why| format!("{why}. {START} try once more"))?;
+    let _waiting = waiting_for("the datastore to answer");
     // After a first start that has failed, the datastore may need the other node to be taken out, too.
     let may_wait = part == Part::Unmoved;
     if let Err(why) = wait::until_ok(if may_wait { COMMAND } else { LOAD }, || {
@@ -156,6 +158,7 @@ fn describe(site: &Site, part: Part, joins: bool) {
 /// Puts the databases in their own places. The peer may have died or come back while this node was stopped.
 fn settle(site: &Site, part: Part, joins: bool) -> Result<(), String> {
     let Site { paths, config, .. } = site;
+    let _waiting = waiting_for("both nodes to settle");
     if part == Part::Voter {
         take_off_the_volume(site)?;
         return wait::until_ok(COMMAND, || {
