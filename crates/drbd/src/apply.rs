@@ -38,7 +38,6 @@ pub fn parse_events2(text: &str) -> Result<State, ParseError> {
         state.apply(&event);
     }
     Err(ParseError {
-        command: "events2",
         line: count,
         problem: "the closing `exists -` is missing",
         text: shorten(text.lines().last().unwrap_or_default()),
@@ -69,10 +68,7 @@ impl State {
                 None => Applied::MustReread,
             },
             Event::Skipped(_) => Applied::MustReread,
-            Event::Call { .. }
-            | Event::Response { .. }
-            | Event::InitialStateDone
-            | Event::Unrecognised(_) => Applied::Unchanged,
+            Event::InitialStateDone | Event::Unrecognised(_) => Applied::Unchanged,
         };
         self.stale |= applied == Applied::MustReread;
         applied

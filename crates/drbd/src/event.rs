@@ -1,17 +1,13 @@
 //! One line of `drbdsetup events2`, typed.
 
-use std::fmt;
-
 use thiserror::Error;
 
 use crate::{ConnectionState, DiskState, ReplicationState, Role, Suspension};
 
 /// A line of drbdsetup's output that cannot be parsed.
 #[derive(Debug, Clone, PartialEq, Eq, Error)]
-#[error("line {line} of the output of drbdsetup {command}: {problem} in `{text}`")]
+#[error("line {line} of the output of drbdsetup events2: {problem} in `{text}`")]
 pub struct ParseError {
-    /// `events2` or `status`.
-    pub command: &'static str,
     /// Line number, from 1; 1 if a single line was parsed.
     pub line: usize,
     /// The mistake in the line.
@@ -38,53 +34,12 @@ pub enum Event {
         /// The new name.
         to: String,
     },
-    /// `call helper`: the kernel has called a handler and waits for it.
-    Call {
-        /// The resource, and the peer or volume concerned.
-        key: Key,
-        /// The handler's name.
-        helper: String,
-    },
-    /// `response helper`: the handler has answered.
-    Response {
-        /// The resource, and the peer or volume concerned.
-        key: Key,
-        /// The handler's name.
-        helper: String,
-        /// How the handler ended.
-        status: HelperStatus,
-    },
     /// `exists -`: the initial state is complete.
     InitialStateDone,
     /// `- skipped N`: 8.4 lost events; the state must be read again.
     Skipped(u64),
-    /// An action or an object that this crate does not know.
+    /// An action or an object that changes no state, such as a handler's call, or that this crate does not know.
     Unrecognised(String),
-}
-
-/// How a handler ended. The kernel reports the result of `call_usermodehelper`: a wait status, or a negative error
-/// number, printed as an unsigned 32-bit integer.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum HelperStatus {
-    /// The handler exited with this code.
-    Exited(u8),
-    /// A signal ended the handler. DRBD treats that as exit code 0.
-    Signalled(u8),
-    /// The handler could not be run: an error number, such as 2 (`ENOENT`) for a missing program.
-    NotRun(i32),
-}
-
-impl HelperStatus {
-    fn of(status: u32) -> Self {
-        let number = status as i32;
-        if number < 0 {
-            return Self::NotRun(number.saturating_neg());
-        }
-        match (status & 0x7f, (status >> 8) & 0xff) {
-            (0, code) => Self::Exited(code as u8),
-            (signal, _) => Self::Signalled(signal as u8),
-        }
-    }
 }
 
 /// The object that an event is about.
@@ -174,7 +129,6 @@ impl Event {
     /// The line is not an event. Unknown actions, objects and fields are accepted: see [`Event::Unrecognised`].
     pub fn parse(line: &str) -> Result<Self, ParseError> {
         parse(line.trim()).map_err(|problem| ParseError {
-            command: "events2",
             line: 1,
             problem,
             text: shorten(line),
@@ -211,7 +165,7 @@ fn parse(line: &str) -> Result<Event, &'static str> {
     }
     if !matches!(
         action,
-        "exists" | "create" | "change" | "destroy" | "call" | "response" | "rename"
+        "exists" | "create" | "change" | "destroy" | "rename"
     ) {
         return Ok(Event::Unrecognised(line.to_owned()));
     }
@@ -225,24 +179,6 @@ fn parse(line: &str) -> Result<Event, &'static str> {
                 from: key.resource,
                 to,
             });
-        }
-        "helper" => {
-            let helper = fields.get("helper").ok_or("no handler")?.to_owned();
-            return match action {
-                "call" => Ok(Event::Call { key, helper }),
-                "response" => {
-                    let status = fields.get("status").ok_or("no status")?;
-                    let status: u32 = status
-                        .parse()
-                        .map_err(|_| "a status that is not a number")?;
-                    Ok(Event::Response {
-                        key,
-                        helper,
-                        status: HelperStatus::of(status),
-                    })
-                }
-                _ => Ok(Event::Unrecognised(line.to_owned())),
-            };
         }
         "resource" => Target::Resource(key),
         "device" => {
@@ -397,24 +333,4 @@ fn suspension(value: &str) -> Suspension {
         by.user = true;
     }
     by
-}
-
-impl fmt::Display for Target {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let (kind, key) = match self {
-            Self::Resource(key) => ("resource", key),
-            Self::Device(key) => ("device", key),
-            Self::Connection(key) => ("connection", key),
-            Self::PeerDevice(key) => ("peer-device", key),
-            Self::Path(key) => ("path", key),
-        };
-        write!(f, "{kind} {}", key.resource)?;
-        if let Some(name) = &key.conn_name {
-            write!(f, " {name}")?;
-        }
-        if let Some(volume) = key.volume {
-            write!(f, "/{volume}")?;
-        }
-        Ok(())
-    }
 }

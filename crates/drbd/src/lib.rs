@@ -23,7 +23,7 @@ mod string_enum;
 
 pub use apply::{Applied, parse_events2};
 pub use copy_tracker::{CopyEvent, CopySide, CopyTracker};
-pub use event::{Event, HelperStatus, Key, ParseError, Snapshot, Target};
+pub use event::{Event, Key, ParseError, Snapshot, Target};
 pub use generation::{Generation, Version};
 pub use handler::{Decision, Handler};
 pub use model::{Path, Peer, PeerVolume, Resource, State, Volume};

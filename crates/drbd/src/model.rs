@@ -124,14 +124,6 @@ impl State {
         self.resources.iter().find(|resource| resource.name == name)
     }
 
-    /// The resource that a minor belongs to.
-    #[must_use]
-    pub fn resource_of_minor(&self, minor: u32) -> Option<&Resource> {
-        self.resources
-            .iter()
-            .find(|r| r.volumes.iter().any(|v| v.minor == minor))
-    }
-
     /// Takes the progress of a resync and the amount out of sync from `/proc/drbd`, the only place where 8.4 reports
     /// them.
     pub fn merge_proc(&mut self, proc: &ProcDrbd) {
@@ -168,12 +160,6 @@ impl Resource {
     #[must_use]
     pub fn is_uptodate(&self) -> bool {
         !self.volumes.is_empty() && self.volumes.iter().all(|v| v.disk == DiskState::UpToDate)
-    }
-
-    /// Whether this node is primary on current data.
-    #[must_use]
-    pub fn is_primary_uptodate(&self) -> bool {
-        self.is_primary() && self.is_uptodate()
     }
 
     /// Whether a peer is connected.

@@ -148,7 +148,8 @@ fn a_split_brain_leaves_evidence_of_what_was_passed_of_drbd_and_of_the_epoch() {
     assert_eq!(last.peer.as_deref(), Some("beta"));
     assert_eq!(last.env["DRBD_PEER"], "beta");
     let drbd = last.drbd.as_ref().unwrap();
-    assert!(drbd.resource("r0").unwrap().is_primary_uptodate());
+    let r0 = drbd.resource("r0").unwrap();
+    assert!(r0.is_primary() && r0.is_uptodate());
     assert!(last.proc_drbd.as_ref().unwrap().contains("cs:StandAlone"));
     assert_eq!(
         last.journal.as_ref().unwrap(),

@@ -40,11 +40,7 @@ pub fn events2(bytes: &[u8]) {
                 assert_eq!(state, once, "{line:?} twice");
             }
             Event::Skipped(_) => assert!(state.stale),
-            Event::Rename { .. }
-            | Event::Call { .. }
-            | Event::Response { .. }
-            | Event::InitialStateDone
-            | Event::Unrecognised(_) => {}
+            Event::Rename { .. } | Event::InitialStateDone | Event::Unrecognised(_) => {}
         }
     }
     well_formed(&state);
@@ -90,16 +86,12 @@ pub fn well_formed(state: &State) {
     assert_eq!(serde_json::from_str(&json).ok().as_ref(), Some(state));
     for resource in &state.resources {
         consistent(resource);
-        for minor in resource.minors() {
-            assert!(state.resource_of_minor(minor).is_some());
-        }
         assert!(state.resource(&resource.name).is_some());
     }
 }
 
 fn consistent(resource: &Resource) {
     assert!(resource.suspended || !resource.suspended_by.any());
-    assert!(!resource.is_primary_uptodate() || (resource.is_primary() && resource.is_uptodate()));
     assert!(!resource.all_uptodate() || (resource.peer_connected() && resource.peer_uptodate()));
     assert!(!resource.is_resync_target() || resource.resyncing());
     assert!(resource.resync_done().is_none() || resource.resyncing());

@@ -6,8 +6,8 @@ use std::path::{Path, PathBuf};
 use two_node_ha_command::scripted::Scripted;
 use two_node_ha_command::{Call, Exit, Output, Runner};
 use two_node_ha_drbd::{
-    Applied, ConnectionState, DiskState, Event, Generation, HelperStatus, ReplicationState,
-    Resource, Role, State, Version, parse_events2, parse_proc_drbd, query,
+    Applied, ConnectionState, DiskState, Event, Generation, ReplicationState, Resource, Role,
+    State, Version, parse_events2, parse_proc_drbd, query,
 };
 
 const SITUATIONS: [&str; 14] = [
@@ -54,8 +54,7 @@ fn no_resource_is_an_empty_state_and_no_error() {
     let one = state("one-down");
     assert!(one.resource("a").is_none());
     assert!(one.resource("b").is_some());
-    assert_eq!(one.resource_of_minor(1).unwrap().name, "b");
-    assert!(one.resource_of_minor(0).is_none());
+    assert_eq!(one.resource("b").unwrap().volumes[0].minor, 1);
 }
 
 #[test]
@@ -85,7 +84,7 @@ fn before_the_first_sync_nobody_is_up_to_date() {
 #[test]
 fn a_resync_is_seen_from_both_ends_with_its_progress() {
     let (a, b) = ends("resync");
-    assert!(a.is_primary_uptodate());
+    assert!(a.is_primary() && a.is_uptodate());
     assert!(a.resyncing() && !a.is_resync_target());
     assert_eq!(
         a.peers[0].volumes[0].replication,
@@ -122,7 +121,7 @@ fn a_paused_resync_is_still_one_and_says_who_paused_it() {
 fn a_healthy_pair_is_up_to_date_on_both_sides() {
     for situation in ["healthy", "resynced"] {
         let (a, b) = ends(situation);
-        assert!(a.is_primary_uptodate() && a.all_uptodate());
+        assert!(a.is_primary() && a.is_uptodate() && a.all_uptodate());
         assert!(!b.is_primary() && b.peer_primary() && b.all_uptodate());
         assert_eq!(a.out_of_sync_kib(), Some(0));
         assert!(!a.suspended && !a.resyncing());
@@ -133,7 +132,7 @@ fn a_healthy_pair_is_up_to_date_on_both_sides() {
 #[test]
 fn a_primary_that_lost_its_peer_is_suspended_until_it_is_fenced() {
     let (a, b) = ends("peer-lost");
-    assert!(a.is_primary_uptodate());
+    assert!(a.is_primary() && a.is_uptodate());
     assert!(a.suspended && a.suspended_by.fencing && !a.suspended_by.user);
     assert_eq!(a.peers[0].connection, ConnectionState::Connecting);
     assert_eq!(a.peers[0].role, Role::Unknown);
@@ -150,7 +149,7 @@ fn after_a_split_brain_both_are_primary_and_stand_alone() {
     for situation in ["apart", "split-brain"] {
         let (a, b) = ends(situation);
         for end in [a, b] {
-            assert!(end.is_primary_uptodate());
+            assert!(end.is_primary() && end.is_uptodate());
             assert_eq!(end.peers[0].connection, ConnectionState::StandAlone);
             assert_eq!(end.out_of_sync_kib(), Some(80));
         }
@@ -189,7 +188,11 @@ fn the_live_stream_leads_to_every_state_that_was_read_at_the_time() {
             continue;
         }
         let event = Event::parse(line).unwrap();
-        assert!(!matches!(event, Event::Unrecognised(_)), "{line}");
+        assert_eq!(
+            matches!(event, Event::Unrecognised(_)),
+            line.contains(" helper "),
+            "{line}"
+        );
         assert_ne!(live.apply(&event), Applied::MustReread, "{line}");
     }
     assert_eq!(seen, SITUATIONS);
@@ -197,48 +200,19 @@ fn the_live_stream_leads_to_every_state_that_was_read_at_the_time() {
 }
 
 #[test]
-fn the_kernels_calls_of_handlers_are_events() {
-    let events: Vec<_> = fixture("live")
+fn the_kernels_calls_of_handlers_change_no_state() {
+    let live = fixture("live");
+    let calls: Vec<_> = live
         .lines()
         .filter(|line| line.contains(" helper "))
-        .map(|line| Event::parse(line).unwrap())
         .collect();
-    let answer = |helper: &str| {
-        events.iter().find_map(|event| match event {
-            Event::Response {
-                key,
-                helper: name,
-                status,
-            } if name == helper => Some((key.resource.clone(), key.minor, *status)),
-            _ => None,
-        })
-    };
-    // fence-peer had answered 1: the kernel reports a wait status.
-    assert_eq!(
-        answer("fence-peer").unwrap(),
-        ("a".into(), None, HelperStatus::Exited(1))
-    );
-    assert_eq!(
-        answer("before-resync-target").unwrap(),
-        ("b".into(), Some(1), HelperStatus::Exited(0))
-    );
-    let calls = events
-        .iter()
-        .filter(|event| matches!(event, Event::Call { .. }))
-        .count();
-    assert_eq!(calls * 2, events.len());
-    // Recorded with a usermode_helper that was missing; and the form of a signal.
-    for (status, expected) in [
-        ("4294967294", HelperStatus::NotRun(2)),
-        ("9", HelperStatus::Signalled(9)),
-        ("1280", HelperStatus::Exited(5)),
-    ] {
-        let line = format!("response helper name:a helper:fence-peer status:{status}");
-        let event = Event::parse(&line).unwrap();
-        assert!(
-            matches!(event, Event::Response { status, .. } if status == expected),
-            "{line}"
-        );
+    assert!(!calls.is_empty());
+    // The last was recorded with a usermode_helper that was missing.
+    let missing = "response helper name:a helper:fence-peer status:4294967294";
+    for line in calls.into_iter().chain([missing]) {
+        let mut healthy = state("healthy");
+        healthy.apply(&Event::parse(line).unwrap());
+        assert_eq!(healthy, state("healthy"), "{line}");
     }
 }
 

@@ -4,8 +4,8 @@
 
 use two_node_ha_command::scripted::Scripted;
 use two_node_ha_drbd::{
-    Applied, ConnectionState, DiskState, Event, Generation, HelperStatus, ReplicationState, Role,
-    State, parse_events2, query,
+    Applied, ConnectionState, DiskState, Event, Generation, ReplicationState, Role, State,
+    parse_events2, query,
 };
 
 const RESYNC: &str = include_str!("../fixtures/9/resync.events2");
@@ -24,7 +24,7 @@ fn a_resync_is_read_whole() {
     let [r0] = &state.resources[..] else {
         panic!("{state:?}")
     };
-    assert!(r0.is_primary_uptodate());
+    assert!(r0.is_primary() && r0.is_uptodate());
     assert_eq!(r0.may_promote, Some(false));
     assert_eq!(r0.promotion_score, Some(10101));
     let volume = r0.volume(0).unwrap();
@@ -100,14 +100,11 @@ fn the_life_of_a_resource_is_followed_as_the_real_drbdsetup_prints_it() {
         let mut seen = Vec::new();
         for line in text.lines() {
             let event = Event::parse(line).unwrap();
-            assert!(!matches!(event, Event::Unrecognised(_)), "{name}: {line}");
-            if let Event::Response { helper, status, .. } = &event {
-                // The test program's own number; the kernel reports a wait status.
-                assert_eq!(
-                    (helper.as_str(), *status),
-                    ("before-resync-target", HelperStatus::Signalled(1))
-                );
-            }
+            assert_eq!(
+                matches!(event, Event::Unrecognised(_)),
+                line.contains(" helper "),
+                "{name}: {line}"
+            );
             assert_ne!(state.apply(&event), Applied::MustReread, "{name}: {line}");
             let Some(r0) = state.resource("r0") else {
                 continue;
@@ -215,12 +212,6 @@ fn a_line_that_is_no_event_is_named() {
         (
             "exists peer-device name:r0 peer-node-id:1",
             "no volume number",
-        ),
-        ("call helper name:r0", "no handler"),
-        ("response helper name:r0 helper:x", "no status"),
-        (
-            "response helper name:r0 helper:x status:-1",
-            "a status that is not a number",
         ),
         ("rename resource name:r0", "no new name"),
     ] {

@@ -47,14 +47,9 @@ fn the_evidence_that_was_ever_written_is_read() {
         (evidence.handler, evidence.host.as_str()),
         (Handler::SplitBrain, "haone")
     );
-    assert!(
-        evidence
-            .drbd
-            .unwrap()
-            .resource("r0")
-            .unwrap()
-            .is_primary_uptodate()
-    );
+    let drbd = evidence.drbd.unwrap();
+    let r0 = drbd.resource("r0").unwrap();
+    assert!(r0.is_primary() && r0.is_uptodate());
     let journal = evidence.journal.unwrap().known().unwrap();
     assert_eq!(journal.highest_epoch, 7);
     assert_eq!(
