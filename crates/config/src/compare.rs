@@ -6,15 +6,16 @@
 //! password.
 
 use std::collections::BTreeMap;
-use std::fmt::{Debug, Display};
+use std::fmt::Debug;
+use std::net::IpAddr;
+use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
 use crate::parse::REMOUNT_RO_ON_ERROR;
-use crate::schema::{Backing, Config, Storage};
+use crate::schema::{Backing, Config};
 use crate::units::{format_duration, format_size};
-use crate::witness::Witness;
 
 /// A flat configuration: the path of each key and its value as text, defaults included. Nodes and fence devices are
 /// identified by their names: `node.haone.address`.
@@ -32,24 +33,6 @@ pub struct Difference {
     /// Whether the difference can lead to two voters or to a wrong device. While there is such a difference, no node
     /// becomes the voter, and no spare is started for the first time.
     pub matters: bool,
-}
-
-/// Flattens a configuration into key-value pairs for comparison. Omits only which of the two nodes is the local one.
-#[must_use]
-pub fn facts(config: &Config) -> Facts {
-    let mut facts = Collected(Facts::new());
-    nodes(&mut facts, config);
-    volume(&mut facts, config);
-    replication(&mut facts, config);
-    cluster(&mut facts, config);
-    fencing(&mut facts, config);
-    witness(&mut facts, config);
-    k8s(&mut facts, config);
-    agents(&mut facts, config);
-    application(&mut facts, config);
-    upkeep(&mut facts, config);
-    storage(&mut facts, config);
-    facts.0
 }
 
 /// The differences, in the order of the keys. A key that only one side has comes from another version of this program
@@ -85,305 +68,143 @@ fn matters(key: &str) -> bool {
     }
 }
 
-struct Collected(Facts);
+/// A value as the peer gets it.
+trait Fact {
+    fn to_text(&self) -> String;
+}
 
-impl Collected {
-    fn put(&mut self, key: impl Into<String>, value: impl Display) {
-        self.0.insert(key.into(), value.to_string());
-    }
-
-    fn time(&mut self, key: &str, value: Duration) {
-        self.put(key, format_duration(value));
-    }
-
-    fn list<T: Display>(&mut self, key: impl Into<String>, values: &[T]) {
-        let words: Vec<String> = values.iter().map(T::to_string).collect();
-        self.put(key, some_or_none(words.join(", ")));
-    }
-
-    /// Adds an enum variant in kebab-case, as the TOML file spells it.
-    fn choice(&mut self, key: &str, value: impl Debug) {
-        let mut words = String::new();
-        for c in format!("{value:?}").chars() {
-            if c.is_ascii_uppercase() && !words.is_empty() {
-                words.push('-');
+macro_rules! facts_by {
+    ($words:expr => $($kind:ty),+) => {
+        $(impl Fact for $kind {
+            fn to_text(&self) -> String {
+                $words(self)
             }
-            words.push(c.to_ascii_lowercase());
+        })+
+    };
+}
+
+facts_by!(ToString::to_string => &str, String, bool, u8, u16, u32, usize, IpAddr);
+facts_by!(|time: &Duration| format_duration(*time) => Duration);
+facts_by!(|path: &Path| path.display().to_string() => &Path, PathBuf);
+
+impl<T: Fact> Fact for Option<T> {
+    fn to_text(&self) -> String {
+        self.as_ref().map_or_else(|| "none".into(), T::to_text)
+    }
+}
+
+impl<T: Fact> Fact for Vec<T> {
+    fn to_text(&self) -> String {
+        let text = self.iter().map(T::to_text).collect::<Vec<_>>().join(", ");
+        Some(text).filter(|text| !text.is_empty()).to_text()
+    }
+}
+
+/// An enum's variant in kebab-case, as the TOML file spells it.
+fn spell(choice: impl Debug) -> String {
+    let mut words = String::new();
+    for c in format!("{choice:?}").chars() {
+        if c.is_ascii_uppercase() && !words.is_empty() {
+            words.push('-');
         }
-        self.put(key, words);
+        words.push(c.to_ascii_lowercase());
     }
+    words
 }
 
-fn some_or_none(text: String) -> String {
-    if text.is_empty() {
-        "none".to_owned()
-    } else {
-        text
-    }
-}
-
-fn optional<T>(value: Option<T>, words: impl FnOnce(T) -> String) -> String {
-    value.map_or_else(|| "none".to_owned(), words)
-}
-
-fn nodes(facts: &mut Collected, config: &Config) {
-    let mut names: Vec<&str> = config.nodes.iter().map(|n| n.name.as_str()).collect();
+fn sort<T: Ord>(names: impl Iterator<Item = T>) -> Vec<T> {
+    let mut names: Vec<T> = names.collect();
     names.sort_unstable();
-    facts.list("node", &names);
-    for node in &config.nodes {
-        let key = |name: &str| format!("node.{}.{name}", node.name);
-        facts.put(key("name"), &node.name);
-        facts.put(key("hostname"), &node.hostname);
-        facts.put(key("address"), node.address);
-        facts.put(key("drbd_address"), node.drbd_address);
-        facts.list(key("corosync_addresses"), &node.corosync_addresses);
-        facts.put(key("id"), node.id);
-    }
+    names
 }
 
-fn volume(facts: &mut Collected, config: &Config) {
-    let volume = &config.volume;
-    facts.put("volume.resource", &volume.resource);
-    facts.put("volume.device", volume.device.display());
-    let (file, device, symlink, size, direct_io) = match &volume.backing {
+/// Flattens a configuration into key-value pairs for comparison. Omits only which of the two nodes is the local one.
+#[must_use]
+pub fn facts(c: &Config) -> Facts {
+    let mut facts = Facts::new();
+    // Adds keys of a table: those that are fields of the same name, then the choices among them, then all others.
+    macro_rules! put {
+        ($table:expr, $of:expr; $($field:ident)* $(; $($choice:ident)* $(; $($key:ident = $value:expr),+)?)?) => {
+            $(facts.insert(format!("{}.{}", $table, stringify!($field)), $of.$field.to_text());)*
+            $($(facts.insert(format!("{}.{}", $table, stringify!($choice)), spell($of.$choice));)*
+            $($(facts.insert(format!("{}.{}", $table, stringify!($key)), $value.to_text());)+)?)?
+        };
+    }
+    facts.insert(
+        "node".into(),
+        sort(c.nodes.iter().map(|node| &*node.name)).to_text(),
+    );
+    for node in &c.nodes {
+        put!(format!("node.{}", node.name), node; name hostname address drbd_address corosync_addresses id);
+    }
+
+    let (file, device, symlink, direct_io) = match &c.volume.backing {
         Backing::File {
             path,
             symlink,
-            size,
             direct_io,
-        } => (
-            Some(path),
-            None,
-            Some(symlink),
-            Some(*size),
-            Some(*direct_io),
-        ),
-        Backing::Device(path) => (None, Some(path), None, None, None),
+            ..
+        } => (Some(&**path), None, Some(&**symlink), Some(*direct_io)),
+        Backing::Device(path) => (None, Some(&**path), None, None),
     };
-    for (key, path) in [
-        ("volume.backing_file", file),
-        ("volume.backing_device", device),
-        ("volume.loop_symlink", symlink),
-    ] {
-        facts.put(key, optional(path, |path| path.display().to_string()));
-    }
-    facts.put("volume.size", optional(size, format_size));
-    facts.put(
-        "volume.direct_io",
-        optional(direct_io, |yes| yes.to_string()),
-    );
-    facts.put("volume.mount_point", volume.mount_point.display());
-    facts.put("volume.fstype", &volume.fstype);
     // The default of release dae1d40 lacks `errors=remount-ro`. Ignore that option, so that the same file compares
     // equal across versions.
-    let options = volume.mount_options.iter();
-    let options: Vec<_> = options.filter(|o| *o != REMOUNT_RO_ON_ERROR).collect();
-    facts.list("volume.mount_options", &options);
-}
+    let mut options = c.volume.mount_options.clone();
+    options.retain(|option| option != REMOUNT_RO_ON_ERROR);
+    put!("volume", c.volume; resource device mount_point fstype;;
+        backing_file = file, backing_device = device, loop_symlink = symlink, direct_io = direct_io,
+        size = c.volume.backing.size().map(format_size), mount_options = options);
+    put!("drbd", c.drbd; port verify_alg cram_hmac_alg shared_secret_file;
+        after_sb_0pri after_sb_1pri after_sb_2pri verify;
+        resync_max_rate = c.drbd.resync_max_rate.map(format_size), resync_min_rate = format_size(c.drbd.resync_min_rate));
+    let storage = c.storage.as_ref();
+    let volume = storage.map(|storage| &storage.volume);
+    let backing = volume.map(|volume| &volume.backing);
+    put!("storage", c;;;
+        backing_file = backing.filter(|one| one.size().is_some()).map(Backing::path),
+        backing_device = backing.map(Backing::device), size = backing.and_then(Backing::size).map(format_size),
+        resource = volume.map(|v| &*v.resource), device = volume.map(|v| &*v.device),
+        mount_point = volume.map(|v| &*v.mount_point), port = storage.map(|s| s.port), class = storage.map(|s| &*s.class),
+        default_class = storage.map(|s| s.default_class), stop_timeout = storage.map(|s| s.stop_timeout),
+        reclaim = storage.map(|s| if s.deletes { "delete" } else { "retain" }));
 
-fn replication(facts: &mut Collected, config: &Config) {
-    let drbd = &config.drbd;
-    facts.put("drbd.port", drbd.port);
-    facts.choice("drbd.after_sb_0pri", drbd.after_sb_0pri);
-    facts.choice("drbd.after_sb_1pri", drbd.after_sb_1pri);
-    facts.choice("drbd.after_sb_2pri", drbd.after_sb_2pri);
-    facts.choice("drbd.verify", drbd.verify);
-    facts.put("drbd.verify_alg", &drbd.verify_alg);
-    facts.put("drbd.cram_hmac_alg", &drbd.cram_hmac_alg);
-    let secret = drbd.shared_secret_file.as_ref();
-    facts.put(
-        "drbd.shared_secret_file",
-        optional(secret, |path| path.display().to_string()),
-    );
-    facts.put(
-        "drbd.resync_max_rate",
-        optional(drbd.resync_max_rate, format_size),
-    );
-    facts.put("drbd.resync_min_rate", format_size(drbd.resync_min_rate));
-}
-
-fn cluster(facts: &mut Collected, config: &Config) {
-    facts.put("cluster.name", &config.cluster.name);
-    let corosync = &config.corosync;
-    facts.choice("corosync.transport", corosync.transport);
-    facts.put("corosync.port", corosync.port);
-    facts.put("corosync.crypto_cipher", &corosync.crypto_cipher);
-    facts.put("corosync.crypto_hash", &corosync.crypto_hash);
-    facts.time("corosync.token", corosync.token);
-    facts.time("corosync.consensus", corosync.consensus);
-    let p = &config.pacemaker;
-    facts.put("pacemaker.drbd_resource", &p.drbd_resource);
-    facts.put("pacemaker.drbd_clone", &p.drbd_clone);
-    facts.put("pacemaker.fs_resource", &p.fs_resource);
-    facts.put("pacemaker.failover_resource", &p.failover_resource);
-    facts.time("pacemaker.monitor_promoted", p.monitor_promoted);
-    facts.time("pacemaker.monitor_unpromoted", p.monitor_unpromoted);
-    facts.time("pacemaker.promote_timeout", p.promote_timeout);
-    facts.time("pacemaker.failover_start_timeout", p.failover_start_timeout);
-    facts.time("pacemaker.failover_stop_timeout", p.failover_stop_timeout);
-    facts.put("pacemaker.migration_threshold", p.migration_threshold);
-    facts.time("pacemaker.failure_timeout", p.failure_timeout);
-    facts.put("pacemaker.no_quorum_policy", &p.no_quorum_policy);
-}
-
-fn fencing(facts: &mut Collected, config: &Config) {
-    let fencing = &config.fencing;
-    facts.choice("fencing.mode", fencing.mode);
-    facts.put(
-        "fencing.promote_without_fencing",
-        fencing.promote_without_fencing,
-    );
-    facts.time("fencing.voter_head_start", fencing.voter_head_start);
-    let mut names: Vec<&str> = fencing.devices.iter().map(|d| d.name.as_str()).collect();
-    names.sort_unstable();
-    facts.list("fencing.device", &names);
-    for device in &fencing.devices {
-        let key = |name: &str| format!("fencing.device.{}.{name}", device.name);
-        facts.put(key("name"), &device.name);
-        facts.put(key("agent"), &device.agent);
-        facts.put(key("node"), &device.node);
-        let params: Vec<&str> = device.params.keys().map(String::as_str).collect();
-        facts.list(key("params"), &params);
-        facts.put(key("level"), device.level);
-        facts.put(key("delay"), format_duration(device.delay));
+    put!("cluster", c.cluster; name);
+    put!("corosync", c.corosync; port crypto_cipher crypto_hash token consensus; transport);
+    put!("pacemaker", c.pacemaker;
+        drbd_resource drbd_clone fs_resource failover_resource monitor_promoted monitor_unpromoted promote_timeout
+        failover_start_timeout failover_stop_timeout migration_threshold failure_timeout no_quorum_policy);
+    put!("fencing", c.fencing; promote_without_fencing voter_head_start; mode;
+        device = sort(c.fencing.devices.iter().map(|device| &*device.name)));
+    for device in &c.fencing.devices {
+        put!(format!("fencing.device.{}", device.name), device; name agent node level delay;;
+            params = Vec::from_iter(device.params.keys().cloned()));
     }
-}
+    let witness = c.witness.as_ref();
+    put!("witness", c;;; address = witness.map(|w| w.address), port = witness.map(|w| w.port),
+        timeout = witness.map(|w| w.timeout), watchdog = witness.and_then(|w| w.watchdog.as_deref()));
 
-fn witness(facts: &mut Collected, config: &Config) {
-    let mut put = |key, words: fn(&Witness) -> String| {
-        facts.put(key, optional(config.witness.as_ref(), words));
-    };
-    put("witness.address", |w| w.address.to_string());
-    put("witness.port", |w| w.port.to_string());
-    put("witness.timeout", |w| format_duration(w.timeout));
-    put("witness.watchdog", |w| {
-        optional(w.watchdog.as_ref(), |path| path.display().to_string())
-    });
-}
-
-fn storage(facts: &mut Collected, config: &Config) {
-    let mut put = |key, words: fn(&Storage) -> String| {
-        facts.put(key, optional(config.storage.as_ref(), words));
-    };
-    put("storage.backing_file", |s| {
-        optional(s.volume.backing.size(), |_| {
-            s.volume.backing.path().display().to_string()
-        })
-    });
-    put("storage.backing_device", |s| {
-        s.volume.backing.device().display().to_string()
-    });
-    put("storage.size", |s| {
-        optional(s.volume.backing.size(), format_size)
-    });
-    put("storage.resource", |s| s.volume.resource.clone());
-    put("storage.device", |s| s.volume.device.display().to_string());
-    put("storage.port", |s| s.port.to_string());
-    put("storage.mount_point", |s| {
-        s.volume.mount_point.display().to_string()
-    });
-    put("storage.class", |s| s.class.clone());
-    put("storage.default_class", |s| s.default_class.to_string());
-    put("storage.reclaim", |s| {
-        if s.deletes { "delete" } else { "retain" }.into()
-    });
-    put("storage.stop_timeout", |s| format_duration(s.stop_timeout));
-}
-
-fn k8s(facts: &mut Collected, config: &Config) {
-    let k8s = &config.k8s;
-    facts.put("k8s.distribution", k8s.distribution.snap);
-    facts.put("k8s.datastore", k8s.datastore());
-    facts.put("k8s.etcd_dir", k8s.etcd_dir.display());
-    facts.put("k8s.etcd_port", k8s.etcd_port);
-    facts.put("k8s.pki_dir", k8s.pki_dir.display());
-    facts.put("k8s.snap", &k8s.snap);
-    facts.put("k8s.snap_channel", &k8s.snap_channel);
-    facts.list("k8s.services", &k8s.services);
-    facts.list("k8s.datastore_services", &k8s.datastore_services);
-    facts.put("k8s.k8s_dqlite_dir", k8s.k8s_dqlite_dir.display());
-    facts.put("k8s.k8sd_dir", k8s.k8sd_dir.display());
-    facts.put("k8s.kubectl_path", k8s.kubectl_path.display());
-    facts.put("k8s.kubeconfig", k8s.kubeconfig.display());
-    facts.put("k8s.k8s_dqlite_port", k8s.k8s_dqlite_port);
-    facts.put("k8s.k8sd_port", k8s.k8sd_port);
-    facts.time("k8s.ready_timeout", k8s.ready_timeout);
-}
-
-fn application(facts: &mut Collected, config: &Config) {
-    facts.choice("workloads.failover", config.workloads.failover);
-    facts.time("workloads.drain_timeout", config.workloads.drain_timeout);
-    let mut addresses: Vec<_> = config.addresses.iter().collect();
+    put!("k8s", c.k8s;
+        etcd_dir etcd_port pki_dir snap snap_channel services datastore_services k8s_dqlite_dir k8sd_dir kubectl_path
+        kubeconfig k8s_dqlite_port k8sd_port ready_timeout;;
+        distribution = c.k8s.distribution.snap, datastore = c.k8s.datastore().to_string());
+    put!("workloads", c.workloads; drain_timeout; failover);
+    let mut addresses = Vec::from_iter(&c.addresses);
     addresses.sort_by_key(|address| address.ip);
-    let (ips, nics): (Vec<_>, Vec<_>) = addresses
-        .iter()
-        .map(|a| {
-            (
-                format!("{}/{}", a.ip, a.prefix),
-                a.nic.as_deref().unwrap_or("none"),
-            )
-        })
-        .unzip();
-    facts.list("address.ip", &ips);
-    facts.list("address.nic", &nics);
-}
+    put!("address", c;;; ip = Vec::from_iter(addresses.iter().map(|a| format!("{}/{}", a.ip, a.prefix))),
+        nic = Vec::from_iter(addresses.iter().map(|a| a.nic.as_deref())));
 
-fn upkeep(facts: &mut Collected, config: &Config) {
-    let given = |secret: &Option<String>| optional(secret.as_ref(), |_| "given".to_owned());
-    let (backup, notify) = (&config.backup, &config.notify);
-    facts.choice("backup.schedule", backup.schedule);
-    facts.put("backup.directory", backup.directory.display());
-    facts.put("backup.keep", backup.keep);
-    facts.put("backup.command", given(&backup.command));
-    facts.put("notify.command", given(&notify.command));
-    facts.put("notify.webhook", given(&notify.webhook));
-    facts.time("notify.after", notify.after);
-    facts.time("notify.interval", notify.interval);
-    facts.time("notify.repeat", notify.repeat);
-}
-
-fn agents(facts: &mut Collected, config: &Config) {
-    let peer = &config.peer;
-    facts.put("peer.ssh_user", &peer.ssh_user);
-    facts.put("peer.ssh_port", peer.ssh_port);
-    let options: Vec<&str> = peer
+    let given = |secret: &Option<String>| secret.as_ref().map(|_| "given");
+    put!("backup", c.backup; directory keep; schedule; command = given(&c.backup.command));
+    put!("notify", c.notify; after interval repeat;; command = given(&c.notify.command), webhook = given(&c.notify.webhook));
+    let options = c
+        .peer
         .ssh_options
         .iter()
-        .filter_map(|option| option.split(['=', ' ', '\t']).next())
-        .collect();
-    facts.list("peer.ssh_options", &options);
-    facts.time("peer.connect_timeout", peer.connect_timeout);
-    facts.time("peer.silent_timeout", peer.silent_timeout);
-    let agent = &config.agent;
-    facts.choice("agent.log_level", agent.log_level);
-    facts.time("agent.watchdog", agent.watchdog);
-    facts.time("agent.health_interval", agent.health_interval);
-    facts.put("agent.keep_backups", agent.keep_backups);
-    facts.choice("agent.repair", agent.repair);
-    let hooks = &config.hooks;
-    facts.time("hooks.fence_peer_deadline", hooks.fence_peer_deadline);
-    facts.time("hooks.resync_deadline", hooks.resync_deadline);
-    facts.choice("hooks.no_copy", hooks.no_copy);
-    facts.put("hooks.copies", hooks.copies);
-    facts.put("hooks.copy_dir", hooks.copy_dir.display());
-    let command = hooks.alert_command.as_ref();
-    facts.put(
-        "hooks.alert_command",
-        optional(command, |path| path.display().to_string()),
-    );
-    facts.put(
-        "hooks.alert_attribute",
-        optional(hooks.alert_attribute.as_ref(), Clone::clone),
-    );
-    facts.choice("hooks.on_local_io_error", hooks.on_local_io_error);
-    facts.choice("hooks.on_pri_lost", hooks.on_pri_lost);
-    facts.choice("hooks.on_pri_lost_after_sb", hooks.on_pri_lost_after_sb);
-    facts.choice("hooks.on_pri_on_incon_degr", hooks.on_pri_on_incon_degr);
-    facts.choice("hooks.on_out_of_sync", hooks.on_out_of_sync);
-    facts.choice("hooks.on_quorum_lost", hooks.on_quorum_lost);
-    let textfile = config.metrics.textfile.as_ref();
-    facts.put(
-        "metrics.textfile",
-        optional(textfile, |path| path.display().to_string()),
-    );
+        .filter_map(|option| option.split(['=', ' ', '\t']).next());
+    put!("peer", c.peer; ssh_user ssh_port connect_timeout silent_timeout;; ssh_options = Vec::from_iter(options));
+    put!("agent", c.agent; watchdog health_interval keep_backups; log_level repair);
+    put!("hooks", c.hooks; fence_peer_deadline resync_deadline copies copy_dir alert_command alert_attribute;
+        no_copy on_local_io_error on_pri_lost on_pri_lost_after_sb on_pri_on_incon_degr on_out_of_sync on_quorum_lost);
+    put!("metrics", c.metrics; textfile);
+    facts
 }
