@@ -1,5 +1,6 @@
 //! The initial set-up, while the state directories of both nodes are still real directories.
 
+use two_node_ha_datastore::directories;
 use two_node_ha_datastore::effect::quarantine::set_aside;
 use two_node_ha_datastore::engine;
 use two_node_ha_disk as disk;
@@ -11,7 +12,6 @@ use two_node_ha_planner::observation::{Contents, Known, LinkTarget};
 use two_node_ha_planner::record::Epoch;
 
 use super::{Actor, Error, Outcome, Progress, files};
-use crate::observe::node;
 
 impl Actor {
     /// Copies both databases of the voter onto the volume. They count as valid only once `epoch.json` is written at the
@@ -86,7 +86,7 @@ impl Actor {
         }
         let to = self.paths.spare(database);
         let from = self.paths.state_directory(&self.config, database);
-        let seen = node::directories(&self.paths, &self.config, database, false);
+        let seen = directories(&self.paths, &self.config, database, false);
         if seen.spare == Contents::Former {
             // This node has left and rejoined the cluster, so its old spare directory is obsolete. So is the backup of
             // its old state directory, which is moved aside below to free the name for the new backup.

@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use two_node_ha_command::Interrupt;
+use two_node_ha_datastore::directories;
 use two_node_ha_datastore::effect::Pin;
 use two_node_ha_datastore::engine;
 use two_node_ha_disk as disk;
@@ -226,7 +227,7 @@ impl Actor {
                 database == config.k8s.datastore() && config.k8s.distribution.manager.is_some()
             }
             LinkTarget::Directory => {
-                let found = node::directories(paths, config, database, false);
+                let found = directories(paths, config, database, false);
                 found.original == Contents::NoMember
             }
             LinkTarget::ToVolume | LinkTarget::ToSpare | LinkTarget::Elsewhere(_) => false,
@@ -357,7 +358,7 @@ impl Actor {
     /// start (`crate::gate`). The returned `Pin` also keeps the volume mounted until the datastore has started. Nothing
     /// waits for k8sd's start, so k8sd relies on the gate alone.
     fn require_startable(&self, database: Database) -> Result<Option<Pin>, Error> {
-        let found = node::directories(&self.paths, &self.config, database, true);
+        let found = directories(&self.paths, &self.config, database, true);
         let (holds, pin) = match &found.leads {
             LinkTarget::ToVolume => {
                 let pin = self.context().pin_volume()?;

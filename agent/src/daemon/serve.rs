@@ -89,40 +89,35 @@ fn accept(
     shared: Arc<Shared>,
     serve: impl Fn(UnixStream, Arc<Shared>) + Copy + Send + 'static,
 ) -> Result<(), String> {
-    let spawned = std::thread::Builder::new()
-        .name(name.into())
-        .spawn(move || {
-            let slots = Slots::new(most);
-            for stream in listener.incoming() {
-                let stream = match stream {
-                    Ok(stream) => stream,
-                    Err(error) => {
-                        // The process may be out of descriptors, for example: wait instead of spinning.
-                        tracing::warn!(%error, "a connection could not be accepted");
-                        std::thread::sleep(Duration::from_secs(1));
-                        continue;
-                    }
-                };
-                // The connection is closed without an answer. The client tries again later and finds a free slot.
-                let Some(slot) = slots.reserve() else {
-                    tracing::warn!(
-                        "{most} connections to the {name} socket are open; one more is refused"
-                    );
+    crate::thread::spawn(name, move || {
+        let slots = Slots::new(most);
+        for stream in listener.incoming() {
+            let stream = match stream {
+                Ok(stream) => stream,
+                Err(error) => {
+                    // The process may be out of descriptors, for example: wait instead of spinning.
+                    tracing::warn!(%error, "a connection could not be accepted");
+                    std::thread::sleep(Duration::from_secs(1));
                     continue;
-                };
-                let shared = Arc::clone(&shared);
-                let thread = std::thread::Builder::new().name(format!("{name}-client"));
-                if let Err(error) = thread.spawn(move || {
-                    serve(stream, shared);
-                    drop(slot);
-                }) {
-                    tracing::warn!(%error, "no thread for a connection");
                 }
+            };
+            // The connection is closed without an answer. The client tries again later and finds a free slot.
+            let Some(slot) = slots.reserve() else {
+                tracing::warn!(
+                    "{most} connections to the {name} socket are open; one more is refused"
+                );
+                continue;
+            };
+            let shared = Arc::clone(&shared);
+            let thread = std::thread::Builder::new().name(format!("{name}-client"));
+            if let Err(error) = thread.spawn(move || {
+                serve(stream, shared);
+                drop(slot);
+            }) {
+                tracing::warn!(%error, "no thread for a connection");
             }
-        });
-    spawned
-        .map(|_| ())
-        .map_err(|error| format!("starting the {name} socket's thread: {error}"))
+        }
+    })
 }
 
 /// Limits the number of connection threads. Only the accept loop reserves slots.
@@ -170,59 +165,42 @@ fn control_connection(stream: UnixStream, shared: Arc<Shared>) {
         return;
     };
     let mut lines = BufReader::new(stream);
-    let refuse = |out: &mut UnixStream, reason: String| {
-        write_line(out, &Response::Refused { reason });
-    };
-    match read_request(&mut lines) {
-        Err(reason) => refuse(&mut out, reason),
-        Ok(Request::Status) => match shared.status() {
-            Some(status) => {
-                write_line(&mut out, &Response::Status(shared.complete(status)));
-            }
-            None => refuse(&mut out, "the agent has only just started".into()),
-        },
-        Ok(Request::Watch) => watch(&mut out, &shared),
-        Ok(Request::Plan) => match shared.last() {
-            Some((observation, decision)) => write_line(
-                &mut out,
-                &Response::Plan {
-                    observation: Box::new(observation),
-                    decision: Box::new(decision),
-                    keepers: shared.keepers.list_intents(),
-                },
-            ),
-            None => refuse(&mut out, "the agent has only just started".into()),
-        },
-        Ok(Request::Side { logs, storage }) => match shared.side(logs, storage) {
-            Ok(side) => write_line(&mut out, &Response::Side(Box::new(side))),
-            Err(reason) => refuse(&mut out, reason),
-        },
+    let (taken, too_early) = (
+        |()| Response::Taken,
+        || "the agent has only just started".to_owned(),
+    );
+    let response = match read_request(&mut lines) {
+        Err(reason) => Err(reason),
+        Ok(Request::Status) => shared
+            .status()
+            .map(|status| Response::Status(shared.complete(status)))
+            .ok_or_else(too_early),
+        Ok(Request::Watch) => return watch(&mut out, &shared),
+        Ok(Request::Plan) => shared
+            .last()
+            .ok_or_else(too_early)
+            .map(|(observation, decision)| Response::Plan {
+                observation: Box::new(observation),
+                decision: Box::new(decision),
+                keepers: shared.keepers.list_intents(),
+            }),
+        Ok(Request::Side { logs, storage }) => shared
+            .side(logs, storage)
+            .map(|side| Response::Side(Box::new(side))),
         Ok(Request::Resolve {
             step,
             resolution,
             storage,
-        }) => match shared.resolve(step, resolution, storage) {
-            Ok(()) => write_line(&mut out, &Response::Taken),
-            Err(reason) => refuse(&mut out, reason),
-        },
-        Ok(Request::MendCopy) => match shared.mend_copy() {
-            Ok(()) => write_line(&mut out, &Response::Taken),
-            Err(reason) => refuse(&mut out, reason),
-        },
-        Ok(Request::TrustCopy) => match shared.trust_copy() {
-            Ok(()) => write_line(&mut out, &Response::Taken),
-            Err(reason) => refuse(&mut out, reason),
-        },
-        Ok(Request::Storage { order }) => match shared
+        }) => shared.resolve(step, resolution, storage).map(taken),
+        Ok(Request::MendCopy) => shared.mend_copy().map(taken),
+        Ok(Request::TrustCopy) => shared.trust_copy().map(taken),
+        Ok(Request::Storage { order }) => shared
             .storage()
             .and_then(|storage| storage.carry_out(order))
-        {
-            Ok(()) => write_line(&mut out, &Response::Taken),
-            Err(reason) => refuse(&mut out, reason),
-        },
+            .map(taken),
         Ok(Request::CheckWorkloads) => {
             shared.workloads.wake();
-            write_line(&mut out, &Response::Taken);
+            Ok(Response::Taken)
         }
         Ok(request @ (Request::Hold | Request::Release)) => {
             let id = shared.hold(out, request == Request::Release);
@@ -231,9 +209,13 @@ fn control_connection(stream: UnixStream, shared: Arc<Shared>) {
                     shared.release(id);
                 }
             }
-            shared.drop_hold(id);
+            return shared.drop_hold(id);
         }
-    }
+    };
+    write_line(
+        &mut out,
+        &response.unwrap_or_else(|reason| Response::Refused { reason }),
+    );
 }
 
 fn watch(out: &mut UnixStream, shared: &Shared) {

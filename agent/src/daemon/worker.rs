@@ -93,22 +93,19 @@ pub(super) fn start(
     messages: Sender<Message>,
 ) -> Result<WorkerThread, String> {
     let (queue, jobs) = channel();
-    std::thread::Builder::new()
-        .name("worker".into())
-        .spawn(move || {
-            let _report = ReportEnd(messages.clone());
-            let mut worker = worker();
-            while let Some(job) = next_job(&jobs, &mut worker) {
-                let mut progress = |text: &str| {
-                    let _ = messages.send(Message::Progress(text.to_owned()));
-                };
-                if let Some(result) = worker.run(&job, &mut progress) {
-                    let _ = messages.send(Message::JobDone(result));
-                }
+    crate::thread::spawn("worker", move || {
+        let _report = ReportEnd(messages.clone());
+        let mut worker = worker();
+        while let Some(job) = next_job(&jobs, &mut worker) {
+            let mut progress = |text: &str| {
+                let _ = messages.send(Message::Progress(text.to_owned()));
+            };
+            if let Some(result) = worker.run(&job, &mut progress) {
+                let _ = messages.send(Message::JobDone(result));
             }
-        })
-        .map(|_| WorkerThread(queue))
-        .map_err(|error| format!("starting the worker's thread: {error}"))
+        }
+    })
+    .map(|()| WorkerThread(queue))
 }
 
 /// How long after a step its end is written to the journal if no other step follows.

@@ -3,12 +3,11 @@
 use std::fs;
 
 use two_node_ha_config::Database::K8sDqlite;
+use two_node_ha_datastore::directories;
 use two_node_ha_datastore::microk8s::revisions;
 use two_node_ha_datastore::testing::microk8s::Installation;
 use two_node_ha_host::links;
 use two_node_ha_planner::observation::{Contents, LinkTarget};
-
-use crate::observe::node;
 
 fn leads(node: &Installation) -> LinkTarget {
     links::leads(&node.paths, &node.config, K8sDqlite)
@@ -74,7 +73,7 @@ fn a_directory_that_no_join_has_made_is_an_old_one() {
 #[test]
 fn a_new_installation_is_no_member_although_it_has_a_database() {
     let node = Installation::new();
-    let original = || node::directories(&node.paths, &node.config, K8sDqlite, false).original;
+    let original = || directories(&node.paths, &node.config, K8sDqlite, false).original;
     assert_ne!(original(), Contents::NoMember);
     node.identify("127.0.0.1");
     assert_eq!((original(), gate(&node)), (Contents::NoMember, Ok(())));

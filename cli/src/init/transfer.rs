@@ -314,6 +314,7 @@ mod tests {
             names: ["alpha", "beta"],
             interfaces: [&sides[0], &sides[1]],
             pause: Duration::ZERO,
+            volume: two_node_ha_config::VolumeKind::Datastore,
         };
         nodes.carry_out(&plan, None, &mut |_| {}).map(|()| true)
     }

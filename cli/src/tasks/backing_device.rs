@@ -5,6 +5,7 @@ use std::io;
 use std::os::unix::fs::{FileExt as _, FileTypeExt as _};
 use std::path::Path;
 
+use rustix::fs::{SeekFrom, seek};
 use serde::{Deserialize, Serialize};
 use two_node_ha_copies::Generation;
 use two_node_ha_disk::{effects, find_data, growing};

@@ -185,7 +185,7 @@ impl Node<'_> {
         self.write_files()
     }
 
-    pub(super) fn write_files(&self) -> Result<(), String> {
+    pub(crate) fn write_files(&self) -> Result<(), String> {
         if self.config.witness.is_none() {
             witness::take_back(self.paths, self.runner)?;
         }

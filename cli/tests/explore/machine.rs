@@ -14,7 +14,6 @@ use two_node_ha_node::Paths;
 use two_node_ha_planner::record::Journal;
 
 use super::disk::{Disk, Flags, SIZE};
-use crate::commands::remove::databases;
 use crate::setup::file;
 use crate::setup::rendered::secret;
 

@@ -58,7 +58,6 @@ impl Connection {
         Ok(connection)
     }
 
-
     /// Sends a further request.
     pub fn send(&mut self, request: &Request) -> Result<(), String> {
         let mut line = serde_json::to_vec(request).map_err(|error| error.to_string())?;

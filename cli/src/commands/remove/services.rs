@@ -7,7 +7,6 @@ use two_node_ha_host::snap::{datastore_units, gated_units};
 use two_node_ha_host::systemd::JOB;
 use two_node_ha_node::FORWARDER_UNIT;
 
-use super::guards;
 use crate::site::Site;
 use crate::tasks::{HERE, Nodes};
 

@@ -31,7 +31,7 @@ impl Node {
         fs::create_dir(&dir).unwrap();
         let node = Self {
             copies: Copies {
-                only_snapshots: false,
+                volume: VolumeKind::Datastore,
                 resource: "r0".into(),
                 dir: dir.join(".two-node-ha-copies"),
                 backing: dir.join("drbd0"),
