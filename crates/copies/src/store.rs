@@ -60,13 +60,7 @@ pub struct Listing {
     pub damaged: Vec<(String, String)>,
 }
 
-impl Listing {
-    /// The copy of this name.
-    #[must_use]
-    pub fn get(&self, name: &str) -> Option<&Copy> {
-        self.copies.iter().find(|copy| copy.name == name)
-    }
-}
+impl Listing {}
 
 impl Copies {
     /// Lists the directory. Takes no lock, so a copy that is made or removed meanwhile may or may not be included. A

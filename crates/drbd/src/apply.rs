@@ -3,17 +3,6 @@
 use crate::event::{Event, Key, ParseError, Snapshot, Target, shorten};
 use crate::model::{Path, Peer, PeerVolume, Resource, State, Volume};
 
-/// The effect of an event on the state.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Applied {
-    /// The state has changed.
-    Changed,
-    /// The state is the same as before.
-    Unchanged,
-    /// An event was lost, or contradicted the state: the state must be read again ([`State::stale`] is set).
-    MustReread,
-}
-
 /// Reads the output of `drbdsetup events2 --now`, of either generation.
 ///
 /// # Errors
@@ -45,33 +34,25 @@ pub fn parse_events2(text: &str) -> Result<State, ParseError> {
 }
 
 impl State {
-    /// Applies one event of a live `drbdsetup events2`.
-    pub fn apply(&mut self, event: &Event) -> Applied {
-        let applied = match event {
+    /// Applies one event of a live `drbdsetup events2`. If it shows that one was lost, or contradicts the state,
+    /// [`State::stale`] is set.
+    pub fn apply(&mut self, event: &Event) {
+        match event {
             Event::Exists(target, new) | Event::Create(target, new) => self.upsert(target, new),
-            Event::Change(target, new) => {
-                // A `change` of an unknown object is valid if it has all fields: drbdsetup prints them for any object
-                // that is new to it (8.4 does so for the peer device of a just-destroyed connection). A partial
-                // `change` of an unknown object means that an earlier event was lost.
-                if self.knows(target) || is_whole(target, new) {
-                    self.upsert(target, new)
-                } else {
-                    Applied::MustReread
-                }
+            // A `change` of an unknown object is valid if it has all fields: drbdsetup prints them for any object
+            // that is new to it (8.4 does so for the peer device of a just-destroyed connection). A partial
+            // `change` of an unknown object means that an earlier event was lost.
+            Event::Change(target, new) if self.knows(target) || is_whole(target, new) => {
+                self.upsert(target, new)
             }
+            Event::Change(..) | Event::Skipped(_) => self.stale = true,
             Event::Destroy(target) => self.destroy(target),
             Event::Rename { from, to } => match self.resource_mut(from) {
-                Some(resource) => {
-                    resource.name.clone_from(to);
-                    Applied::Changed
-                }
-                None => Applied::MustReread,
+                Some(resource) => resource.name.clone_from(to),
+                None => self.stale = true,
             },
-            Event::Skipped(_) => Applied::MustReread,
-            Event::InitialStateDone | Event::Unrecognised(_) => Applied::Unchanged,
-        };
-        self.stale |= applied == Applied::MustReread;
-        applied
+            Event::InitialStateDone | Event::Unrecognised(_) => {}
+        }
     }
 
     fn resource_mut(&mut self, name: &str) -> Option<&mut Resource> {
@@ -105,83 +86,46 @@ impl State {
     }
 
     /// Creates the object if it is new, and stores the fields that were printed.
-    fn upsert(&mut self, target: &Target, new: &Snapshot) -> Applied {
+    fn upsert(&mut self, target: &Target, new: &Snapshot) {
         let (Target::Resource(key)
         | Target::Device(key)
         | Target::Connection(key)
         | Target::PeerDevice(key)
         | Target::Path(key)) = target;
-        // A new object is a change, whatever its fields.
-        let (resource, mut changed) = entry(
-            &mut self.resources,
-            |resource| resource.name == key.resource,
-            || Resource {
-                name: key.resource.clone(),
-                ..Resource::default()
-            },
-        );
-        changed |= match target {
-            Target::Resource(_) => resource.update(new),
-            Target::Device(key) => {
-                let Some(number) = key.volume else {
-                    return Applied::MustReread;
-                };
-                let (volume, created) = entry(
-                    &mut resource.volumes,
-                    |volume| volume.number == number,
-                    || Volume {
-                        number,
-                        minor: u32::MAX,
-                        ..Volume::default()
-                    },
-                );
-                created | volume.update(key, new)
+        let resource = entry(&mut self.resources, |resource| {
+            resource.name == key.resource
+        });
+        resource.name.clone_from(&key.resource);
+        match (target, key.volume) {
+            (Target::Resource(_), _) => resource.update(new),
+            (Target::Device(_) | Target::PeerDevice(_), None) => self.stale = true,
+            (Target::Device(_), Some(number)) => {
+                let is_new = resource.volume(number).is_none();
+                let volume = entry(&mut resource.volumes, |volume| volume.number == number);
+                if is_new {
+                    (volume.number, volume.minor) = (number, u32::MAX);
+                }
+                volume.update(key, new);
             }
-            Target::Connection(key) => {
-                let (peer, created) = peer_entry(resource, key);
-                created | peer.update(new)
+            (Target::Connection(_), _) => peer_entry(resource, key).update(new),
+            (Target::PeerDevice(_), Some(number)) => {
+                let volumes = &mut peer_entry(resource, key).volumes;
+                let volume = entry(volumes, |volume| volume.number == number);
+                volume.number = number;
+                volume.update(new);
             }
-            Target::PeerDevice(key) => {
-                let Some(number) = key.volume else {
-                    return Applied::MustReread;
-                };
-                let (peer, new_peer) = peer_entry(resource, key);
-                let (volume, created) = entry(
-                    &mut peer.volumes,
-                    |volume| volume.number == number,
-                    || PeerVolume {
-                        number,
-                        ..PeerVolume::default()
-                    },
-                );
-                new_peer | created | volume.update(new)
+            (Target::Path(_), _) => {
+                let paths = &mut peer_entry(resource, key).paths;
+                let path = entry(paths, |path| is_path(path, key));
+                path.local = key.local.clone().unwrap_or_default();
+                path.peer = key.peer.clone().unwrap_or_default();
+                set(&mut path.established, new.established.as_ref());
             }
-            Target::Path(key) => {
-                let (peer, new_peer) = peer_entry(resource, key);
-                let (path, created) = entry(
-                    &mut peer.paths,
-                    |path| is_path(path, key),
-                    || Path {
-                        local: key.local.clone().unwrap_or_default(),
-                        peer: key.peer.clone().unwrap_or_default(),
-                        established: false,
-                    },
-                );
-                new_peer | created | set(&mut path.established, new.established.as_ref())
-            }
-        };
-        if changed {
-            Applied::Changed
-        } else {
-            Applied::Unchanged
         }
     }
 
-    fn destroy(&mut self, target: &Target) -> Applied {
-        // An object that was never reported is not in the state: its destruction changes nothing.
-        if !self.knows(target) {
-            return Applied::Unchanged;
-        }
+    /// An object that was never reported is not in the state: its destruction changes nothing.
+    fn destroy(&mut self, target: &Target) {
         match target {
             Target::Resource(key) => self.resources.retain(|r| r.name != key.resource),
             Target::Device(key) => {
@@ -207,7 +151,6 @@ impl State {
                 }
             }
         }
-        Applied::Changed
     }
 
     fn peers_mut<'a>(&'a mut self, key: &'a Key) -> impl Iterator<Item = &'a mut Peer> {
@@ -229,17 +172,15 @@ fn is_whole(target: &Target, new: &Snapshot) -> bool {
     }
 }
 
-fn peer_entry<'a>(resource: &'a mut Resource, key: &Key) -> (&'a mut Peer, bool) {
-    entry(
-        &mut resource.peers,
-        |peer| is_peer(peer, key),
-        || Peer {
-            // DRBD 8.4 always calls its connection "peer", but omits the name while the connection has no addresses.
-            name: key.conn_name.clone().unwrap_or_else(|| "peer".to_owned()),
-            node_id: key.peer_node_id.unwrap_or_default(),
-            ..Peer::default()
-        },
-    )
+fn peer_entry<'a>(resource: &'a mut Resource, key: &Key) -> &'a mut Peer {
+    let is_new = !resource.peers.iter().any(|peer| is_peer(peer, key));
+    let peer = entry(&mut resource.peers, |peer| is_peer(peer, key));
+    if is_new {
+        // DRBD 8.4 always calls its connection "peer", but omits the name while the connection has no addresses.
+        peer.name = key.conn_name.clone().unwrap_or_else(|| "peer".to_owned());
+        peer.node_id = key.peer_node_id.unwrap_or_default();
+    }
+    peer
 }
 
 /// Whether `key` refers to this peer. Prefers the node id, because DRBD 9 can rename a connection (in 8.4 the id is
@@ -261,90 +202,66 @@ fn is_path(path: &Path, key: &Key) -> bool {
         && key.peer.as_deref().unwrap_or_default() == path.peer
 }
 
-/// The matching element or a new one, and whether it is new.
-fn entry<T>(
-    list: &mut Vec<T>,
-    fits: impl Fn(&T) -> bool,
-    new: impl FnOnce() -> T,
-) -> (&mut T, bool) {
-    let found = list.iter().position(fits);
-    let index = found.unwrap_or_else(|| {
-        list.push(new());
+/// The matching element, or an empty one that is added.
+fn entry<T: Default>(list: &mut Vec<T>, fits: impl Fn(&T) -> bool) -> &mut T {
+    let index = list.iter().position(fits).unwrap_or_else(|| {
+        list.push(T::default());
         list.len() - 1
     });
-    (&mut list[index], found.is_none())
+    &mut list[index]
 }
 
-/// Stores a value if the event has one; returns whether the field changed.
-fn set<T: Clone + PartialEq>(field: &mut T, new: Option<&T>) -> bool {
-    match new {
-        Some(new) if *new != *field => {
-            *field = new.clone();
-            true
-        }
-        _ => false,
-    }
-}
-
-/// Like `set`, for a field that is `None` until an event reports it.
-fn fill<T: Clone + PartialEq>(field: &mut Option<T>, new: Option<&T>) -> bool {
-    match new {
-        Some(new) if field.as_ref() != Some(new) => {
-            *field = Some(new.clone());
-            true
-        }
-        _ => false,
+/// Stores a value if the event has one.
+fn set<T: Clone + Into<F>, F>(field: &mut F, new: Option<&T>) {
+    if let Some(new) = new {
+        *field = new.clone().into();
     }
 }
 
 impl Resource {
-    fn update(&mut self, new: &Snapshot) -> bool {
-        let mut changed = set(&mut self.role, new.role.as_ref());
+    fn update(&mut self, new: &Snapshot) {
+        set(&mut self.role, new.role.as_ref());
         if let Some(by) = new.suspended {
-            changed |= set(&mut self.suspended_by, Some(&by));
-            changed |= set(&mut self.suspended, Some(&by.any()));
+            set(&mut self.suspended_by, Some(&by));
+            set(&mut self.suspended, Some(&by.any()));
         }
-        changed |= fill(&mut self.may_promote, new.may_promote.as_ref());
-        changed |= fill(&mut self.promotion_score, new.promotion_score.as_ref());
-        changed
+        set(&mut self.may_promote, new.may_promote.as_ref());
+        set(&mut self.promotion_score, new.promotion_score.as_ref());
     }
 }
 
 impl Volume {
-    fn update(&mut self, key: &Key, new: &Snapshot) -> bool {
-        let mut changed = set(&mut self.minor, key.minor.as_ref());
-        changed |= set(&mut self.disk, new.disk.as_ref());
-        changed |= fill(&mut self.size_kib, new.size_kib.as_ref());
-        changed |= set(&mut self.backing_dev, new.backing_dev.as_ref());
-        changed |= fill(&mut self.client, new.client.as_ref());
-        changed |= fill(&mut self.open, new.open.as_ref());
-        changed |= fill(&mut self.quorum, new.quorum.as_ref());
-        changed
+    fn update(&mut self, key: &Key, new: &Snapshot) {
+        set(&mut self.minor, key.minor.as_ref());
+        set(&mut self.disk, new.disk.as_ref());
+        set(&mut self.size_kib, new.size_kib.as_ref());
+        set(&mut self.backing_dev, new.backing_dev.as_ref());
+        set(&mut self.client, new.client.as_ref());
+        set(&mut self.open, new.open.as_ref());
+        set(&mut self.quorum, new.quorum.as_ref());
     }
 }
 
 impl Peer {
-    fn update(&mut self, new: &Snapshot) -> bool {
-        let mut changed = set(&mut self.connection, new.connection.as_ref());
-        changed |= set(&mut self.role, new.role.as_ref());
-        changed |= fill(&mut self.congested, new.congested.as_ref());
-        changed
+    fn update(&mut self, new: &Snapshot) {
+        set(&mut self.connection, new.connection.as_ref());
+        set(&mut self.role, new.role.as_ref());
+        set(&mut self.congested, new.congested.as_ref());
     }
 }
 
 impl PeerVolume {
-    fn update(&mut self, new: &Snapshot) -> bool {
-        let mut changed = set(&mut self.replication, new.replication.as_ref());
-        changed |= set(&mut self.peer_disk, new.peer_disk.as_ref());
-        changed |= fill(&mut self.peer_client, new.peer_client.as_ref());
-        changed |= set(&mut self.resync_suspended, new.resync_suspended.as_ref());
-        changed |= set(&mut self.out_of_sync_kib, new.out_of_sync_kib.as_ref());
+    fn update(&mut self, new: &Snapshot) {
+        set(&mut self.replication, new.replication.as_ref());
+        set(&mut self.peer_disk, new.peer_disk.as_ref());
+        set(&mut self.peer_client, new.peer_client.as_ref());
+        set(&mut self.resync_suspended, new.resync_suspended.as_ref());
+        set(&mut self.out_of_sync_kib, new.out_of_sync_kib.as_ref());
         if self.replication.is_resync() {
-            changed |= fill(&mut self.resync_done, new.resync_done.as_ref());
+            set(&mut self.resync_done, new.resync_done.as_ref());
         } else {
             // The last percentage of a finished resync has no meaning.
-            changed |= self.resync_done.take().is_some();
+            self.resync_done = None;
         }
-        changed
     }
 }

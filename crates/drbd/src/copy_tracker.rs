@@ -4,7 +4,7 @@
 //! seen a resync end but before the source has, DRBD 9.2.18 forgets the resync. After reconnecting it reports nothing
 //! out of sync, although the writes made in between are on one node only. An online verification finds the difference.
 
-use crate::{Applied, ConnectionState, DiskState, Event, ReplicationState, Resource, State};
+use crate::{ConnectionState, DiskState, Event, ReplicationState, Resource, State};
 
 /// The copy that a resync brings up to date.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
@@ -80,8 +80,8 @@ impl CopyTracker {
     /// Processes the next event and returns the resulting changes. Lost events reset the tracking of unfinished
     /// resyncs.
     pub fn observe(&mut self, event: &Event) -> Vec<CopyEvent> {
-        let applied = self.state.apply(event);
-        if applied == Applied::MustReread {
+        self.state.apply(event);
+        if std::mem::take(&mut self.state.stale) {
             self.forget();
             return Vec::new();
         }

@@ -21,7 +21,7 @@ pub mod request;
 mod states;
 mod string_enum;
 
-pub use apply::{Applied, parse_events2};
+pub use apply::parse_events2;
 pub use copy_tracker::{CopyEvent, CopySide, CopyTracker};
 pub use event::{Event, Key, ParseError, Snapshot, Target};
 pub use generation::{Generation, Version};

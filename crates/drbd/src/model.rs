@@ -241,11 +241,6 @@ impl Resource {
         amounts?.into_iter().reduce(u64::saturating_add)
     }
 
-    /// The minors of its volumes.
-    pub fn minors(&self) -> impl Iterator<Item = u32> + '_ {
-        self.volumes.iter().map(|volume| volume.minor)
-    }
-
     /// The volume of that number.
     #[must_use]
     pub fn volume(&self, number: u32) -> Option<&Volume> {

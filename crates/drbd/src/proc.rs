@@ -49,14 +49,6 @@ impl ProcDrbd {
     }
 }
 
-impl ProcMinor {
-    /// Whether I/O is suspended: the first flag is `s`, else `r`.
-    #[must_use]
-    pub fn suspended(&self) -> bool {
-        self.flags.starts_with('s')
-    }
-}
-
 /// Reads `/proc/drbd`. Unknown parts are left out: the file is meant for people.
 #[must_use]
 pub fn parse_proc_drbd(text: &str) -> ProcDrbd {

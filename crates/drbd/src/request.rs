@@ -43,8 +43,6 @@ pub struct Volume {
     pub number: Option<u32>,
     /// `N` of `/dev/drbdN`.
     pub minor: Option<u32>,
-    /// The backing device.
-    pub backing: Option<String>,
 }
 
 /// The peer, with the values that were passed.
@@ -172,16 +170,11 @@ impl HandlerRequest {
             .filter(|value| !value.is_empty())
     }
 
-    /// The variables `DRBD_MINOR`, `DRBD_VOLUME`, and `DRBD_LL_DISK` (drbdadm) or `DRBD_BACKING_DEV` (DRBD 9's kernel):
+    /// The variables `DRBD_MINOR` and `DRBD_VOLUME`:
     /// one value, or a list separated by blanks. 8.4's drbdadm passes only the minors to handlers of a resource.
     fn listed_volumes(&mut self) -> Vec<Volume> {
         let minors = self.numbers("DRBD_MINOR");
         let numbers = self.numbers("DRBD_VOLUME");
-        let backing = self
-            .get("DRBD_LL_DISK")
-            .or_else(|| self.get("DRBD_BACKING_DEV"));
-        let backing = backing.unwrap_or_default().to_owned();
-        let backing: Vec<_> = backing.split_ascii_whitespace().collect();
         let count = minors.len().max(numbers.len());
         if numbers.len() != minors.len() && !numbers.is_empty() && !minors.is_empty() {
             self.problems.push(format!(
@@ -194,17 +187,11 @@ impl HandlerRequest {
             .map(|index| Volume {
                 number: numbers.get(index).copied(),
                 minor: minors.get(index).copied(),
-                // A path with a space splits into extra words. If the counts differ, paths cannot be matched to
-                // volumes, so leave them unset.
-                backing: backing
-                    .get(index)
-                    .filter(|disk| backing.len() == count && **disk != "none")
-                    .map(|disk| (*disk).to_owned()),
             })
             .collect()
     }
 
-    /// The variables `DRBD_MINOR_n` and `DRBD_BACKING_DEV_n`, with the volume's number n: DRBD 9's kernel passes them
+    /// The variables `DRBD_MINOR_n`, with the volume's number n: DRBD 9's kernel passes them
     /// for a connection with all its volumes.
     fn numbered_volumes(&mut self) -> Vec<Volume> {
         let numbers: Vec<u32> = self
@@ -218,9 +205,6 @@ impl HandlerRequest {
             .map(|number| Volume {
                 number: Some(number),
                 minor: self.number(&format!("DRBD_MINOR_{number}")),
-                backing: self
-                    .get(&format!("DRBD_BACKING_DEV_{number}"))
-                    .map(str::to_owned),
             })
             .collect();
         volumes.sort_unstable_by_key(|volume| volume.number);

@@ -8,11 +8,10 @@ fn request(handler: &str, argument: Option<&str>, env: &[(&str, &str)]) -> Handl
     HandlerRequest::new(Handler::of(handler).unwrap(), argument, env)
 }
 
-fn volume(number: Option<u32>, minor: u32, backing: Option<&str>) -> Volume {
+fn volume(number: Option<u32>, minor: u32) -> Volume {
     Volume {
         number,
         minor: Some(minor),
-        backing: backing.map(str::to_owned),
     }
 }
 
@@ -30,7 +29,7 @@ fn the_kernel_of_8_4_names_a_minor_and_the_peers_address() {
         ],
     );
     assert_eq!(request.resource, None);
-    assert_eq!(request.volumes, [volume(None, 3, None)]);
+    assert_eq!(request.volumes, [volume(None, 3)]);
     assert_eq!(request.peer.address, Some("10.0.0.2".parse().unwrap()));
     assert_eq!(request.peer.name().as_deref(), Some("10.0.0.2"));
     assert_eq!(request.subject(), "minor 3");
@@ -68,7 +67,7 @@ fn drbdadm_of_8_4_names_one_volume_or_lists_the_minors() {
         ],
     );
     assert_eq!(one.resource.as_deref(), Some("r0"));
-    assert_eq!(one.volumes, [volume(Some(0), 0, Some("/dev/lodrbd"))]);
+    assert_eq!(one.volumes, [volume(Some(0), 0)]);
     assert_eq!(one.peer.names, ["beta", "beta-alias"]);
     assert_eq!(one.peer.name().as_deref(), Some("beta"));
     assert_eq!(one.peer.address, Some("fd00::2".parse().unwrap()));
@@ -82,10 +81,7 @@ fn drbdadm_of_8_4_names_one_volume_or_lists_the_minors() {
             ("DRBD_MINOR", "0 1 10"),
         ],
     );
-    assert_eq!(
-        all.volumes,
-        [0, 1, 10].map(|minor| volume(None, minor, None))
-    );
+    assert_eq!(all.volumes, [0, 1, 10].map(|minor| volume(None, minor)));
     assert_eq!(all.minors(), [0, 1, 10]);
     assert!(all.volume_numbers().is_empty());
 }
@@ -108,13 +104,7 @@ fn drbdadm_of_9_lists_everything_and_names_the_peer_by_its_id() {
             ("DRBD_LL_DISK", "/dev/vg/a none"),
         ],
     );
-    assert_eq!(
-        request.volumes,
-        [
-            volume(Some(0), 0, Some("/dev/vg/a")),
-            volume(Some(1), 1, None)
-        ]
-    );
+    assert_eq!(request.volumes, [volume(Some(0), 0), volume(Some(1), 1)]);
     assert_eq!(request.peer.names, ["beta"]);
     assert_eq!(request.peer.node_id, Some(2));
     assert_eq!(request.connection.as_deref(), Some("Connected"));
@@ -140,10 +130,7 @@ fn the_kernel_of_9_numbers_the_volumes_of_a_connection() {
     );
     assert_eq!(
         request.volumes,
-        [
-            volume(Some(2), 102, Some("/dev/a")),
-            volume(Some(10), 110, Some("/dev/b"))
-        ]
+        [volume(Some(2), 102), volume(Some(10), 110)]
     );
     assert_eq!(request.up_to_date_nodes, Some(0b11));
     assert_eq!(request.peer.name().as_deref(), Some("10.0.0.2"));
@@ -163,7 +150,7 @@ fn the_kernel_of_9_names_a_single_volume() {
         ("UP_TO_DATE_NODES", "0xFFFFFFFFFFFFFFFF"),
     ];
     let request = request("local-io-error", Some("r0"), &env);
-    assert_eq!(request.volumes, [volume(Some(1), 7, Some("/dev/c"))]);
+    assert_eq!(request.volumes, [volume(Some(1), 7)]);
     assert_eq!(request.up_to_date_nodes, Some(u64::MAX));
 }
 
@@ -184,12 +171,6 @@ fn nonsense_is_named_and_left_out() {
     assert_eq!(request.resource.as_deref(), Some("minor-league"));
     assert_eq!(request.peer, Peer::default());
     assert_eq!(request.up_to_date_nodes, None);
-    assert!(
-        request
-            .volumes
-            .iter()
-            .all(|volume| volume.backing.is_none())
-    );
     let all = request.problems.join("\n");
     for part in ["`x`", "lists 1 and", "`example`", "`-1`", "`many`"] {
         assert!(all.contains(part), "{part}: {all}");

@@ -48,12 +48,6 @@ impl Watcher {
         })
     }
 
-    /// The watched directory.
-    #[must_use]
-    pub fn dir(&self) -> &Path {
-        &self.dir
-    }
-
     /// Reads the pending notifications without blocking. Returns whether an event has arrived;
     /// [`take_all`](crate::take_all) reads it.
     ///

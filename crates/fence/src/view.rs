@@ -32,8 +32,6 @@ pub struct View {
     pub peer: PeerMembership,
     /// Why DRBD cannot be running on the peer, if it was down and has not joined since.
     pub returns: Option<Returning>,
-    /// Whether the cluster has ever had a DC.
-    pub dc: bool,
     /// Whether this partition has quorum.
     pub quorum: bool,
     /// Whether the cluster fences lost nodes.
@@ -109,7 +107,6 @@ impl View {
         Self {
             peer: cib.peer_state(peer),
             returns: cib.returns(peer),
-            dc: cib.dc.is_some(),
             // `have-quorum` is absent until the first membership has formed; treat that as no quorum.
             quorum: cib.quorum.unwrap_or(false),
             fencing_enabled: cib.fencing_enabled,

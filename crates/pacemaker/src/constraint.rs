@@ -17,6 +17,7 @@ use roxmltree::Node as Element;
 use serde::{Deserialize, Serialize};
 
 use crate::parse::Error;
+use crate::patch::escaped;
 use crate::xml::constraints;
 
 /// The beginning of the ids of these constraints; the name of the DRBD resource follows.
@@ -231,19 +232,4 @@ fn quoted(text: &str) -> String {
     } else {
         format!("concat('{}')", text.replace('\'', "',\"'\",'"))
     }
-}
-
-/// Escapes the text for an XML attribute value.
-fn escaped(text: &str) -> String {
-    let mut out = String::with_capacity(text.len());
-    for c in text.chars() {
-        match c {
-            '&' => out += "&amp;",
-            '<' => out += "&lt;",
-            '>' => out += "&gt;",
-            '"' => out += "&quot;",
-            c => out.push(c),
-        }
-    }
-    out
 }

@@ -39,7 +39,5 @@ pub use drift::Drift;
 pub use manual_constraint::{ManualConstraint, parse_manual_constraints};
 pub use node_state::{Join, NodeState};
 pub use parse::{Error, parse_crm_mon};
-pub use status::{
-    FailedOperation, FenceEvent, FenceStatus, Node, ResourceInstance, ResourceRole, Status,
-};
+pub use status::{FailedOperation, FenceEvent, FenceStatus, Node, ResourceInstance, Status};
 pub use verdict::PeerMembership;

@@ -3,9 +3,7 @@
 use roxmltree::{Document, Node as Element, ParsingOptions};
 use thiserror::Error;
 
-use crate::status::{
-    FailedOperation, FenceEvent, FenceStatus, Node, ResourceInstance, ResourceRole, Status,
-};
+use crate::status::{FailedOperation, FenceEvent, FenceStatus, Node, ResourceInstance, Status};
 
 /// Maximum number of XML nodes, far above any status of two nodes.
 const NODES_LIMIT: u32 = 1_000_000;
@@ -131,7 +129,7 @@ fn collect(
 ) -> Result<(), Error> {
     for element in parent.children().filter(Element::is_element) {
         match element.tag_name().name() {
-            "resource" => resource(element, clone, group, instances)?,
+            "resource" => resource(element, clone, instances)?,
             // Clones contain groups, groups contain resources, and nothing is nested deeper.
             "clone" if clone.is_none() && group.is_none() => {
                 collect(element, Some(required(element, "id")?), None, instances)?;
@@ -148,21 +146,16 @@ fn collect(
 fn resource(
     element: Element<'_, '_>,
     clone: Option<&str>,
-    group: Option<&str>,
     instances: &mut Vec<ResourceInstance>,
 ) -> Result<(), Error> {
     let instance = ResourceInstance {
         id: required(element, "id")?.to_owned(),
         agent: required(element, "resource_agent")?.to_owned(),
-        role: ResourceRole::parse(required(element, "role")?),
         active: flag(element, "active"),
         failed: flag(element, "failed"),
-        managed: flag(element, "managed"),
         blocked: flag(element, "blocked"),
-        pending: element.attribute("pending").map(str::to_owned),
         node: None,
         clone: clone.map(str::to_owned),
-        group: group.map(str::to_owned),
     };
     let nodes = all(element, "node", |node| {
         Ok(required(node, "name")?.to_owned())
@@ -189,9 +182,7 @@ fn node(element: Element<'_, '_>) -> Result<Node, Error> {
         unclean: required_flag(element, "unclean")?,
         pending: flag(element, "pending"),
         maintenance: flag(element, "maintenance"),
-        shutdown: flag(element, "shutdown"),
         expected_up: required_flag(element, "expected_up")?,
-        is_dc: flag(element, "is_dc"),
     })
 }
 
@@ -202,13 +193,10 @@ fn failure(element: Element<'_, '_>) -> Result<FailedOperation, Error> {
     Ok(FailedOperation {
         operation: operation.unwrap_or_default().to_owned(),
         node: required(element, "node")?.to_owned(),
-        exit_code: number("failure", "exitcode", required(element, "exitcode")?)?,
         exit_reason: element
             .attribute("exitreason")
             .unwrap_or_default()
             .to_owned(),
-        status: element.attribute("status").unwrap_or_default().to_owned(),
-        last_change: element.attribute("last-rc-change").map(str::to_owned),
     })
 }
 
@@ -217,8 +205,6 @@ pub(crate) fn fence_event(element: Element<'_, '_>) -> Result<FenceEvent, Error>
         target: required(element, "target")?.to_owned(),
         action: required(element, "action")?.to_owned(),
         status: FenceStatus::parse(required(element, "status")?),
-        client: element.attribute("client").unwrap_or_default().to_owned(),
-        origin: element.attribute("origin").unwrap_or_default().to_owned(),
         delegate: element.attribute("delegate").map(str::to_owned),
         completed: element.attribute("completed").map(str::to_owned),
         reason: element.attribute("exit-reason").map(str::to_owned),

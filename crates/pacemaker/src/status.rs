@@ -43,42 +43,9 @@ pub struct Node {
     pub pending: bool,
     /// Pacemaker leaves its resources alone.
     pub maintenance: bool,
-    /// The node is about to leave, on request.
-    pub shutdown: bool,
     /// Whether the node should be in the cluster. An offline node that is expected up was lost, whatever
     /// [`Node::unclean`] says.
     pub expected_up: bool,
-    /// Whether the node is the DC.
-    pub is_dc: bool,
-}
-
-/// The role of a resource's instance.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub enum ResourceRole {
-    /// Runs nowhere.
-    Stopped,
-    /// Runs.
-    Started,
-    /// Runs, unpromoted (`Slave` before 2.1).
-    Unpromoted,
-    /// Runs, promoted (`Master` before 2.1).
-    Promoted,
-    /// A name that this crate does not know, such as `Starting` of a pending operation.
-    Unrecognised(String),
-}
-
-impl ResourceRole {
-    /// The role of that name.
-    #[must_use]
-    pub fn parse(text: &str) -> Self {
-        match text {
-            "Stopped" => Self::Stopped,
-            "Started" => Self::Started,
-            "Unpromoted" | "Slave" => Self::Unpromoted,
-            "Promoted" | "Master" => Self::Promoted,
-            other => Self::Unrecognised(other.to_owned()),
-        }
-    }
 }
 
 /// One instance of a resource.
@@ -88,24 +55,16 @@ pub struct ResourceInstance {
     pub id: String,
     /// Such as `ocf:linbit:drbd`.
     pub agent: String,
-    /// The instance's role.
-    pub role: ResourceRole,
     /// Whether the resource is active anywhere.
     pub active: bool,
     /// Whether its last operation failed.
     pub failed: bool,
-    /// Whether Pacemaker manages the instance.
-    pub managed: bool,
     /// Whether Pacemaker leaves the instance alone until somebody cleans it up.
     pub blocked: bool,
-    /// The operation in progress, such as `Starting` or `Monitoring`.
-    pub pending: Option<String>,
     /// The node the instance runs on.
     pub node: Option<String>,
     /// Id of the clone that this resource is an instance of.
     pub clone: Option<String>,
-    /// Id of the group that this resource is a member of.
-    pub group: Option<String>,
 }
 
 /// A failed operation.
@@ -115,14 +74,8 @@ pub struct FailedOperation {
     pub operation: String,
     /// The node on which the operation failed.
     pub node: String,
-    /// The agent's exit code.
-    pub exit_code: i32,
     /// The agent's reason; often empty.
     pub exit_reason: String,
-    /// Such as `complete`, `Timed Out`; the wording depends on the version.
-    pub status: String,
-    /// The time of the failure, as Pacemaker formats it.
-    pub last_change: Option<String>,
 }
 
 impl FailedOperation {
@@ -171,10 +124,6 @@ pub struct FenceEvent {
     pub action: String,
     /// The result.
     pub status: FenceStatus,
-    /// The program that requested the fencing.
-    pub client: String,
-    /// The node that requested the fencing.
-    pub origin: String,
     /// The node that executed the fencing.
     pub delegate: Option<String>,
     /// When the fencing ended, as Pacemaker formats it.
@@ -213,14 +162,6 @@ impl Status {
         self.resources
             .iter()
             .filter(move |resource| resource.is(id))
-    }
-
-    /// The node where a promotable resource is promoted.
-    #[must_use]
-    pub fn promoted_on(&self, id: &str) -> Option<&str> {
-        self.instances(id)
-            .find(|resource| resource.role == ResourceRole::Promoted)
-            .and_then(|resource| resource.node.as_deref())
     }
 
     /// The node where a resource is active.

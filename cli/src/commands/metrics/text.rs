@@ -394,7 +394,7 @@ impl Text {
 #[cfg(test)]
 mod tests {
     use two_node_ha_drbd::parse_events2;
-    use two_node_ha_pacemaker::{FenceEvent, Node, ResourceInstance, ResourceRole};
+    use two_node_ha_pacemaker::{FenceEvent, Node, ResourceInstance};
     use two_node_ha_planner::world;
 
     use super::*;
@@ -430,8 +430,6 @@ exists -
             target: "hatwo".into(),
             action: "reboot".into(),
             status,
-            client: String::new(),
-            origin: String::new(),
             delegate: None,
             completed: None,
             reason: None,
@@ -446,15 +444,11 @@ exists -
             resources: vec![ResourceInstance {
                 id: config.pacemaker.failover_resource.clone(),
                 agent: String::new(),
-                role: ResourceRole::Started,
                 active: true,
                 failed: false,
-                managed: true,
                 blocked: false,
-                pending: None,
                 node: Some("haone".into()),
                 clone: None,
-                group: None,
             }],
             fence_history: vec![fenced(FenceStatus::Success), fenced(FenceStatus::Failed)],
             ..Cluster::default()

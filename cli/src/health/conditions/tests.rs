@@ -40,10 +40,7 @@ fn failure(operation: &str, node: &str) -> FailedOperation {
     FailedOperation {
         operation: operation.into(),
         node: node.into(),
-        exit_code: 1,
         exit_reason: "no route".into(),
-        status: "complete".into(),
-        last_change: None,
     }
 }
 
@@ -52,8 +49,6 @@ fn fencing_of_haone(status: FenceStatus) -> FenceEvent {
         target: "haone".into(),
         action: "reboot".into(),
         status,
-        client: String::new(),
-        origin: String::new(),
         delegate: None,
         completed: None,
         reason: None,

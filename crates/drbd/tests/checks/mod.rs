@@ -6,9 +6,7 @@
     dead_code
 )]
 
-use two_node_ha_drbd::{
-    Applied, Event, PeerVolume, Resource, State, parse_events2, parse_proc_drbd,
-};
+use two_node_ha_drbd::{Event, PeerVolume, Resource, State, parse_events2, parse_proc_drbd};
 
 /// Parses bytes, and panics if the result contradicts itself.
 pub type Check = fn(&[u8]);
@@ -25,12 +23,7 @@ pub fn events2(bytes: &[u8]) {
             continue;
         };
         let before = state.clone();
-        let applied = state.apply(&event);
-        match applied {
-            Applied::Changed => assert_ne!(state, before, "{line:?}"),
-            Applied::Unchanged => assert_eq!(state, before, "{line:?}"),
-            Applied::MustReread => assert!(state.stale, "{line:?}"),
-        }
+        state.apply(&event);
         assert!(state.stale || !before.stale, "forgot that it is stale");
         match &event {
             Event::Exists(..) | Event::Create(..) | Event::Change(..) | Event::Destroy(_) => {

@@ -6,8 +6,8 @@ use std::path::{Path, PathBuf};
 use two_node_ha_command::scripted::Scripted;
 use two_node_ha_command::{Call, Exit, Output, Runner};
 use two_node_ha_drbd::{
-    Applied, ConnectionState, DiskState, Event, Generation, ReplicationState, Resource, Role,
-    State, Version, parse_events2, parse_proc_drbd, query,
+    ConnectionState, DiskState, Event, Generation, ReplicationState, Resource, Role, State,
+    Version, parse_events2, parse_proc_drbd, query,
 };
 
 const SITUATIONS: [&str; 14] = [
@@ -68,8 +68,8 @@ fn before_the_first_sync_nobody_is_up_to_date() {
         assert_eq!(end.out_of_sync_kib(), Some(49112));
         assert!(!end.is_uptodate() && !end.peer_connected() && !end.resyncing());
     }
-    assert_eq!(a.minors().collect::<Vec<_>>(), [0]);
-    assert_eq!(b.minors().collect::<Vec<_>>(), [1]);
+    assert_eq!(a.volumes[0].minor, 0);
+    assert_eq!(b.volumes[0].minor, 1);
     let (a, _) = ends("connecting");
     assert_eq!(a.peers[0].connection, ConnectionState::Connecting);
     let (a, b) = ends("connected");
@@ -193,10 +193,10 @@ fn the_live_stream_leads_to_every_state_that_was_read_at_the_time() {
             line.contains(" helper "),
             "{line}"
         );
-        assert_ne!(live.apply(&event), Applied::MustReread, "{line}");
+        live.apply(&event);
+        assert!(!live.stale, "{line}");
     }
     assert_eq!(seen, SITUATIONS);
-    assert!(!live.stale);
 }
 
 #[test]
@@ -243,7 +243,11 @@ fn proc_drbd_agrees_with_events2() {
                 "{situation}"
             );
             assert_eq!(minor.peer_disk, peer.volumes[0].peer_disk, "{situation}");
-            assert_eq!(minor.suspended(), resource.suspended, "{situation}");
+            assert_eq!(
+                minor.flags.starts_with('s'),
+                resource.suspended,
+                "{situation}"
+            );
             assert_eq!(
                 minor.out_of_sync_kib,
                 resource.out_of_sync_kib(),
@@ -271,7 +275,7 @@ fn a_lost_event_makes_the_state_stale() {
     let mut state = state("healthy");
     let event = Event::parse("- skipped 3").unwrap();
     assert_eq!(event, Event::Skipped(3));
-    assert_eq!(state.apply(&event), Applied::MustReread);
+    state.apply(&event);
     assert!(state.stale);
     // An incomplete event of an object that was never reported.
     for line in [
@@ -282,7 +286,7 @@ fn a_lost_event_makes_the_state_stale() {
     ] {
         let mut fresh = self::state("healthy");
         let event = Event::parse(line).unwrap();
-        assert_eq!(fresh.apply(&event), Applied::MustReread, "{line}");
+        fresh.apply(&event);
         assert!(fresh.stale, "{line}");
     }
 }

@@ -4,8 +4,8 @@
 
 use two_node_ha_command::scripted::Scripted;
 use two_node_ha_drbd::{
-    Applied, ConnectionState, DiskState, Event, Generation, ReplicationState, Role, State,
-    parse_events2, query,
+    ConnectionState, DiskState, Event, Generation, ReplicationState, Role, State, parse_events2,
+    query,
 };
 
 const RESYNC: &str = include_str!("../fixtures/9/resync.events2");
@@ -17,6 +17,12 @@ const LIVE: [(&str, &str); 3] = [
         include_str!("../fixtures/9.34/live-statistics"),
     ),
 ];
+
+fn changes(state: &mut State, line: &str) -> bool {
+    let before = state.clone();
+    state.apply(&Event::parse(line).unwrap());
+    *state != before
+}
 
 #[test]
 fn a_resync_is_read_whole() {
@@ -55,11 +61,7 @@ fn changes_are_applied_and_renames_and_ends_followed() {
         "change path name:r0 peer-node-id:2 conn-name:beta local:ipv6:[fd00::1]:7788 \
          peer:ipv6:[fd00::2]:7788 established:no",
     ] {
-        assert_eq!(
-            state.apply(&Event::parse(line).unwrap()),
-            Applied::Changed,
-            "{line}"
-        );
+        assert!(changes(&mut state, line) && !state.stale, "{line}");
     }
     let r0 = state.resource("r0").unwrap();
     assert_eq!(r0.peers[0].connection, ConnectionState::BrokenPipe);
@@ -68,16 +70,9 @@ fn changes_are_applied_and_renames_and_ends_followed() {
     assert_eq!(r0.resync_done(), None);
     assert_eq!(r0.peers[0].volumes[0].resync_done, None);
 
-    let apply = |state: &mut State, line: &str| state.apply(&Event::parse(line).unwrap());
-    assert_eq!(
-        apply(&mut state, "rename resource name:r0 new_name:data"),
-        Applied::Changed
-    );
+    assert!(changes(&mut state, "rename resource name:r0 new_name:data") && !state.stale);
     assert!(state.resource("r0").is_none() && state.resource("data").is_some());
-    assert_eq!(
-        apply(&mut state, "rename resource name:r0 new_name:x"),
-        Applied::MustReread
-    );
+    assert!(changes(&mut state, "rename resource name:r0 new_name:x") && state.stale);
     for line in [
         "destroy path name:data peer-node-id:2 conn-name:beta local:ipv6:[fd00::1]:7788 \
          peer:ipv6:[fd00::2]:7788",
@@ -86,8 +81,8 @@ fn changes_are_applied_and_renames_and_ends_followed() {
         "destroy device name:data volume:0",
         "destroy resource name:data",
     ] {
-        assert_eq!(apply(&mut state, line), Applied::Changed, "{line}");
-        assert_eq!(apply(&mut state, line), Applied::Unchanged, "{line} twice");
+        assert!(changes(&mut state, line), "{line}");
+        assert!(!changes(&mut state, line), "{line} twice");
     }
     assert!(state.resources.is_empty());
 }
@@ -105,7 +100,8 @@ fn the_life_of_a_resource_is_followed_as_the_real_drbdsetup_prints_it() {
                 line.contains(" helper "),
                 "{name}: {line}"
             );
-            assert_ne!(state.apply(&event), Applied::MustReread, "{name}: {line}");
+            state.apply(&event);
+            assert!(!state.stale, "{name}: {line}");
             let Some(r0) = state.resource("r0") else {
                 continue;
             };
@@ -150,9 +146,8 @@ fn an_object_that_is_new_is_a_change_even_when_all_its_fields_are_as_expected() 
         "create path name:r0 peer-node-id:2 conn-name:beta local:ipv4:1.2.3.4:7789 \
          peer:ipv4:5.6.7.8:7790 established:no",
     ] {
-        let event = Event::parse(line).unwrap();
-        assert_eq!(state.apply(&event), Applied::Changed, "{line}");
-        assert_eq!(state.apply(&event), Applied::Unchanged, "{line} twice");
+        assert!(changes(&mut state, line), "{line}");
+        assert!(!changes(&mut state, line), "{line} twice");
     }
 }
 

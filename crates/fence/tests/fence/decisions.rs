@@ -30,7 +30,6 @@ pub(super) fn view() -> View {
     View {
         peer: PeerMembership::Online,
         returns: None,
-        dc: true,
         quorum: true,
         fencing_enabled: true,
         maintenance: false,

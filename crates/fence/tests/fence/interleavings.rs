@@ -165,7 +165,6 @@ fn decided(rules: Rules, seen: &Seen, up: bool) -> Deed {
         cluster: &Cluster::Seen(View {
             peer: rules.peer,
             returns: (rules.peer == PeerMembership::Pending).then_some(Returning::Fenced),
-            dc: true,
             quorum: true,
             fencing_enabled: true,
             maintenance: false,
