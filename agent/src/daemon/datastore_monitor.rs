@@ -12,6 +12,8 @@ use two_node_ha_datastore::{Datastore, PATIENCE};
 use two_node_ha_planner::Database;
 use two_node_ha_planner::machine::{Input, ReadPolicy as Mode, ReportedAnswers};
 
+use crate::thread::locked;
+
 #[derive(Debug)]
 struct State {
     mode: Mode,
@@ -148,7 +150,7 @@ impl DatastoreMonitor {
 impl Inner {
     /// Locks the state. A poisoned lock is safe to use, because the state holds only plain values.
     fn lock(&self) -> MutexGuard<'_, State> {
-        self.state.lock().unwrap_or_else(PoisonError::into_inner)
+        locked(&self.state)
     }
 
     /// Sleeps until a read is due, without a timeout while the checks are off.

@@ -17,6 +17,7 @@ use super::shared::Shared;
 use crate::act::Actor;
 use crate::observe::volume::{self, VolumeReader};
 use crate::observe::{node, units};
+use crate::thread::locked;
 
 /// Observes this node. Keeps what the next observation can reuse.
 #[derive(Debug, Default)]
@@ -64,7 +65,7 @@ impl Observer {
             let log_reader = Arc::clone(volume_log_reader);
             volume.read(drbd.suspended.is_some(), volume::PATIENCE, move || {
                 // One read at a time. A poisoned lock is safe to use, because the reader holds only plain values.
-                let mut log_reader = log_reader.lock().unwrap_or_else(PoisonError::into_inner);
+                let mut log_reader = locked(&log_reader);
                 node::volume(&paths, &config, &mut log_reader)
             })
         };

@@ -31,6 +31,7 @@ use super::standing::StandingMonitor;
 use crate::keepers::{Board, confirmation, resync};
 use crate::observe::volume_access::VolumeAccess;
 use crate::storage::StorageState;
+use crate::thread::locked;
 use crate::workloads::{Situation, WorkloadState};
 
 /// How long a release waits for threads that read the volume. They stop at their next file.
@@ -96,11 +97,6 @@ impl Shared {
         }
     }
 
-    /// Locks the state. A poisoned lock is safe to use, because the state holds only plain values.
-    fn lock(&self) -> MutexGuard<'_, Inner> {
-        self.inner.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     /// Sends a message to the loop. It is dropped if the agent is ending.
     pub fn send(&self, message: Message) {
         let _ = self.messages.send(message);
@@ -150,7 +146,7 @@ impl Shared {
 
     /// Like [`Self::request`], but also returns the ID of the failover unit's connection.
     pub fn request_and_hold(&self) -> (Request, Option<u64>) {
-        match &self.lock().hold {
+        match &locked(&self.inner).hold {
             None => (Request::None, None),
             Some(hold) => (request_for(hold.releasing), Some(hold.id)),
         }
@@ -158,7 +154,7 @@ impl Shared {
 
     /// Registers a connection of the failover unit. It replaces an earlier hold, whose process was restarted.
     pub fn hold(&self, stream: UnixStream, releasing: bool) -> u64 {
-        let mut inner = self.lock();
+        let mut inner = locked(&self.inner);
         inner.next_hold += 1;
         let id = inner.next_hold;
         self.volume.set_leaving(releasing);
@@ -175,7 +171,7 @@ impl Shared {
 
     /// The failover unit asks this node to leave the volume.
     pub fn release(&self, id: u64) {
-        let mut inner = self.lock();
+        let mut inner = locked(&self.inner);
         let hold = inner.hold.as_mut().filter(|hold| hold.id == id);
         let is_current = hold.is_some_and(|hold| {
             hold.releasing = true;
@@ -193,7 +189,10 @@ impl Shared {
 
     /// The failover unit's connection has ended.
     pub fn drop_hold(&self, id: u64) {
-        let was_current = self.lock().hold.take_if(|hold| hold.id == id).is_some();
+        let was_current = locked(&self.inner)
+            .hold
+            .take_if(|hold| hold.id == id)
+            .is_some();
         self.send(match was_current {
             true => Input::RequestChanged(Request::None).into(),
             false => Input::Changed.into(),
@@ -202,7 +201,7 @@ impl Shared {
 
     /// Sends a response to the failover unit. A broken connection is noticed by the thread that reads from it.
     pub fn tell_holder(&self, response: &Response) {
-        let mut inner = self.lock();
+        let mut inner = locked(&self.inner);
         if let Some(hold) = &mut inner.hold {
             if *response == Response::Working && std::mem::replace(&mut hold.sent_working, true) {
                 return;
@@ -217,7 +216,7 @@ impl Shared {
             tracing::warn!("a read of the volume has not ended, so the unmount may kill the agent");
         }
         self.tell_holder(&Response::Released);
-        self.lock().hold = None;
+        locked(&self.inner).hold = None;
     }
 
     /// Publishes the status, the last observation and decision, and the report for the peer.
@@ -231,7 +230,7 @@ impl Shared {
             connected: status.drbd.connected,
         });
         self.sickness.note(&last.0, status.state, &self.config);
-        let mut inner = self.lock();
+        let mut inner = locked(&self.inner);
         if inner.status.as_ref() != Some(&status) {
             inner.status = Some(status);
             inner.generation += 1;
@@ -251,7 +250,7 @@ impl Shared {
     }
 
     pub fn status(&self) -> Option<Status> {
-        self.lock().status.clone()
+        locked(&self.inner).status.clone()
     }
 
     /// Adds the parts of a status that are read only when a client asks for it.
@@ -298,7 +297,7 @@ impl Shared {
 
     /// Waits for a status newer than the generation `seen`.
     pub fn next_status(&self, seen: u64) -> (u64, Option<Status>) {
-        let mut inner = self.lock();
+        let mut inner = locked(&self.inner);
         while inner.generation == seen {
             inner = self
                 .changed
@@ -309,18 +308,18 @@ impl Shared {
     }
 
     pub fn last(&self) -> Option<(Observation, Decision)> {
-        self.lock().last.clone()
+        locked(&self.inner).last.clone()
     }
 
     /// The last published report of this node's state, on which the peer bases its decisions.
     pub fn report(&self) -> Option<Report> {
-        self.lock().report.clone()
+        locked(&self.inner).report.clone()
     }
 
     /// Stops reporting this node as the voter, so that the peer cannot act on a stale claim before the loop publishes
     /// its next report.
     pub fn retract_voter(&self) {
-        if let Some(report) = &mut self.lock().report {
+        if let Some(report) = &mut locked(&self.inner).report {
             report.voter = false;
         }
     }
@@ -328,7 +327,7 @@ impl Shared {
     /// Marks the databases as stopped without waiting for the loop's next report: the peer may ask for their logs at
     /// once.
     pub fn mark_databases_stopped(&self) {
-        if let Some(report) = &mut self.lock().report {
+        if let Some(report) = &mut locked(&self.inner).report {
             report.datastore_running = false;
         }
     }

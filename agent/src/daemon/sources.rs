@@ -25,6 +25,7 @@ use super::peer_copy::PeerCopy;
 use super::shared::Shared;
 use crate::keepers::Name;
 use crate::storage::StorageState;
+use crate::thread::locked;
 use crate::thread::spawn;
 
 /// Retry interval for `drbdsetup events2`. It fails while DRBD's module is not loaded, which happens only during boot
@@ -109,7 +110,7 @@ pub struct DrbdProcess(Arc<Mutex<Option<Child>>>);
 
 impl DrbdProcess {
     fn lock(&self) -> MutexGuard<'_, Option<Child>> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        locked(&self.0)
     }
 
     pub fn end(&self) {

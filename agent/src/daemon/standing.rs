@@ -17,6 +17,8 @@ use two_node_ha_planner::observation::Standing;
 
 use inquiry::Inquiry;
 
+use crate::thread::locked;
+
 /// The pause before the next questions doubles from the first of these to the second.
 const SHORTEST: Duration = Duration::from_secs(2);
 const LONGEST: Duration = Duration::from_secs(30);
@@ -42,18 +44,14 @@ struct State {
 }
 
 impl StandingMonitor {
-    fn lock(&self) -> MutexGuard<'_, State> {
-        self.state.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     /// Announces the thread, before the first observation.
     pub(super) fn enable(&self) {
-        self.lock().enabled = true;
+        locked(&self.state).enabled = true;
     }
 
     /// The standing of the spare of `epoch`, if one runs here. Does not wait.
     pub(super) fn observe(&self, epoch: Option<u64>) -> Standing {
-        let mut state = self.lock();
+        let mut state = locked(&self.state);
         if state.enabled && state.epoch != epoch {
             state.epoch = epoch;
             state.round += 1;
@@ -98,13 +96,13 @@ impl StandingMonitor {
             Some(pause) => {
                 let woken = self
                     .changed
-                    .wait_timeout_while(self.lock(), pause, |state| state.round == round);
+                    .wait_timeout_while(locked(&self.state), pause, |state| state.round == round);
                 woken.unwrap_or_else(PoisonError::into_inner).0
             }
             None => {
                 let woken = self
                     .changed
-                    .wait_while(self.lock(), |state| !state.observed);
+                    .wait_while(locked(&self.state), |state| !state.observed);
                 woken.unwrap_or_else(PoisonError::into_inner)
             }
         };
@@ -114,7 +112,7 @@ impl StandingMonitor {
 
     /// Returns whether the standing has changed.
     fn record(&self, round: u64, standing: Standing) -> bool {
-        let mut state = self.lock();
+        let mut state = locked(&self.state);
         let is_news = state.round == round && state.standing != standing;
         if is_news {
             state.standing = standing;

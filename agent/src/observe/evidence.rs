@@ -15,6 +15,7 @@ use two_node_ha_planner::split_brain::Side;
 use two_node_ha_protocol::peer::{Request, Response, VERSION};
 
 use crate::observe::node;
+use crate::thread::locked;
 
 /// Timeout for the peer, which has to read its databases' logs.
 const LOGS_TIMEOUT: Duration = Duration::from_secs(60);
@@ -27,7 +28,7 @@ static COMPLETING: Mutex<()> = Mutex::new(());
 /// Adds what `own` and the peer's agent observe to the unresolved evidence in `directory`. `own` fails while this node
 /// has not been observed yet.
 pub fn complete(directory: &Path, own: impl Fn() -> Result<Side, String>, client: &Client) {
-    let _one = COMPLETING.lock().unwrap_or_else(PoisonError::into_inner);
+    let _one = locked(&COMPLETING);
     let open: Vec<_> = two_node_ha_evidence::unresolved(directory)
         .unwrap_or_default()
         .into_iter()

@@ -5,6 +5,7 @@ use std::sync::{Condvar, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
 use super::volume::UNMOUNT_GRACE;
+use crate::thread::locked;
 
 #[derive(Debug, Default)]
 pub struct VolumeAccess {
@@ -31,7 +32,7 @@ pub struct Permit<'a>(&'a VolumeAccess);
 
 impl VolumeAccess {
     fn lock(&self) -> MutexGuard<'_, Users> {
-        self.users.lock().unwrap_or_else(PoisonError::into_inner)
+        locked(&self.users)
     }
 
     pub fn set_leaving(&self, leaving: bool) {

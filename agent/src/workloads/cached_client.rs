@@ -10,6 +10,8 @@ use two_node_ha_config::Config;
 use two_node_ha_kube::KubeClient;
 use two_node_ha_node::Paths;
 
+use crate::thread::locked;
+
 /// A client, and when its kubeconfig was modified.
 type Cached = Option<(Option<SystemTime>, KubeClient)>;
 
@@ -24,12 +26,8 @@ impl fmt::Debug for CachedClient {
 }
 
 impl CachedClient {
-    fn lock(&self) -> MutexGuard<'_, Cached> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     pub fn forget(&self) {
-        *self.lock() = None;
+        *locked(&self.0) = None;
     }
 
     pub fn get(
@@ -38,7 +36,7 @@ impl CachedClient {
         config: &Config,
         paths: &Paths,
     ) -> Result<KubeClient, String> {
-        let mut cached = self.lock();
+        let mut cached = locked(&self.0);
         let file = paths.at(&config.k8s.kubeconfig);
         let modified = file.metadata().and_then(|file| file.modified()).ok();
         let client = match cached.take() {

@@ -9,6 +9,7 @@ use two_node_ha_planner::workloads::{Fencings, Ledger, Summary};
 use two_node_ha_protocol::control::Status;
 
 use super::ledger_file;
+use crate::thread::locked;
 
 /// The state of this node, as far as the thread depends on it.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
@@ -58,17 +59,13 @@ impl WorkloadState {
 
     /// Continues with the previous agent's ledger. Call it before the peer can connect.
     pub fn load(&self) {
-        let mut guarded = self.lock();
+        let mut guarded = locked(&self.guarded);
         guarded.ledger = ledger_file::read(&self.paths);
         ledger_file::write(&self.paths, &guarded.ledger);
     }
 
-    fn lock(&self) -> MutexGuard<'_, Guarded> {
-        self.guarded.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     pub fn set_situation(&self, situation: Situation) {
-        let before = std::mem::replace(&mut self.lock().situation, situation);
+        let before = std::mem::replace(&mut locked(&self.guarded).situation, situation);
         if situation.connected && !before.connected {
             self.contact();
         } else if situation != before {
@@ -83,7 +80,7 @@ impl WorkloadState {
     }
 
     pub fn wake(&self) {
-        self.lock().woken = true;
+        locked(&self.guarded).woken = true;
         self.changed.notify_all();
     }
 
@@ -97,17 +94,17 @@ impl WorkloadState {
     }
 
     pub(super) fn situation(&self) -> Situation {
-        self.lock().situation
+        locked(&self.guarded).situation
     }
 
     /// Whether there was a contact since Pacemaker was last asked.
     pub fn had_contact(&self) -> bool {
-        self.lock().ledger.spent().is_none()
+        locked(&self.guarded).ledger.spent().is_none()
     }
 
     /// Whether the peer was seen as a member in this run of Pacemaker, after the last contact.
     pub(super) fn was_member_in(&self, run: &str) -> bool {
-        self.lock().ledger.member_in() == Some(run)
+        locked(&self.guarded).ledger.member_in() == Some(run)
     }
 
     /// Asks Pacemaker, and returns the fencing which proves that the peer runs no pods.
@@ -121,7 +118,7 @@ impl WorkloadState {
     }
 
     fn change_ledger<T>(&self, change: impl FnOnce(&mut Ledger) -> T) -> T {
-        let mut guarded = self.lock();
+        let mut guarded = locked(&self.guarded);
         let before = guarded.ledger.clone();
         let result = change(&mut guarded.ledger);
         let after = &guarded.ledger;
@@ -132,12 +129,12 @@ impl WorkloadState {
     }
 
     pub(super) fn report(&self) -> PodReport {
-        self.lock().report.clone()
+        locked(&self.guarded).report.clone()
     }
 
     /// Publishes a report, and logs its warning once.
     pub(super) fn set_report(&self, report: PodReport) {
-        let before = std::mem::replace(&mut self.lock().report, report.clone());
+        let before = std::mem::replace(&mut locked(&self.guarded).report, report.clone());
         if let (None, Some(warning)) = (before.warning, report.warning) {
             tracing::warn!("{warning}");
         }
@@ -146,7 +143,7 @@ impl WorkloadState {
     /// Sleeps for this long, or without a limit. Returns whether the thread was woken.
     pub(super) fn sleep(&self, pause: Option<Duration>) -> bool {
         let waited = self.changed.wait_timeout_while(
-            self.lock(),
+            locked(&self.guarded),
             pause.unwrap_or(Duration::MAX),
             |guarded| !guarded.woken,
         );

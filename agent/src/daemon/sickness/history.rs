@@ -12,6 +12,8 @@ use two_node_ha_datastore::failures::Failures;
 use two_node_ha_planner::State;
 use two_node_ha_planner::observation::Observation;
 
+use crate::thread::locked;
+
 /// So many failures are a condition.
 const OFTEN: usize = 3;
 const HOUR: Duration = Duration::from_secs(3600);
@@ -99,7 +101,7 @@ pub(super) struct History(Arc<Mutex<Past>>);
 
 impl History {
     fn lock(&self) -> MutexGuard<'_, Past> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        locked(&self.0)
     }
 
     pub fn note(&self, o: &Observation, state: State, config: &Config) {

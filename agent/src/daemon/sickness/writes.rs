@@ -11,6 +11,8 @@ use two_node_ha_node::Paths;
 use two_node_ha_planner::condition::Condition;
 use two_node_ha_planner::printable::printable;
 
+use crate::thread::locked;
+
 /// One of so many reads is followed by a probe, unless the last probe has failed.
 const READS: u32 = 3;
 /// So many probes in a row have to fail.
@@ -28,17 +30,13 @@ struct Probes {
 pub struct WriteProbe(Mutex<Probes>);
 
 impl WriteProbe {
-    fn lock(&self) -> MutexGuard<'_, Probes> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     /// Called after each read that the voter has answered.
     pub fn probe(&self, paths: &Paths, config: &Config) {
         self.probe_by(|seen| Keys::within(paths, config, PATIENCE).try_write(seen));
     }
 
     pub(super) fn probe_by(&self, write: impl FnOnce(i64) -> Result<i64, String>) {
-        let mut probes = self.lock();
+        let mut probes = locked(&self.0);
         probes.reads = (probes.reads + 1) % READS;
         if probes.reads != 0 && probes.misses == 0 {
             return;
@@ -46,7 +44,7 @@ impl WriteProbe {
         let seen = probes.revision;
         drop(probes);
         let written = write(seen);
-        let mut probes = self.lock();
+        let mut probes = locked(&self.0);
         match written {
             Ok(revision) => (probes.revision, probes.misses) = (revision, 0),
             Err(why) => (probes.misses, probes.why) = (probes.misses.saturating_add(1), why),
@@ -54,11 +52,11 @@ impl WriteProbe {
     }
 
     pub(super) fn forget(&self) {
-        *self.lock() = Probes::default();
+        *locked(&self.0) = Probes::default();
     }
 
     pub(super) fn condition(&self, config: &Config) -> Option<Condition> {
-        let (probes, k8s) = (self.lock(), &config.k8s);
+        let (probes, k8s) = (locked(&self.0), &config.k8s);
         let what = format!(
             "{} takes no writes: it answers reads, but {}",
             k8s.datastore(),

@@ -4,6 +4,8 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Mutex, PoisonError};
 use std::time::Instant;
 
+use crate::thread::locked;
+
 /// Runs an expensive computation for one caller at a time. Callers that were already waiting when a run began share its
 /// result.
 pub struct SharedWork<K, T> {
@@ -29,7 +31,7 @@ impl<K: PartialEq, T: Clone> SharedWork<K, T> {
     pub fn get(&self, of: K, work: impl FnOnce() -> T) -> T {
         let asked = Instant::now();
         self.waiting.fetch_add(1, Ordering::SeqCst);
-        let mut last = self.last.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut last = locked(&self.last);
         self.waiting.fetch_sub(1, Ordering::SeqCst);
         let fresh = last
             .take()
