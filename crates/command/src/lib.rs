@@ -3,13 +3,14 @@
 //!
 //! A program call is a plain value ([`Call`]), and so is its result ([`Output`]). The trait [`Runner`] connects them,
 //! so that tests can check every decision made on an output without the program. [`System`] runs real programs;
-//! [`scripted::Scripted`] answers in tests.
+//! `scripted::Scripted` answers in tests.
 //!
 //! The child process gets only the standard input given in the call, a clean environment (`PATH`, `LC_ALL=C` and the
 //! call's own variables) and its own process group. At the deadline the whole group is killed, so that no forked
 //! process survives or keeps the pipes open.
 
 mod run;
+#[cfg(any(test, feature = "testing"))]
 pub mod scripted;
 
 use std::ffi::OsString;

@@ -51,6 +51,7 @@ pub fn encode_configuration(servers: &[Server]) -> Vec<u8> {
 }
 
 /// Encodes a snapshot's meta file.
+#[cfg(any(test, feature = "testing"))]
 #[must_use]
 pub fn encode_meta(meta: &Meta) -> Vec<u8> {
     let configuration = encode_configuration(&meta.servers);

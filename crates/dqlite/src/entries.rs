@@ -115,6 +115,7 @@ pub(crate) fn covered_range(parts: &[PlacedSegment]) -> Option<IndexRange> {
 ///
 /// # Errors
 /// The directory cannot be read, or changes too fast.
+#[cfg(any(test, feature = "testing"))]
 pub fn entries(dir: &Path) -> Result<Vec<Entry>, ScanError> {
     let parts = loaded_segments(&assess(&scan(dir)?));
     let mut log = Entries::new(dir, parts, 0);

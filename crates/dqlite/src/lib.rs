@@ -49,8 +49,8 @@ pub use configuration::{ConfigurationFault, Server, decode_configuration};
 pub use crc::{Crc, crc32};
 pub use damage::{Damage, DamageKind};
 pub use directory::{Directory, InspectError, inspect};
-pub use encode::{encode_batch, encode_configuration, encode_meta};
-pub use entries::{Entry, entries};
+pub use encode::{encode_batch, encode_configuration};
+pub use entries::Entry;
 pub use entry::{Change, EntryType};
 pub use fingerprints::{
     FingerprintComparison, Fingerprints, compare_fingerprints, read_fingerprints,
@@ -79,3 +79,5 @@ pub use yaml::{
     format_info, info_text, parse_cluster, parse_info, read_cluster, read_info, write_cluster,
     write_info,
 };
+#[cfg(any(test, feature = "testing"))]
+pub use {encode::encode_meta, entries::entries};

@@ -115,6 +115,7 @@ pub enum PlanError {
 impl Plan {
     /// Plans the repair with the smallest loss, without changing anything. Data in `sources` is used, in their order,
     /// if it is proven to belong to the same log.
+    #[cfg(any(test, feature = "testing"))]
     pub fn of(dir: &Path, sources: &[&Path]) -> Result<Self, PlanError> {
         Self::of_part(Scope::Whole, dir, sources)
     }
@@ -143,6 +144,7 @@ impl Plan {
     }
 
     /// Plans a repair from an existing scan, like [`Self::of`].
+    #[cfg(any(test, feature = "testing"))]
     pub fn of_scan(dir: &Path, scanned: Scan, sources: Vec<Source>) -> Result<Self, PlanError> {
         Self::empty(&scanned, sources).settle(Simulation::new(dir, scanned), None)
     }

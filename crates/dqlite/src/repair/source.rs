@@ -35,8 +35,6 @@ pub enum SourceLog {
 pub struct Source {
     /// The directory's path.
     pub dir: PathBuf,
-    /// The report on the directory. If it is damaged, its sound part is used.
-    pub report: Report,
     /// Whether the directory has the same log.
     pub log: SourceLog,
     pub(super) scan: Scan,
@@ -62,7 +60,6 @@ impl Source {
         )?;
         Ok(Self {
             dir: dir.to_owned(),
-            report,
             log,
             scan: scanned,
             parts,
