@@ -108,11 +108,11 @@ mod tests {
     #[test]
     fn root_is_asked_for_where_the_kernel_refused_and_not_where_a_text_says_so() {
         let denied = || io::Error::from(io::ErrorKind::PermissionDenied);
-        let copy = two_node_ha_copies::Error::Io {
+        let copy = two_node_ha_copies::Error::Io(two_node_ha_disk::FileError {
             doing: "read",
             path: "/copies".into(),
             source: denied(),
-        };
+        });
         for failure in [
             Failure::of(denied()),
             Failure::of(copy),

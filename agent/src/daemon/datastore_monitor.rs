@@ -76,45 +76,41 @@ impl DatastoreMonitor {
         }
         let inner = Arc::clone(&self.inner);
         let (interval, watches_interval) = (self.interval, self.watches);
-        std::thread::Builder::new()
-            .name("datastore".into())
-            .spawn(move || {
-                let mut side_services = SideServices::default();
-                let mut watches = WatchChecks::new(watches_interval);
-                loop {
-                    let Due { round, voter } = inner.wait_until_due(interval, watches_interval);
-                    let answer = datastore.read(PATIENCE);
-                    if answer.is_err() && datastore.is_defragmenting() {
+        crate::thread::spawn("datastore", move || {
+            let mut side_services = SideServices::default();
+            let mut watches = WatchChecks::new(watches_interval);
+            loop {
+                let Due { round, voter } = inner.wait_until_due(interval, watches_interval);
+                let answer = datastore.read(PATIENCE);
+                if answer.is_err() && datastore.is_defragmenting() {
+                    continue;
+                }
+                if let Some(voter) = voter {
+                    // A datastore whose role was handed over still answers, from the other node's disk.
+                    let elsewhere = answer.is_ok()
+                        && Database::DQLITE
+                            .into_iter()
+                            .any(|database| datastore.sole_voter(database) == Ok(false));
+                    if elsewhere || inner.wants_answer(round, &answer) {
+                        send_input(Input::DatastoreAnswered {
+                            round,
+                            answer,
+                            elsewhere,
+                        });
                         continue;
                     }
-                    if let Some(voter) = voter {
-                        // A datastore whose role was handed over still answers, from the other node's disk.
-                        let elsewhere = answer.is_ok()
-                            && Database::DQLITE
-                                .into_iter()
-                                .any(|database| datastore.sole_voter(database) == Ok(false));
-                        if elsewhere || inner.wants_answer(round, &answer) {
-                            send_input(Input::DatastoreAnswered {
-                                round,
-                                answer,
-                                elsewhere,
-                            });
-                            continue;
-                        }
-                        if answer.is_ok() {
-                            on_success(voter);
-                            side_services.check(&*datastore, voter);
-                        }
-                    }
-                    // Check the watches only if the read succeeded: they cannot work without the datastore.
-                    let alive = answer.ok().and_then(|()| watches.check(&*datastore));
-                    if let Some(answer) = alive.filter(|a| a.is_err() || inner.wants_alive(round)) {
-                        send_input(Input::WatchesAnswered { round, answer });
+                    if answer.is_ok() {
+                        on_success(voter);
+                        side_services.check(&*datastore, voter);
                     }
                 }
-            })
-            .map(|_| ())
-            .map_err(|error| format!("starting the thread that reads the datastore: {error}"))
+                // Check the watches only if the read succeeded: they cannot work without the datastore.
+                let alive = answer.ok().and_then(|()| watches.check(&*datastore));
+                if let Some(answer) = alive.filter(|a| a.is_err() || inner.wants_alive(round)) {
+                    send_input(Input::WatchesAnswered { round, answer });
+                }
+            }
+        })
     }
 
     /// Sets what is read from now on.

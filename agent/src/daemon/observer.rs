@@ -1,6 +1,6 @@
 //! The observer: reads everything about this node that a decision depends on, and changes nothing.
 
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex};
 use std::time::Instant;
 
 use two_node_ha_datastore::logs::LogReader;

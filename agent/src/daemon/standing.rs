@@ -6,7 +6,7 @@
 mod inquiry;
 mod members;
 
-use std::sync::{Condvar, Mutex, MutexGuard, PoisonError};
+use std::sync::{Condvar, Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
 use two_node_ha_config::Config;

@@ -27,11 +27,36 @@ pub trait Driven: Send {
     fn run(&mut self, outside: &Outside<'_>);
 }
 
-pub struct Driver<K> {
-    keeper: K,
+/// What the keepers of one volume work with.
+#[derive(Clone)]
+pub struct Scope {
     config: Config,
     paths: Paths,
     board: Arc<Board>,
+}
+
+impl Scope {
+    pub fn new(config: &Config, paths: &Paths, board: &Arc<Board>) -> Self {
+        Self {
+            config: config.clone(),
+            paths: paths.for_volume(&config.volume),
+            board: Arc::clone(board),
+        }
+    }
+
+    pub fn drive<K: Keeper + Send + 'static>(&self, keeper: K) -> Box<dyn Driven> {
+        Box::new(Driver {
+            keeper,
+            scope: self.clone(),
+            last: None,
+            logged: BTreeSet::new(),
+        })
+    }
+}
+
+struct Driver<K> {
+    keeper: K,
+    scope: Scope,
     /// The step of the last turn, and when it may be taken again.
     last: Option<(String, Duration)>,
     /// Each line is logged once, until the keeper rests.
@@ -39,35 +64,20 @@ pub struct Driver<K> {
 }
 
 impl<K: Keeper + Send + 'static> Driver<K> {
-    pub fn boxed(keeper: K, config: &Config, paths: &Paths, board: &Arc<Board>) -> Box<dyn Driven> {
-        let (config, paths, board) = (
-            config.clone(),
-            paths.for_volume(&config.volume),
-            Arc::clone(board),
-        );
-        Box::new(Self {
-            keeper,
-            config,
-            paths,
-            board,
-            last: None,
-            logged: BTreeSet::new(),
-        })
-    }
-
     fn id(&self) -> Id {
-        (self.config.volume.kind(), K::NAME)
+        (self.scope.config.volume.kind(), K::NAME)
     }
 
     fn publish(&self, step: Option<&str>, reason: &str) {
-        let resource = (K::NAME != Name::Corosync).then(|| self.config.volume.resource.clone());
+        let resource =
+            (K::NAME != Name::Corosync).then(|| self.scope.config.volume.resource.clone());
         let intent = Intent {
             keeper: self.name(),
             resource,
             reason: reason.into(),
             step: step.map(Into::into),
         };
-        self.board.publish(self.id(), intent);
+        self.scope.board.publish(self.id(), intent);
     }
 
     fn report(&mut self, step: Option<&str>, reason: &str, is_warning: bool) {
@@ -98,12 +108,12 @@ impl<K: Keeper + Send + 'static> Driven for Driver<K> {
     }
 
     fn turn(&mut self, outside: &Outside<'_>, now: Duration) -> Duration {
-        let (board, last) = (Arc::clone(&self.board), self.last.take());
-        let (config, paths) = (&self.config.clone(), &self.paths.clone());
+        let (scope, last) = (self.scope.clone(), self.last.take());
+        let (paths, board) = (&scope.paths, &*scope.board);
         let cx = &Context {
-            config,
+            config: &scope.config,
             paths,
-            board: &board,
+            board,
             outside,
             now,
         };
@@ -154,10 +164,10 @@ impl<K: Keeper + Send + 'static> Driven for Driver<K> {
             // A change of the clock does not move this one.
             let now = clock_gettime(ClockId::CLOCK_BOOTTIME).map_or(Duration::ZERO, Duration::from);
             let pause = self.turn(outside, now);
-            if !pause.is_zero() && self.board.sleep(self.id(), pause) {
+            if !pause.is_zero() && self.scope.board.sleep(self.id(), pause) {
                 std::thread::sleep(K::SETTLING);
                 // The next look covers all events until now.
-                self.board.sleep(self.id(), Duration::ZERO);
+                self.scope.board.sleep(self.id(), Duration::ZERO);
             }
         }
     }

@@ -26,7 +26,7 @@ use two_node_ha_node::Paths;
 
 use crate::thread::spawn;
 pub use board::{Board, Name};
-use driver::{Driven, Driver};
+use driver::{Driven, Scope};
 use keeper::Outside;
 
 /// The keepers of this configuration. From now on the handlers leave their marks and requests, in every mode of fencing.
@@ -35,34 +35,20 @@ pub fn create(
     paths: &Paths,
     board: &Arc<Board>,
 ) -> Result<Vec<Box<dyn Driven>>, String> {
+    let node = Scope::new(config, paths, board);
     let mut all = vec![
-        Driver::boxed(corosync::Corosync::default(), config, paths, board),
-        Driver::boxed(resync::Resync::new(paths)?, config, paths, board),
+        node.drive(corosync::Corosync::default()),
+        node.drive(resync::Resync::new(paths)?),
     ];
     for config in config.per_volume() {
-        let volume = &config.volume;
+        let (volume, scope) = (&config.volume, Scope::new(&config, paths, board));
         Unconfirmed::new(&paths.for_volume(volume).run_of_volume()).enable()?;
-        all.push(Driver::boxed(
-            confirmation::Confirmation::default(),
-            &config,
-            paths,
-            board,
-        ));
+        all.push(scope.drive(confirmation::Confirmation::default()));
         if matches!(volume.backing, Backing::Device(_)) {
-            all.push(Driver::boxed(
-                disk::Disk::new(paths, volume),
-                &config,
-                paths,
-                board,
-            ));
+            all.push(scope.drive(disk::Disk::new(paths, volume)));
         }
         if volume.is_storage() {
-            all.push(Driver::boxed(
-                storage::Storage::default(),
-                &config,
-                paths,
-                board,
-            ));
+            all.push(scope.drive(storage::Storage::default()));
         }
     }
     Ok(all)

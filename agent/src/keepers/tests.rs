@@ -122,7 +122,7 @@ fn acts(place: &Place, keeper: &mut dyn Driven, second: u64) -> bool {
 #[test]
 fn a_step_without_effect_is_taken_again_only_after_the_pause() {
     let (_root, place) = node();
-    let mut keeper = Driver::boxed(Eager, &place.config, &place.paths, &place.board);
+    let mut keeper = Scope::new(&place.config, &place.paths, &place.board).drive(Eager);
     let taken = [0, 0, 4, 5, 9, 10].map(|second| acts(&place, &mut *keeper, second));
     assert_eq!(taken, [true, false, false, true, false, true]);
 }
@@ -137,9 +137,13 @@ fn nobody_works_on_drbd_beside_another_keeper_or_a_handler_and_the_datastore_nev
         board,
     } = &place;
     let who_acts = || {
-        let each = config
-            .per_volume()
-            .map(|config| acts(&place, &mut *Driver::boxed(Eager, &config, paths, board), 0));
+        let each = config.per_volume().map(|config| {
+            acts(
+                &place,
+                &mut *Scope::new(&config, paths, board).drive(Eager),
+                0,
+            )
+        });
         each.collect::<Vec<_>>()
     };
     assert_eq!(who_acts(), [true, true]);

@@ -2,7 +2,7 @@
 //! a file as resolved if the split brain ended without `two-node-ha split-brain resolve`.
 
 use std::path::Path;
-use std::sync::{Mutex, PoisonError};
+use std::sync::Mutex;
 use std::time::Duration;
 
 use two_node_ha_command::Runner;

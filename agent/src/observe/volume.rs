@@ -104,19 +104,17 @@ impl VolumeReader {
         if !suspended && self.pending.is_none() {
             // The channel has room for the answer, so that a late read can end.
             let (sender, receiver) = sync_channel(1);
-            let thread = std::thread::Builder::new()
-                .name("volume".into())
-                .spawn(move || {
-                    // Nobody receives the view if the agent ends.
-                    let _ = sender.send(read());
-                });
+            let thread = crate::thread::spawn("volume", move || {
+                // Nobody receives the view if the agent ends.
+                let _ = sender.send(read());
+            });
             match (thread, receiver.recv_timeout(patience)) {
-                (Ok(_), Ok(view)) => {
+                (Ok(()), Ok(view)) => {
                     self.last = Some(view.clone());
                     return (view, false);
                 }
-                (Ok(_), Err(RecvTimeoutError::Timeout)) => self.pending = Some(receiver),
-                (Ok(_), Err(RecvTimeoutError::Disconnected)) => {
+                (Ok(()), Err(RecvTimeoutError::Timeout)) => self.pending = Some(receiver),
+                (Ok(()), Err(RecvTimeoutError::Disconnected)) => {
                     tracing::error!("the check of the volume ended without a result");
                 }
                 (Err(error), _) => tracing::error!(%error, "no thread to check the volume"),

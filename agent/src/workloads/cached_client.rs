@@ -2,7 +2,7 @@
 //! small machine more than a second, so threads may share it.
 
 use std::fmt;
-use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::sync::Mutex;
 use std::time::SystemTime;
 
 use two_node_ha_command::Runner;

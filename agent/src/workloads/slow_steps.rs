@@ -34,10 +34,7 @@ impl SlowSteps {
             return send(api);
         };
         let (sender, result) = channel();
-        let thread = std::thread::Builder::new().name("request".into());
-        thread
-            .spawn(move || sender.send(send(&*api)))
-            .map_err(|error| format!("starting a request: {error}"))?;
+        crate::thread::spawn("request", move || _ = sender.send(send(&*api)))?;
         result.recv_timeout(PATIENCE).unwrap_or_else(|_| {
             self.under_way.push((step.clone(), result));
             Ok(())

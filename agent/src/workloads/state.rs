@@ -1,6 +1,6 @@
 //! What the thread that moves pods shares with the agent's loop and sockets.
 
-use std::sync::{Condvar, Mutex, MutexGuard, PoisonError};
+use std::sync::{Condvar, Mutex, PoisonError};
 use std::time::Duration;
 
 use two_node_ha_node::Paths;

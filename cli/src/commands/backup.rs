@@ -3,7 +3,7 @@
 use std::fs::File;
 use std::io::{self, IsTerminal as _};
 use std::path::{Path, PathBuf};
-use std::process::{Command, ExitCode};
+use std::process::Command;
 use std::time::Duration;
 
 use serde_json::json;
@@ -19,7 +19,7 @@ use two_node_ha_planner::printable::printable;
 use crate::backup::{Made, make, names, snapshot};
 use crate::config_file::{Selection, site};
 use crate::failure::Failure;
-use crate::output::{self, finished};
+use crate::output::{self};
 use crate::site::Site;
 use crate::waiting::waiting_for;
 
@@ -48,11 +48,7 @@ pub struct Args {
 /// How long a scheduled backup waits for the datastore. One that was missed runs right after the boot.
 const BOOT: Duration = Duration::from_secs(15 * 60);
 
-pub fn run(args: &Args) -> ExitCode {
-    finished(go(args))
-}
-
-fn go(args: &Args) -> Result<(), Failure> {
+pub fn run(args: &Args) -> Result<(), Failure> {
     let (file, contents) = match &args.file {
         Some(file) if args.check => (file.clone(), check(file)?),
         Some(file) if file == Path::new("-") => return to_standard_output(args),

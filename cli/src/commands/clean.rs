@@ -2,7 +2,6 @@
 
 use std::fs;
 use std::path::{Path, PathBuf};
-use std::process::ExitCode;
 
 use two_node_ha_config::Config;
 use two_node_ha_datastore::raft_repair;
@@ -15,7 +14,6 @@ use super::remove::databases::first_days;
 use crate::config_file::{Selection, site};
 use crate::failure::Failure;
 use crate::health::picture_of;
-use crate::output::finished;
 use crate::pair;
 use crate::site::Site;
 
@@ -33,8 +31,8 @@ pub struct Args {
     selection: Selection,
 }
 
-pub fn run(args: &Args) -> ExitCode {
-    finished(site(&args.selection).and_then(|site| go(args, &site)))
+pub fn run(args: &Args) -> Result<(), Failure> {
+    go(args, &site(&args.selection)?)
 }
 
 pub(super) fn go(args: &Args, site: &Site) -> Result<(), Failure> {

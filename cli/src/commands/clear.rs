@@ -1,6 +1,5 @@
 //! `two-node-ha clear`: makes Pacemaker forget failures and moves of this project's resources.
 
-use std::process::ExitCode;
 use std::time::Duration;
 
 use two_node_ha_command::{Call, Exit, Runner, describe_error};
@@ -8,7 +7,6 @@ use two_node_ha_config::{Config, Storage};
 
 use crate::config_file::{Selection, site};
 use crate::failure::Failure;
-use crate::output::finished;
 use crate::site::Site;
 
 /// Clear Pacemaker's failure counts, and the constraints left by moves
@@ -26,8 +24,8 @@ const COMMAND: Duration = Duration::from_secs(60);
 /// The exit code of Pacemaker's tools while Pacemaker does not run (`CRM_EX_DISCONNECT`).
 const NOT_CONNECTED: i32 = 102;
 
-pub fn run(args: &Args) -> ExitCode {
-    finished(site(&args.selection).and_then(|site| go(&site)))
+pub fn run(args: &Args) -> Result<(), Failure> {
+    go(&site(&args.selection)?)
 }
 
 pub(super) fn go(site: &Site) -> Result<(), Failure> {

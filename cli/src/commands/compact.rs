@@ -1,6 +1,5 @@
 //! `two-node-ha compact`: gives an etcd at its quota room again.
 
-use std::process::ExitCode;
 use std::time::Duration;
 
 use two_node_ha_config::{Database, rounded_size};
@@ -16,7 +15,6 @@ use crate::backup::names;
 use crate::config_file::{Selection, site};
 use crate::failure::Failure;
 use crate::health::picture_of;
-use crate::output::finished;
 use crate::pair;
 use crate::site::Site;
 
@@ -33,8 +31,8 @@ pub struct Args {
 /// The time for each step.
 const STEP: Duration = Duration::from_secs(15 * 60);
 
-pub fn run(args: &Args) -> ExitCode {
-    finished(site(&args.selection).and_then(|site| go(&site)))
+pub fn run(args: &Args) -> Result<(), Failure> {
+    go(&site(&args.selection)?)
 }
 
 fn go(site: &Site) -> Result<(), Failure> {

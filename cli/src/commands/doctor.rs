@@ -12,7 +12,7 @@ use crate::doctor::{Finding, Grade, Node, add_conditions, examine, is_begun};
 use crate::exit;
 use crate::failure::Failure;
 use crate::health::picture_of;
-use crate::output::{self, failed, wrapped};
+use crate::output::{self, wrapped};
 use crate::site::Site;
 use crate::tasks::configuration;
 
@@ -36,11 +36,7 @@ pub struct Args {
     node: Option<String>,
 }
 
-pub fn run(args: &Args) -> ExitCode {
-    go(args).unwrap_or_else(failed)
-}
-
-fn go(args: &Args) -> Result<ExitCode, Failure> {
+pub fn run(args: &Args) -> Result<ExitCode, Failure> {
     let all = found(args)?;
     if args.json {
         out!("{}", output::json(&all)?);

@@ -1,7 +1,6 @@
 //! `two-node-ha drill`: tests fencing and failover while an administrator watches.
 
 use std::cell::RefCell;
-use std::process::ExitCode;
 use std::time::{Duration, Instant};
 
 use two_node_ha_command::{Call, Runner, succeed};
@@ -21,7 +20,6 @@ use crate::health::Outlook;
 use crate::health::conditions::START;
 use crate::health::picture::PairStatus;
 use crate::health::picture_of;
-use crate::output::finished;
 use crate::pair;
 use crate::setup::device::{Answer, ask};
 use crate::site::Site;
@@ -58,9 +56,9 @@ pub struct Args {
 /// Timeout for fencing. It is long because BMCs are slow and each device is retried.
 const FENCING: Duration = Duration::from_secs(120);
 
-pub fn run(command: &Command) -> ExitCode {
+pub fn run(command: &Command) -> Result<(), Failure> {
     let (Command::Fencing(args) | Command::Failover(args)) = command;
-    finished(site(&args.selection).and_then(|site| go(command, &site)))
+    go(command, &site(&args.selection)?)
 }
 
 pub(super) fn go(command: &Command, site: &Site) -> Result<(), Failure> {

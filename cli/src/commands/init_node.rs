@@ -1,14 +1,13 @@
 //! `two-node-ha init-node`: does on this node what a command for both nodes asks.
 
 use std::io::{self, Read as _};
-use std::process::ExitCode;
 
 use two_node_ha_command::System;
 use two_node_ha_node::Paths;
 
 use crate::config_file::hostname;
 use crate::failure::Failure;
-use crate::output::{self, finished};
+use crate::output::{self};
 use crate::pair::{self, worker};
 use crate::tasks::{Ask, answer};
 
@@ -19,11 +18,7 @@ pub struct Args {
     worker: bool,
 }
 
-pub fn run(args: &Args) -> ExitCode {
-    finished(go(args))
-}
-
-fn go(args: &Args) -> Result<(), Failure> {
+pub fn run(args: &Args) -> Result<(), Failure> {
     let paths = Paths::from_env();
     let hostname = hostname(&paths).map_err(Failure::of)?;
     if args.worker {

@@ -1,6 +1,5 @@
 //! `two-node-ha maintenance`: puts a node on standby, or the whole cluster into maintenance mode.
 
-use std::process::ExitCode;
 use std::time::Duration;
 
 use two_node_ha_command::{Call, Runner, succeed};
@@ -12,7 +11,6 @@ use crate::config_file::{Selection, site};
 use crate::failure::Failure;
 use crate::health::picture::PairStatus;
 use crate::health::picture_of;
-use crate::output::finished;
 use crate::pair;
 use crate::site::Site;
 use crate::workloads::drain;
@@ -46,9 +44,9 @@ pub struct Args {
 /// How long a command of Pacemaker's may take.
 const COMMAND: Duration = Duration::from_secs(60);
 
-pub fn run(command: &Command) -> ExitCode {
+pub fn run(command: &Command) -> Result<(), Failure> {
     let (Command::On(args) | Command::Off(args)) = command;
-    finished(site(&args.selection).and_then(|site| go(command, &site)))
+    go(command, &site(&args.selection)?)
 }
 
 pub(super) fn go(command: &Command, site: &Site) -> Result<(), Failure> {

@@ -1,6 +1,5 @@
 //! `two-node-ha move NODE`: a planned move of the voter, through Pacemaker.
 
-use std::process::ExitCode;
 use std::time::{Duration, Instant};
 
 use two_node_ha_command::{Call, Runner, succeed};
@@ -16,7 +15,6 @@ use super::until_both::until_both;
 use crate::config_file::{Selection, site};
 use crate::failure::Failure;
 use crate::health::picture_of;
-use crate::output::finished;
 use crate::pair;
 use crate::site::{Site, changes};
 
@@ -40,8 +38,8 @@ const COMMAND: Duration = Duration::from_secs(60);
 /// Polling interval, used while the agent signals no status change.
 const QUIET: Duration = Duration::from_secs(5);
 
-pub fn run(args: &Args) -> ExitCode {
-    finished(site(&args.selection).and_then(|site| go(args, &site)))
+pub fn run(args: &Args) -> Result<(), Failure> {
+    go(args, &site(&args.selection)?)
 }
 
 pub(super) fn go(args: &Args, site: &Site) -> Result<(), Failure> {

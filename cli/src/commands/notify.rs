@@ -3,8 +3,6 @@
 mod forms;
 mod send;
 
-use std::process::ExitCode;
-
 use two_node_ha_host::store::notified::{Memory, Trouble, UNDELIVERED};
 use two_node_ha_node::Paths;
 use two_node_ha_planner::condition::{Condition, Severity};
@@ -15,7 +13,6 @@ use crate::config_file::{Selection, choose};
 use crate::failure::Failure;
 use crate::health::picture::PairStatus;
 use crate::health::{Outlook, picture_of};
-use crate::output::finished;
 use crate::site::Site;
 
 /// Tell a person if something is wrong, by notify.command and notify.webhook
@@ -30,11 +27,7 @@ pub struct Args {
     selection: Selection,
 }
 
-pub fn run(args: &Args) -> ExitCode {
-    finished(go(args))
-}
-
-fn go(args: &Args) -> Result<(), Failure> {
+pub fn run(args: &Args) -> Result<(), Failure> {
     let paths = Paths::from_env();
     // `load` would warn of a broken file each minute. The message has the agent's warning.
     let config = choose(&args.selection, &paths)?.config;

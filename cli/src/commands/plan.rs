@@ -13,7 +13,7 @@ use two_node_ha_versioned::{Unreadable, Versioned};
 use crate::config_file::{Selection, load, warn_beside};
 use crate::exit;
 use crate::failure::Failure;
-use crate::output::{self, failed};
+use crate::output::{self};
 use crate::site::Agent;
 
 /// Arguments of `plan`.
@@ -29,12 +29,7 @@ pub struct Args {
     selection: Selection,
 }
 
-/// Prints a decision. Exit 0 when settled, 3 when blocked, 4 while in transition.
-pub fn run(args: &Args) -> ExitCode {
-    go(args).unwrap_or_else(failed)
-}
-
-fn go(args: &Args) -> Result<ExitCode, Failure> {
+pub fn run(args: &Args) -> Result<ExitCode, Failure> {
     let (observation, decision, keepers) = decide(args)?;
     let text = match args.json {
         true => output::json_lines(&serde_json::json!({

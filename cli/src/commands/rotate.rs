@@ -1,6 +1,5 @@
 //! `two-node-ha rotate`: new keys for Corosync, DRBD and the agents.
 
-use std::process::ExitCode;
 use std::time::Duration;
 
 use two_node_ha_config::{Config, PATH, Transport};
@@ -10,7 +9,6 @@ use super::until_both::until_both;
 use crate::failure::Failure;
 use crate::health::picture::PairStatus;
 use crate::health::picture_of;
-use crate::output::finished;
 use crate::pair::ThisNode;
 use crate::setup::rendered::secret;
 use crate::tasks::{Answer, Cluster, Configuration, NodeState, Nodes, Task};
@@ -38,8 +36,8 @@ enum Step {
     },
 }
 
-pub fn run(args: &Args) -> ExitCode {
-    finished(pair::this_node().and_then(|this| go(args, &this)))
+pub fn run(args: &Args) -> Result<(), Failure> {
+    go(args, &pair::this_node()?)
 }
 
 pub(super) fn go(args: &Args, this: &ThisNode) -> Result<(), Failure> {

@@ -1,7 +1,6 @@
 //! `two-node-ha timeline`: shows what a takeover waited for, from the journals of the nodes.
 
 use std::path::PathBuf;
-use std::process::ExitCode;
 use std::time::Duration;
 
 use serde_json::json;
@@ -14,7 +13,7 @@ use two_node_ha_timeline::{ANCHOR, FIELDS, Record, Takeover, picture, rebuild, s
 
 use crate::config_file::{Selection, site};
 use crate::failure::Failure;
-use crate::output::{self, finished};
+use crate::output::{self};
 use crate::pair::RemoteJournal;
 
 /// Show the last takeover: which components it waited for, and how long
@@ -48,11 +47,7 @@ const AROUND: f64 = 1800.0;
 /// How many records are read before and after it, in the journal of its own node.
 const RECORDS: &str = "--lines=5000";
 
-pub fn run(args: &Args) -> ExitCode {
-    finished(go(args))
-}
-
-fn go(args: &Args) -> Result<(), Failure> {
+pub fn run(args: &Args) -> Result<(), Failure> {
     let mut journals = vec![Journal::Here];
     if let Some(destination) = &args.ssh {
         let login = RemoteJournal::open(destination, &Paths::from_env())?;

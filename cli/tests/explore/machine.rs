@@ -7,7 +7,6 @@ use std::path::{Path, PathBuf};
 use tempfile::TempDir;
 use two_node_ha_config::{Config, PEER_HOME};
 use two_node_ha_disk::link::kept_name;
-use two_node_ha_host::holder::Held;
 use two_node_ha_host::lock::Lock;
 use two_node_ha_host::store::{Record as _, journal_or_new};
 use two_node_ha_node::Paths;
@@ -48,7 +47,7 @@ pub struct Machine {
     pub member: Option<std::net::IpAddr>,
     /// The snap's revision: 3402 is v1.34.2.
     pub revision: u32,
-    pub role: Option<Held>,
+    pub role: Option<Lock>,
     /// Of another command.
     pub lock: Option<Lock>,
     /// How many protected copies it had at the last look, and the data on its disk then.

@@ -6,21 +6,14 @@ use std::time::Duration;
 
 use thiserror::Error as ThisError;
 use two_node_ha_config::VolumeKind;
+use two_node_ha_disk::FileError;
 
 /// Why an operation on copies failed.
 #[derive(Debug, ThisError)]
 pub enum Error {
     /// An operation on a file or directory failed.
-    #[error("cannot {doing} {}: {source}", path.display())]
-    Io {
-        /// The operation.
-        doing: &'static str,
-        /// The file or directory.
-        path: PathBuf,
-        /// The operating system's error.
-        #[source]
-        source: io::Error,
-    },
+    #[error(transparent)]
+    Io(#[from] FileError),
     /// Another process is creating or removing copies of this resource.
     #[error(
         "another process has held {} for {:.1} s; `lslocks` shows which one",
@@ -117,9 +110,5 @@ pub enum Refused {
 
 /// Adds the operation and its object to an I/O error, for `map_err`.
 pub(crate) fn io_error(doing: &'static str, path: &Path) -> impl FnOnce(io::Error) -> Error {
-    move |source| Error::Io {
-        doing,
-        path: path.to_owned(),
-        source,
-    }
+    move |source| two_node_ha_disk::io_error(doing, path)(source).into()
 }

@@ -118,7 +118,7 @@ impl Postponed {
     /// Keeps the next resync from being postponed, for work that needs the connection.
     pub fn exempt_next(&self) -> Result<(), Error> {
         match self.write(AT_ONCE, b"") {
-            Err(Error::Io { source, .. }) if source.kind() == io::ErrorKind::NotFound => Ok(()),
+            Err(Error::Io(error)) if error.source.kind() == io::ErrorKind::NotFound => Ok(()),
             written => written,
         }
     }

@@ -11,6 +11,7 @@ mod change;
 mod compare;
 pub mod effects;
 mod fault;
+mod file_error;
 pub mod growing;
 pub mod immutable;
 pub mod link;
@@ -26,6 +27,7 @@ pub mod tree;
 
 pub use compare::Error;
 pub use effects::sync_directory;
+pub use file_error::{FileError, io_error};
 pub use sparse::{SparseReader, find_data};
 
 use std::io;

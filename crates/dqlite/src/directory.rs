@@ -7,6 +7,8 @@ use std::path::{Path, PathBuf};
 use serde::{Deserialize, Serialize};
 use thiserror::Error;
 
+use two_node_ha_disk::{FileError, io_error};
+
 use crate::metadata::{METADATA_SIZE, Metadata};
 use crate::name::{FileKind, SnapshotName};
 use crate::node::NodeInfo;
@@ -41,14 +43,8 @@ pub enum InspectError {
     #[error("{} is not there", .0.display())]
     Absent(PathBuf),
     /// A file or directory cannot be read.
-    #[error("cannot read {}: {source}", path.display())]
-    Io {
-        /// The file or directory.
-        path: PathBuf,
-        /// The operating system's error.
-        #[source]
-        source: io::Error,
-    },
+    #[error(transparent)]
+    Io(#[from] FileError),
     /// A YAML file is invalid.
     #[error(transparent)]
     Yaml(#[from] ReadError),
@@ -74,16 +70,12 @@ impl Directory {
 /// # Errors
 /// The directory does not exist or cannot be read, or a YAML file is invalid.
 pub fn inspect(dir: &Path) -> Result<Directory, InspectError> {
-    let io_error = |path: &Path| {
-        let path = path.to_owned();
-        move |source| InspectError::Io { path, source }
-    };
     let entries = match fs::read_dir(dir) {
         Ok(entries) => entries,
         Err(e) if e.kind() == io::ErrorKind::NotFound => {
             return Err(InspectError::Absent(dir.to_owned()));
         }
-        Err(e) => return Err(io_error(dir)(e)),
+        Err(e) => return Err(io_error("read", dir)(e).into()),
     };
     let mut found = Directory {
         info: read_info(dir)?,
@@ -92,21 +84,21 @@ pub fn inspect(dir: &Path) -> Result<Directory, InspectError> {
     };
     let mut halves: [Vec<SnapshotName>; 2] = [Vec::new(), Vec::new()];
     for entry in entries {
-        let entry = entry.map_err(io_error(dir))?;
+        let entry = entry.map_err(io_error("read", dir))?;
         let path = entry.path();
         let name = entry.file_name().to_string_lossy().into_owned();
-        let kind = entry.file_type().map_err(io_error(&path))?;
+        let kind = entry.file_type().map_err(io_error("read", &path))?;
         match FileKind::of(&name) {
             _ if !kind.is_file() => found.other.push(name),
             FileKind::Yaml => {}
             FileKind::Join => found.join = true,
             FileKind::Metadata(index) => {
-                found.metadata[index] = holds_a_term(&path).map_err(io_error(&path))?;
+                found.metadata[index] = holds_a_term(&path).map_err(io_error("read", &path))?;
             }
             FileKind::Closed { .. } => found.segments += 1,
             FileKind::Open { .. } => found.open_segments += 1,
             FileKind::Snapshot(snapshot) => {
-                if entry.metadata().map_err(io_error(&path))?.len() > 0 {
+                if entry.metadata().map_err(io_error("read", &path))?.len() > 0 {
                     halves[0].push(snapshot);
                 }
             }

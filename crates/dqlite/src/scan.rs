@@ -450,13 +450,10 @@ fn snapshot_entry(scan: &mut Scan, name: SnapshotName) -> &mut Snapshot {
 fn yaml<T>(read: Result<Option<T>, ReadError>) -> Result<Option<Result<T, String>>, ScanError> {
     match read {
         Ok(content) => Ok(content.map(Ok)),
-        Err(ReadError::Io { path, source }) => {
-            if source.kind() == io::ErrorKind::InvalidData {
-                Ok(Some(Err("it is not text".to_owned())))
-            } else {
-                Err(ScanError::Io { path, source })
-            }
+        Err(ReadError::Io(error)) if error.source.kind() == io::ErrorKind::InvalidData => {
+            Ok(Some(Err("it is not text".to_owned())))
         }
+        Err(ReadError::Io(error)) => Err(error.into()),
         Err(error @ ReadError::Yaml { .. }) => Ok(Some(Err(error.to_string()))),
     }
 }

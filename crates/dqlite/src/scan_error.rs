@@ -5,6 +5,8 @@ use std::path::{Path, PathBuf};
 
 use thiserror::Error;
 
+use two_node_ha_disk::FileError;
+
 /// Maximum number of scan attempts while the directory keeps changing.
 pub(crate) const ATTEMPTS: u32 = 20;
 
@@ -12,14 +14,8 @@ pub(crate) const ATTEMPTS: u32 = 20;
 #[derive(Debug, Error)]
 pub enum ScanError {
     /// A file or directory cannot be read.
-    #[error("cannot read {}: {source}", path.display())]
-    Io {
-        /// The file or directory.
-        path: PathBuf,
-        /// The operating system's error.
-        #[source]
-        source: io::Error,
-    },
+    #[error(transparent)]
+    Io(#[from] FileError),
     /// A file has the unsupported format 2.
     #[error(
         "{} has format 2, which only builds of dqlite with DQLITE_NEXT write, and which cannot be checked",
@@ -35,8 +31,5 @@ pub enum ScanError {
 }
 
 pub(crate) fn io_error(path: &Path) -> impl Fn(io::Error) -> ScanError + '_ {
-    |source| ScanError::Io {
-        path: path.to_owned(),
-        source,
-    }
+    |source| two_node_ha_disk::io_error("read", path)(source).into()
 }

@@ -15,6 +15,7 @@ use std::path::{Path, PathBuf};
 use saphyr_parser::{Event, Parser, ScalarStyle, Span};
 use thiserror::Error;
 use two_node_ha_disk::atomic;
+use two_node_ha_disk::{FileError, io_error};
 
 use crate::node::{NodeInfo, Role, split_address};
 
@@ -40,14 +41,8 @@ pub struct YamlError {
 #[derive(Debug, Error)]
 pub enum ReadError {
     /// An I/O error.
-    #[error("cannot read {}: {source}", path.display())]
-    Io {
-        /// The file's path.
-        path: PathBuf,
-        /// The operating system's error.
-        #[source]
-        source: io::Error,
-    },
+    #[error(transparent)]
+    Io(#[from] FileError),
     /// The content is invalid.
     #[error("{} is not a dqlite file: {source}", path.display())]
     Yaml {
@@ -66,14 +61,8 @@ pub enum WriteError {
     #[error("not written: `{0}` is not an address of the form host:port or [IPv6]:port")]
     Address(String),
     /// An I/O error.
-    #[error("cannot write {}: {source}", path.display())]
-    Io {
-        /// The file's path.
-        path: PathBuf,
-        /// The operating system's error.
-        #[source]
-        source: io::Error,
-    },
+    #[error(transparent)]
+    Io(#[from] FileError),
 }
 
 /// Parses the text of an `info.yaml`, which must contain exactly one node.
@@ -187,7 +176,7 @@ fn read<T>(
     match read {
         Ok(_) => {}
         Err(e) if e.kind() == io::ErrorKind::NotFound => return Ok(None),
-        Err(source) => return Err(ReadError::Io { path, source }),
+        Err(source) => return Err(io_error("read", &path)(source).into()),
     }
     parse(&text)
         .map(Some)
@@ -226,7 +215,7 @@ fn with_addresses(nodes: &[NodeInfo]) -> Result<(), WriteError> {
 
 fn write(dir: &Path, name: &str, text: &str) -> Result<(), WriteError> {
     let path = dir.join(name);
-    atomic::replace(&path, text.as_bytes()).map_err(|source| WriteError::Io { path, source })
+    Ok(atomic::replace(&path, text.as_bytes()).map_err(io_error("write", &path))?)
 }
 
 fn error(line: usize, problem: impl Into<String>) -> YamlError {

@@ -8,6 +8,7 @@ use std::time::{Duration, SystemTime};
 
 use thiserror::Error;
 use two_node_ha_disk::{self as disk, atomic};
+use two_node_ha_disk::{FileError, io_error};
 use two_node_ha_versioned::Versioned;
 
 use crate::event::Event;
@@ -35,15 +36,8 @@ pub(crate) const SUFFIX: &str = ".json";
 #[derive(Debug, Error)]
 pub enum Error {
     /// An operation of the system failed.
-    #[error("cannot {doing} {}: {error}", path.display())]
-    Io {
-        /// The operation.
-        doing: &'static str,
-        /// The file or directory.
-        path: PathBuf,
-        /// The I/O error. The message already includes it, so it is not exposed as `source`.
-        error: io::Error,
-    },
+    #[error(transparent)]
+    Io(#[from] FileError),
     /// The event is larger than [`SIZE_LIMIT`], even without its environment.
     #[error("the event of `{handler}` has {size} bytes, more than {SIZE_LIMIT}")]
     TooLarge {
@@ -52,14 +46,6 @@ pub enum Error {
         /// The event's size in bytes.
         size: usize,
     },
-}
-
-fn io_error(doing: &'static str, path: &Path) -> impl FnOnce(io::Error) -> Error {
-    move |error| Error::Io {
-        doing,
-        path: path.to_owned(),
-        error,
-    }
 }
 
 /// Writes an event for the agent. The event is durable when this returns. The directory is created if it is missing.
@@ -74,7 +60,8 @@ pub fn write(dir: &Path, event: &Event) -> Result<PathBuf, Error> {
     // Ignore a failure: exceeding the limit is better than losing this event.
     let _ = make_room(dir, &handler(event));
     // Never overwrite an existing file. Names can collide if the clock was set back and a process id was reused.
-    atomic::create(|| dir.join(name(event)), &content).map_err(io_error("write an event to", dir))
+    Ok(atomic::create(|| dir.join(name(event)), &content)
+        .map_err(io_error("write an event to", dir))?)
 }
 
 /// Removes the unfinished files of hooks that were killed.
@@ -84,10 +71,10 @@ pub fn clear_unfinished(dir: &Path) -> Result<(), Error> {
             .join(pid.trim_start_matches('0'))
             .exists()
     };
-    atomic::clear_unfinished(dir, |name| {
+    Ok(atomic::clear_unfinished(dir, |name| {
         name.split('-').nth(1).is_some_and(|pid| !lives(pid))
     })
-    .map_err(io_error("list", dir))
+    .map_err(io_error("list", dir))?)
 }
 
 /// The file's name, `TIME-PID-SEQ-NAME.json`, which is different at each call.
@@ -150,7 +137,7 @@ fn serialise(event: &Event) -> Result<Vec<u8>, Error> {
 }
 
 pub(crate) fn create(dir: &Path) -> Result<(), Error> {
-    disk::private_directory(dir).map_err(io_error("create the directory", dir))
+    Ok(disk::private_directory(dir).map_err(io_error("create the directory", dir))?)
 }
 
 /// The waiting events.
@@ -181,7 +168,7 @@ impl Pending {
     pub fn ack(self) -> Result<(), Error> {
         match fs::remove_file(&self.path) {
             Err(e) if e.kind() != io::ErrorKind::NotFound => {
-                Err(io_error("remove the processed event", &self.path)(e))
+                Err(io_error("remove the processed event", &self.path)(e).into())
             }
             _ => Ok(()),
         }
@@ -199,7 +186,7 @@ pub fn take_all(dir: &Path) -> Result<PendingEvents, Error> {
     let entries = match fs::read_dir(dir) {
         Ok(entries) => entries,
         Err(e) if e.kind() == io::ErrorKind::NotFound => return Ok(taken),
-        Err(e) => return Err(io_error("list", dir)(e)),
+        Err(e) => return Err(io_error("list", dir)(e).into()),
     };
     let mut paths = Vec::new();
     for entry in entries {

@@ -6,6 +6,8 @@ use std::path::{Path, PathBuf};
 
 use inotify::{Inotify, WatchMask};
 
+use two_node_ha_disk::io_error;
+
 use crate::store::{Error, SUFFIX};
 
 /// Watches the directory of the event files. The watcher's file descriptor ([`AsFd`]) becomes readable when an event
@@ -37,11 +39,7 @@ impl Watcher {
             inotify.watches().add(dir, mask)?;
             Ok(inotify)
         };
-        let inotify = watch().map_err(|error| Error::Io {
-            doing: "watch",
-            path: dir.to_owned(),
-            error,
-        })?;
+        let inotify = watch().map_err(io_error("watch", dir))?;
         Ok(Self {
             inotify,
             dir: dir.to_owned(),
@@ -58,11 +56,7 @@ impl Watcher {
     pub fn drain(&mut self) -> Result<bool, Error> {
         let mut buffer = [0; 4096];
         let mut woken = false;
-        let failed = |error| Error::Io {
-            doing: "watch",
-            path: self.dir.clone(),
-            error,
-        };
+        let failed = |error| Error::from(io_error("watch", &self.dir)(error));
         loop {
             match self.inotify.read_events(&mut buffer) {
                 Ok(events) => {

@@ -19,6 +19,7 @@ use std::sync::{Mutex, PoisonError};
 use serde::{Deserialize, Deserializer, Serialize};
 use thiserror::Error;
 use two_node_ha_disk::{self as disk, atomic};
+use two_node_ha_disk::{FileError, io_error};
 use two_node_ha_drbd::{Handler, State};
 use two_node_ha_planner::printable::Printable;
 use two_node_ha_planner::record::Journal;
@@ -160,15 +161,8 @@ impl Evidence {
 #[derive(Debug, Error)]
 pub enum Error {
     /// An operation of the system failed.
-    #[error("cannot {doing} {}: {error}", path.display())]
-    Io {
-        /// The operation.
-        doing: &'static str,
-        /// The file or directory.
-        path: PathBuf,
-        /// The I/O error. The message already includes it, so it is not exposed as `source`.
-        error: io::Error,
-    },
+    #[error(transparent)]
+    Io(#[from] FileError),
     /// The file is not an evidence file, or is from a newer version.
     #[error("{} cannot be read as evidence: {why}", path.display())]
     Unreadable {
@@ -177,14 +171,6 @@ pub enum Error {
         /// The reason why the file is unreadable.
         why: String,
     },
-}
-
-fn io_error(doing: &'static str, path: &Path) -> impl FnOnce(io::Error) -> Error {
-    move |error| Error::Io {
-        doing,
-        path: path.to_owned(),
-        error,
-    }
 }
 
 /// Writes new evidence, and removes the files beyond [`KEEP`]. The file is on the disk when this returns. The directory
@@ -218,7 +204,7 @@ pub fn replace(path: &Path, evidence: &Evidence) -> Result<(), Error> {
     let mut content =
         serde_json::to_vec(evidence).map_err(|e| io_error("write", path)(e.into()))?;
     content.push(b'\n');
-    atomic::replace(path, &content).map_err(io_error("write", path))
+    Ok(atomic::replace(path, &content).map_err(io_error("write", path))?)
 }
 
 /// Reads, modifies and rewrites a file under a process-wide lock. Two agent threads can race here: one adds both nodes'
@@ -244,7 +230,7 @@ pub fn list(dir: &Path) -> Result<Vec<PathBuf>, Error> {
     let entries = match fs::read_dir(dir) {
         Ok(entries) => entries,
         Err(e) if e.kind() == io::ErrorKind::NotFound => return Ok(Vec::new()),
-        Err(e) => return Err(io_error("list", dir)(e)),
+        Err(e) => return Err(io_error("list", dir)(e).into()),
     };
     let mut paths = Vec::new();
     for entry in entries {

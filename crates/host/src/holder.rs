@@ -8,16 +8,9 @@ use two_node_ha_node::Paths;
 
 use crate::lock::{self, Lock, LockOwner};
 
-/// The lock, held until it is dropped.
-#[derive(Debug)]
-pub struct Held {
-    _lock: Lock,
-}
-
 /// Takes the lock, or returns the process that has it.
-pub fn take(paths: &Paths) -> io::Result<Result<Held, LockOwner>> {
-    let taken = lock::take(paths, &paths.holder())?;
-    Ok(taken.map(|lock| Held { _lock: lock }))
+pub fn take(paths: &Paths) -> io::Result<Result<Lock, LockOwner>> {
+    lock::take(paths, &paths.holder())
 }
 
 /// Whether any process holds the lock. The check does not acquire the lock, so it cannot block the holder.

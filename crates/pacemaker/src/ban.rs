@@ -1,6 +1,7 @@
 //! A constraint of this project that keeps one node from being promoted while a split brain is resolved.
 
 use crate::parse::Error;
+use crate::patch::escaped;
 use crate::xml::constraints;
 
 /// The constraint as XML. The constraint has no rule and equals what `crm_resource --ban --promoted` creates, under an
@@ -41,12 +42,6 @@ pub fn parse_ban(xml: &str, id: &str) -> Result<Option<String>, Error> {
             })
             .map(|element| element.attribute("node").unwrap_or_default().to_owned())
     })
-}
-
-fn escaped(text: &str) -> String {
-    text.replace('&', "&amp;")
-        .replace('<', "&lt;")
-        .replace('"', "&quot;")
 }
 
 #[cfg(test)]

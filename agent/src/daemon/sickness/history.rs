@@ -2,7 +2,7 @@
 //! for a status, and only if something may be wrong.
 
 use std::sync::mpsc::channel;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::Duration;
 
 use nix::time::ClockId;
@@ -130,10 +130,7 @@ impl History {
             (past.failures, past.is_reading) = (failures, false);
             drop(reading);
         };
-        past.is_reading = std::thread::Builder::new()
-            .name("journal".into())
-            .spawn(read)
-            .is_ok();
+        past.is_reading = crate::thread::spawn("journal", read).is_ok();
         drop(past);
         let _ = done.recv_timeout(PATIENCE);
         self.lock().clone()

@@ -1,7 +1,7 @@
 //! Notices a datastore that answers reads, and takes no writes. A cluster in use writes every few seconds, so the probe
 //! writes only once the revision has stood still.
 
-use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::sync::Mutex;
 
 use two_node_ha_config::Config;
 use two_node_ha_datastore::PATIENCE;

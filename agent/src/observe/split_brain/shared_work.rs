@@ -1,7 +1,7 @@
 //! Shares the result of long work among callers that ask at the same time.
 
+use std::sync::Mutex;
 use std::sync::atomic::{AtomicUsize, Ordering};
-use std::sync::{Mutex, PoisonError};
 use std::time::Instant;
 
 use crate::thread::locked;

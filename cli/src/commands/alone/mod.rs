@@ -10,7 +10,6 @@ mod pods;
 mod steps;
 mod storage;
 
-use std::process::ExitCode;
 use std::time::{Duration, Instant};
 
 use two_node_ha_command::Runner;
@@ -25,7 +24,6 @@ use crate::config_file::{VolumeSelection, site};
 use crate::failure::Failure;
 use crate::health::picture::PairStatus;
 use crate::health::{copy, picture_of, quorum};
-use crate::output::finished;
 use crate::site::{Site, VolumeSite};
 use crate::witness::waiver;
 use steps::{AloneStep, Seen};
@@ -50,8 +48,8 @@ pub struct Args {
     selection: VolumeSelection,
 }
 
-pub fn run(args: &Args) -> ExitCode {
-    finished(site(&args.selection.selection).and_then(|site| go(args, &site)))
+pub fn run(args: &Args) -> Result<(), Failure> {
+    go(args, &site(&args.selection.selection)?)
 }
 
 pub(super) fn go(args: &Args, site: &Site) -> Result<(), Failure> {

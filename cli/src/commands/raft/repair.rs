@@ -8,10 +8,9 @@ use std::time::{Duration, Instant};
 use serde::Serialize;
 use two_node_ha_command::Interrupt;
 use two_node_ha_datastore::raft_repair::{self, Error, Leftover, Repaired};
+use two_node_ha_disk::FileError;
 use two_node_ha_dqlite::repair::{Plan, PlanError, Planned, RepairTrust, Scope, SourceLog};
-use two_node_ha_dqlite::{
-    IndexRange, Position, Problem, ProblemKind, RepairStep, ScanError, Verdict,
-};
+use two_node_ha_dqlite::{IndexRange, Position, Problem, ProblemKind, RepairStep, Verdict};
 use two_node_ha_node::Paths;
 
 use super::given_up;
@@ -134,8 +133,14 @@ fn go(
     plan: impl FnOnce(&Path) -> Result<(Plan, Vec<Found>), Error>,
 ) -> Result<ExitCode, Error> {
     let dir = match raft_repair::place(order.dir) {
-        Err(Error::Io { path, source, .. }) => {
-            return Err(Error::Scan(ScanError::Io { path, source }));
+        Err(Error::Io(error)) => {
+            return Err(Error::Scan(
+                FileError {
+                    doing: "read",
+                    ..error
+                }
+                .into(),
+            ));
         }
         other => other?,
     };

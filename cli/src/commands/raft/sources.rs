@@ -6,6 +6,7 @@ use std::path::{Component, Path, PathBuf};
 use std::rc::Rc;
 
 use tempfile::TempDir;
+use two_node_ha_disk::io_error;
 use two_node_ha_dqlite::{InspectError, ScanError, inspect};
 
 use super::archive::unpack;
@@ -66,21 +67,16 @@ pub fn one(path: &Path, inside: Option<&Path>) -> Result<Found, ScanError> {
     };
     match (all.pop(), what) {
         (Some(found), "") => Ok(found),
-        _ => Err(ScanError::Io {
-            path: path.to_owned(),
-            source: io::Error::other(format!(
-                "{what}: say which with --inside: {}",
-                names.join(", ")
-            )),
-        }),
+        _ => Err(io_error("read", path)(io::Error::other(format!(
+            "{what}: say which with --inside: {}",
+            names.join(", ")
+        )))
+        .into()),
     }
 }
 
 fn all_in(path: &Path) -> Result<Vec<Found>, ScanError> {
-    let error = |source| ScanError::Io {
-        path: path.to_owned(),
-        source,
-    };
+    let error = |source| ScanError::from(io_error("read", path)(source));
     if fs::metadata(path).map_err(error)?.is_dir() {
         return Ok(vec![Found {
             given: path.to_owned(),

@@ -7,7 +7,6 @@ mod change;
 mod network;
 mod plan;
 
-use std::process::ExitCode;
 use std::time::Duration;
 
 use two_node_ha_config::Node;
@@ -18,7 +17,6 @@ use super::{joining, maintenance, pair};
 use crate::failure::Failure;
 use crate::health::picture::PairStatus;
 use crate::health::picture_of;
-use crate::output::finished;
 use crate::pair::{Pair, ThisNode};
 use crate::site::Site;
 use crate::tasks::{HERE, KEPT_SETTINGS, NodeState, Nodes, Readdressing, Task};
@@ -45,8 +43,8 @@ const SETTLE: Duration = Duration::from_secs(900);
 /// How long k8sd may take to reset a node after its removal, and DRBD to connect.
 const SOON: Duration = Duration::from_secs(300);
 
-pub fn run(args: &Args) -> ExitCode {
-    finished(pair::this_node().and_then(|this| go(args, &this)))
+pub fn run(args: &Args) -> Result<(), Failure> {
+    go(args, &pair::this_node()?)
 }
 
 pub(super) fn go(args: &Args, this: &ThisNode) -> Result<(), Failure> {

@@ -8,7 +8,6 @@ mod minors;
 mod plan;
 mod snap;
 
-use std::process::ExitCode;
 use std::time::Duration;
 
 use two_node_ha_host::snap::installed::Installed;
@@ -21,7 +20,6 @@ use crate::config_file::Selection;
 use crate::failure::Failure;
 use crate::health::picture::PairStatus;
 use crate::health::picture_of;
-use crate::output::finished;
 use crate::pair::ThisNode;
 use crate::site::Site;
 use crate::tasks::{HERE, Nodes, THERE};
@@ -56,8 +54,8 @@ pub struct Args {
 /// Interval for polling.
 const BETWEEN: Duration = Duration::from_secs(1);
 
-pub fn run(args: &Args) -> ExitCode {
-    finished(pair::selected_node(&args.selection).and_then(|this| go(args, &this)))
+pub fn run(args: &Args) -> Result<(), Failure> {
+    go(args, &pair::selected_node(&args.selection)?)
 }
 
 pub(super) fn go(args: &Args, this: &ThisNode) -> Result<(), Failure> {

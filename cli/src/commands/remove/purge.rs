@@ -1,7 +1,6 @@
 //! `two-node-ha purge`: deletes the files that `remove` has kept.
 
 use std::path::{Path, PathBuf};
-use std::process::ExitCode;
 
 use two_node_ha_config::{ACCEPTED_NODE, Backing, Identity};
 use two_node_ha_disk::{remove_file_if_there, tree};
@@ -11,7 +10,6 @@ use super::super::typed;
 use super::{apart, databases, guards, systemctl};
 use crate::config_file::{hostname, read};
 use crate::failure::Failure;
-use crate::output::finished;
 use crate::pair;
 use crate::setup::{dated, saved_cib};
 use crate::site::Site;
@@ -27,8 +25,8 @@ pub struct Args {
     yes: bool,
 }
 
-pub fn run(args: &Args) -> ExitCode {
-    finished(former_site(Paths::from_env()).and_then(|site| go(args, &site)))
+pub fn run(args: &Args) -> Result<(), Failure> {
+    go(args, &former_site(Paths::from_env())?)
 }
 
 /// The state of the node and the secrets that `remove` has put aside.

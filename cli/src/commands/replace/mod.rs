@@ -4,7 +4,6 @@ mod plan;
 
 use std::io::Read as _;
 use std::path::{Path, PathBuf};
-use std::process::ExitCode;
 use std::time::Duration;
 
 use two_node_ha_config::VolumeKind;
@@ -16,7 +15,6 @@ use super::{joining, maintenance, pair};
 use crate::failure::Failure;
 use crate::health::picture::PairStatus;
 use crate::health::picture_of;
-use crate::output::finished;
 use crate::pair::ThisNode;
 use crate::site::{Site, VolumeSite};
 use crate::tasks::{HERE, NodeState, Nodes, Overwrite, THERE, Task};
@@ -52,8 +50,8 @@ const SETTLE: Duration = Duration::from_secs(900);
 /// Timeout for `snap refresh`, including the download.
 const DOWNLOAD: Duration = Duration::from_secs(3600);
 
-pub fn run(args: &Args) -> ExitCode {
-    finished(pair::this_node().and_then(|this| go(args, &this)))
+pub fn run(args: &Args) -> Result<(), Failure> {
+    go(args, &pair::this_node()?)
 }
 
 pub(super) fn go(args: &Args, this: &ThisNode) -> Result<(), Failure> {
@@ -247,6 +245,13 @@ impl Work<'_> {
     fn take(&self, step: Step) -> Result<(), String> {
         let Self { site, nodes, .. } = self;
         let there = |task| nodes.ask(THERE, &task).map(drop);
+        let fill = |nodes: &Nodes<'_>| {
+            maintenance::take_in(site, &site.peer)?;
+            maintenance::uncordon(site, &site.peer);
+            let say = &mut |words: &str| outln!("{words}");
+            nodes.wait_until_connected(THERE, CONNECT, say)?;
+            nodes.wait_until_equal(HERE, say)
+        };
         if matches!(step, Step::Leave | Step::Files | Step::Volume { .. }) {
             may_replace(&picture_of(site), &site.peer.name)?;
         }
@@ -275,11 +280,7 @@ impl Work<'_> {
             }
             Step::CopyStorage => nodes.with_storage(|nodes| {
                 nodes.both(|_| Task::Adjust)?;
-                maintenance::take_in(site, &site.peer)?;
-                maintenance::uncordon(site, &site.peer);
-                let say = &mut |words: &str| outln!("{words}");
-                nodes.wait_until_connected(THERE, CONNECT, say)?;
-                nodes.wait_until_equal(HERE, say)
+                fill(nodes)
             }),
             Step::Key => {
                 // The old machine has died during a rotation: the key in the file may not be in use yet.
@@ -305,11 +306,7 @@ impl Work<'_> {
                 if self.was_set_up {
                     there(Task::Adjust)?;
                 }
-                maintenance::take_in(site, &site.peer)?;
-                maintenance::uncordon(site, &site.peer);
-                let say = &mut |words: &str| outln!("{words}");
-                nodes.wait_until_connected(THERE, CONNECT, say)?;
-                nodes.wait_until_equal(HERE, say)
+                fill(nodes)
             }
             Step::Join => nodes.join(HERE, &self.options),
         }

@@ -8,7 +8,6 @@ mod way;
 mod work;
 
 use std::path::PathBuf;
-use std::process::ExitCode;
 use std::time::Duration;
 
 use two_node_ha_backup::{Contents, Plan};
@@ -23,7 +22,6 @@ use super::backup::describe;
 use super::{pair, typed};
 use crate::failure::Failure;
 use crate::health::picture_of;
-use crate::output::finished;
 use crate::pair::ThisNode;
 use crate::site::Site;
 use crate::tasks::{Configuration, HERE, NodeState, THERE};
@@ -59,8 +57,8 @@ pub struct Args {
 /// How long the API server may take to start.
 const API: Duration = Duration::from_secs(300);
 
-pub fn run(args: &Args) -> ExitCode {
-    finished(pair::this_node().and_then(|this| go(args, &this)))
+pub fn run(args: &Args) -> Result<(), Failure> {
+    go(args, &pair::this_node()?)
 }
 
 fn go(args: &Args, this: &ThisNode) -> Result<(), Failure> {

@@ -20,7 +20,8 @@ use nix::sys::signal::{SigSet, Signal};
 use sd_notify::NotifyState;
 use two_node_ha_config::LogLevel;
 use two_node_ha_host::connection::Connection;
-use two_node_ha_host::holder::{self, Held};
+use two_node_ha_host::holder;
+use two_node_ha_host::lock::Lock;
 use two_node_ha_host::release::{self, EarlierRelease, LogThread};
 use two_node_ha_node::{FAILOVER_UNIT, Paths};
 use two_node_ha_protocol::control::Request;
@@ -114,7 +115,7 @@ pub fn run(args: &Args) -> ExitCode {
 }
 
 /// Holds the role until it is released or lost.
-fn hold(paths: &Paths, held: Held, signals: SigSet) -> End {
+fn hold(paths: &Paths, held: Lock, signals: SigSet) -> End {
     let mut held = Some(held);
     let (send, received) = channel();
     let stop = send.clone();
@@ -148,7 +149,7 @@ enum Received {
 
 fn follow(
     paths: &Paths,
-    held: &mut Option<Held>,
+    held: &mut Option<Lock>,
     send: &Sender<Received>,
     received: &Receiver<Received>,
 ) -> End {

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use two_node_ha_command::{Call, Runner, System};
+use two_node_ha_command::{Call, Runner, System, succeed};
 use two_node_ha_host::systemd::JOB;
 use two_node_ha_node::FAILOVER_UNIT;
 
@@ -44,13 +44,7 @@ pub fn job(action: &'static str) -> Result<Ended, String> {
 }
 
 fn ask(args: &[&str]) -> Result<String, String> {
-    let call = call(LOOK, args);
-    let output = System::new()
-        .run(&call)
-        .map_err(|error| error.to_string())?;
-    if !output.success() {
-        return Err(output.failure(&call));
-    }
+    let output = succeed(&System::new(), &call(LOOK, args))?;
     Ok(String::from_utf8_lossy(&output.stdout).into_owned())
 }
 

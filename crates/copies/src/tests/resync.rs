@@ -161,7 +161,7 @@ fn a_copy_that_somebody_asked_for_is_never_dropped_unasked() {
     }
     let left = node.copies.list().unwrap();
     assert_eq!(left.copies.len(), 2);
-    assert!(left.get(&asked.name).is_some());
+    assert!(left.copies.iter().any(|copy| copy.name == asked.name));
     node.copies.drop_copy(&asked.name).unwrap();
     assert_eq!(node.copies.list().unwrap().copies.len(), 1);
 }
@@ -249,7 +249,10 @@ fn data_that_somebody_invalidated_is_copied_and_displaces_no_copy_of_whole_data(
     assert_eq!(invalid.record.consistent, Some(false));
     assert_eq!(over(&node), Vec::<String>::new());
     let left = node.copies.list().unwrap();
-    assert!(left.get(&whole.name).is_some() && left.get(&invalid.name).is_some());
+    assert!(
+        left.copies.iter().any(|copy| copy.name == whole.name)
+            && left.copies.iter().any(|copy| copy.name == invalid.name)
+    );
     node.write(b'j', 0xD0);
     made(before(&node, Outdated));
     assert_eq!(over(&node), [whole.name, invalid.name]);
@@ -281,7 +284,7 @@ fn a_refused_resync_has_not_begun() {
             .before_resync(&local_disk(Outdated), Limits::default(), true, When::Now);
     assert!(matches!(
         refused,
-        Protection::None(Refused::Failed(Error::Io { .. }))
+        Protection::None(Refused::Failed(Error::Io(_)))
     ));
     assert_eq!(node.copies.list().unwrap().unfinished, None);
     let allowed =

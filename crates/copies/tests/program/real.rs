@@ -177,7 +177,10 @@ fn a_full_file_system_is_reported_before_anything_is_written_and_an_older_copy_m
             .make(CopyReason::BeforeResync, Limits::default(), &mut ())
             .unwrap();
         let listing = copies.list().unwrap();
-        assert!(listing.get(&first.name).is_none() && listing.get(&second.name).is_some());
+        assert!(
+            listing.copies.iter().all(|copy| copy.name != first.name)
+                && listing.copies.iter().any(|copy| copy.name == second.name)
+        );
     });
 }
 

@@ -161,7 +161,7 @@ pub(super) fn replace_cluster(raft: &Path, members: &[NodeInfo]) -> Result<(), E
 /// A failed write is an error of the disk. By its `From` it would be one of the kind `Other`.
 fn not_replaced(error: WriteError) -> Error {
     match error {
-        WriteError::Io { path, source } => Error::io("replacing", &path)(source),
+        WriteError::Io(error) => Error::io("replacing", &error.path)(error.source),
         WriteError::Address(_) => error.into(),
     }
 }

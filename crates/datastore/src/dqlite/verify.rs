@@ -199,7 +199,7 @@ impl StepContext<'_> {
 /// changing, are damage that is left to a person.
 fn unreadable(error: ScanError) -> Result<String, Error> {
     match error {
-        ScanError::Io { path, source } => Err(Error::io("reading", &path)(source)),
+        ScanError::Io(error) => Err(Error::io("reading", &error.path)(error.source)),
         ScanError::Next(_) | ScanError::Unsettled(_) => Ok(error.to_string()),
     }
 }

@@ -4,10 +4,11 @@ use std::fs;
 use std::os::unix::fs::MetadataExt;
 use std::path::Path;
 
+use two_node_ha_disk::io_error;
 use two_node_ha_disk::{self as disk, effects};
 
 use super::journal::{Inode, Journal, Phase};
-use super::{Error, STATE, io, not_in_use};
+use super::{Error, STATE, not_in_use};
 
 /// Whether the directory is the repaired copy.
 pub(super) fn is_done(dir: &Path, journal: &Journal) -> Result<bool, Error> {
@@ -17,7 +18,7 @@ pub(super) fn is_done(dir: &Path, journal: &Journal) -> Result<bool, Error> {
 /// Makes the exchange durable and records it.
 pub(super) fn settle(dir: &Path, aside: &Path, journal: &Journal) -> Result<(), Error> {
     for side in [dir.parent().unwrap_or(dir), aside] {
-        disk::sync_directory(side).map_err(io("sync", side))?;
+        disk::sync_directory(side).map_err(io_error("sync", side))?;
     }
     let mut journal = journal.clone();
     journal.phase = Phase::Done;
@@ -30,10 +31,10 @@ pub type Fingerprint = (String, u64, u64, i64, i64);
 /// The fingerprints of a directory's files, which show whether they have changed.
 pub fn fingerprint(dir: &Path) -> Result<Vec<Fingerprint>, Error> {
     let mut files = Vec::new();
-    for entry in fs::read_dir(dir).map_err(io("read", dir))? {
-        let entry = entry.map_err(io("read", dir))?;
+    for entry in fs::read_dir(dir).map_err(io_error("read", dir))? {
+        let entry = entry.map_err(io_error("read", dir))?;
         let path = entry.path();
-        let meta = entry.metadata().map_err(io("look at", &path))?;
+        let meta = entry.metadata().map_err(io_error("look at", &path))?;
         if meta.is_dir() {
             continue;
         }
@@ -48,7 +49,7 @@ pub fn fingerprint(dir: &Path) -> Result<Vec<Fingerprint>, Error> {
 /// Exchanges a repaired directory for its original. The repaired files, and everything that was written to them since,
 /// are kept in the place of the original.
 pub fn undo(aside: &Path) -> Result<std::path::PathBuf, Error> {
-    let aside = &aside.canonicalize().map_err(io("find", aside))?;
+    let aside = &aside.canonicalize().map_err(io_error("find", aside))?;
     let nothing = |detail: String| Error::NothingToUndo {
         aside: aside.clone(),
         detail,
@@ -73,9 +74,9 @@ pub fn undo(aside: &Path) -> Result<std::path::PathBuf, Error> {
         )));
     }
     not_in_use(dir)?;
-    effects::exchange(&original, dir).map_err(io("exchange for its original", dir))?;
+    effects::exchange(&original, dir).map_err(io_error("exchange for its original", dir))?;
     for side in [dir.parent().unwrap_or(dir), aside.as_path()] {
-        disk::sync_directory(side).map_err(io("sync", side))?;
+        disk::sync_directory(side).map_err(io_error("sync", side))?;
     }
     let mut journal = journal;
     journal.phase = Phase::Undone;

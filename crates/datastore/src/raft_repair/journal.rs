@@ -8,6 +8,7 @@ use std::time::{SystemTime, UNIX_EPOCH};
 
 use serde::{Deserialize, Serialize};
 use two_node_ha_config::format_time;
+use two_node_ha_disk::io_error;
 use two_node_ha_disk::{self as disk, atomic, effects};
 use two_node_ha_dqlite::IndexRange;
 use two_node_ha_dqlite::repair::{Plan, Planned};
@@ -30,7 +31,7 @@ pub struct Inode {
 
 impl Inode {
     pub fn of(path: &Path) -> Result<Self, Error> {
-        let meta = fs::metadata(path).map_err(super::io("look at", path))?;
+        let meta = fs::metadata(path).map_err(io_error("look at", path))?;
         Ok(Self {
             device: meta.dev(),
             inode: meta.ino(),
@@ -92,8 +93,8 @@ impl Journal {
     pub fn write(&self, aside: &Path) -> Result<(), Error> {
         let path = aside.join(FILE);
         let text = serde_json::to_vec_pretty(self)
-            .map_err(|error| super::io("write", &path)(io::Error::other(error)))?;
-        atomic::replace(&path, &text).map_err(super::io("write", &path))
+            .map_err(|error| io_error("write", &path)(io::Error::other(error)))?;
+        Ok(atomic::replace(&path, &text).map_err(io_error("write", &path))?)
     }
 
     /// `None` if there is no record, or no complete one yet.
@@ -102,7 +103,7 @@ impl Journal {
         let text = match fs::read(&path) {
             Ok(text) => text,
             Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(None),
-            Err(error) => return Err(super::io("read", &path)(error)),
+            Err(error) => return Err(io_error("read", &path)(error).into()),
         };
         let read = Self::from_json(&text).map_err(|why| Error::Journal {
             path,
@@ -121,10 +122,10 @@ pub fn is_aside(name: &str) -> bool {
 /// journal.
 pub fn all(dir: &Path) -> Result<Vec<(PathBuf, Option<Journal>)>, Error> {
     let (parent, name) = split(dir);
-    let entries = fs::read_dir(parent).map_err(super::io("read", parent))?;
+    let entries = fs::read_dir(parent).map_err(io_error("read", parent))?;
     let mut found = Vec::new();
     for entry in entries {
-        let path = entry.map_err(super::io("read", parent))?.path();
+        let path = entry.map_err(io_error("read", parent))?.path();
         let other = path.file_name().unwrap_or_default().to_string_lossy();
         if !other.starts_with(&format!("{name}{MARK}")) {
             continue;
@@ -154,11 +155,11 @@ pub fn new_aside(dir: &Path) -> Result<PathBuf, Error> {
         let aside = parent.join(format!("{name}{MARK}{}{suffix}", date(seconds)));
         match effects::make_directory(&aside, 0o700) {
             Ok(()) => {
-                disk::sync_directory(parent).map_err(super::io("sync", parent))?;
+                disk::sync_directory(parent).map_err(io_error("sync", parent))?;
                 return Ok(aside);
             }
             Err(error) if error.kind() == io::ErrorKind::AlreadyExists => number += 1,
-            Err(error) => return Err(super::io("make", &aside)(error)),
+            Err(error) => return Err(io_error("make", &aside)(error).into()),
         }
     }
 }

@@ -22,6 +22,7 @@ use std::path::{Path, PathBuf};
 use nix::errno::Errno;
 use nix::fcntl::{Flock, FlockArg};
 use two_node_ha_command::Interrupt;
+use two_node_ha_disk::{FileError, io_error};
 use two_node_ha_dqlite::repair::{ApplyError, Plan, PlanError, apply};
 use two_node_ha_dqlite::{Report, ScanError, Verdict, assess, scan};
 
@@ -33,12 +34,8 @@ use two_node_ha_disk::{self as disk, effects, tree};
 /// Why a directory was not repaired.
 #[derive(Debug, thiserror::Error)]
 pub enum Error {
-    #[error("cannot {doing} {}: {source}", path.display())]
-    Io {
-        doing: &'static str,
-        path: PathBuf,
-        source: std::io::Error,
-    },
+    #[error(transparent)]
+    Io(#[from] FileError),
     #[error("no copy could be made, and nothing was changed: {0}")]
     Copy(#[from] disk::Error),
     #[error(transparent)]
@@ -94,15 +91,6 @@ pub enum Error {
     },
 }
 
-fn io(doing: &'static str, path: &Path) -> impl FnOnce(std::io::Error) -> Error {
-    let path = path.to_owned();
-    move |source| Error::Io {
-        doing,
-        path,
-        source,
-    }
-}
-
 /// The result of a repair.
 #[derive(Debug)]
 pub struct Repaired {
@@ -131,12 +119,12 @@ const STATE: &str = "state";
 
 /// Resolves symlinks in `dir`. Fails for a mount point, which a rename cannot replace.
 pub fn place(dir: &Path) -> Result<PathBuf, Error> {
-    let real = dir.canonicalize().map_err(io("find", dir))?;
-    let own = fs::metadata(&real).map_err(io("look at", &real))?;
+    let real = dir.canonicalize().map_err(io_error("find", dir))?;
+    let own = fs::metadata(&real).map_err(io_error("look at", &real))?;
     let parent = real
         .parent()
         .ok_or_else(|| Error::MountPoint(real.clone()))?;
-    let above = fs::metadata(parent).map_err(io("look at", parent))?;
+    let above = fs::metadata(parent).map_err(io_error("look at", parent))?;
     if own.dev() != above.dev() {
         return Err(Error::MountPoint(real));
     }
@@ -153,20 +141,20 @@ pub struct Lock {
 pub fn lock(dir: &Path) -> Result<Lock, Error> {
     // The lock is on the parent: the directory itself is replaced by the exchange.
     let parent = dir.parent().unwrap_or(dir);
-    let folder = File::open(parent).map_err(io("open", parent))?;
+    let folder = File::open(parent).map_err(io_error("open", parent))?;
     match Flock::lock(folder, FlockArg::LockExclusiveNonblock) {
         Ok(held) => Ok(Lock { _held: held }),
         Err((_, Errno::EWOULDBLOCK)) => Err(Error::Busy {
             dir: dir.to_owned(),
             user: format!("another repair in {} is under way", parent.display()),
         }),
-        Err((_, errno)) => Err(io("lock", parent)(errno.into())),
+        Err((_, errno)) => Err(io_error("lock", parent)(errno.into()).into()),
     }
 }
 
 /// Fails if a process uses the directory, and names the process.
 pub fn not_in_use(dir: &Path) -> Result<(), Error> {
-    match busy::user(dir).map_err(io("see who uses", dir))? {
+    match busy::user(dir).map_err(io_error("see who uses", dir))? {
         None => Ok(()),
         Some(user) => Err(Error::Busy {
             dir: dir.to_owned(),
@@ -186,7 +174,7 @@ pub fn clear_up(dir: &Path) -> Result<Vec<Leftover>, Error> {
                 leftovers.push(Leftover::Finished(aside));
             }
             Some((_, Phase::Building | Phase::Exchanging)) | None => {
-                tree::remove_if_there(&aside).map_err(io("remove", &aside))?;
+                tree::remove_if_there(&aside).map_err(io_error("remove", &aside))?;
                 leftovers.push(Leftover::Cleared(aside));
             }
         }
@@ -229,7 +217,7 @@ pub fn repair(
     journal.write(&aside)?;
     if let Err(error) = effects::exchange(&copy, dir) {
         let _ = tree::remove_if_there(&aside);
-        return Err(io("exchange for its copy", dir)(error));
+        return Err(io_error("exchange for its copy", dir)(error).into());
     }
     exchange::settle(dir, &aside, &journal)?;
     let report = assess(&plan.scope.of(scan(dir)?));
@@ -249,7 +237,7 @@ fn build(
         applied = apply(copy, plan);
         Ok(())
     })
-    .map_err(io("repair", copy))?;
+    .map_err(io_error("repair", copy))?;
     applied?;
     let report = assess(&plan.scope.of(scan(copy)?));
     // Do not compare the whole report: its list of non-dqlite files may include sockets, which the copy lacks.
@@ -278,10 +266,10 @@ fn room_for(dir: &Path) -> Result<(), Error> {
     const SPARE: u64 = 16 << 20;
     let parent = dir.parent().unwrap_or(dir);
     let room = nix::sys::statvfs::statvfs(parent)
-        .map_err(|errno| io("look at the free space of", parent)(errno.into()))?;
+        .map_err(|errno| io_error("look at the free space of", parent)(errno.into()))?;
     let free = room.blocks_available().saturating_mul(room.fragment_size());
     let size = tree::size(dir)
-        .map_err(io("read", dir))?
+        .map_err(io_error("read", dir))?
         .saturating_add(SPARE);
     match size.checked_sub(free) {
         None | Some(0) => Ok(()),

@@ -7,6 +7,7 @@ use std::path::{Path, PathBuf};
 use nix::errno::Errno;
 use nix::fcntl::{Flock, FlockArg};
 use thiserror::Error;
+use two_node_ha_disk::{FileError, io_error};
 use two_node_ha_disk::{atomic, effects, remove_file_if_there};
 
 use super::configuration::{MembershipError, encode_members};
@@ -37,19 +38,8 @@ pub struct RecoveryStats {
 #[derive(Debug, Error)]
 pub enum ApplyError {
     /// An operation on a file failed.
-    #[error(
-        "cannot {doing} {}: {source}. Nothing of the log is lost: fix that and run the recovery again",
-        path.display()
-    )]
-    Io {
-        /// The operation.
-        doing: &'static str,
-        /// The file or directory.
-        path: PathBuf,
-        /// The operating system's error.
-        #[source]
-        source: io::Error,
-    },
+    #[error("{0}. Nothing of the log is lost: fix that and run the recovery again")]
+    Io(#[from] FileError),
     /// The new members are invalid. Nothing was changed.
     #[error(transparent)]
     Membership(#[from] MembershipError),
@@ -74,7 +64,7 @@ pub fn apply(plan: &Plan, configuration: &[Server]) -> Result<RecoveryStats, App
     let content = segment(plan.term, &encode_members(configuration)?);
     let _lock = lock(&dir.join(LOCK_FILE))?;
     let neighbour = dir.join(plan.neighbour);
-    let neighbour = fs::metadata(&neighbour).map_err(doing("look at", &neighbour))?;
+    let neighbour = fs::metadata(&neighbour).map_err(io_error("look at", &neighbour))?;
     let mut applied = RecoveryStats::default();
     for closing in &plan.closings {
         match closing {
@@ -89,25 +79,26 @@ pub fn apply(plan: &Plan, configuration: &[Server]) -> Result<RecoveryStats, App
             }
             Closing::Remove { file, size } => {
                 let path = dir.join(file);
-                let meta = fs::metadata(&path).map_err(doing("look at", &path))?;
+                let meta = fs::metadata(&path).map_err(io_error("look at", &path))?;
                 unchanged(&path, &meta, *size)?;
-                effects::remove_file(&path).map_err(doing("remove the unused", &path))?;
+                effects::remove_file(&path).map_err(io_error("remove the unused", &path))?;
                 applied.removed += 1;
             }
         }
     }
     for file in &plan.leftovers {
         let path = dir.join(file);
-        remove_file_if_there(&path).map_err(doing("remove the leftover", &path))?;
+        remove_file_if_there(&path).map_err(io_error("remove the leftover", &path))?;
     }
     if plan.is_done(configuration) {
         // An interrupted recovery may have created the last segment without syncing the directory.
-        effects::sync_directory(dir).map_err(doing("sync", dir))?;
+        effects::sync_directory(dir).map_err(io_error("sync", dir))?;
         return Ok(applied);
     }
     let index = plan.last.index.saturating_add(1);
     let path = dir.join(closed_name(index, 1));
-    let made = atomic::create_like(&path, &content, &neighbour).map_err(doing("write", &path))?;
+    let made =
+        atomic::create_like(&path, &content, &neighbour).map_err(io_error("write", &path))?;
     if !made {
         return Err(ApplyError::Changed(path));
     }
@@ -135,22 +126,22 @@ fn close(dir: &Path, path: &Path, size: u64, keep: u64, to: &Path) -> Result<(),
         .read(true)
         .write(true)
         .open(path)
-        .map_err(doing("open", path))?;
-    let meta = file.metadata().map_err(doing("look at", path))?;
+        .map_err(io_error("open", path))?;
+    let meta = file.metadata().map_err(io_error("look at", path))?;
     unchanged(path, &meta, size)?;
     if keep != size {
-        effects::set_size(&file, keep).map_err(doing("cut off", path))?;
+        effects::set_size(&file, keep).map_err(io_error("cut off", path))?;
     }
     // The file is synced even if nothing is cut off, because its writer may have been killed before the data was
     // durable.
-    effects::sync(&file).map_err(doing("sync", path))?;
+    effects::sync(&file).map_err(io_error("sync", path))?;
     match effects::rename_new(path, to) {
         Err(error) if error.kind() == io::ErrorKind::AlreadyExists => {
             return Err(ApplyError::Changed(to.to_owned()));
         }
-        renamed => renamed.map_err(doing("close", path))?,
+        renamed => renamed.map_err(io_error("close", path))?,
     }
-    effects::sync_directory(dir).map_err(doing("sync", dir))
+    Ok(effects::sync_directory(dir).map_err(io_error("sync", dir))?)
 }
 
 fn unchanged(path: &Path, meta: &Metadata, size: u64) -> Result<(), ApplyError> {
@@ -165,21 +156,12 @@ fn unchanged(path: &Path, meta: &Metadata, size: u64) -> Result<(), ApplyError> 
 fn lock(path: &Path) -> Result<Option<Flock<File>>, ApplyError> {
     let file = match File::options().read(true).write(true).open(path) {
         Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(None),
-        opened => opened.map_err(doing("open", path))?,
+        opened => opened.map_err(io_error("open", path))?,
     };
     match Flock::lock(file, FlockArg::LockExclusiveNonblock) {
         Ok(lock) => Ok(Some(lock)),
         Err((_, Errno::EWOULDBLOCK)) => Err(ApplyError::Running(path.to_owned())),
-        Err((_, errno)) => Err(doing("lock", path)(errno.into())),
-    }
-}
-
-fn doing(doing: &'static str, path: &Path) -> impl FnOnce(io::Error) -> ApplyError {
-    let path = path.to_owned();
-    move |source| ApplyError::Io {
-        doing,
-        path,
-        source,
+        Err((_, errno)) => Err(io_error("lock", path)(errno.into()).into()),
     }
 }
 

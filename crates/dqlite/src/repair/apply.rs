@@ -10,6 +10,8 @@ use std::path::{Path, PathBuf};
 
 use thiserror::Error;
 
+use two_node_ha_disk::{FileError, io_error};
+
 use super::encode;
 use super::plan::Plan;
 use super::simulation::{half, next_metadata};
@@ -22,15 +24,8 @@ use crate::yaml::{format_cluster, format_info};
 #[derive(Debug, Error)]
 pub enum ApplyError {
     /// An operation on a file failed.
-    #[error("cannot {doing} {}: {source}", path.display())]
-    Io {
-        /// The operation.
-        doing: &'static str,
-        /// The file or directory.
-        path: PathBuf,
-        /// The operating system's error.
-        source: io::Error,
-    },
+    #[error(transparent)]
+    Io(#[from] FileError),
     /// One of the directories cannot be read.
     #[error(transparent)]
     Scan(#[from] ScanError),
@@ -44,13 +39,13 @@ pub enum ApplyError {
 /// # Errors
 /// After an error the copy is unusable.
 pub fn apply(dir: &Path, plan: &Plan) -> Result<(), ApplyError> {
-    let owner = fs::metadata(dir).map_err(doing("look at", dir))?;
+    let owner = fs::metadata(dir).map_err(io_error("look at", dir))?;
     let owner = (owner.uid(), owner.gid());
     for planned in &plan.steps {
         apply_step(dir, owner, plan, &planned.step)?;
     }
-    let names = File::open(dir).map_err(doing("open", dir))?;
-    names.sync_all().map_err(doing("sync", dir))
+    let names = File::open(dir).map_err(io_error("open", dir))?;
+    Ok(names.sync_all().map_err(io_error("sync", dir))?)
 }
 
 fn apply_step(
@@ -66,13 +61,13 @@ fn apply_step(
     match step {
         RepairStep::LeaveOut { file } => {
             let path = dir.join(file);
-            fs::remove_file(&path).map_err(doing("leave out", &path))
+            Ok(fs::remove_file(&path).map_err(io_error("leave out", &path))?)
         }
         RepairStep::Rename { file, to } => rename(&dir.join(file), &dir.join(to)),
         RepairStep::Cut { file, size, to } => {
             let (path, kept) = (dir.join(file), dir.join(format!("tmp-{file}")));
-            let source = File::open(&path).map_err(doing("open", &path))?;
-            let meta = source.metadata().map_err(doing("look at", &path))?;
+            let source = File::open(&path).map_err(io_error("open", &path))?;
+            let meta = source.metadata().map_err(io_error("look at", &path))?;
             let (owner, mode) = ((meta.uid(), meta.gid()), meta.mode());
             write(&kept, owner, mode, |target| {
                 match io::copy(&mut source.take(*size), target)? {
@@ -80,7 +75,7 @@ fn apply_step(
                     _ => Err(io::ErrorKind::UnexpectedEof.into()),
                 }
             })?;
-            fs::remove_file(&path).map_err(doing("leave out", &path))?;
+            fs::remove_file(&path).map_err(io_error("leave out", &path))?;
             rename(&kept, &dir.join(to))
         }
         RepairStep::Term { term } => {
@@ -112,7 +107,7 @@ fn apply_step(
             let source = source_of(*source)?;
             for name in [file.clone(), format!("{file}.meta")] {
                 let from = source.dir.join(&name);
-                let mut content = File::open(&from).map_err(doing("open", &from))?;
+                let mut content = File::open(&from).map_err(io_error("open", &from))?;
                 write(&dir.join(&name), owner, 0o600, |target| {
                     io::copy(&mut content, target).map(|_| ())
                 })?;
@@ -125,7 +120,9 @@ fn apply_step(
 /// Replaces a file, or creates it.
 fn replace(path: &Path, owner: (u32, u32), content: &[u8]) -> Result<(), ApplyError> {
     match fs::remove_file(path) {
-        Err(e) if e.kind() != io::ErrorKind::NotFound => return Err(doing("replace", path)(e)),
+        Err(e) if e.kind() != io::ErrorKind::NotFound => {
+            return Err(io_error("replace", path)(e).into());
+        }
         _ => {}
     }
     write(path, owner, 0o600, |file| file.write_all(content))
@@ -149,22 +146,13 @@ fn write(
         file.set_permissions(Permissions::from_mode(mode & 0o7777))?;
         file.sync_all()
     };
-    make().map_err(doing("write", path))
+    Ok(make().map_err(io_error("write", path))?)
 }
 
 fn rename(from: &Path, to: &Path) -> Result<(), ApplyError> {
     // No other process uses the copy, so nothing can happen between the check and the rename.
     if to.symlink_metadata().is_ok() {
-        return Err(doing("rename to", to)(io::ErrorKind::AlreadyExists.into()));
+        return Err(io_error("rename to", to)(io::ErrorKind::AlreadyExists.into()).into());
     }
-    fs::rename(from, to).map_err(doing("rename to", to))
-}
-
-fn doing(doing: &'static str, path: &Path) -> impl FnOnce(io::Error) -> ApplyError {
-    let path = path.to_owned();
-    move |source| ApplyError::Io {
-        doing,
-        path,
-        source,
-    }
+    Ok(fs::rename(from, to).map_err(io_error("rename to", to))?)
 }

@@ -163,7 +163,7 @@ fn a_percentage_beyond_100_and_an_amount_that_was_not_said_are_no_numbers() {
     assert!(r0.is_resync_target());
     // The last value that was reported stays.
     assert_eq!(r0.resync_done(), Some(37.5));
-    assert_eq!(r0.out_of_sync_kib(), Some(30720));
+    assert_eq!(r0.out_of_sync_kib(), None);
 }
 
 #[test]

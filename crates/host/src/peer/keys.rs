@@ -13,6 +13,7 @@ use nix::unistd::Group;
 use serde::{Deserialize, Serialize};
 use two_node_ha_command::{Call, Runner};
 use two_node_ha_config::{Config, Node, PEER_HOME};
+use two_node_ha_disk::{FileError, io_error};
 use two_node_ha_disk::{atomic, private_directory};
 use two_node_ha_node::Paths;
 use two_node_ha_planner::printable::printable;
@@ -54,12 +55,8 @@ impl Versioned for KeyExchange {
 #[derive(Debug, thiserror::Error)]
 pub enum Error {
     /// A file could not be read or written.
-    #[error("{action} {path}: {source}")]
-    Io {
-        action: &'static str,
-        path: PathBuf,
-        source: io::Error,
-    },
+    #[error(transparent)]
+    Io(#[from] FileError),
     /// ssh-keygen failed.
     #[error("making a key: {0}")]
     Keygen(String),
@@ -74,15 +71,7 @@ pub enum Error {
 /// Makes this node's key if there is none, and returns what the peer must know.
 pub fn export(paths: &Paths, node: &str, runner: &dyn Runner) -> Result<KeyExchange, Error> {
     let directory = paths.peer_keys();
-    let io = |action, path: &Path| {
-        let path = path.to_path_buf();
-        move |source| Error::Io {
-            action,
-            path,
-            source,
-        }
-    };
-    private_directory(&directory).map_err(io("creating", &directory))?;
+    private_directory(&directory).map_err(io_error("create", &directory))?;
     let key = directory.join(KEY);
     if !key.exists() {
         generate(&key, node, runner)?;
@@ -91,14 +80,14 @@ pub fn export(paths: &Paths, node: &str, runner: &dyn Runner) -> Result<KeyExcha
     let ssh = paths.at(Path::new("/etc/ssh"));
     let mut host_keys = Vec::new();
     let mut entries: Vec<PathBuf> = std::fs::read_dir(&ssh)
-        .map_err(io("reading", &ssh))?
+        .map_err(io_error("read", &ssh))?
         .filter_map(|entry| entry.ok().map(|entry| entry.path()))
         .collect();
     entries.sort();
     for path in entries {
         let name = path.file_name().unwrap_or_default().to_string_lossy();
         if name.starts_with("ssh_host_") && name.ends_with("_key.pub") {
-            let text = std::fs::read_to_string(&path).map_err(io("reading", &path))?;
+            let text = std::fs::read_to_string(&path).map_err(io_error("read", &path))?;
             host_keys.extend(key_and_type(&text));
         }
     }
@@ -135,11 +124,7 @@ pub(super) fn public_key(key: &Path) -> Result<String, Error> {
         Ok(text) => {
             key_and_type(&text).ok_or_else(|| Error::Keygen(format!("{} is empty", path.display())))
         }
-        Err(source) => Err(Error::Io {
-            action: "reading",
-            path,
-            source,
-        }),
+        Err(source) => Err(io_error("read", &path)(source).into()),
     }
 }
 
@@ -200,22 +185,14 @@ pub fn import(paths: &Paths, peer: &str, from: &[IpAddr], text: &str) -> Result<
         .iter()
         .try_for_each(|key| require_key(key))?;
     let line = authorization(peer, from, &exchange.public_key)?;
-    let io = |action, path: &Path| {
-        let path = path.to_path_buf();
-        move |source| Error::Io {
-            action,
-            path,
-            source,
-        }
-    };
     let directory = paths.peer_keys();
-    private_directory(&directory).map_err(io("creating", &directory))?;
+    private_directory(&directory).map_err(io_error("create", &directory))?;
     let mut known_hosts = String::new();
     for key in &exchange.host_keys {
         let _ = writeln!(known_hosts, "{peer} {key}");
     }
     let path = directory.join(KNOWN_HOSTS);
-    atomic::replace(&path, known_hosts.as_bytes()).map_err(io("writing", &path))?;
+    atomic::replace(&path, known_hosts.as_bytes()).map_err(io_error("write", &path))?;
 
     // Root owns the file and the directories, so that the account cannot extend its own rights. sshd reads the file as
     // the account, so it is readable: a public key is no secret. Existing directories belong to the package or the
@@ -227,13 +204,14 @@ pub fn import(paths: &Paths, peer: &str, from: &[IpAddr], text: &str) -> Result<
             Err(error) if error.kind() == io::ErrorKind::AlreadyExists => {
                 deny_writing_to_others(directory)
             }
-            Err(error) => return Err(io("creating", directory)(error)),
+            Err(error) => return Err(io_error("create", directory)(error).into()),
             Ok(()) => let_account_read(directory),
         }
-        .map_err(io("setting the mode of", directory))?;
+        .map_err(io_error("set the mode of", directory))?;
     }
     let path = ssh.join("authorized_keys");
-    atomic::replace_with_mode(&path, line.as_bytes(), 0o644).map_err(io("writing", &path))
+    Ok(atomic::replace_with_mode(&path, line.as_bytes(), 0o644)
+        .map_err(io_error("write", &path))?)
 }
 
 /// Makes a new directory readable by the ssh account: through the group that the package creates, or world-readable if

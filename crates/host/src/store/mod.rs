@@ -18,6 +18,7 @@ use std::time::SystemTime;
 
 use serde::Serialize;
 
+use two_node_ha_disk::{FileError, io_error};
 use two_node_ha_disk::{atomic, beneath};
 use two_node_ha_planner::record::{Epoch, Journal, Resolution, Trust};
 use two_node_ha_versioned::{Unreadable, Versioned};
@@ -56,13 +57,8 @@ pub fn last_written(directory: &Path) -> io::Result<SystemTime> {
 
 #[derive(Debug, thiserror::Error)]
 pub enum Error {
-    #[error("{action} {path}: {source}")]
-    Io {
-        /// `cannot read` or `cannot replace`.
-        action: &'static str,
-        path: PathBuf,
-        source: io::Error,
-    },
+    #[error(transparent)]
+    Io(#[from] FileError),
     /// The file is not the JSON that this version writes.
     #[error(
         "{path} is not a record of this project ({detail}); nothing was changed. Compare it with \
@@ -90,13 +86,7 @@ fn read<T: Versioned>(path: &Path) -> Result<Option<T>, Error> {
     let text = match beneath::read(directory, Path::new(name), beneath::SMALL) {
         Ok(text) => text,
         Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(None),
-        Err(source) => {
-            return Err(Error::Io {
-                action: "cannot read",
-                path: path.into(),
-                source,
-            });
-        }
+        Err(error) => return Err(io_error("read", path)(error).into()),
     };
     T::from_json(&text).map(Some).map_err(|why| match why {
         Unreadable::Malformed(detail) => Error::Malformed {
@@ -112,11 +102,7 @@ fn read<T: Versioned>(path: &Path) -> Result<Option<T>, Error> {
 
 /// Replaces a record and makes it durable.
 fn write<T: Serialize>(path: &Path, record: &T) -> Result<(), Error> {
-    let io = |source| Error::Io {
-        action: "cannot replace",
-        path: path.into(),
-        source,
-    };
+    let io = |error| io_error("replace", path)(error);
     let mut text = serde_json::to_vec_pretty(record).map_err(|e| io(e.into()))?;
     text.push(b'\n');
     atomic::replace(path, &text).map_err(io)?;
@@ -194,7 +180,7 @@ mod tests {
         for plant in plant {
             plant(&whole, &path);
             let read = Epoch::read(&path);
-            assert!(matches!(read, Err(Error::Io { .. })), "{read:?}");
+            assert!(matches!(read, Err(Error::Io(_))), "{read:?}");
             std::fs::remove_file(&path).unwrap();
         }
     }

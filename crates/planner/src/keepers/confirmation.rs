@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use super::Next;
+use super::{Next, take};
 use crate::split_brain::side::{Disk, Link};
 
 /// The pause between two questions. Nobody can take over meanwhile.
@@ -53,10 +53,7 @@ pub fn decide(view: &View) -> Next<RemoveMarks> {
         _ if !view.is_marked => return Next::Rest("this node's copy needs no confirmation"),
         (Some(why), _) => why.into(),
         (None, Some(Answer::Confirmed | Answer::Side(Link::Connected, Disk::UpToDate, _))) => {
-            return Next::Take(
-                RemoveMarks,
-                "the peer has confirmed this node's copy".into(),
-            );
+            return take(RemoveMarks, "the peer has confirmed this node's copy");
         }
         (None, Some(Answer::Side(_, _, summary))) => format!("DRBD on the peer is {summary}"),
         (None, Some(Answer::Failed(why))) => why.clone(),

@@ -27,6 +27,10 @@ pub enum Next<S> {
     Take(S, String),
 }
 
+fn take<S>(step: S, why: &str) -> Next<S> {
+    Next::Take(step, why.into())
+}
+
 /// One change by a keeper.
 pub trait Step {
     fn describe(&self) -> String;

@@ -3,7 +3,7 @@
 
 use std::time::Duration;
 
-use super::Next;
+use super::{Next, take};
 use crate::observation::{Drbd, Role};
 
 /// How long DRBD may take to disconnect, and to call the handler after the connection.
@@ -65,10 +65,7 @@ impl super::Step for Step {
 #[must_use]
 pub fn decide(view: &View) -> Next<Step> {
     use Stage::{Answered, Connected, Copied, Idle, Wanted};
-    let (take, wait) = (
-        |step, why: &str| Next::Take(step, why.into()),
-        |why: &str| Next::Wait(why.into(), POLL),
-    );
+    let wait = |why: &str| Next::Wait(why.into(), POLL);
     let is_late = view.waited >= TIMEOUT;
     let drbd = match &view.drbd {
         _ if view.stage == Idle => return Next::Rest("no resync waits for a copy"),

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use super::Next;
+use super::{Next, take};
 use crate::observation::{Drbd, PeerNode, Suspended};
 
 /// The pause between two looks while the copies are not the same, and between two calls of fence-peer.
@@ -80,10 +80,7 @@ impl super::Step for Step {
 
 #[must_use]
 pub fn decide(view: &View) -> Next<Step> {
-    let (take, wait) = (
-        |step, why: &str| Next::Take(step, why.into()),
-        |why: &str| Next::Wait(why.into(), AGAIN),
-    );
+    let wait = |why: &str| Next::Wait(why.into(), AGAIN);
     let drbd = &view.drbd;
     if view.may_reconnect() && drbd.alone && view.has_disconnect_mark {
         return take(Step::AskFencePeer, "the agent has left it disconnected");

@@ -210,7 +210,6 @@ impl Case {
             },
             returns: (seen.peer_status == PeerStatus::Back && mutant != Mutant::WaitsForJoin)
                 .then_some(Returning::Fenced),
-            dc: true,
             quorum: seen.quorate,
             fencing_enabled: self.fencing,
             maintenance: false,
