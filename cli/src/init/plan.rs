@@ -166,9 +166,10 @@ fn in_the_way(node: &NodeState, config: &Config, path: &Path, allowed: bool) -> 
     }
     match (&node.backing, &config.volume.backing) {
         (None, Backing::File { size, .. }) if node.free < *size => all.push(format!(
-            "{name}: {} MiB are free for {shown}, which takes {}; make room, or set volume.size",
+            "{name}: {} MiB are free for {shown}, which takes {}; make room, or set {}.size",
             node.free >> 20,
-            size >> 20
+            size >> 20,
+config.volume.kind().table()
         )),
         (None, Backing::Device(_)) => all.push(format!("{name}: there is no {shown}")),
         _ if node.leftover && !allowed => all.push(format!(

@@ -105,7 +105,7 @@ fn loop_drop_in(
         .strip_prefix("/dev")
         .ok()
         .and_then(Path::to_str)
-        .ok_or_else(|| InvalidValue("`volume.loop_symlink` is not below /dev".to_owned()))?;
+        .ok_or_else(|| InvalidValue(format!("{} is not below /dev", symlink.display())))?;
     let resource = escape::string(&volume.resource);
     let mut unit = Unit::new(origin.source, "The loop device under the DRBD volume.");
     unit.comment(

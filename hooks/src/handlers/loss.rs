@@ -4,7 +4,7 @@
 //! sample configuration reboots or powers off the node here, which would also end everything else that runs on it. A
 //! handler cannot demote: the kernel thread that waits for the handler may be the one that the demotion would wait for.
 
-use two_node_ha_config::LossAction;
+use two_node_ha_config::{LossAction, VolumeKind};
 
 use two_node_ha_fence::answer::{Answer, Level};
 
@@ -48,13 +48,13 @@ pub fn primary_without_data(action: LossAction) -> Answer {
 }
 
 /// An online verification found differences.
-pub fn out_of_sync(action: LossAction) -> Answer {
-    Answer::loss(
-        Level::Error,
-        action,
-        "an online verification found blocks that differ between the nodes: `two-node-ha \
-         verify --mend` on the voter's node copies them to the other",
-    )
+pub fn out_of_sync(action: LossAction, volume: VolumeKind) -> Answer {
+    let what = format!(
+        "an online verification found blocks that differ between the nodes: `{} --mend` on the voter's node copies \
+         them to the other",
+        volume.command("verify")
+    );
+    Answer::loss(Level::Error, action, &what)
 }
 
 /// DRBD 9 lost its own quorum, which is not Corosync's.

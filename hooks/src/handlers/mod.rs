@@ -30,7 +30,7 @@ pub fn answer(call: &Call, settings: &Settings) -> Answer {
         Handler::PriLost => loss::primary_lost(action),
         Handler::PriLostAfterSb => loss::primary_lost_after_split_brain(action),
         Handler::PriOnInconDegr => loss::primary_without_data(action),
-        Handler::OutOfSync => loss::out_of_sync(action),
+        Handler::OutOfSync => loss::out_of_sync(action, settings.volume()),
         Handler::QuorumLost => loss::quorum(action),
         Handler::Disconnected => Answer::ignored(Level::Notice, "a connection to the peer ended"),
         Handler::Unrecognised(_) => Answer::ignored(

@@ -360,6 +360,7 @@ fn the_storage_has_marks_of_its_own_and_neither_a_slow_copy_nor_evidence() {
     for (handler, words) in [
         ("before-resync-target", "no copy is kept"),
         ("split-brain", "show --storage"),
+        ("out-of-sync", "verify --storage --mend"),
     ] {
         let output = machine
             .command(handler)

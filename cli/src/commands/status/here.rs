@@ -4,6 +4,7 @@ use std::fmt::Write as _;
 use std::process::ExitCode;
 use std::time::SystemTime;
 
+use two_node_ha_config::VolumeKind;
 use two_node_ha_node::Paths;
 use two_node_ha_planner::observation::{Mount, Request as Wanted, Services};
 use two_node_ha_planner::record::Trust;
@@ -48,9 +49,9 @@ pub fn mounted(mount: &Mount) -> &'static str {
 }
 
 /// When the two copies of the volume were compared last, and what came of it.
-pub fn compared(trust: &Trust, now: SystemTime) -> String {
+pub fn compared(volume: VolumeKind, trust: &Trust, now: SystemTime) -> String {
     let Some(last) = &trust.verified else {
-        return "never compared (`two-node-ha verify`)".into();
+        return format!("never compared (`{}`)", volume.command("verify"));
     };
     let now = now.duration_since(SystemTime::UNIX_EPOCH);
     let hours = now.unwrap_or_default().as_secs().saturating_sub(last.ended) / 3600;
@@ -100,7 +101,10 @@ fn describe(status: &Status) -> String {
     }
     line("epoch", &epoch);
     line("drbd", &status.drbd.summary);
-    line("copies", &compared(&status.trust, SystemTime::now()));
+    line(
+        "copies",
+        &compared(VolumeKind::Datastore, &status.trust, SystemTime::now()),
+    );
     line("volume", mounted(&status.mount));
     line(
         "pacemaker",
@@ -136,7 +140,8 @@ mod tests {
     fn the_last_comparison_is_reported_with_its_age_and_what_it_found() {
         let mut trust = Trust::default();
         let at = |hours: u64| SystemTime::UNIX_EPOCH + Duration::from_secs(3600 * hours);
-        assert!(compared(&trust, at(0)).starts_with("never compared"));
+        assert!(compared(VolumeKind::Datastore, &trust, at(0)).starts_with("never compared"));
+        assert!(compared(VolumeKind::Storage, &trust, at(0)).contains("verify --storage`"));
         trust.note_verification(Some(0), None, 10 * 3600 * 1_000_000);
         for (now, words) in [
             // A clock that was set back.
@@ -145,9 +150,9 @@ mod tests {
             (11, "compared 1 h ago: the same"),
             (58, "compared 2 days ago: the same"),
         ] {
-            assert_eq!(compared(&trust, at(now)), words);
+            assert_eq!(compared(VolumeKind::Datastore, &trust, at(now)), words);
         }
         trust.note_verification(Some(12), None, 10 * 3600 * 1_000_000);
-        assert!(compared(&trust, at(10)).ends_with("12 KiB DIFFERED"));
+        assert!(compared(VolumeKind::Datastore, &trust, at(10)).ends_with("12 KiB DIFFERED"));
     }
 }

@@ -3,6 +3,7 @@
 use std::fmt::Write as _;
 use std::time::{Duration, SystemTime};
 
+use two_node_ha_config::VolumeKind;
 use two_node_ha_config::{FloatingAddress, format_ago};
 use two_node_ha_pacemaker::FenceStatus;
 use two_node_ha_planner::condition::Severity;
@@ -214,7 +215,7 @@ fn cluster(picture: &PairStatus, now: SystemTime) -> Vec<(&'static str, String)>
             format!(
                 "{}, with {claimed} of {capacity}; {}",
                 usage.claims,
-                compared(&own.trust, now)
+                compared(VolumeKind::Storage, &own.trust, now)
             ),
         ));
     }
@@ -295,7 +296,10 @@ fn copies(picture: &PairStatus, status: &Status, now: SystemTime) -> String {
         .iter()
         .filter_map(|node| node.status.as_ref().ok());
     let last = told.max_by_key(|status| status.trust.verified.as_ref().map(|last| last.ended));
-    format!("{how}; {}", compared(&last.unwrap_or(status).trust, now))
+    format!(
+        "{how}; {}",
+        compared(VolumeKind::Datastore, &last.unwrap_or(status).trust, now)
+    )
 }
 
 fn drills<'a>(told: impl Iterator<Item = &'a Status>, now: SystemTime) -> String {

@@ -99,7 +99,8 @@ fn test_only_code_is_built_into_no_program() {
                 .filter(|line| line.starts_with("two-node-ha-"))
             {
                 if line.contains("features") {
-                    let tests = section.starts_with("dev-dependencies]");
+                    let tests = section.starts_with("dev-dependencies]")
+                        || manifest.ends_with("fuzz/Cargo.toml");
                     assert!(tests, "{}: {line}", manifest.display());
                     switched_on += 1;
                 }

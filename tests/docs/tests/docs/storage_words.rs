@@ -21,7 +21,28 @@ const KEYS: [&str; 7] = [
 const COMMANDS: [&str; 4] = ["alone", "verify", "copies", "split-brain"];
 
 /// The files and folders that are never about the storage, or name the datastore on purpose.
-const OF_THE_DATASTORE: &[&str] = &["crates/config/", "crates/sample/"];
+const OF_THE_DATASTORE: &[&str] = &[
+    "agent/src/act/fence_node.rs",
+    "agent/src/keepers/confirmation.rs",
+    "agent/src/observe/evidence.rs",
+    "agent/src/workloads/tracker.rs",
+    "cli/src/commands/alone/mod.rs",
+    "cli/src/commands/copies/both.rs",
+    "cli/src/commands/drill.rs",
+    "cli/src/commands/remove/guards.rs",
+    "cli/src/commands/replace/mod.rs",
+    "cli/src/doctor/cluster.rs",
+    "cli/src/doctor/etcd.rs",
+    "cli/src/doctor/secrets.rs",
+    "cli/src/health/conditions/cluster.rs",
+    "cli/src/health/conditions/fencing.rs",
+    "cli/src/health/outlook.rs",
+    "crates/config/",
+    "crates/datastore/",
+    "crates/planner/src/plan/",
+    "crates/planner/src/world.rs",
+    "crates/sample/",
+];
 
 /// Shared code, whose texts may not call a volume "the volume" either.
 const SHARED: &[&str] = &[
@@ -126,6 +147,20 @@ fn no_text_that_can_be_about_the_storage_names_a_key_or_a_command_of_the_datasto
             files.iter().any(|(file, _)| file.starts_with(start)),
             "there is no {start}"
         );
+    }
+}
+
+#[test]
+fn what_journalctl_explains_of_a_handler_says_how_to_mean_the_storage() {
+    let catalog = fs::read_to_string(repository().join("packaging/two-node-ha.catalog")).unwrap();
+    // `alone` comes first also for the storage.
+    let entries = catalog
+        .split("\n-- ")
+        .map(|entry| entry.replace("two-node-ha alone", ""));
+    let typed: Vec<_> = entries.filter(|entry| names_the_datastore(entry)).collect();
+    assert!(!typed.is_empty());
+    for entry in typed {
+        assert!(entry.contains("add --storage"), "{entry}");
     }
 }
 
