@@ -1,7 +1,7 @@
 //! What the keepers share with each other, and with the rest of the agent.
 
 use std::collections::BTreeMap;
-use std::sync::atomic::AtomicBool;
+use std::sync::atomic::{AtomicBool, AtomicUsize};
 use std::sync::{Condvar, Mutex, MutexGuard, PoisonError, TryLockError};
 use std::time::Duration;
 
@@ -38,6 +38,8 @@ pub struct Board {
     /// DRBD's resource of each volume, and who works on it.
     drbd: BTreeMap<VolumeKind, (String, Mutex<()>)>,
     storage_trust: Mutex<Trust>,
+    /// How many of DRBD's reports about the storage are not in that record yet.
+    pub storage_news: AtomicUsize,
     /// At the last look of the storage's keeper.
     pub is_storage_excluded: AtomicBool,
 }

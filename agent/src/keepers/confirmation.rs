@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use two_node_ha_command::describe_error;
 use two_node_ha_config::{Config, FencingMode};
 use two_node_ha_copies::unconfirmed::{Marks, Unconfirmed};
 use two_node_ha_host::conditions::COPY_UNCONFIRMED;
@@ -33,16 +34,16 @@ impl Keeper for Confirmation {
     const DECIDE: Decide<Self> = decide;
 
     fn observe(&mut self, cx: &Context<'_>) -> Result<View, Error> {
-        let (unconfirmed, runner) = (
-            Unconfirmed::new(&cx.paths.run_of_volume()),
-            cx.outside.runner,
-        );
+        let unconfirmed = Unconfirmed::new(&cx.paths.run_of_volume());
         let is_marked = unconfirmed.is_marked();
         self.marks = Some(unconfirmed.list().map_err(Error::local)?);
-        let is_equal = is_marked && live::drbd(runner, cx.config).equal;
-        let is_joined = is_equal
-            && fence::local_cib(runner, DEADLINE).is_ok_and(|cib| {
-                cib.quorum == Some(true) && cib.peer_state(cx.peer_name()) == PeerMembership::Online
+        let is_equal = is_marked && live::drbd(cx.outside.runner, cx.config).equal;
+        let cib = is_equal.then(|| fence::local_cib(cx.outside.runner, DEADLINE));
+        let is_joined =
+            cib.map_or(Ok(false), |cib| {
+                let cib = cib.map_err(|error| describe_error(&error))?;
+                Ok(cib.quorum == Some(true)
+                    && cib.peer_state(cx.peer_name()) == PeerMembership::Online)
             });
         let mut view = View {
             is_marked,

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use nix::time::{ClockId, clock_gettime};
 use two_node_ha_config::Config;
@@ -109,7 +109,7 @@ impl<K: Keeper + Send + 'static> Driven for Driver<K> {
 
     fn turn(&mut self, outside: &Outside<'_>, now: Duration) -> Duration {
         let (scope, last) = (self.scope.clone(), self.last.take());
-        let (paths, board) = (&scope.paths, &*scope.board);
+        let (paths, board, began) = (&scope.paths, &*scope.board, Instant::now());
         let cx = &Context {
             config: &scope.config,
             paths,
@@ -155,7 +155,7 @@ impl<K: Keeper + Send + 'static> Driven for Driver<K> {
                 true,
             );
         }
-        self.last = Some((words, now + K::PAUSE));
+        self.last = Some((words, now + began.elapsed() + K::PAUSE));
         Duration::ZERO
     }
 

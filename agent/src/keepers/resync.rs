@@ -58,7 +58,7 @@ impl Keeper for Resync {
             (true, Stage::Copied) => Stage::Copied,
             (true, _) => Stage::Wanted,
             _ if !self.postponed.has_result() => Stage::Idle,
-            (false, Stage::Connected) => Stage::Connected,
+            (false, stage @ (Stage::Connected | Stage::Reconnected)) => stage,
             (false, _) => Stage::Answered,
         };
         if stage != self.stage.0 {
@@ -93,12 +93,13 @@ impl Keeper for Resync {
                     Call::new("drbdadm", TIMEOUT).args(["connect", &cx.config.volume.resource]);
                 if let Err(why) = succeed(cx.outside.runner, &call) {
                     // Nobody watches the data until the next try.
-                    self.result = None;
+                    (self.result, self.stage) = (None, (Stage::Answered, cx.now));
                     return self.answer().and(Err(Error::local(why)));
                 }
-                if self.stage.0 == Stage::Answered {
-                    self.stage = (Stage::Connected, cx.now);
-                }
+                self.stage = match self.stage {
+                    (Stage::Answered, _) => (Stage::Connected, cx.now),
+                    (_, since) => (Stage::Reconnected, since),
+                };
                 Ok(())
             }
             Step::Withdraw => self
@@ -165,8 +166,11 @@ impl Progress for Watch<'_> {
     }
 
     fn is_unchanged(&self) -> bool {
-        live::drbd(self.cx.outside.runner, self.cx.config).role == Role::Secondary
-            && count_writes(self.cx) == self.before
+        let (cx, runner) = (self.cx, self.cx.outside.runner);
+        // One query without an answer must not cost the work of hours.
+        let mut roles = (0..3).map(|_| live::drbd(runner, cx.config).role);
+        roles.find(|role| *role != Role::Unknown) == Some(Role::Secondary)
+            && count_writes(cx) == self.before
     }
 }
 

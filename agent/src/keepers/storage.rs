@@ -19,6 +19,7 @@ use crate::act::{Error, drbd_reconnect, stale_constraint};
 pub struct Storage {
     /// When fence-peer was last asked.
     asked: Option<Duration>,
+    ban_failed: Option<Duration>,
 }
 
 impl Keeper for Storage {
@@ -41,6 +42,10 @@ impl Keeper for Storage {
             is_handler_running: lock::is_held(&paths.run(), &cx.config.volume.resource),
             has_just_asked: self.asked.is_some_and(|asked| cx.now < asked + AGAIN),
             peer: None,
+            has_ban_failed: self
+                .ban_failed
+                .is_some_and(|failed| cx.now < failed + AGAIN),
+            has_news: cx.board.storage_news.load(Ordering::SeqCst) > 0,
             doubted: find_doubted(cx),
         };
         view.peer = view
@@ -48,9 +53,8 @@ impl Keeper for Storage {
             .then(|| live::peer_node(runner, cx.peer_name()).ok())
             .flatten();
         if let Ok(all) = &view.constraints {
-            cx.board
-                .is_storage_excluded
-                .store(all.is_excluded, Ordering::Relaxed);
+            let flag = &cx.board.is_storage_excluded;
+            flag.store(all.is_excluded, Ordering::Relaxed);
         }
         Ok(view)
     }
@@ -75,10 +79,10 @@ impl Keeper for Storage {
                 self.asked = Some(cx.now);
                 drbd_reconnect::call_handler_again(runner, paths, cx.config)
             }
-            Step::Ban(node) => change(
-                "--create",
-                ban(&ban_id(here, node), &cx.config.pacemaker.drbd_clone, node),
-            ),
+            Step::Ban(node) => {
+                let xml = ban(&ban_id(here, node), &cx.config.pacemaker.drbd_clone, node);
+                change("--create", xml).inspect_err(|_| self.ban_failed = Some(cx.now))
+            }
             Step::Unban(node) if find_doubted(cx).as_ref() == Some(node) => {
                 Err(Error::guard("it is in doubt again"))
             }

@@ -123,7 +123,8 @@ fn acts(place: &Place, keeper: &mut dyn Driven, second: u64) -> bool {
 fn a_step_without_effect_is_taken_again_only_after_the_pause() {
     let (_root, place) = node();
     let mut keeper = Scope::new(&place.config, &place.paths, &place.board).drive(Eager);
-    let taken = [0, 0, 4, 5, 9, 10].map(|second| acts(&place, &mut *keeper, second));
+    // The pause begins when the step has ended, a moment after its second.
+    let taken = [0, 0, 5, 100, 105, 200].map(|second| acts(&place, &mut *keeper, second));
     assert_eq!(taken, [true, false, false, true, false, true]);
 }
 

@@ -11,6 +11,7 @@ mod status;
 #[cfg(test)]
 mod tests;
 
+use std::sync::atomic::Ordering;
 use std::sync::mpsc::{Receiver, RecvTimeoutError, Sender, channel};
 use std::sync::{Arc, Condvar, Mutex};
 use std::time::{Duration, Instant};
@@ -169,6 +170,7 @@ impl StorageState {
                 .map(|event| copies.observe(&event))
                 .unwrap_or_default()
             {
+                self.keepers.storage_news.fetch_add(1, Ordering::SeqCst);
                 let _ = self.replica.send(ReplicaMessage::News(news));
             }
             let is_ours = line.split(' ').any(|word| word == name);

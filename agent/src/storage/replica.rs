@@ -1,5 +1,6 @@
 //! Keeps the record of trust in the storage's copies, and carries out the orders about them.
 
+use std::sync::atomic::Ordering;
 use std::sync::mpsc::Receiver;
 use std::time::SystemTime;
 
@@ -22,6 +23,7 @@ impl StorageState {
     pub(super) fn keep_trust(&self, mut trust: CopyTrust, messages: &Receiver<ReplicaMessage>) {
         let (runner, paths, config) = (&System::new(), &self.paths, &*self.config);
         for message in messages {
+            let news = matches!(message, ReplicaMessage::News(_)).into();
             match message {
                 ReplicaMessage::News(news) => {
                     trust.record_news(news, SystemTime::now(), runner, (paths, config))
@@ -38,6 +40,7 @@ impl StorageState {
                 }
             }
             self.keepers.storage_trust().clone_from(trust.trust());
+            self.keepers.storage_news.fetch_sub(news, Ordering::SeqCst);
             self.wake_keeper();
         }
     }

@@ -10,13 +10,13 @@ pub const AGAIN: Duration = Duration::from_secs(1);
 
 /// The fields are read in this order. The peer is asked last, if [`find_obstacle`] finds none: by then the resync has
 /// ended here, and this node would be reset if the peer went on without it.
-#[derive(Debug, Clone, Default)]
+#[derive(Debug, Clone)]
 pub struct View {
     pub is_marked: bool,
     /// Whether DRBD here calls both copies the same.
     pub is_equal: bool,
-    /// Whether Pacemaker has a quorum, and the peer online.
-    pub is_joined: bool,
+    /// Whether Pacemaker has a quorum, and the peer online; or why it does not say.
+    pub is_joined: Result<bool, String>,
     pub answer: Option<Answer>,
 }
 
@@ -42,9 +42,12 @@ impl super::Step for RemoveMarks {
 
 /// What keeps the peer from being asked.
 #[must_use]
-pub fn find_obstacle(view: &View) -> Option<&'static str> {
-    let unequal = (!view.is_equal).then_some("DRBD does not call both copies the same");
-    unequal.or((!view.is_joined).then_some("Pacemaker has no quorum together with the peer"))
+pub fn find_obstacle(view: &View) -> Option<&str> {
+    match &view.is_joined {
+        _ if !view.is_equal => Some("DRBD does not call both copies the same"),
+        Ok(is) => (!is).then_some("Pacemaker has no quorum together with the peer"),
+        Err(why) => Some(why),
+    }
 }
 
 #[must_use]

@@ -22,6 +22,8 @@ pub enum Stage {
     Answered,
     /// The same, after DRBD was told to connect.
     Connected,
+    /// The same, after a second time.
+    Reconnected,
 }
 
 #[derive(Debug, Clone)]
@@ -64,7 +66,7 @@ impl super::Step for Step {
 
 #[must_use]
 pub fn decide(view: &View) -> Next<Step> {
-    use Stage::{Answered, Connected, Copied, Idle, Wanted};
+    use Stage::{Answered, Connected, Copied, Idle, Reconnected, Wanted};
     let wait = |why: &str| Next::Wait(why.into(), POLL);
     let is_late = view.waited >= TIMEOUT;
     let drbd = match &view.drbd {
@@ -87,12 +89,12 @@ pub fn decide(view: &View) -> Next<Step> {
         Copied if is_secondary => take(Step::Answer, "the copy has ended"),
         Wanted | Copied => take(Step::AnswerNothing, "the data may change"),
         // Also after a promotion: nobody else would.
-        Answered if drbd.alone => take(Step::Connect, "the resync may begin"),
+        Answered | Connected if drbd.alone => take(Step::Connect, "the resync may begin"),
         _ if !is_secondary || is_late => take(
             Step::Withdraw,
             "the handler has not taken it, and the data may change",
         ),
-        Connected if drbd.alone => take(Step::Connect, "it has dropped the connection again"),
-        Idle | Answered | Connected => wait("DRBD has yet to call the handler"),
+        Reconnected if drbd.alone => take(Step::Connect, "it has dropped the connection again"),
+        Idle | Answered | Connected | Reconnected => wait("DRBD has yet to call the handler"),
     }
 }

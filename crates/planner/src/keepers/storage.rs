@@ -20,6 +20,10 @@ pub struct View {
     pub has_just_asked: bool,
     /// Pacemaker is asked only if [`Self::waits_for_fencing`].
     pub peer: Option<PeerNode>,
+    /// Whether a ban has failed within [`AGAIN`]. The steps that do not need it then come first.
+    pub has_ban_failed: bool,
+    /// Whether DRBD has reported something that may yet become a doubt. It is read after `drbd`, and before `doubted`.
+    pub has_news: bool,
     /// The node whose copy this agent doubts.
     pub doubted: Option<String>,
     pub constraints: Result<Constraints, String>,
@@ -81,7 +85,12 @@ impl super::Step for Step {
 #[must_use]
 pub fn decide(view: &View) -> Next<Step> {
     let wait = |why: &str| Next::Wait(why.into(), AGAIN);
-    let drbd = &view.drbd;
+    let (drbd, all) = (&view.drbd, view.constraints.as_ref());
+    let lacks_ban = |node: &&String| all.is_ok_and(|all| !all.own_bans.contains(node));
+    let unbanned = view.doubted.as_ref().filter(lacks_ban);
+    if let Some(node) = unbanned.filter(|_| !view.has_ban_failed) {
+        return take(Step::Ban(node.clone()), "it may lack writes");
+    }
     if view.may_reconnect() && drbd.alone && view.has_disconnect_mark {
         return take(Step::AskFencePeer, "the agent has left it disconnected");
     }
@@ -91,18 +100,13 @@ pub fn decide(view: &View) -> Next<Step> {
             "writes are suspended, and Pacemaker knows the peer's state by now",
         );
     }
-    let unbanned = |node: &&String| {
-        view.constraints
-            .as_ref()
-            .is_ok_and(|all| !all.own_bans.contains(node))
-    };
-    if let Some(node) = view.doubted.as_ref().filter(unbanned) {
-        return take(Step::Ban(node.clone()), "it may lack writes");
-    }
     if drbd.connected && (view.has_split_mark || view.has_disconnect_mark) {
         return take(Step::ClearMarks, "it is connected again");
     }
-    let all = match &view.constraints {
+    let all = match all {
+        Ok(_) if view.has_news || unbanned.is_some() => {
+            return wait("a doubt has yet to get its ban");
+        }
         Ok(all) => all,
         Err(why) => return wait(why),
     };

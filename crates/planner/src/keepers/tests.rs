@@ -117,7 +117,7 @@ fn a_copy_is_confirmed_only_by_a_member_that_sees_both_the_same_after_this_node_
     let view = View {
         is_marked: true,
         is_equal: true,
-        is_joined: true,
+        is_joined: Ok(true),
         answer: side(Link::Connected, Disk::UpToDate),
     };
     expect(
@@ -128,7 +128,8 @@ fn a_copy_is_confirmed_only_by_a_member_that_sees_both_the_same_after_this_node_
             (&|v| v.answer = Some(Answer::Confirmed), "RemoveMarks"),
             (&|v| v.is_marked = false, "rest"),
             (&|v| v.is_equal = false, "wait"),
-            (&|v| v.is_joined = false, "wait"),
+            (&|v| v.is_joined = Ok(false), "wait"),
+            (&|v| v.is_joined = Err("silent".into()), "wait"),
             (&|v| v.answer = None, "wait"),
             (&|v| v.answer = Some(Answer::Failed(String::new())), "wait"),
             (
@@ -143,7 +144,7 @@ fn a_copy_is_confirmed_only_by_a_member_that_sees_both_the_same_after_this_node_
 #[test]
 fn a_postponed_resync_gets_a_copy_only_of_data_at_rest_and_drbd_never_stays_disconnected() {
     use Role::{Primary, Secondary};
-    use resync::Stage::{Answered, Connected, Copied, Idle, Wanted};
+    use resync::Stage::{Answered, Connected, Copied, Idle, Reconnected, Wanted};
     for (stage, role, link, in_time, late) in [
         (Idle, Secondary, "alone", "rest", "rest"),
         (Wanted, Secondary, "alone", "Copy", "Copy"),
@@ -160,7 +161,8 @@ fn a_postponed_resync_gets_a_copy_only_of_data_at_rest_and_drbd_never_stays_disc
         (Answered, Secondary, "seeking", "wait", "Withdraw"),
         (Answered, Secondary, "silent", "wait", "AnswerNothing"),
         (Connected, Secondary, "seeking", "wait", "Withdraw"),
-        (Connected, Secondary, "alone", "Connect", "Withdraw"),
+        (Connected, Secondary, "alone", "Connect", "Connect"),
+        (Reconnected, Secondary, "alone", "Connect", "Withdraw"),
         (Connected, Primary, "seeking", "Withdraw", "Withdraw"),
     ] {
         let view = resync::View {
@@ -223,6 +225,8 @@ fn storage_view(link: &str) -> storage::View {
         is_handler_running: false,
         has_just_asked: false,
         peer: None,
+        has_ban_failed: false,
+        has_news: false,
         doubted: None,
         constraints: Ok(storage::Constraints::default()),
     }
@@ -240,6 +244,11 @@ fn the_storage_is_connected_anew_only_for_suspended_writes_or_after_the_agents_o
             &[
                 (&|_| (), "AskFencePeer"),
                 (&|v| v.constraints = Err("silent".into()), "AskFencePeer"),
+                (&|v| v.doubted = Some("hatwo".into()), r#"Ban("hatwo")"#),
+                (
+                    &|v| (v.doubted, v.has_ban_failed) = (Some("hatwo".into()), true),
+                    "AskFencePeer",
+                ),
                 (&|v| v.has_split_mark = true, "wait"),
                 (&|v| v.is_resolving = true, "wait"),
                 (&|v| v.is_handler_running = true, "wait"),
@@ -284,6 +293,11 @@ fn a_doubted_copy_of_the_storage_is_banned_before_any_constraint_goes() {
         &[
             (&|_| (), r#"RemoveConstraint("id")"#),
             (&|v| v.drbd.equal = false, "wait"),
+            (&|v| v.has_news = true, "wait"),
+            (
+                &|v| (v.doubted, v.has_ban_failed) = (Some("hatwo".into()), true),
+                "wait",
+            ),
             (&|v| v.doubted = Some("hatwo".into()), r#"Ban("hatwo")"#),
         ],
     );
