@@ -155,12 +155,13 @@ fn in_order(words: impl IntoIterator<Item = OsString>) -> Vec<OsString> {
 }
 
 fn run(command: &Command) -> ExitCode {
+    let pending_unless = |is_done| ExitCode::from(if is_done { 0 } else { exit::PENDING });
     match command {
         Command::Check(args) => commands::check::run(args),
         Command::Render(args) => commands::render::run(args),
-        Command::Init(args) => commands::init::run(args),
+        Command::Init(args) => commands::init::run(args).map_or_else(failed, pending_unless),
         Command::InitNode(args) => finished(commands::init_node::run(args)),
-        Command::Apply(args) => commands::apply::run(args),
+        Command::Apply(args) => commands::apply::run(args).map_or_else(failed, pending_unless),
         Command::Doctor(args) => commands::doctor::run(args).unwrap_or_else(failed),
         Command::Status(args) => commands::status::run(args),
         Command::Plan(args) => commands::plan::run(args).unwrap_or_else(failed),

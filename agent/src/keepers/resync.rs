@@ -42,7 +42,7 @@ impl Resync {
     fn answer(&self) -> Result<(), Error> {
         self.postponed
             .answer(self.result.as_ref())
-            .map_err(|error| Error::local(error.to_string()))
+            .map_err(Error::local)
     }
 }
 
@@ -102,10 +102,7 @@ impl Keeper for Resync {
                 };
                 Ok(())
             }
-            Step::Withdraw => self
-                .postponed
-                .withdraw_result()
-                .map_err(|error| Error::local(error.to_string())),
+            Step::Withdraw => self.postponed.withdraw_result().map_err(Error::local),
         }
     }
 }

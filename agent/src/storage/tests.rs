@@ -393,3 +393,31 @@ fn drbd_is_not_connected_again_during_a_resolution() {
     assert!(site.keep(&runner));
     assert!(!runner.calls().contains(&"drbdadm connect r1".into()));
 }
+
+#[test]
+fn a_report_of_drbd_counts_as_news_until_it_is_recorded() {
+    let (dir, mut config) = (tempfile::tempdir().unwrap(), world::config());
+    config.storage = world::storage();
+    let (state, _, replica) =
+        StorageState::new(&config, &Paths::rooted(dir.path().into()), Arc::default()).unwrap();
+    let (name, mut follow) = (&state.config.volume.resource, state.follow_drbd());
+    let peer = format!("name:{name} peer-node-id:0 conn-name:peer");
+    for line in [
+        format!("exists resource name:{name} role:Primary suspended:no"),
+        format!("exists connection {peer} connection:Connected role:Secondary"),
+        format!("exists device name:{name} volume:0 minor:1 disk:UpToDate"),
+        format!("exists peer-device {peer} volume:0 replication:Established peer-disk:UpToDate"),
+        "exists -".into(),
+        format!("change peer-device {peer} volume:0 replication:VerifyS"),
+        format!("change peer-device {peer} volume:0 replication:Established"),
+    ] {
+        follow(&line);
+    }
+    let news = || state.keepers.storage_news.load(Ordering::SeqCst);
+    let (forward, messages) = channel();
+    let sent = replica.try_iter().map(|one| forward.send(one)).count();
+    assert!(sent > 0 && news() == sent, "{sent} {}", news());
+    drop(forward);
+    state.keep_trust(CopyTrust::read_or_doubt(&state.paths), &messages);
+    assert_eq!(news(), 0);
+}

@@ -6,7 +6,6 @@ mod witness;
 
 use std::fmt::Write as _;
 use std::path::PathBuf;
-use std::process::ExitCode;
 use std::time::{Duration, SystemTime};
 
 use two_node_ha_command::{Call, succeed};
@@ -22,7 +21,6 @@ use super::confirmed;
 use crate::commands::r#move as planned;
 use crate::config_file::{Selection, choose};
 use crate::failure::Failure;
-use crate::output::failed;
 use crate::pair::ThisNode;
 use crate::setup::cluster::{self, ClusterState};
 use crate::setup::file::{self, State, Wanted};
@@ -72,12 +70,10 @@ const FIRST: Duration = Duration::from_secs(15 * 60);
 /// How long Pacemaker may take to form the cluster after its start.
 const JOIN: Duration = Duration::from_secs(90);
 
-pub fn run(args: &Args) -> ExitCode {
-    match configured(args).and_then(|(this, bytes)| go(args, &this, &bytes)) {
-        Ok(true) => ExitCode::SUCCESS,
-        Ok(false) => exit::PENDING.into(),
-        Err(error) => failed(error),
-    }
+/// Returns whether nothing is left to do.
+pub fn run(args: &Args) -> Result<bool, Failure> {
+    let (this, bytes) = configured(args)?;
+    go(args, &this, &bytes)
 }
 
 /// This node, and the bytes of its configuration.

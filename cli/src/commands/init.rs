@@ -1,17 +1,13 @@
 //! `two-node-ha init`
 
-use std::process::ExitCode;
-
 use two_node_ha_config::{Config, Database, PATH};
 
 use super::apply::{Outcome, storage};
 use super::pair;
 use super::remove::guards::require_plain_service;
-use crate::exit;
 use crate::failure::Failure;
 use crate::health::picture_of;
 use crate::init::{InitStep, Plan, is_set_up, look, plan};
-use crate::output::failed;
 use crate::pair::ThisNode;
 use crate::tasks::{NodeState, Overwrite, configuration};
 
@@ -37,12 +33,9 @@ pub struct Args {
     overwrite: Vec<Overwrite>,
 }
 
-pub fn run(args: &Args) -> ExitCode {
-    match this_node().and_then(|this| go(args, &this)) {
-        Ok(true) => ExitCode::SUCCESS,
-        Ok(false) => exit::PENDING.into(),
-        Err(error) => failed(error),
-    }
+/// Returns whether nothing is left to do.
+pub fn run(args: &Args) -> Result<bool, Failure> {
+    go(args, &this_node()?)
 }
 
 /// This node, with the distribution that it runs in its configuration.

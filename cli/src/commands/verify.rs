@@ -258,7 +258,7 @@ fn mend(site: &VolumeSite) -> Result<Found, Failure> {
         .into());
     }
     site.pair.agent().mend_copy(site.kind)?;
-    let _waiting = waiting_for(format!("{name} to connect again"));
+    let waiting = waiting_for(format!("{name} to connect again"));
     let connected = wait::until(wait::deadline(OBSERVED), LOOK_AT_AGENT, || {
         let now = drbd(site)?;
         // The peer disconnects again while it makes its protected copy.
@@ -274,6 +274,7 @@ fn mend(site: &VolumeSite) -> Result<Found, Failure> {
         )
         .into());
     }
+    drop(waiting);
     show_progress(site, "copying", differs, |resource| {
         !resource.all_uptodate()
     })?;
@@ -328,7 +329,7 @@ fn show_progress(
             return Ok(Some(()));
         }
         let done = resource.verify_done().or_else(|| resource.resync_done());
-        stall.check(done.map_or(0, f32::to_bits).into(), Instant::now())?;
+        stall.check(done, Instant::now())?;
         if let Some(percent) = done {
             let of = kib << 10;
             bar.step((of as f64 * f64::from(percent) / 100.0) as u64, of);

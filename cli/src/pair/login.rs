@@ -1,11 +1,12 @@
 //! An ssh login on the peer for commands of an administrator. The agents use a channel of their own (`peer`).
 
-use std::io::{BufRead as _, BufReader, Read};
+use std::io::{BufRead as _, BufReader, IsTerminal as _, Read};
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
 use std::sync::atomic::{AtomicU32, Ordering};
 use std::time::Duration;
 
+use rustix::process::{Pid, Signal, kill_process};
 use two_node_ha_command::{Call, Runner, System, succeed};
 use two_node_ha_disk::private_directory;
 use two_node_ha_host::shell::quoted;
@@ -90,13 +91,14 @@ impl Login {
             .stderr(Stdio::piped())
             .spawn()
             .map_err(|error| format!("running ssh: {error}"))?;
-        // ssh asks for a password on the terminal itself.
+        // ssh asks for a password on the terminal itself, and no line may land in its prompt.
         let complaints = master.stderr.take();
         let complaining =
             std::thread::spawn(move || each_line(complaints, |line| errln!("{line}")));
         let (output, (say, greeting)) = (master.stdout.take(), std::sync::mpsc::channel());
         std::thread::spawn(move || say.send(output.and_then(greeted)));
-        let _waiting = waiting_for(format!("`ssh {destination}` to log in"));
+        let what = format!("`ssh {destination}` to log in");
+        let _waiting = (!std::io::stdin().is_terminal()).then(|| waiting_for(what));
         let greeted = greeting.recv_timeout(LOGIN).ok().flatten();
         // From here on, dropping `Login` closes the connection on any failure.
         let (user, host) = greeted.clone().unwrap_or_default();
@@ -156,8 +158,8 @@ impl Drop for Login {
     fn drop(&mut self) {
         drop(self.master.stdin.take());
         close(&self.socket, &self.destination);
-        // `close` has no effect if ssh has not created its control socket yet.
-        let _ = self.master.kill();
+        // `close` has no effect if ssh has not created its control socket yet. At a prompt, SIGKILL would leave echo off.
+        let _ = kill_process(Pid::from_child(&self.master), Signal::TERM);
         let _ = self.master.wait();
     }
 }

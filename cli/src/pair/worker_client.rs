@@ -105,14 +105,14 @@ fn read_lines(from: impl Read + Send + 'static, kind: fn(String) -> Line, to: Sy
             from.by_ref()
                 .take(LONGEST)
                 .read_until(b'\n', &mut line)
-                .ok()
-                .filter(|count| *count > 0)?;
-            to.send(kind(
-                String::from_utf8_lossy(&line)
-                    .trim_end_matches(['\r', '\n'])
-                    .into(),
-            ))
-            .ok()?;
+                .ok()?;
+            let line = String::from_utf8_lossy(&line);
+            // Half an answer means a lost connection.
+            if line.is_empty() || line.starts_with(ANSWER) && !line.ends_with('\n') {
+                return None;
+            }
+            to.send(kind(line.trim_end_matches(['\r', '\n']).into()))
+                .ok()?;
         }
     });
 }
@@ -238,5 +238,11 @@ mod tests {
     fn an_older_worker_may_be_silent_during_its_task() {
         let worker = start_worker("", "sleep 1; echo \"$done\"", SHORT);
         assert_eq!(worker.receive(HOUR), Ok(Answer::Done));
+    }
+
+    #[test]
+    fn half_an_answer_is_a_lost_connection() {
+        let worker = start_worker(SHOWS_LIFE, "printf %.22s \"$done\"", HOUR);
+        assert_eq!(worker.receive(HOUR), Err(LOST.into()));
     }
 }

@@ -241,7 +241,7 @@ impl<'a> Nodes<'a> {
             if arrived(&Replication { connected, equal }) {
                 return Ok(Some(()));
             }
-            stall.check(done.map_or(0, f32::to_bits).into(), Instant::now())?;
+            stall.check(done, Instant::now())?;
             last = summary;
             let words = match done {
                 Some(done) if !equal => {

@@ -72,18 +72,19 @@ pub fn until_woken<T, E>(
 
 /// The limit for work that takes as long as its disk is large, such as a resync.
 #[derive(Debug, Default)]
-pub struct Stall(Option<(u64, Instant)>);
+pub struct Stall(Option<(Option<f32>, Instant)>);
 
 impl Stall {
-    const LIMIT: Duration = Duration::from_secs(3600);
-
-    /// Fails once the measure of DRBD's progress has stayed the same for too long.
-    pub fn check(&mut self, progress: u64, now: Instant) -> Result<(), String> {
-        self.0.take_if(|(last, _)| *last != progress);
-        if now - self.0.get_or_insert((progress, now)).1 < Self::LIMIT {
+    /// Fails once DRBD's percentage has stayed the same for too long. It has none while the peer makes its protected copy.
+    pub fn check(&mut self, done: Option<f32>, now: Instant) -> Result<(), String> {
+        self.0.take_if(|(last, _)| *last != done);
+        let hours = if done.is_some() { 1 } else { 24 };
+        if (now - self.0.get_or_insert((done, now)).1).as_secs() < hours * 3600 {
             return Ok(());
         }
-        Err("DRBD has made no progress for an hour, and is not waited for any longer: see `drbdadm status` on both nodes".into())
+        Err(format!(
+            "DRBD has made no progress for {hours} h, and is not waited for any longer: see `drbdadm status` on both nodes"
+        ))
     }
 }
 
@@ -145,11 +146,18 @@ mod tests {
     #[test]
     fn only_an_hour_without_progress_ends_a_long_wait() {
         let (mut stall, began) = (Stall::default(), Instant::now());
-        let goes_on = [(1, 0), (1, 59), (2, 100), (2, 159), (2, 160)].map(|(progress, minutes)| {
+        let goes_on =
+            [(1.0, 0), (1.0, 59), (2.0, 100), (2.0, 159), (2.0, 160)].map(|(progress, minutes)| {
+                stall
+                    .check(Some(progress), began + Duration::from_secs(60 * minutes))
+                    .is_ok()
+            });
+        assert_eq!(goes_on, [true, true, true, true, false]);
+        let before_it_begins = [3, 26, 27].map(|hours| {
             stall
-                .check(progress, began + Duration::from_secs(60 * minutes))
+                .check(None, began + Duration::from_secs(3600 * hours))
                 .is_ok()
         });
-        assert_eq!(goes_on, [true, true, true, true, false]);
+        assert_eq!(before_it_begins, [true, true, false]);
     }
 }

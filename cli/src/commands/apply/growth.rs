@@ -259,7 +259,7 @@ fn wait_until_equal(nodes: &Nodes<'_>, volume: &Volume) -> Result<[Measured; 2],
         // Twice, because DRBD shows the new size a moment before it begins the resync.
         Ok((std::mem::replace(&mut was_equal, is_equal) && is_equal).then_some(seen))
     })?;
-    equal.ok_or_else(|| "DRBD has not finished its resync: see `drbdadm status`".into())
+    equal.ok_or_else(|| "DRBD is still copying: run this again after its resync".into())
 }
 
 fn task(volume: &Volume, growth: Growth) -> Task {

@@ -292,7 +292,7 @@ impl Work<'_> {
                 )));
             }
             let left = now.out_of_sync_kib().unwrap_or(0) << 10;
-            stall.check(left, Instant::now())?;
+            stall.check(now.resync_done(), Instant::now())?;
             let all = *all.get_or_insert(left);
             two_node_ha_copies::Progress::step(&mut bar, all.saturating_sub(left), all);
             Ok(None)

@@ -29,7 +29,11 @@ fn run(stage: &mut Stage) -> Result<()> {
             SETTLE,
         )?;
         ensure!(
-            said.code == 0 && said.err.is_empty(),
+            said.code == 0
+                && said
+                    .err
+                    .lines()
+                    .all(|line| line.starts_with("waiting for ")),
             "maintenance {word}: {said:?}"
         );
         eprint!("{}", said.out);
