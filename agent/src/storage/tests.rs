@@ -415,7 +415,7 @@ fn a_report_of_drbd_counts_as_news_until_it_is_recorded() {
     }
     let news = || state.keepers.storage_news.load(Ordering::SeqCst);
     let (forward, messages) = channel();
-    let sent = replica.try_iter().map(|one| forward.send(one)).count();
+    let sent = replica.try_iter().flat_map(|one| forward.send(one)).count();
     assert!(sent > 0 && news() == sent, "{sent} {}", news());
     drop(forward);
     state.keep_trust(CopyTrust::read_or_doubt(&state.paths), &messages);

@@ -21,6 +21,7 @@ use super::confirmed;
 use crate::commands::r#move as planned;
 use crate::config_file::{Selection, choose};
 use crate::failure::Failure;
+use crate::pair;
 use crate::pair::ThisNode;
 use crate::setup::cluster::{self, ClusterState};
 use crate::setup::file::{self, State, Wanted};
@@ -28,7 +29,6 @@ use crate::setup::rendered::secret;
 use crate::setup::{change, forwarder};
 use crate::site::Site;
 use crate::tasks::Overwrite;
-use crate::{exit, pair};
 pub(super) use growth::Outcome;
 
 /// Apply the configuration to this node and the cluster.

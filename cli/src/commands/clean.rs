@@ -5,6 +5,7 @@ use std::path::{Path, PathBuf};
 
 use two_node_ha_config::Config;
 use two_node_ha_datastore::raft_repair;
+use two_node_ha_disk::list_if_there;
 use two_node_ha_disk::{link, tree};
 use two_node_ha_node::Paths;
 use two_node_ha_planner::newest::Newest;
@@ -91,13 +92,8 @@ fn replaced(paths: &Paths, config: &Config) -> Result<Vec<PathBuf>, String> {
 }
 
 fn directories(below: &Path, wanted: impl Fn(&str) -> bool) -> Result<Vec<PathBuf>, String> {
-    let entries = match fs::read_dir(below) {
-        Err(error) if error.kind() == std::io::ErrorKind::NotFound => return Ok(Vec::new()),
-        entries => entries.map_err(|error| of(below, &error))?,
-    };
     let mut found = Vec::new();
-    for entry in entries {
-        let entry = entry.map_err(|error| of(below, &error))?;
+    for entry in list_if_there(below).map_err(|error| of(below, &error))? {
         let name = entry.file_name();
         // Skip symlinks, which may point to a database that is in use.
         let directory = entry.file_type().is_ok_and(|kind| kind.is_dir());

@@ -1,12 +1,12 @@
 //! The directory of the protected copies: file names and contents.
 
 use std::fs;
-use std::io;
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
 use serde::{Deserialize, Serialize};
+use two_node_ha_disk::list_if_there;
 use two_node_ha_disk::lock::{Kind, Lock};
 use two_node_ha_disk::{self as disk, atomic};
 use two_node_ha_versioned::{Unreadable, Versioned};
@@ -107,13 +107,9 @@ impl Copies {
 
     /// All file names in the directory, sorted.
     fn names(&self) -> Result<Vec<String>, Error> {
-        let entries = match fs::read_dir(&self.dir) {
-            Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(Vec::new()),
-            other => other.map_err(io_error("list", &self.dir))?,
-        };
         let mut names = Vec::new();
-        for entry in entries {
-            let name = entry.map_err(io_error("list", &self.dir))?.file_name();
+        for entry in list_if_there(&self.dir).map_err(io_error("list", &self.dir))? {
+            let name = entry.file_name();
             names.extend(name.to_str().map(str::to_owned));
         }
         names.sort();

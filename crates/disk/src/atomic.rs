@@ -87,13 +87,7 @@ pub fn create_like(path: &Path, content: &[u8], neighbour: &Metadata) -> io::Res
 /// Removes temporary files that a dead process left in `directory`. `abandoned` receives each file's intended final
 /// name, and returns true if the file is safe to remove.
 pub fn clear_unfinished(directory: &Path, abandoned: impl Fn(&str) -> bool) -> io::Result<()> {
-    let entries = match std::fs::read_dir(directory) {
-        Ok(entries) => entries,
-        Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(()),
-        Err(error) => return Err(error),
-    };
-    for entry in entries {
-        let entry = entry?;
+    for entry in crate::list_if_there(directory)? {
         if entry
             .file_name()
             .to_str()

@@ -49,6 +49,14 @@ pub fn private_directory(path: &Path) -> io::Result<()> {
     }
 }
 
+/// The entries of a directory; none if it does not exist.
+pub fn list_if_there(path: &Path) -> io::Result<Vec<std::fs::DirEntry>> {
+    match std::fs::read_dir(path) {
+        Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(Vec::new()),
+        entries => entries?.collect(),
+    }
+}
+
 /// Renames within one file system, and syncs both parent directories.
 pub fn rename(from: &Path, to: &Path) -> io::Result<()> {
     effects::rename(from, to)?;

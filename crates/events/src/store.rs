@@ -7,6 +7,7 @@ use std::sync::atomic::{AtomicU32, Ordering};
 use std::time::{Duration, SystemTime};
 
 use thiserror::Error;
+use two_node_ha_disk::list_if_there;
 use two_node_ha_disk::{self as disk, atomic};
 use two_node_ha_disk::{FileError, io_error};
 use two_node_ha_versioned::Versioned;
@@ -183,14 +184,8 @@ impl Pending {
 /// If the directory cannot be listed.
 pub fn take_all(dir: &Path) -> Result<PendingEvents, Error> {
     let mut taken = PendingEvents::default();
-    let entries = match fs::read_dir(dir) {
-        Ok(entries) => entries,
-        Err(e) if e.kind() == io::ErrorKind::NotFound => return Ok(taken),
-        Err(e) => return Err(io_error("list", dir)(e).into()),
-    };
     let mut paths = Vec::new();
-    for entry in entries {
-        let entry = entry.map_err(io_error("list", dir))?;
+    for entry in list_if_there(dir).map_err(io_error("list", dir))? {
         let name = entry.file_name();
         let name = name.to_string_lossy();
         if atomic::final_name(&name).is_some() {

@@ -12,12 +12,13 @@
 
 use std::collections::BTreeMap;
 use std::fs::{self, File};
-use std::io::{self, Read};
+use std::io::Read;
 use std::path::{Path, PathBuf};
 use std::sync::{Mutex, PoisonError};
 
 use serde::{Deserialize, Deserializer, Serialize};
 use thiserror::Error;
+use two_node_ha_disk::list_if_there;
 use two_node_ha_disk::{self as disk, atomic};
 use two_node_ha_disk::{FileError, io_error};
 use two_node_ha_drbd::{Handler, State};
@@ -227,14 +228,8 @@ pub fn update(path: &Path, change: impl FnOnce(&mut Evidence)) -> Result<(), Err
 ///
 /// If the directory cannot be listed.
 pub fn list(dir: &Path) -> Result<Vec<PathBuf>, Error> {
-    let entries = match fs::read_dir(dir) {
-        Ok(entries) => entries,
-        Err(e) if e.kind() == io::ErrorKind::NotFound => return Ok(Vec::new()),
-        Err(e) => return Err(io_error("list", dir)(e).into()),
-    };
     let mut paths = Vec::new();
-    for entry in entries {
-        let entry = entry.map_err(io_error("list", dir))?;
+    for entry in list_if_there(dir).map_err(io_error("list", dir))? {
         let name = entry.file_name();
         let name = name.to_string_lossy();
         if name.ends_with(SUFFIX) {

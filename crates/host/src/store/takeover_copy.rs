@@ -5,6 +5,7 @@ use std::io;
 use std::path::{Path, PathBuf};
 
 use two_node_ha_config::Config;
+use two_node_ha_disk::list_if_there;
 use two_node_ha_node::Paths;
 use two_node_ha_planner::Database;
 
@@ -22,14 +23,9 @@ pub fn directory(paths: &Paths, config: &Config, epoch: u64) -> PathBuf {
 
 /// The backup directory of each takeover, with its epoch, the oldest first.
 pub fn all(paths: &Paths, config: &Config) -> io::Result<Vec<(u64, PathBuf)>> {
-    let entries = match std::fs::read_dir(paths.private_on_volume(config)) {
-        Ok(entries) => entries,
-        Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(Vec::new()),
-        Err(error) => return Err(error),
-    };
     let mut all = Vec::new();
-    for entry in entries {
-        let path = entry?.path();
+    for entry in list_if_there(&paths.private_on_volume(config))? {
+        let path = entry.path();
         let name = path.file_name().and_then(|name| name.to_str());
         if let Some(epoch) = name.and_then(|name| name.strip_prefix(PREFIX)?.parse().ok()) {
             all.push((epoch, path));
