@@ -429,7 +429,7 @@ mod tests {
             &exchange("hatwo", "ssh-ed25519 AAAAkey"),
         );
         let why = again.unwrap_err().to_string();
-        let expected = format!("creating {}: ", home.join(".ssh").display());
+        let expected = format!("cannot create {}: ", home.join(".ssh").display());
         assert!(why.starts_with(&expected), "{why}");
     }
 
