@@ -16,6 +16,9 @@ const STEP: Duration = Duration::from_secs(120);
 /// time-out, not a goal: other labs may start beside this one.
 const VOTER: Duration = Duration::from_secs(420);
 
+/// The README's `init` also fills and copies a volume of the default size, which takes minutes of both processors.
+const INIT: Duration = Duration::from_secs(1200);
+
 /// The last step of the administrator, on the running cluster: resources and constraints. Pacemaker
 /// then promotes DRBD, mounts the volume and starts the voter, for the first time.
 ///
@@ -72,7 +75,7 @@ pub fn first_init(lab: &Lab) -> Result<()> {
             let words: Vec<&str> = line.split(' ').collect();
             let is_doctor = command.ends_with(" doctor");
             let output = wait::quietly("an answer of the other node", STEP, || {
-                let output = lab.try_run(Node::One, &words, VOTER)?;
+                let output = lab.try_run(Node::One, &words, INIT)?;
                 // On a busy host, a login takes longer than the agents wait while the snap's services start.
                 Ok(
                     match is_doctor && output.out.contains("did not answer within") {
