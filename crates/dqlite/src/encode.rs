@@ -3,10 +3,14 @@
 //! Layout: see [`crate::segment`], [`crate::configuration`] and [`crate::snapshot`].
 
 use crate::configuration::Server;
-use crate::crc::{Crc, crc32};
+#[cfg(any(test, feature = "testing"))]
+use crate::crc::Crc;
+use crate::crc::crc32;
 use crate::entry::EntryType;
+#[cfg(any(test, feature = "testing"))]
 use crate::metadata::FORMAT;
 use crate::node::Role;
+#[cfg(any(test, feature = "testing"))]
 use crate::snapshot::Meta;
 
 /// Encodes one batch of a segment. Entries are given as term, type and data; the data must already be padded to whole

@@ -1,13 +1,12 @@
 //! Reads the entries of a log one by one with their data, to compare two logs or to copy entries between them.
 //!
-//! Entries contain no index. Each segment is read with the index of its first entry, which [`assess`] has determined.
+//! Entries contain no index. Each segment is read with the index of its first entry, which [`assess`](crate::assess) has determined.
 
 use std::collections::VecDeque;
 use std::fs::File;
 use std::io;
 use std::path::{Path, PathBuf};
 
-use crate::assess::assess;
 use crate::batch::{MOST_ENTRIES, PREAMBLE, Window};
 use crate::bytes::Bytes;
 use crate::crc::{Crc, crc32};
@@ -15,8 +14,10 @@ use crate::entry::EntryType;
 use crate::index_range::IndexRange;
 use crate::metadata::FORMAT;
 use crate::report::Report;
-use crate::scan::{Scan, scan};
+use crate::scan::Scan;
 use crate::scan_error::{ScanError, io_error};
+#[cfg(any(test, feature = "testing"))]
+use crate::{assess::assess, scan::scan};
 
 /// One entry of a log.
 #[derive(Debug, Clone, PartialEq, Eq)]
