@@ -163,6 +163,9 @@ mod tests {
         for _ in 0..3 {
             assert_eq!(reader.read(false, SOON, hang()), (view(1), true));
         }
+        while asked.load(Ordering::SeqCst) == 0 {
+            std::thread::yield_now();
+        }
         assert_eq!(asked.load(Ordering::SeqCst), 1);
         drop(thaw);
         // The late answer does not count as the current state.
