@@ -5,9 +5,9 @@ use std::time::{Duration, Instant};
 use two_node_ha_command::{Call, Runner, succeed};
 use two_node_ha_config::Difference;
 use two_node_ha_host::live;
-use two_node_ha_host::wait::{self, Printed};
+use two_node_ha_host::wait::{self, Lasting};
 use two_node_ha_planner::State;
-use two_node_ha_planner::observation::{Asked, Drbd, Promotion};
+use two_node_ha_planner::observation::{Asked, Drbd, Promotion, Role};
 use two_node_ha_planner::plan::configuration;
 use two_node_ha_planner::record::Trust;
 
@@ -140,6 +140,9 @@ fn crm(runner: &dyn Runner, arguments: &[&str]) -> Result<(), String> {
 /// How far the move is, as this node's agent observes it.
 struct There {
     arrived: bool,
+    /// Whether DRBD is primary on the target.
+    has_volume: bool,
+    is_blocked: bool,
     words: String,
     /// The error to report if the nodes' configurations differ so much that the target would refuse the role.
     configured_apart: Option<String>,
@@ -179,8 +182,15 @@ fn there(site: &Site, target: &str) -> Result<There, Failure> {
     } else {
         peer_is_voter && decision.state == State::SecondaryRunning && decision.settled
     };
+    let role = if seen.node == target {
+        seen.drbd.role
+    } else {
+        seen.drbd.peer_role
+    };
     Ok(There {
         arrived,
+        has_volume: role == Role::Primary,
+        is_blocked: decision.state == State::Blocked,
         words: format!(
             "{}: {} ({})",
             seen.node,
@@ -192,16 +202,19 @@ fn there(site: &Site, target: &str) -> Result<There, Failure> {
     })
 }
 
-/// Prints each change, until the role has arrived and this node has settled.
+/// Waits until the role has arrived and this node has settled. Prints the agent's state only if that lasts.
 pub(super) fn wait(site: &Site, target: &str, deadline: Option<Instant>) -> Result<(), Failure> {
     let changes = std::cell::LazyCell::new(|| changes(&site.paths));
     let pause = |left: Duration| {
         let _ = changes.recv_timeout(left.min(QUIET));
     };
-    let mut printed = Printed::default();
+    let (mut lasting, mut had_volume) = (Lasting::default(), false);
     let arrived = wait::until_woken(deadline, pause, || {
         let now = there(site, target)?;
-        if printed.is_new(&now.words) {
+        if now.has_volume && !std::mem::replace(&mut had_volume, true) {
+            outln!("  {target} has the volume, and starts the datastore");
+        }
+        if lasting.is_due(&now.words, now.is_blocked, Instant::now()) {
             outln!("  {}", now.words);
         }
         Ok::<_, Failure>(now.arrived.then_some(()))
@@ -209,7 +222,8 @@ pub(super) fn wait(site: &Site, target: &str, deadline: Option<Instant>) -> Resu
     arrived.ok_or_else(|| {
         format!(
             "{target} is not the voter yet; look at `crm_mon -1rf` and at `two-node-ha status` \
-             on both nodes"
+             on both nodes\n{}",
+            lasting.last()
         )
         .into()
     })

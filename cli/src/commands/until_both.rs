@@ -1,8 +1,8 @@
 //! Waiting for a state of both nodes.
 
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
-use two_node_ha_host::wait::{self, Printed};
+use two_node_ha_host::wait::{self, Lasting};
 
 use crate::failure::Failure;
 use crate::health::picture::PairStatus;
@@ -12,25 +12,25 @@ use crate::site::Site;
 /// Polling interval. Each poll queries both agents and Pacemaker.
 const BETWEEN: Duration = Duration::from_secs(2);
 
-/// Prints each change of the outlook until both nodes are as wanted.
+/// Waits until both nodes are as wanted. Prints an outlook that lasts, and the last one.
 pub fn until_both(
     site: &Site,
     within: Duration,
     wanted: impl Fn(&PairStatus) -> bool,
 ) -> Result<(), Failure> {
-    let mut printed = Printed::default();
+    let mut lasting = Lasting::default();
     let arrived = wait::until(wait::deadline(within), BETWEEN, || {
         let picture = picture_of(site);
-        let (_, words) = picture.outlook();
-        if printed.is_new(&words) {
+        let (words, has_arrived) = (picture.outlook().1, wanted(&picture));
+        if lasting.is_due(&words, has_arrived, Instant::now()) {
             outln!("  {words}");
         }
-        Ok::<_, Failure>(wanted(&picture).then_some(()))
+        Ok::<_, Failure>(has_arrived.then_some(()))
     })?;
     arrived.ok_or_else(|| {
         format!(
-            "the operation has not finished within {} s, and continues: `two-node-ha status --watch`",
-            within.as_secs()
+            "the operation has not finished within {} s, and continues: `two-node-ha status --watch`\n{}",
+            within.as_secs(), lasting.last()
         )
         .into()
     })

@@ -88,6 +88,33 @@ impl Stall {
     }
 }
 
+/// Tells a state that lasts from one that passes, so that a command prints only the former.
+#[derive(Debug, Default)]
+pub struct Lasting {
+    text: String,
+    /// `None` once the text has been printed.
+    since: Option<Instant>,
+}
+
+impl Lasting {
+    /// Longer than any step of a move that succeeds.
+    const LONG: Duration = Duration::from_secs(20);
+
+    /// Whether to print the text now. That is true once for each text: when it has lasted, or at once if it is urgent.
+    pub fn is_due(&mut self, text: &str, is_urgent: bool, now: Instant) -> bool {
+        if self.text != text {
+            (self.text, self.since) = (text.to_owned(), Some(now));
+        }
+        self.since
+            .take_if(|since| is_urgent || now - *since >= Self::LONG)
+            .is_some()
+    }
+
+    pub fn last(&self) -> &str {
+        &self.text
+    }
+}
+
 /// The text that a polling loop printed last, kept to avoid repeating it.
 #[derive(Debug, Default)]
 pub struct Printed(String);
@@ -110,6 +137,21 @@ impl Printed {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_state_is_printed_once_and_only_if_it_lasts_or_is_urgent() {
+        let (mut lasting, began) = (Lasting::default(), Instant::now());
+        let mut is_due =
+            |text, is_urgent, longs| lasting.is_due(text, is_urgent, began + Lasting::LONG * longs);
+        let printed = [
+            is_due("one", false, 0),
+            is_due("two", false, 1),
+            is_due("two", false, 2),
+            is_due("two", true, 3),
+            is_due("three", true, 3),
+        ];
+        assert_eq!(printed, [false, false, true, false, true]);
+    }
 
     #[test]
     fn a_wait_returns_at_once_on_success_and_otherwise_at_its_deadline() {
