@@ -9,7 +9,7 @@ use std::os::unix::fs::{DirBuilderExt as _, OpenOptionsExt as _, symlink};
 use std::path::{Component, Path, PathBuf};
 
 use crate::tree::{Entry, Tree};
-use crate::unit::{DROP_IN, HEADER, NO_PAUSE};
+use crate::unit::{HEADER, NO_PAUSE};
 
 /// The staging directory. systemd ignores it because of the leading dot.
 const STAGE: &str = ".two-node-ha-generator";
@@ -174,8 +174,10 @@ pub fn remove_stale(dir: &Path, trees: &[&Tree]) -> Result<(), WriteError> {
         let kind = entry.file_type().map_err(at("look at", &path))?;
         let stale = if kind.is_dir() {
             let inside = match name.rsplit_once('.') {
-                Some((_, "d")) => vec![DROP_IN.to_owned(), NO_PAUSE.to_owned()],
-                Some((_, "wants")) => our_links(&path)?,
+                Some((_, "d")) => list_names(&path, |name| {
+                    name.contains("two-node-ha") || name == NO_PAUSE
+                })?,
+                Some((_, "wants")) => list_names(&path, |name| name.starts_with("two-node-ha-"))?,
                 _ => continue,
             };
             inside
@@ -206,12 +208,12 @@ pub fn remove_stale(dir: &Path, trees: &[&Tree]) -> Result<(), WriteError> {
     Ok(())
 }
 
-fn our_links(dir: &Path) -> Result<Vec<String>, WriteError> {
+fn list_names(dir: &Path, is_wanted: impl Fn(&str) -> bool) -> Result<Vec<String>, WriteError> {
     let mut names = Vec::new();
     for entry in fs::read_dir(dir).map_err(at("list", dir))? {
         let name = entry.map_err(at("list", dir))?.file_name();
         if let Some(name) = OsStr::to_str(&name) {
-            if name.starts_with("two-node-ha-") {
+            if is_wanted(name) {
                 names.push(name.to_owned());
             }
         }
@@ -226,6 +228,7 @@ fn is_ours(file: &Path) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::unit::DROP_IN;
 
     fn tree(files: &[(&str, &str)]) -> Tree {
         let mut tree = Tree::default();
