@@ -107,6 +107,9 @@ enum Command {
     /// What sbd and the quorum device call on a node with a witness
     #[command(hide = true, subcommand)]
     Witness(units::witness::Command),
+    /// What this node does when it shuts down (two-node-ha-drain.service, two-node-ha-halt.service)
+    #[command(hide = true, subcommand)]
+    Shutdown(units::shutdown::Command),
     /// Print completions for a shell
     #[command(hide = true)]
     Completions(commands::completions::Args),
@@ -192,6 +195,7 @@ fn run(command: &Command) -> ExitCode {
         Command::Agent(selection) => units::agent::run(selection),
         Command::Failover(args) => units::failover::run(args),
         Command::Forwarder(command) => units::forwarder::run(command),
+        Command::Shutdown(command) => finished(units::shutdown::run(command)),
         Command::Gate(args) => units::gate::run(args),
         Command::Witness(command) => units::witness::run(command),
         Command::Completions(args) => commands::completions::run(args, &mut Cli::command()),

@@ -6,8 +6,10 @@ mod gates;
 mod invalid;
 mod k8s;
 mod metrics;
+mod shutdown;
 mod timers;
 mod volume;
+mod witness;
 
 pub use invalid::Problem;
 
@@ -46,6 +48,8 @@ pub fn valid(config: &Config, origin: Origin<'_>) -> Result<Output, InvalidValue
     volume::write(&mut output.units, config, origin)?;
     k8s::write(&mut output.units, config, origin)?;
     forwarder::write(&mut output.units, config, origin)?;
+    shutdown::write(&mut output.units, config, origin)?;
+    witness::write(&mut output.units, config, origin)?;
     timers::write(&mut output.units, config, origin)?;
     metrics::write(&mut output.units, config, origin)?;
     Ok(output)

@@ -13,11 +13,13 @@ mod datastore_monitor;
 mod failures;
 mod housekeeping;
 mod instance_lock;
+mod last_read;
 mod notify;
 mod observer;
 mod peer_copy;
 #[cfg(test)]
 mod peer_files;
+mod peer_orders;
 mod ports;
 mod questions;
 mod reporting;
@@ -53,7 +55,7 @@ use two_node_ha_host::snap::gated_units;
 use two_node_ha_host::store::{clear_unfinished, journal_or_new};
 use two_node_ha_host::systemd::{BusEvent, Systemd};
 use two_node_ha_node::{FAILOVER_UNIT, FORWARDER_UNIT, Paths};
-use two_node_ha_planner::keepers::corosync;
+use two_node_ha_planner::keepers::{corosync, quorum};
 use two_node_ha_planner::machine::{Input, Machine, Moment, Ticket};
 use two_node_ha_planner::record::Resolution;
 use two_node_ha_planner::split_brain::plan::Step as Resolving;
@@ -202,6 +204,7 @@ pub fn run(chosen: ChosenConfig, paths: Paths) -> Result<(), String> {
     watched.push(FAILOVER_UNIT.into());
     watched.extend((config.k8s.datastore() == Database::Etcd).then(|| FORWARDER_UNIT.into()));
     watched.extend(corosync::UNITS.map(String::from));
+    watched.push(quorum::DEVICE.into());
     let mut shared = Shared::new(
         Arc::clone(&config),
         paths.clone(),
@@ -212,8 +215,11 @@ pub fn run(chosen: ChosenConfig, paths: Paths) -> Result<(), String> {
     let systemd = Systemd::connect(&watched, move |event| {
         // A closed channel means that the loop has ended.
         match event {
-            BusEvent::UnitChanged(unit) if corosync::UNITS.contains(&unit) => {
-                board.wake((VolumeKind::Datastore, Name::Corosync))
+            BusEvent::UnitChanged(unit)
+                if corosync::UNITS.contains(&unit) || unit == quorum::DEVICE =>
+            {
+                board.wake((VolumeKind::Datastore, Name::Corosync));
+                board.wake((VolumeKind::Datastore, Name::Quorum));
             }
             BusEvent::UnitChanged(_) => drop(wake.send(Input::Changed.into())),
             BusEvent::ConnectionLost => drop(wake.send(Message::BusLost)),

@@ -91,6 +91,8 @@ pub(super) fn lacks_configuration(answer: &Response, facts: &Facts) -> bool {
         | Response::Side(_)
         | Response::Taken
         | Response::Compared
+        | Response::LastNode { .. }
+        | Response::Ticket { .. }
         | Response::Woken
         | Response::Status(_)
         | Response::Refused { .. } => false,

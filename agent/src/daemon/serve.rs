@@ -9,7 +9,7 @@ use std::path::Path;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::mpsc::channel;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use two_node_ha_command::System;
 use two_node_ha_host::peer::server;
@@ -175,6 +175,10 @@ fn control_connection(stream: UnixStream, shared: Arc<Shared>) {
             .status()
             .map(|status| Response::Status(shared.complete(status)))
             .ok_or_else(too_early),
+        Ok(Request::LastStatus) => shared
+            .status()
+            .map(|status| Response::Status(shared.last_read.complete(status, Instant::now())))
+            .ok_or_else(too_early),
         Ok(Request::Watch) => return watch(&mut out, &shared),
         Ok(Request::Plan) => shared
             .last()
@@ -273,6 +277,9 @@ impl server::Agent for Shared {
                 .storage()
                 .and_then(|storage| storage.confirm(&System::new()))
                 .map_or_else(refused, |()| PeerResponse::Taken),
+            PeerRequest::Order { order, .. } => self
+                .carry_out(order, &System::new())
+                .unwrap_or_else(refused),
             PeerRequest::Wake { .. } => {
                 self.send(Input::WokenByPeer.into());
                 PeerResponse::Woken

@@ -5,7 +5,7 @@ use std::os::unix::net::UnixStream;
 use std::path::Path;
 use std::sync::mpsc::{RecvTimeoutError, Sender, channel};
 use std::sync::{Arc, Condvar, Mutex, PoisonError};
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use two_node_ha_command::System;
 use two_node_ha_config::{Config, Node};
@@ -26,6 +26,7 @@ use two_node_ha_planner::{Database, Decision};
 use two_node_ha_protocol::control::{Response, Status};
 
 use super::Message;
+use super::last_read::LastRead;
 use super::sickness::Sickness;
 use super::standing::StandingMonitor;
 use crate::keepers::{Board, confirmation, resync};
@@ -73,6 +74,7 @@ pub struct Shared {
     pub standing: StandingMonitor,
     etcd: InstalledVersion,
     pub(super) sickness: Sickness,
+    pub(super) last_read: LastRead,
     messages: Sender<Message>,
     inner: Mutex<Inner>,
     changed: Condvar,
@@ -91,6 +93,7 @@ impl Shared {
             standing: StandingMonitor::default(),
             etcd: InstalledVersion::default(),
             sickness: Sickness::default(),
+            last_read: LastRead::default(),
             messages,
             inner: Mutex::default(),
             changed: Condvar::new(),
@@ -255,15 +258,18 @@ impl Shared {
 
     /// Adds the parts of a status that are read only when a client asks for it.
     pub fn complete(&self, mut status: Status) -> Box<Status> {
+        let published = status.conditions.len();
         self.workloads.complete(&mut status);
         for condition in self.find_conditions(&mut status) {
             status.raise(condition);
         }
-        Box::new(Status {
+        let status = Box::new(Status {
             etcd_version: self.etcd.get(&System::new(), &self.paths, &self.config),
             locked: lock::is_held(&self.paths.pair_lock()).unwrap_or(false),
             ..with_past(status, &self.paths)
-        })
+        });
+        self.last_read.keep(&status, published, Instant::now());
+        status
     }
 
     /// The conditions on which no decision depends. It also measures the room.

@@ -191,6 +191,7 @@ pub fn watch_drbd(shared: Arc<Shared>, messages: Sender<Message>) -> Result<Drbd
                             }
                             peer_copy.follow(&line);
                             shared.keepers.wake((VolumeKind::Datastore, Name::Disk));
+                            shared.keepers.wake((VolumeKind::Datastore, Name::Quorum));
                             for message in messages_for(&line, resource, &mut copies) {
                                 if messages.send(message).is_err() {
                                     running.end();

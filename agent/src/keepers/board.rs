@@ -16,13 +16,21 @@ use crate::thread::locked;
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Name {
     Corosync,
+    Quorum,
     Disk,
     Resync,
     Confirmation,
     Storage,
 }
 
-/// A keeper. That of Corosync counts as the datastore's.
+impl Name {
+    /// Whether the node has one such keeper, and not each volume.
+    pub(super) fn is_of_cluster(self) -> bool {
+        matches!(self, Self::Corosync | Self::Quorum)
+    }
+}
+
+/// A keeper. Those of the cluster count as the datastore's.
 pub type Id = (VolumeKind, Name);
 
 #[derive(Debug, Default)]

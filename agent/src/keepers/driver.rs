@@ -70,7 +70,7 @@ impl<K: Keeper + Send + 'static> Driver<K> {
 
     fn publish(&self, step: Option<&str>, reason: &str) {
         let resource =
-            (K::NAME != Name::Corosync).then(|| self.scope.config.volume.resource.clone());
+            (!K::NAME.is_of_cluster()).then(|| self.scope.config.volume.resource.clone());
         let intent = Intent {
             keeper: self.name(),
             resource,
@@ -82,7 +82,7 @@ impl<K: Keeper + Send + 'static> Driver<K> {
 
     fn report(&mut self, step: Option<&str>, reason: &str, is_warning: bool) {
         self.publish(step, reason);
-        let what = if K::NAME == Name::Corosync {
+        let what = if K::NAME.is_of_cluster() {
             "the cluster".into()
         } else {
             self.id().0.to_string()

@@ -7,6 +7,7 @@ mod corosync;
 mod disk;
 pub mod driver;
 pub mod keeper;
+mod quorum;
 pub mod resync;
 pub mod storage;
 #[cfg(test)]
@@ -40,6 +41,12 @@ pub fn create(
         node.drive(corosync::Corosync::default()),
         node.drive(resync::Resync::new(paths)?),
     ];
+    all.extend(
+        config
+            .witness
+            .as_ref()
+            .map(|_| node.drive(quorum::Quorum::default())),
+    );
     for config in config.per_volume() {
         let (volume, scope) = (&config.volume, Scope::new(&config, paths, board));
         Unconfirmed::new(&paths.for_volume(volume).run_of_volume()).enable()?;

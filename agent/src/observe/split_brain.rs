@@ -173,7 +173,7 @@ pub(super) fn generation(runner: &dyn Runner, resource: &str) -> Result<Generati
 /// A value that changes with every write to the volume, including manual writes and the small write of a mount. A
 /// reboot and another attach change it, too.
 pub(crate) fn writes(here: NodeContext<'_>, runner: &dyn Runner) -> Option<String> {
-    let boot = here.paths.at(Path::new("/proc/sys/kernel/random/boot_id"));
+    let boot = here.paths.boot_id();
     let boot = std::fs::read_to_string(boot).ok()?;
     let call = Call::new("drbdsetup", TIMEOUT).args([
         "events2",

@@ -12,6 +12,7 @@ use serde::{Deserialize, Serialize};
 use two_node_ha_command::{Call, Error, Runner, describe_error};
 use two_node_ha_disk::{effects, private_directory, rename_new, tree};
 use two_node_ha_host::store::Record;
+pub use two_node_ha_node::claims_root as root;
 use two_node_ha_versioned::Versioned;
 
 use super::quota::Quota;
@@ -43,11 +44,6 @@ pub struct Directories<'a> {
     point: &'a Path,
     quota: &'a dyn Quota,
     pub records: BTreeMap<String, ClaimRecord>,
-}
-
-/// The directory of all claims.
-pub fn root(point: &Path) -> PathBuf {
-    point.join("claims")
 }
 
 /// What the pods get of a claim.

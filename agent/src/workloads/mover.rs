@@ -6,6 +6,7 @@ use std::time::{Duration, Instant};
 
 use two_node_ha_command::{Runner, describe_error};
 use two_node_ha_config::{Config, Node, PodFailover};
+use two_node_ha_host::quorum;
 use two_node_ha_kube::node::{self, NodeObject};
 use two_node_ha_kube::{Api, ApiError, lease, pod};
 use two_node_ha_pacemaker::query::DEADLINE;
@@ -219,8 +220,13 @@ impl<'a> Mover<'a> {
         if read_run()? != run {
             return Err("Pacemaker has just started again".into());
         }
+        let join = self
+            .state
+            .has_halt()
+            .then(|| quorum::read_join(self.runner, self.peer.id));
         let fencings = Fencings {
             still_out: cib.is_fenced(peer),
+            join: join.and_then(Result::ok),
             watchdog: run.map(|run| Watchdog {
                 run,
                 peer: presence(&cib, peer),
@@ -244,6 +250,7 @@ impl<'a> Mover<'a> {
             pending: all.iter().any(|event| event.status == FenceStatus::Pending),
             still_out: false,
             watchdog: None,
+            join: None,
         };
         Ok((fencings, confirmed.collect()))
     }
@@ -302,7 +309,7 @@ fn take(api: &dyn Api, nodes: &[NodeObject], step: &WorkloadStep) -> Result<(), 
             set_mark(node, Some(fencing))?;
             tracing::info!(
                 node,
-                "marked {node} out of service, after its fencing at {fencing}"
+                "marked {node} out of service, after its fencing or halt at {fencing}"
             );
         }
         WorkloadStep::Terminate(pod) => {

@@ -1,11 +1,11 @@
 //! What the thread that moves pods shares with the agent's loop and sockets.
 
 use std::sync::{Condvar, Mutex, PoisonError};
-use std::time::Duration;
+use std::time::{Duration, SystemTime};
 
 use two_node_ha_node::Paths;
 use two_node_ha_planner::condition::Condition;
-use two_node_ha_planner::workloads::{Fencings, Ledger, Summary};
+use two_node_ha_planner::workloads::{Fencings, Ledger, Summary, Ticket};
 use two_node_ha_protocol::control::Status;
 
 use super::ledger_file;
@@ -79,6 +79,32 @@ impl WorkloadState {
         self.wake();
     }
 
+    /// Returns a ticket for a peer that shuts down. `join` identifies its last join.
+    pub fn issue_ticket(&self, join: String) -> String {
+        let id = format!(
+            "{} (shutdown)",
+            humantime::format_rfc3339_nanos(SystemTime::now())
+        );
+        self.change_ledger(|ledger| {
+            ledger.issue(Ticket {
+                id: id.clone(),
+                join,
+            })
+        });
+        id
+    }
+
+    /// Records that the peer's containers are dead. Returns false if the ticket is void.
+    pub fn note_halt(&self, ticket: &str) -> bool {
+        let is_noted = self.change_ledger(|ledger| ledger.note_halt(ticket));
+        self.wake();
+        is_noted
+    }
+
+    pub(super) fn has_halt(&self) -> bool {
+        locked(&self.guarded).ledger.halt().is_some()
+    }
+
     pub fn wake(&self) {
         locked(&self.guarded).woken = true;
         self.changed.notify_all();
@@ -122,7 +148,9 @@ impl WorkloadState {
         let before = guarded.ledger.clone();
         let result = change(&mut guarded.ledger);
         let after = &guarded.ledger;
-        if (after.spent(), after.member_in()) != (before.spent(), before.member_in()) {
+        if (after.spent(), after.member_in(), after.halt())
+            != (before.spent(), before.member_in(), before.halt())
+        {
             ledger_file::write(&self.paths, &guarded.ledger);
         }
         result

@@ -450,3 +450,45 @@ fn a_step_that_waits_for_a_webhook_holds_up_no_other_and_is_not_sent_twice() {
     sent.retain(|request| request != DELETE);
     assert_eq!(sent, [PATCH_BETA]);
 }
+
+#[test]
+fn a_halt_counts_like_a_fencing_also_for_the_next_agent_until_a_contact_or_a_join() {
+    let root = tempfile::tempdir().unwrap();
+    let marks = |state: &WorkloadState, joins: u8| {
+        let runner = pacemaker("failed", "")
+            .answer("corosync-cmapctl", 0, format!("it = {joins}"))
+            .answer("systemctl", 0, "run");
+        let api = cluster();
+        Mover::new(&config(), &runner, state)
+            .unwrap()
+            .turn(&api, Instant::now());
+        api.requests() == [PATCH_BETA, DELETE]
+    };
+    let state = started(&root);
+    let ticket = state.issue_ticket("run/1".into());
+    assert!(!marks(&state, 1) && !state.note_halt("another"));
+    assert!(state.note_halt(&ticket) && marks(&state, 1));
+    let next = started(&root);
+    assert!(marks(&next, 1) && !marks(&next, 2));
+    let ticket = next.issue_ticket("run/1".into());
+    next.contact();
+    assert!(!next.note_halt(&ticket) && !marks(&next, 1) && !marks(&started(&root), 1));
+}
+
+#[test]
+fn only_the_cordon_of_an_earlier_boots_shutdown_is_lifted() {
+    let root = tempfile::tempdir().unwrap();
+    let paths = Paths::rooted(root.path().into());
+    std::fs::create_dir_all(paths.boot_id().parent().unwrap()).unwrap();
+    std::fs::write(paths.boot_id(), "two\n").unwrap();
+    for (reason, changes) in [
+        ("shutdown of boot one", 1),
+        ("shutdown of boot two", 0),
+        ("maintenance", 0),
+    ] {
+        let mut api = cluster();
+        api.nodes[0]["metadata"]["annotations"] = json!({"two-node-ha/cordoned": reason});
+        super::thread::uncordon(&api, &config(), &paths).unwrap();
+        assert_eq!(api.requests().len(), changes, "{reason}");
+    }
+}

@@ -5,6 +5,7 @@ use std::time::{Duration, Instant};
 
 use two_node_ha_command::System;
 use two_node_ha_config::Config;
+use two_node_ha_kube::{Api, node};
 use two_node_ha_node::Paths;
 
 use super::cached_client::CachedClient;
@@ -23,6 +24,7 @@ pub fn run(config: &Config, paths: &Paths, state: &WorkloadState) {
     };
     let client = CachedClient::default();
     let mut last_event = Instant::now();
+    let mut may_be_cordoned = true;
     loop {
         let Situation { voter, connected } = state.situation();
         let next = if voter {
@@ -38,7 +40,18 @@ pub fn run(config: &Config, paths: &Paths, state: &WorkloadState) {
             }
             next
         };
+        if may_be_cordoned && (voter || paths.token().exists()) {
+            let lifted = client
+                .get(&runner, config, paths)
+                .and_then(|api| uncordon(&api, config, paths));
+            may_be_cordoned = lifted
+                .inspect_err(|why| tracing::debug!(why, "this node may be cordoned"))
+                .is_err();
+        }
         let pause = match next {
+            Next::Later | Next::WhenWoken if may_be_cordoned => {
+                Some((last_event.elapsed() / 10).clamp(SHORTEST, LONGEST))
+            }
             Next::Soon => Some(SHORTEST),
             Next::Later => Some(last_event.elapsed().clamp(SHORTEST, LONGEST)),
             Next::WhenWoken => None,
@@ -57,4 +70,16 @@ pub fn run(config: &Config, paths: &Paths, state: &WorkloadState) {
             last_event = Instant::now();
         }
     }
+}
+
+/// Lifts the cordon of this node's last shutdown.
+pub(super) fn uncordon(api: &dyn Api, config: &Config, paths: &Paths) -> Result<(), String> {
+    let boot = std::fs::read_to_string(paths.boot_id()).map_err(|error| error.to_string())?;
+    let nodes = node::list(api)?;
+    let own = config.this_node().and_then(|here| node::find(&nodes, here));
+    if let Some(own) = own.filter(|own| own.is_cordoned_by_earlier_boot(boot.trim())) {
+        own.uncordon(api)?;
+        tracing::info!("this node is back from its shutdown, and takes pods again");
+    }
+    Ok(())
 }

@@ -13,6 +13,7 @@ use crate::health::picture::PairStatus;
 use crate::health::picture_of;
 use crate::pair;
 use crate::site::Site;
+use crate::witness::pause;
 use crate::workloads::drain;
 
 /// Whether maintenance begins or ends.
@@ -22,7 +23,8 @@ pub enum Command {
     ///
     /// With a node: it is cordoned and drained, its role is moved to the other one, and it is put on standby. The
     /// drained pods lose their emptyDir volumes. Without one: Pacemaker starts, stops and moves nothing until that is
-    /// over, whatever fails.
+    /// over, whatever fails. With a witness, Corosync and Pacemaker are stopped on the spare meanwhile, so that no loss of
+    /// the network resets a node.
     On(Args),
     /// End it, and wait until the other node can take over again
     Off(Args),
@@ -66,6 +68,7 @@ pub(super) fn go(command: &Command, site: &Site) -> Result<(), Failure> {
             outln!("{node} is back in service; waiting until either node can take over");
             until_both(site, within, PairStatus::has_spare)
         }
+        (None, true) if site.paths.paused().exists() => pause::begin(site, within),
         (None, true) => {
             maintenance(&site.runner, true)?;
             let said = |picture: &PairStatus| {
@@ -73,6 +76,9 @@ pub(super) fn go(command: &Command, site: &Site) -> Result<(), Failure> {
                 cluster.is_ok_and(|cluster| cluster.maintenance_mode)
             };
             until_both(site, within, said)?;
+            if site.config.witness.is_some() {
+                pause::begin(site, within)?;
+            }
             outln!(
                 "Pacemaker leaves everything as it is, whatever fails: if a node dies now, nobody takes over.\n\
                  Running services keep running. To end it: two-node-ha maintenance off"
@@ -80,6 +86,7 @@ pub(super) fn go(command: &Command, site: &Site) -> Result<(), Failure> {
             Ok(())
         }
         (None, false) => {
+            pause::end(site, within)?;
             maintenance(&site.runner, false)?;
             outln!("Pacemaker manages the cluster again; waiting until either node can take over");
             until_both(site, within, PairStatus::has_spare)

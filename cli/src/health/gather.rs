@@ -1,5 +1,6 @@
 //! Queries both agents, Pacemaker and DRBD concurrently, each with a timeout.
 
+use std::sync::mpsc::{RecvTimeoutError, channel};
 use std::thread;
 use std::time::{Duration, Instant};
 
@@ -8,15 +9,15 @@ use two_node_ha_copies::time;
 use two_node_ha_drbd::{Resource, query as drbd};
 use two_node_ha_host::live;
 use two_node_ha_host::peer::client::Error;
-use two_node_ha_host::{conditions, mounts};
+use two_node_ha_host::{conditions, mounts, quorum};
 use two_node_ha_node::Paths;
 use two_node_ha_pacemaker::query as pacemaker;
 use two_node_ha_protocol::control::Status;
 use two_node_ha_protocol::peer::Refusal;
 
 use super::picture::{Node, PairStatus, Resync, Seen, WitnessState};
-use super::quorum::Votes;
 use super::silence::{NoCluster, Silence};
+use crate::failure::Failure;
 use crate::site::{NoAnswer, Site};
 use crate::witness::is_unapplied;
 
@@ -55,7 +56,7 @@ pub fn picture(site: &Site, within: Duration) -> PairStatus {
             let status = pacemaker::status_within(&site.runner, within);
             status.map_err(NoCluster::from)
         });
-        let own = site.agent().within(within).status();
+        let own = ask_agent(site, within);
         let syncs = own
             .as_ref()
             .map_or(true, |own| own.drbd.connected && !own.drbd.equal);
@@ -103,11 +104,26 @@ pub fn picture(site: &Site, within: Duration) -> PairStatus {
     }
 }
 
+/// An agent that is still silent after half of the time is also asked for what it last knew.
+fn ask_agent(site: &Site, within: Duration) -> Result<Status, Failure> {
+    let (agent, (answered, answer)) = (site.agent(), channel::<()>());
+    thread::scope(|scope| {
+        let last = scope.spawn(move || {
+            let is_late = answer.recv_timeout(within / 2) == Err(RecvTimeoutError::Timeout);
+            is_late.then(|| agent.within(within / 2).last_status().ok())?
+        });
+        let status = agent.within(within).status();
+        drop(answered);
+        status.or_else(|why| last.join().ok().flatten().ok_or(why))
+    })
+}
+
 fn witness(site: &Site, within: Duration) -> Option<WitnessState> {
     if is_unapplied(&site.config, &site.paths) {
         return Some(WitnessState::Unapplied);
     }
-    let ask = |_| WitnessState::Asked(Votes::ask(&site.runner, within));
+    let ask =
+        |_| WitnessState::Asked(quorum::read_votes(&site.runner, within).map_err(String::from));
     site.config.witness.as_ref().map(ask)
 }
 
@@ -159,8 +175,37 @@ fn resync(system: &dyn Runner, name: &str) -> Option<Resync> {
 
 #[cfg(test)]
 mod tests {
+    use std::io::{BufRead, BufReader, Write};
+    use std::os::unix::net::UnixListener;
+
+    use two_node_ha_protocol::control::Response;
+
     use super::super::situations::{healthy, late_spare, of, resyncing_agents};
     use super::*;
+
+    #[test]
+    fn an_agent_that_is_too_busy_for_a_status_gives_its_last_one() {
+        let root = tempfile::tempdir().unwrap();
+        let paths = Paths::rooted(root.path().into());
+        std::fs::create_dir_all(paths.run()).unwrap();
+        let listener = UnixListener::bind(paths.agent_socket()).unwrap();
+        let last = healthy().nodes[0].status.clone().unwrap();
+        let answer = serde_json::to_string(&Response::Status(Box::new(last.clone()))).unwrap();
+        thread::spawn(move || {
+            let mut unanswered = Vec::new();
+            for mut stream in listener.incoming().flatten() {
+                let request = BufReader::new(&stream).lines().next();
+                if request.is_some_and(|line| line.is_ok_and(|line| line.contains("last-status"))) {
+                    let _ = writeln!(stream, "{answer}");
+                }
+                unanswered.push(stream);
+            }
+        });
+        let site = Site::new(paths, two_node_ha_planner::world::config()).unwrap();
+        // A busy machine may miss the time.
+        let found = (1..10).find_map(|seconds| ask_agent(&site, Duration::from_secs(seconds)).ok());
+        assert_eq!(found, Some(last));
+    }
 
     #[test]
     fn only_a_late_answer_that_decides_is_asked_for_again() {

@@ -8,7 +8,7 @@ use two_node_ha_planner::State;
 use two_node_ha_planner::condition::{Condition, Kind, Severity};
 
 use super::conditions::{
-    CANNOT_FENCE, ETCD_VERSION_UNKNOWN, FENCING_OFF, OF_STORAGE, OLDER_ETCD, UNFENCED,
+    CANNOT_FENCE, ETCD_VERSION_UNKNOWN, FENCING_OFF, OF_STORAGE, OLDER_ETCD, UNFENCED, VOTER_LATE,
     WITNESS_AWAY, WITNESS_UNAPPLIED,
 };
 use super::picture::{Node, PairStatus};
@@ -60,10 +60,14 @@ impl PairStatus {
                  CANNOT BE FENCED.",
                 self.peer().name
             ),
+            Some(voter) if all.iter().any(|condition| condition.is(VOTER_LATE)) => format!(
+                "{} has the volume. It is NOT KNOWN whether the voter works there: its agent is slow to answer.",
+                voter.name
+            ),
             Some(voter) => self.summarise(voter, &all),
             None => match all.iter().find(|one| one.is(DAMAGED) || one.is(DOWN)) {
                 Some(sick) => format!("NO NODE IS THE VOTER: {}.", sick.headline()),
-                None => self.summarise_without_voter(),
+                None => self.summarise_without_voter(&all),
             },
         };
         (self.judge(&all), words)
@@ -91,10 +95,12 @@ impl PairStatus {
         )
     }
 
-    /// Whether nothing is known to keep the spare from taking over, and only an answer is missing.
+    /// Whether the verdict depends on an answer that is missing.
     pub fn lacks_an_answer(&self) -> bool {
-        let worst = self.conditions().first().map(|worst| worst.severity);
-        worst == Some(Severity::Unknown)
+        let all = self.conditions();
+        all.first()
+            .is_some_and(|worst| worst.severity == Severity::Unknown)
+            || all.iter().any(|one| one.is(VOTER_LATE))
     }
 
     fn is_well_but_for(&self, kinds: &[Kind]) -> bool {
@@ -146,7 +152,7 @@ impl PairStatus {
         }
     }
 
-    fn summarise_without_voter(&self) -> String {
+    fn summarise_without_voter(&self, all: &[Condition]) -> String {
         let on_its_way =
             |node: &&Node| matches!(node.state(), Some(State::PrimaryPrep | State::Recovering));
         if let Some(next) = self.nodes.iter().find(on_its_way) {
@@ -154,6 +160,9 @@ impl PairStatus {
         }
         let silent = |node: &&Node| node.status.as_ref().is_err_and(|why| !why.answers());
         // A node whose agent does not answer may still be the voter: the databases keep running without the agent.
+        let is_outage = all
+            .iter()
+            .any(|one| one.id == "no-voter" && one.severity == Severity::Blocked);
         match (self.node_with_role(), self.nodes.iter().find(silent)) {
             _ if self.not_set_up().is_some() => {
                 "two-node-ha has not been set up here yet.".to_owned()
@@ -161,6 +170,10 @@ impl PairStatus {
             _ if self.started_alone() => {
                 "NO NODE IS THE VOTER: the cluster waits for both nodes after a start.".to_owned()
             }
+            _ if is_outage => format!(
+                "NO NODE IS THE VOTER: {}.",
+                all.first().map_or("", Condition::headline)
+            ),
             (Some(given), Some(silent)) if silent.name == given => {
                 format!("{given} has the voter's role, and its agent does not answer.")
             }

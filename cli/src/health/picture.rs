@@ -5,11 +5,12 @@ use two_node_ha_drbd::Resource;
 use two_node_ha_pacemaker as pacemaker;
 use two_node_ha_planner::State;
 use two_node_ha_planner::condition::Condition;
+use two_node_ha_planner::keepers::quorum::Votes;
 use two_node_ha_planner::observation::{Drbd, Mount, Role};
 use two_node_ha_protocol::control::Status;
 
 use super::silence::{NoCluster, Silence};
-use crate::health::quorum::{Votes, started_alone};
+use crate::health::quorum::started_alone;
 
 /// One of the two nodes.
 #[derive(Debug, Clone)]

@@ -63,6 +63,14 @@ impl<'a> Agent<'a> {
         }
     }
 
+    /// The status as the agent last knew it, for a node that is too busy for [`Self::status`].
+    pub fn last_status(&self) -> Result<Status, Failure> {
+        match self.ask(&Request::LastStatus)? {
+            Response::Status(status) => Ok(*status),
+            other => Err(unexpected(&other)),
+        }
+    }
+
     /// The status now and, with `watch`, again at each change.
     pub fn statuses(&self, watch: bool) -> Result<Statuses, Failure> {
         let request = match watch {

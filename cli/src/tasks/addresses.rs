@@ -5,8 +5,8 @@ use std::fs;
 use two_node_ha_command::{Call, succeed};
 use two_node_ha_config::{Host, PATH, decode, parse};
 use two_node_ha_disk::atomic;
-use two_node_ha_host::holder;
 use two_node_ha_host::systemd::{JOB, RESTART_OF_THE_AGENT};
+use two_node_ha_host::{holder, quorum};
 use two_node_ha_node::FORWARDER_UNIT;
 use two_node_ha_render::corosync;
 
@@ -51,11 +51,12 @@ impl Node<'_> {
     /// A running Corosync refuses another address for a node, but lets a node be removed and added. Its restart would
     /// cost this node the quorum, and Pacemaker would stop the voter.
     pub(super) fn expect_peer(&self) -> Result<(), String> {
+        self.require_safe_reload()?;
         let whole = file::corosync(self.config);
         let text = corosync::render_nodes(self.config, &[self.nodes()?.0]);
         let reload = |file: &file::Wanted| {
             file.write(self.paths)?;
-            self.run("corosync-cfgtool", &["-R"])
+            self.reload_corosync()
         };
         let removed = reload(&file::Wanted {
             text,
@@ -63,6 +64,22 @@ impl Node<'_> {
         });
         reload(&whole).and(removed)?;
         self.adjust()
+    }
+
+    /// A reload leaves a last node one vote.
+    fn require_safe_reload(&self) -> Result<(), String> {
+        if !quorum::has_witness(self.paths)
+            || quorum::read_votes(self.runner, quorum::COMMAND)?.survives_reload()
+        {
+            return Ok(());
+        }
+        Err("Corosync is not reloaded: that would take this node's second vote, and the witness does not vote for it. \
+             See that the witness runs; if `corosync-quorumtool` still shows no vote of it, reboot this node".into())
+    }
+
+    pub(super) fn reload_corosync(&self) -> Result<(), String> {
+        self.require_safe_reload()?;
+        self.run("corosync-cfgtool", &["-R"])
     }
 
     pub(super) fn restart_agent(&self) -> Result<(), String> {

@@ -155,7 +155,7 @@ impl Node<'_> {
                 next_key::admit(paths, &peer.name, &keys::sources(config, peer), key)?;
             }
             Task::UseNextSshKey => next_key::put_to_use(paths)?,
-            Task::ReloadCorosync => self.run("corosync-cfgtool", &["-R"])?,
+            Task::ReloadCorosync => self.reload_corosync()?,
             Task::HoldControlPlane(text) => hold::begin(paths, config, runner, text)?,
             Task::TrustTokenKeys(keys) => crate::token_keys::trust(paths, config, keys)?,
             Task::TryEmptyDatastore => self.take_step(|step| step.try_empty_datastore())?,

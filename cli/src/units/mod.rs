@@ -5,6 +5,7 @@ pub mod failover;
 pub mod forwarder;
 pub mod gate;
 pub mod loopdev;
+pub mod shutdown;
 pub mod storage;
 pub mod voter;
 pub mod witness;

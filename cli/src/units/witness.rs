@@ -4,11 +4,14 @@ use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 use std::time::Duration;
 
-use two_node_ha_command::{Runner, System};
+use two_node_ha_command::{Call, Runner, System, succeed};
 use two_node_ha_copies::unconfirmed::Unconfirmed;
 use two_node_ha_disk::remove_file_if_there;
 use two_node_ha_drbd::{Resource, query};
+use two_node_ha_host::{quorum, wait};
 use two_node_ha_node::Paths;
+use two_node_ha_pacemaker::consent;
+use two_node_ha_planner::keepers::quorum::may_ask_witness;
 use two_node_ha_render::witness::WATCHDOG_LINK;
 
 use crate::config_file::{Selection, site};
@@ -16,7 +19,7 @@ use crate::failure::Failure;
 use crate::health::copy::{self, Freshness};
 use crate::output::{failed, finished};
 use crate::setup::watchdog;
-use crate::witness::waiver;
+use crate::site::Site;
 
 #[derive(Debug, Clone, clap::Subcommand)]
 pub enum Command {
@@ -29,8 +32,10 @@ pub enum Command {
     Prefer(Selection),
     /// Mark the copy of the volume as unconfirmed, if DRBD is up before Pacemaker
     Doubt(Selection),
-    /// Wait for the other node, and have the witness count again after `alone`
-    Rejoin,
+    /// Exit with 0 if the quorum device may start
+    Gate(Selection),
+    /// Give the peer a quorum of its own, if Corosync is about to stop
+    HandOver(Selection),
 }
 
 pub fn run(command: &Command) -> ExitCode {
@@ -45,13 +50,12 @@ pub fn run(command: &Command) -> ExitCode {
                 Err(_) => doubt(&paths, runner, None),
             })
         }
-        Command::Rejoin => {
-            while waiver::end(&System::new()) != Ok(true) {
-                std::thread::sleep(Duration::from_secs(5));
-            }
-            outln!("the other node is back, and the witness counts again");
-            ExitCode::SUCCESS
-        }
+        Command::Gate(selection) => match site(selection).map(|site| may_start_device(&site)) {
+            // Without a configuration nothing is known of the data, and the agent starts nothing later.
+            Ok(true) | Err(_) => ExitCode::SUCCESS,
+            Ok(false) => ExitCode::FAILURE,
+        },
+        Command::HandOver(selection) => finished(site(selection).and_then(|site| hand_over(&site))),
         Command::Prefer(selection) => match is_preferred(selection) {
             Ok(true) => ExitCode::SUCCESS,
             Ok(false) => ExitCode::FAILURE,
@@ -82,6 +86,82 @@ fn doubt(paths: &Paths, runner: &dyn Runner, resource: Option<&str>) -> Result<(
         unconfirmed.mark("pacemaker-start")?;
     }
     Ok(())
+}
+
+/// Corosync first has to find a peer that runs. Else this node could take the vote from it, and have it reset.
+fn may_start_device(site: &Site) -> bool {
+    let Site {
+        paths,
+        config,
+        runner,
+        ..
+    } = site;
+    let has_consent = || consent::is_given(&paths.run(), quorum::CONSENT);
+    let look = |has_only_copy| {
+        let votes = quorum::read_votes(runner, quorum::COMMAND);
+        votes.is_ok_and(|votes| may_ask_witness(&votes, has_only_copy, has_consent()))
+    };
+    let within = config
+        .witness
+        .as_ref()
+        .map_or(Duration::ZERO, |witness| witness.timeout);
+    let found = wait::until(wait::deadline(within), Duration::from_millis(500), || {
+        Ok::<_, ()>(look(false).then_some(()))
+    });
+    let may = found == Ok(Some(())) || look(quorum::has_only_copy(paths, config));
+    if !may {
+        outln!("the witness is not asked yet: `two-node-ha plan` says why");
+    }
+    may
+}
+
+fn hand_over(site: &Site) -> Result<(), Failure> {
+    let Site {
+        paths,
+        config,
+        runner,
+        peer,
+        ..
+    } = site;
+    let call = Call::new("systemctl", quorum::COMMAND).args([
+        "show",
+        "--property=ActiveState,Job",
+        "corosync.service",
+        "pacemaker.service",
+    ]);
+    let output = succeed(runner, &call)?;
+    if !quorum::has_witness(paths) || !is_leaving(&String::from_utf8_lossy(&output.stdout)) {
+        return Ok(());
+    }
+    if quorum::read_votes(runner, quorum::COMMAND)
+        .map_err(String::from)?
+        .peer()
+        .is_none()
+    {
+        return Ok(());
+    }
+    quorum::get_to_know_peer(paths, &*runner.peer(paths, config, peer), config)
+        .and_then(|()| quorum::hand_over(runner))
+        .map_err(|why| {
+            format!(
+                "{} does not get this node's vote, and needs the witness's: {why}",
+                peer.name
+            )
+        })?;
+    outln!(
+        "{} has this node's vote, and needs no witness until this node is back",
+        peer.name
+    );
+    Ok(())
+}
+
+/// Whether Corosync runs and is to stop, and Pacemaker has ended, by the answer of `systemctl show`.
+fn is_leaving(answer: &str) -> bool {
+    let (corosync, pacemaker) = answer.split_once("\n\n").unwrap_or_default();
+    let has = |unit: &str, wanted| unit.lines().any(|line| line == wanted);
+    has(corosync, "ActiveState=active")
+        && !has(corosync, "Job=")
+        && has(pacemaker, "ActiveState=inactive")
 }
 
 fn is_preferred(selection: &Selection) -> Result<bool, Failure> {
@@ -149,5 +229,16 @@ mod tests {
                 "{role} {disk}"
             );
         }
+    }
+
+    #[test]
+    fn the_vote_is_handed_over_only_if_corosync_is_about_to_stop_without_pacemaker() {
+        let is = |job, pacemaker| {
+            is_leaving(&format!(
+                "ActiveState=active\nJob={job}\n\nActiveState={pacemaker}\nJob=\n"
+            ))
+        };
+        assert!(is("7", "inactive"));
+        assert!(!is("", "inactive") && !is("7", "active") && !is("7", "failed"));
     }
 }

@@ -48,6 +48,10 @@ pub fn find(pair: &PairStatus) -> Vec<Condition> {
                 .with_remedy(format!("repair the link between the nodes; `two-node-ha status` on {peer} shows whether it works")),
         ];
     }
+    // A last node needs no witness, and one without a quorum has nothing to lose.
+    if votes.is_last_node() || !votes.quorate && votes.peer().is_none() {
+        return Vec::new();
+    }
     let lacks = |id| {
         votes
             .members
@@ -112,8 +116,8 @@ mod tests {
     use two_node_ha_planner::condition::expect_raised;
 
     use super::*;
-    use crate::health::quorum::{Member, Votes};
     use crate::health::situations::{self, healthy};
+    use two_node_ha_planner::keepers::quorum::{Member, Votes};
 
     fn with(state: WitnessState) -> PairStatus {
         let mut pair = healthy();
@@ -123,13 +127,17 @@ mod tests {
     }
 
     fn voting(for_each: [bool; 2]) -> PairStatus {
-        let members = (1..)
-            .zip(for_each)
-            .map(|(id, has_witness)| Member { id, has_witness });
+        let members = (1..).zip(for_each).map(|(id, has_witness)| Member {
+            id,
+            has_witness,
+            votes: 1,
+            is_local: id == 2,
+        });
         with(WitnessState::Asked(Ok(Votes {
             quorate: true,
             is_outvoted: false,
             members: members.collect(),
+            ..Votes::default()
         })))
     }
 
@@ -170,6 +178,7 @@ mod tests {
             quorate: false,
             members: Vec::new(),
             is_outvoted: true,
+            ..Votes::default()
         })));
         let cluster = pair.cluster.as_mut().unwrap();
         (cluster.with_quorum, cluster.nodes[1].online) = (Some(false), false);

@@ -3,8 +3,8 @@
 pub mod checks;
 pub mod conditions;
 pub mod host;
+pub mod pause;
 mod tasks;
-pub mod waiver;
 
 use std::fs;
 use std::io;

@@ -48,14 +48,19 @@ impl World {
             }
             ["corosync-quorumtool", "-s", ..] => {
                 let quorate = if self.is_quorate(node) { "Yes" } else { "No" };
+                let here = node;
                 let member = |node: usize| {
                     let votes =
                         self.machines[node].corosync?.has_device && !self.has(Trouble::NoWitness);
                     let vote = if votes { "V" } else { "NV" };
-                    Some(format!("{} 1 A,{vote},NMW\n", self.config.nodes[node].id))
+                    let local = if node == here { " (local)" } else { "" };
+                    Some(format!(
+                        "{} 1 A,{vote},NMW{local}\n",
+                        self.config.nodes[node].id
+                    ))
                 };
                 let members: String = (0..2).filter_map(member).collect();
-                format!("Quorate: {quorate}\nMembership information\n{members}")
+                format!("Quorate: {quorate}\nExpected votes: 3\nMembership information\n{members}")
             }
             _ => return None,
         })

@@ -67,6 +67,19 @@ impl K8s {
         self.distribution.datastore.database
     }
 
+    /// The units that may start a container or hold a leader's lease: all but the databases and a separate API server.
+    #[must_use]
+    pub fn list_pod_units(&self) -> Vec<String> {
+        let is_api_server = |service: &str| {
+            service == self.distribution.api_server && !self.distribution.has_kubelite
+        };
+        let services = self
+            .services
+            .iter()
+            .filter(|one| !self.datastore_services.contains(one) && !is_api_server(one));
+        services.map(|service| self.unit(service)).collect()
+    }
+
     /// The systemd unit of the datastore.
     #[must_use]
     pub fn datastore_unit(&self) -> String {

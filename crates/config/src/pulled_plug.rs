@@ -89,7 +89,7 @@ impl Config {
             format!("if {who} loses its power, {}", then.describe())
         };
         let witness = self.witness.as_ref().map(|_| {
-            "if the witness fails, nothing happens; but if a node is off as well, the other one is reset".to_owned()
+            "if the witness fails, nothing happens; but if a node fails meanwhile, the other one is reset".to_owned()
         });
         all.into_iter().map(words).chain(witness).collect()
     }

@@ -24,3 +24,15 @@ pub const RECOVERY: Duration = Duration::from_secs(120);
 
 /// How long the agent may take to stop. The agent first finishes its current step; the longest step is a recovery.
 pub const AGENT_STOP: Duration = Duration::from_secs(150);
+
+/// How long a shutdown waits for the pods without a claim on the storage.
+pub const SHUTDOWN_PODS: Duration = Duration::from_secs(60);
+
+/// How long a voter's shutdown waits for a spare that is shutting down, too.
+pub const SHUTDOWN_SPARE: Duration = Duration::from_secs(90);
+
+/// The limit of both together, with room for the requests. The pods with claims add `storage.stop_timeout`.
+pub const SHUTDOWN_DRAIN: Duration = Duration::from_secs(180);
+
+/// The grace of the containers that are left when the kubelet has ended. It is Kubernetes' default.
+pub const SHUTDOWN_CONTAINERS: Duration = Duration::from_secs(30);

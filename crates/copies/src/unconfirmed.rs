@@ -14,7 +14,7 @@ use std::{fs, io, process};
 
 use two_node_ha_disk::remove_file_if_there;
 
-use crate::metadata::calls_outdated;
+use crate::metadata::{Generation, calls_outdated};
 use crate::source::Source;
 
 /// The directory of the marks. It is missing under an agent that would remove none.
@@ -105,6 +105,17 @@ impl Marks {
                 .map_err(|error| format!("removing {}: {error}", mark.display()))
         })
     }
+}
+
+/// Whether the metadata on this backing file or device calls its own data current, and the peer's outdated. DRBD boots
+/// such a copy as UpToDate. At most one node has that, unless a person has given up the other's writes.
+#[must_use]
+pub fn is_only_current_copy(backing: &Path, peer: u32) -> bool {
+    let judge = |block: &[u8]| {
+        let own = Generation::parse(block)?;
+        Some(own.consistent && own.up_to_date && calls_outdated(block, peer)?)
+    };
+    Source::open(backing).is_ok_and(|source| source.metadata(judge) == Some(true))
 }
 
 /// Whether the metadata on this backing file or device has stopped calling the peer outdated, durably. DRBD shows the

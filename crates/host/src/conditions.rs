@@ -26,6 +26,12 @@ const HELPER: &str = "/sys/module/drbd/parameters/usermode_helper";
 /// All conditions. The volume is looked at only if `has_volume`; `now` is in Unix seconds.
 pub fn find(paths: &Paths, config: &Config, has_volume: bool, now: u64) -> Vec<Condition> {
     let mut all = find_unfinished_commands(paths);
+    all.extend(
+        paths
+            .paused()
+            .exists()
+            .then(crate::pause::raise_maintenance),
+    );
     all.extend(check_handlers(paths));
     all.extend(find_full_disks(paths, config, has_volume));
     all.extend(find_second_mount(paths, config));

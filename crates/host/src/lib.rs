@@ -15,8 +15,10 @@ pub mod links;
 pub mod live;
 pub mod lock;
 pub mod mounts;
+pub mod pause;
 pub mod peer;
 pub mod peer_ports;
+pub mod quorum;
 pub mod release;
 mod restarts;
 #[cfg(any(test, feature = "testing"))]

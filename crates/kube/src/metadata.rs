@@ -27,7 +27,7 @@ pub(super) struct OwnerReference {
 
 /// The annotation of a node whose taint is ours.
 pub const MARKED: &str = "two-node-ha/out-of-service";
-/// The annotation of a node that `maintenance on` has cordoned.
+/// The annotation of a node that `maintenance on` or its shutdown has cordoned.
 pub const CORDONED: &str = "two-node-ha/cordoned";
 
 #[derive(Debug, Default, Deserialize)]

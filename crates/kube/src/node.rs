@@ -14,6 +14,8 @@ use super::metadata::{CORDONED, Condition, MARKED, Metadata, is_ready};
 /// Key and value of the label that the node with the storage has.
 pub(super) const STORAGE: [&str; 2] = ["two-node-ha/storage", "mounted"];
 
+/// Begins the annotation of a node that has cordoned itself.
+const SHUTDOWN: &str = "shutdown of boot ";
 /// Key, value and effect of the taint.
 pub(super) const TAINT: [&str; 3] = [
     "node.kubernetes.io/out-of-service",
@@ -125,12 +127,35 @@ impl NodeObject {
 
     /// Cordons the node, unless it is cordoned already.
     pub fn cordon(&self, api: &dyn Api) -> Result<(), ApiError> {
+        self.cordon_for(api, "maintenance")
+    }
+
+    /// The same until the node has booted again. `boot` is the kernel's identifier.
+    pub fn cordon_for_shutdown(&self, api: &dyn Api, boot: &str) -> Result<(), ApiError> {
+        if self.is_cordoned_by_earlier_boot(boot) {
+            return self.patch(
+                api,
+                json!({"annotations": {CORDONED: format!("{SHUTDOWN}{boot}")}}),
+                json!({}),
+            );
+        }
+        self.cordon_for(api, &format!("{SHUTDOWN}{boot}"))
+    }
+
+    pub fn is_cordoned_by_earlier_boot(&self, boot: &str) -> bool {
+        let reason = self.metadata.annotations.cordoned.as_deref();
+        reason
+            .and_then(|reason| reason.strip_prefix(SHUTDOWN))
+            .is_some_and(|then| then != boot)
+    }
+
+    fn cordon_for(&self, api: &dyn Api, reason: &str) -> Result<(), ApiError> {
         if self.spec.unschedulable {
             return Ok(());
         }
         self.patch(
             api,
-            json!({"annotations": {CORDONED: "maintenance"}}),
+            json!({"annotations": {CORDONED: reason}}),
             json!({"unschedulable": true}),
         )
     }

@@ -25,6 +25,7 @@ struct PodObject {
 #[serde(default, rename_all = "camelCase")]
 struct PodSpec {
     node_name: String,
+    termination_grace_period_seconds: Option<i64>,
     tolerations: Vec<Toleration>,
 }
 
@@ -93,6 +94,9 @@ impl From<PodObject> for Pod {
                 Some(owner) => Controller::Replaces(owner.uid),
             },
             terminating: metadata.deletion_grace_period_seconds,
+            grace: spec
+                .termination_grace_period_seconds
+                .map_or(30, i64::unsigned_abs),
             stays: tolerates && !lingers,
             lingers,
             ready: is_ready(&status.conditions),
@@ -125,6 +129,13 @@ pub fn delete(api: &dyn Api, pod: &Pod) -> Result<(), ApiError> {
 pub fn terminate(api: &dyn Api, pod: &Pod) -> Result<(), ApiError> {
     let unchanged = json!({"uid": pod.uid, "resourceVersion": pod.version});
     let options = json!({"gracePeriodSeconds": 30, "preconditions": unchanged});
+    api.change(Method::DELETE, &path(pod), &options)
+}
+
+/// Has the pod terminate with its own grace. A grace of 0 would free its name while it may run (I13).
+pub fn end(api: &dyn Api, pod: &Pod) -> Result<(), ApiError> {
+    let options =
+        json!({"gracePeriodSeconds": pod.grace.max(1), "preconditions": {"uid": pod.uid}});
     api.change(Method::DELETE, &path(pod), &options)
 }
 

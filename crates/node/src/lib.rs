@@ -5,8 +5,8 @@ pub mod database;
 mod paths;
 
 pub use paths::{
-    ETCD_ENVIRONMENT, EVENTS, EVIDENCE, FORWARDER_UNIT, JOURNAL, PEER_LOG, Paths, RESTORING,
-    ROOT_VARIABLE, RUN, TOKEN,
+    ETCD_ENVIRONMENT, EVENTS, EVIDENCE, FORWARDER_UNIT, JOURNAL, PAUSED, PEER_LOG, Paths,
+    RESTORING, ROOT_VARIABLE, RUN, TOKEN,
 };
 
 /// The arguments of `two-node-ha forwarder` on this node; `None` if they need the nodes' addresses (etcd) and the local
@@ -33,3 +33,16 @@ pub fn forwarder_arguments(config: &two_node_ha_config::Config) -> Option<Vec<St
 
 /// The failover unit, by which Pacemaker starts and stops the voter.
 pub const FAILOVER_UNIT: &str = "two-node-ha-k8s-failover.service";
+
+/// The unit that ends this node's pods, before anything else stops at a shutdown.
+pub const DRAIN_UNIT: &str = "two-node-ha-drain.service";
+/// The unit that ends the remaining containers at a shutdown, and tells the peer.
+pub const HALT_UNIT: &str = "two-node-ha-halt.service";
+/// The unit that hands this node's vote to the peer when Corosync stops.
+pub const VOTE_UNIT: &str = "two-node-ha-vote.service";
+
+/// The directory of all claims, on a storage that is mounted here.
+#[must_use]
+pub fn claims_root(mount_point: &std::path::Path) -> std::path::PathBuf {
+    mount_point.join("claims")
+}

@@ -16,6 +16,8 @@ pub const JOURNAL: &str = "/var/lib/two-node-ha/journal.json";
 /// meanwhile.
 pub const RESTORING: &str = "/var/lib/two-node-ha/restoring";
 
+/// Exists on the spare while `two-node-ha maintenance on` keeps its Corosync and Pacemaker from running.
+pub const PAUSED: &str = "/var/lib/two-node-ha/paused";
 /// Event files from the hooks.
 pub const EVENTS: &str = "/var/lib/two-node-ha/events";
 
@@ -137,6 +139,30 @@ impl Paths {
     #[must_use]
     pub fn removal(&self) -> PathBuf {
         self.state().join("removal")
+    }
+
+    /// [`PAUSED`]
+    #[must_use]
+    pub fn paused(&self) -> PathBuf {
+        self.at(Path::new(PAUSED))
+    }
+
+    /// An empty file that exists once the peer's agent has shown that it helps to give a second vote back.
+    #[must_use]
+    pub fn peer_returns_votes(&self) -> PathBuf {
+        self.state().join("peer-returns-votes")
+    }
+
+    /// Locked while Pacemaker waits for the stop of the voter's role.
+    #[must_use]
+    pub fn role_stopping(&self) -> PathBuf {
+        self.run().join("role-stopping.lock")
+    }
+
+    /// The kernel's identifier of this boot.
+    #[must_use]
+    pub fn boot_id(&self) -> PathBuf {
+        self.at(Path::new("/proc/sys/kernel/random/boot_id"))
     }
 
     /// [`RESTORING`]

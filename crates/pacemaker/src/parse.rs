@@ -90,6 +90,19 @@ pub fn parse_crm_mon(xml: &str) -> Result<Status, Error> {
         status.maintenance_mode = flag(options, "maintenance-mode");
         status.no_quorum_policy = options.attribute("no-quorum-policy").map(str::to_owned);
     }
+    for attributes in child(root, "node_attributes")
+        .iter()
+        .flat_map(Element::children)
+    {
+        if let Some(node) = status
+            .nodes
+            .iter_mut()
+            .find(|node| attributes.attribute("name") == Some(&node.name))
+        {
+            node.promotable
+                .extend(attributes.children().filter_map(read_promotable));
+        }
+    }
     if let Some(resources) = child(root, "resources") {
         collect(resources, None, None, &mut status.resources)?;
     }
@@ -183,7 +196,15 @@ fn node(element: Element<'_, '_>) -> Result<Node, Error> {
         pending: flag(element, "pending"),
         maintenance: flag(element, "maintenance"),
         expected_up: required_flag(element, "expected_up")?,
+        promotable: Vec::new(),
     })
+}
+
+/// The resource, if this node attribute is a promotion score above 0.
+fn read_promotable(attribute: Element<'_, '_>) -> Option<String> {
+    let resource = attribute.attribute("name")?.strip_prefix("master-")?;
+    let score = attribute.attribute("value")?;
+    (score != "0" && !score.starts_with('-')).then(|| resource.to_owned())
 }
 
 fn failure(element: Element<'_, '_>) -> Result<FailedOperation, Error> {

@@ -46,6 +46,9 @@ pub struct Node {
     /// Whether the node should be in the cluster. An offline node that is expected up was lost, whatever
     /// [`Node::unclean`] says.
     pub expected_up: bool,
+    /// The promotable resources that have given the node a score above 0. Pacemaker promotes no other one there.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub promotable: Vec<String>,
 }
 
 /// One instance of a resource.

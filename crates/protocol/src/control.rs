@@ -25,6 +25,8 @@ pub const VERSION: u32 = 1;
 pub enum Request {
     /// Asks for the status once.
     Status,
+    /// Asks for the status at once. What the agent would have to read for it is as it last was, and a condition has its age.
+    LastStatus,
     /// Asks for the status now, and again at each change.
     Watch,
     /// Asks for the last observation and the decision for it.
@@ -111,7 +113,7 @@ impl Response {
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 #[serde(tag = "response", rename_all = "kebab-case")]
 pub enum Response {
-    /// The response to [`Request::Status`] and [`Request::Watch`].
+    /// The response to [`Request::Status`], [`Request::LastStatus`] and [`Request::Watch`].
     Status(Box<Status>),
     /// The response to [`Request::Plan`].
     Plan {

@@ -105,6 +105,13 @@ pub enum Request {
         /// [`VERSION`]
         version: u32,
     },
+    /// Has the peer do something about the votes, or about a node that leaves. An older agent refuses all of them.
+    Order {
+        /// [`VERSION`]
+        version: u32,
+        /// What to do.
+        order: Order,
+    },
     /// Tells the peer to observe again, because something has changed on this node.
     Wake {
         /// [`VERSION`]
@@ -115,6 +122,27 @@ pub enum Request {
     Status {
         /// [`VERSION`]
         version: u32,
+    },
+}
+
+/// What a [`Request::Order`] asks for. The response is [`Response::Taken`], unless another one is named.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum Order {
+    /// The response is [`Response::LastNode`].
+    AskLastNode,
+    /// Count the witness as nothing, so that the node that asks can leave each node one vote.
+    WaiveWitness,
+    /// Stop Corosync and Pacemaker, for a maintenance of the whole cluster.
+    Pause,
+    /// Start them again.
+    Resume,
+    /// The node that asks is shutting down. The response is [`Response::Ticket`].
+    AskTicket,
+    /// No container, kubelet or leader runs on the node that asks, and none starts before its next boot.
+    NoteHalt {
+        /// What [`Self::AskTicket`] has returned.
+        ticket: String,
     },
 }
 
@@ -187,6 +215,16 @@ pub enum Response {
     Side(Box<Side>),
     /// The response to [`Request::Resolve`]: the step is done.
     Taken,
+    /// The response to [`Order::AskLastNode`].
+    LastNode {
+        /// Whether the node is alone, and has a quorum without the witness.
+        is: bool,
+    },
+    /// The response to [`Order::AskTicket`].
+    Ticket {
+        /// It expires when the node that has asked may start its kubelet again.
+        ticket: String,
+    },
     /// The response to [`Request::Configuration`].
     Compared,
     /// The response to [`Request::Wake`].

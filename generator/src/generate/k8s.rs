@@ -42,6 +42,9 @@ pub fn write(tree: &mut Tree, config: &Config, origin: Origin<'_>) -> Result<(),
     let wanted = [
         metrics::timer(config),
         Some(two_node_ha_node::FORWARDER_UNIT),
+        Some(two_node_ha_node::DRAIN_UNIT),
+        Some(two_node_ha_node::HALT_UNIT),
+        config.witness.as_ref().map(|_| two_node_ha_node::VOTE_UNIT),
     ];
     for unit in wanted.into_iter().flatten() {
         agent.set("Wants", unit);

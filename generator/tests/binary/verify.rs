@@ -56,7 +56,7 @@ fn make_root(root: &Path) {
             packaged += 1;
         }
     }
-    assert_eq!(packaged, 12);
+    assert_eq!(packaged, 15);
     for program in [
         "usr/bin/two-node-ha",
         "bin/cat",
@@ -81,6 +81,10 @@ fn make_root(root: &Path) {
         "pacemaker.service",
         "After=network.target dbus.service resource-agents-deps.target corosync.service\n\
          Wants=dbus.service resource-agents-deps.target\nRequires=corosync.service",
+    );
+    service(
+        "corosync-qdevice.service",
+        "Requires=corosync.service\nAfter=corosync.service",
     );
     put(
         &system.join("resource-agents-deps.target"),
@@ -132,7 +136,7 @@ fn make_root(root: &Path) {
     // This target starts everything in one transaction.
     put(
         &etc.join("everything.target"),
-        "[Unit]\nDescription=all\nWants=multi-user.target pacemaker.service corosync.service\n\
+        "[Unit]\nDescription=all\nWants=multi-user.target pacemaker.service corosync.service corosync-qdevice.service\n\
          Wants=two-node-ha-k8s.service two-node-ha-k8s-failover.service\n\
          Wants=drbd.service drbd@r0.target drbd@r0.service\n\
          Wants=drbd-graceful-down.service drbd-graceful-shutdown.service\n",

@@ -88,8 +88,8 @@ fn answers(site: &Site) -> Option<&'static str> {
 mod tests {
     use super::*;
     use crate::health::picture::WitnessState;
-    use crate::health::quorum::Votes;
     use crate::health::situations::{healthy, on, silent};
+    use two_node_ha_planner::keepers::quorum::Votes;
 
     #[test]
     fn with_a_witness_the_lack_of_a_sign_counts_only_once_pacemaker_runs() {
@@ -124,6 +124,7 @@ mod tests {
             quorate: false,
             members: Vec::new(),
             is_outvoted: true,
+            ..Votes::default()
         })));
         assert_eq!(sign(&picture), Some("the witness votes for it"));
         picture.witness = None;

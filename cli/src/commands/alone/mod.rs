@@ -9,6 +9,7 @@ mod life;
 mod pods;
 mod steps;
 mod storage;
+mod witness;
 
 use std::time::{Duration, Instant};
 
@@ -25,7 +26,6 @@ use crate::failure::Failure;
 use crate::health::picture::PairStatus;
 use crate::health::{copy, picture_of, quorum};
 use crate::site::{Site, VolumeSite};
-use crate::witness::waiver;
 use steps::{AloneStep, Seen};
 
 /// Continue without the other node, after you have made sure that it is off
@@ -97,6 +97,7 @@ pub(super) fn go(args: &Args, site: &Site) -> Result<(), Failure> {
         agreed = true;
     }
     life::confirm_off(site, args.yes)?;
+    let _consent = witness::ask(site, seen.waits)?;
     let deadline = wait::deadline(Duration::from_secs(args.timeout));
     let older = go_on(&own, &mut seen, deadline, given_up, |seen| {
         if agreed { Ok(()) } else { agree(args, seen) }
@@ -152,7 +153,7 @@ fn go_on(
     carry_out::confirm(runner, &seen.peer)?;
     if seen.waits {
         match config.witness {
-            Some(_) => waiver::begin(runner)?,
+            Some(_) => witness::do_without(runner)?,
             None => quorum::cancel_wait_for_all(runner)?,
         }
         seen.waits = false;

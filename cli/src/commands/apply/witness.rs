@@ -8,7 +8,8 @@ use std::time::Duration;
 use two_node_ha_command::Runner;
 use two_node_ha_config::{Config, PATH};
 use two_node_ha_host::systemd::JOB;
-use two_node_ha_host::wait;
+use two_node_ha_host::{quorum, wait};
+use two_node_ha_planner::keepers::quorum::Votes;
 
 use super::{Args, held, lines};
 use crate::commands::until_both::until_both;
@@ -17,7 +18,6 @@ use crate::failure::Failure;
 use crate::health::gather::never_set_up;
 use crate::health::picture::PairStatus;
 use crate::health::picture_of;
-use crate::health::quorum::Votes;
 use crate::pair::ThisNode;
 use crate::setup::change;
 use crate::setup::cluster::{self, ClusterState};
@@ -203,7 +203,7 @@ fn wait_for_votes(
     wanted: impl Fn(&Votes) -> bool,
 ) -> Result<(), String> {
     wait::until_ok(VOTE, || {
-        let votes = Votes::ask(runner, VOTE)?;
+        let votes = quorum::read_votes(runner, VOTE)?;
         wanted(&votes)
             .then_some(())
             .ok_or_else(|| failure.to_owned())

@@ -85,6 +85,10 @@ pub fn describe(c: &Config, hostname: Option<&str>) -> String {
     for words in c.describe_pulled_plugs() {
         let _ = write!(out, "\n    pulled plug: {words}");
     }
+    if c.witness.is_some() && links == 1 {
+        out += "\n    switch: a restart of the only one resets both nodes, except after `two-node-ha maintenance on`. A second \
+                cable between the nodes prevents that: node.corosync_addresses";
+    }
     let _ = write!(
         out,
         "\n    addresses: {}\n    backups: {}\n    notifications: {}",

@@ -5,7 +5,7 @@ use std::time::Duration;
 use two_node_ha_drbd::query;
 use two_node_ha_host::snap::{datastore_units, gated_units};
 use two_node_ha_host::systemd::JOB;
-use two_node_ha_node::FORWARDER_UNIT;
+use two_node_ha_node::{DRAIN_UNIT, FORWARDER_UNIT, HALT_UNIT};
 
 use crate::site::Site;
 use crate::tasks::{HERE, Nodes};
@@ -36,7 +36,16 @@ impl Services<'_> {
         }
         outln!("stopping the agent and the snap's services");
         self.systemctl(&["stop", "two-node-ha-k8s.service"], &[])?;
-        self.systemctl(&["stop", FORWARDER_UNIT, "two-node-ha-*.timer"], &[])?;
+        self.systemctl(
+            &[
+                "stop",
+                FORWARDER_UNIT,
+                DRAIN_UNIT,
+                HALT_UNIT,
+                "two-node-ha-*.timer",
+            ],
+            &[],
+        )?;
         let mut units = self.of_the_snap()?;
         units.reverse();
         if !units.is_empty() {

@@ -13,6 +13,8 @@ use crate::health::silence::Silence;
 pub const INIT: &str = "`two-node-ha init --ssh root@OTHER`, on one of the two nodes: it sets both up, and shows first what it \
                         does";
 
+/// DRBD shows which node has the volume, but not whether the datastore runs there.
+pub const VOTER_LATE: Kind = Kind::unknown("voter-late", "A node is busy");
 const BLOCKED: Kind = Kind::blocked("blocked", "A node is blocked");
 
 pub(super) fn find(pair: &PairStatus, node: &Node) -> Vec<Condition> {
@@ -96,10 +98,10 @@ fn explain_silence(pair: &PairStatus, node: &Node, silence: &Silence) -> Vec<Con
     vec![condition]
 }
 
-/// A node that is alive, and has not answered in time. DRBD does not show whether a spare is blocked.
+/// A node that is alive, and has not answered in time. DRBD does not show whether it works.
 fn describe_late(pair: &PairStatus, silence: &Silence, state: State) -> Condition {
     let (kind, role) = match state {
-        State::PrimaryRunning => (Kind::busy("voter-late", "A node is busy"), "has the volume"),
+        State::PrimaryRunning => (VOTER_LATE, "has the volume"),
         _ => (
             Kind::unknown("spare-late", "A node is busy"),
             "has a copy of the volume",

@@ -1,11 +1,12 @@
 //! What is wrong with the nodes and the resources, by the status of Pacemaker.
 
 use two_node_ha_config::{Config, FloatingAddress};
+use two_node_ha_host::pause::{MAINTENANCE, raise_maintenance};
 use two_node_ha_pacemaker::Status;
 use two_node_ha_planner::condition::{Condition, Kind};
 
 use super::fencing::is_about_device;
-use crate::health::picture::PairStatus;
+use crate::health::picture::{Node, PairStatus};
 use crate::health::quorum::started_alone;
 use crate::health::silence::NoCluster;
 
@@ -17,6 +18,7 @@ pub const START: &str = "once the other node is on: systemctl start corosync pac
 pub(super) fn find(pair: &PairStatus) -> Vec<Condition> {
     let status = match &pair.cluster {
         Ok(status) => status,
+        Err(NoCluster::Stopped(_)) if is_paused(pair.me()) => return vec![raise_maintenance()],
         Err(why) => return vec![explain_silence(why)],
     };
     let mut all = find_absent_nodes(pair, status);
@@ -27,6 +29,12 @@ pub(super) fn find(pair: &PairStatus) -> Vec<Condition> {
         all.extend(find_addresses_down(status));
     }
     all
+}
+
+/// Whether `maintenance on` has stopped the node's Corosync and Pacemaker. Its agent says that.
+fn is_paused(node: &Node) -> bool {
+    let status = node.status.as_ref();
+    status.is_ok_and(|status| status.conditions.iter().any(|one| one.is(MAINTENANCE)))
 }
 
 fn explain_silence(why: &NoCluster) -> Condition {
@@ -53,15 +61,18 @@ fn find_absent_nodes(pair: &PairStatus, status: &Status) -> Vec<Condition> {
             .is_some_and(|node| node.online && !node.pending)
     };
     for away in names.filter(|name| !has_joined(*name)) {
+        if pair
+            .nodes
+            .iter()
+            .any(|node| node.name == away && is_paused(node))
+        {
+            continue;
+        }
         if started_alone(status) && !pair.is_outvoted() {
-            let or = config
-                .witness
-                .as_ref()
-                .map_or("", |_| " or the witness votes");
             all.push(
                 Kind::degraded("started-alone", "A node has started alone")
                     .raise(format!(
-                        "the cluster waits for both nodes after a start, and has no quorum: until {away} joins{or}, \
+                        "the cluster waits for both nodes after a start, and has no quorum: until {away} joins, \
                          nothing is started, and nobody is the voter"
                     ))
                     .with_remedy(format!("switch {away} on. If that is not possible: `two-node-ha alone`, here")),
@@ -82,11 +93,7 @@ fn find_absent_nodes(pair: &PairStatus, status: &Status) -> Vec<Condition> {
 }
 
 fn find_maintenance(status: &Status) -> Vec<Condition> {
-    let whole = status.maintenance_mode.then(|| {
-        Kind::degraded("maintenance", "A node is to be taken down for maintenance")
-            .raise("the cluster is in maintenance: nothing is started, moved or taken over")
-            .with_remedy("two-node-ha maintenance off")
-    });
+    let whole = status.maintenance_mode.then(raise_maintenance);
     let nodes = status.nodes.iter().filter(|node| node.standby).map(|node| {
         Kind::degraded("standby", "A node is to be taken down for maintenance")
             .raise("it is on standby: nothing runs there, and it takes nothing over")

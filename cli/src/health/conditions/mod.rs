@@ -4,6 +4,7 @@
 mod agents;
 mod cluster;
 mod fencing;
+mod outage;
 mod roles;
 mod storage;
 #[cfg(test)]
@@ -14,7 +15,7 @@ use two_node_ha_planner::condition::{Condition, Severity};
 use super::picture::PairStatus;
 use crate::witness::conditions as witness;
 pub use crate::witness::conditions::{WITNESS_AWAY, WITNESS_UNAPPLIED};
-pub use agents::INIT;
+pub use agents::{INIT, VOTER_LATE};
 pub use cluster::START;
 pub use fencing::{CANNOT_FENCE, FENCING_OFF, UNFENCED};
 pub use roles::{ETCD_VERSION_UNKNOWN, OLDER_ETCD};
@@ -43,6 +44,7 @@ impl PairStatus {
                 condition.severity = Severity::Warning;
             }
         }
+        outage::escalate(self, &mut all);
         all.sort_by_key(|condition| condition.severity);
         all
     }

@@ -23,7 +23,8 @@ pub(super) fn find(pair: &PairStatus) -> Vec<Condition> {
         Some(voter) => {
             let spare = pair.other(&voter.name);
             all.extend(check_writes(voter));
-            all.extend(check_spare(pair, spare).map(|one| one.on(&spare.name)));
+            let lack = check_spare(pair, spare).or_else(|| check_score(pair, voter, spare));
+            all.extend(lack.map(|one| one.on(&spare.name)));
         }
         None => all.push(
             Kind::degraded("no-voter", "There is no voter")
@@ -83,6 +84,28 @@ fn check_spare(pair: &PairStatus, spare: &Node) -> Option<Condition> {
     } else {
         return None;
     })
+}
+
+/// A node whose Pacemaker controller has crashed loses its attributes, and may not get them back.
+fn check_score(pair: &PairStatus, voter: &Node, spare: &Node) -> Option<Condition> {
+    let (cluster, resource) = (
+        pair.cluster.as_ref().ok()?,
+        &pair.config.pacemaker.drbd_resource,
+    );
+    let (voter, spare) = (cluster.node(&voter.name)?, cluster.node(&spare.name)?);
+    let is_in_service =
+        spare.online && !spare.standby && !spare.pending && !cluster.maintenance_mode;
+    (is_in_service && voter.promotable.contains(resource) && !spare.promotable.contains(resource))
+        .then(|| {
+            Kind::degraded("no-promotion-score", "A node is busy")
+                .raise(format!(
+                    "Pacemaker would not promote it: it has no attribute master-{resource}"
+                ))
+                .with_remedy(format!(
+                    "if that lasts for a minute: `crm_resource --refresh --node {}`",
+                    spare.name
+                ))
+        })
 }
 
 fn compare_etcd(pair: &PairStatus) -> Vec<Condition> {

@@ -290,7 +290,12 @@ fn each_silence_of_an_agent_is_a_condition() {
     let mut pair = with_agent(1, |spare| spare.drbd.peer_role = Role::Primary);
     pair.nodes[0].status = Err(Silence::NotYet("late".into()));
     expect_raised("voter-late", &pair.conditions());
-    assert!(pair.is_well());
+    assert!(!pair.is_well() && pair.lacks_an_answer());
+    assert!(
+        pair.outlook()
+            .1
+            .starts_with("haone has the volume. It is NOT KNOWN")
+    );
 }
 
 #[test]
@@ -345,4 +350,90 @@ fn what_both_nodes_have_is_one_condition_and_still_keeps_the_spare_from_taking_o
         all.len() == 1 && all[0].node.is_none() && !pair.is_well(),
         "{all:#?}"
     );
+}
+
+/// haone is off, and hatwo waits.
+fn without_voter(change: impl FnOnce(&mut PairStatus)) -> PairStatus {
+    let mut pair = with_agent(1, |spare| spare.state = State::SecondaryWait);
+    silent(&mut pair, "haone");
+    let cluster = pair.cluster.as_mut().unwrap();
+    cluster.nodes[0].online = false;
+    cluster
+        .resources
+        .iter_mut()
+        .for_each(|one| one.active = false);
+    resource(cluster, "fence_haone").active = true;
+    change(&mut pair);
+    pair
+}
+
+#[test]
+fn an_outage_that_needs_a_person_is_blocked_and_begins_with_what_ends_it() {
+    let unconfirmed = |pair: &mut PairStatus| {
+        let condition = two_node_ha_host::conditions::COPY_UNCONFIRMED.raise("it is not confirmed");
+        pair.nodes[1].status.as_mut().unwrap().raise(condition);
+    };
+    for (pair, id) in [
+        (
+            without_voter(|pair| pair.cluster.as_mut().unwrap().with_quorum = Some(false)),
+            "started-alone",
+        ),
+        (
+            without_voter(|pair| pair.cluster.as_mut().unwrap().maintenance_mode = true),
+            "maintenance",
+        ),
+        (
+            without_voter(|pair| pair.cluster.as_mut().unwrap().nodes[1].standby = true),
+            "standby",
+        ),
+        (without_voter(unconfirmed), "copy-unconfirmed"),
+    ] {
+        let (all, (outlook, words)) = (pair.conditions(), pair.outlook());
+        assert_eq!((&*all[0].id, outlook), (id, Outlook::Blocked));
+        assert_eq!(expect_raised("no-voter", &all).severity, Severity::Blocked);
+        assert!(words.starts_with("NO NODE IS THE VOTER: "), "{words}");
+    }
+    // A takeover is about to begin, or both nodes are there and one of them can be the voter.
+    let together = without_voter(|pair| {
+        unconfirmed(pair);
+        pair.cluster.as_mut().unwrap().nodes[0].online = true;
+    });
+    for pair in [without_voter(|_| {}), together] {
+        assert_eq!(pair.outlook().0, Outlook::Unsettled);
+    }
+}
+
+#[test]
+fn a_spare_that_pacemaker_would_not_promote_cannot_take_over() {
+    let with_scores = |count| {
+        changed(|pair| {
+            let nodes = pair.cluster.as_mut().unwrap().nodes.iter_mut().take(count);
+            nodes.for_each(|node| {
+                node.promotable
+                    .push(pair.config.pacemaker.drbd_resource.clone())
+            });
+        })
+    };
+    expect_raised("no-promotion-score", &with_scores(1).conditions());
+    assert!(!with_scores(1).is_well() && with_scores(2).is_well());
+}
+
+#[test]
+fn a_spare_that_a_maintenance_has_stopped_is_not_to_be_started() {
+    let paused = |change: fn(&mut PairStatus)| {
+        let mut pair = with_agent(1, |spare| {
+            spare.raise(two_node_ha_host::pause::raise_maintenance())
+        });
+        change(&mut pair);
+        pair.conditions()
+    };
+    for all in [
+        paused(|pair| pair.cluster = Err(NoCluster::Stopped(String::new()))),
+        paused(|pair| {
+            let cluster = pair.cluster.as_mut().unwrap();
+            (cluster.maintenance_mode, cluster.nodes[1].online) = (true, false);
+        }),
+    ] {
+        assert_eq!(all, [expect_raised("maintenance", &all)]);
+    }
 }

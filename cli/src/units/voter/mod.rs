@@ -21,6 +21,8 @@ use std::process::ExitCode;
 
 pub(super) use action::{Answer, Code};
 use service::Service;
+use two_node_ha_host::lock;
+use two_node_ha_node::Paths;
 
 /// The directory of this provider's resource agents.
 const PROVIDER: &str = "resource.d/two-node-ha";
@@ -41,7 +43,12 @@ pub fn run(action: Option<&OsString>) -> ExitCode {
         Some("meta-data") => return print(&meta_data::xml()),
         Some("usage" | "help") => return print(meta_data::USAGE),
         Some("start") => action::start(&Service::connect()),
-        Some("stop") => action::stop(&Service::connect()),
+        Some("stop") => {
+            // At a shutdown the stop waits for the drain, which ends when it sees this lock.
+            let paths = Paths::from_env();
+            let _stopping = lock::take(&paths, &paths.role_stopping());
+            action::stop(&Service::connect())
+        }
         Some("monitor" | "status") => {
             let probe = std::env::var(INTERVAL).is_ok_and(|interval| interval == "0");
             action::monitor(&Service::connect(), probe)

@@ -12,6 +12,7 @@
 //! [`ProcScanner`].
 
 mod cgroup;
+pub mod containers;
 mod holders;
 mod log_thread;
 mod marks;

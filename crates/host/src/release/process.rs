@@ -38,6 +38,11 @@ pub fn has_ended(proc: &Path, pid: i32) -> bool {
 /// Sends SIGKILL if `still` confirms that `pid` is the intended process. A pidfd is opened before that check, so that
 /// the signal cannot hit a later process with the same PID.
 pub fn kill_if(pid: i32, still: impl FnOnce() -> bool) -> io::Result<()> {
+    signal_if(pid, Signal::KILL, still)
+}
+
+/// The same with any signal.
+pub fn signal_if(pid: i32, signal: Signal, still: impl FnOnce() -> bool) -> io::Result<()> {
     use rustix::io::Errno;
     let Some(target) = Pid::from_raw(pid) else {
         return Ok(());
@@ -47,14 +52,14 @@ pub fn kill_if(pid: i32, still: impl FnOnce() -> bool) -> io::Result<()> {
             if !still() {
                 return Ok(());
             }
-            match pidfd_send_signal(&pinned, Signal::KILL) {
+            match pidfd_send_signal(&pinned, signal) {
                 Ok(()) | Err(Errno::SRCH) => Ok(()),
                 Err(error) => Err(error.into()),
             }
         }
         Err(Errno::SRCH | Errno::INVAL) => Ok(()),
         // The kernel does not have this call, or is out of descriptors or memory.
-        Err(_) if still() => match rustix::process::kill_process(target, Signal::KILL) {
+        Err(_) if still() => match rustix::process::kill_process(target, signal) {
             Ok(()) | Err(Errno::SRCH) => Ok(()),
             Err(error) => Err(error.into()),
         },

@@ -7,6 +7,7 @@
 pub mod confirmation;
 pub mod corosync;
 pub mod disk;
+pub mod quorum;
 pub mod resync;
 pub mod storage;
 #[cfg(test)]

@@ -8,8 +8,13 @@
 //! which it was. That watchdog resets only a node that has lost its quorum. A node whose cluster services are stopped,
 //! or that has had no quorum since its boot, runs on. So such a fencing counts only if the peer was lost as a member:
 //! it was seen as one since the last contact and since Pacemaker has started here, and was not seen to leave.
+//!
+//! A peer that shuts down says itself when its containers are dead. That *halt* counts as a fencing does, until the next
+//! contact or the peer's next join. The message may be delayed beyond both, so it needs a ticket, which a contact voids.
 
 use std::collections::BTreeSet;
+
+use serde::{Deserialize, Serialize};
 
 /// What Pacemaker knows about the fencings of the peer.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Hash)]
@@ -22,6 +27,17 @@ pub struct Fencings {
     pub still_out: bool,
     /// What else is needed if the pair has a witness.
     pub watchdog: Option<Watchdog>,
+    /// An identifier of the peer's last join. It is read only after a halt.
+    pub join: Option<String>,
+}
+
+/// What a peer that shuts down has to name when its containers are dead.
+#[derive(Debug, Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
+pub struct Ticket {
+    /// No two tickets have the same.
+    pub id: String,
+    /// An identifier of the peer's last join.
+    pub join: String,
 }
 
 /// The facts that show whether the peer's watchdog can be relied on.
@@ -56,6 +72,10 @@ pub struct Ledger {
     member_in: Option<String>,
     /// Whether there was no contact since Pacemaker was asked.
     answer_is_current: bool,
+    /// The last ticket since the last contact.
+    issued: Option<Ticket>,
+    /// The ticket with which the peer has said that it has halted.
+    halt: Option<Ticket>,
 }
 
 impl Ledger {
@@ -66,6 +86,8 @@ impl Ledger {
             spent,
             member_in: None,
             answer_is_current: false,
+            issued: None,
+            halt: None,
         }
     }
 
@@ -74,6 +96,30 @@ impl Ledger {
     pub fn with_member_in(mut self, run: Option<String>) -> Self {
         self.member_in = run.filter(|_| self.spent.is_some());
         self
+    }
+
+    /// Adds a saved value of [`Self::halt`]. A contact has ended that, whatever was saved.
+    #[must_use]
+    pub fn with_halt(mut self, halt: Option<Ticket>) -> Self {
+        self.halt = halt.filter(|_| self.spent.is_some());
+        self
+    }
+
+    /// The ticket with which the peer has said that it has halted, after the last contact.
+    #[must_use]
+    pub const fn halt(&self) -> Option<&Ticket> {
+        self.halt.as_ref()
+    }
+
+    /// Records the ticket that the peer is about to get.
+    pub fn issue(&mut self, ticket: Ticket) {
+        self.issued = Some(ticket);
+    }
+
+    /// Records that the peer's containers are dead. Returns false if the ticket is void.
+    pub fn note_halt(&mut self, id: &str) -> bool {
+        let ticket = self.issued.take_if(|ticket| ticket.id == id);
+        ticket.map(|ticket| self.halt = Some(ticket)).is_some()
     }
 
     /// The run of Pacemaker in which a watchdog's fencing of the peer counts.
@@ -98,7 +144,7 @@ impl Ledger {
         self.answer_is_current = true;
     }
 
-    /// Takes Pacemaker's answer, and returns the fencing which proves that the peer runs no pods.
+    /// Takes Pacemaker's answer, and returns the fencing or the halt which proves that the peer runs no pods.
     pub fn answered(&mut self, fencings: &Fencings) -> Option<String> {
         if !std::mem::take(&mut self.answer_is_current) || fencings.pending {
             return None;
@@ -116,6 +162,13 @@ impl Ledger {
             }
         }
         let unspent = fencings.done.difference(spent).last();
-        unspent.filter(|_| fencings.still_out).cloned()
+        let halt = self
+            .halt
+            .as_ref()
+            .filter(|halt| fencings.join.as_ref() == Some(&halt.join));
+        unspent
+            .filter(|_| fencings.still_out)
+            .or(halt.map(|halt| &halt.id))
+            .cloned()
     }
 }

@@ -13,10 +13,12 @@ use std::collections::{BTreeSet, HashSet};
 use two_node_ha_config::PodFailover;
 
 use super::tests::{pod, view};
-use super::{Fencings, Ledger, Pod, Presence, Taint, View, Watchdog, WorkloadStep, plan};
+use super::{Fencings, Ledger, Pod, Presence, Taint, Ticket, View, Watchdog, WorkloadStep, plan};
 
 const MOST_FENCINGS: u8 = 3;
 const MOST_RUNS: u8 = 2;
+const MOST_JOINS: u8 = 2;
+const MOST_TICKETS: u8 = 2;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 enum Membership {
@@ -54,6 +56,18 @@ struct World {
     ledger: Ledger,
     agent: Agent,
     witness: Option<Witness>,
+    shutdown: Option<Shutdown>,
+}
+
+/// What matters only if the peer may shut down, and say so.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Hash)]
+struct Shutdown {
+    /// Whether its kubelet and its containers have ended for this boot.
+    is_halted: bool,
+    joins: u8,
+    tickets: u8,
+    /// The ticket of a message that has been sent. It may arrive at any time, also after the next boot.
+    under_way: Option<Ticket>,
 }
 
 /// What matters only with a witness.
@@ -91,6 +105,12 @@ enum Without {
     Leave,
     /// A membership from before a contact counts.
     NewMembership,
+    /// A halt counts after a contact.
+    SpentHalt,
+    /// A halt needs no ticket.
+    Ticket,
+    /// A halt counts after the peer has joined again.
+    Join,
 }
 
 impl World {
@@ -112,14 +132,19 @@ impl World {
         event(is(&[Member, FencingRequested, Reset]), &|w| {
             w.membership = Out
         });
-        event(is(&[Out, Fenced]), &|w| {
-            w.membership = Member;
-            w.with_witness(|x| {
-                (x.armed, x.left) = (true, false);
-                (x.unnoticed_join, x.unnoticed_leave) = (true, false);
-            });
-        });
-        let most = witness.map_or(MOST_FENCINGS, |x| x.most_fencings);
+        let shutdown = self.shutdown.as_ref();
+        event(
+            is(&[Out, Fenced]) && shutdown.is_none_or(|x| x.joins < MOST_JOINS),
+            &|w| {
+                w.membership = Member;
+                w.shutdown.iter_mut().for_each(|x| x.joins += 1);
+                w.with_witness(|x| {
+                    (x.armed, x.left) = (true, false);
+                    (x.unnoticed_join, x.unnoticed_leave) = (true, false);
+                });
+            },
+        );
+        let most = witness.map_or(shutdown.map_or(MOST_FENCINGS, |_| 1), |x| x.most_fencings);
         let too_soon = witness.is_some_and(|x| x.left && (x.unnoticed_join || x.unnoticed_leave));
         event(
             is(&[Member, Out, Fenced]) && self.fencings < most && !too_soon,
@@ -152,11 +177,38 @@ impl World {
         event(is(&[Reset]), &|w| {
             (w.membership, w.fencings) = (Fenced, w.fencings + 1)
         });
+        event(shutdown.is_some_and(|x| !x.is_halted), &|w| {
+            (w.kubelet_runs, w.container_runs) = (false, false);
+            w.shutdown.iter_mut().for_each(|x| x.is_halted = true);
+        });
+        event(
+            shutdown.is_some_and(|x| x.is_halted && x.tickets < MOST_TICKETS),
+            &|w| {
+                let x = w.shutdown.as_mut().unwrap();
+                x.tickets += 1;
+                let ticket = Ticket {
+                    id: format!("halt {}", x.tickets),
+                    join: read_join(x, without),
+                };
+                w.ledger.issue(x.under_way.insert(ticket).clone());
+            },
+        );
+        event(shutdown.is_some_and(|x| x.under_way.is_some()), &|w| {
+            let ticket = w.shutdown.as_mut().unwrap().under_way.take().unwrap();
+            if without == Without::Ticket {
+                w.ledger.issue(ticket.clone());
+            }
+            w.ledger.note_halt(&ticket.id);
+        });
         // The peer learns that a voter runs here.
         event(true, &|w| {
+            let halt = w.ledger.halt().cloned();
             let member_in = w.ledger.member_in().map(str::to_owned);
             if without != Without::Contacts {
                 w.ledger.contact();
+            }
+            if without == Without::SpentHalt {
+                w.ledger = Ledger::new(Some(w.history(without).done)).with_halt(halt);
             }
             if without == Without::NewMembership {
                 let spent = w.history(without).done;
@@ -169,9 +221,11 @@ impl World {
         });
         // A member can be the voter for a while, unnoticed by a frozen agent.
         event(is(&[Member]), &|w| w.kubelet_may_start = true);
-        event(self.kubelet_may_start && !self.kubelet_runs, &|w| {
-            (w.kubelet_runs, w.node_changed) = (true, true)
-        });
+        let is_halted = shutdown.is_some_and(|x| x.is_halted);
+        event(
+            self.kubelet_may_start && !self.kubelet_runs && !is_halted,
+            &|w| (w.kubelet_runs, w.node_changed) = (true, true),
+        );
         let wanted = self
             .pod
             .as_ref()
@@ -186,7 +240,8 @@ impl World {
                 Without::SavedLedger => Some(BTreeSet::new()),
                 _ => w.ledger.spent().cloned(),
             };
-            w.ledger = Ledger::new(spent).with_member_in(member_in);
+            let halt = w.ledger.halt().cloned();
+            w.ledger = Ledger::new(spent).with_member_in(member_in).with_halt(halt);
         });
         next
     }
@@ -205,6 +260,15 @@ impl World {
             self.container_runs,
         ) = (false, false, false);
         self.with_witness(|x| x.armed = false);
+        // Corosync counts a node that has booted as a new member.
+        if self
+            .shutdown
+            .as_mut()
+            .is_some_and(|x| std::mem::take(&mut x.is_halted))
+            && self.membership == Membership::Member
+        {
+            self.membership = Membership::Out;
+        }
     }
 
     /// A person switches the peer off, and confirms that.
@@ -235,12 +299,14 @@ impl World {
             done: (first..self.fencings).map(|n| n.to_string()).collect(),
             pending: pending && without != Without::Pending,
             still_out: false,
+            join: None,
             watchdog: watchdog.filter(|_| without != Without::Membership),
         }
     }
 
     /// Adds what the CIB says. `None` if Pacemaker has started again since the history was read.
     fn with_cib(&self, mut fencings: Fencings, without: Without) -> Option<Fencings> {
+        fencings.join = self.shutdown.as_ref().map(|x| read_join(x, without));
         fencings.still_out = self.membership == Membership::Fenced || without == Without::Cib;
         if let Some((watchdog, witness)) = fencings.watchdog.as_mut().zip(self.witness.as_ref()) {
             if watchdog.run != witness.run.to_string() {
@@ -321,8 +387,23 @@ impl World {
     }
 }
 
+fn read_join(shutdown: &Shutdown, without: Without) -> String {
+    match without {
+        Without::Join => String::new(),
+        _ => shutdown.joins.to_string(),
+    }
+}
+
 /// `witness` is the number of fencings with a witness, if there is one.
 fn explore(without: Without, witness: Option<u8>) -> Result<HashSet<World>, String> {
+    explore_with(without, witness, None)
+}
+
+fn explore_with(
+    without: Without,
+    witness: Option<u8>,
+    shutdown: Option<Shutdown>,
+) -> Result<HashSet<World>, String> {
     let mut open = vec![World {
         membership: Membership::Member,
         fencings: 0,
@@ -337,6 +418,7 @@ fn explore(without: Without, witness: Option<u8>) -> Result<HashSet<World>, Stri
         node_changed: false,
         ledger: Ledger::new(None),
         agent: Agent::Idle,
+        shutdown,
         witness: witness.map(|most_fencings| Witness {
             most_fencings,
             armed: true,
@@ -416,5 +498,38 @@ fn each_safeguard_for_a_watchdogs_fencing_is_needed() {
         Without::NewMembership,
     ] {
         assert!(explore(without, Some(1)).is_err(), "{without:?}");
+    }
+}
+
+#[test]
+fn a_halt_moves_the_pods_and_never_frees_the_name_of_one_that_runs() {
+    let worlds = explore_with(Without::Nothing, None, Some(Shutdown::default()));
+    let mut moved = 0;
+    for world in worlds.unwrap_or_else(|harm| panic!("{harm}")) {
+        let join = world.shutdown.as_ref().map(|x| x.joins.to_string());
+        let counts = world
+            .ledger
+            .halt()
+            .is_some_and(|halt| Some(&halt.join) == join.as_ref());
+        if counts
+            && world.fencings == 0
+            && world.membership == Membership::Out
+            && world.agent == Agent::Idle
+        {
+            let world = world.settled();
+            assert_eq!((world.taint, world.pod), (Taint::Ours, None));
+            moved += 1;
+        }
+    }
+    assert!(moved > 0);
+}
+
+#[test]
+fn each_safeguard_for_a_halt_is_needed() {
+    for without in [Without::SpentHalt, Without::Ticket, Without::Join] {
+        assert!(
+            explore_with(without, None, Some(Shutdown::default())).is_err(),
+            "{without:?}"
+        );
     }
 }

@@ -11,12 +11,13 @@ pub(crate) mod explore;
 mod idle_leases;
 mod lingering;
 mod progress;
+pub mod shutdown;
 mod steps;
 #[cfg(test)]
 mod tests;
 mod view;
 
-pub use evidence::{Fencings, Ledger, Presence, Watchdog};
+pub use evidence::{Fencings, Ledger, Presence, Ticket, Watchdog};
 pub use idle_leases::IdleLeases;
 pub use lingering::Lingering;
 pub use progress::{Progress, Summary};

@@ -207,6 +207,7 @@ fn a_peer_that_seems_to_have_left_while_its_fencing_is_recorded_was_still_lost_a
     let mut ask = |done: &[&str], peer, still_out| {
         ledger.asking();
         ledger.answered(&Fencings {
+            join: None,
             done: done.iter().map(|&id| id.to_owned()).collect(),
             pending: false,
             still_out,

@@ -82,6 +82,8 @@ pub struct Pod {
     pub keeps_name: bool,
     /// Its grace period in seconds, if it is terminating. With 0, only finalizers keep it.
     pub terminating: Option<u64>,
+    /// The seconds that its containers get to end.
+    pub grace: u64,
     /// Whether it tolerates the taint, and is meant to stay.
     pub stays: bool,
     /// Whether it is a ReplicaSet's pod that tolerates every taint. Nothing evicts it, although it could run elsewhere.

@@ -53,6 +53,10 @@ pub enum Mutant {
     ResyncUnmarked,
     /// With a witness: the target of a resync removes its mark without asking the source.
     TargetConfirms,
+    /// With a witness: a node that starts alone asks it, whatever its data. Older versions do.
+    StaleAsks,
+    /// With a witness: a node that is alone takes a second vote, whatever its data.
+    StandsWithoutProof,
 }
 
 /// An input of the machine, as a small value.

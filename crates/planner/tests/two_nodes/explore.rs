@@ -97,7 +97,7 @@ fn turn(did: Did) -> (u8, u64) {
         Did::LosesPeer(_) | Did::Fences(_) | Did::Linked | Did::Synced => 3,
         Did::Returns(_) | Did::Joined => 3,
         Did::MetadataWritten(_) | Did::CibWritten | Did::Resets(_) => 3,
-        Did::Left(_) => 4,
+        Did::Left(_) | Did::TakesSecondVote(_) => 4,
         Did::WayDown(_) | Did::UnitFails(_) | Did::StopTimesOut(_) => 4,
         Did::Promotes(_)
         | Did::Promoted(_)

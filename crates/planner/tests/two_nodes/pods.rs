@@ -67,6 +67,7 @@ fn history(still_out: bool) -> Fencings {
         pending: false,
         still_out,
         watchdog: None,
+        join: None,
     }
 }
 

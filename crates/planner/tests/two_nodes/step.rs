@@ -22,6 +22,8 @@ pub enum Broken {
     WaitsForItself(N),
     /// This node takes the pods of a peer whose kubelet runs.
     MovesRunningPods(N),
+    /// A node that has started alone fences the one that has the only current data.
+    FencesLastNode(N),
     /// No node becomes the voter any more, although nothing prevents it.
     NoVoter,
 }
@@ -96,6 +98,7 @@ pub enum Did {
     WitnessRestarts,
     Leaves(N),
     GetsVote(N),
+    TakesSecondVote(N),
     Resets(N),
     WaitBegins(N),
     WaitEnds(N),
@@ -168,7 +171,10 @@ impl World {
             if node.services && node.leads[DQLITE] && !node.is_mounted() {
                 return Some(Broken::RunsOnNothing(n));
             }
-            if node.on && self.nodes[other(n)].services && self.would_move_pods(n) {
+            // A last node may boot and go on while its stale peer, which cannot be promoted, has the witness's vote.
+            let may_be_voter =
+                node.is_primary() || !self.witness.is_some_and(|it| it.has_last_node);
+            if node.on && may_be_voter && self.nodes[other(n)].services && self.would_move_pods(n) {
                 return Some(Broken::MovesRunningPods(n));
             }
             // An agent without waiting inputs knows the state of the link.

@@ -129,6 +129,9 @@ fn verdict(broken: Broken, world: &World) -> String {
     let acknowledged = world.acknowledged.writes();
     match broken {
         Broken::TwoVoters => "TWO VOTERS accept writes at the same time".into(),
+        Broken::FencesLastNode(n) => {
+            format!("{} FENCES THE NODE WITH THE ONLY CURRENT DATA", NAMES[n])
+        }
         Broken::StartedBehind(n) => {
             let log = match world.nodes[n].leads[DQLITE] {
                 true => world.nodes[n].volume.log,
@@ -252,6 +255,7 @@ fn words(did: Did) -> (Option<N>, Option<String>) {
         Did::Left(n) => (n, "the cluster services have stopped".into()),
         Did::ClusterStarts(n) => (n, "the cluster services start".into()),
         Did::GetsVote(n) => (n, "has a quorum by the witness".into()),
+        Did::TakesSecondVote(n) => (n, "agent: takes a second vote".into()),
         Did::Resets(n) => (n, "HAS LOST ITS QUORUM, AND RESETS ITSELF".into()),
         Did::WaitBegins(n) => (n, format!("Pacemaker: waits for {}'s watchdog", peer(n))),
         Did::WaitEnds(n) => (n, format!("Pacemaker: counts {} as fenced", peer(n))),

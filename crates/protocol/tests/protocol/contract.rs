@@ -84,6 +84,29 @@ fn a_node_tells_its_whole_status_to_a_person_on_the_other() {
 }
 
 #[test]
+fn the_orders_have_their_form() {
+    use peer::Order::{AskLastNode, AskTicket, NoteHalt, Pause, Resume, WaiveWitness};
+    let ticket = || "noon".to_owned();
+    let orders = [
+        AskLastNode,
+        WaiveWitness,
+        Pause,
+        Resume,
+        AskTicket,
+        NoteHalt { ticket: ticket() },
+    ];
+    let requests = orders.map(|order| peer::Request::Order { version: 1, order });
+    let responses = [
+        peer::Response::LastNode { is: true },
+        peer::Response::Ticket { ticket: ticket() },
+    ];
+    let stored = here().read(1, "peer-orders.jsonl");
+    assert_eq!(stored, lines(&requests) + &lines(&responses));
+    assert_eq!(read::<peer::Request>(&lines(&requests)), requests);
+    assert_eq!(read::<peer::Response>(&lines(&responses)), responses);
+}
+
+#[test]
 fn messages_of_the_previous_agent_version_are_understood() {
     let requests: Vec<_> = here()
         .read(1, "peer-requests.jsonl")

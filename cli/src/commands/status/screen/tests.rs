@@ -153,7 +153,7 @@ fn screens_of_a_pair_with_a_busy_node_and_of_one_with_an_older_version() {
     spare.drbd.peer_role = Role::Primary;
     let nodes = [Err(late()), Ok(spare.clone())];
     let outlook = is_golden("busy-voter", nodes, Ok(cluster!("healthy")), None);
-    assert_eq!(outlook, Outlook::Well);
+    assert_eq!(outlook, Outlook::Unsettled);
     // Neither DRBD nor Pacemaker has it there.
     spare.drbd.connected = false;
     let nodes = [Err(late()), Ok(spare)];
@@ -179,7 +179,7 @@ fn screens_of_a_node_that_has_started_alone_and_of_one_before_its_set_up() {
     let away = "its agent does not answer: ssh to haone: No route to host";
     let nodes = [Err(away.into()), Ok(alone)];
     let outlook = is_golden("started-alone", nodes, Ok(ALONE), None);
-    assert_eq!(outlook, Outlook::Unsettled);
+    assert_eq!(outlook, Outlook::Blocked);
 
     let nodes = [Err(Silence::from(away)), Err(Silence::NotSetUp)];
     let stopped = "cannot read the cluster's status: Pacemaker is not running here: no such file";

@@ -6,9 +6,11 @@
 //! - A node that has lost its quorum is reset within the wait of a fencing that begins afterwards. Until then it may
 //!   act as if it had one.
 //! - Pacemaker misses a node before that has booted again.
+//! - A second vote ends when the nodes meet. `two-node-ha-host` plays how Corosync counts meanwhile.
 //! - DRBD stops with a node's cluster services, and a constraint is on the disk as soon as it is placed.
 
 mod disks;
+mod last_node;
 mod quorum;
 mod tests;
 
@@ -23,6 +25,8 @@ pub struct Witness {
     pub vote: Option<N>,
     /// Whether there are fence devices that work.
     pub devices: bool,
+    /// Whether the nodes are of a version in which the last one needs no vote.
+    pub has_last_node: bool,
     /// A node that does not boot again.
     pub broken_down: Option<N>,
     pub nodes: [Watched; 2],
@@ -47,6 +51,10 @@ pub struct Watched {
     pub deleted: Option<N>,
     /// The ledger has the peer as a member.
     pub saw_member: bool,
+    /// The node has a quorum of its own.
+    pub stands: bool,
+    /// It has got its quorum without its peer, and has not met that since.
+    pub started_alone: bool,
 }
 
 /// The state of Corosync, Pacemaker and sbd on a node that is on.
@@ -116,6 +124,7 @@ pub fn events(driver: &Driver<'_>, world: &World, next: &mut Vec<Next>) {
     if world.witness.is_some() {
         quorum::events(world, driver.agents.mutant, next);
         disks::events(world, driver.agents.mutant, next);
+        last_node::events(world, driver.agents.mutant, next);
     }
 }
 
@@ -131,7 +140,8 @@ pub fn fault(world: World, did: Did) -> Option<World> {
         // The witness forgets its vote, and the node that had it loses its connection.
         Did::WitnessRestarts => {
             let holder = witness.vote?;
-            world.with(|w| (w.vote, w.nodes[holder].doomed) = (None, !world.together()))
+            let is_doomed = !world.together() && !witness.nodes[holder].stands;
+            world.with(|w| (w.vote, w.nodes[holder].doomed) = (None, is_doomed))
         }
         Did::Leaves(n)
             if world.nodes[n].quorate && witness.nodes[n].cluster == ClusterServices::Run =>
@@ -150,6 +160,7 @@ pub fn follow(driver: &Driver<'_>, before: &World, next: &mut Next) {
         return;
     };
     disks::follow(before, next, &mut witness, driver.agents.mutant);
+    last_node::follow(before, next, &mut witness);
     quorum::follow(before, next, &mut witness, driver.agents);
     next.world.witness = Some(witness);
 }

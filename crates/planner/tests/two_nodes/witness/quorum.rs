@@ -27,7 +27,7 @@ pub fn events(world: &World, mutant: Mutant, next: &mut Vec<Next>) {
             }
         } else if is_free && !mine.cut_off && mine.cluster != ClusterServices::Stopped {
             let outlives = mine.doomed && mutant == Mutant::OutlivesQuorum;
-            if !node.quorate || outlives {
+            if !node.quorate && super::last_node::asks_witness(world, n, mutant) || outlives {
                 let mut then = world.with(|w| w.vote = Some(n));
                 then.nodes[n].quorate = true;
                 push(Did::GetsVote(n), then);
@@ -119,7 +119,7 @@ pub fn follow(before: &World, next: &mut Next, witness: &mut Witness, agents: &A
     for (n, mine) in witness.nodes.iter_mut().enumerate() {
         let lacks = vote == Some(other(n)) || is_alone(n) && vote.is_none();
         let stays = mine.doomed && agents.mutant != Mutant::OutlivesQuorum;
-        mine.doomed = world.nodes[n].quorate && (lacks || stays);
+        mine.doomed = world.nodes[n].quorate && (lacks && !mine.stands || stays);
     }
     for n in [0, 1] {
         let node = &world.nodes[n];

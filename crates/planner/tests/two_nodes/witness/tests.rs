@@ -56,6 +56,14 @@ impl<'a> Story<'a> {
         }
     }
 
+    /// The last node needs no vote.
+    fn with_last_node(mut self, devices: bool) -> Self {
+        self.world = self
+            .world
+            .with(|w| (w.has_last_node, w.devices) = (true, devices));
+        self
+    }
+
     fn event(mut self, did: Did) -> Self {
         (self.world.faults, self.world.writes) = (1, 1);
         let all = self.driver.successors(&self.world, &[did]);
@@ -165,6 +173,58 @@ fn no_fault_loses_a_write_makes_two_voters_or_runs_a_pod_twice() {
 }
 
 #[test]
+fn the_same_holds_if_the_last_node_needs_no_vote() {
+    let agents = agents(Mutant::None);
+    let count = if is_thorough() { 2 } else { 1 };
+    for devices in [false, true] {
+        let story = || Story::new(&agents).with_last_node(devices);
+        story().holds("with a last node", count, &FAULTS);
+        story()
+            .spare_is_behind()
+            .holds("from a last node", count, &FAULTS);
+    }
+}
+
+/// hatwo is stale and off, and haone, the last node, has lost all its cables.
+fn cut_last_node_off(story: Story<'_>, devices: bool) -> Story<'_> {
+    let story = story.with_last_node(devices).spare_is_behind();
+    story.event(Did::CutOff(0)).event(Did::Partition)
+}
+
+#[test]
+fn the_last_node_lives_through_the_loss_of_the_witness_and_boots_without_it() {
+    let agents = agents(Mutant::None);
+    let story = Story::new(&agents).with_last_node(false).spare_is_behind();
+    let story = story.event(Did::WitnessRestarts).event(Did::WitnessFails);
+    assert!(!story.world.watched(0).doomed && story.voter() == Some(0));
+    let boot = [
+        Did::PowerCut(0),
+        Did::Boots(0),
+        Did::AgentStarts(0),
+        Did::TakesSecondVote(0),
+    ];
+    let story = boot.into_iter().fold(story, Story::event);
+    assert!(story.world.watched(0).cut_off);
+    assert_eq!(story.without(1).voter(), Some(0));
+}
+
+#[test]
+fn a_stale_peer_that_has_the_witnesss_vote_gets_neither_the_data_nor_the_pods() {
+    let agents = agents(Mutant::StaleAsks);
+    let story = cut_last_node_off(Story::new(&agents), false);
+    let story = story.event(Did::Boots(1)).event(Did::GetsVote(1));
+    story.holds("a stale peer with the vote", 1, &FAULTS);
+}
+
+#[test]
+fn if_a_stale_peer_got_a_quorum_it_would_fence_the_last_node() {
+    for mutant in [Mutant::StaleAsks, Mutant::StandsWithoutProof] {
+        let broken = needed(mutant, |story| cut_last_node_off(story, true), &[]);
+        assert_eq!(broken, Broken::FencesLastNode(1));
+    }
+}
+
+#[test]
 fn no_pod_runs_twice_after_a_second_fencing_either() {
     if is_thorough() {
         println!("{} worlds", crate::workloads::explore::holds(Some(2)));
@@ -207,7 +267,7 @@ fn after_both_lost_their_power_a_node_goes_on_alone_only_if_its_metadata_proves_
 }
 
 #[test]
-fn a_witness_that_is_away_resets_no_node_but_a_last_one() {
+fn a_witness_that_is_away_resets_no_node_but_a_last_one_without_a_second_vote() {
     let agents = agents(Mutant::None);
     let story = Story::new(&agents).event(Did::WitnessFails);
     assert_eq!([0, 1].map(|n| story.world.watched(n).doomed), [false; 2]);

@@ -1,0 +1,115 @@
+//! The keeper of the votes, in a pair with a witness.
+
+use std::time::Duration;
+
+use two_node_ha_command::{Call, succeed};
+use two_node_ha_host::quorum::{self, COMMAND};
+use two_node_ha_pacemaker::consent;
+use two_node_ha_planner::keepers::Next;
+use two_node_ha_planner::keepers::quorum::{DEVICE, Device, PeerAgent, Step, View, decide};
+
+use super::keeper::{Context, Decide, Keeper, Name};
+use crate::act::Error;
+
+/// How often an agent that has refused the question about its votes is asked again.
+const ASK_AGAIN: Duration = Duration::from_secs(15);
+
+#[derive(Debug, Default)]
+pub struct Quorum {
+    /// Since when this node has been without a quorum, or the votes uneven.
+    since: Option<Duration>,
+    asked_peer: Option<Duration>,
+}
+
+impl Keeper for Quorum {
+    type View = Option<View>;
+    type Step = Step;
+    const NAME: Name = Name::Quorum;
+    const PAUSE: Duration = Duration::from_secs(2);
+    const DECIDE: Decide<Self> = decide;
+
+    fn observe(&mut self, cx: &Context<'_>) -> Result<Option<View>, Error> {
+        let (runner, since) = (cx.outside.runner, self.since.take());
+        let Some(witness) = cx
+            .config
+            .witness
+            .as_ref()
+            .filter(|_| quorum::has_witness(cx.paths))
+        else {
+            return Ok(None);
+        };
+        let Some(device) = read_device(cx)? else {
+            return Ok(None);
+        };
+        let votes = quorum::read_votes(runner, COMMAND).map_err(Error::local)?;
+        let is_uneven = votes.peer().is_some() && !votes.are_even();
+        self.since = (!votes.quorate || is_uneven).then(|| since.unwrap_or(cx.now));
+        let waited = cx.now.saturating_sub(self.since.unwrap_or(cx.now));
+        let was_asked = self.asked_peer.is_some_and(|at| cx.now < at + ASK_AGAIN);
+        Ok(Some(View {
+            is_witness_waived: votes.are_even()
+                && quorum::is_witness_waived(runner).map_err(Error::local)?,
+            has_only_copy: quorum::has_only_copy(cx.paths, cx.config),
+            has_consent: consent::is_given(&cx.paths.run(), quorum::CONSENT),
+            // The quorum device looks for the peer during one time-out, and for the witness during the next.
+            has_waited: waited
+                >= witness.timeout
+                    * if device == Device::Runs || is_uneven {
+                        2
+                    } else {
+                        4
+                    },
+            peer_agent: match cx.paths.peer_returns_votes().exists() {
+                true => PeerAgent::Helps,
+                false if was_asked => PeerAgent::Unsure,
+                false => PeerAgent::NotAsked,
+            },
+            votes,
+            device,
+        }))
+    }
+
+    fn take(&mut self, step: &Step, cx: &Context<'_>) -> Result<(), Error> {
+        if !matches!(decide(&self.observe(cx)?), Next::Take(now, _) if now == *step) {
+            return Err(Error::guard("the members or the votes have changed"));
+        }
+        let (runner, peer) = (cx.outside.runner, cx.outside.peer);
+        match step {
+            Step::TakeSecondVote => quorum::take_second_vote(runner),
+            Step::EvenVotes => quorum::even_votes(runner, peer, cx.config),
+            Step::OutweighPeer(votes) => quorum::set_own_votes(runner, *votes),
+            Step::CountWitness => quorum::count_witness(runner),
+            Step::StartDevice => quorum::start_device(runner),
+            Step::StopDevice => quorum::stop_device(runner),
+            Step::AskPeer => {
+                self.asked_peer = Some(cx.now);
+                quorum::get_to_know_peer(cx.paths, peer, cx.config)
+            }
+        }
+        .map_err(Error::local)
+    }
+}
+
+/// `None` unless Corosync runs. The device is left to systemd while that has a job for one of the two.
+fn read_device(cx: &Context<'_>) -> Result<Option<Device>, Error> {
+    let call = Call::new("systemctl", COMMAND).args([
+        "show",
+        "--property=ActiveState,Job",
+        "corosync.service",
+        DEVICE,
+    ]);
+    let output = succeed(cx.outside.runner, &call).map_err(Error::local)?;
+    let answer = String::from_utf8_lossy(&output.stdout);
+    let (corosync, device) = answer.split_once("\n\n").unwrap_or_default();
+    let has = |unit: &str, wanted| unit.lines().any(|line| line == wanted);
+    Ok(has(corosync, "ActiveState=active").then(|| match device {
+        _ if has(device, "ActiveState=active") => Device::Runs,
+        _ if has(device, "ActiveState=activating")
+            || !has(device, "Job=")
+            || !has(corosync, "Job=") =>
+        {
+            Device::Starting
+        }
+        _ => Device::Stopped,
+    }))
+}

@@ -1,0 +1,52 @@
+//! The node's own word that it runs no pods any more. The peer then moves what is left, as after a fencing (I13).
+
+use std::path::Path;
+
+use two_node_ha_command::{Call, succeed};
+use two_node_ha_config::{PodFailover, times};
+use two_node_ha_host::quorum::order;
+use two_node_ha_host::release::containers;
+use two_node_ha_protocol::peer::{Order, Response};
+
+use super::COMMAND;
+use crate::failure::Failure;
+use crate::site::Site;
+
+pub(super) fn run(site: &Site) -> Result<(), Failure> {
+    if site.config.workloads.failover != PodFailover::Fenced {
+        return Ok(());
+    }
+    let peer = &site.peer.name;
+    match halt(site) {
+        Ok(()) => outln!("no container runs here any more, and {peer} knows that"),
+        // A site that is switched off as a whole has no fault.
+        Err(why) => outln!("{peer} moves no pod that is left on this node: {why}"),
+    }
+    Ok(())
+}
+
+pub(super) fn halt(site: &Site) -> Result<(), String> {
+    let Site {
+        paths,
+        config,
+        runner,
+        ..
+    } = site;
+    let call = Call::new("systemctl", COMMAND).args(["show", "--value", "--property=ActiveState"]);
+    let states = succeed(runner, &call.args(config.k8s.list_pod_units()))?.stdout;
+    if !String::from_utf8_lossy(&states)
+        .split_whitespace()
+        .all(|state| ["inactive", "failed"].contains(&state))
+    {
+        return Err("a service of the snap still runs".into());
+    }
+    containers::end(&paths.at(Path::new("/proc")), times::SHUTDOWN_CONTAINERS)
+        .map_err(|error| error.to_string())?;
+    let peer = runner.peer(paths, config, &site.peer);
+    match order(&*peer, config, Order::AskTicket)? {
+        Response::Ticket { ticket } => {
+            Ok(order(&*peer, config, Order::NoteHalt { ticket }).map(drop)?)
+        }
+        other => Err(format!("it has answered with {other:?}")),
+    }
+}

@@ -1,0 +1,118 @@
+//! Keeps the spare of a pair with a witness out of the cluster, during `two-node-ha maintenance on`.
+//!
+//! Pacemaker resets a node that loses its quorum, also in its maintenance mode. Only one of two nodes can have a quorum of
+//! its own, so Pacemaker must not run on the other one. DRBD stays up there, and goes on replicating.
+
+use std::time::Duration;
+
+use two_node_ha_command::{Call, Runner, describe_error, succeed};
+use two_node_ha_disk::{atomic, remove_file_if_there};
+use two_node_ha_node::Paths;
+use two_node_ha_pacemaker::query;
+use two_node_ha_planner::condition::{Condition, Kind};
+
+use crate::holder;
+
+/// Pacemaker manages no resource.
+pub const MAINTENANCE: Kind =
+    Kind::degraded("maintenance", "A node is to be taken down for maintenance");
+const COMMAND: Duration = Duration::from_secs(60);
+
+#[derive(Debug, thiserror::Error)]
+pub enum Error {
+    #[error("it is the voter")]
+    Voter,
+    #[error("Pacemaker is not in its maintenance mode there")]
+    Managed,
+    #[error("{0}")]
+    Program(String),
+    #[error("changing {0}: {1}")]
+    Mark(String, std::io::Error),
+}
+
+pub fn raise_maintenance() -> Condition {
+    MAINTENANCE
+        .raise("the cluster is in maintenance: nothing is started, moved or taken over")
+        .with_remedy("two-node-ha maintenance off")
+}
+
+/// Has Corosync and Pacemaker stop, and stay so after a boot.
+pub fn begin(paths: &Paths, runner: &dyn Runner) -> Result<(), Error> {
+    let mark = paths.paused();
+    if holder::is_held(paths).unwrap_or(true) {
+        return Err(Error::Voter);
+    }
+    match query::status(runner) {
+        Ok(status) if !status.maintenance_mode => return Err(Error::Managed),
+        Ok(_) | Err(query::Error::NotRunning(_)) => {}
+        Err(error) => return Err(Error::Program(describe_error(&error))),
+    }
+    atomic::replace(&mark, b"").map_err(|error| Error::Mark(mark.display().to_string(), error))?;
+    systemctl(runner, "stop")
+}
+
+/// Has them start again, if [`begin`] has stopped them.
+pub fn end(paths: &Paths, runner: &dyn Runner) -> Result<(), Error> {
+    let mark = paths.paused();
+    if !mark.exists() {
+        return Ok(());
+    }
+    remove_file_if_there(&mark).map_err(|error| Error::Mark(mark.display().to_string(), error))?;
+    systemctl(runner, "start")
+}
+
+fn systemctl(runner: &dyn Runner, verb: &str) -> Result<(), Error> {
+    let call = Call::new("systemctl", COMMAND).args([
+        verb,
+        "--no-block",
+        "corosync.service",
+        "pacemaker.service",
+    ]);
+    succeed(runner, &call).map(drop).map_err(Error::Program)
+}
+
+#[cfg(test)]
+mod tests {
+    use two_node_ha_command::scripted::Scripted;
+
+    use super::*;
+
+    const MANAGED: &str = include_str!("../../pacemaker/tests/fixtures/healthy.3.0.0.xml");
+    const UNMANAGED: &str = include_str!("../../pacemaker/tests/fixtures/maintenance.3.0.0.xml");
+
+    #[test]
+    fn only_a_spare_in_maintenance_is_stopped_and_only_what_was_stopped_is_started() {
+        let root = tempfile::tempdir().unwrap();
+        let paths = Paths::rooted(root.path().into());
+        for directory in [paths.run(), paths.state()] {
+            std::fs::create_dir_all(directory).unwrap();
+        }
+        let cluster = |status| {
+            Scripted::new()
+                .answer("crm_mon", 0, status)
+                .answer("systemctl", 0, "")
+        };
+        assert!(matches!(
+            begin(&paths, &cluster(MANAGED)),
+            Err(Error::Managed)
+        ));
+        let voter = holder::take(&paths).unwrap();
+        assert!(matches!(
+            begin(&paths, &cluster(UNMANAGED)),
+            Err(Error::Voter)
+        ));
+        drop(voter);
+        end(&paths, &Scripted::new()).unwrap();
+
+        let runner = cluster(UNMANAGED);
+        begin(&paths, &runner).unwrap();
+        assert!(paths.paused().exists());
+        end(&paths, &runner).unwrap();
+        assert!(!paths.paused().exists());
+        let units = "--no-block corosync.service pacemaker.service";
+        assert_eq!(
+            runner.calls()[1..],
+            ["stop", "start"].map(|verb| format!("systemctl {verb} {units}"))
+        );
+    }
+}

@@ -1,0 +1,140 @@
+//! Ends the containers of Kubernetes at a shutdown, without the kubelet and containerd, which have ended.
+
+use std::fs;
+use std::path::Path;
+use std::time::Duration;
+
+use rustix::process::Signal;
+
+use super::process::signal_if;
+use crate::wait;
+
+/// How long a killed process may take to go.
+const KILLED: Duration = Duration::from_secs(10);
+const BETWEEN: Duration = Duration::from_millis(200);
+
+#[derive(Debug, thiserror::Error)]
+pub enum Error {
+    #[error("listing the processes: {0}")]
+    List(#[from] std::io::Error),
+    #[error("the process {0} of a pod still runs")]
+    Runs(i32),
+}
+
+/// Where a process is in the hierarchy of control groups.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Place {
+    /// Below the kubelet's own group.
+    Pod,
+    /// Below such a group elsewhere: of a kubelet with another root, or of one in a container.
+    Nested,
+    Other,
+}
+
+fn locate(proc: &Path, pid: i32) -> Place {
+    if super::Process::at(proc, pid).is_none() {
+        return Place::Other;
+    }
+    let groups = fs::read_to_string(proc.join(format!("{pid}/cgroup"))).unwrap_or_default();
+    let mut paths = groups.lines().filter_map(|line| line.splitn(3, ':').nth(2));
+    if paths.any(|path| path.starts_with("/kubepods")) {
+        Place::Pod
+    } else if groups.contains("kubepods") {
+        Place::Nested
+    } else {
+        Place::Other
+    }
+}
+
+fn list(proc: &Path, place: Place) -> Result<Vec<i32>, Error> {
+    let pids = fs::read_dir(proc)?
+        .flatten()
+        .filter_map(|entry| entry.file_name().to_str()?.parse().ok());
+    Ok(pids.filter(|pid| locate(proc, *pid) == place).collect())
+}
+
+/// Sends SIGTERM to the processes of all pods, and SIGKILL after the grace. Succeeds only if none is left.
+pub fn end(proc: &Path, grace: Duration) -> Result<(), Error> {
+    end_with(proc, [grace, KILLED], |pid, signal| {
+        // A process that cannot be signalled stays in the list.
+        let _ = signal_if(pid, signal, || locate(proc, pid) == Place::Pod);
+    })
+}
+
+fn end_with(
+    proc: &Path,
+    [grace, killed]: [Duration; 2],
+    send: impl Fn(i32, Signal),
+) -> Result<(), Error> {
+    list(proc, Place::Pod)?
+        .into_iter()
+        .for_each(|pid| send(pid, Signal::TERM));
+    wait::until(wait::deadline(grace), BETWEEN, || {
+        list(proc, Place::Pod).map(|left| left.is_empty().then_some(()))
+    })?;
+    wait::until(wait::deadline(killed), BETWEEN, || {
+        let left = list(proc, Place::Pod)?;
+        left.iter().for_each(|pid| send(*pid, Signal::KILL));
+        Ok::<_, Error>(left.is_empty().then_some(()))
+    })?;
+    let left = [list(proc, Place::Pod)?, list(proc, Place::Nested)?].concat();
+    left.first().map_or(Ok(()), |pid| Err(Error::Runs(*pid)))
+}
+
+#[cfg(test)]
+mod tests {
+    use std::cell::RefCell;
+
+    use super::*;
+
+    fn start(proc: &Path, pid: i32, group: &str) {
+        let directory = proc.join(pid.to_string());
+        fs::create_dir(&directory).unwrap();
+        fs::write(
+            directory.join("stat"),
+            format!("{pid} (it) S{}", " 1".repeat(20)),
+        )
+        .unwrap();
+        fs::write(directory.join("cgroup"), format!("0::{group}\n")).unwrap();
+    }
+
+    /// Process 1 ends by SIGTERM, 2 by SIGKILL, and no other one at all.
+    fn end_all(groups: &[&str]) -> (Result<(), Error>, Vec<(i32, Signal)>) {
+        let (proc, sent) = (tempfile::tempdir().unwrap(), RefCell::new(Vec::new()));
+        (1..)
+            .zip(groups)
+            .for_each(|(pid, group)| start(proc.path(), pid, group));
+        let result = end_with(proc.path(), [Duration::ZERO; 2], |pid, signal| {
+            sent.borrow_mut().push((pid, signal));
+            if [(1, Signal::TERM), (2, Signal::KILL)].contains(&(pid, signal)) {
+                fs::remove_dir_all(proc.path().join(pid.to_string())).unwrap();
+            }
+        });
+        let mut sent = sent.into_inner();
+        sent.sort_by_key(|(pid, _)| *pid);
+        (result, sent)
+    }
+
+    const PODS: [&str; 2] = [
+        "/kubepods.slice/kubepods-pod1.slice/cri-containerd-1.scope",
+        "/kubepods/pod2/2",
+    ];
+
+    #[test]
+    fn containers_get_sigterm_first_and_no_other_process_gets_a_signal() {
+        let (result, sent) = end_all(&[PODS[0], PODS[1], "/system.slice/ssh.service"]);
+        assert!(result.is_ok());
+        assert_eq!(
+            sent,
+            [(1, Signal::TERM), (2, Signal::TERM), (2, Signal::KILL)]
+        );
+    }
+
+    #[test]
+    fn a_process_that_outlives_its_kill_or_belongs_to_another_kubelet_is_reported() {
+        let (result, _) = end_all(&[PODS[0], PODS[1], PODS[1]]);
+        assert!(matches!(result, Err(Error::Runs(3))));
+        let (result, sent) = end_all(&["/lxc.payload.one/kubepods/pod1/1"]);
+        assert!(matches!(result, Err(Error::Runs(1))) && sent.is_empty());
+    }
+}

@@ -1,0 +1,28 @@
+//! The pods of a node that shuts down, while Kubernetes still works there.
+
+use std::collections::BTreeSet;
+
+use super::view::Pod;
+
+/// The pods that this node ends, in two waves, each of which is waited for. `claim_users` has the full names of those
+/// with a claim on the storage. They are last, since they start again only after the voter has moved.
+///
+/// Any other pod that no controller would replace stays, and starts again after the boot.
+#[must_use]
+pub fn list_waves(pods: &[Pod], node: &str, claim_users: &BTreeSet<String>) -> [Vec<Pod>; 2] {
+    let (last, mut first): (Vec<_>, Vec<_>) = pods
+        .iter()
+        .filter(|pod| pod.node == node && !pod.finished)
+        .cloned()
+        .partition(|pod| claim_users.contains(&pod.to_string()));
+    first.retain(|pod| pod.replaced_by().is_some() && !pod.stays);
+    [first, last]
+}
+
+/// Those of a wave whose containers may still run. A later pod of the same name is another one.
+#[must_use]
+pub fn list_remaining<'a>(wave: &[Pod], pods: &'a [Pod]) -> Vec<&'a Pod> {
+    let uids: BTreeSet<_> = wave.iter().map(|pod| &pod.uid).collect();
+    let runs = |pod: &&Pod| uids.contains(&pod.uid) && !pod.finished && pod.terminating != Some(0);
+    pods.iter().filter(runs).collect()
+}
