@@ -195,7 +195,7 @@ fn no_node_is_taken_out_of_service_beside_a_command_on_the_other_one() {
 fn each_command_is_explored_unless_there_is_a_reason() {
     let leave_the_pair_alone =
         "check render doctor status plan timeline backup compact metrics notify peer completions";
-    let for_units = "loop agent failover init-node gate forwarder witness";
+    let for_units = "loop agent failover init-node gate forwarder witness shutdown";
     // These act through the agent, or on raft's files. The planner's explorations and the tests with power cuts have them.
     let tested_elsewhere = "split-brain verify raft";
     let others = [leave_the_pair_alone, for_units, tested_elsewhere].join(" ");
