@@ -17,7 +17,7 @@ systemctl mask \
     getty.target getty-static.service console-getty.service \
     apt-daily.timer apt-daily-upgrade.timer dpkg-db-backup.timer fstrim.timer \
     e2scrub_all.timer e2scrub_reap.service logd.service \
-    systemd-binfmt.service systemd-pstore.service systemd-logind.service \
+    systemd-binfmt.service systemd-pstore.service \
     systemd-update-done.service ldconfig.service systemd-journal-catalog-update.service \
     systemd-sysusers.service systemd-hwdb-update.service systemd-firstboot.service \
     systemd-udev-load-credentials.service kmod-static-nodes.service \

@@ -68,9 +68,9 @@ enable_unit() {
 # shellcheck source=/dev/null
 . "$sources/install-$snap.sh"
 
-# lab_unit PROGRAM DESCRIPTION: a service of the lab's own, which starts at boot.
+# lab_unit PROGRAM DESCRIPTION [SETTING]: a service of the lab's own, which starts at boot.
 lab_unit() {
-    printf '%s\n' '[Unit]' "Description=$2" After=host.mount '[Service]' "ExecStart=/usr/sbin/$1" Restart=always \
+    printf '%s\n' '[Unit]' "Description=$2" After=host.mount "${3-}" '[Service]' "ExecStart=/usr/sbin/$1" Restart=always \
         >"$root/etc/systemd/system/$1.service"
     ln -sfn "../$1.service" "$root/etc/systemd/system/multi-user.target.wants/"
 }
@@ -82,7 +82,8 @@ fi
 if [ -n "$workloads" ]; then
     install -m 0755 "$kubernetes/kube-controller-manager" "$kubernetes/kube-scheduler" "$kubernetes/kubelet" "$bin/"
     ln -f "$grpc" "$root/usr/sbin/lab-pods"
-    lab_unit lab-pods "The application's Service and volume"
+    # At a shutdown it outlasts the containers, whose ends it logs.
+    lab_unit lab-pods "The application's Service and volume" Before=two-node-ha-halt.service
     sh "$sources/../containers/install.sh" "$CONTAINER_DEBS" "$root" "$bin" "$snap" "$containerd"
 fi
 

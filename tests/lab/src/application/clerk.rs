@@ -70,6 +70,15 @@ impl Clerk {
         })
     }
 
+    /// The longest time between two committed rows.
+    pub fn find_longest_gap(&self) -> Duration {
+        let rows = self.rows();
+        let gaps = rows
+            .windows(2)
+            .filter_map(|two| two[1].committed.duration_since(two[0].committed).ok());
+        gaps.max().unwrap_or_default()
+    }
+
     /// Returns the number of committed rows, and those that the voter's server lacks.
     pub fn count(self, lab: &Lab) -> Result<(usize, Vec<String>)> {
         let (rows, voter) = (self.rows(), agent::voter(lab, SETTLE)?);

@@ -83,12 +83,7 @@ fn says_what_to_type(lab: &Lab, alone: Node) -> Result<()> {
         || {
             let said = lab.try_run(alone, &["two-node-ha", "status"], COMMAND)?;
             let out = said.out.split_whitespace().collect::<Vec<_>>().join(" ");
-            let why = if lab.snap().witness {
-                "not known to be the newest"
-            } else {
-                "waits for both nodes"
-            };
-            let named = [why, "`two-node-ha alone`"];
+            let named = ["waits for both nodes", "`two-node-ha alone`"];
             Ok(match named.iter().all(|words| out.contains(words)) {
                 true => Seen::Ready(()),
                 false => Seen::NotYet(said.out),

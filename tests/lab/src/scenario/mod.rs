@@ -12,6 +12,7 @@ pub mod backed_up;
 mod boot_delay;
 mod broken_config;
 mod cannot_take_over;
+mod clients;
 mod clock_set_back;
 mod constraint_only;
 mod copies_differ;
@@ -42,6 +43,7 @@ mod idle_agent;
 mod joined_anew;
 mod k8sd_never_up;
 mod kubelite;
+pub mod last_node;
 mod last_one;
 mod left_alone;
 mod left_behind;
@@ -57,6 +59,7 @@ mod new_cluster;
 mod nothing_left;
 mod notified;
 mod older_etcd;
+pub mod orderly_end;
 mod partition;
 mod paused_agent;
 mod pod_on_volume;
@@ -186,9 +189,16 @@ impl Scenario {
 
 /// All of them, in the order in which they are taken: what the product is for comes first, and long
 /// ones before short ones, so that all lanes end at about the same time.
-pub static SCENARIOS: [Scenario; 117] = [
+pub static SCENARIOS: [Scenario; 124] = [
     first_start::SCENARIO,
     power_cut::SCENARIO,
+    orderly_end::VOTER_OFF,
+    orderly_end::VOTER_REBOOTED,
+    orderly_end::SPARE_OFF,
+    orderly_end::SPARE_REBOOTED,
+    last_node::SWITCH,
+    last_node::STANDS,
+    orderly_end::UPS,
     // Before a machine is replaced, which has no old revision.
     reverted::SCENARIO,
     snap_changes::RESTART,
@@ -357,7 +367,10 @@ const NEED_WORKLOADS: [&str; 11] = [
 ];
 
 /// Scenarios about the witness. They are skipped in a lab without one.
-const NEED_WITNESS: [&str; 13] = [
+const NEED_WITNESS: [&str; 16] = [
+    last_node::STANDS.name,
+    last_node::SWITCH.name,
+    orderly_end::UPS.name,
     readme::SCENARIO.name,
     witness_decides::VOTER.name,
     witness_decides::SPARE.name,
@@ -374,7 +387,11 @@ const NEED_WITNESS: [&str; 13] = [
 ];
 
 /// The other scenarios that run in a lab with a witness.
-const ALSO_WITH_WITNESS: [&str; 14] = [
+const ALSO_WITH_WITNESS: [&str; 18] = [
+    orderly_end::VOTER_OFF.name,
+    orderly_end::VOTER_REBOOTED.name,
+    orderly_end::SPARE_OFF.name,
+    orderly_end::SPARE_REBOOTED.name,
     power_cut::SCENARIO.name,
     witness_unconfirmed::RESYNCED.name,
     first_start::SCENARIO.name,

@@ -109,15 +109,10 @@ pub fn suffer(stage: &mut Stage, fault: Fault) -> Result<Duration> {
     );
     switch_on(lab, loser)?;
     if fault == Fault::Link {
-        // It has asked the witness for the vote by now, and must not get it.
-        let asked = "until corosync-qdevice-tool -s | grep 'State:.*Connected'; do sleep 1; done";
-        lab.sh(loser, asked, SETTLE)?;
-        expect_refusal(
-            lab,
-            loser,
-            "two-node-ha alone --yes",
-            "the witness votes for it",
-        )?;
+        // It asks the witness only for `alone`, and must not get the vote.
+        super::witness_stale::wait_without_quorum(lab, loser)?;
+        let alone = format!("two-node-ha alone --yes --give-up {}", loser.peer());
+        expect_refusal(lab, loser, &alone, "the witness votes for it")?;
         writer.wait_after(SystemTime::now(), SETTLE)?;
     }
     lab.heal()?;

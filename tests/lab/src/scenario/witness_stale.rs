@@ -5,20 +5,20 @@ use super::{SETTLE, Scenario, Stage, switch_on, whole_again};
 use crate::client::Lab;
 use crate::cluster::Node;
 use crate::demo::writer::missing;
-use crate::wait::{self, Seen};
-use crate::{agent, drbd, witness};
+
+use crate::{agent, witness};
 use anyhow::{Result, ensure};
 use std::time::SystemTime;
 
 pub const STALE: Scenario = Scenario {
     name: "stale-alone",
-    proves: "a node with old data that starts alone has a quorum, is not promoted, and says why; the one with the newest data goes on by itself",
+    proves: "a node with old data that starts alone does not ask the witness, and says why it waits; the one with the newest data goes on by itself",
     run: start_each_alone,
 };
 
 pub const LAST: Scenario = Scenario {
     name: "last-machine",
-    proves: "a node that has lost its peer and the witness is reset, and goes on after `alone`",
+    proves: "a node that has lost its peer and the witness at once is reset, and goes on after `alone`",
     run: lose_both_others,
 };
 
@@ -32,7 +32,7 @@ fn start_each_alone(stage: &mut Stage) -> Result<()> {
     let acks = writer.stop();
 
     switch_on(lab, stale)?;
-    wait_for_refusal(lab, stale)?;
+    wait_without_quorum(lab, stale)?;
     lab.cut(stale)?;
     switch_on(lab, newest)?;
     agent::wait_for(lab, newest, "the voter", SETTLE, agent::Status::is_voter)?;
@@ -41,14 +41,10 @@ fn start_each_alone(stage: &mut Stage) -> Result<()> {
         "{newest} lacks writes"
     );
 
-    // The node that waits has the vote, and is not reset for the one that the witness would prefer.
+    // The node that waits is not reset when the other one takes the witness's vote.
     lab.cut(newest)?;
     switch_on(lab, stale)?;
-    lab.sh(
-        stale,
-        "until crm_mon -1 | grep -q 'with quorum'; do sleep 1; done",
-        SETTLE,
-    )?;
+    wait_without_quorum(lab, stale)?;
     switch_on(lab, newest)?;
     ensure!(lab.status()?.node(stale).on, "{stale} was reset");
     whole_again(lab, agent::voter(lab, SETTLE)?, &before, 0)?;
@@ -56,29 +52,17 @@ fn start_each_alone(stage: &mut Stage) -> Result<()> {
     stage.check_writes()
 }
 
-/// Waits until Pacemaker has a quorum and nothing left to do, and checks that the node is not promoted and says why.
-fn wait_for_refusal(lab: &Lab, node: Node) -> Result<()> {
-    let idle = "corosync-quorumtool && crm_mon -1 | grep Unpromoted && crm_resource --wait";
-    wait::until("Pacemaker to have started DRBD", SETTLE, || {
-        let said = lab.try_run(node, &["sh", "-c", idle], SETTLE)?;
-        Ok(if said.code == 0 {
-            Seen::Ready(())
-        } else {
-            Seen::NotYet(said.out + &said.err)
-        })
-    })?;
-    let role = lab.run(node, &["drbdadm", "role", "r0"], SETTLE)?;
-    ensure!(
-        role.starts_with("Secondary"),
-        "{node} was promoted: {}",
-        drbd::seen(lab, node)?
-    );
-    let said = lab.try_run(node, &["two-node-ha", "status"], SETTLE)?.out;
+/// Waits until Pacemaker runs on a node that has started alone, and checks that it has no quorum and says what to type.
+pub fn wait_without_quorum(lab: &Lab, node: Node) -> Result<()> {
+    let waits = "until crm_mon -1 | grep 'Current DC: .*partition'; do sleep 1; done";
+    let said = lab.sh(node, waits, SETTLE)?;
+    ensure!(said.contains("WITHOUT quorum"), "{node} says: {said}");
+    let said = super::cannot_take_over::wait_for_status(lab, node, 3, "NO NODE IS THE VOTER")?;
     eprint!("{said}");
     let words = said.split_whitespace().collect::<Vec<_>>().join(" ");
     ensure!(
-        words.contains("not known to be the newest") && words.contains("two-node-ha alone"),
-        "status does not say why {node} waits"
+        words.contains("two-node-ha alone"),
+        "status does not say what to type on {node}"
     );
     Ok(())
 }
@@ -91,15 +75,7 @@ fn lose_both_others(stage: &mut Stage) -> Result<()> {
     lab.cut(last.peer())?;
     lab.wait_off(last, SETTLE)?;
     switch_on(lab, last)?;
-    lab.sh(
-        last,
-        "until crm_mon -1 | grep -q 'Current DC: .*WITHOUT'; do sleep 1; done",
-        SETTLE,
-    )?;
-    eprint!(
-        "{}",
-        lab.try_run(last, &["two-node-ha", "status"], SETTLE)?.out
-    );
+    wait_without_quorum(lab, last)?;
     let alone = [
         "two-node-ha",
         "alone",

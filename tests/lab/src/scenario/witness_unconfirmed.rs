@@ -24,11 +24,11 @@ pub const RESYNCED: Scenario = Scenario {
 
 pub const WATCHED: Scenario = Scenario {
     name: "watched-spare",
-    proves: "while its Pacemaker runs, a spare that is cut off is reset in maintenance, too",
+    proves: "while its Pacemaker runs, a spare that is cut off is reset in Pacemaker's own maintenance mode, too",
     run: |stage| {
         let lab = &stage.lab;
         let (voter, before) = (agent::voter(lab, SETTLE)?, lab.status()?);
-        lab.sh(voter, "two-node-ha maintenance on", SETTLE)?;
+        lab.sh(voter, BEGIN_MAINTENANCE, SETTLE)?;
         lab.partition(None)?;
         lab.wait_off(voter.peer(), SETTLE)?;
         lab.heal()?;
@@ -38,6 +38,8 @@ pub const WATCHED: Scenario = Scenario {
     },
 };
 
+const BEGIN_MAINTENANCE: &str =
+    "crm_attribute --name maintenance-mode --update true; crm_resource --wait";
 const END_MAINTENANCE: &str = "crm_attribute --name maintenance-mode --delete";
 
 fn cut_off_in_maintenance(stage: &mut Stage) -> Result<()> {
@@ -46,7 +48,7 @@ fn cut_off_in_maintenance(stage: &mut Stage) -> Result<()> {
     let (spare, writer) = (voter.peer(), start_writer(stage)?);
     lab.sh(
         spare,
-        "two-node-ha maintenance on; systemctl stop pacemaker",
+        &format!("{BEGIN_MAINTENANCE}; systemctl stop pacemaker"),
         SETTLE,
     )?;
     lab.partition(None)?;

@@ -38,7 +38,10 @@ impl Fault {
 }
 
 /// Faults in which an administrator acts on what was seen. A second one would make that untrue.
-const ALONE: [Fault; 7] = [
+const ALONE: [Fault; 10] = [
+    witness::SITE_OFF,
+    witness::LAST_NODE,
+    witness::SWITCH,
     power::LEFT_ALONE,
     power::DEAD_OUTLET,
     upkeep::REFRESH_CUT,
@@ -99,7 +102,15 @@ static WITH_WORKLOADS: [Fault; 3] = [evidence::LEFT, evidence::FROZEN, upkeep::E
 static ON_ETCD: [Fault; 3] = [sickness::QUOTA, sickness::FULL, sickness::DAMAGED];
 
 /// Faults of the witness.
-static WITH_WITNESS: [Fault; 3] = [witness::CUT, witness::RESTARTED, witness::UNREACHED];
+static WITH_WITNESS: [Fault; 7] = [
+    witness::CUT,
+    witness::RESTARTED,
+    witness::UNREACHED,
+    witness::SITE_OFF,
+    witness::LAST_NODE,
+    witness::SWITCH,
+    power::POWERED_OFF,
+];
 
 /// Faults that need a fence device.
 const WITH_DEVICES: [Fault; 2] = [power::FENCED_BACK, power::DEAD_OUTLET];

@@ -87,6 +87,19 @@ pub const REBOOTED: Fault = Fault {
     },
 };
 
+pub const POWERED_OFF: Fault = Fault {
+    name: "powered-off",
+    does: "a node is shut down by its administrator, and switched on at any time",
+    strike: |scene| {
+        let node = scene.any();
+        scene.say(format!("{node}# poweroff"));
+        scene.sh(node, "systemctl poweroff")?;
+        // Another fault may have it reset and boot instead.
+        let _ = scene.lab.wait_off(node, DOWN);
+        back(scene, node)
+    },
+};
+
 pub const SHUT_DOWN: Fault = Fault {
     name: "shut-down",
     does: "both are shut down in any order, and one boots alone for a while",
