@@ -160,6 +160,12 @@ impl StorageState {
                 &placed.ending,
                 "if their node is off: `two-node-ha alone`",
             ));
+            report.conditions.extend(raise_for(
+                Kind::warning("claim-pods-kept", "Pods do not move"),
+                "pods without a controller wait for the storage",
+                &placed.kept,
+                "`two-node-ha move` to their node, or delete them and create them again",
+            ));
         }
         report.is_waiting = !placed.ending.is_empty();
         Ok(report)

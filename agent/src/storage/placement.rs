@@ -28,6 +28,8 @@ pub struct Placed {
     pub volumes: Vec<Volume>,
     /// The pods that have yet to end.
     pub ending: Vec<String>,
+    /// The pods that stay on a node without the storage.
+    pub kept: Vec<String>,
 }
 
 /// Moves the label first, which takes no longer for many claims, and then ends the pods that cannot have their claims.
@@ -60,6 +62,7 @@ pub fn place(
         Presence::Served => pod.node() != name,
         Presence::Leaving => pod.node() == name,
     });
+    let (kept, pods): (Vec<_>, Vec<_>) = pods.into_iter().partition(|pod| pod.is_kept());
     for pod in pods.iter().filter(|pod| !pod.is_terminating()) {
         match pod.end(api) {
             Ok(()) => tracing::info!(
@@ -73,9 +76,14 @@ pub fn place(
             ),
         }
     }
-    let ending = pods
-        .iter()
-        .map(|pod| format!("{} on {}", pod.name(), pod.node()))
-        .collect();
-    Ok(Placed { volumes, ending })
+    let [ending, kept] = [pods, kept].map(|pods| {
+        pods.iter()
+            .map(|pod| format!("{} on {}", pod.name(), pod.node()))
+            .collect()
+    });
+    Ok(Placed {
+        volumes,
+        ending,
+        kept,
+    })
 }

@@ -331,6 +331,27 @@ fn the_label_leaves_first_and_only_pods_with_our_claims_end_and_never_by_force()
     );
 }
 
+#[test]
+fn a_pod_without_a_controller_that_a_shutdown_has_kept_is_named_and_not_deleted() {
+    let site = Site::new();
+    let mut api = site.api();
+    for (name, kind) in [("kept", ""), ("replaced", "StatefulSet")] {
+        let mut pod = pod(name, "hatwo", kind);
+        pod["spec"]["volumes"] = json!([{"persistentVolumeClaim": {"claimName": "grows"}}]);
+        pod["spec"]["tolerations"][0]["key"] = json!("node.kubernetes.io/out-of-service");
+        api.pods.push(pod);
+    }
+    let report = site.state.take_turn(&api, Presence::Served).unwrap();
+    assert!(
+        expect_raised("claim-pods-kept", &report.conditions)
+            .what
+            .ends_with(": shop/kept on hatwo")
+    );
+    let mut requests = api.requests();
+    requests.retain(|request| request.contains("/pods/"));
+    assert_eq!(requests, ["DELETE /api/v1/namespaces/shop/pods/replaced"]);
+}
+
 const EQUAL: [&str; 3] = [
     "no",
     "Connected",

@@ -24,6 +24,7 @@ pub struct ClaimUser {
 struct Spec {
     node_name: String,
     termination_grace_period_seconds: Option<i64>,
+    tolerations: Vec<Value>,
     volumes: Vec<Source>,
 }
 
@@ -84,6 +85,20 @@ impl ClaimUser {
         self.metadata.deletion_grace_period_seconds.is_some()
     }
 
+    fn has_controller(&self) -> bool {
+        self.metadata
+            .owner_references
+            .iter()
+            .any(|owner| owner.controller)
+    }
+
+    /// Whether nothing would create the pod again, and it is [to wait](super::pod::keep) on its node.
+    pub fn is_kept(&self) -> bool {
+        !self.has_controller()
+            && !self.is_terminating()
+            && super::pod::names_the_taint(&self.spec.tolerations)
+    }
+
     /// Whether a container could not be made, as happens without the mount, and a controller would replace the pod.
     pub fn is_stranded(&self) -> bool {
         let reasons = self
@@ -91,10 +106,7 @@ impl ClaimUser {
             .container_statuses
             .iter()
             .map(|one| &one.state["waiting"]["reason"]);
-        self.metadata
-            .owner_references
-            .iter()
-            .any(|owner| owner.controller)
+        self.has_controller()
             && reasons
                 .filter_map(Value::as_str)
                 .any(|reason| reason.starts_with("CreateContainer"))

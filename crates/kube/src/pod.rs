@@ -2,7 +2,7 @@
 
 use http::Method;
 use serde::Deserialize;
-use serde_json::json;
+use serde_json::{Value, json};
 use two_node_ha_planner::printable::printable;
 use two_node_ha_planner::workloads::{Controller, Pod};
 
@@ -12,6 +12,15 @@ use super::node::TAINT;
 
 /// The number of characters at which a pod's reason is cut.
 const LONGEST_REASON: usize = 240;
+
+/// The taints of a node that is away, and the seconds for which Kubernetes has every pod tolerate them.
+const AWAY: ([&str; 2], u64) = (
+    [
+        "node.kubernetes.io/not-ready",
+        "node.kubernetes.io/unreachable",
+    ],
+    300,
+);
 
 #[derive(Default, Deserialize)]
 #[serde(default)]
@@ -137,6 +146,34 @@ pub fn end(api: &dyn Api, pod: &Pod) -> Result<(), ApiError> {
     let options =
         json!({"gracePeriodSeconds": pod.grace.max(1), "preconditions": {"uid": pod.uid}});
     api.change(Method::DELETE, &path(pod), &options)
+}
+
+/// Has the pod tolerate that its node is off. A time that its author has chosen stays.
+pub fn keep(api: &dyn Api, pod: &Pod) -> Result<(), ApiError> {
+    let path = path(pod);
+    let object: Value = serde_json::from_slice(&api.get(&path, &[])?)
+        .map_err(|error| ApiError::new(&Method::GET, &path, None, &error.to_string()))?;
+    let before = object["spec"]["tolerations"]
+        .as_array()
+        .map_or(&[][..], Vec::as_slice);
+    let mut after = before.to_vec();
+    for one in &mut after {
+        if AWAY.0.iter().any(|key| one["key"] == *key) && one["tolerationSeconds"] == AWAY.1 {
+            one["tolerationSeconds"] = Value::Null;
+        }
+    }
+    if !names_the_taint(before) {
+        after.push(json!({"key": TAINT[0], "operator": "Exists"}));
+    }
+    if after == before {
+        return Ok(());
+    }
+    let patch = json!({"metadata": {"uid": pod.uid}, "spec": {"tolerations": after}});
+    api.change(Method::PATCH, &path, &patch)
+}
+
+pub(super) fn names_the_taint(tolerations: &[Value]) -> bool {
+    tolerations.iter().any(|one| one["key"] == TAINT[0])
 }
 
 /// Has the pod terminate, if its disruption budget allows that.

@@ -46,6 +46,10 @@ impl Api for ScriptedApi<'_> {
     /// Answers with one object on each page.
     fn get(&self, path: &str, query: &[(&str, &str)]) -> Result<Vec<u8>, ApiError> {
         self.admit(&Method::GET, path)?;
+        if let Some((_, name)) = path.split_once("/pods/") {
+            let pod = self.pods.iter().find(|pod| pod["metadata"]["name"] == name);
+            return Ok(json!(pod).to_string().into());
+        }
         let all = match path.rsplit('/').next() {
             Some("nodes") => &self.nodes,
             Some("pods") => &self.pods,

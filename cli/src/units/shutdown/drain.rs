@@ -12,7 +12,7 @@ use two_node_ha_kube::{Api, ApiError, claim, claim_user, node, pod};
 use two_node_ha_node::claims_root;
 use two_node_ha_pacemaker::query;
 use two_node_ha_planner::workloads::Pod;
-use two_node_ha_planner::workloads::shutdown::{list_remaining, list_waves};
+use two_node_ha_planner::workloads::shutdown::{list_kept, list_remaining, list_waves};
 
 use super::COMMAND;
 use crate::failure::Failure;
@@ -82,7 +82,9 @@ pub(super) fn end_pods(site: &Site, api: &dyn Api, progress: &dyn Fn()) -> Resul
     };
     let claim_users = list_claim_users(site, api)?;
     progress();
-    let waves = list_waves(&pod::list(api)?, &name, &claim_users);
+    let pods = pod::list(api)?;
+    keep_pods(site, api, list_kept(&pods, &name), progress)?;
+    let waves = list_waves(&pods, &name, &claim_users);
     let storage = site.config.storage.as_ref();
     let limits = [
         times::SHUTDOWN_PODS,
@@ -132,6 +134,28 @@ fn list_claim_users(site: &Site, api: &dyn Api) -> Result<BTreeSet<String>, ApiE
         .iter()
         .map(|user| user.name())
         .collect())
+}
+
+fn keep_pods<'a>(
+    site: &Site,
+    api: &dyn Api,
+    pods: impl Iterator<Item = &'a Pod>,
+    progress: &dyn Fn(),
+) -> Result<(), ApiError> {
+    let deadline = wait::deadline(SILENCE);
+    for pod in pods {
+        progress();
+        if wait::left(deadline).is_zero() || is_awaited(site) {
+            errln!("warning: {pod} has no controller, and may be deleted: no time is left");
+            continue;
+        }
+        match pod::keep(api, pod) {
+            Ok(()) => outln!("{pod} has no controller, and stays on this node"),
+            Err(error) if error.status.is_none() => return Err(error),
+            Err(error) => errln!("warning: {pod} has no controller, and may be deleted: {error}"),
+        }
+    }
+    Ok(())
 }
 
 fn end_wave(

@@ -159,7 +159,7 @@ fn cluster<'a>(site: &Site) -> ScriptedApi<'a> {
     }});
     let others = [
         pod("cni", "haone", "DaemonSet"),
-        pod("bare", "haone", ""),
+        pod("bare", "hatwo", ""),
         pod("far", "hatwo", "ReplicaSet"),
     ];
     ScriptedApi {
@@ -189,6 +189,35 @@ fn the_node_is_cordoned_and_its_pods_end_with_their_grace_those_with_claims_last
         [1, 2].map(|at| changes[at].1["gracePeriodSeconds"].clone()),
         [45, 1]
     );
+}
+
+#[test]
+fn a_pod_without_a_controller_is_kept_for_the_next_boot_also_with_a_claim() {
+    let (_root, site, _) = haone(&[]);
+    let mut api = Kubelet(cluster(&site));
+    let tolerate = |key: &str, seconds: Value| json!({"key": format!("node.kubernetes.io/{key}"), "tolerationSeconds": seconds});
+    api.0.pods.truncate(1);
+    api.0.pods[0]["metadata"]["ownerReferences"] = json!([]);
+    api.0.pods[0]["spec"]["tolerations"] = json!([
+        tolerate("not-ready", json!(20)),
+        tolerate("unreachable", json!(300))
+    ]);
+    drain::end_pods(&site, &api, &|| {}).unwrap();
+    let [_, (request, patch)] = &api.0.changes.take()[..] else {
+        panic!("not two changes")
+    };
+    assert_eq!(request, "PATCH /api/v1/namespaces/shop/pods/db-0");
+    let ours = json!({"key": "node.kubernetes.io/out-of-service", "operator": "Exists"});
+    let after = json!([
+        tolerate("not-ready", json!(20)),
+        tolerate("unreachable", Value::Null),
+        ours
+    ]);
+    assert_eq!(patch["spec"]["tolerations"], after);
+
+    api.0.pods[0]["spec"]["tolerations"] = after;
+    drain::end_pods(&site, &api, &|| {}).unwrap();
+    assert_eq!(api.0.requests(), ["PATCH /api/v1/nodes/haone"]);
 }
 
 #[test]

@@ -2,21 +2,29 @@
 
 use std::collections::BTreeSet;
 
-use super::view::Pod;
+use super::view::{Controller, Pod};
 
 /// The pods that this node ends, in two waves, each of which is waited for. `claim_users` has the full names of those
 /// with a claim on the storage. They are last, since they start again only after the voter has moved.
-///
-/// Any other pod that no controller would replace stays, and starts again after the boot.
 #[must_use]
 pub fn list_waves(pods: &[Pod], node: &str, claim_users: &BTreeSet<String>) -> [Vec<Pod>; 2] {
     let (last, mut first): (Vec<_>, Vec<_>) = pods
         .iter()
-        .filter(|pod| pod.node == node && !pod.finished)
+        .filter(|pod| pod.node == node && !pod.finished && pod.controller != Controller::None)
         .cloned()
         .partition(|pod| claim_users.contains(&pod.to_string()));
     first.retain(|pod| pod.replaced_by().is_some() && !pod.stays);
     [first, last]
+}
+
+/// The pods that nothing would create again. They are to outlast the node's absence, as they would on a single machine.
+pub fn list_kept<'a>(pods: &'a [Pod], node: &'a str) -> impl Iterator<Item = &'a Pod> {
+    pods.iter().filter(move |pod| {
+        pod.node == node
+            && pod.controller == Controller::None
+            && !pod.finished
+            && pod.terminating.is_none()
+    })
 }
 
 /// Those of a wave whose containers may still run. A later pod of the same name is another one.
