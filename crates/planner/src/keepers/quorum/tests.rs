@@ -133,3 +133,17 @@ fn a_reload_is_safe_only_if_one_vote_would_do() {
     assert!(count(2, None).survives_reload() && count(1, Some(1)).survives_reload());
     assert!(!unvoted.survives_reload() && !count(2, Some(1)).survives_reload());
 }
+
+#[test]
+fn a_waiver_from_before_an_upgrade_is_left_as_it_is() {
+    for agent in [PeerAgent::NotAsked, PeerAgent::Helps] {
+        let waived = Votes {
+            expected: 1,
+            ..count(1, None)
+        };
+        let alone = |view: &mut View| {
+            (view.has_only_copy, view.device, view.peer_agent) = (true, Device::Stopped, agent)
+        };
+        assert_eq!(step(waived, alone), None);
+    }
+}
