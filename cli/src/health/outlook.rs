@@ -8,13 +8,14 @@ use two_node_ha_planner::State;
 use two_node_ha_planner::condition::{Condition, Kind, Severity};
 
 use super::conditions::{
-    CANNOT_FENCE, ETCD_VERSION_UNKNOWN, FENCING_OFF, OF_STORAGE, OLDER_ETCD, UNFENCED, VOTER_LATE,
-    WITNESS_AWAY, WITNESS_UNAPPLIED,
+    CANNOT_FENCE, ETCD_VERSION_UNKNOWN, FAILED_TOO_OFTEN, FENCING_OFF, OF_STORAGE, OLDER_ETCD,
+    UNFENCED, VOTER_LATE, WITNESS_AWAY, WITNESS_UNAPPLIED,
 };
 use super::picture::{Node, PairStatus};
 
 /// The conditions that do not stop planned work, which may be how they are mended.
-const ALLOW_PLANNED_WORK: [Kind; 8] = [
+const ALLOW_PLANNED_WORK: [Kind; 9] = [
+    FAILED_TOO_OFTEN,
     CANNOT_FENCE,
     FENCING_OFF,
     HANDLERS_OFF,

@@ -90,18 +90,20 @@ pub fn parse_crm_mon(xml: &str) -> Result<Status, Error> {
         status.maintenance_mode = flag(options, "maintenance-mode");
         status.no_quorum_policy = options.attribute("no-quorum-policy").map(str::to_owned);
     }
-    for attributes in child(root, "node_attributes")
-        .iter()
-        .flat_map(Element::children)
-    {
-        if let Some(node) = status
-            .nodes
-            .iter_mut()
-            .find(|node| attributes.attribute("name") == Some(&node.name))
-        {
-            node.promotable
-                .extend(attributes.children().filter_map(read_promotable));
-        }
+    for node in &mut status.nodes {
+        let list_own = |section| {
+            let all = child(root, section)
+                .into_iter()
+                .flat_map(|all| all.children());
+            all.filter(|one| one.attribute("name") == Some(&node.name))
+                .flat_map(|own| own.children())
+        };
+        node.promotable = list_own("node_attributes")
+            .filter_map(read_promotable)
+            .collect();
+        node.failed_too_often = list_own("node_history")
+            .filter_map(read_failed_too_often)
+            .collect();
     }
     if let Some(resources) = child(root, "resources") {
         collect(resources, None, None, &mut status.resources)?;
@@ -197,6 +199,7 @@ fn node(element: Element<'_, '_>) -> Result<Node, Error> {
         maintenance: flag(element, "maintenance"),
         expected_up: required_flag(element, "expected_up")?,
         promotable: Vec::new(),
+        failed_too_often: Vec::new(),
     })
 }
 
@@ -205,6 +208,19 @@ fn read_promotable(attribute: Element<'_, '_>) -> Option<String> {
     let resource = attribute.attribute("name")?.strip_prefix("master-")?;
     let score = attribute.attribute("value")?;
     (score != "0" && !score.starts_with('-')).then(|| resource.to_owned())
+}
+
+/// The resource, if its history has as many failures as it may have. A threshold of 0 is none.
+fn read_failed_too_often(history: Element<'_, '_>) -> Option<String> {
+    let read = |name| match history.attribute(name)? {
+        "INFINITY" => Some(u32::MAX),
+        number => number.parse().ok(),
+    };
+    let has_reached = (1..=read("fail-count")?).contains(&read("migration-threshold")?);
+    history
+        .attribute("id")
+        .filter(|_| has_reached)
+        .map(str::to_owned)
 }
 
 fn failure(element: Element<'_, '_>) -> Result<FailedOperation, Error> {

@@ -49,6 +49,9 @@ pub struct Node {
     /// The promotable resources that have given the node a score above 0. Pacemaker promotes no other one there.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub promotable: Vec<String>,
+    /// The resources whose failures on the node have reached their `migration-threshold`.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub failed_too_often: Vec<String>,
 }
 
 /// One instance of a resource.

@@ -18,7 +18,7 @@ pub use crate::witness::conditions::{WITNESS_AWAY, WITNESS_UNAPPLIED};
 pub use agents::{INIT, VOTER_LATE};
 pub use cluster::START;
 pub use fencing::{CANNOT_FENCE, FENCING_OFF, UNFENCED};
-pub use roles::{ETCD_VERSION_UNKNOWN, OLDER_ETCD};
+pub use roles::{ETCD_VERSION_UNKNOWN, FAILED_TOO_OFTEN, OLDER_ETCD};
 pub use storage::OF_STORAGE;
 
 impl PairStatus {

@@ -8,7 +8,8 @@ use crate::health::picture::{Node, PairStatus};
 /// The conditions that keep both nodes from becoming the voter.
 const OF_PAIR: [&str; 2] = ["started-alone", "maintenance"];
 /// Those that keep one node from it, while the other is out of the cluster or has one of them, too.
-const OF_NODE: [&str; 5] = [
+const OF_NODE: [&str; 6] = [
+    "failed-too-often",
     "copy-may-be-older",
     "copy-unconfirmed",
     "standby",

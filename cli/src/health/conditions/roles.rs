@@ -17,6 +17,10 @@ pub const ETCD_VERSION_UNKNOWN: Kind = Kind::unknown(
     "The nodes have different versions of etcd",
 );
 
+/// Pacemaker gives a node no role until its failures are forgotten.
+pub const FAILED_TOO_OFTEN: Kind =
+    Kind::degraded("failed-too-often", "This node could not become the voter");
+
 pub(super) fn find(pair: &PairStatus) -> Vec<Condition> {
     let mut all = Vec::new();
     match pair.acting_voter() {
@@ -24,12 +28,17 @@ pub(super) fn find(pair: &PairStatus) -> Vec<Condition> {
             let spare = pair.other(&voter.name);
             all.extend(check_writes(voter));
             let lack = check_spare(pair, spare).or_else(|| check_score(pair, voter, spare));
+            let lack = lack.or_else(|| check_failures(pair, spare));
             all.extend(lack.map(|one| one.on(&spare.name)));
         }
-        None => all.push(
-            Kind::degraded("no-voter", "There is no voter")
-                .raise("no node is known to be the voter"),
-        ),
+        None => {
+            let failed = |node: &Node| Some(check_failures(pair, node)?.on(&node.name));
+            all.extend(pair.nodes.iter().filter_map(failed));
+            all.push(
+                Kind::degraded("no-voter", "There is no voter")
+                    .raise("no node is known to be the voter"),
+            );
+        }
     }
     all.extend(compare_etcd(pair));
     all
@@ -97,15 +106,31 @@ fn check_score(pair: &PairStatus, voter: &Node, spare: &Node) -> Option<Conditio
         spare.online && !spare.standby && !spare.pending && !cluster.maintenance_mode;
     (is_in_service && voter.promotable.contains(resource) && !spare.promotable.contains(resource))
         .then(|| {
-            Kind::degraded("no-promotion-score", "A node is busy")
-                .raise(format!(
-                    "Pacemaker would not promote it: it has no attribute master-{resource}"
-                ))
-                .with_remedy(format!(
-                    "if that lasts for a minute: `crm_resource --refresh --node {}`",
-                    spare.name
-                ))
+            Kind::degraded(
+                "no-promotion-score",
+                "Pacemaker would not promote the spare",
+            )
+            .raise(format!(
+                "Pacemaker would not promote it: it has no attribute master-{resource}"
+            ))
+            .with_remedy(format!(
+                "if that lasts for a minute: `crm_resource --refresh --node {}`",
+                spare.name
+            ))
         })
+}
+
+fn check_failures(pair: &PairStatus, node: &Node) -> Option<Condition> {
+    let (member, ids) = (
+        pair.cluster.as_ref().ok()?.node(&node.name)?,
+        &pair.config.pacemaker,
+    );
+    let resource = [&ids.drbd_resource, &ids.fs_resource, &ids.failover_resource]
+        .into_iter()
+        .find(|id| member.online && member.failed_too_often.contains(id))?;
+    Some(FAILED_TOO_OFTEN
+        .raise(format!("{resource} has failed too often: Pacemaker has stopped trying it"))
+        .with_remedy(format!("`crm_mon -1rf` has the cause; once that is gone, `crm_resource --cleanup -r {resource}`")))
 }
 
 fn compare_etcd(pair: &PairStatus) -> Vec<Condition> {

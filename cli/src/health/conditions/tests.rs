@@ -367,6 +367,31 @@ fn without_voter(change: impl FnOnce(&mut PairStatus)) -> PairStatus {
     pair
 }
 
+/// Has crm_mon report so many failures of the voter's role, of three that are allowed.
+fn fail_on_hatwo(pair: &mut PairStatus, count: &str) {
+    let role = &pair.config.pacemaker.failover_resource;
+    let xml = format!(
+        r#"<pacemaker-result><summary/>
+        <nodes><node name="hatwo" id="2" online="true" unclean="false" expected_up="true"/></nodes>
+        <node_history><node name="hatwo">
+          <resource_history id="{role}" migration-threshold="3" fail-count="{count}"/>
+          <resource_history id="theirs" migration-threshold="1" fail-count="1"/>
+        </node></node_history></pacemaker-result>"#
+    );
+    pair.cluster.as_mut().unwrap().nodes[1] = two_node_ha_pacemaker::parse_crm_mon(&xml)
+        .unwrap()
+        .nodes
+        .remove(0);
+}
+
+#[test]
+fn a_spare_on_which_the_role_has_failed_too_often_cannot_take_over() {
+    assert!(changed(|pair| fail_on_hatwo(pair, "2")).is_well());
+    let pair = changed(|pair| fail_on_hatwo(pair, "INFINITY"));
+    expect_raised("failed-too-often", &pair.conditions());
+    assert!(!pair.is_well() && pair.has_spare());
+}
+
 #[test]
 fn an_outage_that_needs_a_person_is_blocked_and_begins_with_what_ends_it() {
     let unconfirmed = |pair: &mut PairStatus| {
@@ -387,6 +412,10 @@ fn an_outage_that_needs_a_person_is_blocked_and_begins_with_what_ends_it() {
             "standby",
         ),
         (without_voter(unconfirmed), "copy-unconfirmed"),
+        (
+            without_voter(|pair| fail_on_hatwo(pair, "3")),
+            "failed-too-often",
+        ),
     ] {
         let (all, (outlook, words)) = (pair.conditions(), pair.outlook());
         assert_eq!((&*all[0].id, outlook), (id, Outlook::Blocked));
