@@ -7,7 +7,7 @@ mod corosync;
 mod disk;
 pub mod driver;
 pub mod keeper;
-mod quorum;
+pub mod quorum;
 pub mod resync;
 pub mod storage;
 #[cfg(test)]

@@ -75,7 +75,7 @@ impl std::fmt::Debug for Site {
 }
 
 /// A disk with DRBD's magic number.
-fn data() -> Vec<u8> {
+pub(super) fn data() -> Vec<u8> {
     let mut data = vec![b'a'; 4096];
     data.resize(8192, 0);
     data[4096 + 60..][..4].copy_from_slice(&0x8374_026b_u32.to_be_bytes());

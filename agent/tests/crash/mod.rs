@@ -20,6 +20,7 @@ mod keepers;
 mod microk8s_lives;
 mod outside;
 mod pause;
+mod quorum;
 mod raft;
 mod refuse;
 mod released;

@@ -300,5 +300,5 @@ pub fn hand_over(runner: &dyn Runner) -> Result<(), Error> {
 
 #[cfg(test)]
 mod tests;
-#[cfg(test)]
-mod votequorum;
+#[cfg(any(test, feature = "testing"))]
+pub mod votequorum;

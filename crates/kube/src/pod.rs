@@ -152,7 +152,7 @@ pub fn end(api: &dyn Api, pod: &Pod) -> Result<(), ApiError> {
 pub fn keep(api: &dyn Api, pod: &Pod) -> Result<(), ApiError> {
     let path = path(pod);
     let object: Value = serde_json::from_slice(&api.get(&path, &[])?)
-        .map_err(|error| ApiError::new(&Method::GET, &path, None, &error.to_string()))?;
+        .map_err(|error| ApiError::new(&Method::GET, &path, None, error))?;
     let before = object["spec"]["tolerations"]
         .as_array()
         .map_or(&[][..], Vec::as_slice);

@@ -50,7 +50,7 @@ impl State {
         let (table, members) = (&self.tables[n], self.tables.len());
         let total =
             table.votes[..members].iter().sum::<u32>() + table.witness * u32::from(self.is_cast(n));
-        let highest = expected.unwrap_or(*table.expected[..members].iter().max().unwrap());
+        let highest = expected.unwrap_or(table.expected[0].max(table.expected[members - 1]));
         (total, highest.max(total) / 2 + 1)
     }
 
@@ -159,7 +159,7 @@ impl State {
 
     /// `None` is a refusal.
     fn run(&mut self, n: usize, words: &[&str]) -> Option<String> {
-        let number = |word: &str| word.parse::<u32>().unwrap();
+        let number = |word: &str| word.parse::<u32>().unwrap_or_else(|_| panic!("{words:?}"));
         match words {
             ["corosync-quorumtool", "-s", "-i"] => return Some(self.show(n)),
             ["corosync-qdevice-tool", "-s"] => {}
@@ -183,6 +183,23 @@ impl State {
                 if !is_same {
                     self.read_keys(n);
                 }
+            }
+            ["corosync-cmapctl", "-g", key] => {
+                return Some(format!("{key} (u32) = {}", self.tables[n].key));
+            }
+            ["systemctl", "show", ..] => {
+                let device = if self.tables[n].has_device {
+                    "active"
+                } else {
+                    "inactive"
+                };
+                return Some(format!(
+                    "ActiveState=active\nJob=\n\nActiveState={device}\nJob=\n"
+                ));
+            }
+            ["systemctl", "start", ..] => {
+                self.tables[n].has_device = true;
+                self.tell_device(n);
             }
             other => panic!("{other:?}"),
         }
@@ -256,6 +273,11 @@ impl Pair {
     /// From the `nth` program on, none runs.
     pub fn fail_at(&self, nth: Option<usize>) {
         self.left.set(nth.map(|nth| nth - 1));
+    }
+
+    /// Whether the next program would fail for that reason.
+    pub fn is_cut(&self) -> bool {
+        self.left.get() == Some(0)
     }
 
     pub fn on(&self, n: usize) -> Node<'_> {

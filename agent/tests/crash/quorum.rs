@@ -1,0 +1,105 @@
+//! The keepers of the votes on both nodes, with their agents killed before each program that they run. The model of
+//! Corosync fails the test if a node loses its quorum on the way. Votes do not outlast a power cut.
+
+use std::fs;
+use std::path::Path;
+use std::sync::Arc;
+use std::time::Duration;
+
+use two_node_ha_config::{Backing, Config};
+use two_node_ha_host::quorum::votequorum::Pair;
+use two_node_ha_host::quorum::{COMMAND, hand_over, read_votes};
+use two_node_ha_node::Paths;
+use two_node_ha_pacemaker::corosync;
+use two_node_ha_planner::keepers::quorum::EXPECTED;
+use two_node_ha_planner::world;
+
+use crate::keepers::Board;
+use crate::keepers::driver::Scope;
+use crate::keepers::keeper::Outside;
+use crate::keepers::quorum::Quorum;
+
+/// DRBD's flags of a copy that is consistent and current, and whose peer is outdated.
+const ONLY_COPY: u8 = 0x31;
+
+fn lay_out(root: &Path, flags: u8) -> (Config, Paths) {
+    let (mut config, paths) = (world::witness_config(), Paths::rooted(root.into()));
+    config.volume.backing = Backing::Device("/disk".into());
+    let mut disk = super::keepers::data();
+    disk[4096 + 59] = flags;
+    for (path, bytes) in [
+        (paths.at("/disk".as_ref()), &disk[..]),
+        (paths.at(corosync::CONFIGURATION.as_ref()), b"model: net"),
+        (paths.peer_returns_votes(), b""),
+    ] {
+        fs::create_dir_all(path.parent().unwrap()).unwrap();
+        fs::write(path, bytes).unwrap();
+    }
+    (config, paths)
+}
+
+/// New agents on these nodes take turns for a minute, unless they are killed before.
+fn play(pair: &Pair, nodes: &[(Config, Paths)]) {
+    let start = |(config, paths): &(Config, Paths)| {
+        Scope::new(config, paths, &Arc::new(Board::new(config))).drive(Quorum::default())
+    };
+    let mut keepers: Vec<_> = nodes.iter().map(start).collect();
+    for now in (0..60).step_by(5).take_while(|_| !pair.is_cut()) {
+        for (index, keeper) in keepers.iter_mut().enumerate() {
+            let outside = Outside {
+                runner: &pair.on(index),
+                peer: &pair.on(1 - index),
+                find_device: &|_, _| None,
+            };
+            keeper.turn(&outside, Duration::from_secs(now));
+        }
+    }
+}
+
+fn cut_before_each_program(members: usize, begin: impl Fn() -> Pair, check: impl Fn(&Pair)) {
+    let root = tempfile::tempdir().unwrap();
+    let nodes = [("last", ONLY_COPY), ("other", 0)]
+        .map(|(name, flags)| lay_out(&root.path().join(name), flags));
+    let cuts = (1..).take_while(|nth| {
+        let pair = begin();
+        pair.fail_at(Some(*nth));
+        play(&pair, &nodes[..members]);
+        let was_cut = pair.is_cut();
+        pair.fail_at(None);
+        play(&pair, &nodes[..members]);
+        check(&pair);
+        was_cut
+    });
+    assert!(cuts.count() > 10);
+}
+
+#[test]
+fn a_last_node_gets_its_second_vote_after_a_cut_anywhere() {
+    for begin in [Pair::after_loss, Pair::started_alone] {
+        cut_before_each_program(1, begin, |pair| {
+            assert!(pair.has_device(0));
+            pair.lose_witness();
+            assert!(read_votes(&pair.on(0), COMMAND).unwrap().is_last_node());
+        });
+    }
+}
+
+#[test]
+fn both_nodes_get_one_vote_and_the_witness_after_a_cut_anywhere() {
+    let begin = || {
+        let pair = Pair::well();
+        hand_over(&pair.on(1)).unwrap();
+        pair.leave();
+        pair.join();
+        pair
+    };
+    cut_before_each_program(2, begin, |pair| {
+        for node in [0, 1] {
+            let votes = read_votes(&pair.on(node), COMMAND).unwrap();
+            assert!(
+                votes.are_even() && votes.expected == EXPECTED && pair.has_device(node),
+                "{votes:?}"
+            );
+        }
+    });
+}
