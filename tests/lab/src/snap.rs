@@ -93,6 +93,17 @@ pub enum ApiServer {
     Real,
 }
 
+impl ApiServer {
+    /// How many times as much of a node's processor a write takes as with the stand-in. Writers pause that much longer.
+    #[must_use]
+    pub const fn cost(self) -> u32 {
+        match self {
+            Self::Real => 6,
+            Self::StandIn => 1,
+        }
+    }
+}
+
 /// The nodes' snapd.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, ValueEnum, Serialize, Deserialize)]
 pub enum Snapd {
@@ -116,7 +127,7 @@ pub enum Setup {
 }
 
 /// One choice of each.
-#[derive(Debug, Clone, Copy, Default, Serialize, Deserialize)]
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Snap {
     pub datastore: Datastore,
     pub api_server: ApiServer,

@@ -5,7 +5,7 @@ use crate::client::Lab;
 use crate::places::Places;
 use crate::scenario::{self, Length, Scenario, Stage};
 use crate::{artefacts, campaign, released, up};
-use anyhow::{Context, Result};
+use anyhow::{Context, Result, ensure};
 use nix::sys::prctl;
 use nix::sys::signal::Signal;
 use std::io::BufRead as _;
@@ -104,6 +104,18 @@ pub fn main(places: &Places, plan: &up::Plan, length: Length, keep: bool) -> Res
 }
 
 fn raise(places: &Places, plan: &up::Plan, length: Length) -> Result<Stage> {
+    if let Ok(lab) = Lab::connect(places) {
+        ensure!(
+            lab.snap() == plan.snap && plan.from.is_none(),
+            "the lab {:?} is up with other options; `two-node-ha-lab --instance {0} down` ends it",
+            places.name
+        );
+        eprintln!(
+            "the lab {:?} is up already, and is used with the package that it has",
+            places.name
+        );
+        return Ok(Stage::serving(lab, plan, length));
+    }
     match plan.from {
         Some(from) => Ok(Stage::serving(
             released::bring(places, plan, from)?,

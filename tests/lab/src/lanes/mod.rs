@@ -15,6 +15,7 @@ mod line;
 
 pub use lane::main;
 
+use crate::client::Lab;
 use crate::places::Places;
 use crate::scenario::Length;
 use crate::{ending, host, interrupt, progress, up};
@@ -71,6 +72,8 @@ struct Board<'a> {
 /// One lane, as this process sees it.
 struct Lane<'a> {
     places: Places,
+    /// Whether its lab was up before. It then stays up, and the first failure ends the run.
+    was_up: bool,
     plan: &'a up::Plan,
     order: &'a Order,
     /// Put before each line of its output; empty where there is one lane alone.
@@ -81,10 +84,12 @@ struct Lane<'a> {
 pub fn run(places: &Places, plan: &up::Plan, order: &Order) -> Result<i32> {
     let start = Instant::now();
     // Prepare once here, rather than in the first lane while the others wait. A released version forms its own cluster.
-    if plan.from.is_none() {
+    let was_up = Lab::is_up(places);
+    if plan.from.is_none() && !was_up {
         up::prepare(places, plan)?;
     }
-    let count = order.lanes.clamp(1, order.tasks.len().max(1));
+    let most = if was_up { 1 } else { order.tasks.len().max(1) };
+    let count = order.lanes.clamp(1, most);
     let lanes = (1..=count)
         .map(|number| {
             let (name, tag) = if count == 1 {
@@ -92,8 +97,10 @@ pub fn run(places: &Places, plan: &up::Plan, order: &Order) -> Result<i32> {
             } else {
                 (format!("{}-{number}", places.name), format!("[{number}] "))
             };
+            let places = Places::new(&name)?;
             Ok(Lane {
-                places: Places::new(&name)?,
+                was_up: Lab::is_up(&places),
+                places,
                 plan,
                 order,
                 tag,
@@ -162,6 +169,10 @@ fn lock<'b, 'a>(board: &'b Mutex<Board<'a>>) -> MutexGuard<'b, Board<'a>> {
 }
 
 impl Lane<'_> {
+    const fn keeps_lab(&self) -> bool {
+        self.order.keep || self.was_up
+    }
+
     /// Hands tasks to the lane until there are none, and sees to its end.
     fn attend(&self, board: &Mutex<Board<'_>>) -> Result<()> {
         let mut child = self.start()?;
@@ -189,7 +200,7 @@ impl Lane<'_> {
             let _ = heard.join();
         }
         let kept = handed.with_context(|| format!("the lane has ended with {status}"))?;
-        if !kept {
+        if !kept && !self.was_up {
             // A killed lane cannot clean up after itself.
             ending::end(&self.places)?;
         }
@@ -204,7 +215,7 @@ impl Lane<'_> {
         if self.order.length == Length::Whole {
             command.arg("--whole");
         }
-        if self.order.keep {
+        if self.keeps_lab() {
             command.arg("--keep");
         }
         command
@@ -266,7 +277,7 @@ impl Lane<'_> {
                     if self.order.first_only {
                         board.over = Some("the first failure was looked for".to_owned());
                     }
-                    if self.order.keep {
+                    if self.keeps_lab() {
                         board.over = Some(format!("the lab of {name} was to be kept"));
                         eprintln!(
                             "the lab stays as it is; `two-node-ha-lab --instance {} down` ends it",
