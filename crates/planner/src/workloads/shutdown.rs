@@ -27,10 +27,32 @@ pub fn list_kept<'a>(pods: &'a [Pod], node: &'a str) -> impl Iterator<Item = &'a
     })
 }
 
-/// Those of a wave whose containers may still run. A later pod of the same name is another one.
+/// Those of a wave that the kubelet has not removed yet. One whose containers have ended still has its name and its
+/// volumes. A later pod of the same name is another one.
 #[must_use]
 pub fn list_remaining<'a>(wave: &[Pod], pods: &'a [Pod]) -> Vec<&'a Pod> {
     let uids: BTreeSet<_> = wave.iter().map(|pod| &pod.uid).collect();
-    let runs = |pod: &&Pod| uids.contains(&pod.uid) && !pod.finished && pod.terminating != Some(0);
-    pods.iter().filter(runs).collect()
+    let is_left = |pod: &&Pod| uids.contains(&pod.uid) && pod.terminating != Some(0);
+    pods.iter().filter(is_left).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_pod_is_waited_for_until_its_kubelet_has_removed_it() {
+        let pod = |uid: &str, terminating| Pod {
+            uid: uid.into(),
+            finished: true,
+            terminating,
+            ..Pod::default()
+        };
+        let now = [
+            pod("ended", Some(30)),
+            pod("removed", Some(0)),
+            pod("new", None),
+        ];
+        assert_eq!(list_remaining(&now[..2], &now), [&now[0]]);
+    }
 }
