@@ -32,17 +32,14 @@ enum Place {
 }
 
 fn locate(proc: &Path, pid: i32) -> Place {
-    if super::Process::at(proc, pid).is_none() {
-        return Place::Other;
-    }
     let groups = fs::read_to_string(proc.join(format!("{pid}/cgroup"))).unwrap_or_default();
     let mut paths = groups.lines().filter_map(|line| line.splitn(3, ':').nth(2));
-    if paths.any(|path| path.starts_with("/kubepods")) {
-        Place::Pod
-    } else if groups.contains("kubepods") {
-        Place::Nested
-    } else {
+    if !groups.contains("kubepods") || super::Process::at(proc, pid).is_none() {
         Place::Other
+    } else if paths.any(|path| path.starts_with("/kubepods")) {
+        Place::Pod
+    } else {
+        Place::Nested
     }
 }
 
