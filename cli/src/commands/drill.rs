@@ -13,7 +13,7 @@ use two_node_ha_pacemaker::{Node, query};
 use two_node_ha_protocol::history::{Drill, Kind};
 
 use super::typed;
-use super::until_both::until_both;
+use super::until_both::{until_both, until_spare};
 use crate::config_file::{Selection, site};
 use crate::failure::Failure;
 use crate::health::Outlook;
@@ -264,7 +264,7 @@ fn hold(
     if unplug {
         outln!("Plug {node} in again, and switch it on.");
     }
-    until_both(site, within, PairStatus::has_spare)?;
+    until_spare(site, within)?;
     Ok(format!(
         "passed: {node} was fenced after {:.1} s; {text}it was the spare again after {} s",
         fenced.as_secs_f64(),

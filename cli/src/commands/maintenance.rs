@@ -6,7 +6,7 @@ use two_node_ha_command::{Call, Runner, succeed};
 use two_node_ha_config::Node;
 
 use super::r#move;
-use super::until_both::until_both;
+use super::until_both::{until_both, until_spare};
 use crate::config_file::{Selection, site};
 use crate::failure::Failure;
 use crate::health::picture::PairStatus;
@@ -66,7 +66,7 @@ pub(super) fn go(command: &Command, site: &Site) -> Result<(), Failure> {
             standby(&site.runner, node, false)?;
             uncordon(site, configured);
             outln!("{node} is back in service; waiting until either node can take over");
-            until_both(site, within, PairStatus::has_spare)
+            until_spare(site, within)
         }
         (None, true) if site.paths.paused().exists() => pause::begin(site, within),
         (None, true) => {
@@ -89,7 +89,7 @@ pub(super) fn go(command: &Command, site: &Site) -> Result<(), Failure> {
             pause::end(site, within)?;
             maintenance(&site.runner, false)?;
             outln!("Pacemaker manages the cluster again; waiting until either node can take over");
-            until_both(site, within, PairStatus::has_spare)
+            until_spare(site, within)
         }
     }
 }

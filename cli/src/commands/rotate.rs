@@ -5,7 +5,7 @@ use std::time::Duration;
 use two_node_ha_config::{Config, PATH, Transport};
 
 use super::pair;
-use super::until_both::until_both;
+use super::until_both::until_spare;
 use crate::failure::Failure;
 use crate::health::picture::PairStatus;
 use crate::health::picture_of;
@@ -56,7 +56,7 @@ pub(super) fn go(args: &Args, this: &ThisNode) -> Result<(), Failure> {
         .map_err(|why| {
             format!("{why}\nThe nodes may have different keys now: run `two-node-ha rotate` again")
         })?;
-    until_both(site, SETTLE, PairStatus::has_spare)?;
+    until_spare(site, SETTLE)?;
     outln!("all keys are new");
     Ok(())
 }

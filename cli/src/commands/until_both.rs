@@ -8,6 +8,7 @@ use crate::failure::Failure;
 use crate::health::picture::PairStatus;
 use crate::health::picture_of;
 use crate::site::Site;
+use crate::witness::conditions::VoteWait;
 
 /// Polling interval. Each poll queries both agents and Pacemaker.
 const BETWEEN: Duration = Duration::from_secs(2);
@@ -16,7 +17,7 @@ const BETWEEN: Duration = Duration::from_secs(2);
 pub fn until_both(
     site: &Site,
     within: Duration,
-    wanted: impl Fn(&PairStatus) -> bool,
+    mut wanted: impl FnMut(&PairStatus) -> bool,
 ) -> Result<(), Failure> {
     let mut lasting = Lasting::default();
     let arrived = wait::until(wait::deadline(within), BETWEEN, || {
@@ -33,5 +34,13 @@ pub fn until_both(
             within.as_secs(), lasting.last()
         )
         .into()
+    })
+}
+
+/// Waits until the voter has a spare, and for the witness's vote if that is about to come.
+pub fn until_spare(site: &Site, within: Duration) -> Result<(), Failure> {
+    let mut vote = VoteWait::default();
+    until_both(site, within, |pair| {
+        pair.has_spare() && vote.is_over(pair, Instant::now())
     })
 }

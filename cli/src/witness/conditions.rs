@@ -1,5 +1,7 @@
 //! Whether each node would keep its quorum without the other.
 
+use std::time::{Duration, Instant};
+
 use two_node_ha_host::conditions::COPY_UNCONFIRMED;
 use two_node_ha_planner::condition::{Condition, Kind};
 
@@ -63,18 +65,35 @@ pub fn find(pair: &PairStatus) -> Vec<Condition> {
     let Some(witness) = pair.config.witness.as_ref().filter(|_| !names.is_empty()) else {
         return Vec::new();
     };
+    let advice = match votes.are_settling() {
+        true => "the agents start corosync-qdevice by themselves, as `two-node-ha plan` shows"
+            .to_owned(),
+        false => format!("see whether corosync-qnetd runs at {}", witness.endpoint()),
+    };
     vec![
         WITNESS_AWAY
             .raise(format!(
                 "the witness does not vote for {}: a node without its vote is reset when the other one goes",
                 names.join(" and ")
             ))
-            .with_remedy(format!(
-                "see whether corosync-qnetd runs at {}; `journalctl -u corosync-qdevice` on {} says more",
-                witness.endpoint(),
-                names[0]
-            )),
+            .with_remedy(format!("{advice}; `journalctl -u corosync-qdevice` on {} says more", names[0])),
     ]
+}
+
+/// Waits for the witness's vote if the agents were seen to restore it, as they do after a node's return.
+#[derive(Debug, Default)]
+pub struct VoteWait(Option<Instant>);
+
+impl VoteWait {
+    const LONGEST: Duration = Duration::from_secs(90);
+
+    pub fn is_over(&mut self, pair: &PairStatus, now: Instant) -> bool {
+        if matches!(&pair.witness, Some(WitnessState::Asked(Ok(votes))) if votes.are_settling()) {
+            self.0.get_or_insert(now);
+        }
+        self.0
+            .is_none_or(|since| find(pair).is_empty() || now > since + Self::LONGEST)
+    }
 }
 
 impl PairStatus {
@@ -130,6 +149,7 @@ mod tests {
         let members = (1..).zip(for_each).map(|(id, has_witness)| Member {
             id,
             has_witness,
+            has_device: true,
             votes: 1,
             is_local: id == 2,
         });
@@ -157,6 +177,23 @@ mod tests {
             pair.cluster.as_mut().unwrap().nodes[1].online = false;
             assert_eq!(pair.require_safe_to_leave("hatwo"), Ok(()), "it has left");
         }
+    }
+
+    #[test]
+    fn a_vote_that_the_agents_restore_is_waited_for_and_not_blamed_on_the_witness() {
+        let (away, mut settling, now) =
+            (voting([true, false]), voting([true, false]), Instant::now());
+        if let Some(WitnessState::Asked(Ok(votes))) = &mut settling.witness {
+            votes.members[0].votes = 2;
+        }
+        let blames = |pair| find(pair)[0].advice().contains("corosync-qnetd");
+        assert!(blames(&away) && !blames(&settling));
+
+        let mut wait = VoteWait::default();
+        assert!(wait.is_over(&away, now));
+        assert!(!wait.is_over(&settling, now) && !wait.is_over(&away, now));
+        assert!(wait.is_over(&voting([true, true]), now));
+        assert!(wait.is_over(&settling, now + 2 * VoteWait::LONGEST));
     }
 
     #[test]

@@ -88,6 +88,7 @@ fn parse(text: &str) -> Option<Votes> {
             // The quorum device has the id 0.
             id: words.next()?.parse().ok().filter(|id| *id != 0)?,
             votes: words.next()?.parse().ok()?,
+            has_device: words.clone().next()?.starts_with("A,"),
             has_witness: words.next()?.starts_with("A,V,"),
             is_local: line.trim_end().ends_with("(local)"),
         })

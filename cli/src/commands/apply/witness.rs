@@ -12,7 +12,7 @@ use two_node_ha_host::{quorum, wait};
 use two_node_ha_planner::keepers::quorum::Votes;
 
 use super::{Args, held, lines};
-use crate::commands::until_both::until_both;
+use crate::commands::until_both::until_spare;
 use crate::commands::{maintenance, pair};
 use crate::failure::Failure;
 use crate::health::gather::never_set_up;
@@ -84,7 +84,7 @@ pub(super) fn change(args: &Args, this: &ThisNode) -> Result<bool, Failure> {
         Step::Manage => manage(site, &nodes),
     })
     .map_err(|why| format!("{why}\nRun the same command again to resume, or with the configuration as it was to go back"))?;
-    until_both(site, SETTLE, PairStatus::has_spare)?;
+    until_spare(site, SETTLE)?;
     outln!("both nodes match {PATH}. Run `two-node-ha doctor` on each");
     Ok(true)
 }

@@ -12,7 +12,7 @@ use std::time::Duration;
 use two_node_ha_config::Node;
 use two_node_ha_host::wait;
 
-use super::until_both::until_both;
+use super::until_both::{until_both, until_spare};
 use super::{joining, maintenance, pair};
 use crate::failure::Failure;
 use crate::health::picture::PairStatus;
@@ -152,7 +152,7 @@ impl Work<'_> {
                     labelling::restore(&*self.site.kube()?, node, saved, SETTLE)?;
                 }
                 maintenance::uncordon(&self.site, node);
-                until_both(&self.site, SETTLE, PairStatus::has_spare)?;
+                until_spare(&self.site, SETTLE)?;
                 let nodes = self.pair.nodes();
                 nodes.both(|_| Task::RouteToPeer(false))?;
                 nodes.both(|_| Task::Readdressing(None))?;

@@ -41,6 +41,7 @@ fn the_witness_votes_only_for_a_node_whose_device_is_alive_and_votes() {
             .collect();
         assert_eq!(found, [(1, true), (2, wanted)], "{flags}");
         assert!(votes.quorate && !votes.is_outvoted);
+        assert_eq!(votes.are_settling(), ["NA,V,NMW", "NR"].contains(&flags));
     }
     let stopped = Scripted::new().answer("corosync-quorumtool", 1, "");
     assert!(read_votes(&stopped, COMMAND).is_err());

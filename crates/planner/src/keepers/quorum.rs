@@ -41,6 +41,8 @@ pub struct Member {
     pub votes: u32,
     /// Whether the witness votes for it.
     pub has_witness: bool,
+    /// Whether its quorum device runs.
+    pub has_device: bool,
 }
 
 impl Votes {
@@ -59,6 +61,13 @@ impl Votes {
     #[must_use]
     pub fn are_even(&self) -> bool {
         self.own().votes == 1 && self.peer().is_some_and(|peer| peer.votes == 1)
+    }
+
+    /// Whether both nodes are members, and their keepers have yet to let the witness vote.
+    #[must_use]
+    pub fn are_settling(&self) -> bool {
+        self.peer()
+            .is_some_and(|peer| !(self.are_even() && peer.has_device && self.own().has_device))
     }
 
     /// Whether this node is alone, and has a quorum without the witness.

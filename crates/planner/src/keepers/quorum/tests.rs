@@ -7,6 +7,7 @@ fn count(own: u32, peer: Option<u32>) -> Votes {
         is_local: id == 1,
         votes,
         has_witness: true,
+        has_device: true,
     };
     Votes {
         quorate: true,
