@@ -16,7 +16,7 @@ pub fn start(identifier: &str, level: LogLevel) {
         LogLevel::Debug => LevelFilter::DEBUG,
     };
     let registry = tracing_subscriber::registry().with(filter);
-    if stderr_is_journal() {
+    if stderr_is_journal() || is_resource_agent() {
         if let Ok(journal) = tracing_journald::layer() {
             registry
                 .with(
@@ -46,4 +46,11 @@ fn stderr_is_journal() -> bool {
     };
     nix::sys::stat::fstat(io::stderr().as_fd())
         .is_ok_and(|stat| stream == format!("{}:{}", stat.st_dev, stat.st_ino))
+}
+
+/// Whether Pacemaker's unit runs this program. It keeps an agent's standard error out of the journal.
+fn is_resource_agent() -> bool {
+    ["JOURNAL_STREAM", "OCF_RESOURCE_INSTANCE"]
+        .iter()
+        .all(|name| std::env::var_os(name).is_some())
 }

@@ -13,12 +13,13 @@ use std::{env, fs};
 use two_node_ha_command::{Call, System, succeed};
 use two_node_ha_config::{LogLevel, Storage};
 use two_node_ha_host::release::{self, LogThread};
-use two_node_ha_host::{lock, mounts};
+use two_node_ha_host::{holder, lock, mounts};
 use two_node_ha_node::Paths;
 use two_node_ha_planner::observation::Mount;
 
 use super::logging;
 use super::voter::{Answer, Code, print, report};
+use crate::failure::Failure;
 use crate::site::Agent;
 
 const USAGE: &str = "\
@@ -130,7 +131,7 @@ impl Resource {
         let _leaving = lock::take(&paths, &paths.storage_leaving());
         let for_pods = self.timeout.saturating_sub(Storage::UNMOUNT);
         if !for_pods.is_zero() && self.look() == Ok(Mount::ReadWrite) {
-            if let Err(why) = Agent::new(&paths).within(for_pods).end_pods() {
+            if let Err(why) = end_pods(&paths, for_pods) {
                 log.warn(format!("containers that still have claims are killed, because their pods have not ended: {why}"));
             }
         }
@@ -140,5 +141,32 @@ impl Resource {
             &log,
         );
         Ok(Code::Success)
+    }
+}
+
+/// Without a voter here, as at a shutdown, the agent has no API. One that hangs would only hold the takeover up (V5).
+fn end_pods(paths: &Paths, within: Duration) -> Result<(), Failure> {
+    match holder::is_held(paths) {
+        Ok(false) => Ok(()),
+        Ok(true) | Err(_) => Agent::new(paths).within(within).end_pods(),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::os::unix::net::UnixListener;
+
+    use super::*;
+
+    #[test]
+    fn a_silent_agent_is_waited_for_only_while_this_node_is_the_voter() {
+        let root = tempfile::tempdir().unwrap();
+        let paths = Paths::rooted(root.path().into());
+        fs::create_dir_all(paths.run()).unwrap();
+        let _silent = UnixListener::bind(paths.agent_socket()).unwrap();
+        let within = Duration::from_millis(10);
+        assert_eq!(end_pods(&paths, within), Ok(()));
+        let _voter = holder::take(&paths).unwrap();
+        assert!(end_pods(&paths, within).is_err());
     }
 }
