@@ -40,8 +40,9 @@ struct NodeSpec {
 }
 
 #[derive(Debug, Default, Deserialize)]
-#[serde(default)]
+#[serde(default, rename_all = "camelCase")]
 struct NodeStatus {
+    volumes_in_use: Vec<String>,
     conditions: Vec<Condition>,
 }
 
@@ -86,6 +87,11 @@ impl NodeObject {
                 (true, false) => Taint::Foreign,
             },
         }
+    }
+
+    /// Whether its kubelet has last reported an attached volume as mounted. Kubernetes detaches none of those.
+    pub fn uses_volumes(&self) -> bool {
+        !self.status.volumes_in_use.is_empty()
     }
 
     pub fn takes_pods(&self) -> bool {

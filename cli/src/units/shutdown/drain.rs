@@ -23,6 +23,8 @@ use crate::site::Site;
 const GOING: &str = "two-node-ha-shutdown";
 /// How long the API may take for one request.
 const SILENCE: Duration = Duration::from_secs(10);
+/// A kubelet looks at the status of its node every 10 s.
+const NODE_REPORT: Duration = Duration::from_secs(15);
 const BETWEEN: Duration = Duration::from_millis(500);
 
 pub(super) fn run(site: &Site) -> Result<(), Failure> {
@@ -84,25 +86,31 @@ pub(super) fn end_pods(site: &Site, api: &dyn Api, progress: &dyn Fn()) -> Resul
     progress();
     let pods = pod::list(api)?;
     keep_pods(site, api, list_kept(&pods, &name), progress)?;
-    let waves = list_waves(&pods, &name, &claim_users);
-    let storage = site.config.storage.as_ref();
-    let limits = [
-        times::SHUTDOWN_PODS,
-        storage.map_or(Duration::ZERO, |storage| storage.stop_timeout),
-    ];
-    for (wave, limit) in waves
-        .iter()
-        .zip(limits)
-        .filter(|(wave, _)| !wave.is_empty())
-    {
-        outln!(
-            "ending pods on {name}, for up to {} s: {}",
-            limit.as_secs(),
-            wave.len()
-        );
-        end_wave(site, api, wave, limit, progress)?;
+    let [first, last] = list_waves(&pods, &name, &claim_users);
+    if !first.is_empty() {
+        let deadline = wait::deadline(times::SHUTDOWN_PODS);
+        end_wave(site, api, &first, times::SHUTDOWN_PODS, progress)?;
+        wait_for_volumes(site, api, wait::left(deadline).min(NODE_REPORT), progress)?;
+    }
+    if let Some(storage) = site.config.storage.as_ref().filter(|_| !last.is_empty()) {
+        end_wave(site, api, &last, storage.stop_timeout, progress)?;
     }
     Ok(())
+}
+
+/// Waits for the kubelet's report that frees the attached volumes for the other node. A pod that stays may keep one.
+fn wait_for_volumes(
+    site: &Site,
+    api: &dyn Api,
+    limit: Duration,
+    progress: &dyn Fn(),
+) -> Result<(), ApiError> {
+    wait::until(wait::deadline(limit), BETWEEN, || {
+        progress();
+        let uses = node::find(&node::list(api)?, &site.me).is_some_and(|own| own.uses_volumes());
+        Ok((!uses || is_awaited(site)).then_some(()))
+    })
+    .map(drop)
 }
 
 /// Returns the name of this node, unless its kubelet would end no pod.
@@ -165,6 +173,12 @@ fn end_wave(
     limit: Duration,
     progress: &dyn Fn(),
 ) -> Result<(), ApiError> {
+    outln!(
+        "ending pods on {}, for up to {} s: {}",
+        site.me.name,
+        limit.as_secs(),
+        wave.len()
+    );
     let deadline = wait::deadline(limit);
     let mut ending = Vec::new();
     for pod in wave

@@ -221,6 +221,34 @@ fn a_pod_without_a_controller_is_kept_for_the_next_boot_also_with_a_claim() {
 }
 
 #[test]
+fn the_kubelet_is_waited_for_until_it_has_reported_the_attached_volumes_as_free() {
+    /// The volume is free from the third list of the nodes on.
+    struct Reporting<'a>(Kubelet<'a>, Cell<u32>);
+
+    impl Api for Reporting<'_> {
+        fn get(&self, path: &str, query: &[(&str, &str)]) -> Result<Vec<u8>, ApiError> {
+            if !path.ends_with("nodes") {
+                return self.0.get(path, query);
+            }
+            let mut own = node("haone");
+            if self.1.replace(self.1.get() + 1) < 2 {
+                own["status"]["volumesInUse"] = json!(["kubernetes.io/csi/theirs^data"]);
+            }
+            Ok(json!({"metadata": {}, "items": [own]}).to_string().into())
+        }
+
+        fn change(&self, method: http::Method, path: &str, body: &Value) -> Result<(), ApiError> {
+            self.0.change(method, path, body)
+        }
+    }
+
+    let (_root, site, _) = haone(&[]);
+    let api = Reporting(Kubelet(cluster(&site)), Cell::new(0));
+    drain::end_pods(&site, &api, &|| {}).unwrap();
+    assert_eq!(api.1.get(), 3);
+}
+
+#[test]
 fn no_pod_is_waited_for_without_a_kubelet_or_while_pacemaker_waits_for_the_role() {
     let (_root, site, _) = haone(&[]);
     let mut api = cluster(&site);
