@@ -351,7 +351,10 @@ pub fn main() -> Result<i32> {
             trouble::unfill(&connect()?, Node::parse(&node)?, &path).map(|()| 0)
         }
         Command::Cut { node } => connect()?.cut(Node::parse(&node)?).map(|_| 0),
-        Command::Boot { node } => up::boot(&connect()?, &[Node::parse(&node)?]).map(|()| 0),
+        Command::Boot { node } => match Node::parse(&node)? {
+            Node::Witness => crate::witness::switch_on(&connect()?).map(|()| 0),
+            node => up::boot(&connect()?, &[node]).map(|()| 0),
+        },
         Command::AutoBoot { state } => connect()?.auto_boot(state == "on").map(|()| 0),
         Command::Partition { node } => {
             let node = node.as_deref().map(Node::parse).transpose()?;

@@ -14,7 +14,6 @@ use crate::demo::writer::{self, Ack, Writer};
 use crate::fill::Filler;
 use crate::journal::epoch;
 use crate::scenario::{COMMAND, Stage, copies_are_verified};
-use crate::snap::ApiServer;
 use crate::wait::{self, Seen};
 use crate::{agent, interrupt, released};
 use anyhow::{Context, Result, anyhow, bail, ensure};
@@ -26,9 +25,6 @@ use std::time::{Duration, Instant, SystemTime};
 /// The pause after each acknowledged write. Writes must be frequent enough to reveal a second's outage, and few enough
 /// to list them all after each round.
 const PACE: Duration = Duration::from_millis(150);
-
-/// A write through the real API server takes so many times as much of a node's processor, so the pauses are longer.
-const REAL_API_COST: u32 = 6;
 
 /// After so many rounds, and after each upgrade, DRBD compares both copies of the volume, block by block.
 const COMPARED: u32 = 5;
@@ -117,10 +113,7 @@ fn struck(blows: Vec<Blow>, stage: &mut Stage, story: &Story, record: &mut Recor
         story.say(format!("{node} has the pods"));
     }
     lab.auto_boot(true)?;
-    let slower = match lab.snap().api_server {
-        ApiServer::Real => REAL_API_COST,
-        ApiServer::StandIn => 1,
-    };
+    let slower = lab.snap().api_server.cost();
     let prefix = format!("r{:04}", record.round);
     let writer = Writer::paced(supervisor, &prefix, PACE * slower);
     let first = writer.wait_after(SystemTime::UNIX_EPOCH, COMMAND)?;

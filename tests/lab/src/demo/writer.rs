@@ -164,6 +164,12 @@ impl Writer {
         self.shared.acks().len()
     }
 
+    /// The longest time between two of them.
+    #[must_use]
+    pub fn find_longest_gap(&self) -> Duration {
+        outage(&self.shared.acks())
+    }
+
     /// How many are under way right now.
     #[must_use]
     pub fn in_flight(&self) -> usize {

@@ -5,6 +5,7 @@ use super::{SETTLE, Stage};
 use crate::application::Clerk;
 use crate::cluster::Node;
 use crate::demo::writer::Writer;
+use crate::progress::seconds;
 use anyhow::Result;
 use std::time::SystemTime;
 
@@ -32,14 +33,24 @@ impl Clients {
             .try_for_each(|clerk| clerk.wait_for_row(node, now).map(drop))
     }
 
-    /// Prints for how long each was not served, and fails if anything is lost.
+    /// Prints the longest time so far for which each was not served.
+    pub fn report(&self, what: &str) {
+        let rows = self
+            .clerk
+            .as_ref()
+            .map(|clerk| format!(", no row for {}", seconds(clerk.find_longest_gap())));
+        eprintln!(
+            "measured: {what}: no write for {}{}",
+            seconds(self.writer.find_longest_gap()),
+            rows.unwrap_or_default()
+        );
+    }
+
+    /// Reports, and fails if anything is lost.
     pub fn finish(self, stage: &mut Stage, what: &str) -> Result<()> {
+        self.report(what);
         stage.acks.extend(self.writer.stop());
         if let Some(clerk) = self.clerk {
-            eprintln!(
-                "measured: {what}: no row for {:.1} s",
-                clerk.find_longest_gap().as_secs_f64()
-            );
             clerk.finish(&stage.lab)?;
         }
         stage.check_writes()

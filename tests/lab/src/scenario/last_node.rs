@@ -42,6 +42,7 @@ fn stand(stage: &mut Stage) -> Result<()> {
     let (last, before, clients) = (stale.peer(), lab.status()?, Clients::start(stage)?);
     lab.cut(stale)?;
     clients.wait_for(last)?;
+    clients.report("the plug of the voter");
     wait_for_own_quorum(lab, last)?;
     let holds = "corosync-qnetd-tool -l | grep -c 'Vote:.*[ (]ACK'";
     ensure!(

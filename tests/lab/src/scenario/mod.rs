@@ -38,6 +38,7 @@ mod full_spare;
 mod grown;
 mod handler_hangs;
 mod handover;
+mod hard_shutdown;
 mod hooks;
 mod idle_agent;
 mod joined_anew;
@@ -189,7 +190,7 @@ impl Scenario {
 
 /// All of them, in the order in which they are taken: what the product is for comes first, and long
 /// ones before short ones, so that all lanes end at about the same time.
-pub static SCENARIOS: [Scenario; 124] = [
+pub static SCENARIOS: [Scenario; 126] = [
     first_start::SCENARIO,
     power_cut::SCENARIO,
     orderly_end::VOTER_OFF,
@@ -199,6 +200,8 @@ pub static SCENARIOS: [Scenario; 124] = [
     last_node::SWITCH,
     last_node::STANDS,
     orderly_end::UPS,
+    hard_shutdown::BROKEN,
+    hard_shutdown::BARE_PODS,
     // Before a machine is replaced, which has no old revision.
     reverted::SCENARIO,
     snap_changes::RESTART,
@@ -387,7 +390,8 @@ const NEED_WITNESS: [&str; 16] = [
 ];
 
 /// The other scenarios that run in a lab with a witness.
-const ALSO_WITH_WITNESS: [&str; 18] = [
+const ALSO_WITH_WITNESS: [&str; 19] = [
+    hard_shutdown::BROKEN.name,
     orderly_end::VOTER_OFF.name,
     orderly_end::VOTER_REBOOTED.name,
     orderly_end::SPARE_OFF.name,

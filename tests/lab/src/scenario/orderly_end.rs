@@ -3,6 +3,7 @@
 use super::cannot_take_over::wait_for_status;
 use super::clients::Clients;
 use super::{COMMAND, SETTLE, Scenario, Stage, switch_on, whole_again};
+use crate::application::api::{Api, until};
 use crate::client::Lab;
 use crate::cluster::{NODES, Node};
 use crate::{application, witness};
@@ -35,9 +36,14 @@ pub const SPARE_REBOOTED: Scenario = Scenario {
 
 pub const UPS: Scenario = Scenario {
     name: "site-off",
-    proves: "a UPS switches all three machines off, in three orders: none is reset, and the last voter comes back without the others",
+    proves: "a UPS switches all three machines off, in four orders: none is reset, and the last voter comes back without the others",
     run: |stage| {
-        let orders = [Order::AtOnce, Order::WitnessFirst, Order::VoterFirst];
+        let orders = [
+            Order::VoterFirst,
+            Order::AtOnce,
+            Order::WitnessFirst,
+            Order::InTakeover,
+        ];
         (0..stage.length.choose(1, 5))
             .flat_map(|_| orders)
             .try_for_each(|order| switch_site_off(stage, order))
@@ -50,8 +56,10 @@ enum Order {
     AtOnce,
     /// The witness, the spare and the voter, each once the one before is off.
     WitnessFirst,
-    /// The voter, and once that is off the two others at once.
+    /// The voter, and once the spare has taken over, the two others at once.
     VoterFirst,
+    /// The same as soon as the voter is off. Nothing need prove yet whose data is the newest, so both nodes boot.
+    InTakeover,
 }
 
 fn repeat(stage: &mut Stage, is_voter: bool, command: &str) -> Result<()> {
@@ -120,11 +128,15 @@ fn switch_site_off(stage: &mut Stage, order: Order) -> Result<()> {
     let lab = &stage.lab;
     let voter = super::copies_are_trusted(lab)?;
     wait_for_status(lab, voter, 0, "can take over")?;
+    if lab.snap().workloads {
+        // These need the voter's API to end.
+        application::gather(lab, voter.peer())?;
+    }
     let (spare, before, clients) = (voter.peer(), lab.status()?, Clients::start(stage)?);
-    let (groups, last): (&[&[Node]], _) = match order {
+    let (groups, mut last): (&[&[Node]], _) = match order {
         Order::AtOnce => (&[&[Node::Witness, voter, spare]], voter),
         Order::WitnessFirst => (&[&[Node::Witness], &[spare], &[voter]], voter),
-        Order::VoterFirst => (&[&[voter], &[Node::Witness, spare]], spare),
+        Order::VoterFirst | Order::InTakeover => (&[&[voter], &[Node::Witness, spare]], spare),
     };
     for group in groups {
         let began = SystemTime::now();
@@ -145,6 +157,9 @@ fn switch_site_off(stage: &mut Stage, order: Order) -> Result<()> {
             "measured: {order:?}: {group:?} off after {:.1} s",
             began.elapsed()?.as_secs_f64()
         );
+        if matches!(order, Order::VoterFirst) && *group == [voter] {
+            clients.wait_for(spare)?;
+        }
     }
     if let Order::WitnessFirst = order {
         // The node with the older data is the first, and waits although the witness is there.
@@ -152,10 +167,17 @@ fn switch_site_off(stage: &mut Stage, order: Order) -> Result<()> {
         switch_on(lab, last.peer())?;
         super::witness_stale::wait_without_quorum(lab, last.peer())?;
     }
+    if let Order::InTakeover = order {
+        crate::up::boot(lab, &NODES)?;
+        last = crate::agent::voter(lab, SETTLE)?;
+    }
     switch_on(lab, last)?;
     clients.wait_for(last)?;
     if lab.snap().workloads && !lab.status()?.node(last.peer()).on {
-        application::ready_on(lab, last, SETTLE)?;
+        let api = Api::of(lab, last)?;
+        until("the pods of both nodes", || {
+            application::serving_on(lab, api, &[last])
+        })?;
     }
     switch_on(lab, last.peer())?;
     witness::switch_on(lab)?;
