@@ -21,7 +21,8 @@ impl Reader<'_> {
             if self.is_full() {
                 continue;
             }
-            let close = suggest::closest(text, TABLES.iter().map(|t| t.name));
+            let close = suggest::closest(text, TABLES.iter().map(|t| t.name))
+                .or_else(|| find_by_other_name(text));
             // `[[device]]` and `[[fence.device]]` lack the outer table, or misspell it.
             let mut inner = value
                 .get_ref()
@@ -71,6 +72,8 @@ impl Reader<'_> {
                         article(other)
                     ))
                     .help(format!("write [{name}]"));
+                    // Its keys may well be there.
+                    self.misspelt.insert(name);
                     self.report(Severity::Error, value.span(), Some(name.to_owned()), fault);
                 }
             }
@@ -220,4 +223,15 @@ fn closest_inner_table(name: &str) -> Option<&'static str> {
         let inner = path.split_once('.').map(|(_, inner)| inner);
         suggest::closest(name, inner.into_iter()).is_some()
     })
+}
+
+/// The table that other programs know by this name.
+fn find_by_other_name(name: &str) -> Option<&'static str> {
+    match name.to_ascii_lowercase().replace(['-', '_'], "").as_str() {
+        "qdevice" | "qnetd" | "quorum" | "quorumdevice" | "arbiter" | "tiebreaker" | "sbd"
+        | "watchdog" => Some("witness"),
+        "storageclass" | "pv" | "pvc" | "claims" => Some("storage"),
+        "vip" | "floatingip" | "virtualip" => Some("address"),
+        _ => None,
+    }
 }

@@ -53,6 +53,7 @@ impl Fencing {
 
 pub(crate) fn check(r: &mut Reader<'_>, c: &Config) {
     for (i, device) in c.fencing.devices.iter().enumerate() {
+        check_address(r, c, i);
         if !is_name(&device.agent) && r.usable(&["fencing.device.agent"]) {
             let fault = Fault::from("this is not a name of a fence agent").help(
                 "such as \"fence_ipmilan\"; `stonith_admin --list-installed` has all of them",
@@ -245,8 +246,66 @@ impl Switched {
 
 /// The address in its normal spelling.
 fn address(text: &str) -> String {
-    let ip = text.parse::<IpAddr>().map(|ip| ip.to_string());
-    ip.unwrap_or_else(|_| text.to_ascii_lowercase())
+    parse_ip(text).map_or_else(|| text.to_ascii_lowercase(), |ip| ip.to_string())
+}
+
+fn parse_ip(text: &str) -> Option<IpAddr> {
+    text.trim()
+        .trim_matches(['[', ']'])
+        .parse()
+        .ok()
+        .map(|ip: IpAddr| ip.to_canonical())
+}
+
+/// Checks that no other key has the address of this device.
+fn check_address(r: &mut Reader<'_>, c: &Config, index: usize) {
+    const PARAMS: &str = "fencing.device.params";
+    let device = &c.fencing.devices[index];
+    let Some(ip) = ["ip", "ipaddr"]
+        .iter()
+        .find_map(|name| parse_ip(device.params.get(*name)?))
+    else {
+        return;
+    };
+    let is_it = |other: IpAddr| other.to_canonical() == ip;
+    if let Some(at) = c
+        .addresses
+        .iter()
+        .position(|one| is_it(one.ip))
+        .filter(|_| r.usable(&["address.ip"]))
+    {
+        let fault = Fault::from(format!(
+            "{ip} is the address of the fence device in line {}",
+            r.line(PARAMS, index)
+        ))
+        .public("it is the address of a fence device")
+        .help("choose an address that no machine has");
+        r.error_at("address.ip", at, fault);
+    }
+    // Intel's AMT shares the address of its host. A hypervisor may be the witness, with a virtual controller on each port.
+    let is_controller =
+        OF_ONE_MACHINE.contains(&device.agent.as_str()) && !device.params.contains_key("ipport");
+    let of_node = !device.agent.starts_with("fence_amt")
+        && c.nodes
+            .iter()
+            .any(|node| node.addresses().into_iter().any(is_it));
+    if of_node
+        || is_controller
+            && c.witness
+                .as_ref()
+                .is_some_and(|witness| is_it(witness.address))
+    {
+        let what = if of_node {
+            "this fence device has the address of a node"
+        } else {
+            "this management controller has the address of the witness"
+        };
+        r.warning_at(
+            PARAMS,
+            index,
+            Fault::from(what).help("write the device's own address"),
+        );
+    }
 }
 
 /// Whether a parameter may locate the power strip or hypervisor, unlike credentials, methods and timeouts.

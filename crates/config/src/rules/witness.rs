@@ -14,6 +14,19 @@ pub(super) fn check(r: &mut Reader<'_>, c: &Config) {
             .help("the witness has to be a third machine, with a power supply of its own");
         r.error_at("witness.address", 0, fault);
     }
+    if let Some(device) = witness
+        .watchdog
+        .as_ref()
+        .filter(|path| !path.to_string_lossy().contains("watchdog"))
+    {
+        let fault = Fault::from(format!(
+            "`{}` does not look like a watchdog",
+            device.display()
+        ))
+        .public("it does not look like a watchdog")
+        .help("remove this line, so that one is chosen; `sbd query-watchdog` lists them");
+        r.warning_at("witness.watchdog", 0, fault);
+    }
     if c.fencing.mode != FencingMode::Stonith {
         let fault = Fault::from("a witness needs mode = \"stonith\"")
             .help("remove this line: the watchdog fences, also without a [[fencing.device]]");
