@@ -118,7 +118,7 @@ fn peer(node: &Node<'_>) -> Finding {
         Err(why) => Finding::bad(
             CHECK,
             why.clone(),
-            "`two-node-ha peer setup` says what to type on both nodes; and `systemctl start two-node-ha-k8s` on the other; \
+            "if the key is unknown there, `two-node-ha peer setup` says what to type; and `systemctl start two-node-ha-k8s` on the other; \
              see two-node-ha-runbook(7), \"The other node does not answer\"",
         ),
     }

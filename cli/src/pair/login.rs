@@ -7,11 +7,14 @@ use std::sync::atomic::{AtomicU32, Ordering};
 use std::time::Duration;
 
 use rustix::process::{Pid, Signal, kill_process};
-use two_node_ha_command::{Call, Runner, System, succeed};
+use two_node_ha_command::{Call, Runner, System, describe_error};
 use two_node_ha_disk::private_directory;
 use two_node_ha_host::shell::quoted;
 use two_node_ha_node::Paths;
 
+use super::caller::{Caller, has_root_keys};
+use super::refusal;
+use super::sudo::{Sudo, ask_password};
 use super::transport::{Channel, Remote, Transport};
 use super::worker_client::{self, ARGUMENTS};
 use crate::output::each_line;
@@ -37,7 +40,7 @@ pub(super) struct Ssh;
 impl Transport for Ssh {
     fn start_worker(&self) -> Result<Box<dyn Channel>, String> {
         let program = std::env::current_exe().map_err(|error| error.to_string())?;
-        let worker = worker_client::start(Command::new(program).args(ARGUMENTS))?;
+        let worker = worker_client::start(Command::new(program).args(ARGUMENTS), b"")?;
         worker.ok_or_else(|| "two-node-ha was replaced meanwhile: run this again".into())
     }
 
@@ -51,28 +54,72 @@ impl Transport for Ssh {
 struct Login {
     destination: String,
     socket: PathBuf,
-    root: bool,
+    user: String,
+    sudo: Sudo,
     host: String,
     /// The ssh master process. The remote program waits for EOF on its input, which arrives however this process exits,
     /// so no login is left behind.
     master: Child,
+    /// The place of the socket, if ssh does not run as root.
+    _directory: Option<tempfile::TempDir>,
 }
 
 impl Login {
-    /// Logs in as root, or as a user who may use sudo without a password.
+    /// Logs in as root, or as a user who may use sudo.
     fn open(destination: &str, paths: &Paths) -> Result<Self, String> {
+        let caller = Caller::find().filter(|_| paths.root() == Path::new("/"));
+        let [first, second] = match has_root_keys() {
+            true => [None, caller.as_ref()],
+            false => [caller.as_ref(), None],
+        };
+        let mut login = Self::connect(destination, paths, first).or_else(|why| {
+            // To the other user, a key that has changed would look like a new one.
+            if caller.is_none() || why.contains(refusal::UNKNOWN_HOST) {
+                return Err(why);
+            }
+            errln!(
+                "trying `ssh {destination}` as {} instead",
+                second.map_or("root", Caller::name)
+            );
+            // The user can act on the advice about their own login.
+            Self::connect(destination, paths, second)
+                .map_err(|again| if first.is_some() { why } else { again })
+        })?;
+        if !matches!(login.sudo, Sudo::Needless) {
+            let Self { user, host, .. } = &login;
+            let run = |sudo: &Sudo| {
+                System::new()
+                    .run(&login.call_with(sudo, &["true"], SUDO))
+                    .map_err(|error| describe_error(&error))
+            };
+            login.sudo = Sudo::find(user, run, || ask_password(user, host)).map_err(|why| {
+                format!("`ssh {destination}` logs in as a user who is not root, and {why}")
+            })?;
+        }
+        Ok(login)
+    }
+
+    /// Runs ssh as this user, or as root.
+    fn connect(destination: &str, paths: &Paths, caller: Option<&Caller>) -> Result<Self, String> {
         let run = paths.run();
         private_directory(&run).map_err(|error| format!("creating {}: {error}", run.display()))?;
         for socket in left_behind(&run) {
             close(&socket, destination);
         }
+        let mut ssh = Command::new("ssh");
+        let directory = caller.map(|caller| caller.prepare(&mut ssh)).transpose();
+        let directory =
+            directory.map_err(|error| format!("creating a directory for ssh in /tmp: {error}"))?;
         // The socket belongs to this process: another command may have a login of its own.
-        let socket = run.join(format!(
-            "{SOCKET}{}.{}",
-            std::process::id(),
-            LOGINS.fetch_add(1, Ordering::Relaxed)
-        ));
-        let mut master = Command::new("ssh")
+        let socket = directory
+            .as_ref()
+            .map_or(&*run, |own| own.path())
+            .join(format!(
+                "{SOCKET}{}.{}",
+                std::process::id(),
+                LOGINS.fetch_add(1, Ordering::Relaxed)
+            ));
+        let mut master = ssh
             .args(["-o", "ControlMaster=yes", "-o", "ControlPersist=no"])
             .args(["-o", "ConnectTimeout=10"])
             // A command may take hours. ssh ends after two minutes without an answer of the peer's sshd.
@@ -85,7 +132,7 @@ impl Login {
             .arg("-S")
             .arg(&socket)
             .args(["--", destination])
-            .arg(format!("echo {GREETING}; id -u; uname -n; exec cat"))
+            .arg(format!("echo {GREETING}; id; uname -n; exec cat"))
             .stdin(Stdio::piped())
             .stdout(Stdio::piped())
             .stderr(Stdio::piped())
@@ -93,42 +140,60 @@ impl Login {
             .map_err(|error| format!("running ssh: {error}"))?;
         // ssh asks for a password on the terminal itself, and no line may land in its prompt.
         let complaints = master.stderr.take();
-        let complaining =
-            std::thread::spawn(move || each_line(complaints, |line| errln!("{line}")));
+        let complaining = std::thread::spawn(move || {
+            let last = std::cell::Cell::new(String::new());
+            each_line(complaints, |line| {
+                errln!("{line}");
+                last.set(line.into());
+            });
+            last.into_inner()
+        });
         let (output, (say, greeting)) = (master.stdout.take(), std::sync::mpsc::channel());
         std::thread::spawn(move || say.send(output.and_then(greeted)));
         let what = format!("`ssh {destination}` to log in");
         let _waiting = (!std::io::stdin().is_terminal()).then(|| waiting_for(what));
         let greeted = greeting.recv_timeout(LOGIN).ok().flatten();
         // From here on, dropping `Login` closes the connection on any failure.
-        let (user, host) = greeted.clone().unwrap_or_default();
+        let (id, host) = greeted.clone().unwrap_or_default();
         let login = Self {
             destination: destination.to_owned(),
             socket,
-            root: user == "0",
+            sudo: if id.starts_with("uid=0(") {
+                Sudo::Needless
+            } else {
+                Sudo::WithoutPassword
+            },
+            user: id.split(['(', ')']).nth(1).unwrap_or_default().into(),
+            _directory: directory,
             host,
             master,
         };
         if greeted.is_none() {
             drop(login);
             // Let ssh's own error, which has the reason, be printed before ours.
-            let _ = complaining.join();
-            return Err(format!(
-                "`ssh {destination}` does not log in. Only this command needs the login, as root or as a user who \
-                 may use sudo without a password: --ssh USER@HOST. `ssh {destination} id`, run by hand, shows what \
-                 is missing"
-            ));
-        }
-        if !login.root {
-            succeed(&System::new(), &login.call(&["true"], SUDO)).map_err(|why| {
-                format!(
-                    "`ssh {destination}` logs in as a user who may not use sudo without a password: --ssh root@{}, \
-                     or allow it there, with `visudo` ({why})",
-                    login.host
-                )
-            })?;
+            let cause = refusal::explain(&complaining.join().unwrap_or_default(), destination);
+            return Err(format!("`ssh {destination}` does not log in. {cause}"));
         }
         Ok(login)
+    }
+
+    fn call_with(&self, sudo: &Sudo, words: &[&str], deadline: Duration) -> Call {
+        let line: Vec<String> = sudo
+            .list_words()
+            .iter()
+            .chain(words)
+            .map(|word| quoted(word))
+            .collect();
+        let call = Call::new("ssh", deadline)
+            .args(["-S".as_ref(), self.socket.as_os_str()])
+            // Without its master, ssh would connect anew, to a host that has proved nothing.
+            .args(["-o", "ProxyCommand=false", "-T"])
+            .args(["-o", "BatchMode=yes", &self.destination])
+            .args([line.join(" ")]);
+        match sudo {
+            Sudo::WithPassword(line) => call.input(line.0.clone()),
+            Sudo::Needless | Sudo::WithoutPassword => call,
+        }
     }
 }
 
@@ -139,18 +204,12 @@ impl Remote for Login {
 
     fn start_worker(&self) -> Result<Option<Box<dyn Channel>>, String> {
         let call = self.call(&[&["two-node-ha"], &ARGUMENTS[..]].concat(), Duration::MAX);
-        worker_client::start(Command::new(call.program).args(call.args))
+        let first = call.input.map(|input| input.0).unwrap_or_default();
+        worker_client::start(Command::new(call.program).args(call.args), &first)
     }
 
     fn call(&self, words: &[&str], deadline: Duration) -> Call {
-        let sudo: &[&str] = if self.root { &[] } else { &["sudo", "-n"] };
-        let line: Vec<String> = sudo.iter().chain(words).map(|word| quoted(word)).collect();
-        Call::new("ssh", deadline)
-            .args(["-S".as_ref(), self.socket.as_os_str()])
-            // Without its master, ssh would connect anew, to a host that has proved nothing.
-            .args(["-o", "ProxyCommand=false", "-T"])
-            .args(["-o", "BatchMode=yes", &self.destination])
-            .args([line.join(" ")])
+        self.call_with(&self.sudo, words, deadline)
     }
 }
 
@@ -164,7 +223,7 @@ impl Drop for Login {
     }
 }
 
-/// Reads the UID and the host name, which follow the greeting. The output of a login script comes before it, and is
+/// Reads the line of `id` and the host name, which follow the greeting. The output of a login script comes before it, and is
 /// skipped.
 fn greeted(from: impl Read) -> Option<(String, String)> {
     let lines = BufReader::new(from.take(LONGEST)).lines();

@@ -3,9 +3,12 @@
 //! Only this module has a login. A [`Pair`] exists once the host has proved to be the peer and both nodes are locked, and
 //! all work is done by a [worker] on each node, which ends with the command.
 
+mod caller;
 mod identity;
 mod locking;
 mod login;
+mod refusal;
+mod sudo;
 mod transport;
 pub mod worker;
 mod worker_client;
@@ -100,7 +103,7 @@ impl ThisNode {
         let login = self.transport.log_in(destination, paths)?;
         if login.host() != peer.hostname {
             return Err(format!(
-                "`ssh {destination}` leads to {}, and the other node is {}: nothing was sent there. --ssh root@{address} \
+                "`ssh {destination}` leads to {}, and the other node is {}: nothing was sent there. --ssh USER@{address} \
                  selects the right host; if the host has another name now, correct its [[node]] in {PATH}",
                 login.host(),
                 peer.hostname,

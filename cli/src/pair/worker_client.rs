@@ -36,13 +36,18 @@ struct WorkerClient {
     is_given_up: Cell<bool>,
 }
 
-/// Starts a worker, and waits until it has the lock. `None` if the program has no worker.
-pub(super) fn start(command: &mut Command) -> Result<Option<Box<dyn Channel>>, String> {
-    start_within(command, SILENCE)
+/// Starts a worker, and waits until it has the lock. `None` if the program has no worker. `first` is its input before
+/// the tasks.
+pub(super) fn start(
+    command: &mut Command,
+    first: &[u8],
+) -> Result<Option<Box<dyn Channel>>, String> {
+    start_within(command, first, SILENCE)
 }
 
 fn start_within(
     command: &mut Command,
+    first: &[u8],
     silence: Duration,
 ) -> Result<Option<Box<dyn Channel>>, String> {
     // Ctrl-C must not reach the worker, which has to clean up.
@@ -52,7 +57,9 @@ fn start_within(
         .spawn()
         .map_err(|error| format!("starting `two-node-ha init-node`: {error}"))?;
     let ((requests, to_write), (read, lines)) = (channel(), sync_channel(0));
-    let input = child.stdin.take().ok_or(LOST)?;
+    let mut input = child.stdin.take().ok_or(LOST)?;
+    // A program that has ended says why below.
+    let _ = input.write_all(first);
     thread::spawn(move || write_lines(input, &to_write));
     read_lines(child.stdout.take().ok_or(LOST)?, Line::Out, read.clone());
     read_lines(child.stderr.take().ok_or(LOST)?, Line::Err, read);
@@ -208,7 +215,7 @@ mod tests {
             format!("done='{ANSWER}{{\"Ok\":\"done\"}}'; echo {greeting}; echo \"$done\"; {then}");
         loop {
             // A busy machine may not even start it in time.
-            match start_within(Command::new("sh").args(["-c", &script]), silence) {
+            match start_within(Command::new("sh").args(["-c", &script]), b"", silence) {
                 Err(why) if why.contains("has not answered") => {}
                 started => return started.unwrap().unwrap(),
             }
@@ -217,7 +224,7 @@ mod tests {
 
     #[test]
     fn a_worker_that_is_silent_or_never_finishes_is_given_up_and_holds_up_no_end() {
-        let never_starts = start_within(Command::new("sleep").arg("3600"), SHORT);
+        let never_starts = start_within(Command::new("sleep").arg("3600"), b"", SHORT);
         assert!(never_starts.is_err_and(|why| why.contains("has not answered")));
         for (then, silence, within) in [
             ("exec sleep 3600", SHORT, HOUR),

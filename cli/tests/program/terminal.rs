@@ -52,7 +52,7 @@ fn the_configuration_is_sent_to_nobody_but_the_other_node() {
     let root = tempfile::tempdir().unwrap();
     let heard = root.path().join("heard");
     let ssh = format!(
-        "#!/bin/sh\necho \"$@\" >> {0}.calls\ncase \"$*\" in *uname*) echo two-node-ha-login; echo 0; echo gamma;; esac\n\
+        "#!/bin/sh\necho \"$@\" >> {0}.calls\ncase \"$*\" in *uname*) echo two-node-ha-login; echo 'uid=0(root)'; echo gamma;; esac\n\
          exec cat >> {0}\n",
         heard.display()
     );

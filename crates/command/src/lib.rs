@@ -101,10 +101,13 @@ impl Call {
         }
     }
 
-    /// Gives the program this standard input, followed by end of file.
+    /// Adds this to the program's standard input, which is followed by end of file.
     #[must_use]
     pub fn input(mut self, bytes: impl Into<Vec<u8>>) -> Self {
-        self.input = Some(Input(bytes.into()));
+        self.input
+            .get_or_insert(Input(Vec::new()))
+            .0
+            .extend(bytes.into());
         self
     }
 

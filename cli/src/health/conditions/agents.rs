@@ -10,7 +10,7 @@ use crate::health::picture::{Node, PairStatus};
 use crate::health::silence::Silence;
 
 /// The command for a node where nothing was set up.
-pub const INIT: &str = "`two-node-ha init --ssh root@OTHER`, on one of the two nodes: it sets both up, and shows first what it \
+pub const INIT: &str = "`two-node-ha init --ssh USER@OTHER`, on one of the two nodes: it sets both up, and shows first what it \
                         does";
 
 /// DRBD shows which node has the volume, but not whether the datastore runs there.

@@ -25,7 +25,7 @@ pub enum Error {
     #[error("no key for the peer at {0}; run `two-node-ha peer setup` on both nodes")]
     NotSetUp(PathBuf),
     /// ssh failed before there was an answer.
-    #[error("ssh to {host}: {complaint}")]
+    #[error("ssh to {host}: {complaint}{}", explain(complaint))]
     Ssh {
         host: String,
         /// The last line that ssh printed.
@@ -43,6 +43,15 @@ pub enum Error {
     /// A bundle's file could not be stored.
     #[error("storing the peer's bundle at {path}: {source}")]
     Store { path: PathBuf, source: io::Error },
+}
+
+fn explain(complaint: &str) -> &'static str {
+    match complaint.contains("Permission denied (") {
+        true => {
+            " If its sshd_config has AllowUsers or AllowGroups, add two-node-ha; `journalctl -u ssh` there has the reason"
+        }
+        false => "",
+    }
 }
 
 /// The interface to the peer that the executor's steps need. It is narrow, so that the steps can be run without ssh.
