@@ -9,7 +9,9 @@ apt:
       source: deb [signed-by=$KEY_FILE] https://apt.example.org/two-node-ha stable main
       key: |
         THE LINES OF two-node-ha.asc
-packages: [two-node-ha]
+# The kernel of Ubuntu's cloud images has no DRBD. This package brings it, also for each later kernel.
+packages: [two-node-ha, linux-image-generic]
+package_reboot_if_required: true
 snap:
   commands:
     - snap install k8s --classic --channel=1.34-classic/stable

@@ -7,6 +7,8 @@ if [ -n "$(ls /debs)" ]; then
     chmod 0755 /usr/sbin/policy-rc.d
     DEBIAN_FRONTEND=noninteractive dpkg -i /debs/*.deb
     rm -f /usr/sbin/policy-rc.d
+    # That file was in the place of the package's link.
+    [ ! -L /etc/alternatives/policy-rc.d ] || update-alternatives --auto policy-rc.d
 fi
 
 systemctl enable lab-agent.service lab-net.service corosync.service pacemaker.service ssh.service
