@@ -145,7 +145,7 @@ fn remove_mark(paths: &Paths) {
     }
 }
 
-fn drbdadm(runner: &dyn Runner, config: &Config, command: &str) -> Result<(), Error> {
+pub fn drbdadm(runner: &dyn Runner, config: &Config, command: &str) -> Result<(), Error> {
     let call = Call::new("drbdadm", CHANGE).args([command, config.volume.resource.as_str()]);
     tracing::info!("`{call}`");
     succeed(runner, &call).map(drop).map_err(Error::local)

@@ -204,7 +204,7 @@ pub fn run(chosen: ChosenConfig, paths: Paths) -> Result<(), String> {
     watched.push(FAILOVER_UNIT.into());
     watched.extend((config.k8s.datastore() == Database::Etcd).then(|| FORWARDER_UNIT.into()));
     watched.extend(corosync::UNITS.map(String::from));
-    watched.push(quorum::DEVICE.into());
+    watched.extend([quorum::DEVICE, corosync::SBD].map(String::from));
     let mut shared = Shared::new(
         Arc::clone(&config),
         paths.clone(),
@@ -216,7 +216,8 @@ pub fn run(chosen: ChosenConfig, paths: Paths) -> Result<(), String> {
         // A closed channel means that the loop has ended.
         match event {
             BusEvent::UnitChanged(unit)
-                if corosync::UNITS.contains(&unit) || unit == quorum::DEVICE =>
+                if corosync::UNITS.contains(&unit)
+                    || [quorum::DEVICE, corosync::SBD].contains(&unit) =>
             {
                 board.wake((VolumeKind::Datastore, Name::Corosync));
                 board.wake((VolumeKind::Datastore, Name::Quorum));

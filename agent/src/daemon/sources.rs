@@ -186,6 +186,9 @@ pub fn watch_drbd(shared: Arc<Shared>, messages: Sender<Message>) -> Result<Drbd
                         let mut peer_copy = PeerCopy::new(&shared.paths, resource);
                         let mut of_storage = storage.as_ref().map(|storage| storage.follow_drbd());
                         for line in BufReader::new(stdout).lines().map_while(Result::ok) {
+                            if line.contains(" connection ") {
+                                shared.keepers.wake_each(Name::Connection);
+                            }
                             if of_storage.as_mut().is_some_and(|take| take(&line)) {
                                 continue;
                             }

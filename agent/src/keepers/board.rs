@@ -17,6 +17,9 @@ use crate::thread::locked;
 pub enum Name {
     Corosync,
     Quorum,
+    Address,
+    Floating,
+    Connection,
     Disk,
     Resync,
     Confirmation,
@@ -26,7 +29,10 @@ pub enum Name {
 impl Name {
     /// Whether the node has one such keeper, and not each volume.
     pub(super) fn is_of_cluster(self) -> bool {
-        matches!(self, Self::Corosync | Self::Quorum)
+        matches!(
+            self,
+            Self::Corosync | Self::Quorum | Self::Address | Self::Floating
+        )
     }
 }
 
@@ -45,6 +51,7 @@ pub struct Board {
     woken: Condvar,
     /// DRBD's resource of each volume, and who works on it.
     drbd: BTreeMap<VolumeKind, (String, Mutex<()>)>,
+    address_missed: Mutex<Option<Duration>>,
     storage_trust: Mutex<Trust>,
     /// How many of DRBD's reports about the storage are not in that record yet.
     pub storage_news: AtomicUsize,
@@ -95,6 +102,11 @@ impl Board {
             .values()
             .filter_map(|slot| slot.intent.clone())
             .collect()
+    }
+
+    /// When DRBD's address last went or returned, since the boot.
+    pub fn address_missed(&self) -> MutexGuard<'_, Option<Duration>> {
+        locked(&self.address_missed)
     }
 
     pub fn storage_trust(&self) -> MutexGuard<'_, Trust> {

@@ -4,7 +4,9 @@ use std::time::Duration;
 
 use two_node_ha_command::{Call, succeed};
 use two_node_ha_host::holder;
-use two_node_ha_planner::keepers::corosync::{PROPERTIES, Start, UNITS, View, decide, find_down};
+use two_node_ha_planner::keepers::corosync::{
+    PROPERTIES, SBD, Start, UNITS, View, decide, find_down,
+};
 
 use super::keeper::{Context, Decide, Keeper, Name};
 use crate::act::Error;
@@ -23,7 +25,11 @@ impl Keeper for Corosync {
     const DECIDE: Decide<Self> = decide;
 
     fn observe(&mut self, cx: &Context<'_>) -> Result<View, Error> {
-        let down = find_down(&systemctl(cx, &["show", "--property", PROPERTIES], &UNITS)?);
+        let down = find_down(&systemctl(
+            cx,
+            &["show", "--property", PROPERTIES],
+            &[UNITS[0], UNITS[1], SBD],
+        )?);
         self.since = (!down.is_empty()).then(|| self.since.unwrap_or(cx.now));
         Ok(View {
             down,

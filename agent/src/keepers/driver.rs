@@ -161,9 +161,7 @@ impl<K: Keeper + Send + 'static> Driven for Driver<K> {
 
     fn run(&mut self, outside: &Outside<'_>) {
         loop {
-            // A change of the clock does not move this one.
-            let now = clock_gettime(ClockId::CLOCK_BOOTTIME).map_or(Duration::ZERO, Duration::from);
-            let pause = self.turn(outside, now);
+            let pause = self.turn(outside, read_clock());
             if !pause.is_zero() && self.scope.board.sleep(self.id(), pause) {
                 std::thread::sleep(K::SETTLING);
                 // The next look covers all events until now.
@@ -171,4 +169,9 @@ impl<K: Keeper + Send + 'static> Driven for Driver<K> {
             }
         }
     }
+}
+
+/// The time since the boot. A change of the clock does not move it.
+pub(super) fn read_clock() -> Duration {
+    clock_gettime(ClockId::CLOCK_BOOTTIME).map_or(Duration::ZERO, Duration::from)
 }

@@ -1,12 +1,16 @@
 //! The keepers: what acts beside the machine, by the decisions of [`two_node_ha_planner::keepers`]. Each has a thread,
 //! so that none waits for a copy that takes hours or for a program that hangs, and the machine for none (V2).
 
+mod address;
 mod board;
 pub mod confirmation;
+mod connection;
 mod corosync;
 mod disk;
 pub mod driver;
+mod floating;
 pub mod keeper;
+mod netlink;
 pub mod quorum;
 pub mod resync;
 pub mod storage;
@@ -40,7 +44,11 @@ pub fn create(
     let mut all = vec![
         node.drive(corosync::Corosync::default()),
         node.drive(resync::Resync::new(paths)?),
+        node.drive(address::Addresses::new(paths)),
     ];
+    if !config.addresses.is_empty() {
+        all.push(node.drive(floating::Floating::default()));
+    }
     all.extend(
         config
             .witness
@@ -51,6 +59,7 @@ pub fn create(
         let (volume, scope) = (&config.volume, Scope::new(&config, paths, board));
         Unconfirmed::new(&paths.for_volume(volume).run_of_volume()).enable()?;
         all.push(scope.drive(confirmation::Confirmation::default()));
+        all.push(scope.drive(connection::Connection::default()));
         if matches!(volume.backing, Backing::Device(_)) {
             all.push(scope.drive(disk::Disk::new(paths, volume)));
         }
@@ -70,6 +79,7 @@ pub fn start(
 ) -> Result<(), String> {
     let all = create(config, paths, board)?;
     watch_marks(config, paths, Arc::clone(board))?;
+    netlink::watch_addresses(config, Arc::clone(board))?;
     for mut keeper in all {
         let peer = peer.clone();
         spawn(&keeper.name(), move || {

@@ -52,6 +52,9 @@ struct State {
     is_storage_suspended: bool,
     is_storage_alone: bool,
     is_storage_lost: bool,
+    is_cable_out: bool,
+    is_address_removed: bool,
+    is_address_held: bool,
     /// The elements of the storage's constraints.
     constraints: Vec<String>,
     /// What `storage-trust.json` has.
@@ -215,6 +218,19 @@ impl Site {
         ))
     }
 
+    fn show_addresses(&self) -> String {
+        let (state, ip) = (self.state.borrow(), self.config.nodes[self.index].address);
+        serde_json::json!([
+            {"ifname": "lo", "addr_info": [{"local": state.is_address_held.then_some(ip), "metric": 147}]},
+            {
+                "ifname": "eno1",
+                "flags": [if state.is_cable_out { "NO-CARRIER" } else { "LOWER_UP" }],
+                "addr_info": [{"local": (!state.is_address_removed).then_some(ip)}],
+            },
+        ])
+        .to_string()
+    }
+
     fn change(&self, words: &[&str], line: &str) {
         if words == ["drbdadm", "connect", "r0"] {
             return self.connect();
@@ -253,7 +269,14 @@ impl Site {
             ["drbdadm", "disconnect", "r1"] => {
                 (state.is_storage_alone, state.is_storage_suspended) = (true, false)
             }
-            ["drbdadm", "connect", "r1"] => state.is_storage_alone = false,
+            ["drbdadm", "connect", "r1"] => {
+                assert!(
+                    !state.is_address_removed || state.is_address_held,
+                    "DRBD cannot bind"
+                );
+                state.is_storage_alone = false;
+            }
+            ["ip", "address", verb, _, "dev", "lo", ..] => state.is_address_held = *verb == "add",
             ["cibadmin", "--create", "--xml-text", xml @ .., "--scope", _] => {
                 state.constraints.push(xml.join(" "))
             }
@@ -293,6 +316,7 @@ impl Runner for Site {
                 "ActiveState=failed\n\nActiveState=activating\n".into()
             }
             ["systemctl", "show", ..] => "ActiveState=active\n\nActiveState=active\n".into(),
+            ["ip", "-json", ..] => self.show_addresses(),
             ["crm_mon", ..] => rename(CLUSTER),
             ["cibadmin", "--query", ..] if line.contains("constraints") => format!(
                 "<constraints>{}</constraints>",
@@ -382,6 +406,8 @@ fn cut_before_each_effect(
                 let mut state = site.state.borrow_mut();
                 *state = State {
                     needs_resync: state.needs_resync,
+                    is_cable_out: state.is_cable_out,
+                    is_address_removed: state.is_address_removed,
                     constraints: state.constraints.clone(),
                     trust: state.trust.clone(),
                     ..State::default()
@@ -497,4 +523,33 @@ fn a_doubted_copy_of_the_storage_stays_excluded_and_all_else_goes_after_a_cut_an
             && !site.paths().storage_split().exists()
     };
     cut_before_each_effect(VOTER, 4, trouble, is_over);
+}
+
+#[test]
+fn a_lost_address_is_held_and_its_drbd_connected_after_a_cut_anywhere() {
+    let trouble = |site: &Site| {
+        site.state.borrow_mut().is_address_removed = true;
+        site.state.borrow_mut().is_storage_alone = true;
+        site.play(&|| false);
+        assert!(
+            !site.state.borrow().is_address_held,
+            "it may be another machine's"
+        );
+        site.state.borrow_mut().is_cable_out = true;
+    };
+    cut_before_each_effect(SPARE, 2, trouble, |site| {
+        let state = site.state.borrow();
+        state.is_address_held && !state.is_storage_alone
+    });
+}
+
+#[test]
+fn a_persons_disconnect_outlasts_a_lost_address() {
+    let site = Site::new(SPARE);
+    site.state.borrow_mut().is_storage_alone = true;
+    for is_removed in [false, true, false] {
+        site.state.borrow_mut().is_address_removed = is_removed;
+        site.play(&|| false);
+    }
+    assert!(site.state.borrow().is_storage_alone);
 }

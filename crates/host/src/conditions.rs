@@ -13,7 +13,7 @@ use crate::release::SecondMount;
 use crate::store::hold;
 use crate::store::last_backup::LastBackup;
 use crate::store::notified::Memory;
-use crate::{certificates, disk_health};
+use crate::{certificates, disk_health, network, updates};
 
 /// DRBD's kernel module cannot run fence-peer, or any other handler.
 pub const HANDLERS_OFF: Kind = Kind::degraded("handlers-off", "DRBD calls no handler");
@@ -38,6 +38,8 @@ pub fn find(paths: &Paths, config: &Config, has_volume: bool, now: u64) -> Vec<C
     all.extend(crate::backing_disk::check(paths, &config.volume));
     all.extend(crate::volume_size::check(paths, &config.volume, has_volume));
     all.extend(check_certificates(paths, config, now));
+    all.extend(network::LastInterfaces::load(paths).find_conditions(paths, network::can_bind));
+    all.extend(updates::find_conditions(paths));
     let configured = paths
         .accepted()
         .metadata()

@@ -147,6 +147,24 @@ impl Paths {
         self.at(Path::new(PAUSED))
     }
 
+    /// The interface that last had each of the node's addresses.
+    #[must_use]
+    pub fn last_interfaces(&self) -> PathBuf {
+        self.state().join("interfaces.json")
+    }
+
+    /// Exists while DRBD is StandAlone because it has lost its address.
+    #[must_use]
+    pub fn address_lost(&self) -> PathBuf {
+        self.run_of_volume().join("address-lost")
+    }
+
+    /// What `apt-cache policy` has said of the cluster's packages after the last `apt update`.
+    #[must_use]
+    pub fn apt_policy(&self) -> PathBuf {
+        self.state().join("apt-policy")
+    }
+
     /// An empty file that exists once the peer's agent has shown that it helps to give a second vote back.
     #[must_use]
     pub fn peer_returns_votes(&self) -> PathBuf {

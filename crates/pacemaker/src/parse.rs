@@ -169,6 +169,7 @@ fn resource(
         active: flag(element, "active"),
         failed: flag(element, "failed"),
         blocked: flag(element, "blocked"),
+        changing: matches!(element.attribute("role"), Some("Starting" | "Stopping")),
         node: None,
         clone: clone.map(str::to_owned),
     };

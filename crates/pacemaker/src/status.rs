@@ -67,6 +67,9 @@ pub struct ResourceInstance {
     pub failed: bool,
     /// Whether Pacemaker leaves the instance alone until somebody cleans it up.
     pub blocked: bool,
+    /// Whether it is starting or stopping.
+    #[serde(skip)]
+    pub changing: bool,
     /// The node the instance runs on.
     pub node: Option<String>,
     /// Id of the clone that this resource is an instance of.

@@ -442,6 +442,7 @@ exists -
                 node(&config.nodes[1].name, true),
             ],
             resources: vec![ResourceInstance {
+                changing: false,
                 id: config.pacemaker.failover_resource.clone(),
                 agent: String::new(),
                 active: true,

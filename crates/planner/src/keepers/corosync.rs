@@ -21,6 +21,9 @@ use super::Next;
 /// The units of both, in the order in which they start.
 pub const UNITS: [&str; 2] = ["corosync.service", "pacemaker.service"];
 
+/// If its start fails, systemd drops the starts of both, and neither counts as failed.
+pub const SBD: &str = "sbd.service";
+
 /// How long a unit must be down before it is started, and the retry interval. This leaves the peer time to fence a node
 /// that has dropped out of the cluster.
 pub const GRACE: Duration = Duration::from_secs(60);
@@ -94,8 +97,8 @@ pub fn decide(view: &View) -> Next<Start> {
     }
 }
 
-/// The units that are `failed` or `activating`, have given up, or did not start at the boot for want of Corosync. Any
-/// other `inactive` unit was stopped on purpose, and is left alone. `answer` is that of `systemctl show`.
+/// The units that are `failed` or `activating`, have given up, or did not start at the boot for want of Corosync or sbd. Any
+/// other `inactive` unit was stopped on purpose, and is left alone. `answer` is that of `systemctl show` for both and sbd.
 #[must_use]
 pub fn find_down(answer: &str) -> Vec<&'static str> {
     let one_has_failed = answer.contains("ActiveState=failed");

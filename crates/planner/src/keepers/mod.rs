@@ -4,9 +4,12 @@
 // An item whose name says all has no comment.
 #![allow(missing_docs)]
 
+pub mod address;
 pub mod confirmation;
+pub mod connection;
 pub mod corosync;
 pub mod disk;
+pub mod floating;
 pub mod quorum;
 pub mod resync;
 pub mod storage;

@@ -315,3 +315,15 @@ fn a_doubted_copy_of_the_storage_is_banned_before_any_constraint_goes() {
         ],
     );
 }
+
+#[test]
+fn both_units_are_down_if_a_failed_sbd_has_kept_them_from_starting() {
+    let waiting =
+        "ActiveState=inactive\nUnitFileState=enabled\nInactiveExitTimestampMonotonic=0\n\n"
+            .repeat(2);
+    assert_eq!(
+        corosync::find_down(&format!("{waiting}ActiveState=failed\n")),
+        corosync::UNITS
+    );
+    assert!(corosync::find_down(&format!("{waiting}ActiveState=inactive\n")).is_empty());
+}

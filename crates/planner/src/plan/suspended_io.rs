@@ -139,9 +139,10 @@ fn await_fence_peer(o: &Observation, state: State, resource: &str) -> Decision {
     if o.drbd.alone {
         let warning = STUCK
             .raise(format!(
-                "{lost}, and no longer tries to connect (StandAlone): somebody has disconnected it"
+                "{lost}, and no longer tries to connect (StandAlone): somebody has disconnected it, or it has lost its address"
             ))
-            .with_remedy(format!("`drbdadm connect {resource}` ends that"));
+            .with_remedy(format!("`drbdadm connect {resource}` ends that. If the address is gone, and you have made sure that {peer} is \
+                 powered off: `two-node-ha alone`"));
         return Decision::wait(state, lost).warning(warning);
     }
     let unanswered =

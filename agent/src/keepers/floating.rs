@@ -1,0 +1,210 @@
+//! The keeper of the floating addresses.
+
+use std::collections::BTreeMap;
+use std::net::IpAddr;
+use std::time::Duration;
+
+use two_node_ha_command::{Call, succeed};
+use two_node_ha_config::FloatingAddress;
+use two_node_ha_host::live;
+use two_node_ha_host::network::{self, Interface};
+use two_node_ha_pacemaker::{Status, query};
+use two_node_ha_planner::keepers::floating::{
+    Address, Presence, Resource, Step, View, WATCHED, decide,
+};
+use two_node_ha_planner::observation::Role;
+
+use super::keeper::{Context, Decide, Keeper, Name};
+use crate::act::Error;
+
+/// The addresses that this agent has seen here. Any other is left to Pacemaker.
+#[derive(Debug, Default)]
+pub struct Floating(BTreeMap<IpAddr, Seen>);
+
+#[derive(Debug, Default)]
+struct Seen {
+    link: String,
+    /// Whether the link has had an address of its own.
+    had_own: bool,
+    was_link_away: bool,
+    put_back: Option<Duration>,
+}
+
+impl Floating {
+    fn find_presence(
+        &mut self,
+        ip: IpAddr,
+        all: &[Interface],
+        cx: &Context<'_>,
+    ) -> Option<Presence> {
+        let is_own = |other: IpAddr| {
+            other.is_ipv4() == ip.is_ipv4() && cx.config.addresses.iter().all(|one| one.ip != other)
+        };
+        let has_own = |link: &Interface| link.list_addresses().any(is_own);
+        if let Some(link) = network::find(all, ip) {
+            let seen = self.0.entry(ip).or_default();
+            (seen.link, seen.was_link_away) = (link.name.clone(), false);
+            seen.had_own |= has_own(link);
+            return seen
+                .put_back
+                .filter(|at| cx.now < *at + WATCHED)
+                .map(|_| Presence::PutBack);
+        }
+        let seen = self.0.get_mut(&ip)?;
+        let is_ready = all.iter().any(|link| {
+            link.name == seen.link && link.has_carrier() && (has_own(link) || !seen.had_own)
+        });
+        seen.was_link_away |= !is_ready;
+        seen.put_back = None;
+        Some(match (is_ready, seen.was_link_away) {
+            (false, _) => Presence::LinkAway,
+            (true, true) => Presence::LinkBack,
+            (true, false) => Presence::Missing,
+        })
+    }
+}
+
+fn find_resource(status: &Status, address: &FloatingAddress, node: &str) -> Resource {
+    let id = address.resource();
+    match status
+        .resources
+        .iter()
+        .find(|one| one.id == id && one.node.as_deref() == Some(node))
+    {
+        Some(one) if one.failed || one.changing => Resource::Changing,
+        Some(one) if one.active => Resource::Started,
+        Some(_) | None => Resource::Stopped,
+    }
+}
+
+impl Keeper for Floating {
+    type View = View;
+    type Step = Step;
+    const NAME: Name = Name::Floating;
+    const PAUSE: Duration = Duration::from_secs(1);
+    const DECIDE: Decide<Self> = decide;
+
+    fn observe(&mut self, cx: &Context<'_>) -> Result<View, Error> {
+        let runner = cx.outside.runner;
+        let (all, addresses) = (
+            network::list(runner).map_err(Error::local)?,
+            cx.config.addresses.iter(),
+        );
+        let open: Vec<_> = addresses
+            .filter_map(|one| Some((one, self.find_presence(one.ip, &all, cx)?)))
+            .collect();
+        if open.is_empty() {
+            return Ok(Vec::new());
+        }
+        let is_primary = live::drbd(runner, cx.config).role == Role::Primary;
+        let status = match query::status(runner) {
+            Err(query::Error::NotRunning(_)) => None,
+            status => Some(status.map_err(Error::local)?),
+        };
+        let look = |(address, presence): (&FloatingAddress, _)| Address {
+            ip: address.ip,
+            presence,
+            resource: status.as_ref().map_or(Resource::Stopped, |all| {
+                find_resource(all, address, cx.node_name())
+            }),
+            is_primary,
+        };
+        Ok(open.into_iter().map(look).collect())
+    }
+
+    /// No guard could rule out a stop by Pacemaker at this moment. The following turns look for one.
+    fn take(&mut self, step: &Step, cx: &Context<'_>) -> Result<(), Error> {
+        let (Step::PutBack(ip) | Step::Remove(ip) | Step::Retry(ip)) = step;
+        let (runner, address) = (
+            cx.outside.runner,
+            cx.config.addresses.iter().find(|one| one.ip == *ip),
+        );
+        let (address, seen) = address
+            .zip(self.0.get_mut(ip))
+            .ok_or_else(|| Error::guard("it has never been here"))?;
+        match step {
+            Step::PutBack(_) => {
+                seen.put_back = Some(cx.now);
+                network::add_floating(runner, address, &seen.link).map_err(Error::local)
+            }
+            Step::Remove(_) => {
+                network::remove_floating(runner, address, &seen.link).map_err(Error::local)
+            }
+            Step::Retry(_) => {
+                seen.was_link_away = false;
+                let words = [
+                    "--cleanup",
+                    "--resource",
+                    &address.resource(),
+                    "--node",
+                    cx.node_name(),
+                ];
+                succeed(
+                    runner,
+                    &Call::new("crm_resource", query::DEADLINE).args(words),
+                )
+                .map(drop)
+                .map_err(Error::local)
+            }
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use two_node_ha_command::scripted::Scripted;
+    use two_node_ha_node::Paths;
+    use two_node_ha_planner::world;
+
+    use super::super::tests::{Place, play};
+    use super::*;
+    use crate::act::tests::{Nobody, drbd};
+
+    #[test]
+    fn an_address_comes_back_behind_the_links_own_and_goes_again_if_pacemaker_had_stopped_it() {
+        let (mut config, mut keeper) = (world::config(), Floating::default());
+        config.addresses = vec![FloatingAddress {
+            ip: [192, 0, 2, 100].into(),
+            prefix: 24,
+            nic: None,
+        }];
+        let place = Place::new(&config, &Paths::rooted("/nowhere".into()));
+        let mut turn = |hosts: &[u8], role: &str, node: &str| {
+            let addresses: Vec<_> = hosts
+                .iter()
+                .map(|host| serde_json::json!({"local": format!("192.0.2.{host}")}))
+                .collect();
+            let links = serde_json::json!([{"ifname": "eno1", "flags": ["LOWER_UP"], "addr_info": addresses}]);
+            let status = format!(
+                r#"<pacemaker-result api-version="2.30" request="crm_mon"><summary><current_dc present="false"/><cluster_options/></summary><nodes/>
+                <resources><resource id="{}" resource_agent="x" role="{role}" active="true"><node name="{node}"/></resource></resources>
+                <status code="0" message="OK"/></pacemaker-result>"#,
+                config.addresses[0].resource()
+            );
+            let runner: Scripted = drbd("Primary", "no", "Connected", "Established", "UpToDate")
+                .answer("ip -json", 0, links.to_string())
+                .answer("ip address", 0, "")
+                .answer("crm_mon", 0, status);
+            play(
+                &mut keeper,
+                &place.context(&place.outside(&runner, &Nobody)),
+            );
+            runner
+                .calls()
+                .into_iter()
+                .filter(|call| call.starts_with("ip address"))
+                .collect::<String>()
+        };
+        assert_eq!(turn(&[1], "Started", "haone"), "");
+        assert_eq!(turn(&[1, 100], "Started", "haone"), "");
+        assert_eq!(turn(&[1], "Stopping", "haone"), "");
+        assert_eq!(turn(&[], "Started", "haone"), "");
+        assert!(
+            turn(&[1], "Started", "haone").starts_with("ip address add 192.0.2.100/24 dev eno1")
+        );
+        assert_eq!(
+            turn(&[1, 100], "Started", "hatwo"),
+            "ip address del 192.0.2.100/24 dev eno1"
+        );
+    }
+}
