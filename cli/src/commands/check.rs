@@ -100,6 +100,11 @@ pub fn run(args: &Args) -> ExitCode {
         Some(config) if args.node.is_none() => lacking(config, &paths),
         Some(_) | None => Vec::new(),
     };
+    lacking.extend(
+        config
+            .and_then(|config| crate::setup::aliases::find(config, &paths))
+            .map(|same| format!("on this host, {same}")),
+    );
     // The agent rejects even a valid file if it selects a different datastore than the last accepted configuration.
     if installed && result.is_ok() {
         let selection = crate::config_file::Selection {

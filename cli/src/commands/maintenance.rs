@@ -4,6 +4,8 @@ use std::time::Duration;
 
 use two_node_ha_command::{Call, Runner, succeed};
 use two_node_ha_config::Node;
+use two_node_ha_host::wait;
+use two_node_ha_pacemaker::query;
 
 use super::r#move;
 use super::until_both::{until_both, until_spare};
@@ -13,6 +15,7 @@ use crate::health::picture::PairStatus;
 use crate::health::picture_of;
 use crate::pair;
 use crate::site::Site;
+use crate::waiting::waiting_for;
 use crate::witness::pause;
 use crate::workloads::drain;
 
@@ -63,6 +66,7 @@ pub(super) fn go(command: &Command, site: &Site) -> Result<(), Failure> {
         (Some(node), true) => begin_of_node(site, node, within),
         (Some(node), false) => {
             let configured = site.node(node)?;
+            wait_for_join(site, within)?;
             standby(&site.runner, node, false)?;
             uncordon(site, configured);
             outln!("{node} is back in service; waiting until either node can take over");
@@ -92,6 +96,23 @@ pub(super) fn go(command: &Command, site: &Site) -> Result<(), Failure> {
             until_spare(site, within)
         }
     }
+}
+
+/// Pacemaker starts some time after a boot, and drops what was changed on a node before that has joined.
+fn wait_for_join(site: &Site, within: Duration) -> Result<(), String> {
+    let _waiting = waiting_for("Pacemaker on this node to join the cluster");
+    wait::until_ok(within.min(3 * COMMAND), || {
+        let status = query::status(&site.runner).map_err(|error| error.to_string())?;
+        status
+            .dc
+            .map(drop)
+            .ok_or_else(|| "Pacemaker has not joined".to_owned())
+    })
+    .map_err(|why| {
+        format!(
+            "nothing was changed: {why}. `systemctl start pacemaker`, and then this command again"
+        )
+    })
 }
 
 fn begin_of_node(site: &Site, node: &str, within: Duration) -> Result<(), Failure> {

@@ -13,6 +13,9 @@ const QUICK: Duration = Duration::from_secs(10);
 /// Timeout for `snap list`, which asks snapd. That takes more than ten seconds on a busy node.
 const SNAPD: Duration = Duration::from_secs(30);
 
+/// How to get all modules of a kernel. `linux-modules-extra-RELEASE` would serve only until the next one.
+pub(super) const MODULES: &str = "on Ubuntu: apt-get install linux-image-generic; on Debian a kernel other than the one for clouds";
+
 /// A required program: its minimum version, how to query the version, and the prefix of the output.
 struct Program {
     check: &'static str,
@@ -68,7 +71,7 @@ pub(super) fn examine(node: &Node<'_>) -> Vec<Finding> {
     all
 }
 
-fn release(node: &Node<'_>) -> String {
+pub(super) fn release(node: &Node<'_>) -> String {
     let file = node.paths.at(Path::new("/proc/sys/kernel/osrelease"));
     let release = std::fs::read_to_string(file).unwrap_or_default();
     release.trim().to_owned()
@@ -100,11 +103,7 @@ fn drbd(node: &Node<'_>) -> Finding {
         Ok(None) => Finding::bad(
             CHECK,
             format!("the kernel {} has none", release(node)),
-            format!(
-                "on Ubuntu: apt-get install linux-modules-extra-{0}; elsewhere a kernel package with \
-                 drivers/block/drbd, or LINBIT's drbd-dkms",
-                release(node)
-            ),
+            format!("{MODULES}; then reboot"),
         ),
     }
 }
@@ -174,7 +173,17 @@ fn agents(node: &Node<'_>) -> Finding {
         let path = Path::new("/usr/lib/ocf/resource.d").join(agent);
         node.paths.at(&path).exists()
     };
-    let missing: Vec<_> = AGENTS.iter().filter(|(agent, _)| !there(agent)).collect();
+    let of_address = node.config.addresses.first().map(|_| {
+        &(
+            "heartbeat/IPaddr2",
+            "resource-agents-base (or resource-agents)",
+        )
+    });
+    let missing: Vec<_> = AGENTS
+        .iter()
+        .chain(of_address)
+        .filter(|(agent, _)| !there(agent))
+        .collect();
     match missing.as_slice() {
         [] => Finding::good("resource agents", "all there"),
         [(agent, package), ..] => Finding::bad(
@@ -389,7 +398,7 @@ mod tests {
                 },
                 "drbd module",
                 Bad,
-                "linux-modules-extra-6.12.9-amd64",
+                "linux-image-generic",
             ),
             (
                 Machine {

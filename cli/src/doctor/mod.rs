@@ -7,6 +7,7 @@
 //! why.
 
 mod address;
+mod carrier;
 mod certificates;
 mod cluster;
 mod conditions;
@@ -19,6 +20,7 @@ mod secrets;
 pub mod setup;
 mod software;
 mod storage;
+mod updates;
 mod workloads;
 
 pub use conditions::add_conditions;
@@ -66,7 +68,7 @@ pub fn preflight(config: &Config, paths: &Paths, runner: &dyn Runner) -> Vec<Lac
     let all = machine::examine(&node).into_iter();
     let bad = all
         .chain(witness::check_machine(&node))
-        .chain(storage::check_programs(&node))
+        .chain(storage::check_machine(&node))
         .filter(|found| found.grade == Grade::Bad);
     bad.map(|found| {
         let remedy = found.remedy.unwrap_or_default();
@@ -97,6 +99,8 @@ pub fn examine(node: &Node<'_>) -> Vec<Finding> {
         )];
         all.extend(machine::examine(node));
         all.extend(witness::check_machine(node));
+        all.extend(storage::check_machine(node));
+        all.extend(carrier::examine(node));
         all.extend(real_time::examine(node));
         all.extend(setup::examine(node));
         all.extend(secrets::examine(node));
@@ -110,6 +114,8 @@ pub fn examine(node: &Node<'_>) -> Vec<Finding> {
     all.extend(witness::examine(node));
     all.extend(certificates::examine(node));
     all.extend(software::examine(node));
+    all.extend(updates::examine(node));
+    all.extend(carrier::examine(node));
     all.extend(microk8s::running(node));
     all.extend(cluster::examine(node));
     all.extend(etcd::running(node));
@@ -126,7 +132,7 @@ pub fn is_begun(config: &Config, paths: &Paths) -> bool {
 }
 
 #[cfg(test)]
-mod tests {
+pub mod tests {
     use super::*;
     use two_node_ha_command::scripted::Scripted;
     use two_node_ha_config::{Host, parse};
@@ -167,5 +173,22 @@ mod tests {
         let one = of.remove(0);
         assert_eq!(one.grade == Grade::Good, one.remedy.is_none(), "{one:?}");
         (one.grade, one.remedy.clone().unwrap_or_default())
+    }
+
+    /// A node whose files are below a new directory, and that has no agent.
+    pub fn with_node<T>(
+        runner: &dyn super::Runner,
+        test: impl FnOnce(&std::path::Path, &super::Node<'_>) -> T,
+    ) -> T {
+        let root = tempfile::tempdir().unwrap();
+        let node = super::Node {
+            config: &two_node_ha_planner::world::config(),
+            paths: &super::Paths::rooted(root.path().into()),
+            runner,
+            unsafe_choices: &[],
+            agent: &Err(String::new()),
+            peer: &Err(String::new()),
+        };
+        test(root.path(), &node)
     }
 }

@@ -16,14 +16,21 @@ pub(super) fn examine(node: &Node<'_>) -> Vec<Finding> {
     // The check of the workloads reports an API that does not answer.
     let api = KubeClient::new(node.runner, node.config, node.paths).ok();
     let pinned = api.and_then(|api| find_pinned(&api));
-    [check_programs(node), check_snapshots(node), pinned]
+    [check_machine(node), check_snapshots(node), pinned]
         .into_iter()
         .flatten()
         .collect()
 }
 
-pub(super) fn check_programs(node: &Node<'_>) -> Option<Finding> {
+pub(super) fn check_machine(node: &Node<'_>) -> Option<Finding> {
     node.config.storage.as_ref()?;
+    if let Some(same) = crate::setup::aliases::find(node.config, node.paths) {
+        return Some(Finding::bad(
+            STORAGE,
+            format!("would overwrite the volume: {same}"),
+            "give it one of its own; `lsblk` lists the disks",
+        ));
+    }
     Some(
         match node.output(&Call::new("xfs_quota", Duration::from_secs(30)).args(["-V"])) {
             Some(_) => Finding::good(STORAGE, "has the programs for XFS"),

@@ -1,6 +1,7 @@
 //! Generates the files and resources of DRBD, Corosync, Pacemaker and multipathd, and compares them with what is
 //! installed.
 
+pub mod aliases;
 pub mod change;
 pub mod cluster;
 pub mod dated;

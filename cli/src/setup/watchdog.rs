@@ -1,63 +1,165 @@
 //! Which watchdog a node has for sbd.
 
+pub mod drivers;
+
 use std::fs;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use two_node_ha_command::{Call, Runner, succeed};
 use two_node_ha_node::Paths;
+use two_node_ha_render::witness::WATCHDOG_LINK;
 
-/// Intel's management engine only reports that its watchdog has expired.
-const RESET_NOTHING: [&str; 1] = ["iamt_wdt"];
+/// Why sbd is not to have a device.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+pub enum Flaw {
+    #[error("is none of this machine's watchdogs")]
+    Missing,
+    #[error("is held by another program, such as systemd with RuntimeWatchdogSec=")]
+    Busy,
+    #[error("only reports that it has expired, and resets nothing")]
+    ResetsNothing,
+    #[error("is a virtual machine's iTCO, which resets late or never")]
+    Emulated,
+    /// sbd would close it armed, after every boot.
+    #[error("has a {0} of {1} s, which witness.timeout does not fit")]
+    Limit(&'static str, u64),
+    #[error("cannot be stopped (nowayout), so each stop of Corosync resets the node")]
+    Unstoppable,
+}
 
 /// A device of the kernel's class `watchdog`.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Watchdog {
     pub device: PathBuf,
+    pub identity: String,
     /// softdog is a timer of the kernel, and has no device behind it.
     pub is_hardware: bool,
-    /// Whether a program has it open, such as systemd.
-    is_busy: bool,
+    /// The kernel module of its driver.
+    pub module: Option<String>,
+    /// Whether sbd was given it at its last start.
+    pub is_linked: bool,
+    pub flaw: Option<Flaw>,
 }
 
-/// The watchdogs that sbd can use, those of hardware first.
-pub fn list(paths: &Paths) -> Vec<Watchdog> {
-    let entries = fs::read_dir(paths.at(Path::new("/sys/class/watchdog")));
+/// The name in that class. /dev/watchdog is its number 0, unless a driver outside the class has it, such as IPMI's.
+fn resolve(paths: &Paths, device: &Path) -> Option<PathBuf> {
+    let real = fs::canonicalize(paths.at(device)).unwrap_or_else(|_| device.into());
+    match real.file_name().unwrap_or_default() {
+        name if name != "watchdog" => Some(Path::new("/dev").join(name)),
+        _ if paths.at(device).exists()
+            && !paths
+                .at(Path::new("/sys/class/watchdog/watchdog0"))
+                .exists() =>
+        {
+            None
+        }
+        _ => Some("/dev/watchdog0".into()),
+    }
+}
+
+/// All of them, those of hardware first. Their limits are held against the time-out, if that is known.
+pub fn list(paths: &Paths, timeout: Option<Duration>) -> Vec<Watchdog> {
+    let at = |path| paths.at(Path::new(path));
+    let linked = fs::read_link(at(WATCHDOG_LINK))
+        .ok()
+        .and_then(|device| resolve(paths, &device));
+    let is_virtual =
+        fs::read_to_string(at("/proc/cpuinfo")).is_ok_and(|text| text.contains(" hypervisor"));
     let read = |entry: fs::DirEntry| {
-        let value = |name| fs::read_to_string(entry.path().join(name)).unwrap_or_default();
-        // One that cannot be stopped would reset the node whenever Corosync is stopped.
-        let is_fit =
-            !RESET_NOTHING.contains(&value("identity").trim()) && value("nowayout").trim() != "1";
-        is_fit.then(|| Watchdog {
-            device: Path::new("/dev").join(entry.file_name()),
-            is_hardware: entry.path().join("device").exists(),
-            is_busy: value("state").trim() == "active",
-        })
+        let value = |name| {
+            fs::read_to_string(entry.path().join(name))
+                .unwrap_or_default()
+                .trim()
+                .to_owned()
+        };
+        let limit = |name, is_broken: fn(&u64, &u64) -> bool| {
+            let limit = value(name).parse().ok().filter(|limit| *limit > 0)?;
+            is_broken(&timeout?.as_secs(), &limit).then_some(Flaw::Limit(name, limit))
+        };
+        let (device, identity) = (Path::new("/dev").join(entry.file_name()), value("identity"));
+        let (is_linked, is_hardware) = (
+            linked.as_ref() == Some(&device),
+            entry.path().join("device").exists(),
+        );
+        let flaws = [
+            (value("state") == "active" && !(is_linked && at("/run/sbd.pid").exists()))
+                .then_some(Flaw::Busy),
+            (identity == "iamt_wdt").then_some(Flaw::ResetsNothing),
+            (identity == "iTCO_wdt" && is_virtual).then_some(Flaw::Emulated),
+            limit("min_timeout", u64::lt),
+            limit("max_timeout", u64::gt),
+            // The kernel panics so much earlier, unless the time-out is no longer than that.
+            limit("pretimeout", u64::gt),
+            (value("nowayout") == "1").then_some(Flaw::Unstoppable),
+        ];
+        let module = fs::read_link(entry.path().join("device/driver/module")).ok();
+        let module = module.and_then(|link| Some(link.file_name()?.to_str()?.to_owned()));
+        Watchdog {
+            module: module.or_else(|| (!is_hardware).then(|| "softdog".into())),
+            flaw: flaws.into_iter().flatten().next(),
+            device,
+            identity,
+            is_hardware,
+            is_linked,
+        }
     };
-    let mut all: Vec<_> = entries
+    let mut all: Vec<_> = fs::read_dir(at("/sys/class/watchdog"))
         .into_iter()
         .flatten()
         .flatten()
-        .filter_map(read)
+        .map(read)
         .collect();
     all.sort_by_key(|one| (!one.is_hardware, one.device.clone()));
     all
 }
 
-/// The best watchdog that is free.
-pub fn find_free(paths: &Paths) -> Option<Watchdog> {
-    list(paths).into_iter().find(|one| !one.is_busy)
+/// The best watchdog that has no flaw.
+pub fn find_best(paths: &Paths, timeout: Option<Duration>) -> Option<Watchdog> {
+    list(paths, timeout)
+        .into_iter()
+        .find(|one| one.flaw.is_none())
 }
 
-/// The same, with softdog loaded if there is none. modules-load.d would not do: Ubuntu has softdog on its deny list.
-pub fn provide(paths: &Paths, runner: &dyn Runner) -> Result<PathBuf, String> {
-    if find_free(paths).is_none() {
+/// What is wrong with the device of `witness.watchdog`.
+pub fn find_flaw(paths: &Paths, device: &Path, timeout: Option<Duration>) -> Option<Flaw> {
+    let device = resolve(paths, device)?;
+    list(paths, timeout)
+        .into_iter()
+        .find(|one| one.device == device)
+        .map_or(Some(Flaw::Missing), |one| one.flaw)
+}
+
+/// Loads the machine's drivers, and returns the device for sbd: the named one, else the best one, else softdog. Without
+/// any, Pacemaker would not start.
+pub fn provide(
+    paths: &Paths,
+    runner: &dyn Runner,
+    named: Option<&Path>,
+    timeout: Option<Duration>,
+) -> Result<PathBuf, String> {
+    let load = |name: &str| {
         succeed(
             runner,
-            &Call::new("modprobe", Duration::from_secs(60)).args(["softdog", "nowayout=0"]),
-        )?;
+            &Call::new("modprobe", Duration::from_secs(20)).args([name, "nowayout=0"]),
+        )
+    };
+    for name in drivers::list_unloaded(paths, runner) {
+        if let Err(why) = load(&name) {
+            errln!("warning: {why}");
+        }
     }
-    let found = find_free(paths).map(|one| one.device);
+    if let Some(device) = named {
+        match find_flaw(paths, device, timeout) {
+            // It does fence, and somebody has asked for it.
+            None | Some(Flaw::Unstoppable) => return Ok(device.into()),
+            Some(flaw) => errln!("warning: {} {flaw}; sbd gets another one", device.display()),
+        }
+    }
+    if find_best(paths, timeout).is_none() {
+        load("softdog")?;
+    }
+    let found = find_best(paths, timeout).map(|one| one.device);
     found.ok_or_else(|| "no watchdog is free: `sbd query-watchdog` shows who has each".into())
 }
 
@@ -67,14 +169,18 @@ pub mod tests {
 
     use super::*;
 
+    pub fn write(root: &Path, file: &str, text: &str) {
+        fs::create_dir_all(root.join(file).parent().unwrap()).unwrap();
+        fs::write(root.join(file), text).unwrap();
+    }
+
     pub fn add(root: &Path, number: u32, identity: &str, state: &str) {
         let directory = root.join(format!("sys/class/watchdog/watchdog{number}"));
-        fs::create_dir_all(&directory).unwrap();
         if identity != "Software Watchdog" {
-            fs::create_dir(directory.join("device")).unwrap();
+            write(&directory, "device/uevent", "");
         }
-        fs::write(directory.join("identity"), format!("{identity}\n")).unwrap();
-        fs::write(directory.join("state"), format!("{state}\n")).unwrap();
+        write(&directory, "identity", &format!("{identity}\n"));
+        write(&directory, "state", &format!("{state}\n"));
     }
 
     #[test]
@@ -82,19 +188,58 @@ pub mod tests {
         let root = tempfile::tempdir().unwrap();
         let paths = Paths::rooted(root.path().into());
         let runner = Scripted::new().answer("modprobe softdog", 0, "");
+        let choose = || provide(&paths, &runner, None, None);
         add(root.path(), 0, "iamt_wdt", "inactive");
         add(root.path(), 1, "iTCO_wdt", "active");
-        assert!(provide(&paths, &runner).is_err());
+        assert!(choose().is_err());
         add(root.path(), 2, "Software Watchdog", "inactive");
-        assert_eq!(provide(&paths, &runner), Ok("/dev/watchdog2".into()));
+        assert_eq!(choose(), Ok("/dev/watchdog2".into()));
         add(root.path(), 3, "SP5100 TCO timer", "inactive");
-        assert_eq!(provide(&paths, &runner), Ok("/dev/watchdog3".into()));
-        fs::write(
-            root.path().join("sys/class/watchdog/watchdog3/nowayout"),
-            "1\n",
-        )
-        .unwrap();
-        assert_eq!(provide(&paths, &runner), Ok("/dev/watchdog2".into()));
+        assert_eq!(choose(), Ok("/dev/watchdog3".into()));
+        write(root.path(), "sys/class/watchdog/watchdog3/nowayout", "1\n");
+        assert_eq!(choose(), Ok("/dev/watchdog2".into()));
         assert_eq!(runner.calls(), ["modprobe softdog nowayout=0"]);
+    }
+
+    #[test]
+    fn a_named_watchdog_gets_the_checks_of_a_chosen_one() {
+        for (file, text, is_fit) in [
+            ("state", "active", false),
+            ("min_timeout", "11", false),
+            ("min_timeout", "10", true),
+            ("max_timeout", "9", false),
+            ("max_timeout", "0", true),
+            ("pretimeout", "9", false),
+            ("pretimeout", "10", true),
+            ("../../../../proc/cpuinfo", "flags: fpu hypervisor", false),
+        ] {
+            let root = tempfile::tempdir().unwrap();
+            add(root.path(), 0, "iTCO_wdt", "inactive");
+            add(root.path(), 1, "i6300ESB timer", "inactive");
+            write(
+                &root.path().join("sys/class/watchdog/watchdog0"),
+                file,
+                text,
+            );
+            let (paths, timeout) = (
+                Paths::rooted(root.path().into()),
+                Some(Duration::from_secs(10)),
+            );
+            for named in [
+                None,
+                Some("/dev/watchdog0"),
+                Some("/dev/watchdog"),
+                Some("/dev/sdb"),
+            ] {
+                let chosen =
+                    provide(&paths, &Scripted::new(), named.map(Path::new), timeout).unwrap();
+                assert_eq!(
+                    chosen.ends_with("watchdog1"),
+                    !is_fit,
+                    "{file} {text} {named:?}"
+                );
+                assert!(!chosen.ends_with("sdb"));
+            }
+        }
     }
 }

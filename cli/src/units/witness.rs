@@ -76,10 +76,16 @@ pub fn run(command: &Command) -> ExitCode {
 }
 
 fn link(paths: &Paths, device: Option<&Path>) -> Result<(), Failure> {
-    let device = match device {
-        Some(device) => device.to_owned(),
-        None => watchdog::provide(paths, &System::new())?,
-    };
+    // The unit has read sbd's settings.
+    let timeout = std::env::var("SBD_WATCHDOG_TIMEOUT")
+        .ok()
+        .and_then(|seconds| seconds.parse().ok());
+    let device = watchdog::provide(
+        paths,
+        &System::new(),
+        device,
+        timeout.map(Duration::from_secs),
+    )?;
     let link = paths.at(Path::new(WATCHDOG_LINK));
     remove_file_if_there(&link)
         .and_then(|()| std::os::unix::fs::symlink(&device, &link))

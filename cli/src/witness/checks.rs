@@ -9,7 +9,7 @@ use two_node_ha_render::witness::{PATHS, WATCHDOG_LINK};
 
 use crate::doctor::setup::sbd_disk;
 use crate::doctor::{Finding, Node, WITNESS};
-use crate::setup::watchdog;
+use crate::setup::watchdog::{self, Flaw};
 use crate::witness::{Certificate, SBD};
 
 const WATCHDOG: &str = "watchdog";
@@ -47,14 +47,27 @@ pub fn check_machine(node: &Node<'_>) -> Option<Finding> {
         ));
     }
     let softdog = Call::new("modprobe", Duration::from_secs(10)).args(["--dry-run", "softdog"]);
-    let has_watchdog = match &witness.watchdog {
-        Some(device) => exists(device),
-        None => {
-            watchdog::find_free(node.paths).is_some()
-                || node.paths.at(Path::new(WATCHDOG_LINK)).is_symlink()
-                || node.output(&softdog).is_some()
-        }
-    };
+    let timeout = Some(witness.timeout);
+    if let Some((device, flaw)) = witness
+        .watchdog
+        .as_ref()
+        .and_then(|device| Some((device, watchdog::find_flaw(node.paths, device, timeout)?)))
+    {
+        let load = watchdog::drivers::list_unloaded(node.paths, node.runner).pop();
+        let load = load
+            .map(|name| format!("`modprobe {name}` loads a driver; or "))
+            .unwrap_or_default();
+        return Some(Finding::bad(
+            WITNESS,
+            format!("needs a watchdog, and {} {flaw}", device.display()),
+            format!(
+                "{load}remove witness.watchdog, so that one is chosen; `sbd query-watchdog` lists them"
+            ),
+        ));
+    }
+    let has_watchdog = witness.watchdog.is_some()
+        || watchdog::find_best(node.paths, timeout).is_some()
+        || node.output(&softdog).is_some();
     Some(match has_watchdog {
         true => Finding::good(WITNESS, "its programs are installed"),
         false => Finding::bad(
@@ -88,14 +101,39 @@ fn check_watchdog(node: &Node<'_>) -> Finding {
             "`journalctl -u sbd` says why; it starts with Corosync",
         );
     };
-    let is_softdog = |one: &watchdog::Watchdog| one.device == device && !one.is_hardware;
-    let limit = match watchdog::list(node.paths).iter().any(is_softdog) {
-        true => {
-            ", which is softdog: it does not reset a kernel that hangs, or a virtual machine that is paused"
-        }
-        false => "",
+    let all = watchdog::list(
+        node.paths,
+        node.config.witness.as_ref().map(|one| one.timeout),
+    );
+    let has = format!("sbd has {}", device.display());
+    match all.iter().find(|one| one.is_linked) {
+        None => Finding::good(WATCHDOG, has),
+        Some(used) if !used.is_hardware => check_softdog(node, &has, &all),
+        Some(used) => Finding::good(WATCHDOG, format!("{has} ({})", used.identity)),
+    }
+}
+
+fn check_softdog(node: &Node<'_>, has: &str, all: &[watchdog::Watchdog]) -> Finding {
+    const RESTART: &str = "reboot this node: sbd gets the best one at its start, unless witness.watchdog names another";
+    let has = format!("{has}, which is softdog: it does not reset a kernel that hangs");
+    let hardware = all
+        .iter()
+        .filter(|one| one.is_hardware && one.flaw != Some(Flaw::ResetsNothing));
+    let (other, remedy) = match hardware
+        .min_by_key(|one| one.flaw.is_some())
+        .map(|one| (one.device.display(), &one.flaw))
+    {
+        Some((device, None)) => (format!("{device} is unused"), RESTART),
+        Some((device, Some(flaw))) => (
+            format!("{device} {flaw}"),
+            "see two-node-ha-witness(7), THE WATCHDOG",
+        ),
+        None => match watchdog::drivers::list_unloaded(node.paths, node.runner).pop() {
+            Some(name) => (format!("the driver {name} is not loaded"), RESTART),
+            None => return Finding::good(WATCHDOG, has),
+        },
     };
-    Finding::good(WATCHDOG, format!("sbd has {}{limit}", device.display()))
+    Finding::warning(WATCHDOG, format!("{has}; {other}"), remedy)
 }
 
 #[cfg(test)]
@@ -152,5 +190,32 @@ mod tests {
         std::os::unix::fs::symlink("/dev/watchdog0", paths.at(Path::new(WATCHDOG_LINK))).unwrap();
         assert!(all().iter().all(|one| one.grade != Grade::Bad));
         assert!(all()[1].found.contains("is softdog"));
+        watchdog::tests::add(root.path(), 1, "iamt_wdt", "inactive");
+        assert_eq!(all()[1].grade, Grade::Good);
+        watchdog::tests::add(root.path(), 2, "iTCO_wdt", "inactive");
+        assert_eq!(all()[1].grade, Grade::Warning);
+    }
+
+    #[test]
+    fn a_named_watchdog_that_another_program_holds_stops_the_set_up() {
+        crate::doctor::tests::with_node(&Scripted::new(), |root, node| {
+            let mut config = config("");
+            config.witness.as_mut().unwrap().watchdog = Some("/dev/watchdog0".into());
+            let check = || {
+                check_machine(&Node {
+                    config: &config,
+                    ..*node
+                })
+                .unwrap()
+            };
+            for file in ["usr/sbin/sbd", "usr/sbin/corosync-qdevice", "run/sbd.pid"] {
+                watchdog::tests::write(root, file, "");
+            }
+            watchdog::tests::add(root, 0, "iTCO_wdt", "active");
+            assert!(check().grade == Grade::Bad && check().found.contains("is held"));
+            std::os::unix::fs::symlink("/dev/watchdog0", node.paths.at(Path::new(WATCHDOG_LINK)))
+                .unwrap();
+            assert_eq!(check().grade, Grade::Good);
+        });
     }
 }

@@ -243,3 +243,37 @@ fn check_finds_microk8s_in_a_file_that_does_not_name_it() {
         "kubernetes: MicroK8s with k8s-dqlite; `two-node-ha init` adds distribution = \"microk8s\"";
     assert!(summary().contains(found), "{}", summary());
 }
+
+#[test]
+fn check_shows_the_storage_and_names_a_disk_that_it_shares_with_the_volume() {
+    let toml = CONFIG.replace(
+        "backing_file = \"/srv/drbd0\"",
+        "backing_device = \"/dev/one\"",
+    ) + "[storage]\nbacking_device = \"/dev/other\"\nreclaim = \"delete\"\n";
+    for (second, is_shared) in [("dm-0", true), ("dm-1", false)] {
+        let node = Node::new(Some(&toml), None);
+        let kernel = node.0.path().join("proc/sys/kernel");
+        fs::create_dir_all(&kernel).unwrap();
+        fs::write(kernel.join("hostname"), "alpha").unwrap();
+        let dev = node.0.path().join("dev");
+        fs::create_dir(&dev).unwrap();
+        for (disk, name) in [("dm-0", "one"), (second, "other")] {
+            fs::write(dev.join(disk), "").unwrap();
+            std::os::unix::fs::symlink(disk, dev.join(name)).unwrap();
+        }
+        let (_, summary, warnings) = node.run(&["check"]);
+        let storage = summary
+            .lines()
+            .find(|line| line.contains("storage: "))
+            .unwrap();
+        assert!(
+            ["/dev/other", "7789", "class", "DELETES"]
+                .iter()
+                .all(|word| storage.contains(word)),
+            "{storage}"
+        );
+        for said in [warnings, node.run(&["doctor", "--json"]).1] {
+            assert_eq!(said.contains("lead to the same disk"), is_shared, "{said}");
+        }
+    }
+}

@@ -3,7 +3,7 @@
 use std::fmt::Write as _;
 
 use two_node_ha_config::{
-    Backing, Config, Distribution, FenceDevice, FencingMode, Transport, format_duration,
+    Backing, Config, Distribution, FenceDevice, FencingMode, Transport, Volume, format_duration,
     format_size,
 };
 
@@ -34,21 +34,6 @@ pub fn describe(c: &Config, hostname: Option<&str>) -> String {
         (None, Some(name)) => format!("this host, {name}, is neither"),
         (None, None) => "this host's name is not known".to_owned(),
     };
-    let v = &c.volume;
-    let backing = match &v.backing {
-        Backing::File {
-            path,
-            symlink,
-            size,
-            ..
-        } => format!(
-            "file {} of {} as {}",
-            path.display(),
-            format_size(*size),
-            symlink.display()
-        ),
-        Backing::Device(device) => format!("device {}", device.display()),
-    };
     let fencing = match c.fencing.mode {
         FencingMode::Stonith => {
             let nodes = c.nodes.each_ref().map(|node| levels(c, &node.name));
@@ -68,11 +53,9 @@ pub fn describe(c: &Config, hostname: Option<&str>) -> String {
     let plural = if links == 1 { "" } else { "s" };
     let _ = write!(
         out,
-        ", {this}\n    volume: DRBD {} {} over {backing}, {} on {}\n    corosync: {corosync}, {links} link{plural}, port {}\n    fencing: {fencing}",
-        v.resource,
-        v.device.display(),
-        v.fstype,
-        v.mount_point.display(),
+        ", {this}\n    volume: {}\n    storage: {}\n    corosync: {corosync}, {links} link{plural}, port {}\n    fencing: {fencing}",
+        describe_volume(&c.volume),
+        describe_storage(c),
         c.corosync.port,
     );
     if let Some(witness) = &c.witness {
@@ -97,6 +80,48 @@ pub fn describe(c: &Config, hostname: Option<&str>) -> String {
         notifications(c)
     );
     out
+}
+
+fn describe_volume(v: &Volume) -> String {
+    let backing = match &v.backing {
+        Backing::File {
+            path,
+            symlink,
+            size,
+            ..
+        } => format!(
+            "file {} of {} as {}",
+            path.display(),
+            format_size(*size),
+            symlink.display()
+        ),
+        Backing::Device(device) => format!("device {}", device.display()),
+    };
+    format!(
+        "DRBD {} {} over {backing}, {} on {}",
+        v.resource,
+        v.device.display(),
+        v.fstype,
+        v.mount_point.display()
+    )
+}
+
+fn describe_storage(c: &Config) -> String {
+    let Some(storage) = &c.storage else {
+        return "off".into();
+    };
+    format!(
+        "{}, port {}; {}class {}, which {} the data of a deleted claim",
+        describe_volume(&storage.volume),
+        storage.port,
+        if storage.default_class {
+            "the default "
+        } else {
+            ""
+        },
+        storage.class,
+        if storage.deletes { "DELETES" } else { "keeps" }
+    )
 }
 
 /// The devices of a node, in the order in which they are tried.
