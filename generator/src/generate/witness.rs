@@ -1,4 +1,4 @@
-//! What the cluster's units need for a last node and for a maintenance. It comes with the package, and so needs no `apply`.
+//! What the cluster's units need for a last node, a late network and a maintenance. It comes with the package, and so needs no `apply`.
 
 use two_node_ha_config::Config;
 use two_node_ha_node::{PAUSED, VOTE_UNIT};
@@ -40,6 +40,14 @@ pub fn write(tree: &mut Tree, config: &Config, origin: Origin<'_>) -> Result<(),
         "corosync-qdevice.service.d/two-node-ha.conf".to_owned(),
         device.finish(),
     );
+
+    let mut sbd = Unit::new(
+        origin.source,
+        "sbd's start ends only once Corosync runs, which waits for the network.",
+    );
+    sbd.set("Wants", "network-online.target");
+    sbd.set("After", "network-online.target");
+    tree.file(format!("sbd.service.d/{DROP_IN}"), sbd.finish());
 
     for unit in ["corosync", "pacemaker", "sbd"] {
         let mut paused = Unit::new(
