@@ -40,6 +40,7 @@ mod readme;
 mod release;
 mod released;
 mod scenario;
+mod server;
 mod shell;
 mod skip;
 mod snap;

@@ -13,11 +13,11 @@ fn section(title: &str) -> &'static str {
     found.unwrap_or_default()
 }
 
-/// The section's commands of two-node-ha, in their order, without the remarks behind them.
+/// The section's commands of two-node-ha, in their order, without sudo before them and the remarks behind them.
 pub fn commands(title: &str) -> Vec<&'static str> {
     let lines = section(title).lines();
     let code = lines.filter_map(|line| line.strip_prefix("    ")?.split('#').next());
-    code.map(str::trim)
+    code.map(|line| line.trim().trim_start_matches("sudo "))
         .filter(|line| line.starts_with("two-node-ha "))
         .collect()
 }
@@ -50,7 +50,7 @@ mod tests {
             commands("First configuration"),
             [
                 "two-node-ha check",
-                "two-node-ha init --ssh root@hatwo",
+                "two-node-ha init --ssh admin@hatwo",
                 "two-node-ha doctor"
             ]
         );

@@ -126,6 +126,18 @@ pub enum Setup {
     Readme,
 }
 
+/// How the nodes' Debian is set up.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, ValueEnum, Serialize, Deserialize)]
+pub enum Userland {
+    /// Fixed addresses, a login as root, and no updates.
+    #[default]
+    Plain,
+    /// As Ubuntu Server: netplan, unattended-upgrades, and a user with sudo.
+    Ubuntu,
+    /// The same with sudo-rs and Rust's coreutils.
+    UbuntuRust,
+}
+
 /// One choice of each.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Snap {
@@ -143,4 +155,22 @@ pub struct Snap {
     pub storage: bool,
     #[serde(default)]
     pub setup: Setup,
+    #[serde(default)]
+    pub userland: Userland,
+}
+
+impl Snap {
+    /// How many times as long writers pause. dpkg and netplan need most of a node's processor.
+    #[must_use]
+    pub fn write_cost(self) -> u32 {
+        self.api_server
+            .cost()
+            .max(if self.is_server() { 4 } else { 1 })
+    }
+
+    /// Whether the nodes are set up as Ubuntu Server is.
+    #[must_use]
+    pub const fn is_server(self) -> bool {
+        !matches!(self.userland, Userland::Plain)
+    }
 }

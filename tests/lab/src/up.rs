@@ -9,7 +9,7 @@ use crate::snap::{ApiServer, Datastore, Setup, Snap, Snapd};
 use crate::supervisor::protocol::Spec;
 use crate::supervisor::try_lock;
 use crate::wait::{self, Seen};
-use crate::{artefacts, form, host, progress, witness};
+use crate::{artefacts, form, host, progress, server, witness};
 use anyhow::{Context, Result, bail};
 use serde::{Deserialize, Serialize};
 use std::fs;
@@ -111,6 +111,11 @@ fn fetch_parts(places: &Places, plan: &Plan) -> Result<Parts> {
         )?,
         snapd: debs(plan.snap.snapd == Snapd::Real, &["snapd"])?,
         xfs: debs(plan.snap.storage, &["xfsprogs"])?,
+        server: debs(
+            plan.snap.is_server(),
+            &server::list_packages(plan.snap.userland),
+        )?,
+        updates: debs(plan.snap.is_server(), &server::UPDATED)?,
         modules: places.modules.clone(),
         base,
         package: plan.package.clone(),

@@ -20,6 +20,9 @@ pub struct Kind {
     /// Whether PostgreSQL runs on the storage.
     #[serde(default)]
     pub storage: bool,
+    /// Whether the nodes are set up as Ubuntu Server is.
+    #[serde(default)]
+    pub server: bool,
     /// The version that has set the cluster up. Each round begins with the upgrade from it.
     #[serde(default)]
     pub from: Option<Release>,
@@ -47,6 +50,7 @@ impl Kind {
             workloads: false,
             witness: false,
             storage: false,
+            server: false,
             from: None,
         }
     }
@@ -72,6 +76,7 @@ impl Kind {
             workloads: snap.workloads,
             witness: snap.witness,
             storage: snap.storage,
+            server: snap.is_server(),
             ..Self::new(snap.datastore, suite)
         }
     }
@@ -118,6 +123,9 @@ impl std::fmt::Display for Kind {
         }
         if self.witness {
             f.write_str(", witness")?;
+        }
+        if self.server {
+            f.write_str(", as Ubuntu")?;
         }
         self.from
             .map_or(Ok(()), |from| write!(f, ", from {}", from.version()))

@@ -236,6 +236,9 @@ fn directory(places: &Places, wish: &Wish, asked: Kind) -> PathBuf {
     if asked.witness {
         faults += "-witness";
     }
+    if asked.server {
+        faults += "-ubuntu";
+    }
     if wish.size > 1 {
         faults += &format!("-{}-mb", wish.size);
     }

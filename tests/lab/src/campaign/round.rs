@@ -113,7 +113,7 @@ fn struck(blows: Vec<Blow>, stage: &mut Stage, story: &Story, record: &mut Recor
         story.say(format!("{node} has the pods"));
     }
     lab.auto_boot(true)?;
-    let slower = lab.snap().api_server.cost();
+    let slower = lab.snap().write_cost();
     let prefix = format!("r{:04}", record.round);
     let writer = Writer::paced(supervisor, &prefix, PACE * slower);
     let first = writer.wait_after(SystemTime::UNIX_EPOCH, COMMAND)?;

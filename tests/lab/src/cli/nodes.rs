@@ -1,7 +1,7 @@
 //! The options that say what the nodes are made of.
 
 use crate::places::Places;
-use crate::snap::{ApiServer, Datastore, Setup, Snap, Snapd};
+use crate::snap::{ApiServer, Datastore, Setup, Snap, Snapd, Userland};
 use crate::{form, host, image, readme, skip, up};
 use anyhow::{Result, ensure};
 use clap::Args;
@@ -18,6 +18,9 @@ pub struct UpArgs {
     /// Debian of the nodes
     #[arg(long, value_enum, default_value_t, value_name = "NAME")]
     pub suite: image::Suite,
+    /// How that is set up
+    #[arg(long, value_enum, default_value_t, value_name = "KIND")]
+    pub userland: Userland,
     /// The datastore of Kubernetes
     #[arg(long, value_enum, default_value_t, value_name = "NAME")]
     pub datastore: Datastore,
@@ -103,6 +106,7 @@ pub fn snap(places: &Places, args: &UpArgs) -> Result<Snap> {
     );
     Ok(Snap {
         setup,
+        userland: args.userland,
         datastore,
         api_server,
         snapd: args.snapd,

@@ -126,12 +126,16 @@ pub fn disks(
 fn own_configuration(places: &Places, plan: &up::Plan) -> Result<String> {
     let toml = fs::read_to_string(places.repo.join("tests/lab/two-node-ha.toml"))
         .context("read the cluster's TOML file")?;
+    let toml = match plan.snap.is_server() && !plan.snap.witness {
+        true => crate::server::add_direct_cable(toml),
+        false => toml,
+    };
     with_volume(&plan.token.apply(&toml), plan.room.volume)
 }
 
-/// With the application's address, if the lab has workloads.
+/// With the application's address, if the lab has workloads or netplan.
 fn with_address(toml: String, plan: &up::Plan) -> String {
-    match plan.snap.workloads {
+    match plan.snap.workloads || plan.snap.is_server() {
         true => format!("[[address]]\nip = \"{ADDRESS}/{PREFIX}\"\n\n{toml}"),
         false => toml,
     }

@@ -6,7 +6,7 @@ use crate::agent;
 use crate::client::Lab;
 use crate::cluster::Node;
 use crate::snap::Setup;
-use crate::{progress, readme, wait};
+use crate::{progress, readme, server, wait};
 use anyhow::{Result, bail, ensure};
 use std::time::Duration;
 
@@ -64,7 +64,11 @@ pub fn first_start(lab: &Lab) -> Result<()> {
 /// # Errors
 /// When it does not end with two nodes that are set up.
 pub fn first_init(lab: &Lab) -> Result<()> {
-    log_in(lab, Node::One)?;
+    let is_server = lab.snap().is_server();
+    match is_server {
+        true => server::make_key(lab, Node::One)?,
+        false => log_in(lab, Node::One)?,
+    }
     for command in readme::commands("First configuration") {
         progress::step(&format!("as the README says: {command}"), || {
             // Nobody is there to be asked.
@@ -72,7 +76,11 @@ pub fn first_init(lab: &Lab) -> Result<()> {
                 true => format!("{command} --yes"),
                 false => command.to_owned(),
             };
-            let words: Vec<&str> = line.split(' ').collect();
+            let (of_admin, of_root) = (server::add_agent(&line), line.replace("admin@", "root@"));
+            let words: Vec<&str> = match is_server {
+                true => vec![server::AS_ADMIN, &of_admin],
+                false => of_root.split(' ').collect(),
+            };
             let is_doctor = command.ends_with(" doctor");
             let output = wait::quietly("an answer of the other node", STEP, || {
                 let output = lab.try_run(Node::One, &words, INIT)?;
@@ -87,10 +95,18 @@ pub fn first_init(lab: &Lab) -> Result<()> {
             // A warning of doctor's is one: the nodes have no time server.
             let well = output.code == 0 || (is_doctor && output.code == 3);
             ensure!(well, "`{line}` ended with {output:?}");
+            let asked = output.out.matches("password for admin on ").count();
+            ensure!(
+                asked == usize::from(is_server && command.contains(" init ")),
+                "`{line}` has asked {asked} times"
+            );
             Ok(())
         })?;
     }
     progress::step("once more `two-node-ha init`", || {
+        if is_server {
+            log_in(lab, Node::One)?;
+        }
         // There is nothing left of it, and nothing left to do.
         let again = lab.run(Node::One, &["two-node-ha", "init", "--yes"], STEP)?;
         ensure!(again.contains("both nodes are set up"), "init said {again}");

@@ -17,7 +17,7 @@ apt() {
         -o "Dir::State=$PWD/apt" -o "Dir::Cache=$PWD/apt" "$@"
 }
 apt update --error-on=any
-apt install --download-only --no-install-recommends "$@"
+apt install --download-only --reinstall --no-install-recommends "$@"
 mv apt/archives/*.deb .
 rm -r apt
 "#;

@@ -30,6 +30,10 @@ pub struct Parts {
     pub snapd: Option<PathBuf>,
     /// The packages for the storage.
     pub xfs: Option<PathBuf>,
+    /// The packages of a node that is set up as Ubuntu Server is.
+    pub server: Option<PathBuf>,
+    /// The packages of its local repository.
+    pub updates: Option<PathBuf>,
     /// The project's package, where it is wanted.
     pub package: Option<PathBuf>,
 }
@@ -55,6 +59,8 @@ pub fn system(places: &Places, parts: &Parts) -> Result<PathBuf> {
         &parts.containers,
         &parts.snapd,
         &parts.xfs,
+        &parts.server,
+        &parts.updates,
     ]
     .into_iter()
     .flatten()
@@ -63,6 +69,9 @@ pub fn system(places: &Places, parts: &Parts) -> Result<PathBuf> {
     }
     if parts.containers.is_some() {
         recipe.add_tree(&places.guest().join("containers"))?;
+    }
+    if parts.server.is_some() {
+        recipe.add_tree(&places.guest().join("server"))?;
     }
     recipe.add(parts.snap.as_bytes());
     recipe.add_tree(&root)?;
@@ -114,8 +123,13 @@ mount -t proc proc "$dir/tree/proc"
 cp "$setup" "$dir/tree/setup.sh"
 mkdir "$dir/tree/debs"
 if [ -n "$package" ]; then cp "$package" "$dir/tree/debs/package.deb"; fi
-for debs in "$snapd" "$xfs"; do [ -z "$debs" ] || cp "$debs"/*.deb "$dir/tree/debs/"; done
+for debs in "$snapd" "$xfs" "$server"; do [ -z "$debs" ] || cp "$debs"/*.deb "$dir/tree/debs/"; done
 chroot "$dir/tree" /usr/bin/env -i PATH=/usr/sbin:/usr/bin LANG=C.UTF-8 sh /setup.sh >&2
+if [ -n "$server" ]; then
+    cp -R "$server_files/root/." "$server_files/setup.sh" "$dir/tree/"
+    cp -R "$updates" "$dir/tree/srv/updates"
+    chroot "$dir/tree" /usr/bin/env -i PATH=/usr/sbin:/usr/bin LANG=C.UTF-8 sh /setup.sh >&2
+fi
 rm -r "$dir/tree/setup.sh" "$dir/tree/debs"
 umount "$dir/tree/proc"
 truncate -s "${disk}M" "$dir/system.img"
@@ -143,6 +157,9 @@ rm -rf "$dir/upper" "$dir/work" "$dir/tree"
             parts.containers.as_ref().unwrap_or(&empty),
         )
         .env("xfs", parts.xfs.as_ref().unwrap_or(&empty))
+        .env("server", parts.server.as_ref().unwrap_or(&empty))
+        .env("server_files", places.guest().join("server"))
+        .env("updates", parts.updates.as_ref().unwrap_or(&empty))
         .env("snapd", parts.snapd.as_ref().unwrap_or(&empty))
         .env(
             "SNAPD",

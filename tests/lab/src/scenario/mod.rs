@@ -11,6 +11,7 @@ mod back_at_once;
 pub mod backed_up;
 mod boot_delay;
 mod broken_config;
+mod cables;
 mod cannot_take_over;
 mod clients;
 mod clock_set_back;
@@ -41,6 +42,7 @@ mod handover;
 mod hard_shutdown;
 mod hooks;
 mod idle_agent;
+mod installed;
 mod joined_anew;
 mod k8sd_never_up;
 mod kubelite;
@@ -102,6 +104,7 @@ mod stubborn;
 pub mod two_outlets;
 mod typo;
 mod unplugged;
+mod updates;
 pub mod upgraded;
 mod volume_left;
 mod wedged;
@@ -161,6 +164,19 @@ impl Scenario {
         if NEED_WITNESS.contains(&self.name) && !snap.witness {
             return Some("it needs --witness".to_owned());
         }
+        let has_direct_cable = snap.is_server() && !snap.witness;
+        if [cables::CARRIER.name, cables::DEAD_END.name].contains(&self.name) {
+            return (!has_direct_cable)
+                .then(|| "it needs --userland ubuntu, without a witness".to_owned());
+        }
+        if self.name.starts_with("server-") {
+            return (!snap.is_server()).then(|| "it needs --userland ubuntu".to_owned());
+        }
+        if has_direct_cable
+            && ![first_start::SCENARIO.name, power_cut::SCENARIO.name].contains(&self.name)
+        {
+            return Some("it is written for one network".to_owned());
+        }
         if snap.witness
             && !NEED_WITNESS.contains(&self.name)
             && !ALSO_WITH_WITNESS.contains(&self.name)
@@ -190,7 +206,7 @@ impl Scenario {
 
 /// All of them, in the order in which they are taken: what the product is for comes first, and long
 /// ones before short ones, so that all lanes end at about the same time.
-pub static SCENARIOS: [Scenario; 126] = [
+pub static SCENARIOS: [Scenario; 135] = [
     first_start::SCENARIO,
     power_cut::SCENARIO,
     orderly_end::VOTER_OFF,
@@ -202,6 +218,15 @@ pub static SCENARIOS: [Scenario; 126] = [
     orderly_end::UPS,
     hard_shutdown::BROKEN,
     hard_shutdown::BARE_PODS,
+    installed::LOGIN,
+    installed::WATCHDOG,
+    cables::NETPLAN,
+    cables::CARRIER,
+    cables::DEAD_END,
+    cables::LATE,
+    updates::ON_BOTH,
+    updates::ALONE,
+    updates::IN_TURN,
     // Before a machine is replaced, which has no old revision.
     reverted::SCENARIO,
     snap_changes::RESTART,
@@ -370,7 +395,8 @@ const NEED_WORKLOADS: [&str; 11] = [
 ];
 
 /// Scenarios about the witness. They are skipped in a lab without one.
-const NEED_WITNESS: [&str; 16] = [
+const NEED_WITNESS: [&str; 17] = [
+    installed::WATCHDOG.name,
     last_node::STANDS.name,
     last_node::SWITCH.name,
     orderly_end::UPS.name,

@@ -132,7 +132,7 @@ pub fn suffer(stage: &mut Stage, fault: Fault) -> Result<Duration> {
 /// A stream of writes that has begun, with keys of its own.
 pub fn start_writer(stage: &Stage) -> Result<Writer> {
     let prefix = format!("witness{:.0}", epoch(SystemTime::now()) * 1000.0);
-    let pace = Duration::from_millis(150) * stage.lab.snap().api_server.cost();
+    let pace = Duration::from_millis(150) * stage.lab.snap().write_cost();
     let writer = Writer::paced(stage.lab.status()?.supervisor, &prefix, pace);
     writer.wait_count(10, SETTLE)?;
     Ok(writer)

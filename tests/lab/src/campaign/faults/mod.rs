@@ -5,6 +5,7 @@ mod network;
 mod node;
 mod power;
 mod processes;
+mod server;
 mod sickness;
 mod system;
 mod typed;
@@ -38,7 +39,8 @@ impl Fault {
 }
 
 /// Faults in which an administrator acts on what was seen. A second one would make that untrue.
-const ALONE: [Fault; 10] = [
+const ALONE: [Fault; 11] = [
+    server::UPDATE,
     witness::SITE_OFF,
     witness::LAST_NODE,
     witness::SWITCH,
@@ -112,6 +114,14 @@ static WITH_WITNESS: [Fault; 7] = [
     power::POWERED_OFF,
 ];
 
+/// Faults of nodes that are set up as Ubuntu Server is.
+static ON_SERVER: [Fault; 4] = [
+    server::UPDATE,
+    server::CARRIER,
+    server::LATE,
+    server::NETPLAN,
+];
+
 /// Faults that need a fence device.
 const WITH_DEVICES: [Fault; 2] = [power::FENCED_BACK, power::DEAD_OUTLET];
 
@@ -135,6 +145,7 @@ pub fn usual(kind: Kind) -> Vec<String> {
         .chain(more)
         .chain(ON_ETCD.iter().filter(|_| kind.datastore == Datastore::Etcd))
         .chain(WITH_WITNESS.iter().filter(|_| kind.witness))
+        .chain(ON_SERVER.iter().filter(|_| kind.server))
         .map(|fault| fault.name.to_owned())
         .collect()
 }
@@ -145,6 +156,7 @@ pub fn known() -> impl Iterator<Item = &'static Fault> {
         .iter()
         .chain(&WITH_WORKLOADS)
         .chain(&WITH_WITNESS)
+        .chain(&ON_SERVER)
         .chain(&ON_ETCD)
 }
 
