@@ -20,8 +20,11 @@ check "and starts nothing" only_harmless_calls
 check "the account is there" inside getent passwd two-node-ha
 dpkg-deb --extract "$deb" "$scratch/unpacked"
 check "every file is as in the package, but for Debian's papers" same "" "$(cd "$scratch/unpacked" &&
-    find . ! -type d ! -path './usr/share/lintian/*' ! -path './usr/share/doc/two-node-ha/*.gz' ! -name copyright \
+    find . -type f ! -path './usr/share/lintian/*' ! -path './usr/share/doc/two-node-ha/*.gz' ! -name copyright \
         ! -exec cmp --quiet {} "$root/{}" ';' -print)"
+while read -r link target; do
+    check "so is the link $link" same "$target" "$(readlink "$root/$link")"
+done < <(find "$scratch/unpacked" -type l -printf '%P %l\n')
 touch "$root/agent.runs"
 cp two-node-ha.toml.example "$root/etc/two-node-ha.toml"
 check "it installs again over a running agent" installer

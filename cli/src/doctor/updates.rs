@@ -27,7 +27,7 @@ pub(super) fn examine(node: &Node<'_>) -> Vec<Finding> {
 fn check_policy(node: &Node<'_>) -> Option<Finding> {
     const CHECK: &str = "policy-rc.d";
     let read = |path| fs::read(node.paths.at(Path::new(path))).ok();
-    let ours = read(POLICY).filter(|_| node.paths.at(Path::new("/var/lib/dpkg")).exists())?;
+    let ours = read(POLICY).filter(|_| node.paths.at(Path::new("/usr/bin/dpkg")).exists())?;
     let remedy = match read("/usr/sbin/policy-rc.d") {
         Some(text) if text == ours || String::from_utf8_lossy(&text).contains(POLICY) => {
             return Some(Finding::good(
@@ -181,11 +181,7 @@ mod tests {
             with_node(
                 &Scripted::new().answer("apt-config", 0, settings),
                 |root, node| {
-                    for file in [
-                        &POLICY[1..],
-                        "var/lib/dpkg/status",
-                        "usr/bin/unattended-upgrade",
-                    ] {
+                    for file in [&POLICY[1..], "usr/bin/dpkg", "usr/bin/unattended-upgrade"] {
                         write(root, file, "ours");
                     }
                     write(root, "usr/sbin/policy-rc.d", policy);

@@ -34,37 +34,28 @@ pub fn find_conditions(paths: &Paths) -> Vec<Condition> {
     all
 }
 
-/// The value of a field in the paragraph that begins with this line.
-fn read_field<'a>(text: &'a str, first: &str, field: &str) -> Option<&'a str> {
-    let mut paragraph = text
-        .lines()
-        .skip_while(|line| *line != first)
-        .take_while(|line| !line.is_empty());
-    paragraph.find_map(|line| line.trim().strip_prefix(field))
-}
-
-/// The packages that had an update at the last `apt update`, and still have the version of then.
+/// The packages that had an update when apt last ran.
 fn list_held(paths: &Paths) -> Vec<&'static str> {
     let policy = fs::read_to_string(paths.apt_policy()).unwrap_or_default();
-    let status = std::cell::LazyCell::new(|| {
-        String::from_utf8_lossy(
-            &fs::read(paths.at(Path::new("/var/lib/dpkg/status"))).unwrap_or_default(),
-        )
-        .into_owned()
-    });
-    let is_held = |name| {
-        let read = |field| {
-            read_field(&policy, &format!("{name}:"), field).filter(|version| *version != "(none)")
+    let is_held = |name: &str| {
+        let mut lines = policy
+            .split_inclusive('\n')
+            .skip_while(|line| line.strip_suffix(":\n") != Some(name))
+            .skip(1);
+        // apt may be writing the file, so only a whole line counts.
+        let mut read = |field| {
+            lines
+                .next()?
+                .trim_start()
+                .strip_prefix(field)?
+                .strip_suffix('\n')
+                .filter(|version| *version != "(none)")
         };
-        let then = read("Installed: ")?;
-        Some(
-            then != read("Candidate: ")?
-                && then == read_field(&status, &format!("Package: {name}"), "Version: ")?,
-        )
+        Some(read("Installed: ")? != read("Candidate: ")?)
     };
     PACKAGES
         .into_iter()
-        .filter(|name| is_held(*name) == Some(true))
+        .filter(|name| is_held(name) == Some(true))
         .collect()
 }
 
@@ -100,31 +91,27 @@ mod tests {
         let (paths, at) = (Paths::rooted(root.path().into()), |path| {
             root.path().join(path)
         });
-        for directory in [paths.state(), at("var/lib/dpkg"), at("proc/7")] {
+        for directory in [paths.state(), at("proc/7")] {
             fs::create_dir_all(directory).unwrap();
         }
-        let install = |version| {
-            let status = format!(
-                "Package: corosync\nVersion: 3\n\nPackage: pacemaker\nVersion: {version}\n"
-            );
-            fs::write(at("var/lib/dpkg/status"), status).unwrap();
+        let find = |policy: &str| {
+            fs::write(paths.apt_policy(), policy).unwrap();
             find_conditions(&paths)
         };
-        assert_eq!(install(1), []);
-        let policy = "corosync:\n  Installed: 3\n  Candidate: 3\ncorosync-qdevice:\n  Installed: (none)\n  Candidate: 3\n\
-                      pacemaker:\n  Installed: 1\n  Candidate: 2\n";
-        for cut in 0..=policy.len() {
-            fs::write(paths.apt_policy(), &policy[..cut]).unwrap();
-            assert_eq!(install(2), []);
+        let current = "corosync:\n  Installed: 3.1\n  Candidate: 3.1\ncorosync-qdevice:\n  Installed: (none)\n  Candidate: 3\n\
+                       pacemaker:\n  Installed: 2.1\n  Candidate: 2.1\n";
+        for cut in 0..=current.len() {
+            assert_eq!(find(&current[..cut]), []);
         }
+        let old = current.replace("Installed: 2.1", "Installed: 2.0");
         assert!(
-            expect_raised("updates-held", &install(1))
+            expect_raised("updates-held", &find(&old))
                 .what
                 .ends_with(": pacemaker")
         );
         std::os::unix::fs::symlink("/usr/sbin/pacemakerd (deleted)", at("proc/7/exe")).unwrap();
         assert!(
-            expect_raised("reboot-pending", &install(2))
+            expect_raised("reboot-pending", &find(current))
                 .what
                 .ends_with(": pacemaker")
         );

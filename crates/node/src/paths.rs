@@ -159,7 +159,7 @@ impl Paths {
         self.run_of_volume().join("address-lost")
     }
 
-    /// What `apt-cache policy` has said of the cluster's packages after the last `apt update`.
+    /// What `apt-cache policy` has said of the cluster's packages when apt last ran.
     #[must_use]
     pub fn apt_policy(&self) -> PathBuf {
         self.state().join("apt-policy")

@@ -6,7 +6,7 @@
 //! Linux answers ARP for it on every link. An address that is missing on a link that works may be another machine's by now,
 //! and so is one that this node has never had.
 
-use std::net::IpAddr;
+use core::net::IpAddr;
 use std::time::Duration;
 
 use super::{Next, take};

@@ -3,7 +3,7 @@
 //! Pacemaker would notice that only at its next check, count it as a failure, and do nothing during a maintenance. It still
 //! decides where the address is: one is put back only where it was, and only while Pacemaker has it started there.
 
-use std::net::IpAddr;
+use core::net::IpAddr;
 use std::time::Duration;
 
 use super::{Next, take};

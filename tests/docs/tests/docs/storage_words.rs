@@ -37,6 +37,7 @@ const OF_THE_DATASTORE: &[&str] = &[
     "cli/src/health/conditions/cluster.rs",
     "cli/src/health/conditions/fencing.rs",
     "cli/src/health/outlook.rs",
+    "cli/src/setup/aliases.rs",
     "crates/config/",
     "crates/datastore/",
     "crates/planner/src/plan/",
