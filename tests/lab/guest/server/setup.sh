@@ -35,10 +35,11 @@ printf 'Origin: lab\nSuite: security\nDate: %s\nSHA256:\n %s %s Packages\n' \
     "$(date -Ru -d yesterday)" "$(sha256sum <Packages | cut -c-64)" "$(stat -c %s Packages)" >Release
 
 # Ubuntu 26.04 has these in place of sudo and of GNU's coreutils, but for cp, mv and rm.
+# The stand-ins run sleep under the names of their services, which only that of GNU allows.
 if [ -d /usr/lib/cargo/bin/coreutils ]; then
     for program in /usr/lib/cargo/bin/sudo /usr/lib/cargo/bin/coreutils/*; do
         name=${program##*/}
-        case $name in cp | mv | rm) continue ;; esac
+        case $name in cp | mv | rm | sleep) continue ;; esac
         if grep -qxF "/usr/bin/$name" /var/lib/dpkg/info/coreutils.list /var/lib/dpkg/info/sudo.list; then
             cp -s --remove-destination "$program" "/usr/bin/$name"
         fi

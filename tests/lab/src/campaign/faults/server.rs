@@ -61,6 +61,14 @@ pub const LATE: Fault = Fault {
             }
             scene.pause(0.0, pause);
         }
+        // It gives up after two minutes, on any machine.
+        let unit = "systemd-networkd-wait-online";
+        for node in nodes {
+            scene.undo(
+                node,
+                &format!("! systemctl -q is-failed {unit} || systemctl reset-failed {unit}"),
+            );
+        }
         Ok(())
     },
 };
