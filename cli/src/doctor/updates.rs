@@ -35,7 +35,9 @@ fn check_policy(node: &Node<'_>) -> Option<Finding> {
                 "keeps updates from restarting Corosync and Pacemaker",
             ));
         }
-        Some(_) => format!("have /usr/sbin/policy-rc.d begin with: {POLICY} \"$@\" || exit"),
+        Some(_) => format!(
+            "have /usr/sbin/policy-rc.d begin with: [ ! -x {POLICY} ] || {POLICY} \"$@\" || exit"
+        ),
         None => {
             format!("update-alternatives --install /usr/sbin/policy-rc.d policy-rc.d {POLICY} 0")
         }
