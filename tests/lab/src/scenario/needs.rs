@@ -1,0 +1,163 @@
+//! Which kind of lab each scenario needs.
+
+use super::{
+    Scenario, Stage, address, cables, cannot_take_over, corosync_ended, damaged_log, dead_watches,
+    dns_stays, drained, drilled, expired, first_start, grown, handover, hard_shutdown, installed,
+    joined_anew, k8sd_never_up, kubelite, last_node, left_alone, left_behind, maintained,
+    microk8s_typed, move_back, new_cluster, older_etcd, orderly_end, pod_on_volume, pods_cut_again,
+    pods_move, pods_stay, power_cut, readdressed, readme, refreshed, removed, replaced, reverted,
+    rotated, services_gated, sick, upgraded, witness_decides, witness_shared, witness_stale,
+    witness_unconfirmed,
+};
+use crate::snap::{Datastore, Snap, Snapd};
+
+impl Scenario {
+    /// Why it cannot be run in such a lab.
+    #[must_use]
+    pub fn hindrance(&self, snap: Snap) -> Option<String> {
+        let datastore = snap.datastore;
+        if ONLY_ON
+            .iter()
+            .any(|(name, only)| *name == self.name && !only.contains(&datastore))
+        {
+            return Some(format!("it does not concern {datastore}"));
+        }
+        if NEED_STORE.contains(&self.name) && snap.snapd == Snapd::Real {
+            return Some("it needs a store, which only snapd's stand-in has".to_owned());
+        }
+        if self.name.starts_with("storage-") {
+            return (!snap.storage).then(|| "it needs --storage".to_owned());
+        }
+        if NEED_WITNESS.contains(&self.name) && !snap.witness {
+            return Some("it needs --witness".to_owned());
+        }
+        let has_direct_cable = snap.is_server() && !snap.witness;
+        if [cables::CARRIER.name, cables::DEAD_END.name].contains(&self.name) {
+            return (!has_direct_cable)
+                .then(|| "it needs --userland ubuntu, without a witness".to_owned());
+        }
+        if self.name.starts_with("server-") {
+            return (!snap.is_server()).then(|| "it needs --userland ubuntu".to_owned());
+        }
+        if has_direct_cable
+            && ![first_start::SCENARIO.name, power_cut::SCENARIO.name].contains(&self.name)
+        {
+            return Some("it is written for one network".to_owned());
+        }
+        if snap.witness
+            && !NEED_WITNESS.contains(&self.name)
+            && !ALSO_WITH_WITNESS.contains(&self.name)
+        {
+            return Some("it is written for fence devices".to_owned());
+        }
+        (NEED_WORKLOADS.contains(&self.name) && !snap.workloads)
+            .then(|| "it needs --workloads".to_owned())
+    }
+
+    /// Whether it can follow the scenarios that have written on this stage.
+    #[must_use]
+    pub fn can_follow(&self, stage: &Stage) -> bool {
+        stage.acks.is_empty() || !NEED_ROOM.contains(&self.name)
+    }
+}
+
+const DQLITE: &[Datastore] = &[Datastore::K8sDqlite, Datastore::Microk8s];
+const K8S_SNAP: &[Datastore] = &[Datastore::K8sDqlite, Datastore::Etcd];
+const MICROK8S: &[Datastore] = &[Datastore::Microk8s];
+
+/// Scenarios about something that not every cluster has. They are skipped on the others.
+const ONLY_ON: &[(&str, &[Datastore])] = &[
+    (handover::SCENARIO.name, DQLITE),
+    (damaged_log::SCENARIO.name, DQLITE),
+    (left_behind::SCENARIO.name, DQLITE),
+    (dead_watches::SCENARIO.name, DQLITE),
+    (grown::FULL.name, &[Datastore::Etcd]),
+    (older_etcd::SCENARIO.name, &[Datastore::Etcd]),
+    (cannot_take_over::SCENARIO.name, &[Datastore::Etcd]),
+    (sick::SNAPSHOT.name, &[Datastore::Etcd]),
+    (sick::QUOTA.name, &[Datastore::Etcd]),
+    (sick::CUT_LOG.name, &[Datastore::Etcd]),
+    (sick::ROOM.name, &[Datastore::Etcd]),
+    (new_cluster::SCENARIO.name, K8S_SNAP),
+    (k8sd_never_up::SCENARIO.name, K8S_SNAP),
+    (services_gated::SCENARIO.name, K8S_SNAP),
+    (joined_anew::SCENARIO.name, K8S_SNAP),
+    (readdressed::SCENARIO.name, K8S_SNAP),
+    (expired::SCENARIO.name, K8S_SNAP),
+    (dns_stays::SCENARIO.name, K8S_SNAP),
+    (reverted::SCENARIO.name, MICROK8S),
+    (kubelite::OUTLIVES.name, MICROK8S),
+    (kubelite::LEASES.name, MICROK8S),
+    (microk8s_typed::STOP.name, MICROK8S),
+    (microk8s_typed::MEMBERSHIP.name, MICROK8S),
+];
+
+/// Scenarios about the application. They are skipped in a lab without one.
+const NEED_WORKLOADS: [&str; 11] = [
+    new_cluster::SCENARIO.name,
+    dns_stays::SCENARIO.name,
+    pod_on_volume::SCENARIO.name,
+    kubelite::LEASES.name,
+    pods_move::SCENARIO.name,
+    pods_stay::LEFT.name,
+    pods_stay::UNFENCED.name,
+    pods_cut_again::SCENARIO.name,
+    drained::SCENARIO.name,
+    address::SCENARIO.name,
+    expired::SCENARIO.name,
+];
+
+/// Scenarios about the witness. They are skipped in a lab without one.
+const NEED_WITNESS: [&str; 17] = [
+    installed::WATCHDOG.name,
+    last_node::STANDS.name,
+    last_node::SWITCH.name,
+    orderly_end::UPS.name,
+    readme::SCENARIO.name,
+    witness_decides::VOTER.name,
+    witness_decides::SPARE.name,
+    witness_decides::CABLES.name,
+    witness_decides::LINK.name,
+    witness_decides::AWAY.name,
+    witness_decides::FAR.name,
+    witness_stale::STALE.name,
+    witness_stale::LAST.name,
+    witness_unconfirmed::UNWATCHED.name,
+    witness_unconfirmed::WATCHED.name,
+    witness_shared::SCENARIO.name,
+    drilled::UNPLUGGED.name,
+];
+
+/// The other scenarios that run in a lab with a witness.
+const ALSO_WITH_WITNESS: [&str; 19] = [
+    hard_shutdown::BROKEN.name,
+    orderly_end::VOTER_OFF.name,
+    orderly_end::VOTER_REBOOTED.name,
+    orderly_end::SPARE_OFF.name,
+    orderly_end::SPARE_REBOOTED.name,
+    power_cut::SCENARIO.name,
+    witness_unconfirmed::RESYNCED.name,
+    first_start::SCENARIO.name,
+    move_back::SCENARIO.name,
+    maintained::SCENARIO.name,
+    rotated::SCENARIO.name,
+    readdressed::SCENARIO.name,
+    replaced::MACHINE.name,
+    removed::SCENARIO.name,
+    removed::AGAIN.name,
+    left_alone::SCENARIO.name,
+    upgraded::SCENARIO.name,
+    corosync_ended::SCENARIO.name,
+    pods_move::SCENARIO.name,
+];
+
+/// Scenarios with `two-node-ha refresh`. They are skipped under the real snapd.
+const NEED_STORE: [&str; 3] = [
+    readme::SCENARIO.name,
+    refreshed::SCENARIO.name,
+    refreshed::ACROSS.name,
+];
+
+/// Scenarios that copy the datastore within the volume, which is too small for that after some thousand writes. They get a
+/// fresh lab.
+const NEED_ROOM: [&str; 1] = [damaged_log::SCENARIO.name];
