@@ -88,12 +88,41 @@ impl Release<'_> {
     }
 }
 
-/// A container that is yet to start would take what lies beneath a `subPath` for its data, so that goes, too.
 fn unmount_other(point: &str) -> io::Result<()> {
     sys::unmount(Path::new(point))
         .map_err(|error| io::Error::other(format!("{point}: {error}")))?;
     if point.contains(SUB_PATHS) {
-        fs::remove_dir(point).or_else(|_| fs::remove_file(point))?;
+        block_sub_path(Path::new(point))?;
     }
     Ok(())
+}
+
+/// A container that is yet to start would take what lies beneath a `subPath` for its data, and containerd makes a missing
+/// source anew, as a directory. So a directory becomes a file, and a file goes: neither takes the container's writes.
+/// The kubelet clears a file away by itself. It would pass over a dangling link, and then never finish the pod.
+fn block_sub_path(point: &Path) -> io::Result<()> {
+    if !point.is_dir() {
+        return fs::remove_file(point);
+    }
+    loop {
+        fs::remove_dir(point)?;
+        match fs::File::create_new(point) {
+            Err(error) if error.kind() == io::ErrorKind::AlreadyExists => {}
+            made => return made.map(drop),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_late_container_gets_no_directory_in_the_place_of_its_sub_path() {
+        let pod = tempfile::tempdir().unwrap();
+        let point = pod.path().join("0");
+        fs::create_dir(&point).unwrap();
+        block_sub_path(&point).unwrap();
+        assert!(fs::create_dir_all(&point).is_err() && point.exists());
+    }
 }
