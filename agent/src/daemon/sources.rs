@@ -188,6 +188,7 @@ pub fn watch_drbd(shared: Arc<Shared>, messages: Sender<Message>) -> Result<Drbd
                         for line in BufReader::new(stdout).lines().map_while(Result::ok) {
                             if line.contains(" connection ") {
                                 shared.keepers.wake_each(Name::Connection);
+                                shared.keepers.wake_each(Name::Resolution);
                             }
                             if of_storage.as_mut().is_some_and(|take| take(&line)) {
                                 continue;

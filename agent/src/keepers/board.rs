@@ -23,6 +23,7 @@ pub enum Name {
     Disk,
     Resync,
     Confirmation,
+    Resolution,
     Storage,
 }
 

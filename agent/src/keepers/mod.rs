@@ -12,6 +12,7 @@ mod floating;
 pub mod keeper;
 mod netlink;
 pub mod quorum;
+mod resolution;
 pub mod resync;
 pub mod storage;
 #[cfg(test)]
@@ -60,6 +61,7 @@ pub fn create(
         Unconfirmed::new(&paths.for_volume(volume).run_of_volume()).enable()?;
         all.push(scope.drive(confirmation::Confirmation::default()));
         all.push(scope.drive(connection::Connection::default()));
+        all.push(scope.drive(resolution::Resolution::default()));
         if matches!(volume.backing, Backing::Device(_)) {
             all.push(scope.drive(disk::Disk::new(paths, volume)));
         }

@@ -178,6 +178,23 @@ mod tests {
     }
 
     #[test]
+    fn a_copy_that_has_vanished_is_made_again_before_anything_is_discarded() {
+        let (root, alone) = (node(), drbd("StandAlone", 7));
+        let state = agent(&root);
+        let take = |step| state.resolve(&alone, &step, &asked());
+        take(Step::Begin).and_then(|()| take(Step::Copy)).unwrap();
+        let copies = two_node_ha_copies::Copies::open(&state.config, root.path());
+        fs::remove_file(&copies.list().unwrap().copies[0].path).unwrap();
+        assert!(
+            take(Step::Discard)
+                .unwrap_err()
+                .contains("nothing was discarded")
+        );
+        assert!(!alone.calls().contains(&DISCARD.into()));
+        take(Step::Copy).and_then(|()| take(Step::Discard)).unwrap();
+    }
+
+    #[test]
     fn the_storages_resolution_lasts_until_it_is_finished_and_leaves_the_datastores_records_alone()
     {
         let (root, alone, equal) = (node(), drbd("StandAlone", 7), drbd("Connected", 7));

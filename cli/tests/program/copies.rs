@@ -299,3 +299,19 @@ fn the_storages_copy_from_before_a_resync_stays_unless_the_peers_storage_is_whol
         );
     }
 }
+
+#[test]
+fn the_copy_of_a_split_brain_stays_until_its_resolution_has_ended() {
+    let node = Node::new();
+    let copy = json!({"name": node.make(), "generation": 1});
+    let record = json!({"format": 1, "winner": "beta", "loser": "alpha", "without_copy": false, "copy": copy});
+    let file = node.0.path().join("var/lib/two-node-ha/split-brain.json");
+    fs::create_dir_all(file.parent().unwrap()).unwrap();
+    fs::write(&file, record.to_string()).unwrap();
+    assert!(
+        node.refused(&["drop", "--all", "--yes"])
+            .contains("split-brain show")
+    );
+    fs::remove_file(file).unwrap();
+    assert!(node.good(&["drop", "--all", "--yes"]).contains("dropped"));
+}

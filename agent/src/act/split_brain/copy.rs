@@ -21,6 +21,7 @@ pub struct Copies {
 struct Way<'a, 'p> {
     interrupt: &'a Interrupt,
     progress: &'a mut Progress<'p>,
+    doing: &'static str,
     said: Option<u64>,
 }
 
@@ -29,10 +30,7 @@ impl copies::Progress for Way<'_, '_> {
         let percent = done.saturating_mul(100).checked_div(total);
         if self.said != percent {
             self.said = percent;
-            (self.progress)(&format!(
-                "copying the data of this node: {} %",
-                percent.unwrap_or(100)
-            ));
+            (self.progress)(&format!("{}: {} %", self.doing, percent.unwrap_or(100)));
         }
     }
 
@@ -46,16 +44,28 @@ impl Copier for Copies {
         let mut way = Way {
             interrupt,
             progress,
+            doing: "copying the data of this node",
             said: None,
         };
-        copies::Copies::open(&self.config, &self.root)
+        let all = copies::Copies::open(&self.config, &self.root);
+        let copy = all
             .make(
                 copies::CopyReason::SplitBrain,
                 copies::Limits::default(),
                 &mut way,
             )
-            .map(|copy| copy.name)
-            .map_err(|refused| refused.to_string())
+            .map_err(|refused| refused.to_string())?;
+        (way.doing, way.said) = ("reading the copy back", None);
+        all.verify(&copy, &mut way)
+            .map_err(|error| error.to_string())?;
+        Ok(copy.name)
+    }
+
+    fn require(&self, name: &str) -> Result<(), String> {
+        copies::Copies::open(&self.config, &self.root)
+            .get(name)
+            .map(drop)
+            .map_err(|error| error.to_string())
     }
 }
 
@@ -88,7 +98,7 @@ mod tests {
     }
 
     #[test]
-    fn the_data_is_copied_with_progress_reports() {
+    fn the_data_is_copied_and_read_back_with_progress_reports() {
         let (_root, here) = node();
         let mut said = Vec::new();
         let name = here
@@ -101,7 +111,9 @@ mod tests {
         assert_eq!(fs::read(copy.path).unwrap(), DATA);
         assert_eq!(
             said,
-            [25, 50, 75, 100].map(|done| format!("copying the data of this node: {done} %"))
+            ["copying the data of this node", "reading the copy back"]
+                .map(|doing| [25, 50, 75, 100].map(|done| format!("{doing}: {done} %")))
+                .concat()
         );
     }
 
@@ -112,6 +124,7 @@ mod tests {
         let mut way = Way {
             interrupt: &Interrupt::default(),
             progress: &mut progress,
+            doing: "copying the data of this node",
             said: None,
         };
         for done in [0, 1, 9, 10, 11, 20] {

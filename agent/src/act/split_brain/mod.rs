@@ -33,8 +33,12 @@ use crate::observe::volume_access::VolumeAccess;
 const COMMAND: Duration = Duration::from_secs(60);
 
 pub trait Copier: Send + Sync + std::fmt::Debug {
-    /// Copies DRBD's backing device, while nothing writes to it, unless `interrupt` is set. Returns the copy's name.
+    /// Copies DRBD's backing device, while nothing writes to it, unless `interrupt` is set, and reads the copy back.
+    /// Returns its name.
     fn copy(&self, interrupt: &Interrupt, progress: &mut Progress<'_>) -> Result<String, String>;
+
+    /// Fails if that copy is gone or damaged.
+    fn require(&self, name: &str) -> Result<(), String>;
 }
 
 /// The executor of these steps, with the interfaces that it uses.
@@ -234,7 +238,15 @@ impl Executor<'_> {
         let half = side.disk != Disk::UpToDate && noted.discarding.is_some();
         match &noted.copy {
             _ if half => {}
-            Some(copy) if copy.generation == generation && copy.writes == side.writes => {}
+            Some(copy) if copy.generation == generation && copy.writes == side.writes => {
+                if let Err(why) = self.copier.require(&copy.name) {
+                    (noted.copy, noted.discarding) = (None, None);
+                    self.write(&noted)?;
+                    return Err(format!(
+                        "nothing was discarded: {why}. The same command makes a new copy"
+                    ));
+                }
+            }
             Some(copy) => {
                 return Err(format!(
                     "the copy {} is of generation {:016X}, and the data here is of {generation:016X}, or \

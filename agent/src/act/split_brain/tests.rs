@@ -25,6 +25,10 @@ impl Copier for Copies {
     fn copy(&self, _: &Interrupt, _: &mut Progress<'_>) -> Result<String, String> {
         self.0.clone()
     }
+
+    fn require(&self, _: &str) -> Result<(), String> {
+        Ok(())
+    }
 }
 
 /// The loser, `hatwo`, with its state directory.

@@ -3,6 +3,8 @@
 use std::fmt::Write as _;
 
 use two_node_ha_copies::{Copies, Error, holders};
+use two_node_ha_host::store::Record as _;
+use two_node_ha_planner::record::Resolution;
 
 use super::{copies, loops};
 use crate::failure::Failure;
@@ -32,6 +34,15 @@ pub fn run(site: &VolumeSite, name: Option<&str>, yes: bool) -> Result<String, F
     };
     for name in &names {
         in_use(site, &copies, name)?;
+    }
+    let resolving = Resolution::read(&site.paths.resolution()).map_err(Failure::of)?;
+    if let Some(copy) = resolving
+        .and_then(|noted| noted.copy)
+        .filter(|copy| names.contains(&copy.name))
+    {
+        return Err(format!(
+            "nothing was dropped: {} has the data that a split brain's resolution gives up, and that has not ended. See `{}`",
+            copy.name, site.kind.command("split-brain show")).into());
     }
     let needed = listing.unfinished.and_then(|note| note.copy);
     let needed = needed.filter(|needed| names.contains(needed));

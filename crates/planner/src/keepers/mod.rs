@@ -11,6 +11,7 @@ pub mod corosync;
 pub mod disk;
 pub mod floating;
 pub mod quorum;
+pub mod resolution;
 pub mod resync;
 pub mod storage;
 #[cfg(test)]
