@@ -20,6 +20,7 @@ const GROUPS: [(&str, &[&str]); 5] = [
             "maintenance",
             "refresh",
             "backup",
+            "claims",
             "verify",
             "drill",
             "rotate",

@@ -18,6 +18,7 @@ mod init;
 mod pair;
 mod setup;
 mod site;
+mod table;
 mod tasks;
 mod token_keys;
 mod units;
@@ -59,6 +60,9 @@ enum Command {
     Refresh(commands::refresh::Args),
     Backup(commands::backup::Args),
     Restore(commands::restore::Args),
+    /// List the claims on the storage, or move one onto it
+    #[command(subcommand)]
+    Claims(commands::claims::Command),
     Compact(commands::compact::Args),
     Replace(commands::replace::Args),
     Readdress(commands::readdress::Args),
@@ -172,6 +176,7 @@ fn run(command: &Command) -> ExitCode {
         Command::Maintenance(command) => finished(commands::maintenance::run(command)),
         Command::Refresh(args) => finished(commands::refresh::run(args)),
         Command::Backup(args) => finished(commands::backup::run(args)),
+        Command::Claims(command) => finished(commands::claims::run(command)),
         Command::Compact(args) => finished(commands::compact::run(args)),
         Command::Restore(args) => finished(commands::restore::run(args)),
         Command::Replace(args) => finished(commands::replace::run(args)),

@@ -243,3 +243,23 @@ tests:
         eval_time: 7m
         exp_samples:
           - { labels: '{alertname="TwoNodeHaCannotTakeOver", id="copy-behind"}', value: 1 }
+
+  - name: a claim is told before it is full, and released volumes once they hold more than is free
+    interval: 1m
+    input_series:
+      - { series: 'two_node_ha_claim_used_bytes{claim="grows", state="bound"}', values: "810+1x120" }
+      - { series: 'two_node_ha_claim_size_bytes{claim="grows", state="bound"}', values: "1000x120" }
+      - { series: 'two_node_ha_claim_used_bytes{claim="rests", state="bound"}', values: "900x120" }
+      - { series: 'two_node_ha_claim_size_bytes{claim="rests", state="bound"}', values: "1000x120" }
+      - { series: 'two_node_ha_claim_used_files{claim="files", state="bound"}', values: "810+1x120" }
+      - { series: 'two_node_ha_claim_max_files{claim="files", state="bound"}', values: "1000x120" }
+      - { series: 'two_node_ha_claim_size_bytes{claim="gone", state="released"}', values: "1000x120" }
+      - { series: two_node_ha_storage_capacity_bytes, values: "4500x120" }
+      - { series: two_node_ha_storage_claimed_bytes, values: "4000x120" }
+    promql_expr_test:
+      - expr: count by (alertname, claim) (ALERTS{alertstate="firing"})
+        eval_time: 2h
+        exp_samples:
+          - { labels: '{alertname="TwoNodeHaClaimFillingUp", claim="grows"}', value: 1 }
+          - { labels: '{alertname="TwoNodeHaClaimFillingUp", claim="files"}', value: 1 }
+          - { labels: '{alertname="TwoNodeHaReleasedVolumes"}', value: 1 }

@@ -313,3 +313,29 @@ groups:
           summary: An address that follows the voter is on neither node, as {{ $labels.instance }} sees it.
           description: Clients outside the cluster get no answer there.
           action: crm_mon -1rf; with the cause removed, two-node-ha clear
+
+      - alert: TwoNodeHaClaimFillingUp
+        expr: >-
+          (two_node_ha_claim_used_bytes{state="bound"} > 0.8 * two_node_ha_claim_size_bytes
+          and predict_linear(two_node_ha_claim_used_bytes[6h], 4 * 86400) > two_node_ha_claim_size_bytes)
+          or (two_node_ha_claim_used_files{state="bound"} > 0.8 * two_node_ha_claim_max_files
+          and predict_linear(two_node_ha_claim_used_files[6h], 4 * 86400) > two_node_ha_claim_max_files)
+        for: 1h
+        labels:
+          severity: warning
+        annotations:
+          summary: The claim {{ $labels.claim }} will run out of bytes or files within four days.
+          description: Both grow with its request.
+          action: two-node-ha claims list
+
+      - alert: TwoNodeHaReleasedVolumes
+        expr: >-
+          sum without (claim, state, volume) (two_node_ha_claim_size_bytes{state="released"})
+          > two_node_ha_storage_capacity_bytes - two_node_ha_storage_claimed_bytes
+        for: 1h
+        labels:
+          severity: warning
+        annotations:
+          summary: Volumes whose claims are gone hold more of the storage than is free, on {{ $labels.instance }}.
+          description: They keep their room until they are deleted.
+          action: two-node-ha claims list

@@ -89,6 +89,7 @@ pub(super) fn lacks_configuration(answer: &Response, facts: &Facts) -> bool {
         Response::Stopped
         | Response::Bundle { .. }
         | Response::Side(_)
+        | Response::Claims { .. }
         | Response::Taken
         | Response::Compared
         | Response::LastNode { .. }

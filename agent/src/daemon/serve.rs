@@ -9,7 +9,7 @@ use std::path::Path;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::mpsc::channel;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use two_node_ha_command::System;
 use two_node_ha_host::peer::server;
@@ -19,6 +19,7 @@ use two_node_ha_planner::machine::{Input, may_stop_for};
 use two_node_ha_planner::record::{Epoch, StrayEntries};
 use two_node_ha_protocol::control::{Request, Response};
 use two_node_ha_protocol::peer::{LONGEST_LINE, Request as PeerRequest, Response as PeerResponse};
+use two_node_ha_protocol::storage::ClaimsOrder;
 
 use super::Message;
 use super::instance_lock::InstanceLock;
@@ -177,7 +178,7 @@ fn control_connection(stream: UnixStream, shared: Arc<Shared>) {
             .ok_or_else(too_early),
         Ok(Request::LastStatus) => shared
             .status()
-            .map(|status| Response::Status(shared.last_read.complete(status, Instant::now())))
+            .map(|status| Response::Status(shared.recall(status)))
             .ok_or_else(too_early),
         Ok(Request::Watch) => return watch(&mut out, &shared),
         Ok(Request::Plan) => shared
@@ -202,6 +203,10 @@ fn control_connection(stream: UnixStream, shared: Arc<Shared>) {
             .storage()
             .and_then(|storage| storage.carry_out(order))
             .map(taken),
+        Ok(Request::Claims { order }) => shared
+            .storage()
+            .and_then(|storage| storage.list_claims(order))
+            .map(|entries| Response::Claims { entries }),
         Ok(Request::CheckWorkloads) => {
             shared.workloads.wake();
             Ok(Response::Taken)
@@ -277,6 +282,10 @@ impl server::Agent for Shared {
                 .storage()
                 .and_then(|storage| storage.confirm(&System::new()))
                 .map_or_else(refused, |()| PeerResponse::Taken),
+            PeerRequest::Claims { .. } => self
+                .storage()
+                .and_then(|storage| storage.list_claims(ClaimsOrder::Look))
+                .map_or_else(refused, |entries| PeerResponse::Claims { entries }),
             PeerRequest::Order { order, .. } => self
                 .carry_out(order, &System::new())
                 .unwrap_or_else(refused),

@@ -272,6 +272,17 @@ impl Shared {
         status
     }
 
+    /// The same from the last time, but for what may be the reason why they cannot be read.
+    pub fn recall(&self, status: Status) -> Box<Status> {
+        let mut status = self.last_read.complete(status, Instant::now());
+        if let Some(hung) = two_node_ha_host::hung_drbd::check(&self.paths)
+            .filter(|hung| !status.conditions.contains(hung))
+        {
+            status.raise(hung);
+        }
+        status
+    }
+
     /// The conditions on which no decision depends. It also measures the room.
     fn find_conditions(&self, status: &mut Status) -> Vec<Condition> {
         // A look at a suspended volume may hang.

@@ -10,15 +10,14 @@ use two_node_ha_kube::{Api, KubeClient};
 use two_node_ha_planner::condition::Kind;
 use two_node_ha_planner::observation::Mount;
 
-use super::directories::root;
 use super::placement::{Presence, place};
 use super::provisioner::Provisioner;
 use super::quota::Xfs;
-use super::{Reply, Report, StorageState, locked, raise_for};
+use super::{NAMED, Reply, Report, StorageState, locked, raise_for};
 
 /// The pause between two turns that wait for something. It grows with the time since the last event.
 const SHORTEST: Duration = Duration::from_millis(500);
-const LONGEST: Duration = Duration::from_secs(60);
+const LONGEST: Duration = Duration::from_secs(45);
 
 /// How long Pacemaker's stop waits for an API that fails, and a failure lasts before it is a condition.
 const FAILING: Duration = Duration::from_secs(5);
@@ -26,7 +25,7 @@ const FAILING: Duration = Duration::from_secs(5);
 pub enum ClaimsMessage {
     /// Something has been mounted or unmounted.
     Mounts,
-    /// The claims, the volumes or the voter have changed.
+    /// The claims, the volumes, the nodes or the voter have changed.
     Changed,
     EndPods(Reply),
 }
@@ -49,7 +48,7 @@ impl StorageState {
         *locked(&self.is_voter) && holder::is_held(&self.paths).unwrap_or(false)
     }
 
-    fn api(&self) -> Result<KubeClient, String> {
+    pub(super) fn api(&self) -> Result<KubeClient, String> {
         self.client.get(&System::new(), &self.config, &self.paths)
     }
 
@@ -94,7 +93,7 @@ impl StorageState {
             }
             let pause = if report.is_busy || stop.is_some() {
                 SHORTEST
-            } else if is_waiting {
+            } else if is_waiting || !report.unscheduled.is_empty() {
                 last_event.elapsed().clamp(SHORTEST, LONGEST)
             } else {
                 LONGEST
@@ -131,29 +130,39 @@ impl StorageState {
         is_due
     }
 
-    pub(super) fn take_turn(&self, api: &dyn Api, presence: Presence) -> Result<Report, String> {
-        let placed = place(
+    pub(super) fn provision<T>(
+        &self,
+        api: &dyn Api,
+        work: impl FnOnce(&Provisioner<'_>) -> T,
+    ) -> T {
+        let runner = &System::new();
+        work(&Provisioner {
             api,
-            &self.node,
-            &root(&self.config.volume.mount_point),
-            presence,
-        )?;
-        let mut report = Report::default();
+            storage: &self.storage,
+            runner,
+            quota: &Xfs(runner),
+            is_served: &|| self.presence().is_served(),
+        })
+    }
+
+    pub(super) fn take_turn(&self, api: &dyn Api, presence: Presence) -> Result<Report, String> {
+        let _turn = presence.is_served().then(|| locked(&self.provisioning));
+        let placed = place(api, &self.node, &self.storage, presence)?;
+        let (mut report, survey) = (Report::default(), &placed.survey);
         if presence.is_served() {
-            let runner = &System::new();
-            let provisioner = Provisioner {
-                api,
-                storage: &self.storage,
-                runner,
-                quota: &Xfs(runner),
-                is_served: &|| self.presence().is_served(),
-            };
-            report = provisioner
-                .take_turn(placed.volumes)
+            report = self
+                .provision(api, |provisioner| provisioner.take_turn(survey))
                 .unwrap_or_else(|why| Report {
                     failure: Some(why),
                     ..Report::default()
                 });
+            report.unscheduled =
+                locked(&self.unscheduled).update(survey, &report.entries, Instant::now());
+            report.unscheduled.truncate(NAMED);
+            let obstacle = self.config.peer_node().and_then(|spare| {
+                survey.find_obstacle(&survey.list_on_storage(&self.storage), spare, None)
+            });
+            report.spare_unfit = obstacle.map(|why| (why.to_string(), why.advise(&self.peer)));
             report.conditions.extend(raise_for(
                 Kind::warning("claim-pods-behind", "Pods do not move"),
                 "pods have yet to end before they follow the storage",

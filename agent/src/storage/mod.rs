@@ -1,6 +1,7 @@
 //! The storage for applications. Its threads work beside the planner's machine, which never hears of it (V2).
 
 mod claims_thread;
+mod conditions;
 mod directories;
 mod placement;
 mod provisioner;
@@ -21,10 +22,12 @@ use two_node_ha_drbd::{CopyTracker, Event, Handler};
 use two_node_ha_host::store::clear_unfinished;
 use two_node_ha_host::{mounts, volume_size};
 use two_node_ha_kube::claim::{CLAIMS, VOLUMES};
+use two_node_ha_kube::node::NODES;
 use two_node_ha_node::Paths;
+use two_node_ha_planner::claims::listing::Entry;
 use two_node_ha_planner::condition::{Condition, Kind};
 use two_node_ha_planner::printable::printable;
-use two_node_ha_protocol::storage::{Order, Usage};
+use two_node_ha_protocol::storage::{ClaimsOrder, Order, Usage};
 
 use crate::daemon::trust::CopyTrust;
 use crate::keepers::{Board, Name};
@@ -45,6 +48,9 @@ type Reply = Sender<Result<(), String>>;
 #[derive(Debug, Default)]
 struct Report {
     usage: Option<Usage>,
+    entries: Vec<Entry>,
+    spare_unfit: Option<(String, String)>,
+    unscheduled: Vec<String>,
     conditions: Vec<Condition>,
     failure: Option<String>,
     /// Whether it has changed something.
@@ -69,6 +75,9 @@ pub struct StorageState {
     is_voter: Mutex<bool>,
     became_voter: Condvar,
     report: Mutex<Report>,
+    unscheduled: Mutex<conditions::Unscheduled>,
+    /// Held while the directories are read or changed.
+    provisioning: Mutex<()>,
     /// Held during a step of a split brain's resolution.
     resolving: Mutex<()>,
 }
@@ -111,11 +120,17 @@ pub fn start(
     keepers.storage_trust().clone_from(trust.trust());
 
     let state = Arc::new(state);
-    let [one, two, three, four] = [&state; 4].map(Arc::clone);
+    let [one, two] = [&state; 2].map(Arc::clone);
     spawn("storage-trust", move || one.keep_trust(trust, &replica))?;
     spawn("claims", move || two.serve_claims(&claims))?;
-    spawn("watch-claims", move || three.watch(CLAIMS))?;
-    spawn("watch-volumes", move || four.watch(VOLUMES))?;
+    for (name, collection) in [
+        ("watch-claims", CLAIMS),
+        ("watch-volumes", VOLUMES),
+        ("watch-nodes", NODES),
+    ] {
+        let state = Arc::clone(&state);
+        spawn(name, move || state.watch(collection))?;
+    }
     Ok(Some(state))
 }
 
@@ -140,6 +155,8 @@ impl StorageState {
             is_voter: Mutex::default(),
             became_voter: Condvar::new(),
             report: Mutex::default(),
+            unscheduled: Mutex::default(),
+            provisioning: Mutex::default(),
             resolving: Mutex::default(),
         };
         Some((state, for_claims, for_replica))
@@ -196,6 +213,16 @@ impl StorageState {
             self.wake_keeper();
         }
         is_ours
+    }
+
+    pub fn list_claims(&self, order: ClaimsOrder) -> Result<Vec<Entry>, String> {
+        if order == ClaimsOrder::Recall {
+            return Ok(locked(&self.report).entries.clone());
+        }
+        let _turn = locked(&self.provisioning);
+        let listed = self.provision(&self.api()?, |provisioner| provisioner.carry_out(&order));
+        self.tell(ClaimsMessage::Changed);
+        listed
     }
 
     /// Carries an order out, and waits for its end.

@@ -1,11 +1,9 @@
 //! Has the pods with claims follow the storage. The label only guides the scheduler: what keeps a container off the wrong
 //! node is the immutable mount point (V1).
 
-use std::path::Path;
-
-use two_node_ha_config::Node;
-use two_node_ha_kube::{Api, ApiError, claim, claim_user, node};
-use two_node_ha_planner::claims::Volume;
+use two_node_ha_config::{Node, Storage};
+use two_node_ha_kube::survey::Survey;
+use two_node_ha_kube::{Api, ApiError, node};
 
 /// The storage on the voter.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -25,7 +23,7 @@ impl Presence {
 }
 
 pub struct Placed {
-    pub volumes: Vec<Volume>,
+    pub survey: Survey,
     /// The pods that have yet to end.
     pub ending: Vec<String>,
     /// The pods that stay on a node without the storage.
@@ -36,25 +34,20 @@ pub struct Placed {
 pub fn place(
     api: &dyn Api,
     here: &Node,
-    root: &Path,
+    storage: &Storage,
     presence: Presence,
 ) -> Result<Placed, ApiError> {
     let nodes = node::list(api)?;
     let own = node::find(&nodes, here);
-    let name = own.map_or(&*here.name, |own| own.name());
+    let name = own.map_or(&*here.name, |own| own.name()).to_owned();
     nodes
         .iter()
         .filter(|other| other.name() != name)
         .try_for_each(|other| other.set_storage(api, false))?;
     own.map_or(Ok(()), |own| own.set_storage(api, presence.is_served()))?;
 
-    let volumes = claim::list_volumes(api)?;
-    let mut pods = claim_user::list(
-        api,
-        volumes
-            .iter()
-            .filter(|volume| volume.directory(&root.to_string_lossy()).is_some()),
-    )?;
+    let survey = Survey::read_beside(api, nodes)?;
+    let mut pods = survey.list_on_storage(storage);
     pods.retain(|pod| match presence {
         Presence::Absent => false,
         // A container that has failed for want of the mount would wait out its back-off.
@@ -82,7 +75,7 @@ pub fn place(
             .collect()
     });
     Ok(Placed {
-        volumes,
+        survey,
         ending,
         kept,
     })

@@ -1,19 +1,20 @@
-//! Takes the planner's steps for the claims, and finds what is wrong with them.
+//! Takes the planner's steps for the claims, and carries out the orders of an import.
 
-use std::collections::BTreeSet;
-use std::path::Path;
+use std::collections::{BTreeMap, BTreeSet};
 
 use two_node_ha_command::Runner;
 use two_node_ha_config::Storage;
 use two_node_ha_disk::space::free_and_total;
+use two_node_ha_kube::survey::Survey;
 use two_node_ha_kube::{Api, claim, class};
-use two_node_ha_planner::claims::{ClaimStep, View, Volume, plan, volume_name};
-use two_node_ha_planner::condition::{Condition, Kind};
-use two_node_ha_protocol::storage::Usage;
+use two_node_ha_planner::claims::listing::{self, Entry, State};
+use two_node_ha_planner::claims::{ClaimStep, View, explain_shortage, plan, volume_name};
+use two_node_ha_planner::condition::Kind;
+use two_node_ha_protocol::storage::{ClaimsOrder, Usage};
 
 use super::directories::{Directories, data, root};
 use super::quota::{Quota, capacity};
-use super::{Report, raise_for};
+use super::{Report, conditions, raise_for};
 
 pub struct Provisioner<'a> {
     pub api: &'a dyn Api,
@@ -25,45 +26,109 @@ pub struct Provisioner<'a> {
 }
 
 impl Provisioner<'_> {
-    /// A step that fails holds up no other one.
-    pub fn take_turn(&self, volumes: Vec<Volume>) -> Result<Report, String> {
+    fn observe(&self, survey: &Survey) -> Result<(Directories<'_>, View, Report), String> {
         let point = &self.storage.volume.mount_point;
-        let (deleting, claims) = (
-            class::ensure(self.api, self.storage)?,
-            claim::list(self.api)?,
-        );
-        let mut directories = Directories::read(point, self.quota)?;
+        let directories = Directories::read(point, self.quota)?;
         let (free, total) = free_and_total(point)
             .map_err(|error| format!("measuring {}: {error}", point.display()))?;
-        let usage = Usage {
-            claims: directories.records.len(),
-            claimed: directories
-                .records
-                .values()
-                .fold(0, |sum, record| sum.saturating_add(record.size)),
-            capacity: capacity(total),
-        };
+        let found = directories.describe();
+        let claimed = found
+            .values()
+            .fold(0_u64, |sum, one| sum.saturating_add(one.size));
         let view = View {
             root: root(point).to_string_lossy().into(),
-            volumes,
-            claims,
-            directories: directories
-                .records
-                .iter()
-                .map(|(name, record)| (name.clone(), record.size))
-                .collect(),
-            free: usage.capacity.saturating_sub(usage.claimed).min(free),
+            volumes: survey.volumes.clone(),
+            claims: survey.claims.clone(),
+            directories: found,
+            free: capacity(total).saturating_sub(claimed).min(free),
         };
-        let mut report = Report {
-            usage: Some(usage),
-            conditions: check(&view, &directories, point),
-            ..Report::default()
+        let entries = list_entries(&view, &directories, survey);
+        let mut conditions = conditions::check(&entries, &view.root);
+        conditions.extend(raise_for(
+            Kind::warning("claim-record-damaged", "A claim is refused, full or lost"),
+            "claim.json cannot be read, so these volumes neither grow nor are deleted",
+            &directories.damaged,
+            "",
+        ));
+        let usage = Usage {
+            claims: view.directories.len(),
+            claimed,
+            capacity: capacity(total),
+            released: listing::sum_unclaimed(&entries),
         };
+        Ok((
+            directories,
+            view,
+            Report {
+                usage: Some(usage),
+                conditions,
+                entries,
+                ..Report::default()
+            },
+        ))
+    }
+
+    /// Returns the list as it is afterwards.
+    pub fn carry_out(&self, order: &ClaimsOrder) -> Result<Vec<Entry>, String> {
+        let survey = Survey::read_beside(self.api, Vec::new())?;
+        if !(self.is_served)() {
+            return Err("the storage is not mounted here: see `two-node-ha status`".into());
+        }
+        let (mut directories, view, Report { entries, .. }) = self.observe(&survey)?;
+        match order {
+            ClaimsOrder::Recall | ClaimsOrder::Look => return Ok(entries),
+            ClaimsOrder::Reserve {
+                volume,
+                claim,
+                size,
+            } => {
+                let more =
+                    size.saturating_sub(view.directories.get(volume).map_or(0, |own| own.size));
+                if more > view.free {
+                    return Err(explain_shortage(
+                        more,
+                        view.free,
+                        listing::sum_unclaimed(&entries),
+                    ));
+                }
+                directories.provide(volume, claim, *size, true)?;
+            }
+            ClaimsOrder::Complete(volume) => directories.complete(volume)?,
+            ClaimsOrder::Abandon(volume) => directories.abandon(volume)?,
+            ClaimsOrder::Adopt { from, to, claim } => {
+                if !entries
+                    .iter()
+                    .any(|one| one.volume == *from && one.state == State::NoVolume)
+                {
+                    return Err(format!(
+                        "{from} is no directory without a volume: see `two-node-ha claims list`"
+                    ));
+                }
+                directories.rename(from, to, claim)?;
+                tracing::info!("the claim {claim} has adopted {from}, as {to}");
+            }
+        }
+        Ok(self.observe(&survey)?.2.entries)
+    }
+
+    /// A step that fails holds up no other one.
+    pub fn take_turn(&self, survey: &Survey) -> Result<Report, String> {
+        let class::Classes {
+            deleting,
+            replaced_for,
+        } = class::ensure(self.api, self.storage)?;
+        if let Some(key) = replaced_for {
+            tracing::warn!(
+                "the StorageClass {} is replaced: it differed from {key} in the configuration",
+                self.storage.class
+            );
+        }
+        let (mut directories, view, mut report) = self.observe(survey)?;
         let mut refused = Vec::new();
         for step in plan(&view).iter().take_while(|_| (self.is_served)()) {
             let done = self.take(step, &mut directories, &deleting);
             if let ClaimStep::Refuse(claim, _) = step {
-                refused.push(format!("{}/{}", claim.namespace, claim.name));
+                refused.push(claim.full_name());
             } else {
                 report.is_busy |= done.is_ok();
             }
@@ -89,23 +154,26 @@ impl Provisioner<'_> {
         let api = self.api;
         match step {
             ClaimStep::Provide(claim) => {
-                let (name, whose) = (
-                    volume_name(&claim.uid),
-                    format!("{}/{}", claim.namespace, claim.name),
-                );
-                directories.provide(&name, &whose, claim.wanted)?;
+                let (name, whose) = (volume_name(&claim.uid), claim.full_name());
+                directories.provide(&name, &whose, claim.wanted, false)?;
+                directories.set_access(&name, claim.access.unwrap_or_default())?;
                 let path = data(&self.storage.volume.mount_point, &name);
-                claim::create_volume(api, claim, &path, deleting.contains(&claim.class))?;
+                let deletes = claim.is_scratch || deleting.contains(&claim.class);
+                claim::create_volume(api, claim, (&name, claim.wanted), &path, deletes)?;
                 tracing::info!(
                     "the claim {whose} has {} bytes in {}",
                     claim.wanted,
                     path.display()
                 );
             }
-            ClaimStep::Enlarge(claim, volume, name) => {
-                directories.enlarge(name, claim.wanted)?;
-                claim::grant(api, claim, volume)?;
-                tracing::info!("{name} is enlarged to {} bytes", claim.wanted);
+            ClaimStep::Enlarge(claim, volume, name, size) => {
+                directories.enlarge(name, *size)?;
+                claim::grant(api, claim, volume, *size)?;
+                tracing::info!("{name} is enlarged to {size} bytes");
+            }
+            ClaimStep::SetAccess(name, access) => {
+                directories.set_access(name, *access)?;
+                tracing::info!("{name} has the owner and the mode that its claim asks for");
             }
             ClaimStep::Refuse(claim, why) => claim::warn(api, claim, why)?,
             ClaimStep::Delete(volume) => {
@@ -123,58 +191,26 @@ impl Provisioner<'_> {
     }
 }
 
-fn check(view: &View, directories: &Directories<'_>, point: &Path) -> Vec<Condition> {
-    let (mut known, mut lost, mut full) = (BTreeSet::new(), Vec::new(), Vec::new());
-    for volume in &view.volumes {
-        let Some(name) = volume.directory(&view.root) else {
-            continue;
-        };
-        known.insert(name);
-        let claim = format!("{}/{}", volume.claim.0, volume.claim.1);
-        match free_and_total(&data(point, name)) {
-            _ if volume.is_given_up => {}
-            Ok((free, total)) if is_full(free, total) => full.push(claim),
-            Ok(_) => {}
-            Err(_) => lost.push(claim),
+fn list_entries(view: &View, directories: &Directories<'_>, survey: &Survey) -> Vec<Entry> {
+    let mut users = BTreeMap::<_, Vec<_>>::new();
+    for pod in &survey.pods {
+        pod.list_claims()
+            .for_each(|claim| users.entry(claim).or_default().push(pod.name()));
+    }
+    let mut entries = listing::list(view);
+    for entry in &mut entries {
+        entry.content = directories.measure(&entry.volume);
+        // The pods need `data`, and not the record.
+        if matches!(entry.state, State::Bound | State::NoData) {
+            entry.state = if entry.content.is_some() {
+                State::Bound
+            } else {
+                State::NoData
+            };
+        }
+        if !matches!(entry.state, State::Released | State::NoVolume) {
+            entry.pods = users.get(&entry.claim).cloned().unwrap_or_default();
         }
     }
-    let left = directories
-        .records
-        .iter()
-        .filter(|(name, _)| !known.contains(name.as_str()));
-    let left: Vec<_> = left
-        .map(|(name, record)| format!("{name} of {}", record.claim))
-        .collect();
-    let found = [
-        warn_of_full(&full),
-        raise_for(
-            Kind::warning("claim-without-data", "A claim is refused, full or lost"),
-            "claims have no data, and their pods do not start",
-            &lost,
-            "delete such a claim and make it again, to begin empty",
-        ),
-        raise_for(
-            Kind::warning("data-without-claim", "A claim is refused, full or lost"),
-            "the storage keeps data that has no PersistentVolume",
-            &left,
-            &format!(
-                "take what is needed from {}, and delete that directory",
-                view.root
-            ),
-        ),
-    ];
-    found.into_iter().flatten().collect()
-}
-
-fn is_full(free: u64, total: u64) -> bool {
-    free < total / 20
-}
-
-pub(super) fn warn_of_full(claims: &[String]) -> Option<Condition> {
-    raise_for(
-        Kind::warning("claim-full", "A claim is refused, full or lost"),
-        "claims are over 95 % full",
-        claims,
-        "raise spec.resources.requests.storage: `kubectl edit pvc`",
-    )
+    entries
 }

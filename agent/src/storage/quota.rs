@@ -5,11 +5,9 @@ use std::time::Duration;
 
 use two_node_ha_command::{Call, Runner, succeed};
 use two_node_ha_disk::space::free_and_total;
+use two_node_ha_planner::claims::BYTES_PER_FILE;
 
 const BLOCK: u64 = 4096;
-
-/// A claim has a file for so many bytes, as on ext4. Files take room that no quota of blocks counts.
-const BYTES_PER_FILE: u64 = 16 << 10;
 
 pub trait Quota {
     /// Limits a directory of the file system at `point` to so many bytes.

@@ -17,6 +17,7 @@ use crate::observe::split_brain::has_unrecorded_resync;
 impl StorageState {
     pub fn status(&self, runner: &dyn Runner) -> StorageStatus {
         let (drbd, volume) = (live::drbd(runner, &self.config), &self.config.volume);
+        let report = locked(&self.report);
         StorageStatus {
             mount: mounts::of(&self.paths, volume).unwrap_or(Mount::None),
             trust: self.keepers.storage_trust().clone(),
@@ -24,7 +25,9 @@ impl StorageState {
             excluded: self.keepers.is_storage_excluded.load(Ordering::Relaxed),
             split_brain: !drbd.connected && self.paths.storage_split().exists()
                 || self.paths.resolution().exists(),
-            usage: locked(&self.report).usage,
+            usage: report.usage,
+            spare_unfit: report.spare_unfit.clone(),
+            unscheduled: report.unscheduled.clone(),
             drbd,
         }
     }

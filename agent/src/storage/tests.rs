@@ -1,3 +1,5 @@
+mod claims;
+
 use std::cell::RefCell;
 use std::collections::BTreeMap;
 use std::fs;
@@ -9,14 +11,14 @@ use two_node_ha_command::System;
 use two_node_ha_command::scripted::Scripted;
 use two_node_ha_disk::effects::{self, Change};
 use two_node_ha_disk::power::{self, Loss};
-use two_node_ha_kube::claim::list_volumes;
 use two_node_ha_kube::scripted::{ScriptedApi, node, pod};
+use two_node_ha_kube::survey::Survey;
 use two_node_ha_planner::condition::expect_raised;
 use two_node_ha_planner::world;
 
 use super::directories::{Directories, data, root};
 use super::placement::{Presence, place};
-use super::provisioner::{Provisioner, warn_of_full};
+use super::provisioner::Provisioner;
 use super::quota::{Quota, Xfs};
 use super::*;
 use crate::act::tests::Nobody;
@@ -55,7 +57,9 @@ impl Site {
             limits: Limits::default(),
         };
         for name in ["pvc-grows", "pvc-goes", "pvc-unknown"] {
-            site.directories().provide(name, "shop/old", 100).unwrap();
+            site.directories()
+                .provide(name, "shop/old", 100, false)
+                .unwrap();
             fs::write(data(site.point(), name).join("rows"), name).unwrap();
         }
         site
@@ -112,6 +116,12 @@ impl Site {
     }
 
     fn turn(&self, api: &ScriptedApi<'_>) -> Result<Report, String> {
+        self.provision(api, |provisioner| {
+            provisioner.take_turn(&Survey::read(api)?)
+        })
+    }
+
+    fn provision<T>(&self, api: &ScriptedApi<'_>, work: impl FnOnce(&Provisioner<'_>) -> T) -> T {
         let provisioner = Provisioner {
             api,
             storage: &self.state.storage,
@@ -119,7 +129,7 @@ impl Site {
             quota: &self.limits,
             is_served: &|| power::off().is_none(),
         };
-        provisioner.take_turn(list_volumes(api)?)
+        work(&provisioner)
     }
 }
 
@@ -247,11 +257,6 @@ fn what_is_wrong_with_claims_is_named() {
             .ends_with(": pvc-unknown of shop/old")
     );
     assert_eq!([site.size("pvc-new"), site.size("pvc-grows")], [None, None]);
-    assert!(
-        expect_raised("claim-full", warn_of_full(&vec!["a".into(); 7]).as_slice())
-            .what
-            .ends_with("a and 2 more")
-    );
 
     api.classes
         .push(json!({"metadata": {"name": "two-node-ha"}, "provisioner": "theirs"}));
@@ -303,7 +308,7 @@ fn the_label_leaves_first_and_only_pods_with_our_claims_end_and_never_by_force()
         place(
             &api,
             &site.state.config.nodes[0],
-            &root(site.point()),
+            &site.state.storage,
             presence,
         )
         .unwrap();

@@ -23,6 +23,7 @@ use crate::health::picture_of;
 use crate::pair;
 use crate::setup::device::{Answer, ask};
 use crate::site::Site;
+use crate::workloads::followers::Followers;
 
 /// What is tried out.
 #[derive(Debug, Clone, clap::Subcommand)]
@@ -79,7 +80,13 @@ pub(super) fn go(command: &Command, site: &Site) -> Result<(), Failure> {
         may_begin(&site.config, &picture_of(site), kind)?;
     }
     let within = Duration::from_secs(args.timeout);
-    let held = hold(site, kind, &node, within, args.unplug);
+    let followers = match kind {
+        Kind::Failover => {
+            Followers::check(site, &site.me).map_err(|why| format!("nothing was done: {why}"))?
+        }
+        Kind::Fencing => Followers::default(),
+    };
+    let held = hold(site, kind, &node, within, args.unplug, &followers);
     let drill = Drill {
         kind,
         node,
@@ -238,6 +245,7 @@ fn hold(
     node: &str,
     within: Duration,
     unplug: bool,
+    followers: &Followers,
 ) -> Result<String, Failure> {
     let began = if unplug {
         await_unplugging(site, node, within)?
@@ -265,10 +273,12 @@ fn hold(
         outln!("Plug {node} in again, and switch it on.");
     }
     until_spare(site, within)?;
+    let returned = began.elapsed();
+    followers.wait_until_running(site, wait::deadline(within))?;
     Ok(format!(
         "passed: {node} was fenced after {:.1} s; {text}it was the spare again after {} s",
         fenced.as_secs_f64(),
-        began.elapsed().as_secs()
+        returned.as_secs()
     ))
 }
 

@@ -18,6 +18,7 @@ use crate::site::Site;
 use crate::waiting::waiting_for;
 use crate::witness::pause;
 use crate::workloads::drain;
+use crate::workloads::followers::Followers;
 
 /// Whether maintenance begins or ends.
 #[derive(Debug, Clone, clap::Subcommand)]
@@ -117,9 +118,17 @@ fn wait_for_join(site: &Site, within: Duration) -> Result<(), String> {
 
 fn begin_of_node(site: &Site, node: &str, within: Duration) -> Result<(), Failure> {
     let configured = site.node(node)?;
-    successor(&picture_of(site), node)?;
+    let mut followers = Followers::default();
+    // The pods with claims go first, so that the drained ones do not take their room.
+    if let Some(target) =
+        successor(&picture_of(site), node)?.filter(|_| site.config.storage.is_some())
+    {
+        followers = r#move::hand_over(site, &target, wait::deadline(within))?;
+        followers.wait_until_scheduled(site, wait::deadline(within))?;
+    }
     let undrained = drain_node(site, configured, within);
     put_on_standby(site, configured, within)?;
+    followers.wait_until_running(site, wait::deadline(within))?;
     outln!(
         "{node} may be switched off or rebooted. Until it is back nobody can take over.\n\
          After it: two-node-ha maintenance off {node}"
@@ -170,7 +179,7 @@ pub(super) fn drain_node(site: &Site, node: &Node, within: Duration) -> Option<S
     outln!("draining {}", node.name);
     match site
         .kube()
-        .and_then(|api| drain::drain(&*api, node, limit.min(within)))
+        .and_then(|api| drain::drain(&*api, node, site.config.storage.as_ref(), limit.min(within)))
     {
         Ok(left) if left.is_empty() => None,
         Ok(left) => Some(format!(

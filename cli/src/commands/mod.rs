@@ -4,6 +4,7 @@ pub mod alone;
 pub mod apply;
 pub mod backup;
 pub mod check;
+pub mod claims;
 pub mod clean;
 pub mod clear;
 pub mod compact;

@@ -17,6 +17,7 @@ use crate::failure::Failure;
 use crate::health::picture_of;
 use crate::pair;
 use crate::site::{Site, changes};
+use crate::workloads::followers::Followers;
 
 /// Arguments of `move`.
 #[derive(Debug, Clone, clap::Args)]
@@ -47,14 +48,23 @@ pub(super) fn go(args: &Args, site: &Site) -> Result<(), Failure> {
     to(site, &args.target, Duration::from_secs(args.timeout))
 }
 
-/// Moves the role to one of the two nodes, waits until it is there, and removes the constraint of the move.
+/// Moves the role to one of the two nodes, and waits until the pods with claims run there.
 pub(super) fn to(site: &Site, target: &str, within: Duration) -> Result<(), Failure> {
-    let other = site.other(target)?;
     let deadline = wait::deadline(within);
+    Ok(hand_over(site, target, deadline)?.wait_until_running(site, deadline)?)
+}
+
+/// Moves the role, waits until it is there, and removes the constraint of the move. Returns the pods that are to follow.
+pub(super) fn hand_over(
+    site: &Site,
+    target: &str,
+    deadline: Option<Instant>,
+) -> Result<Followers, Failure> {
+    let other = site.other(target)?;
     let now = there(site, target)?;
     if now.arrived {
         outln!("{target} is the voter already");
-        return Ok(());
+        return Ok(Followers::default());
     }
     if let Some(refused) = now.configured_apart.or(now.doubted) {
         return Err(refused.into());
@@ -71,6 +81,11 @@ pub(super) fn to(site: &Site, target: &str, within: Duration) -> Result<(), Fail
         // A move may be the cure for a voter whose snap is broken.
         Err(why) => errln!("warning: the nodes' versions of etcd are not compared: {why}"),
     }
+    let followers = match has_storage {
+        true => Followers::check(site, site.node(target)?)
+            .map_err(|why| format!("nothing was moved: {why}"))?,
+        false => Followers::default(),
+    };
     let Site { config, runner, .. } = site;
     promotable(
         &live::drbd(runner, config),
@@ -103,7 +118,7 @@ pub(super) fn to(site: &Site, target: &str, within: Duration) -> Result<(), Fail
         })?;
         outln!("{target} has the storage mounted");
     }
-    Ok(())
+    Ok(followers)
 }
 
 /// Refuses a move that cannot succeed. This check runs before Pacemaker stops the current voter.

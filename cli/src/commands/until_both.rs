@@ -5,10 +5,12 @@ use std::time::{Duration, Instant};
 use two_node_ha_host::wait::{self, Lasting};
 
 use crate::failure::Failure;
+use crate::health::conditions::SPARE_UNFIT;
 use crate::health::picture::PairStatus;
 use crate::health::picture_of;
 use crate::site::Site;
 use crate::witness::conditions::VoteWait;
+use crate::workloads::followers::STARTING;
 
 /// Polling interval. Each poll queries both agents and Pacemaker.
 const BETWEEN: Duration = Duration::from_secs(2);
@@ -37,10 +39,13 @@ pub fn until_both(
     })
 }
 
-/// Waits until the voter has a spare, and for the witness's vote if that is about to come.
+/// Waits until the voter has a spare, and for the witness's vote and the spare's kubelet if those are about to come.
 pub fn until_spare(site: &Site, within: Duration) -> Result<(), Failure> {
-    let mut vote = VoteWait::default();
+    let (mut vote, mut since) = (VoteWait::default(), None);
     until_both(site, within, |pair| {
-        pair.has_spare() && vote.is_over(pair, Instant::now())
+        pair.has_spare()
+            && vote.is_over(pair, Instant::now())
+            && (!pair.conditions().iter().any(|one| one.is(SPARE_UNFIT))
+                || since.get_or_insert_with(Instant::now).elapsed() > STARTING)
     })
 }

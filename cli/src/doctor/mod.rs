@@ -9,6 +9,7 @@
 mod address;
 mod carrier;
 mod certificates;
+mod claims;
 mod cluster;
 mod conditions;
 mod etcd;

@@ -27,6 +27,7 @@ fn metrics_of(pair: PairStatus) -> String {
         mount: None,
         certificate: None,
         backup: None,
+        claims: Vec::new(),
     })
 }
 

@@ -9,12 +9,14 @@ use two_node_ha_planner::condition::{Condition, Kind, Severity};
 
 use super::conditions::{
     CANNOT_FENCE, ETCD_VERSION_UNKNOWN, FAILED_TOO_OFTEN, FENCING_OFF, OF_STORAGE, OLDER_ETCD,
-    UNFENCED, VOTER_LATE, WITNESS_AWAY, WITNESS_UNAPPLIED,
+    SPARE_UNFIT, UNFENCED, UNSCHEDULED, VOTER_LATE, WITNESS_AWAY, WITNESS_UNAPPLIED,
 };
 use super::picture::{Node, PairStatus};
 
 /// The conditions that do not stop planned work, which may be how they are mended.
-const ALLOW_PLANNED_WORK: [Kind; 9] = [
+const ALLOW_PLANNED_WORK: [Kind; 11] = [
+    SPARE_UNFIT,
+    UNSCHEDULED,
     FAILED_TOO_OFTEN,
     CANNOT_FENCE,
     FENCING_OFF,
@@ -124,7 +126,10 @@ impl PairStatus {
         let (voter, spare) = (&voter.name, &self.other(&voter.name).name);
         let worst = all.first().map(|worst| (worst.severity, worst));
         match worst {
-            Some((Severity::Blocked, worst)) if worst.node.as_ref() == Some(voter) => {
+            Some((severity, worst))
+                if worst.is(UNSCHEDULED)
+                    || severity == Severity::Blocked && worst.node.as_ref() == Some(voter) =>
+            {
                 format!(
                     "{voter} is the voter, and {}.",
                     worst.headline().to_uppercase()

@@ -158,6 +158,8 @@ pub fn with_storage(change: impl FnOnce(&mut [StorageStatus; 2])) -> PairStatus 
         unconfirmed: false,
         excluded: false,
         split_brain: false,
+        spare_unfit: None,
+        unscheduled: Vec::new(),
         usage: status.owner.as_ref().map(|_| Usage::default()),
     });
     change(&mut both);

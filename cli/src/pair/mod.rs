@@ -156,6 +156,15 @@ impl Pair<'_> {
         }
     }
 
+    /// A program on the peer whose input and output are the caller's own, as rsync needs it. It ends with the login.
+    pub fn call_peer(&self, words: &[&str]) -> Result<Call, String> {
+        self.require_proof()?;
+        let login = self.there.as_ref().and_then(|there| there.login.as_ref());
+        Ok(login
+            .ok_or("there is no login on the other node")?
+            .call(words, JOB))
+    }
+
     /// This node first.
     pub fn nodes(&self) -> Nodes<'_> {
         let (site, here) = (self.site, &self.here);

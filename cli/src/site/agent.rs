@@ -9,13 +9,14 @@ use two_node_ha_config::VolumeKind;
 use two_node_ha_host::connection::Connection;
 use two_node_ha_node::Paths;
 use two_node_ha_planner::Decision;
+use two_node_ha_planner::claims::listing::Entry;
 use two_node_ha_planner::keepers::Intent;
 use two_node_ha_planner::observation::Observation;
 use two_node_ha_planner::record::Resolution;
 use two_node_ha_planner::split_brain::Side;
 use two_node_ha_planner::split_brain::plan::Step;
 use two_node_ha_protocol::control::{Request, Response, Status};
-use two_node_ha_protocol::storage::Order;
+use two_node_ha_protocol::storage::{ClaimsOrder, Order};
 
 use super::outside::Outside;
 use crate::failure::Failure;
@@ -141,6 +142,13 @@ impl<'a> Agent<'a> {
         self.order(&Request::Storage {
             order: Order::EndPods,
         })
+    }
+
+    pub fn list_claims(&self, order: ClaimsOrder) -> Result<Vec<Entry>, Failure> {
+        match self.ask(&Request::Claims { order })? {
+            Response::Claims { entries } => Ok(entries),
+            other => Err(unexpected(&other)),
+        }
     }
 
     fn order_for_volume(

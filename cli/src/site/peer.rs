@@ -5,6 +5,7 @@ use std::time::Duration;
 use two_node_ha_config::{Config, Node, VolumeKind};
 use two_node_ha_host::peer::client::{Client, Error, Peer};
 use two_node_ha_node::Paths;
+use two_node_ha_planner::claims::listing::Entry;
 use two_node_ha_planner::record::Resolution;
 use two_node_ha_planner::report::Report;
 use two_node_ha_planner::split_brain::Side;
@@ -92,6 +93,13 @@ impl PeerAgent {
         };
         match self.ask(&request, within)? {
             Response::Taken => Ok(()),
+            other => Err(self.unexpected(&other)),
+        }
+    }
+
+    pub fn list_claims(&self, within: Duration) -> Result<Vec<Entry>, NoAnswer> {
+        match self.ask(&Request::Claims { version: VERSION }, within)? {
+            Response::Claims { entries } => Ok(entries),
             other => Err(self.unexpected(&other)),
         }
     }

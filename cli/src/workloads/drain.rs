@@ -1,10 +1,12 @@
 //! Takes the pods off a node that runs, for maintenance, and lets it have pods again.
 
+use std::collections::BTreeSet;
 use std::time::Duration;
 
-use two_node_ha_config::Node;
+use two_node_ha_config::{Node, Storage};
 use two_node_ha_host::wait::{self, Printed};
 use two_node_ha_kube::node::{self, NodeObject};
+use two_node_ha_kube::survey::Survey;
 use two_node_ha_kube::{Api, ApiError, pod};
 use two_node_ha_planner::workloads::{Controller, Pod, unmark};
 
@@ -17,8 +19,14 @@ const API_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// Cordons the node and evicts its pods. Returns those that are left, each with its reason.
 ///
-/// Disruption budgets are respected. Pods of DaemonSets stay, and so does a pod that nothing would replace.
-pub fn drain(api: &dyn Api, node: &Node, within: Duration) -> Result<Vec<String>, String> {
+/// Disruption budgets are respected. Pods of DaemonSets stay, and so does a pod that nothing would replace. Those with a
+/// claim on the storage fit on no other node, and are left to the move.
+pub fn drain(
+    api: &dyn Api,
+    node: &Node,
+    storage: Option<&Storage>,
+    within: Duration,
+) -> Result<Vec<String>, String> {
     let nodes = retried(|| node::list(api))?;
     let name = node::find(&nodes, node)
         .ok_or("Kubernetes has no node of that name")?
@@ -31,12 +39,14 @@ pub fn drain(api: &dyn Api, node: &Node, within: Duration) -> Result<Vec<String>
     }
     change(api, node, |object| object.cordon(api))?;
     outln!("{name} is cordoned");
+    let with_claims = retried(|| list_claim_users(api, storage))?;
     let (mut left, mut printed) = (Vec::new(), Printed::default());
     wait::until(wait::deadline(within), PAUSE, || {
         let mut pods = retried(|| pod::list(api))?;
         pods.retain(|pod| {
             pod.node == name && !pod.finished && pod.controller != Controller::OfNode
         });
+        pods.retain(|pod| pod.replaced_by().is_none() || !with_claims.contains(&pod.to_string()));
         left = pods
             .iter()
             .map(|pod| format!("{pod}: {}", evict(api, pod)))
@@ -49,6 +59,22 @@ pub fn drain(api: &dyn Api, node: &Node, within: Duration) -> Result<Vec<String>
         Ok::<_, ApiError>((leaving == 0).then_some(()))
     })?;
     Ok(left)
+}
+
+/// The full names of the pods with a claim on the storage.
+pub fn list_claim_users(
+    api: &dyn Api,
+    storage: Option<&Storage>,
+) -> Result<BTreeSet<String>, ApiError> {
+    let Some(storage) = storage else {
+        return Ok(BTreeSet::new());
+    };
+    let survey = Survey::read_beside(api, Vec::new())?;
+    Ok(survey
+        .list_on_storage(storage)
+        .iter()
+        .map(|pod| pod.name())
+        .collect())
 }
 
 /// Evicts a pod if that is due, and says why it is still there.
@@ -100,7 +126,7 @@ fn change<T: Default>(
     retried(|| node::find(&node::list(api)?, node).map_or_else(|| Ok(T::default()), &change))
 }
 
-pub(super) fn retried<T>(request: impl Fn() -> Result<T, ApiError>) -> Result<T, ApiError> {
+pub fn retried<T>(request: impl Fn() -> Result<T, ApiError>) -> Result<T, ApiError> {
     let _waiting = waiting_for("Kubernetes' API");
     let answer = wait::until(wait::deadline(API_TIMEOUT), PAUSE, || match request() {
         Err(error) if matches!(error.status, None | Some(409 | 429 | 500..)) => Ok(None),
@@ -142,7 +168,7 @@ mod tests {
             on_request: Some(&|request| request.contains("budget").then_some(429)),
             ..cluster()
         };
-        let left = drain(&api, &config().nodes[1], Duration::ZERO).unwrap();
+        let left = drain(&api, &config().nodes[1], None, Duration::ZERO).unwrap();
         assert_eq!(
             left,
             [
@@ -161,13 +187,27 @@ mod tests {
     }
 
     #[test]
+    fn a_pod_with_a_claim_on_the_storage_is_left_to_the_move() {
+        let (mut api, storage) = (cluster(), two_node_ha_planner::world::storage());
+        api.add_with_volume(
+            pod("db", "beta", "StatefulSet"),
+            json!({"hostPath": {"path": "/mnt/drbd1/claims/db/data"}}),
+        );
+        assert_eq!(
+            drain(&api, &config().nodes[1], storage.as_ref(), Duration::ZERO),
+            Ok(Vec::new())
+        );
+        assert_eq!(api.requests(), ["PATCH /api/v1/nodes/beta"]);
+    }
+
+    #[test]
     fn the_last_usable_node_is_not_drained_and_a_foreign_cordon_stays() {
         let [alpha, beta] = &config().nodes;
         let mut api = cluster();
         let taint = json!({"key": "node.kubernetes.io/out-of-service", "value": "nodeshutdown", "effect": "NoExecute"});
         api.nodes[0]["spec"] = json!({"unschedulable": true, "taints": [taint]});
-        assert!(drain(&api, beta, Duration::ZERO).is_err());
-        assert_eq!(drain(&api, alpha, Duration::ZERO), Ok(Vec::new()));
+        assert!(drain(&api, beta, None, Duration::ZERO).is_err());
+        assert_eq!(drain(&api, alpha, None, Duration::ZERO), Ok(Vec::new()));
         assert_eq!(uncordon(&api, alpha), Ok(true));
         clean(&api, alpha).unwrap();
         assert_eq!(api.requests(), [""; 0]);

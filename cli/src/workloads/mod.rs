@@ -1,4 +1,5 @@
 //! What commands do to the Nodes and pods of Kubernetes.
 
 pub mod drain;
+pub mod followers;
 pub mod labelling;

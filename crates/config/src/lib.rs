@@ -75,6 +75,7 @@ pub use schema::*;
 pub use storage::VolumeKind;
 pub use units::{
     format_ago, format_duration, format_rfc3339, format_size, format_time, rounded_size,
+    size as parse_size,
 };
 pub use upkeep::{Backup, Notify, Schedule};
 pub use webhook::Webhook;

@@ -70,7 +70,7 @@ pub(crate) fn duration(text: &str) -> Result<Duration, String> {
 /// # Errors
 ///
 /// A message to be appended to "invalid size: ".
-pub(crate) fn size(text: &str) -> Result<u64, String> {
+pub fn size(text: &str) -> Result<u64, String> {
     let text = text.trim();
     if text.is_empty() {
         return Err("it is empty".to_owned());

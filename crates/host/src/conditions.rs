@@ -33,6 +33,7 @@ pub fn find(paths: &Paths, config: &Config, has_volume: bool, now: u64) -> Vec<C
             .then(crate::pause::raise_maintenance),
     );
     all.extend(check_handlers(paths));
+    all.extend(crate::hung_drbd::check(paths));
     all.extend(find_full_disks(paths, config, has_volume));
     all.extend(find_second_mount(paths, config));
     all.extend(crate::backing_disk::check(paths, &config.volume));

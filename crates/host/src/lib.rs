@@ -11,6 +11,7 @@ pub mod connection;
 pub mod disk_health;
 pub mod holder;
 pub mod http;
+pub mod hung_drbd;
 pub mod links;
 pub mod live;
 pub mod lock;

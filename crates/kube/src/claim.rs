@@ -7,7 +7,7 @@ use std::time::SystemTime;
 use http::Method;
 use serde::Deserialize;
 use serde_json::{Value, json};
-use two_node_ha_planner::claims::{Claim, Volume, volume_name};
+use two_node_ha_planner::claims::{Access, Claim, Volume};
 
 use super::api::{self, Api, ApiError};
 use super::class::{PROVISIONER, policy};
@@ -26,12 +26,16 @@ struct Object {
     status: Value,
 }
 
-fn text(value: &Value) -> String {
+pub(super) fn text(value: &Value) -> String {
     value.as_str().unwrap_or_default().to_owned()
 }
 
-fn each(list: &Value) -> impl Iterator<Item = &Value> {
+pub(super) fn each(list: &Value) -> impl Iterator<Item = &Value> {
     list.as_array().into_iter().flatten()
+}
+
+fn read_size(of: &Value) -> Option<u64> {
+    quantity::parse(of["storage"].as_str()?)
 }
 
 impl From<Object> for Claim {
@@ -42,7 +46,6 @@ impl From<Object> for Claim {
             status,
         }: Object,
     ) -> Self {
-        let size = |of: &Value| quantity::parse(of["storage"].as_str()?);
         let wishes = [
             (spec["volumeMode"] == "Block", "a block volume"),
             (!spec["selector"].is_null(), "a selector"),
@@ -59,14 +62,24 @@ impl From<Object> for Claim {
             waits: metadata.annotations.provisioner.as_deref() == Some(PROVISIONER)
                 && text(&spec["volumeName"]).is_empty()
                 && metadata.deletion_grace_period_seconds.is_none(),
+            volume: text(&spec["volumeName"]),
+            is_scratch: metadata
+                .owner_references
+                .iter()
+                .any(|owner| owner.controller && owner.kind == "Pod"),
+            is_terminating: metadata.deletion_grace_period_seconds.is_some(),
+            access: Access::parse(
+                metadata.annotations.owner.as_deref(),
+                metadata.annotations.mode.as_deref(),
+            ),
             namespace: metadata.namespace,
             name: metadata.name,
             uid: metadata.uid,
             class: text(&spec["storageClassName"]),
             modes: each(&spec["accessModes"]).map(text).collect(),
             unsupported: wishes.iter().find_map(|(is, what)| is.then_some(*what)),
-            wanted: size(&spec["resources"]["requests"]).unwrap_or(u64::MAX),
-            granted: size(&status["capacity"]),
+            wanted: read_size(&spec["resources"]["requests"]).unwrap_or(u64::MAX),
+            granted: read_size(&status["capacity"]),
         }
     }
 }
@@ -97,10 +110,11 @@ impl From<Object> for Volume {
             is_ours: metadata.annotations.provisioned_by.as_deref() == Some(PROVISIONER),
             is_given_up: status["phase"] == "Released"
                 && spec["persistentVolumeReclaimPolicy"] == policy(true),
-            is_pinned: terms[1].is_null()
-                && each(&terms[0]["matchExpressions"])
-                    .chain(each(&terms[0]["matchFields"]))
-                    .any(names_one_host),
+            host: each(&terms[0]["matchExpressions"])
+                .chain(each(&terms[0]["matchFields"]))
+                .find(|rule| terms[1].is_null() && names_one_host(rule))
+                .map(|rule| text(&rule["values"][0])),
+            size: read_size(&spec["capacity"]).unwrap_or(0),
         }
     }
 }
@@ -119,7 +133,7 @@ pub fn list_volumes(api: &dyn Api) -> Result<Vec<Volume>, ApiError> {
         .collect())
 }
 
-fn reference(claim: &Claim) -> Value {
+pub(super) fn reference(claim: &Claim) -> Value {
     json!({
         "apiVersion": "v1", "kind": "PersistentVolumeClaim",
         "namespace": claim.namespace, "name": claim.name, "uid": claim.uid,
@@ -130,15 +144,16 @@ fn reference(claim: &Claim) -> Value {
 pub fn create_volume(
     api: &dyn Api,
     claim: &Claim,
+    (name, size): (&str, u64),
     path: &Path,
     deletes: bool,
 ) -> Result<(), ApiError> {
     let label = json!({"key": STORAGE[0], "operator": "In", "values": [STORAGE[1]]});
     let volume = json!({
-        "metadata": {"name": volume_name(&claim.uid), "annotations": {"pv.kubernetes.io/provisioned-by": PROVISIONER}},
+        "metadata": {"name": name, "annotations": {"pv.kubernetes.io/provisioned-by": PROVISIONER}},
         "spec": {
             "accessModes": claim.modes,
-            "capacity": {"storage": quantity::format(claim.wanted)},
+            "capacity": {"storage": quantity::format(size)},
             "claimRef": reference(claim),
             "hostPath": {"path": path.to_string_lossy(), "type": "Directory"},
             "nodeAffinity": {"required": {"nodeSelectorTerms": [{"matchExpressions": [label]}]}},
@@ -149,20 +164,30 @@ pub fn create_volume(
     api.change(Method::POST, VOLUMES, &volume)
 }
 
-/// Says in both objects that the claim has the size that it asks for.
-pub fn grant(api: &dyn Api, claim: &Claim, volume: &Volume) -> Result<(), ApiError> {
-    let size = json!({"capacity": {"storage": quantity::format(claim.wanted)}});
+/// Says in both objects that the claim has this size.
+pub fn grant(api: &dyn Api, claim: &Claim, volume: &Volume, size: u64) -> Result<(), ApiError> {
+    let size = json!({"capacity": {"storage": quantity::format(size)}});
     let patch = json!({"metadata": {"resourceVersion": volume.version}, "spec": size});
     api.change(Method::PATCH, &format!("{VOLUMES}/{}", volume.name), &patch)?;
-    let path = format!(
-        "/api/v1/namespaces/{}/persistentvolumeclaims/{}/status",
-        claim.namespace, claim.name
-    );
+    let path = format!("{}/status", locate(claim));
     api.change(
         Method::PATCH,
         &path,
         &json!({"metadata": {"uid": claim.uid}, "status": size}),
     )
+}
+
+fn locate(claim: &Claim) -> String {
+    format!(
+        "/api/v1/namespaces/{}/persistentvolumeclaims/{}",
+        claim.namespace, claim.name
+    )
+}
+
+/// Has the controllers and the scheduler look at the claim now, and not at their next round.
+pub fn touch(api: &dyn Api, claim: &Claim) -> Result<(), ApiError> {
+    let now = humantime::format_rfc3339_millis(SystemTime::now()).to_string();
+    api.change(Method::PATCH, &locate(claim), &json!({"metadata": {"uid": claim.uid, "annotations": {"two-node-ha/volume-changed": now}}}))
 }
 
 /// Deletes a volume, unless it has changed since it was read. A dry run only checks that.

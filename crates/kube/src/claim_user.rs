@@ -1,31 +1,56 @@
 //! The pods that use claims.
 
-use std::collections::BTreeSet;
+use std::collections::BTreeMap;
 
 use http::Method;
 use serde::Deserialize;
 use serde::de::IgnoredAny;
 use serde_json::{Value, json};
-use two_node_ha_planner::claims::Volume;
+use two_node_ha_planner::printable::printable;
 
 use super::api::{self, Api, ApiError};
-use super::metadata::Metadata;
+use super::metadata::{Condition, Metadata, is_ready};
+
+/// Quantities, by the name of their resource.
+pub(super) type Resources = BTreeMap<String, String>;
 
 #[derive(Default, Deserialize)]
 #[serde(default)]
 pub struct ClaimUser {
     metadata: Metadata,
-    spec: Spec,
+    pub(super) spec: Spec,
     status: Status,
 }
 
 #[derive(Default, Deserialize)]
 #[serde(default, rename_all = "camelCase")]
-struct Spec {
+pub(super) struct Spec {
     node_name: String,
     termination_grace_period_seconds: Option<i64>,
-    tolerations: Vec<Value>,
     volumes: Vec<Source>,
+    scheduling_gates: Vec<IgnoredAny>,
+    pub tolerations: Vec<Value>,
+    pub node_selector: BTreeMap<String, String>,
+    pub affinity: Value,
+    pub priority: i64,
+    pub preemption_policy: String,
+    pub containers: Vec<ContainerSpec>,
+    pub init_containers: Vec<ContainerSpec>,
+    pub resources: Requirements,
+    pub overhead: Resources,
+}
+
+#[derive(Default, Deserialize)]
+#[serde(default, rename_all = "camelCase")]
+pub(super) struct ContainerSpec {
+    pub resources: Requirements,
+    pub restart_policy: String,
+}
+
+#[derive(Default, Deserialize)]
+#[serde(default)]
+pub(super) struct Requirements {
+    pub requests: Resources,
 }
 
 #[derive(Default, Deserialize)]
@@ -40,6 +65,7 @@ struct Source {
 #[serde(default, rename_all = "camelCase")]
 struct Status {
     phase: String,
+    conditions: Vec<Condition>,
     container_statuses: Vec<Container>,
 }
 
@@ -49,25 +75,10 @@ struct Container {
     state: Value,
 }
 
-/// The pods that have a node and one of these volumes, and have not finished.
-pub fn list<'a>(
-    api: &dyn Api,
-    volumes: impl Iterator<Item = &'a Volume>,
-) -> Result<Vec<ClaimUser>, ApiError> {
-    let claims: BTreeSet<_> = volumes.map(|volume| &volume.claim).collect();
-    if claims.is_empty() {
-        return Ok(Vec::new());
-    }
+/// All pods that have not finished, or still hold their name.
+pub fn list(api: &dyn Api) -> Result<Vec<ClaimUser>, ApiError> {
     let mut pods: Vec<ClaimUser> = api::list(api, "/api/v1/pods")?;
-    pods.retain(|pod| {
-        let has_finished =
-            ["Succeeded", "Failed"].contains(&&*pod.status.phase) && !pod.is_terminating();
-        !pod.node().is_empty()
-            && !has_finished
-            && pod
-                .claims()
-                .any(|claim| claims.contains(&(pod.metadata.namespace.clone(), claim)))
-    });
+    pods.retain(|pod| !pod.has_finished() || pod.is_terminating());
     Ok(pods)
 }
 
@@ -83,6 +94,61 @@ impl ClaimUser {
 
     pub fn is_terminating(&self) -> bool {
         self.metadata.deletion_grace_period_seconds.is_some()
+    }
+
+    pub fn uid(&self) -> &str {
+        &self.metadata.uid
+    }
+
+    /// Whether its containers have ended for good.
+    pub fn has_finished(&self) -> bool {
+        ["Succeeded", "Failed"].contains(&&*self.status.phase)
+    }
+
+    pub fn waits_for_node(&self) -> bool {
+        self.node().is_empty() && !self.is_terminating() && self.spec.scheduling_gates.is_empty()
+    }
+
+    pub fn is_ready(&self) -> bool {
+        is_ready(&self.status.conditions) && !self.is_terminating()
+    }
+
+    /// Its name, and why it is not ready.
+    pub fn explain(&self) -> String {
+        let waiting = self
+            .status
+            .container_statuses
+            .iter()
+            .find_map(|one| one.state["waiting"]["reason"].as_str());
+        let unmet = self
+            .status
+            .conditions
+            .iter()
+            .filter(|one| one.status == "False")
+            .find_map(|one| one.message.as_deref());
+        let why = if self.is_terminating() {
+            "Terminating"
+        } else {
+            waiting.or(unmet).unwrap_or(&self.status.phase)
+        };
+        printable(&format!("{} ({why})", self.name())).into()
+    }
+
+    /// In seconds.
+    pub fn grace(&self) -> u64 {
+        self.spec
+            .termination_grace_period_seconds
+            .map_or(30, i64::unsigned_abs)
+    }
+
+    /// Kind and uid of the controller that would create it again, on any node.
+    pub fn replaced_by(&self) -> Option<(&str, &str)> {
+        let owner = self
+            .metadata
+            .owner_references
+            .iter()
+            .find(|owner| owner.controller)?;
+        (!["DaemonSet", "Node"].contains(&&*owner.kind)).then_some((&owner.kind, &owner.uid))
     }
 
     fn has_controller(&self) -> bool {
@@ -120,11 +186,7 @@ impl ClaimUser {
             uid,
             ..
         } = &self.metadata;
-        let grace = self
-            .spec
-            .termination_grace_period_seconds
-            .unwrap_or(30)
-            .max(1);
+        let grace = self.grace().max(1);
         let options = json!({"gracePeriodSeconds": grace, "preconditions": {"uid": uid}});
         api.change(
             Method::DELETE,
@@ -133,7 +195,8 @@ impl ClaimUser {
         )
     }
 
-    fn claims(&self) -> impl Iterator<Item = String> {
+    /// The full names of its claims.
+    pub fn list_claims(&self) -> impl Iterator<Item = String> {
         self.spec
             .volumes
             .iter()
@@ -143,5 +206,6 @@ impl ClaimUser {
                     .as_str()
                     .map(Into::into),
             })
+            .map(|name: String| format!("{}/{name}", self.metadata.namespace))
     }
 }

@@ -11,6 +11,7 @@ pub mod claim_user;
 pub mod class;
 mod client;
 mod credentials;
+pub mod fit;
 pub mod lease;
 mod metadata;
 pub mod node;
@@ -18,6 +19,8 @@ pub mod pod;
 mod quantity;
 #[cfg(any(test, feature = "testing"))]
 pub mod scripted;
+pub mod source;
+pub mod survey;
 pub mod token;
 pub mod upgrade;
 

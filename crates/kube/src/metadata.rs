@@ -40,8 +40,10 @@ pub(super) struct OurAnnotations {
     pub provisioner: Option<String>,
     #[serde(rename = "pv.kubernetes.io/provisioned-by")]
     pub provisioned_by: Option<String>,
-    #[serde(rename = "storageclass.kubernetes.io/is-default-class")]
-    pub default_class: Option<String>,
+    #[serde(rename = "two-node-ha/owner")]
+    pub owner: Option<String>,
+    #[serde(rename = "two-node-ha/mode")]
+    pub mode: Option<String>,
 }
 
 #[derive(Debug, Default, Deserialize)]

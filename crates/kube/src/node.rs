@@ -11,6 +11,8 @@ use two_node_ha_planner::workloads::{KubeNode, Taint};
 use super::api::{self, Api, ApiError};
 use super::metadata::{CORDONED, Condition, MARKED, Metadata, is_ready};
 
+pub const NODES: &str = "/api/v1/nodes";
+
 /// Key and value of the label that the node with the storage has.
 pub(super) const STORAGE: [&str; 2] = ["two-node-ha/storage", "mounted"];
 
@@ -26,22 +28,23 @@ pub(super) const TAINT: [&str; 3] = [
 #[derive(Debug, Default, Deserialize)]
 #[serde(default)]
 pub struct NodeObject {
-    metadata: Metadata,
-    spec: NodeSpec,
-    status: NodeStatus,
+    pub(super) metadata: Metadata,
+    pub(super) spec: NodeSpec,
+    pub(super) status: NodeStatus,
 }
 
 #[derive(Debug, Default, Deserialize)]
 #[serde(default)]
-struct NodeSpec {
+pub(super) struct NodeSpec {
     /// Kept whole, because a patch replaces the list.
-    taints: Vec<Value>,
-    unschedulable: bool,
+    pub(super) taints: Vec<Value>,
+    pub(super) unschedulable: bool,
 }
 
 #[derive(Debug, Default, Deserialize)]
 #[serde(default, rename_all = "camelCase")]
-struct NodeStatus {
+pub(super) struct NodeStatus {
+    pub(super) allocatable: BTreeMap<String, String>,
     volumes_in_use: Vec<String>,
     conditions: Vec<Condition>,
 }
@@ -54,7 +57,7 @@ pub struct Labelling {
 }
 
 pub fn list(api: &dyn Api) -> Result<Vec<NodeObject>, ApiError> {
-    api::list(api, "/api/v1/nodes")
+    api::list(api, NODES)
 }
 
 /// The object of a configured node. A kubelet registers its name in lower case.
@@ -73,6 +76,16 @@ fn is_out_of_service(taint: &Value) -> bool {
 impl NodeObject {
     pub fn name(&self) -> &str {
         &self.metadata.name
+    }
+
+    /// Whether a volume that names this host is on this node.
+    pub fn is_host(&self, host: &str) -> bool {
+        self.name() == host
+            || self
+                .metadata
+                .labels
+                .get("kubernetes.io/hostname")
+                .is_some_and(|own| own == host)
     }
 
     pub fn view(&self) -> KubeNode {

@@ -2,11 +2,16 @@
 
 /// In bytes, rounded up. `None` if it is no size, or does not fit.
 pub(super) fn parse(text: &str) -> Option<u64> {
+    parse_scaled(text, 1)?.try_into().ok()
+}
+
+/// The same in so many parts of one.
+pub(super) fn parse_scaled(text: &str, parts: u128) -> Option<u128> {
     let (digits, suffix) = text.split_at(
         text.find(|c: char| !c.is_ascii_digit())
             .unwrap_or(text.len()),
     );
-    let number: u128 = digits.parse().ok()?;
+    let number = parts.checked_mul(digits.parse().ok()?)?;
     let place = |all: &[&str]| i32::try_from(all.iter().position(|one| *one == suffix)?).ok();
     let (base, exponent) = if let Some(place) = place(&["", "Ki", "Mi", "Gi", "Ti", "Pi", "Ei"]) {
         (1024_u128, place)
@@ -16,12 +21,11 @@ pub(super) fn parse(text: &str) -> Option<u64> {
         (10, suffix.strip_prefix(['e', 'E'])?.parse().ok()?)
     };
     let factor = base.checked_pow(exponent.unsigned_abs())?;
-    let bytes = if exponent < 0 {
-        number.div_ceil(factor)
+    if exponent < 0 {
+        Some(number.div_ceil(factor))
     } else {
-        number.checked_mul(factor)?
-    };
-    bytes.try_into().ok()
+        number.checked_mul(factor)
+    }
 }
 
 /// The server shortens this further.

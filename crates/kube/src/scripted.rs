@@ -33,6 +33,19 @@ impl ScriptedApi<'_> {
             .collect()
     }
 
+    /// Adds a pod with a claim, which is bound to a volume with this `spec`. All three have the pod's name.
+    pub fn add_with_volume(&mut self, mut pod: Value, mut spec: Value) {
+        let name = pod["metadata"]["name"].clone();
+        let claim = json!({"namespace": "shop", "name": name, "uid": name});
+        pod["spec"]["volumes"] = json!([{"persistentVolumeClaim": {"claimName": name}}]);
+        spec["claimRef"] = claim.clone();
+        self.pods.push(pod);
+        self.volumes
+            .push(json!({"metadata": {"name": name}, "spec": spec}));
+        let size = json!({"storage": "1Mi"});
+        self.claims.push(json!({"metadata": claim, "spec": {"volumeName": name, "resources": {"requests": size}}, "status": {"capacity": size}}));
+    }
+
     fn admit(&self, method: &Method, path: &str) -> Result<String, ApiError> {
         let request = format!("{method} {path}");
         match self.on_request.and_then(|refusal| refusal(&request)) {
@@ -49,6 +62,9 @@ impl Api for ScriptedApi<'_> {
         if let Some((_, name)) = path.split_once("/pods/") {
             let pod = self.pods.iter().find(|pod| pod["metadata"]["name"] == name);
             return Ok(json!(pod).to_string().into());
+        }
+        if query.is_empty() {
+            return Ok(b"{}".into());
         }
         let all = match path.rsplit('/').next() {
             Some("nodes") => &self.nodes,
@@ -83,7 +99,7 @@ pub fn node(name: &str) -> Value {
     json!({
         "metadata": {"name": name, "resourceVersion": "7"},
         "spec": {"taints": [{"key": "theirs", "effect": "PreferNoSchedule"}]},
-        "status": {"conditions": [{"type": "Ready", "status": "True"}]},
+        "status": {"allocatable": {"cpu": "1", "pods": "110"}, "conditions": [{"type": "Ready", "status": "True"}]},
     })
 }
 

@@ -46,3 +46,9 @@ pub const VOTE_UNIT: &str = "two-node-ha-vote.service";
 pub fn claims_root(mount_point: &std::path::Path) -> std::path::PathBuf {
     mount_point.join("claims")
 }
+
+/// What the pods get of the claim with this volume.
+#[must_use]
+pub fn claim_data(mount_point: &std::path::Path, volume: &str) -> std::path::PathBuf {
+    claims_root(mount_point).join(volume).join("data")
+}

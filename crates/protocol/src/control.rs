@@ -2,6 +2,7 @@
 //! connection. A hold lasts as long as its connection.
 
 use serde::{Deserialize, Serialize};
+use two_node_ha_planner::claims::listing::Entry;
 use two_node_ha_planner::condition::Condition;
 use two_node_ha_planner::keepers::Intent;
 use two_node_ha_planner::observation::{Drbd, Mount, Observation, Request as Wanted, Services};
@@ -13,7 +14,7 @@ use two_node_ha_planner::{Decision, State};
 use two_node_ha_versioned::{Unreadable, Versioned};
 
 use crate::history::{Drill, Takeover};
-use crate::storage::{Order, StorageStatus};
+use crate::storage::{ClaimsOrder, Order, StorageStatus};
 
 /// The version of these messages. Version 1 requests omit the version field, for compatibility with older commands and
 /// agents; later versions must include it. A version mismatch after an upgrade is reported as such.
@@ -59,6 +60,11 @@ pub enum Request {
     Storage {
         /// What to do.
         order: Order,
+    },
+    /// Asks the voter for the claims on the storage.
+    Claims {
+        /// What to do first.
+        order: ClaimsOrder,
     },
     /// From the failover unit: the node has to be the voter while this connection lasts.
     Hold,
@@ -124,6 +130,11 @@ pub enum Response {
         /// What each keeper is about to do.
         #[serde(default, skip_serializing_if = "Vec::is_empty")]
         keepers: Vec<Intent>,
+    },
+    /// The response to [`Request::Claims`].
+    Claims {
+        /// Sorted by their claims.
+        entries: Vec<Entry>,
     },
     /// The response to [`Request::Side`].
     Side(Box<Side>),

@@ -6,6 +6,7 @@ use std::collections::BTreeMap;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use two_node_ha_config::Facts;
 use two_node_ha_planner::Database;
+use two_node_ha_planner::claims::listing::Entry;
 use two_node_ha_planner::printable::Printable;
 use two_node_ha_planner::record::{Resolution, StrayEntries};
 use two_node_ha_planner::report::Report;
@@ -102,6 +103,11 @@ pub enum Request {
     },
     /// Asks whether both copies of the storage are the same. The response is [`Response::Taken`], or a refusal.
     ConfirmStorage {
+        /// [`VERSION`]
+        version: u32,
+    },
+    /// Asks the voter for the claims on the storage. Sent only on a user's command.
+    Claims {
         /// [`VERSION`]
         version: u32,
     },
@@ -210,6 +216,11 @@ pub enum Response {
         /// The stray entries that this epoch adopted.
         #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
         astray: BTreeMap<Database, StrayEntries>,
+    },
+    /// The response to [`Request::Claims`].
+    Claims {
+        /// Sorted by their claims.
+        entries: Vec<Entry>,
     },
     /// The response to [`Request::Side`].
     Side(Box<Side>),

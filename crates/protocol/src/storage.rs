@@ -33,6 +33,44 @@ pub struct StorageStatus {
     pub split_brain: bool,
     /// Where it is mounted: its claims.
     pub usage: Option<Usage>,
+    /// Where it is mounted: why its pods could not run on the other node, and what to type.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub spare_unfit: Option<(String, String)>,
+    /// Where it is mounted: the first of its pods that get no node.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub unscheduled: Vec<String>,
+}
+
+/// What the voter is to do before it lists the claims.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum ClaimsOrder {
+    /// Nothing: the list is that of its last look.
+    Recall,
+    /// Look again, as after each of the following.
+    Look,
+    /// Have a directory for an import.
+    Reserve {
+        /// Its name.
+        volume: String,
+        /// The full name of its claim.
+        claim: String,
+        /// In bytes.
+        size: u64,
+    },
+    /// Record that the copy in this directory is complete.
+    Complete(String),
+    /// Delete this directory, if its copy is not complete.
+    Abandon(String),
+    /// Give a directory without a volume to a claim.
+    Adopt {
+        /// Its name.
+        from: String,
+        /// Its new name.
+        to: String,
+        /// The full name of the claim.
+        claim: String,
+    },
 }
 
 /// The claims on the storage. Sizes are in bytes.
@@ -44,4 +82,7 @@ pub struct Usage {
     pub claimed: u64,
     /// What that sum may reach.
     pub capacity: u64,
+    /// The part of the sum whose claims are gone.
+    #[serde(default)]
+    pub released: u64,
 }

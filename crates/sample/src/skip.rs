@@ -54,6 +54,8 @@ pub const SSH: Need = Need::Program("ssh-keygen", "openssh-client");
 pub const EXT4: Need = Need::Program("mkfs.ext4", "e2fsprogs");
 /// `mkfs.xfs`, and with it `xfs_io`.
 pub const XFS: Need = Need::Program("mkfs.xfs", "xfsprogs");
+/// For the import of a claim.
+pub const RSYNC: Need = Need::Program("rsync", "rsync");
 /// `mkfs.btrfs`.
 pub const BTRFS: Need = Need::Program("mkfs.btrfs", "btrfs-progs");
 

@@ -1,5 +1,6 @@
 //! `two-node-ha metrics`: this node's state for Prometheus.
 
+mod claims;
 pub mod text;
 
 use std::path::{Path, PathBuf};
@@ -13,6 +14,7 @@ use two_node_ha_drbd as drbd;
 use two_node_ha_host::store::last_backup::LastBackup;
 use two_node_ha_host::{certificates, mounts};
 use two_node_ha_node::Paths;
+use two_node_ha_protocol::storage::ClaimsOrder;
 
 use crate::config_file::{Selection, choose};
 use crate::health::gather;
@@ -86,6 +88,13 @@ fn look(site: &Site) -> Seen<'static> {
     let until = Instant::now() + PATIENCE + MARGIN;
     let runner = site.runner.clone();
     let drbd = ask(move || drbd::query::now_within(&runner, PATIENCE).ok());
+    let own = config.storage.as_ref().map(|_| site.clone());
+    let claims = ask(move || {
+        own?.agent()
+            .within(PATIENCE)
+            .list_claims(ClaimsOrder::Recall)
+            .ok()
+    });
     Seen {
         version: env!("CARGO_PKG_VERSION"),
         at: time::now(),
@@ -95,6 +104,7 @@ fn look(site: &Site) -> Seen<'static> {
             .map(|first| first.at),
         backup: LastBackup::of(paths).succeeded,
         pair: gather::conclusive_picture(site, PATIENCE),
+        claims: answer(&claims, until).unwrap_or_default(),
         drbd: answer(&drbd, until)
             .and_then(|state| state.resource(&config.volume.resource).cloned()),
     }

@@ -11,6 +11,7 @@ use two_node_ha_config::Config;
 use two_node_ha_drbd::Resource;
 use two_node_ha_pacemaker::{FenceStatus, Status as Cluster};
 use two_node_ha_planner::State;
+use two_node_ha_planner::claims::listing::Entry;
 use two_node_ha_planner::condition::Condition;
 use two_node_ha_planner::observation::{Mount, Services};
 use two_node_ha_protocol::control::Status;
@@ -34,9 +35,11 @@ pub struct Seen<'a> {
     pub certificate: Option<u64>,
     /// When the last backup was made, in Unix seconds.
     pub backup: Option<u64>,
+    /// The claims, where the storage is mounted.
+    pub claims: Vec<Entry>,
 }
 
-/// All metrics. A label has one of a few fixed values, never the name of a node or a message.
+/// All metrics. But for those of the claims, a label has one of a few fixed values, never the name of a node or a message.
 pub fn text(seen: &Seen<'_>) -> String {
     let mut out = Text(String::new());
     let config = &seen.pair.config;
@@ -84,6 +87,7 @@ pub fn text(seen: &Seen<'_>) -> String {
         agent(&mut out, status);
         status.storage.iter().for_each(|own| storage(&mut out, own));
     }
+    super::claims::write(&mut out, &seen.claims);
     if let Some(mount) = &seen.mount {
         out.states(
             "volume",
@@ -124,9 +128,13 @@ fn conditions(out: &mut Text, pair: &PairStatus) {
     }
 }
 
+/// The text as the value of a label.
+pub(super) fn make_plain(text: &str) -> String {
+    text.replace(|c: char| c.is_control() || c == '"' || c == '\\', " ")
+}
+
 /// The id and the entry may come from the other node.
 fn labels(condition: &Condition, me: &str) -> String {
-    let plain = |text: &str| text.replace(|c: char| c.is_control() || c == '"' || c == '\\', " ");
     let node = match condition.node.as_deref() {
         None => "both",
         Some(node) if node == me => "here",
@@ -134,8 +142,8 @@ fn labels(condition: &Condition, me: &str) -> String {
     };
     format!(
         "id=\"{}\",node=\"{node}\",runbook=\"{}\",severity=\"{}\"",
-        plain(&condition.id),
-        plain(&condition.runbook),
+        make_plain(&condition.id),
+        make_plain(&condition.runbook),
         condition.severity.name()
     )
 }
@@ -341,7 +349,7 @@ fn bytes(kib: u64) -> u64 {
 }
 
 /// The output buffer.
-struct Text(String);
+pub(super) struct Text(pub(super) String);
 
 impl Text {
     /// Writes a gauge without labels, or nothing if the value is unknown.
@@ -383,7 +391,7 @@ impl Text {
         self.family(name, help, label, samples);
     }
 
-    fn head(&mut self, name: &str, help: &str) {
+    pub(super) fn head(&mut self, name: &str, help: &str) {
         let _ = writeln!(
             self.0,
             "# HELP two_node_ha_{name} {help}\n# TYPE two_node_ha_{name} gauge"
@@ -478,6 +486,13 @@ exists -
             mount: Some(Mount::ReadWrite),
             certificate: Some(1_827_000_000),
             backup: Some(1_795_990_000),
+            claims: vec![Entry {
+                claim: "shop/\"db\n".into(),
+                volume: "pvc-1".into(),
+                size: 4096,
+                content: Some(Default::default()),
+                ..Entry::default()
+            }],
         };
         let text = text(&seen);
         if std::env::var_os("UPDATE_GOLDEN").is_some() {
@@ -500,6 +515,7 @@ exists -
             mount: None,
             certificate: None,
             backup: None,
+            claims: Vec::new(),
         };
         let text = text(&seen);
         for name in [

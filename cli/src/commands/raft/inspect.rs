@@ -3,7 +3,7 @@
 use two_node_ha_dqlite::{Report, SegmentReport, SnapshotReport};
 
 use super::shown::shown;
-use super::table::{size, table};
+use crate::table::{size, table};
 
 /// Formats the full report on a directory as human-readable text.
 pub fn text(name: &str, report: &Report) -> String {

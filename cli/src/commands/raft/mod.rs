@@ -10,7 +10,6 @@ mod rollback;
 mod shown;
 mod sources;
 mod survey;
-mod table;
 mod verify;
 
 use std::path::PathBuf;

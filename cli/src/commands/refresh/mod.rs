@@ -23,6 +23,7 @@ use crate::health::picture_of;
 use crate::pair::ThisNode;
 use crate::site::Site;
 use crate::tasks::{HERE, Nodes, THERE};
+use crate::workloads::followers::Followers;
 use minors::Stage;
 use plan::RefreshStep;
 use snap::Snap;
@@ -101,6 +102,14 @@ fn both(args: &Args, this: &ThisNode) -> Result<(), Failure> {
         }
         outln!("there is nothing to refresh");
         return Ok(());
+    }
+    if stages
+        .iter()
+        .flat_map(|stage| &stage.steps)
+        .any(|step| matches!(step, RefreshStep::Move(_)))
+    {
+        Followers::check(site, site.node(&spare)?)
+            .map_err(|why| format!("nothing was done: {why}"))?;
     }
     if args.options.dry_run {
         return Ok(());

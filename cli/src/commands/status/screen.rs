@@ -210,10 +210,14 @@ fn cluster(picture: &PairStatus, now: SystemTime) -> Vec<(&'static str, String)>
         .find_map(|own| Some((own, own.usage?)))
     {
         let [claimed, capacity] = [usage.claimed, usage.capacity].map(|bytes| size(bytes >> 10));
+        let released = match usage.released {
+            0 => String::new(),
+            bytes => format!(" ({} released)", size(bytes >> 10)),
+        };
         lines.push((
             "claims",
             format!(
-                "{}, with {claimed} of {capacity}; {}",
+                "{}, with {claimed} of {capacity}{released}; {}",
                 usage.claims,
                 compared(VolumeKind::Storage, &own.trust, now)
             ),

@@ -19,7 +19,7 @@ pub use agents::{INIT, VOTER_LATE};
 pub use cluster::START;
 pub use fencing::{CANNOT_FENCE, FENCING_OFF, UNFENCED};
 pub use roles::{ETCD_VERSION_UNKNOWN, FAILED_TOO_OFTEN, OLDER_ETCD};
-pub use storage::OF_STORAGE;
+pub use storage::{OF_STORAGE, SPARE_UNFIT, UNSCHEDULED};
 
 impl PairStatus {
     /// All that is wrong, the worst first.

@@ -14,6 +14,11 @@ const SUSPENDED: Kind = Kind::blocked("storage-suspended", "All writes are suspe
 const DOWN: Kind = Kind::degraded("storage-down", "The storage is not mounted");
 const NO_REPLICA: Kind = Kind::degraded("storage-no-replica", "The storage has no replica");
 
+/// Planned work that moves the pods asks Kubernetes itself.
+pub const SPARE_UNFIT: Kind = Kind::degraded("spare-unfit", "Pods with claims have no node");
+pub const UNSCHEDULED: Kind =
+    Kind::degraded("claim-pods-unscheduled", "Pods with claims have no node");
+
 /// What stops planned work, but says nothing against the datastore's takeover (V2).
 pub const OF_STORAGE: [Kind; 5] = [SPLIT, STALE, SUSPENDED, DOWN, NO_REPLICA];
 
@@ -225,7 +230,35 @@ pub(super) fn find(pair: &PairStatus) -> Vec<Condition> {
     pair.check_service(voter)
         .into_iter()
         .chain(spare.and_then(|spare| pair.check_replica(spare)))
+        .chain(
+            voter
+                .storage()
+                .into_iter()
+                .flat_map(|own| check_pods(own, spare)),
+        )
         .collect()
+}
+
+fn check_pods(own: &StorageStatus, spare: Option<&Node>) -> Vec<Condition> {
+    let waiting = (!own.unscheduled.is_empty()).then(|| {
+        UNSCHEDULED
+            .raise(format!(
+                "pods with claims get no node: {}",
+                own.unscheduled.join(", ")
+            ))
+            .with_remedy("`kubectl describe pod` says why")
+    });
+    let unfit = own
+        .spare_unfit
+        .as_ref()
+        .zip(spare)
+        .map(|((why, remedy), spare)| {
+            SPARE_UNFIT
+                .raise(format!("the pods with claims could not run there: {why}"))
+                .with_remedy(remedy)
+                .on(&spare.name)
+        });
+    waiting.into_iter().chain(unfit).collect()
 }
 
 #[cfg(test)]
@@ -280,6 +313,31 @@ mod tests {
     fn a_voter_that_serves_from_the_other_disk_is_not_well_and_may_move() {
         let pair = with_storage(|[voter, _]| voter.drbd.up_to_date = false);
         assert!(!pair.has_spare() && pair.may_move_storage("hatwo") == Ok(true));
+    }
+
+    #[test]
+    fn the_pair_is_well_only_while_pods_with_claims_run_and_could_follow() {
+        let unfit = with_storage(|[voter, _]| {
+            voter.spare_unfit = Some(("it is cordoned".into(), "uncordon".into()))
+        });
+        expect_raised("spare-unfit", &unfit.conditions());
+        assert!(
+            unfit
+                .outlook()
+                .1
+                .contains("hatwo CANNOT TAKE OVER: the pods with claims")
+        );
+        let waiting = with_storage(|[voter, _]| voter.unscheduled = vec!["shop/db".into()]);
+        expect_raised("claim-pods-unscheduled", &waiting.conditions());
+        assert_eq!(
+            waiting.outlook().1,
+            "haone is the voter, and PODS WITH CLAIMS GET NO NODE."
+        );
+        assert!(
+            [unfit, waiting]
+                .iter()
+                .all(|pair| !pair.is_well() && pair.has_spare())
+        );
     }
 
     #[test]

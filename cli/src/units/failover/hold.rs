@@ -187,7 +187,11 @@ impl Hold {
                 )))]
             }
             (
-                Response::Status(_) | Response::Plan { .. } | Response::Side(_) | Response::Taken,
+                Response::Status(_)
+                | Response::Plan { .. }
+                | Response::Side(_)
+                | Response::Claims { .. }
+                | Response::Taken,
                 _,
             ) => Vec::new(),
         }

@@ -1,15 +1,13 @@
 //! The first thing that a node does at its shutdown: it ends its pods with their grace, and the voter lets a spare that
 //! is going too leave first. Each wait has a limit (I11).
 
-use std::collections::BTreeSet;
 use std::sync::mpsc::{RecvTimeoutError, channel};
 use std::time::Duration;
 
 use two_node_ha_command::{Call, succeed};
 use two_node_ha_config::{PodFailover, times};
 use two_node_ha_host::{holder, lock, wait};
-use two_node_ha_kube::{Api, ApiError, claim, claim_user, node, pod};
-use two_node_ha_node::claims_root;
+use two_node_ha_kube::{Api, ApiError, node, pod};
 use two_node_ha_pacemaker::query;
 use two_node_ha_planner::workloads::Pod;
 use two_node_ha_planner::workloads::shutdown::{list_kept, list_remaining, list_waves};
@@ -17,6 +15,7 @@ use two_node_ha_planner::workloads::shutdown::{list_kept, list_remaining, list_w
 use super::COMMAND;
 use crate::failure::Failure;
 use crate::site::Site;
+use crate::workloads::drain::list_claim_users;
 
 /// The node attribute that says that a node is shutting down. Pacemaker forgets it when the node has left. It needs no
 /// login, which a machine refuses while it shuts down.
@@ -82,7 +81,7 @@ pub(super) fn end_pods(site: &Site, api: &dyn Api, progress: &dyn Fn()) -> Resul
     let Some(name) = cordon(site, api, progress)? else {
         return Ok(());
     };
-    let claim_users = list_claim_users(site, api)?;
+    let claim_users = list_claim_users(api, site.config.storage.as_ref())?;
     progress();
     let pods = pod::list(api)?;
     keep_pods(site, api, list_kept(&pods, &name), progress)?;
@@ -127,21 +126,6 @@ fn cordon(site: &Site, api: &dyn Api, progress: &dyn Fn()) -> Result<Option<Stri
     };
     // The kubelet changes the Node, too.
     Ok(attempt().or_else(|_| attempt()).or_else(|_| attempt())?)
-}
-
-fn list_claim_users(site: &Site, api: &dyn Api) -> Result<BTreeSet<String>, ApiError> {
-    let Some(storage) = &site.config.storage else {
-        return Ok(BTreeSet::new());
-    };
-    let root = claims_root(&storage.volume.mount_point);
-    let volumes = claim::list_volumes(api)?;
-    let ours = volumes
-        .iter()
-        .filter(|volume| volume.directory(&root.to_string_lossy()).is_some());
-    Ok(claim_user::list(api, ours)?
-        .iter()
-        .map(|user| user.name())
-        .collect())
 }
 
 fn keep_pods<'a>(

@@ -166,6 +166,9 @@ fn cluster<'a>(site: &Site) -> ScriptedApi<'a> {
         nodes: vec![node("haone"), node("hatwo")],
         pods: [database, web].into_iter().chain(others).collect(),
         volumes: vec![volume],
+        claims: vec![
+            json!({"metadata": {"namespace": "shop", "name": "data"}, "spec": {"volumeName": "one"}}),
+        ],
         ..ScriptedApi::default()
     }
 }

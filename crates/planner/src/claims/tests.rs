@@ -5,6 +5,8 @@ fn claim(uid: &str, wanted: u64) -> Claim {
         uid: uid.into(),
         waits: true,
         wanted,
+        name: uid.into(),
+        access: Some(Access::default()),
         ..Claim::default()
     }
 }
@@ -23,7 +25,15 @@ fn released() -> View {
         root: "/c".into(),
         volumes: vec![volume],
         claims: Vec::new(),
-        directories: [("pvc-a".into(), 10)].into(),
+        directories: [(
+            "pvc-a".into(),
+            Directory {
+                claim: "/db".into(),
+                size: 10,
+                ..Directory::default()
+            },
+        )]
+        .into(),
         free: 5,
     }
 }
@@ -96,7 +106,65 @@ fn a_claim_grows_by_what_is_free() {
     assert_eq!(plan(&asking(10)), []);
     assert!(matches!(
         plan(&asking(15))[..],
-        [ClaimStep::Enlarge(_, _, "pvc-a")]
+        [ClaimStep::Enlarge(_, _, "pvc-a", 15)]
     ));
     assert!(matches!(plan(&asking(16))[..], [ClaimStep::Refuse(..)]));
+    let mut by_volume = asking(10);
+    by_volume.volumes[0].size = 12;
+    assert!(matches!(
+        plan(&by_volume)[..],
+        [ClaimStep::Enlarge(_, _, _, 12)]
+    ));
+}
+
+fn refusal(view: &View) -> Option<String> {
+    match plan(view).pop().unwrap() {
+        ClaimStep::Refuse(_, why) => Some(why),
+        _ => None,
+    }
+}
+
+#[test]
+fn no_claim_begins_empty_beside_its_data() {
+    let restored = View {
+        volumes: Vec::new(),
+        claims: vec![claim("db", 1)],
+        ..released()
+    };
+    assert!(
+        refusal(&restored)
+            .unwrap()
+            .contains("`two-node-ha claims import /db`")
+    );
+    let changes: [fn(&mut View); 4] = [
+        |view| view.volumes = released().volumes,
+        |view| view.claims[0].is_scratch = true,
+        |view| view.directories.get_mut("pvc-a").unwrap().is_empty = true,
+        |view| {
+            drop(
+                view.directories
+                    .insert("pvc-db".into(), Directory::default()),
+            )
+        },
+    ];
+    for change in changes {
+        let mut view = restored.clone();
+        change(&mut view);
+        assert_eq!(refusal(&view), None, "{view:?}");
+    }
+}
+
+#[test]
+fn a_refusal_names_the_room_of_released_volumes_or_the_annotation() {
+    let mut view = View {
+        claims: vec![claim("b", 6)],
+        ..released()
+    };
+    assert!(
+        refusal(&view)
+            .unwrap()
+            .contains("1 MiB are kept for claims that are gone")
+    );
+    view.claims[0].access = None;
+    assert!(refusal(&view).unwrap().contains("two-node-ha/owner"));
 }

@@ -1,0 +1,34 @@
+//! Why an import has not succeeded.
+
+use two_node_ha_kube::ApiError;
+
+use crate::workloads::followers;
+
+#[derive(Debug, thiserror::Error)]
+pub enum Error {
+    /// With what to type.
+    #[error("{0}")]
+    Refused(String),
+    #[error(transparent)]
+    Api(#[from] ApiError),
+    #[error("{0}")]
+    Agent(String),
+    #[error("{doing}: {why}")]
+    Program { doing: String, why: String },
+    #[error(
+        "the copy keeps differing from its source, as in `{0}`: something that is no pod of the claim may write there"
+    )]
+    Differs(String),
+    #[error("{0} has taken longer than --timeout")]
+    Late(&'static str),
+    #[error("the claim has its volume, but {0}")]
+    Pods(#[from] followers::Error),
+    #[error(
+        "{0}\nThe claim has its old volume. The same command goes on with the copy, and with --cancel deletes it"
+    )]
+    NotImported(Box<Error>),
+    #[error(
+        "{0}\nTHE CLAIM MAY HAVE NO VOLUME NOW, and its pods wait. No data is lost: run the same command again, or with --cancel"
+    )]
+    Stopped(Box<Error>),
+}

@@ -1,0 +1,122 @@
+//! `two-node-ha claims`: the claims on the storage.
+
+mod error;
+mod import;
+mod list;
+mod rsync;
+mod situation;
+#[cfg(test)]
+mod tests;
+
+use std::time::Duration;
+
+use two_node_ha_config::VolumeKind;
+
+use super::pair::{Options, selected_node};
+use crate::config_file::{Selection, site};
+use crate::failure::Failure;
+use crate::health::picture_of;
+use crate::pair;
+use crate::site::Site;
+use import::Import;
+
+#[derive(Debug, Clone, clap::Subcommand)]
+pub enum Command {
+    /// List the claims on the storage with their use, and the data that has no claim
+    List {
+        /// Print JSON
+        #[arg(long)]
+        json: bool,
+        #[command(flatten)]
+        selection: Selection,
+    },
+    /// Move a claim onto the storage, or give it data there that has lost its volume
+    ///
+    /// It copies a rawfile, hostPath or local volume of either node while the application runs, restarts its pods
+    /// for the rest, and compares. The claim keeps its name, and the old data is not deleted. Run it on the voter, and
+    /// again if it is interrupted.
+    Import(ImportArgs),
+}
+
+#[derive(Debug, Clone, clap::Args)]
+pub struct ImportArgs {
+    /// The claim; its namespace is `default` unless one is given
+    #[arg(value_name = "[NAMESPACE/]NAME")]
+    claim: String,
+    /// The node that has the files, if neither the volume nor a pod says that
+    #[arg(long, value_name = "NODE")]
+    from: Option<String>,
+    /// Give the copy at least this size, such as 20GiB, as for a source that is compressed
+    #[arg(long, value_name = "SIZE", value_parser = two_node_ha_config::parse_size, conflicts_with_all = ["adopt", "cancel"])]
+    size: Option<u64>,
+    /// Copy nothing, and give the claim this data, which `claims list` has as no-volume
+    #[arg(long, value_name = "VOLUME", conflicts_with = "from")]
+    adopt: Option<String>,
+    /// Give an unfinished import up: the claim gets its old volume back
+    #[arg(long, conflicts_with_all = ["from", "adopt"])]
+    cancel: bool,
+    #[command(flatten)]
+    options: Options,
+    /// How long the pods may take to end, and to run again
+    #[arg(long, value_name = "SECONDS", default_value_t = 600)]
+    timeout: u64,
+    #[command(flatten)]
+    selection: Selection,
+}
+
+pub fn run(command: &Command) -> Result<(), Failure> {
+    match command {
+        Command::List { json, selection } => list::run(&site(selection)?, *json),
+        Command::Import(args) => import(args),
+    }
+}
+
+/// Whether this node has the storage mounted. Fails if neither has.
+fn is_served_here(site: &Site) -> Result<bool, Failure> {
+    site.volume(VolumeKind::Storage)?;
+    let mount = site.agent().status()?.storage.map(|own| own.mount);
+    match mount == Some(two_node_ha_planner::observation::Mount::ReadWrite) {
+        false if !picture_of(site).peer().serves_storage() => {
+            Err("no node is known to have the storage mounted: see `two-node-ha status`".into())
+        }
+        is_here => Ok(is_here),
+    }
+}
+
+fn import(args: &ImportArgs) -> Result<(), Failure> {
+    let this = selected_node(&args.selection)?;
+    let site = &this.site;
+    let (true, Some(storage)) = (is_served_here(site)?, &site.config.storage) else {
+        return Err(format!(
+            "nothing was done: {} has the storage mounted. Run this there",
+            site.peer.name
+        )
+        .into());
+    };
+    let import = Import {
+        site,
+        storage,
+        args,
+        api: &*site.kube()?,
+        order: &|order| {
+            site.agent()
+                .list_claims(order)
+                .map_err(|why| error::Error::Agent(why.to_string()))
+        },
+        within: Duration::from_secs(args.timeout),
+    };
+    if !args.cancel && import.needs_peer().map_err(Failure::of)? {
+        let pair = this.log_in(args.options.ssh.as_deref())?;
+        import
+            .run(Some(&|words| pair.call_peer(words)))
+            .map_err(Failure::of)
+    } else {
+        let _lock = pair::lock_and_ask_peer(site)?;
+        if args.cancel {
+            import.cancel()
+        } else {
+            import.run(None)
+        }
+        .map_err(Failure::of)
+    }
+}

@@ -1,0 +1,242 @@
+//! Kubernetes and the agent for one claim, with an application that writes a row at each request.
+
+use std::cell::{Cell, RefCell};
+use std::fs;
+use std::io::Write as _;
+use std::path::PathBuf;
+
+use clap::Parser as _;
+use serde_json::{Value, json};
+use two_node_ha_command::Call;
+use two_node_ha_host::shell::quoted;
+use two_node_ha_kube::scripted::{ScriptedApi, node, pod};
+use two_node_ha_kube::{Api, ApiError, Method};
+use two_node_ha_node::{Paths, claim_data};
+use two_node_ha_planner::claims::listing::{Entry, State};
+use two_node_ha_planner::world;
+use two_node_ha_protocol::storage::ClaimsOrder;
+
+use super::super::error::Error;
+use super::super::*;
+
+pub struct Cluster {
+    dir: tempfile::TempDir,
+    pub objects: RefCell<ScriptedApi<'static>>,
+    /// The directory of the running pod.
+    pub mounted: RefCell<Option<PathBuf>>,
+    pub rows: Cell<u64>,
+    size: Cell<u64>,
+    pub is_complete: Cell<Option<bool>>,
+    /// After so many more changes nothing has an effect, as if the command were killed.
+    pub changes_left: Cell<usize>,
+    pub after_stop: fn(&Self),
+}
+
+impl Cluster {
+    pub fn new(host: &str) -> Self {
+        let cluster = Self {
+            dir: tempfile::tempdir().unwrap(),
+            objects: ScriptedApi {
+                nodes: vec![node("haone"), node("hatwo")],
+                ..ScriptedApi::default()
+            }
+            .into(),
+            mounted: None.into(),
+            rows: 0.into(),
+            size: 0.into(),
+            is_complete: None.into(),
+            changes_left: usize::MAX.into(),
+            after_stop: |_| (),
+        };
+        fs::create_dir(cluster.source()).unwrap();
+        let spec = json!({"hostPath": {"path": cluster.source()}, "persistentVolumeReclaimPolicy": "Delete"});
+        cluster
+            .objects
+            .borrow_mut()
+            .add_with_volume(pod("db", host, "StatefulSet"), spec);
+        cluster.objects.borrow_mut().volumes[0]["metadata"]["labels"] = json!({"tier": "old"});
+        cluster.mounted.replace(Some(cluster.source()));
+        cluster
+    }
+
+    pub fn source(&self) -> PathBuf {
+        self.dir.path().join("it's $old")
+    }
+
+    pub fn target(&self) -> PathBuf {
+        claim_data(&self.dir.path().join("mnt"), "db")
+    }
+
+    pub fn import(&self, options: &str) -> Result<(), String> {
+        let line = format!("two-node-ha claims import shop/db --yes --timeout 5 {options}");
+        let crate::Command::Claims(Command::Import(args)) =
+            &crate::Cli::parse_from(line.split_whitespace()).command
+        else {
+            panic!()
+        };
+        let mut storage = world::storage().unwrap();
+        storage.volume.mount_point = self.dir.path().join("mnt");
+        let site = &Site::new(Paths::rooted(self.dir.path().into()), world::config()).unwrap();
+        let import = Import {
+            site,
+            storage: &storage,
+            args,
+            api: self,
+            order: &|order| self.obey(order),
+            within: Duration::from_secs(args.timeout),
+        };
+        // As ssh joins its words, and as sudo reads its password.
+        let login = |words: &[&str]| {
+            let line: Vec<_> = words.iter().map(|word| quoted(word)).collect();
+            Ok(Call::new("sh", Duration::MAX)
+                .args([
+                    "-ec",
+                    r#"read -r p; [ "$p" = secret ]; eval "$*""#,
+                    "-",
+                    &line.join(" "),
+                ])
+                .input("secret\n"))
+        };
+        if args.cancel {
+            import.cancel()
+        } else {
+            import.run(Some(&login))
+        }
+        .map_err(|why| why.to_string())
+    }
+
+    /// Fails unless the application runs in that directory, with all its rows.
+    #[track_caller]
+    pub fn expect_running_in(&self, directory: PathBuf) {
+        self.write_row();
+        assert_eq!(self.mounted.borrow().as_ref(), Some(&directory));
+        assert_eq!(
+            directory.join("rows").metadata().unwrap().len(),
+            self.rows.get()
+        );
+    }
+
+    fn find_path(&self) -> Option<PathBuf> {
+        let objects = self.objects.borrow();
+        let own = objects
+            .volumes
+            .iter()
+            .find(|one| one["metadata"]["name"] == "db")?;
+        own["spec"]["hostPath"]["path"].as_str().map(Into::into)
+    }
+
+    fn write_row(&self) {
+        let (mut mounted, path) = (self.mounted.borrow_mut(), self.find_path());
+        if let (None, Some(_), Some(pod)) =
+            (&*mounted, &path, self.objects.borrow_mut().pods.first_mut())
+        {
+            (*mounted, pod["spec"]["nodeName"]) = (path, "haone".into());
+        }
+        if let Some(directory) = &*mounted {
+            fs::File::options()
+                .create(true)
+                .append(true)
+                .open(directory.join("rows"))
+                .unwrap()
+                .write_all(b"x")
+                .unwrap();
+            self.rows.set(self.rows.get() + 1);
+        }
+    }
+
+    fn admit(&self, cost: usize) -> Result<(), ApiError> {
+        self.write_row();
+        let left = self.changes_left.get();
+        self.changes_left.set(left.saturating_sub(cost));
+        if left == 0 { Err(refuse(403)) } else { Ok(()) }
+    }
+
+    fn obey(&self, order: ClaimsOrder) -> Result<Vec<Entry>, Error> {
+        self.admit((order != ClaimsOrder::Look).into())?;
+        if let ClaimsOrder::Reserve { size, .. } = order {
+            self.size.set(size);
+        }
+        match (order, self.is_complete.get()) {
+            (ClaimsOrder::Reserve { .. }, None | Some(false)) => self
+                .is_complete
+                .set(fs::create_dir_all(self.target()).ok().and(Some(false))),
+            (ClaimsOrder::Complete(_), Some(false)) => self.is_complete.set(Some(true)),
+            (ClaimsOrder::Abandon(_), Some(false)) => self.is_complete.set(None),
+            (ClaimsOrder::Look, _) | (ClaimsOrder::Adopt { .. }, Some(true)) => {}
+            other => panic!("{other:?}"),
+        }
+        let state = self.is_complete.get().map(|is_complete| match is_complete {
+            false => State::Importing,
+            true if self.find_path() == Some(self.target()) => State::Bound,
+            true => State::NoVolume,
+        });
+        Ok(Vec::from_iter(state.map(|state| Entry {
+            claim: "shop/db".into(),
+            volume: "db".into(),
+            state,
+            size: self.size.get(),
+            ..Entry::default()
+        })))
+    }
+}
+
+fn refuse(status: u16) -> ApiError {
+    ApiError {
+        request: String::new(),
+        status: Some(status),
+        why: status.to_string(),
+    }
+}
+
+impl Api for Cluster {
+    fn get(&self, path: &str, query: &[(&str, &str)]) -> Result<Vec<u8>, ApiError> {
+        self.admit(0)?;
+        let objects = self.objects.borrow();
+        match path.split_once("persistentvolumes/") {
+            Some((_, name)) => Ok(objects
+                .volumes
+                .iter()
+                .find(|one| one["metadata"]["name"] == name)
+                .ok_or(refuse(404))?
+                .to_string()
+                .into()),
+            None => objects.get(path, query),
+        }
+    }
+
+    fn change(&self, method: Method, path: &str, body: &Value) -> Result<(), ApiError> {
+        const POLICY: &str = "persistentVolumeReclaimPolicy";
+        self.admit(1)?;
+        let mut objects = self.objects.borrow_mut();
+        let name = body["metadata"]["name"]
+            .as_str()
+            .or(path.rsplit('/').next());
+        match (
+            method,
+            objects
+                .volumes
+                .iter()
+                .position(|one| one["metadata"]["name"].as_str() == name),
+        ) {
+            _ if path.contains("/persistentvolumeclaims/") => {}
+            _ if path.contains("/pods/") => {
+                objects.pods[0]["spec"]["nodeName"] = "".into();
+                objects.pods[0]["metadata"]["uid"] = self.rows.get().to_string().into();
+                self.mounted.take();
+                drop(objects);
+                (self.after_stop)(self);
+            }
+            (Method::POST, None) => objects.volumes.push(body.clone()),
+            (Method::POST, Some(_)) => return Err(refuse(409)),
+            (_, None) => return Err(refuse(404)),
+            (Method::DELETE, Some(at)) => {
+                objects.volumes[at]["metadata"]["deletionTimestamp"] = "now".into()
+            }
+            (_, Some(at)) if body["spec"].is_null() => {
+                assert_eq!(objects.volumes.remove(at)["spec"][POLICY], "Retain")
+            }
+            (_, Some(at)) => objects.volumes[at]["spec"][POLICY] = body["spec"][POLICY].clone(),
+        }
+        Ok(())
+    }
+}

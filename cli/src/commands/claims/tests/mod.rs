@@ -1,0 +1,181 @@
+//! Imports with the real rsync. The lab has the real Kubernetes.
+
+mod cluster;
+
+use std::fs;
+use std::path::Path;
+
+use serde_json::json;
+use two_node_ha_kube::scripted::{ScriptedApi, pod};
+use two_node_ha_sample::skip_without;
+
+use cluster::Cluster;
+
+fn run_in(directory: &Path, script: &str) -> Vec<u8> {
+    let output = std::process::Command::new("sh")
+        .args(["-ec", script])
+        .current_dir(directory)
+        .output()
+        .unwrap();
+    assert!(output.status.success(), "{output:?}");
+    output.stdout
+}
+
+#[test]
+fn an_import_that_is_killed_after_any_change_goes_on_or_is_given_up_with_every_row() {
+    skip_without!(ROOT, RSYNC);
+    for (host, then) in [("haone", ""), ("hatwo", "--cancel")] {
+        for changes in 1.. {
+            let cluster = Cluster::new(host);
+            cluster.changes_left.set(changes);
+            let has_ended = cluster.import("").is_ok();
+            cluster.changes_left.set(usize::MAX);
+            if then.is_empty() || cluster.is_complete.get() == Some(true) {
+                cluster.import("").unwrap();
+                assert!(cluster.import("--cancel").is_err());
+                cluster.expect_running_in(cluster.target());
+                assert_eq!(
+                    cluster.objects.borrow().volumes[0]["spec"]["hostPath"]["path"],
+                    json!(cluster.source())
+                );
+            } else {
+                cluster.import(then).unwrap();
+                cluster.expect_running_in(cluster.source());
+                let left = &cluster.objects.borrow().volumes;
+                assert!(left.len() == 1 && left[0]["metadata"]["deletionTimestamp"].is_null());
+            }
+            if has_ended {
+                assert!(changes > 8);
+                break;
+            }
+        }
+    }
+}
+
+#[test]
+fn last_changes_arrive_also_those_that_keep_size_and_time_or_part_a_link() {
+    skip_without!(ROOT, RSYNC);
+    let mut cluster = Cluster::new("hatwo");
+    run_in(
+        &cluster.source(),
+        r#"echo a >same; touch -d @7 same; echo b >one; ln one two; ln one three; ln -s /nowhere link; mkfifo pipe
+        truncate -s 9M holes; echo c >"$(printf 'new\nline\377')"; echo d >'#x'; mkdir -m 2750 own gone; chown 999:26 own ."#,
+    );
+    cluster.after_stop = |cluster| {
+        drop(run_in(
+            &cluster.source(),
+            "echo z >same; touch -d @7 same; rm two; cp -p one two; rmdir gone",
+        ))
+    };
+    cluster.import("").unwrap();
+    let list = "(find . ! -name rows -printf '%p %y %m %U:%G %n %T@ %l\n' -type f -exec cksum {} +) | sort";
+    let [old, new] = [cluster.source(), cluster.target()]
+        .map(|one| run_in(&one, list).escape_ascii().to_string());
+    assert_eq!(old, new);
+    run_in(&cluster.target(), "[ $(stat -c %b holes) -lt 99 ]");
+}
+
+#[test]
+fn the_application_goes_on_with_its_old_volume_if_the_last_copy_fails_or_that_volume_returns() {
+    skip_without!(ROOT, RSYNC);
+    let faults: [fn(&Cluster); 2] = [
+        |cluster| fs::remove_dir_all(cluster.target().parent().unwrap()).unwrap(),
+        |cluster| {
+            let again = json!({"metadata": {"name": "db"}, "spec": {"hostPath": {"path": cluster.source()}}});
+            cluster.objects.borrow_mut().volumes.push(again);
+        },
+    ];
+    for fault in faults {
+        let mut cluster = Cluster::new("haone");
+        cluster.after_stop = fault;
+        let why = cluster.import("").unwrap_err();
+        assert!(why.contains("The claim has its old volume"), "{why}");
+        cluster.expect_running_in(cluster.source());
+        assert_eq!(cluster.is_complete.get(), Some(false));
+    }
+}
+
+#[test]
+fn a_claim_without_pods_needs_its_node_named_and_files_there() {
+    skip_without!(ROOT, RSYNC);
+    let cluster = Cluster::new("haone");
+    cluster.objects.borrow_mut().pods.clear();
+    cluster.mounted.take();
+    assert!(
+        cluster
+            .import("")
+            .unwrap_err()
+            .contains("Name it with --from")
+    );
+    assert!(
+        cluster
+            .import("--from hatwo")
+            .unwrap_err()
+            .contains("is empty")
+    );
+    fs::write(cluster.source().join("rows"), "x").unwrap();
+    cluster.import("--from hatwo --dry-run").unwrap();
+    assert_eq!(cluster.changes_left.get(), usize::MAX);
+    cluster.import("--from hatwo --size 3GiB").unwrap();
+    assert_eq!(
+        cluster.objects.borrow().volumes[1]["spec"]["capacity"]["storage"],
+        "3072Mi"
+    );
+    assert!(cluster.target().join("rows").exists());
+}
+
+#[test]
+fn data_on_the_storage_replaces_the_volume_of_a_restored_claim_only_if_that_is_asked_for() {
+    let cluster = Cluster::new("hatwo");
+    fs::create_dir_all(cluster.target()).unwrap();
+    cluster.is_complete.set(Some(true));
+    assert!(cluster.import("").unwrap_err().contains("`--adopt db`"));
+    cluster.import("--adopt db").unwrap();
+    assert_eq!(cluster.mounted.take(), Some(cluster.target()));
+}
+
+#[test]
+fn what_would_lose_a_pod_or_take_the_wrong_files_is_refused_before_any_change() {
+    type Change = fn(&mut ScriptedApi<'_>);
+    let cases: [(&str, Change); 10] = [
+        ("does not exist", |all| all.claims.clear()),
+        ("not bound", |all| {
+            all.volumes[0]["spec"]["claimRef"]["uid"] = "another".into()
+        }),
+        ("ends with its pod", |all| {
+            all.claims[0]["metadata"]["ownerReferences"] =
+                json!([{"kind": "Pod", "controller": true}])
+        }),
+        ("no controller", |all| {
+            all.pods[0]["metadata"]["ownerReferences"] = json!([])
+        }),
+        ("selects other nodes", |all| {
+            all.pods[0]["spec"]["nodeSelector"] = json!({"usb": "yes"})
+        }),
+        ("name haone and hatwo", |all| {
+            all.pods[0]["spec"]["nodeName"] = "haone".into()
+        }),
+        ("no rawfile", |all| {
+            all.volumes[0]["spec"]["volumeMode"] = "Block".into()
+        }),
+        ("no rawfile", |all| {
+            all.volumes[0]["spec"]["hostPath"] = json!(null)
+        }),
+        ("a replicated volume", |all| {
+            all.volumes[0]["spec"]["hostPath"]["path"] = "/".into()
+        }),
+        ("by another volume", |all| {
+            all.add_with_volume(
+                pod("web", "hatwo", "ReplicaSet"),
+                all.volumes[0]["spec"].clone(),
+            )
+        }),
+    ];
+    for (words, change) in cases {
+        let cluster = Cluster::new("hatwo");
+        change(&mut cluster.objects.borrow_mut());
+        let why = cluster.import("--from hatwo").unwrap_err();
+        assert!(why.contains(words), "{why}");
+        assert_eq!(cluster.changes_left.get(), usize::MAX);
+    }
+}

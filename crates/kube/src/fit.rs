@@ -1,0 +1,320 @@
+//! Whether the scheduler would put pods on a node, by its state, taints, labels and room. Host ports and the affinity
+//! between pods are not considered.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use serde_json::{Value, json};
+
+use super::claim::{each, text};
+use super::claim_user::{ClaimUser, Resources};
+use super::node::{NodeObject, STORAGE};
+use super::quantity;
+
+/// Thousandths of each resource.
+type Amounts<'a> = BTreeMap<&'a str, u128>;
+
+/// "It" is the node.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+pub enum Obstacle {
+    #[error("Kubernetes has no such node")]
+    Unknown,
+    #[error("it is not ready")]
+    NotReady,
+    #[error("it is cordoned")]
+    Cordoned,
+    #[error("{pod} does not tolerate its taint {key}")]
+    Taint { pod: String, key: String },
+    #[error("{0} selects other nodes")]
+    Selector(String),
+    #[error("{0} also has a local volume elsewhere")]
+    LocalVolume(String),
+    #[error("it has too little {0} for their requests")]
+    TooSmall(String),
+}
+
+impl Obstacle {
+    /// Whether a node has that for a while after its kubelet has started.
+    pub fn may_pass(&self) -> bool {
+        *self == Self::NotReady
+            || matches!(self, Self::Taint { key, .. } if key.starts_with("node."))
+    }
+
+    /// What to type.
+    pub fn advise(&self, node: &str) -> String {
+        match self {
+            Self::Cordoned => format!("`kubectl uncordon {node}`"),
+            Self::Unknown | Self::NotReady | Self::Taint { .. } => {
+                format!("`kubectl describe node {node}`")
+            }
+            Self::Selector(_) => {
+                "change its nodeSelector or affinity, or scale its controller to 0 for now".into()
+            }
+            Self::LocalVolume(_) => {
+                "`two-node-ha claims import` for that claim, or scale its controller to 0 for now"
+                    .into()
+            }
+            Self::TooSmall(_) => format!(
+                "`kubectl describe node {node}` shows what is taken. Lower the requests, or give these pods a higher priority"
+            ),
+        }
+    }
+}
+
+pub(super) fn find_obstacle(
+    pods: &[&ClaimUser],
+    node: &NodeObject,
+    all: &[ClaimUser],
+) -> Option<Obstacle> {
+    if !node.view().ready {
+        return Some(Obstacle::NotReady);
+    }
+    pods.iter()
+        .find_map(|pod| check_rules(pod, node))
+        .or_else(|| check_room(pods, node, all))
+}
+
+fn check_rules(pod: &ClaimUser, node: &NodeObject) -> Option<Obstacle> {
+    let cordon = json!({"key": "node.kubernetes.io/unschedulable", "effect": "NoSchedule"});
+    let repels = |taint: &Value| {
+        taint["effect"] != "PreferNoSchedule"
+            && !pod.spec.tolerations.iter().any(|one| tolerates(one, taint))
+    };
+    if node.spec.unschedulable && repels(&cordon) {
+        return Some(Obstacle::Cordoned);
+    }
+    // The taint of a cordon outlasts it for a moment.
+    if let Some(taint) = node
+        .spec
+        .taints
+        .iter()
+        .find(|taint| repels(taint) && taint["key"] != cordon["key"])
+    {
+        return Some(Obstacle::Taint {
+            pod: pod.name(),
+            key: text(&taint["key"]),
+        });
+    }
+    let label = |key: &str| match key == STORAGE[0] {
+        true => Some(STORAGE[1]),
+        false => node.metadata.labels.get(key).map(String::as_str),
+    };
+    let terms = &pod.spec.affinity["nodeAffinity"]["requiredDuringSchedulingIgnoredDuringExecution"]
+        ["nodeSelectorTerms"];
+    let is_met = |term: &Value| {
+        each(&term["matchExpressions"]).all(|rule| meets(label(&text(&rule["key"])), rule))
+            && each(&term["matchFields"]).all(|rule| meets(Some(node.name()), rule))
+    };
+    let selects = pod
+        .spec
+        .node_selector
+        .iter()
+        .all(|(key, value)| label(key) == Some(value))
+        && (terms.is_null() || each(terms).any(is_met));
+    (!selects).then(|| Obstacle::Selector(pod.name()))
+}
+
+fn tolerates(toleration: &Value, taint: &Value) -> bool {
+    let covers =
+        |field: &str| text(&toleration[field]).is_empty() || toleration[field] == taint[field];
+    covers("key")
+        && covers("effect")
+        && (toleration["operator"] == "Exists"
+            || text(&toleration["value"]) == text(&taint["value"]))
+}
+
+fn meets(value: Option<&str>, rule: &Value) -> bool {
+    let is_listed = each(&rule["values"]).any(|one| one.as_str() == value);
+    let number = |text: Option<&str>| text?.parse::<i64>().ok();
+    let numbers = number(value).zip(number(rule["values"][0].as_str()));
+    match rule["operator"].as_str() {
+        Some("In") => is_listed,
+        Some("NotIn") => !is_listed,
+        Some("Exists") => value.is_some(),
+        Some("DoesNotExist") => value.is_none(),
+        Some("Gt") => numbers.is_some_and(|(own, limit)| own > limit),
+        Some("Lt") => numbers.is_some_and(|(own, limit)| own < limit),
+        _ => true,
+    }
+}
+
+/// Pods that all of these would preempt take no room.
+fn check_room(pods: &[&ClaimUser], node: &NodeObject, all: &[ClaimUser]) -> Option<Obstacle> {
+    let uids: BTreeSet<_> = pods.iter().map(|pod| pod.uid()).collect();
+    let lowest = pods
+        .iter()
+        .map(|pod| {
+            if pod.spec.preemption_policy == "Never" {
+                i64::MIN
+            } else {
+                pod.spec.priority
+            }
+        })
+        .min()?;
+    let stays = |pod: &&ClaimUser| {
+        pod.node() == node.name()
+            && !pod.is_terminating()
+            && !uids.contains(pod.uid())
+            && pod.spec.priority >= lowest
+    };
+    let needed = pods
+        .iter()
+        .map(|pod| sum_requests(pod))
+        .fold(Amounts::new(), add);
+    let total = all
+        .iter()
+        .filter(stays)
+        .map(sum_requests)
+        .fold(needed.clone(), add);
+    let room = read(&node.status.allocatable);
+    let (short, _) = needed
+        .into_iter()
+        .find(|(name, amount)| *amount > 0 && total.get(name) > room.get(name))?;
+    Some(Obstacle::TooSmall(
+        if short == "pods" {
+            "room for pods"
+        } else {
+            short
+        }
+        .into(),
+    ))
+}
+
+fn sum_requests(pod: &ClaimUser) -> Amounts<'_> {
+    let (mut running, mut peak) = (Amounts::new(), Amounts::from([("pods", 1000)]));
+    for init in &pod.spec.init_containers {
+        let with = add(running.clone(), read(&init.resources.requests));
+        if init.restart_policy == "Always" {
+            running = with;
+        } else {
+            peak = merge(peak, with, u128::max);
+        }
+    }
+    let running = pod
+        .spec
+        .containers
+        .iter()
+        .map(|one| read(&one.resources.requests))
+        .fold(running, add);
+    let whole = merge(
+        merge(running, peak, u128::max),
+        read(&pod.spec.resources.requests),
+        u128::max,
+    );
+    add(whole, read(&pod.spec.overhead))
+}
+
+fn read(resources: &Resources) -> Amounts<'_> {
+    resources
+        .iter()
+        .filter_map(|(name, amount)| Some((name.as_str(), quantity::parse_scaled(amount, 1000)?)))
+        .collect()
+}
+
+fn add<'a>(sum: Amounts<'a>, more: Amounts<'a>) -> Amounts<'a> {
+    merge(sum, more, u128::saturating_add)
+}
+
+fn merge<'a>(
+    mut all: Amounts<'a>,
+    more: Amounts<'a>,
+    combine: fn(u128, u128) -> u128,
+) -> Amounts<'a> {
+    for (name, amount) in more {
+        let own = all.entry(name).or_default();
+        *own = combine(*own, amount);
+    }
+    all
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// The node has 1 CPU, of which another pod has 400m.
+    fn judge(pod: Value, node: Value) -> Option<Obstacle> {
+        let mut target = crate::scripted::node("hatwo");
+        target["spec"] = node;
+        target["metadata"]["labels"] = json!({"disks": "4"});
+        let pods = json!([
+            {"metadata": {"uid": "1", "namespace": "a", "name": "db"}, "spec": pod},
+            {"spec": {"nodeName": "hatwo", "containers": [asking("400m")]}},
+        ]);
+        let pods: Vec<ClaimUser> = serde_json::from_value(pods).unwrap();
+        find_obstacle(&[&pods[0]], &serde_json::from_value(target).unwrap(), &pods)
+    }
+
+    fn asking(cpu: &str) -> Value {
+        json!({"resources": {"requests": {"cpu": cpu}}})
+    }
+
+    #[test]
+    fn requests_add_up_as_they_do_for_the_scheduler() {
+        let mut sidecar = asking("1m");
+        sidecar["restartPolicy"] = "Always".into();
+        for (spec, fits) in [
+            (
+                json!({"containers": [asking("600m")], "initContainers": [asking("600m")]}),
+                true,
+            ),
+            (json!({"containers": [asking("600m"), asking("1m")]}), false),
+            (
+                json!({"containers": [asking("600m")], "initContainers": [sidecar]}),
+                false,
+            ),
+            (json!({"initContainers": [asking("1")]}), false),
+            (json!({"containers": [asking("1")], "priority": 5}), true),
+            (
+                json!({"containers": [asking("1")], "priority": 5, "preemptionPolicy": "Never"}),
+                false,
+            ),
+            (
+                json!({"containers": [{"resources": {"requests": {"example.org/stick": "1"}}}]}),
+                false,
+            ),
+        ] {
+            assert_eq!(judge(spec.clone(), json!({})).is_none(), fits, "{spec}");
+        }
+    }
+
+    #[test]
+    fn cordons_taints_and_selectors_keep_a_pod_off() {
+        let tainted = json!({"taints": [{"key": "theirs", "value": "x", "effect": "NoSchedule"}]});
+        assert_eq!(
+            judge(json!({}), json!({"unschedulable": true})),
+            Some(Obstacle::Cordoned)
+        );
+        for (value, fits) in [("x", true), ("y", false)] {
+            assert_eq!(
+                judge(
+                    json!({"tolerations": [{"key": "theirs", "value": value}]}),
+                    tainted.clone()
+                )
+                .is_none(),
+                fits
+            );
+        }
+        assert_eq!(
+            judge(
+                json!({"nodeSelector": {"two-node-ha/storage": "mounted"}}),
+                json!({})
+            ),
+            None
+        );
+        assert_eq!(
+            judge(json!({"nodeSelector": {"usb": "yes"}}), json!({})),
+            Some(Obstacle::Selector("a/db".into()))
+        );
+        for (operator, fits) in [
+            ("In", false),
+            ("NotIn", true),
+            ("Exists", true),
+            ("DoesNotExist", false),
+            ("Gt", true),
+            ("Lt", false),
+        ] {
+            let terms = json!({"nodeSelectorTerms": [{"matchExpressions": [{"key": "disks", "operator": operator, "values": ["3"]}]}]});
+            let spec = json!({"affinity": {"nodeAffinity": {"requiredDuringSchedulingIgnoredDuringExecution": terms}}});
+            assert_eq!(judge(spec, json!({})).is_none(), fits, "{operator}");
+        }
+    }
+}

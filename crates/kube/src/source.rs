@@ -1,0 +1,140 @@
+//! The PersistentVolume that an import replaces. It is saved under another name first: that object is the import's only
+//! record, and later the way to have the old data deleted.
+
+use http::Method;
+use serde_json::{Value, json};
+use two_node_ha_planner::claims::Claim;
+
+use super::api::{self, Api, ApiError};
+use super::claim::{VOLUMES, each, reference, text};
+
+const RAWFILE: &str = "rawfile.csi.openebs.io";
+const RAWFILE_DIRECTORY: &str = "/var/snap/k8s/common/rawfile-storage";
+const NODE: &str = "two-node-ha/import-node";
+const COMPARED: &str = "two-node-ha/import-compared";
+
+/// Where the files are on their node.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum Place {
+    /// A directory, or a device with a file system.
+    Path(String),
+    /// A file with a file system.
+    Image(String),
+}
+
+/// The whole object.
+#[derive(Debug, Clone)]
+pub struct Source(Value);
+
+/// The name under which a claim's old volume is saved.
+pub fn name_saved(claim: &Claim) -> String {
+    format!("imported-{}", claim.uid)
+}
+
+impl Source {
+    pub fn read(api: &dyn Api, name: &str) -> Result<Option<Self>, ApiError> {
+        match api::read(api, &format!("{VOLUMES}/{name}"), &[]) {
+            Err(error) if error.status == Some(404) => Ok(None),
+            found => found.map(|object| Some(Self(object))),
+        }
+    }
+
+    /// `None` for a kind of volume that cannot be imported.
+    pub fn locate(&self, api: &dyn Api) -> Result<Option<Place>, ApiError> {
+        let spec = &self.0["spec"];
+        if spec["volumeMode"] == "Block" {
+            return Ok(None);
+        } else if spec["csi"]["driver"] != RAWFILE {
+            let path = spec["hostPath"]["path"]
+                .as_str()
+                .or(spec["local"]["path"].as_str());
+            return Ok(path
+                .filter(|path| path.starts_with('/'))
+                .map(|path| Place::Path(path.into())));
+        }
+        let sets: Vec<Value> = api::list(api, "/apis/apps/v1/daemonsets")?;
+        let directory = sets
+            .iter()
+            .filter(|set| text(&set["metadata"]["name"]).contains("rawfile"))
+            .flat_map(|set| each(&set["spec"]["template"]["spec"]["volumes"]))
+            .find(|volume| volume["name"] == "data-dir")
+            .and_then(|volume| volume["hostPath"]["path"].as_str());
+        Ok(Some(Place::Image(format!(
+            "{}/{}/disk.img",
+            directory.unwrap_or(RAWFILE_DIRECTORY),
+            text(&spec["csi"]["volumeHandle"])
+        ))))
+    }
+
+    /// What [`Self::save`] was given.
+    pub fn read_progress(&self) -> Option<(&str, u64)> {
+        let notes = &self.0["metadata"]["annotations"];
+        notes[NODE]
+            .as_str()
+            .zip(notes[COMPARED].as_str()?.parse().ok())
+    }
+
+    pub fn is_terminating(&self) -> bool {
+        !self.0["metadata"]["deletionTimestamp"].is_null()
+    }
+
+    /// Saves it as a released volume, with the node that has its files, and the second of that node's clock from which on
+    /// their changes are not compared.
+    pub fn save(
+        &self,
+        api: &dyn Api,
+        claim: &Claim,
+        node: &str,
+        compared: u64,
+    ) -> Result<(), ApiError> {
+        remove(api, &name_saved(claim))?;
+        let mut saved = self.copy(&name_saved(claim), claim);
+        saved["spec"]["claimRef"]["uid"] = "imported".into();
+        saved["metadata"]["annotations"][NODE] = node.into();
+        saved["metadata"]["annotations"][COMPARED] = compared.to_string().into();
+        api.change(Method::POST, VOLUMES, &saved)
+    }
+
+    /// Makes a saved volume the claim's own again.
+    pub fn put_back(&self, api: &dyn Api, claim: &Claim) -> Result<(), ApiError> {
+        api.change(Method::POST, VOLUMES, &self.copy(&claim.volume, claim))
+    }
+
+    fn copy(&self, name: &str, claim: &Claim) -> Value {
+        let mut notes = self.0["metadata"]["annotations"]
+            .as_object()
+            .cloned()
+            .unwrap_or_default();
+        notes.retain(|key, _| key != NODE && key != COMPARED);
+        let mut copy = json!({"metadata": {"name": name, "labels": self.0["metadata"]["labels"], "annotations": notes}, "spec": self.0["spec"]});
+        copy["spec"]["claimRef"] = reference(claim);
+        copy["spec"]["persistentVolumeReclaimPolicy"] = "Retain".into();
+        copy
+    }
+}
+
+/// Removes the object of a volume, also of a bound one, so that no provisioner deletes its data.
+pub fn remove(api: &dyn Api, name: &str) -> Result<(), ApiError> {
+    let Some(Source(object)) = Source::read(api, name)? else {
+        return Ok(());
+    };
+    let (path, uid) = (format!("{VOLUMES}/{name}"), &object["metadata"]["uid"]);
+    api.change(
+        Method::PATCH,
+        &path,
+        &json!({"metadata": {"uid": uid}, "spec": {"persistentVolumeReclaimPolicy": "Retain"}}),
+    )?;
+    api.change(
+        Method::DELETE,
+        &path,
+        &json!({"preconditions": {"uid": uid}}),
+    )?;
+    match api.change(
+        Method::PATCH,
+        &path,
+        &json!({"metadata": {"uid": uid, "finalizers": null}}),
+    ) {
+        Err(error) if error.status == Some(404) => Ok(()),
+        done => done,
+    }
+}

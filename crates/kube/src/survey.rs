@@ -1,0 +1,113 @@
+//! Nodes, volumes, claims and pods, read together, and which belong to which.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use two_node_ha_config::{Node, Storage};
+use two_node_ha_node::claims_root;
+use two_node_ha_planner::claims::{Claim, Volume};
+
+use super::api::{Api, ApiError};
+use super::claim;
+use super::claim_user::{self, ClaimUser};
+use super::fit::{self, Obstacle};
+use super::node::{self, NodeObject};
+
+pub struct Survey {
+    pub nodes: Vec<NodeObject>,
+    pub volumes: Vec<Volume>,
+    pub claims: Vec<Claim>,
+    /// Those that have not finished. None is read if there is no claim.
+    pub pods: Vec<ClaimUser>,
+}
+
+impl Survey {
+    pub fn read(api: &dyn Api) -> Result<Self, ApiError> {
+        Self::read_beside(api, node::list(api)?)
+    }
+
+    /// For a caller that has the nodes, or needs none.
+    pub fn read_beside(api: &dyn Api, nodes: Vec<NodeObject>) -> Result<Self, ApiError> {
+        let (volumes, claims) = (claim::list_volumes(api)?, claim::list(api)?);
+        let pods = if claims.is_empty() {
+            Vec::new()
+        } else {
+            claim_user::list(api)?
+        };
+        Ok(Self {
+            nodes,
+            volumes,
+            claims,
+            pods,
+        })
+    }
+
+    /// Each claim with its volume. A volume keeps the name of a claim that is gone, so the claim's word counts.
+    fn list_bound(&self) -> impl Iterator<Item = (&Claim, &Volume)> {
+        let volumes: BTreeMap<_, _> = self.volumes.iter().map(|one| (&one.name, one)).collect();
+        let named = self
+            .claims
+            .iter()
+            .filter_map(move |claim| Some((claim, *volumes.get(&claim.volume)?)));
+        named.filter(|(claim, volume)| claim.uid == volume.claim_uid)
+    }
+
+    /// The pods with one of these claims, also those without a node.
+    pub fn list_users<'a>(&self, claims: impl IntoIterator<Item = &'a Claim>) -> Vec<&ClaimUser> {
+        let names: BTreeSet<_> = claims.into_iter().map(Claim::full_name).collect();
+        self.pods
+            .iter()
+            .filter(|pod| pod.list_claims().any(|claim| names.contains(&claim)))
+            .collect()
+    }
+
+    /// The pods that have a node, and such a volume.
+    pub fn list_placed(&self, is_meant: impl Fn(&Volume) -> bool) -> Vec<&ClaimUser> {
+        let mut pods = self.list_users(
+            self.list_bound()
+                .filter(|(_, volume)| is_meant(volume))
+                .map(|(claim, _)| claim),
+        );
+        pods.retain(|pod| !pod.node().is_empty());
+        pods
+    }
+
+    /// The pods that have a node, and a volume on the storage.
+    pub fn list_on_storage(&self, storage: &Storage) -> Vec<&ClaimUser> {
+        let root = claims_root(&storage.volume.mount_point);
+        self.list_placed(|volume| volume.directory(&root.to_string_lossy()).is_some())
+    }
+
+    /// Why the successors of these pods would not be scheduled on `target`. `moved` is a volume that goes with them.
+    pub fn find_obstacle(
+        &self,
+        pods: &[&ClaimUser],
+        target: &Node,
+        moved: Option<&str>,
+    ) -> Option<Obstacle> {
+        let pods: Vec<_> = pods
+            .iter()
+            .copied()
+            .filter(|pod| pod.replaced_by().is_some() && !pod.is_terminating())
+            .collect();
+        pods.first()?;
+        let Some(target) = node::find(&self.nodes, target) else {
+            return Some(Obstacle::Unknown);
+        };
+        let is_elsewhere = |volume: &Volume| {
+            Some(&*volume.name) != moved
+                && volume
+                    .host
+                    .as_ref()
+                    .is_some_and(|host| !target.is_host(host))
+        };
+        let tied: BTreeSet<_> = self
+            .list_placed(is_elsewhere)
+            .iter()
+            .map(|pod| pod.uid())
+            .collect();
+        match pods.iter().find(|pod| tied.contains(pod.uid())) {
+            Some(pod) => Some(Obstacle::LocalVolume(pod.name())),
+            None => fit::find_obstacle(&pods, target, &self.pods),
+        }
+    }
+}
