@@ -26,22 +26,13 @@ mkdir -p "$drop_ins"
 printf '%s\n' '[Service]' Delegate=yes "ExecStartPre=$lab/prepare-containers" "ExecStartPost=$lab/import-image" \
     >"$drop_ins/lab-containers.conf"
 
-# Images in the format of `docker save`. Without a command the first one is the pods' sandbox.
+# Without a command the first image is the pods' sandbox.
 mkdir -p "$work/layer/bin"
 take busybox "$work/layer/bin/"
 for name in sh sleep mkdir httpd; do ln -s busybox "$work/layer/bin/$name"; done
 install -m 0755 "$sources"/image/* "$work/layer/bin/"
-pack() { # NAME SIGNAL
-    tar --directory "$work/layer" --create --file "$work/layer.tar" .
-    cat >"$work/config.json" <<END
-{"os": "linux", "architecture": "amd64", "config": {"Env": ["PATH=/bin"], "Cmd": ["pause"], "StopSignal": "$2"},
- "rootfs": {"type": "layers", "diff_ids": ["sha256:$(sha256sum <"$work/layer.tar" | head --bytes=64)"]}}
-END
-    printf '[{"RepoTags": ["localhost/%s:1"], "Config": "config.json", "Layers": ["layer.tar"]}]' "$1" >"$work/manifest.json"
-    tar --directory "$work" --create --file "$root$lab/$1.tar" manifest.json config.json layer.tar
-}
-pack lab SIGTERM
+"$sources/pack.sh" "$work/layer" lab SIGTERM "$root$lab"
 if [ -d "$work/debs/usr/lib/postgresql" ]; then
     "$sources/postgresql/install.sh" "$work/debs" "$root" "$work/layer"
-    pack postgresql SIGINT
+    "$sources/pack.sh" "$work/layer" postgresql SIGINT "$root$lab"
 fi

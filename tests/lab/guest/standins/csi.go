@@ -19,10 +19,23 @@ import (
 	"google.golang.org/protobuf/types/known/emptypb"
 )
 
-const (
-	csiSocket   = "/var/lib/kubelet/plugins_registry/lab.csi.sock"
-	attachments = "/apis/storage.k8s.io/v1/volumeattachments"
-)
+const attachments = "/apis/storage.k8s.io/v1/volumeattachments"
+
+type csiDriver struct {
+	name               string
+	publish, unpublish func(volume, target string) error
+}
+
+// The volumes of lab.csi are empty directories.
+var labDriver = csiDriver{
+	name:      "lab.csi",
+	publish:   func(_, target string) error { return os.MkdirAll(target, 0o755) },
+	unpublish: func(_, target string) error { return os.RemoveAll(target) },
+}
+
+func (driver csiDriver) socket() string {
+	return "/var/lib/kubelet/plugins_registry/" + driver.name + ".sock"
+}
 
 // confirmAttachments is the attacher of the driver lab.csi, for this node.
 func confirmAttachments(api *kubeClient, node string) {
@@ -48,13 +61,13 @@ func confirmAttachments(api *kubeClient, node string) {
 	}
 }
 
-// serveCSI is that driver's node plugin, whose volumes are empty directories. Its few messages have only strings, so they
+// serveCSI is a driver's node plugin. Its few messages have only strings, so they
 // travel as the unknown fields of an empty one.
-func serveCSI(node string) error {
-	if err := errors.Join(os.MkdirAll(path.Dir(csiSocket), 0o750), os.RemoveAll(csiSocket)); err != nil {
+func serveCSI(driver csiDriver, node string) error {
+	if err := errors.Join(os.MkdirAll(path.Dir(driver.socket()), 0o750), os.RemoveAll(driver.socket())); err != nil {
 		return err
 	}
-	listener, err := net.Listen("unix", csiSocket)
+	listener, err := net.Listen("unix", driver.socket())
 	if err != nil {
 		return err
 	}
@@ -64,7 +77,7 @@ func serveCSI(node string) error {
 			return err
 		}
 		method, _ := grpc.MethodFromServerStream(stream)
-		fields, err := answerCSI(path.Base(method), request.ProtoReflect().GetUnknown(), node)
+		fields, err := answerCSI(driver, path.Base(method), request.ProtoReflect().GetUnknown(), node)
 		if err != nil {
 			return err
 		}
@@ -78,19 +91,19 @@ func serveCSI(node string) error {
 }
 
 // answerCSI returns the fields of the answer, from number 1 on.
-func answerCSI(method string, request []byte, node string) ([]string, error) {
-	const publishTarget, unpublishTarget = 4, 2
+func answerCSI(driver csiDriver, method string, request []byte, node string) ([]string, error) {
+	const volume, publishTarget, unpublishTarget = 1, 4, 2
 	switch method {
 	case "GetInfo":
-		return []string{"CSIPlugin", "lab.csi", csiSocket, "1.0.0"}, nil
+		return []string{"CSIPlugin", driver.name, driver.socket(), "1.0.0"}, nil
 	case "NodeGetInfo":
 		return []string{node}, nil
 	case "NotifyRegistrationStatus", "NodeGetCapabilities":
 		return nil, nil
 	case "NodePublishVolume":
-		return nil, os.MkdirAll(stringField(request, publishTarget), 0o755)
+		return nil, driver.publish(stringField(request, volume), stringField(request, publishTarget))
 	case "NodeUnpublishVolume":
-		return nil, os.RemoveAll(stringField(request, unpublishTarget))
+		return nil, driver.unpublish(stringField(request, volume), stringField(request, unpublishTarget))
 	}
 	return nil, status.Error(codes.Unimplemented, method)
 }

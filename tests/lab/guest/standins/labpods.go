@@ -41,7 +41,8 @@ func runLabPods([]string) int {
 
 	failed := make(chan error)
 	go func() { failed <- logContainerEnds() }()
-	go func() { failed <- serveCSI(node) }()
+	go func() { failed <- serveCSI(labDriver, node) }()
+	go func() { failed <- serveCSI(rawfileDriver, node) }()
 	go func() { failed <- server.ListenAndServe() }()
 	log.Print(<-failed)
 	return 1

@@ -1,9 +1,8 @@
 //! A client outside the cluster that inserts rows on whichever node takes them, and logs each one that is committed. Rows
 //! that a second server took would be missing in the end.
 
+use super::Store;
 use super::api::until;
-use super::postgres::Session;
-use super::shop;
 use crate::client::Lab;
 use crate::cluster::{NODES, Node};
 use crate::scenario::SETTLE;
@@ -27,29 +26,35 @@ struct Row {
 }
 
 /// Inserts until it is dropped.
-pub struct Clerk(Arc<Mutex<Vec<Row>>>);
+pub struct Clerk(Arc<Mutex<Vec<Row>>>, Store);
 
 impl Clerk {
     /// Returns after the first row.
     pub fn start(lab: &Lab) -> Result<Self> {
-        let (clerk, supervisor) = (Self(Arc::default()), lab.status()?.supervisor);
+        Self::start_in(lab, Store::SHOP, agent::voter(lab, SETTLE)?, 1)
+    }
+
+    /// The same for a server that is on this node, with so many times the pause.
+    pub fn start_in(lab: &Lab, store: Store, first: Node, slowness: u32) -> Result<Self> {
+        let (clerk, supervisor) = (Self(Arc::default(), store), lab.status()?.supervisor);
         for node in NODES {
             let log = Arc::downgrade(&clerk.0);
             std::thread::spawn(move || {
                 net::enter(supervisor)?;
-                while log.strong_count() > 0 && insert(node, &log).is_err() {
+                while log.strong_count() > 0 && insert(store, node, slowness * PAUSE, &log).is_err()
+                {
                     std::thread::sleep(RECONNECT);
                 }
                 anyhow::Ok(())
             });
         }
-        clerk.wait_for_row(agent::voter(lab, SETTLE)?, UNIX_EPOCH)?;
+        clerk.wait_for_row(first, UNIX_EPOCH)?;
         Ok(clerk)
     }
 
     /// Inserts no more rows, and keeps the log.
     pub fn pause(self) -> Self {
-        Self(Arc::new(self.rows().into()))
+        Self(Arc::new(self.rows().into()), self.1)
     }
 
     fn rows(&self) -> Vec<Row> {
@@ -61,7 +66,7 @@ impl Clerk {
 
     /// Returns when that node committed the first row that was sent after that moment.
     pub fn wait_for_row(&self, by: Node, after: SystemTime) -> Result<SystemTime> {
-        until(&format!("PostgreSQL on {by}"), || {
+        until(&format!("{:?} on {by}", self.1), || {
             let first = self
                 .rows()
                 .into_iter()
@@ -81,11 +86,9 @@ impl Clerk {
 
     /// Returns the number of committed rows, and those that the voter's server lacks.
     pub fn count(self, lab: &Lab) -> Result<(usize, Vec<String>)> {
-        let (rows, voter) = (self.rows(), agent::voter(lab, SETTLE)?);
+        let (rows, store, voter) = (self.rows(), self.1, agent::voter(lab, SETTLE)?);
         drop(self);
-        let there = until("all rows", || {
-            shop::query(lab, voter, "select id from sales")
-        })?;
+        let there = until("all rows", || store.query(lab, voter, store.spell_list()))?;
         let there: BTreeSet<_> = there.into_iter().collect();
         Ok((
             rows.len(),
@@ -106,12 +109,12 @@ impl Clerk {
     }
 }
 
-fn insert(by: Node, log: &Weak<Mutex<Vec<Row>>>) -> Result<()> {
-    let mut session = Session::open(by)?;
+fn insert(store: Store, by: Node, pause: Duration, log: &Weak<Mutex<Vec<Row>>>) -> Result<()> {
+    let mut session = store.open(by)?;
     loop {
         let sent = SystemTime::now();
         let id = format!("{by}-{}", sent.duration_since(UNIX_EPOCH)?.as_micros());
-        session.query(&format!("insert into sales values ('{id}')"))?;
+        session(&store.spell_insert(&id))?;
         let row = Row {
             id,
             by,
@@ -122,6 +125,6 @@ fn insert(by: Node, log: &Weak<Mutex<Vec<Row>>>) -> Result<()> {
             Some(log) => log.lock().unwrap_or_else(PoisonError::into_inner).push(row),
             None => return Ok(()),
         }
-        std::thread::sleep(PAUSE);
+        std::thread::sleep(pause);
     }
 }

@@ -2,14 +2,17 @@
 
 pub mod api;
 mod clerk;
+mod mariadb;
 mod placement;
 pub mod pod_log;
 mod postgres;
 pub mod shop;
+mod store;
 mod visitor;
 
 pub use clerk::Clerk;
 pub use placement::{gather, give_lease_to_the_dead, leaders_renew};
+pub use store::Store;
 pub use visitor::{PORT, Visitor};
 
 use crate::client::Lab;

@@ -1,21 +1,13 @@
 //! The simple queries of PostgreSQL's protocol, for a server that trusts its clients.
 
-use crate::cluster::Node;
 use anyhow::{Context, Result, bail};
 use std::io::{Read, Write};
 use std::net::TcpStream;
-use std::time::Duration;
 
 pub struct Session(TcpStream);
 
 impl Session {
-    /// The thread has to be in the lab's network.
-    pub fn open(node: Node) -> Result<Self> {
-        let stream = TcpStream::connect_timeout(
-            &format!("{}:5432", node.address()).parse()?,
-            Duration::from_secs(1),
-        )?;
-        stream.set_read_timeout(Some(Duration::from_secs(15)))?;
+    pub fn open(stream: TcpStream) -> Result<Self> {
         let mut session = Self(stream);
         session.exchange(b"", "\0\x03\0\0user\0postgres\0")?;
         Ok(session)

@@ -1,12 +1,12 @@
 //! The storage of a lab, and the PostgreSQL that has a claim on it.
 
+use super::Store;
 use super::api::{Api, PODS, each, until};
-use super::postgres::Session;
 use crate::client::Lab;
 use crate::cluster::{NODES, Node};
 use crate::journal::epoch;
 use crate::scenario::{COMMAND, SETTLE};
-use crate::{agent, form, net, progress};
+use crate::{agent, form, progress};
 use anyhow::{Context, Result, ensure};
 use serde_json::{Value, json};
 use std::time::SystemTime;
@@ -116,7 +116,7 @@ fn check_replica(lab: &Lab, voter: Node) -> Result<()> {
 }
 
 pub fn query(lab: &Lab, node: Node, sql: &str) -> Result<Vec<String>> {
-    net::inside(lab.status()?.supervisor, || Session::open(node)?.query(sql))
+    Store::SHOP.query(lab, node, sql)
 }
 
 pub fn claim(name: &str, size: &str) -> Value {

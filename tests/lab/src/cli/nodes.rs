@@ -78,7 +78,7 @@ pub fn plan(places: &Places, args: &UpArgs) -> Result<up::Plan> {
         room: args
             .volume
             .map_or(usual, form::Room::around)
-            .beside(if snap.storage { 2048 } else { 0 }),
+            .beside(if snap.storage { 4096 } else { 0 }),
         token: args.token.unwrap_or_default(),
     })
 }

@@ -79,3 +79,17 @@ pub fn type_remedy(lab: &Lab, node: Node, id: &str) -> Result<()> {
     );
     Ok(())
 }
+
+/// Gives kubectl a manifest.
+pub fn kubectl(lab: &Lab, node: Node, verb: &str, manifest: &str) -> Result<()> {
+    lab.write(node, "/run/manifest.yaml", manifest.as_bytes())?;
+    lab.sh(
+        node,
+        &format!(
+            "/snap/bin/{} kubectl {verb} -f /run/manifest.yaml",
+            lab.datastore().snap()
+        ),
+        SETTLE,
+    )
+    .map(drop)
+}

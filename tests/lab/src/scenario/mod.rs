@@ -96,8 +96,12 @@ mod snap_changes;
 mod spare_dies;
 mod split_brain;
 mod stage;
+mod storage_apps;
 mod storage_claims;
+mod storage_import;
 mod storage_moves;
+mod storage_pods;
+mod storage_repair;
 pub mod storage_stale;
 mod storage_upkeep;
 mod stranger;
@@ -158,7 +162,7 @@ impl Scenario {
 
 /// All of them, in the order in which they are taken: what the product is for comes first, and long
 /// ones before short ones, so that all lanes end at about the same time.
-pub static SCENARIOS: [Scenario; 135] = [
+pub static SCENARIOS: [Scenario; 140] = [
     first_start::SCENARIO,
     power_cut::SCENARIO,
     orderly_end::VOTER_OFF,
@@ -188,10 +192,15 @@ pub static SCENARIOS: [Scenario; 135] = [
     pod_on_volume::SCENARIO,
     storage_moves::MOVES,
     storage_moves::RELEASE,
+    storage_pods::SCENARIO,
+    storage_import::KILLED,
+    storage_apps::SCENARIO,
+    storage_repair::SCENARIO,
     storage_claims::SCENARIO,
     storage_stale::STALE,
     storage_stale::SPLIT,
     storage_upkeep::SCENARIO,
+    storage_import::LARGE,
     dns_stays::SCENARIO,
     pods_stay::LEFT,
     pods_stay::UNFENCED,

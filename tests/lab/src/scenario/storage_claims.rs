@@ -1,6 +1,6 @@
 //! The life of a claim.
 
-use super::administrator::wait_for_condition;
+use super::administrator::{type_remedy, wait_for_condition};
 use super::{COMMAND, SETTLE, Scenario, Stage};
 use crate::agent;
 use crate::application::Clerk;
@@ -12,7 +12,7 @@ use std::time::SystemTime;
 
 pub const SCENARIO: Scenario = Scenario {
     name: "storage-claims",
-    proves: "a claim fills up alone and is enlarged, what cannot be served gets an event, and only the policy Delete deletes data, no restore",
+    proves: "a claim fills up alone and is enlarged, what cannot be served gets an event, only the policy Delete deletes data, and after a restore a claim adopts its own",
     run,
 };
 
@@ -33,6 +33,7 @@ fn run(stage: &mut Stage) -> Result<()> {
     )?;
     let (small, kept, newer) = (make("small")?, make("kept")?, make("newer")?);
 
+    inside(format!("echo rows >{newer}/data/file"))?;
     let fill = format!("dd if=/dev/zero of={small}/data/file bs=64k count=96");
     inside(format!("{fill} 2>&1 | grep 'No space left'"))?;
     clerk.wait_for_row(voter, SystemTime::now())?;
@@ -76,7 +77,16 @@ fn run(stage: &mut Stage) -> Result<()> {
         voter,
         "two-node-ha restore --yes /root/before-claims.tar.gz; rm /root/before-claims.tar.gz",
     )?;
-    wait_for_condition(lab, voter, "data-without-claim", "default/newer")?;
-    inside(format!("rm -r {kept} {newer}"))?;
+    inside(format!("rm -r {kept}"))?;
+    until("the claim to be made again", || {
+        api.send("POST", CLAIMS, &claim("newer", "4Mi"))
+    })?;
+    wait_for_condition(lab, voter, "claim-refused", "default/newer")?;
+    type_remedy(lab, voter, "data-without-claim")?;
+    inside(format!(
+        "grep rows {}/data/file",
+        wait_for_size(api, "newer", "4Mi")?
+    ))?;
+    api.delete(&format!("{CLAIMS}/newer"))?;
     clerk.finish(lab).map(drop)
 }

@@ -104,8 +104,14 @@ fn split(stage: &mut Stage) -> Result<()> {
         "{show} || [ $? = 3 ]; {resolve} --dry-run; {resolve} & command=$!
         until [ -e /var/lib/two-node-ha/storage-split-brain.json ]; do kill -0 $command; sleep 0.2; done; kill -9 $command"
     );
+    // That one is killed once DRBD has connected, and the agents end the resolution.
+    let end = "while [ -e /var/lib/two-node-ha/storage-split-brain.json ]; do sleep 1; done";
+    let resolve = format!(
+        "{resolve} & command=$!
+        until drbdadm cstate r1 | grep -E 'Sync|Connected'; do kill -0 $command; sleep 0.2; done; kill -9 $command; {end}"
+    );
     let look = format!(
-        "{show} --json; copy=$(two-node-ha copies list --storage | grep -o 'r1-[0-9][0-9A-Z]*' | head -1)
+        "{end}; {show} --json; copy=$(two-node-ha copies list --storage | grep -o 'r1-[0-9][0-9A-Z]*' | head -1)
         two-node-ha copies mount --storage $copy /run/copy; ls /run/copy/claims/*/data; umount /run/copy"
     );
     for (node, command) in [(survivor, begin), (gone, resolve), (survivor, look)] {
