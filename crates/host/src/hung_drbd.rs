@@ -35,12 +35,12 @@ pub fn check(paths: &Paths) -> Option<Condition> {
 
 /// The second of its start and its command line, for a drbdsetup that is meant to end by itself.
 fn read_command(process: &Path) -> Option<(u64, String)> {
+    // Unlike `stat`, this waits for no process that is loading a program from a suspended volume.
+    fs::read(process.join("comm"))
+        .ok()
+        .filter(|name| name.starts_with(b"drbdsetup"))?;
     let stat = fs::read_to_string(process.join("stat")).ok()?;
-    let (_, fields) = stat
-        .split_once('(')?
-        .1
-        .strip_prefix("drbdsetup")?
-        .rsplit_once(") ")?;
+    let (_, fields) = stat.rsplit_once(") ")?;
     let began: u64 = fields.split(' ').nth(19)?.parse().ok()?;
     let line = fs::read_to_string(process.join("cmdline"))
         .ok()?
@@ -70,6 +70,7 @@ mod tests {
                 ),
             )
             .unwrap();
+            fs::write(process.join("comm"), name).unwrap();
             fs::write(process.join("cmdline"), line.replace(' ', "\0")).unwrap();
             check(&Paths::rooted(root.path().into()))
         };

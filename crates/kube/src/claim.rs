@@ -11,7 +11,7 @@ use two_node_ha_planner::claims::{Access, Claim, Volume};
 
 use super::api::{self, Api, ApiError};
 use super::class::{PROVISIONER, policy};
-use super::metadata::Metadata;
+use super::metadata::{Metadata, each, text};
 use super::node::STORAGE;
 use super::quantity;
 
@@ -24,14 +24,6 @@ struct Object {
     metadata: Metadata,
     spec: Value,
     status: Value,
-}
-
-pub(super) fn text(value: &Value) -> String {
-    value.as_str().unwrap_or_default().to_owned()
-}
-
-pub(super) fn each(list: &Value) -> impl Iterator<Item = &Value> {
-    list.as_array().into_iter().flatten()
 }
 
 fn read_size(of: &Value) -> Option<u64> {

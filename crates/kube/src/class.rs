@@ -7,7 +7,7 @@ use serde_json::{Value, json};
 use two_node_ha_config::{PATH, Storage};
 
 use super::api::{self, Api, ApiError};
-use super::claim::text;
+use super::metadata::text;
 
 pub(super) const PROVISIONER: &str = "two-node-ha/storage";
 

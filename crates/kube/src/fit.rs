@@ -5,8 +5,8 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use serde_json::{Value, json};
 
-use super::claim::{each, text};
 use super::claim_user::{ClaimUser, Resources};
+use super::metadata::{each, text};
 use super::node::{NodeObject, STORAGE};
 use super::quantity;
 

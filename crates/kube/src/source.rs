@@ -6,7 +6,8 @@ use serde_json::{Value, json};
 use two_node_ha_planner::claims::Claim;
 
 use super::api::{self, Api, ApiError};
-use super::claim::{VOLUMES, each, reference, text};
+use super::claim::{VOLUMES, reference};
+use super::metadata::{each, text};
 
 const RAWFILE: &str = "rawfile.csi.openebs.io";
 const RAWFILE_DIRECTORY: &str = "/var/snap/k8s/common/rawfile-storage";

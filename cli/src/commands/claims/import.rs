@@ -4,39 +4,27 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use two_node_ha_command::System;
-use two_node_ha_config::{Storage, rounded_size};
+use two_node_ha_config::rounded_size;
 use two_node_ha_host::wait;
 use two_node_ha_kube::claim_user::{self, ClaimUser};
 use two_node_ha_kube::source::{self, Source, name_saved};
 use two_node_ha_kube::survey::Survey;
-use two_node_ha_kube::{Api, ApiError, claim};
+use two_node_ha_kube::{ApiError, claim};
 use two_node_ha_node::claim_data;
 use two_node_ha_planner::claims::import::Way;
 use two_node_ha_planner::claims::listing::{Entry, State};
 use two_node_ha_planner::claims::{BYTES_PER_FILE, Claim};
 use two_node_ha_protocol::storage::ClaimsOrder;
 
-use super::ImportArgs;
 use super::error::Error;
 use super::rsync::{Remote, Rsync};
-use super::situation::Situation;
+use super::situation::{Import, Situation};
 use crate::commands::confirmed;
-use crate::site::Site;
 use crate::waiting::waiting_for;
 use crate::workloads::drain::retried;
 use crate::workloads::followers::Followers;
 
 const PAUSE: Duration = Duration::from_millis(500);
-
-pub struct Import<'a> {
-    pub site: &'a Site,
-    pub storage: &'a Storage,
-    pub args: &'a ImportArgs,
-    pub api: &'a dyn Api,
-    /// Asks this node's agent.
-    pub order: &'a dyn Fn(ClaimsOrder) -> Result<Vec<Entry>, Error>,
-    pub within: Duration,
-}
 
 impl Import<'_> {
     /// Both nodes are locked. `peer` is needed for files on the other one.

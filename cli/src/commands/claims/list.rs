@@ -12,6 +12,9 @@ use crate::output;
 use crate::site::Site;
 use crate::table::{size, table};
 
+/// The version of the JSON.
+const VERSION: u32 = 1;
+
 pub fn run(site: &Site, as_json: bool) -> Result<(), Failure> {
     let all = if super::is_served_here(site)? {
         site.agent().list_claims(ClaimsOrder::Look)?
@@ -21,7 +24,7 @@ pub fn run(site: &Site, as_json: bool) -> Result<(), Failure> {
             .map_err(|why| format!("listing the claims: {why}. Run this on {}", site.peer.name))?
     };
     let text = if as_json {
-        output::json(&json!({"format": 1, "claims": all}))?
+        output::json(&json!({"format": VERSION, "claims": all}))?
     } else {
         describe(&all)
     };

@@ -18,7 +18,7 @@ use crate::failure::Failure;
 use crate::health::picture_of;
 use crate::pair;
 use crate::site::Site;
-use import::Import;
+use situation::Import;
 
 #[derive(Debug, Clone, clap::Subcommand)]
 pub enum Command {

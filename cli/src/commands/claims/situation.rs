@@ -2,18 +2,31 @@
 
 use std::collections::BTreeSet;
 use std::path::Path;
+use std::time::Duration;
 
-use two_node_ha_config::Node;
-use two_node_ha_kube::node;
+use two_node_ha_config::{Node, Storage};
 use two_node_ha_kube::source::{Place, Source, name_saved};
 use two_node_ha_kube::survey::Survey;
+use two_node_ha_kube::{Api, node};
 use two_node_ha_planner::claims::Claim;
 use two_node_ha_planner::claims::import::{View, Way, decide};
+use two_node_ha_planner::claims::listing::Entry;
 use two_node_ha_protocol::storage::ClaimsOrder;
 
+use super::ImportArgs;
 use super::error::Error;
-use super::import::Import;
+use crate::site::Site;
 use crate::workloads::drain::retried;
+
+pub struct Import<'a> {
+    pub site: &'a Site,
+    pub storage: &'a Storage,
+    pub args: &'a ImportArgs,
+    pub api: &'a dyn Api,
+    /// Asks this node's agent.
+    pub order: &'a dyn Fn(ClaimsOrder) -> Result<Vec<Entry>, Error>,
+    pub within: Duration,
+}
 
 pub struct Situation {
     pub survey: Survey,

@@ -4,7 +4,7 @@ use std::fmt::Write as _;
 
 use two_node_ha_planner::claims::listing::Entry;
 
-use super::text::{Text, make_plain};
+use super::gauges::{Text, make_plain};
 
 type Read = fn(&Entry) -> Option<u64>;
 

@@ -1,6 +1,7 @@
 //! `two-node-ha metrics`: this node's state for Prometheus.
 
 mod claims;
+mod gauges;
 pub mod text;
 
 use std::path::{Path, PathBuf};

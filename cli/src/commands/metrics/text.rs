@@ -5,7 +5,7 @@
 //! `stateset` and `info` types. It treats `# EOF` as a comment.
 
 use std::collections::BTreeSet;
-use std::fmt::{Display, Write as _};
+use std::fmt::Write as _;
 
 use two_node_ha_config::Config;
 use two_node_ha_drbd::Resource;
@@ -17,6 +17,7 @@ use two_node_ha_planner::observation::{Mount, Services};
 use two_node_ha_protocol::control::Status;
 use two_node_ha_protocol::storage::StorageStatus;
 
+use super::gauges::{Text, make_plain};
 use crate::health::picture::PairStatus;
 
 /// The state of a node. A source that has not answered is `None`.
@@ -126,11 +127,6 @@ fn conditions(out: &mut Text, pair: &PairStatus) {
     for labels in series {
         let _ = writeln!(out.0, "two_node_ha_condition{{{labels}}} 1");
     }
-}
-
-/// The text as the value of a label.
-pub(super) fn make_plain(text: &str) -> String {
-    text.replace(|c: char| c.is_control() || c == '"' || c == '\\', " ")
 }
 
 /// The id and the entry may come from the other node.
@@ -346,57 +342,6 @@ fn pacemaker(out: &mut Text, cluster: &Cluster, config: &Config) {
 
 fn bytes(kib: u64) -> u64 {
     kib.saturating_mul(1024)
-}
-
-/// The output buffer.
-pub(super) struct Text(pub(super) String);
-
-impl Text {
-    /// Writes a gauge without labels, or nothing if the value is unknown.
-    fn value(&mut self, name: &str, help: &str, value: Option<impl Display>) {
-        if let Some(value) = value {
-            self.head(name, help);
-            let _ = writeln!(self.0, "two_node_ha_{name} {value}");
-        }
-    }
-
-    /// Writes a gauge that is 1 or 0.
-    fn flag(&mut self, name: &str, help: &str, is: Option<bool>) {
-        self.value(name, help, is.map(u8::from));
-    }
-
-    /// Writes a gauge with one sample per label value. The values are written unescaped.
-    fn family<const N: usize>(
-        &mut self,
-        name: &str,
-        help: &str,
-        label: &str,
-        samples: [(&str, u8); N],
-    ) {
-        self.head(name, help);
-        for (of, value) in samples {
-            let _ = writeln!(self.0, "two_node_ha_{name}{{{label}=\"{of}\"}} {value}");
-        }
-    }
-
-    /// Writes a gauge with one series for each state, 1 or 0.
-    fn states<const N: usize>(
-        &mut self,
-        name: &str,
-        help: &str,
-        label: &str,
-        states: [(&str, bool); N],
-    ) {
-        let samples = states.map(|(state, is)| (state, u8::from(is)));
-        self.family(name, help, label, samples);
-    }
-
-    pub(super) fn head(&mut self, name: &str, help: &str) {
-        let _ = writeln!(
-            self.0,
-            "# HELP two_node_ha_{name} {help}\n# TYPE two_node_ha_{name} gauge"
-        );
-    }
 }
 
 #[cfg(test)]
