@@ -76,11 +76,7 @@ pub(super) fn once(
     directory: &Path,
 ) -> Result<Made, Error> {
     let (mut file, temporary) = unnamed(directory).map_err(Error::Writing)?;
-    let (free, total) = space::free_and_total(directory).map_err(Error::Writing)?;
-    let limited = Limited {
-        to: &file,
-        left: free.saturating_sub(RESERVE.min(total / 20)),
-    };
+    let limited = Limited::new(&file, directory).map_err(Error::Writing)?;
     backup::write(store, origin, configuration, BufWriter::new(limited))?;
     file.sync_all().map_err(Error::Writing)?;
     file.rewind().map_err(Error::Writing)?;
@@ -94,7 +90,7 @@ pub(super) fn once(
 }
 
 /// A file of mode 0600 that is gone if this process is killed. NFS and FAT have no such files.
-fn unnamed(directory: &Path) -> io::Result<(File, Option<tempfile::TempPath>)> {
+pub(super) fn unnamed(directory: &Path) -> io::Result<(File, Option<tempfile::TempPath>)> {
     let flags = OFlags::TMPFILE | OFlags::RDWR | OFlags::CLOEXEC;
     match rustix::fs::open(directory, flags, Mode::RUSR | Mode::WUSR) {
         Ok(file) => Ok((file.into(), None)),
@@ -123,9 +119,20 @@ impl Made {
 }
 
 /// A writer that takes only so many bytes.
-struct Limited<W> {
+pub(super) struct Limited<W> {
     to: W,
     left: u64,
+}
+
+impl<W> Limited<W> {
+    /// For a file in this directory.
+    pub(super) fn new(to: W, directory: &Path) -> io::Result<Self> {
+        let (free, total) = space::free_and_total(directory)?;
+        Ok(Self {
+            to,
+            left: free.saturating_sub(RESERVE.min(total / 20)),
+        })
+    }
 }
 
 impl<W: Write> Write for Limited<W> {

@@ -2,6 +2,9 @@
 
 mod make;
 pub mod names;
+pub mod place;
 pub mod snapshot;
+mod unpack;
 
 pub use make::{Made, make};
+pub use unpack::unpack;

@@ -39,8 +39,8 @@ fn named(site: &Site, middle: &str) -> PathBuf {
 }
 
 /// Deletes the oldest regular backups beyond `backup.keep`, and returns them. The one that was just made stays, whatever
-/// the clock says.
-pub fn prune(site: &Site, made: &Path) -> io::Result<Vec<PathBuf>> {
+/// the clock says. So do those of a cluster with another `uid`: it may have burnt down, and this one be its empty successor.
+pub fn prune(site: &Site, made: &Path, uid: Option<&str>) -> io::Result<Vec<PathBuf>> {
     let prefix = prefix(site);
     let is_regular = |name: &str| {
         let time = name.strip_prefix(&prefix)?.strip_suffix(EXTENSION)?;
@@ -56,6 +56,21 @@ pub fn prune(site: &Site, made: &Path) -> io::Result<Vec<PathBuf>> {
     others.sort();
     let keep = usize::try_from(site.config.backup.keep).unwrap_or(usize::MAX);
     others.truncate((others.len() + 1).saturating_sub(keep));
+    others.retain(|path| {
+        let read = std::fs::File::open(path)
+            .ok()
+            .and_then(|file| two_node_ha_backup::read(file, |_| Ok(())).ok());
+        let is_foreign = read
+            .and_then(|old| old.summary.uid)
+            .is_some_and(|old| Some(&*old) != uid);
+        if is_foreign {
+            errln!(
+                "warning: {} is of another cluster, and is kept: restore it, or delete it",
+                path.display()
+            );
+        }
+        !is_foreign
+    });
     for path in &others {
         remove_file_if_there(path)?;
     }
@@ -85,7 +100,7 @@ mod tests {
         for path in own.iter().chain(&foreign) {
             std::fs::write(path, "").unwrap();
         }
-        assert_eq!(prune(&site, &own[4]).unwrap(), own[..2]);
+        assert_eq!(prune(&site, &own[4], None).unwrap(), own[..2]);
         assert!(own[..2].iter().all(|path| !path.exists()));
         assert!(own[2..].iter().chain(&foreign).all(|path| path.exists()));
     }

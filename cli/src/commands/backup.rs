@@ -7,16 +7,16 @@ use std::process::Command;
 use std::time::Duration;
 
 use serde_json::json;
-use two_node_ha_backup::{Contents, KeyStore as _, bolt};
+use two_node_ha_backup::{Contents, KeyStore, bolt};
 use two_node_ha_copies::time;
 use two_node_ha_datastore::key_store::Keys;
 use two_node_ha_disk::private_directory;
 use two_node_ha_host::store::hold;
 use two_node_ha_host::store::last_backup::LastBackup;
-use two_node_ha_host::wait;
+use two_node_ha_host::{lock, shell, wait};
 use two_node_ha_planner::printable::printable;
 
-use crate::backup::{Made, make, names, snapshot};
+use crate::backup::{Made, make, names, place, snapshot, unpack};
 use crate::config_file::{Selection, site};
 use crate::failure::Failure;
 use crate::output::{self};
@@ -58,7 +58,8 @@ pub fn run(args: &Args) -> Result<(), Failure> {
             if args.scheduled && !is_time(&site) {
                 return Ok(());
             }
-            let made = regular(&site);
+            let _lock = lock_backups(&site)?;
+            let made = regular(&site, &Keys::new(&site.paths, &site.config));
             let failure = made.as_ref().err().map(String::as_str);
             let recorded = LastBackup::record(&site.paths, time::now(), failure);
             let made = made?;
@@ -111,11 +112,23 @@ fn check(file: &Path) -> Result<Contents, String> {
         Some(file) if bolt::is_database(&file) => snapshot::check(&file),
         Some(file) => two_node_ha_backup::read(file, |_| Ok(())),
     };
-    contents.map_err(|why| format!("{}: {why}", file.display()))
+    contents
+        .and_then(Contents::require_keys)
+        .map_err(|why| format!("{}: {why}", file.display()))
 }
 
 pub(super) fn open(file: &Path) -> Result<File, String> {
-    File::open(file).map_err(|error| format!("opening {}: {error}", file.display()))
+    let opened =
+        File::open(file).map_err(|error| format!("opening {}: {error}", file.display()))?;
+    unpack(opened).map_err(|why| format!("{}: {why}", file.display()))
+}
+
+/// Each of two backups would count the other's file as an old one, and might delete it.
+fn lock_backups(site: &Site) -> Result<lock::Lock, String> {
+    let file = site.paths.backup_lock();
+    let taken = private_directory(&site.paths.run()).and_then(|()| lock::take(&site.paths, &file));
+    taken.map_err(|error| format!("locking {}, as only root may: {error}", file.display()))?
+        .map_err(|other| format!("nothing was done: another backup is under way, by {other}. See `journalctl -u two-node-ha-backup`"))
 }
 
 /// Waits for the datastore, unless the schedule was turned off: the timer goes on until the next boot.
@@ -132,15 +145,22 @@ fn is_time(site: &Site) -> bool {
     true
 }
 
-/// A backup of a datastore that is not being restored.
+/// A backup of a datastore that has keys, and is not being restored.
 pub(super) fn whole(site: &Site, directory: &Path) -> Result<Made, String> {
+    make_whole(site, &Keys::new(&site.paths, &site.config), directory)
+}
+
+fn make_whole(site: &Site, store: &dyn KeyStore, directory: &Path) -> Result<Made, String> {
     let not_restoring = || match hold::mark(&site.paths)? {
         None => Ok(()),
         Some(_) => Err(format!("no backup was made: {}", hold::WARNING)),
     };
     not_restoring()?;
-    let made = make(site, &Keys::new(&site.paths, &site.config), directory)?;
+    let made = make(site, store, directory)?;
     not_restoring()?;
+    if made.contents.keys == 0 {
+        return Err("no backup was made: the datastore has no key of Kubernetes. See `two-node-ha status`; `two-node-ha restore` takes an earlier backup".into());
+    }
     Ok(made)
 }
 
@@ -159,6 +179,7 @@ fn to_file(site: &Site, file: &Path) -> Result<Contents, String> {
             "{name} exists, and was not replaced: name a new file"
         ));
     }
+    place::require_mounted(&site.paths, &file).map_err(|why| why.to_string())?;
     let mut made = whole(site, file.parent().unwrap_or(Path::new("/")))?;
     made.keep_as(&file)?;
     Ok(made.contents)
@@ -182,12 +203,13 @@ fn to_standard_output(args: &Args) -> Result<(), Failure> {
 }
 
 /// A backup by the table `[backup]`.
-fn regular(site: &Site) -> Result<(PathBuf, Contents), String> {
+fn regular(site: &Site, store: &dyn KeyStore) -> Result<(PathBuf, Contents), String> {
+    place::require_mounted(&site.paths, &names::directory(site)).map_err(|why| why.to_string())?;
     let directory = own_directory(site)?;
-    let mut made = whole(site, &directory)?;
+    let mut made = make_whole(site, store, &directory)?;
     let file = names::regular(site, made.contents.manifest.origin.time);
     made.keep_as(&file)?;
-    let deleted = names::prune(site, &file)
+    let deleted = names::prune(site, &file, made.contents.summary.uid.as_deref())
         .map_err(|error| format!("deleting old backups in {}: {error}", directory.display()));
     for old in deleted.iter().flatten() {
         errln!("deleted {}", old.display());
@@ -201,9 +223,10 @@ fn regular(site: &Site) -> Result<(PathBuf, Contents), String> {
 
 /// The line may have a password, so it is not an argument, which every user could read.
 fn hand_over(line: &str, backup: File, path: &Path) -> Result<(), String> {
-    let mut command = Command::new("/bin/sh");
+    let mut command = Command::new(shell::WITH_PIPEFAIL.0);
     command
-        .args(["-c", "eval \"$BACKUP_COMMAND\" >&2"])
+        .args(shell::WITH_PIPEFAIL.1)
+        .args(["eval \"$BACKUP_COMMAND\" >&2"])
         .env("BACKUP_COMMAND", line)
         .env("BACKUP_NAME", path.file_name().unwrap_or_default())
         .stdin(backup);
@@ -211,5 +234,73 @@ fn hand_over(line: &str, backup: File, path: &Path) -> Result<(), String> {
         Ok(status) if status.success() => Ok(()),
         Ok(status) => Err(format!("has ended with {status}")),
         Err(error) => Err(format!("cannot be run: {error}")),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use two_node_ha_backup::{Change, Entry, Page, objects};
+    use two_node_ha_node::Paths;
+
+    use super::*;
+
+    /// A datastore that has at most kube-system, with a uid of one character.
+    struct Cluster(Option<u8>);
+
+    impl KeyStore for Cluster {
+        fn revision(&self) -> Result<i64, String> {
+            Ok(1)
+        }
+
+        fn page(&self, _: &[u8], _: i64) -> Result<Page, String> {
+            let value = self
+                .0
+                .map(|uid| [&b"k8s\0\x12\x05\n\x03\x2a\x01"[..], &[uid]].concat());
+            let entries = Vec::from_iter(value.map(|value| Entry {
+                key: objects::SYSTEM.into(),
+                value,
+                ..Entry::default()
+            }));
+            Ok(Page {
+                count: entries.len() as i64,
+                entries,
+                more: false,
+            })
+        }
+
+        fn change(&self, _: Vec<Change>) -> Result<(), String> {
+            panic!("a backup writes nothing")
+        }
+    }
+
+    #[test]
+    fn only_a_backup_of_the_same_cluster_pushes_a_good_one_out() {
+        for (uid, stays) in [(None, true), (Some(b'2'), true), (Some(b'1'), false)] {
+            let root = tempfile::tempdir().unwrap();
+            let mut site = Site::new(
+                Paths::rooted(root.path().into()),
+                two_node_ha_planner::world::config(),
+            )
+            .unwrap();
+            site.config.backup.keep = 1;
+            let good = names::regular(&site, 7);
+            std::fs::rename(regular(&site, &Cluster(Some(b'1'))).unwrap().0, &good).unwrap();
+            assert_eq!(regular(&site, &Cluster(uid)).is_ok(), uid.is_some());
+            assert_eq!(good.exists(), stays, "{uid:?}");
+        }
+    }
+
+    #[test]
+    fn a_pipeline_fails_with_any_of_its_stages() {
+        let passes = |line| hand_over(line, tempfile::tempfile().unwrap(), Path::new("a")).is_ok();
+        assert_eq!(
+            [
+                "cat | cat",
+                "false | cat",
+                r"[ $(echo 'a\nb' | wc -l) = 2 ]"
+            ]
+            .map(passes),
+            [true, false, true]
+        );
     }
 }

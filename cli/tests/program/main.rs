@@ -1,6 +1,7 @@
 //! Tests of the program `two-node-ha`, as people and units call it.
 #![allow(clippy::expect_used, clippy::unwrap_used)] // A test that panics has failed.
 
+mod backup;
 mod configuration;
 mod copies;
 mod forwarder;

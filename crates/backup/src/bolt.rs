@@ -28,9 +28,17 @@ const DEPTH: u32 = 32;
 /// Whether the file begins as such a database does.
 #[must_use]
 pub fn is_database(file: &File) -> bool {
-    let mut start = [0; 8];
-    file.read_exact_at(&mut start, HEAD as u64).is_ok()
-        && u64::from_le_bytes(start) == MAGIC_AND_FORMAT
+    let mut start = [0; START];
+    file.read_exact_at(&mut start, 0).is_ok() && begins_database(&start)
+}
+
+/// So many bytes show that.
+pub const START: usize = HEAD + 8;
+
+/// The same for the first bytes of a stream.
+#[must_use]
+pub fn begins_database(start: &[u8; START]) -> bool {
+    start.ends_with(&MAGIC_AND_FORMAT.to_le_bytes())
 }
 
 /// Gets a key, its value, and the value's offset in the file.

@@ -19,6 +19,12 @@ pub enum Error {
     /// The file is a backup, and some of it is missing or changed.
     #[error("it is damaged or incomplete: {0}")]
     Damaged(String),
+    /// The file has nothing to restore.
+    #[error("it has no key of Kubernetes, so a restore of it would delete every object")]
+    Empty,
+    /// The file is packed, and cannot be unpacked here.
+    #[error("it is packed: {0}. Unpack it yourself")]
+    Packed(String),
     /// The file is from a newer version.
     #[error("it {0}")]
     Newer(Unreadable),

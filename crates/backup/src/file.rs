@@ -35,6 +35,8 @@ const PIECE: usize = 1 << 20;
 const WAITING: usize = 4;
 /// The largest member. etcd accepts values of 1.5 MiB by default.
 const LARGEST: u64 = 64 << 20;
+/// The largest manifest, which takes thirty times that in memory, and the longest key, of which ten are kept.
+const SMALL: u64 = 1 << 20;
 /// What may follow the trailer: tar's padding.
 const PADDING: u64 = 64 << 10;
 
@@ -88,6 +90,17 @@ pub struct Contents {
     /// What they say of the cluster.
     #[serde(flatten)]
     pub summary: Summary,
+}
+
+impl Contents {
+    /// Fails for a backup of nothing. Only the one from before a restore may be such.
+    pub fn require_keys(self) -> Result<Self, Error> {
+        if self.keys == 0 {
+            Err(Error::Empty)
+        } else {
+            Ok(self)
+        }
+    }
 }
 
 /// Writes a backup with every write that the datastore has acknowledged before the call.
@@ -221,6 +234,9 @@ pub fn read(
             if entry.key <= last || !(FIRST..END).contains(&&entry.key[..]) || !entry.lasts() {
                 return Err(damaged("a key is out of its place"));
             }
+            if entry.key.len() as u64 > SMALL {
+                return Err(damaged("the name of a key has more than 1 MiB"));
+            }
             last.clone_from(&entry.key);
             keys += 1;
             summary.add(&entry);
@@ -243,10 +259,15 @@ pub fn read(
 /// The name and the content of a member.
 fn member(entry: io::Result<tar::Entry<'_, impl Read>>) -> io::Result<(Vec<u8>, Vec<u8>)> {
     let mut entry = entry?;
-    if entry.size() > LARGEST {
+    let largest = if *entry.path_bytes() == *MANIFEST.as_bytes() {
+        SMALL
+    } else {
+        LARGEST
+    };
+    if entry.size() > largest {
         return Err(io::Error::other(format!(
             "a member has more than {} MiB",
-            LARGEST >> 20
+            largest >> 20
         )));
     }
     let mut content = Vec::with_capacity(entry.size() as usize);

@@ -1,4 +1,8 @@
-//! Finds the slips that leave a line for sh(1) unfinished. It is no parser: a line that passes may still be wrong.
+//! Finds slips in a line for sh(1). It is no parser: a line that passes may still be wrong.
+
+use std::collections::BTreeMap;
+
+const USUAL: [&str; 6] = ["HOME", "HOSTNAME", "PATH", "PWD", "RANDOM", "USER"];
 
 /// Why the shell would wait for more. The reason never quotes the line, which may contain a secret.
 pub(crate) fn find_unfinished(line: &str) -> Option<&'static str> {
@@ -38,6 +42,51 @@ pub(crate) fn find_unfinished(line: &str) -> Option<&'static str> {
         (None, _, '|' | '>' | '<') | (None, '&', '&') => Some("it ends with an operator"),
         (None, ..) => None,
     }
+}
+
+/// Whether the line reads a variable that is neither `given`, nor usual, nor named elsewhere in it. A line that reads
+/// a file of variables may have any.
+pub(crate) fn reads_unset(line: &str, given: &[&str]) -> bool {
+    let is_break = |c: char| !c.is_ascii_alphanumeric() && c != '_';
+    let mut unread = BTreeMap::<&str, usize>::new();
+    line.split(is_break)
+        .for_each(|word| *unread.entry(word).or_default() += 1);
+    let (mut quote, mut chars) = (None, line.char_indices());
+    while let Some((at, c)) = chars.next() {
+        match (quote, c) {
+            (Some(open), c) if c == open => quote = None,
+            (Some('\''), _) => {}
+            (_, '\\') => drop(chars.next()),
+            (None, '\'' | '"') => quote = Some(c),
+            (_, '$') => {
+                let rest = &line[at + 1..];
+                let name = rest
+                    .strip_prefix('{')
+                    .unwrap_or(rest)
+                    .split(is_break)
+                    .next()
+                    .unwrap_or_default();
+                let is_plain = !rest.starts_with('{') || rest[1 + name.len()..].starts_with('}');
+                unread
+                    .entry(name)
+                    .and_modify(|count| *count = count.saturating_sub(is_plain.into()));
+            }
+            _ => {}
+        }
+    }
+    let is_set = |name: &str| {
+        given.contains(&name) || USUAL.contains(&name) || !name.starts_with(char::is_alphabetic)
+    };
+    let sources = line.split([';', '&', '(']).any(|command| {
+        matches!(
+            command.split_whitespace().next(),
+            Some("." | "source" | "eval")
+        )
+    });
+    !sources
+        && unread
+            .iter()
+            .any(|(name, count)| *count == 0 && !is_set(name))
 }
 
 fn closing(c: char) -> char {
@@ -86,8 +135,29 @@ mod tests {
         }
     }
 
+    #[test]
+    fn only_a_variable_that_nothing_sets_is_found() {
+        for line in ["cp $FILE .", "cp \"it's ${FILE}\" $FILE", "cat >$NAME_old"] {
+            assert!(reads_unset(line, &["NAME"]), "{line}");
+        }
+        for line in [
+            "cat >$HOME/${NAME}_$$.$1",
+            "f=a; cat $f",
+            "awk '$NF' \\$X ${Y:-a} $(date)",
+            ". /etc/keys; up $KEY",
+            "$é${",
+        ] {
+            assert!(!reads_unset(line, &["NAME"]), "{line}");
+        }
+    }
+
     proptest! {
         #![proptest_config(Config { cases: 500, failure_persistence: None, ..Config::default() })]
+
+        #[test]
+        fn no_line_is_said_to_lack_a_variable_that_it_sets(line in r#"(a |[ "'${}\\é]){0,12}"#) {
+            prop_assert!(!reads_unset(&["a=1; ", &line].concat(), &[]));
+        }
 
         #[test]
         fn no_line_that_the_shell_parses_is_called_unfinished(line in r#"a [a "'`$()\\#|&>]{0,9}"#) {

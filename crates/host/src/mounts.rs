@@ -120,7 +120,7 @@ pub fn all(mountinfo: &str) -> Vec<Mounted> {
 }
 
 /// Replaces `\ooo`, which stands for a space, tab, newline or backslash (proc(5)).
-fn unescape(field: &str) -> String {
+pub fn unescape(field: &str) -> String {
     let mut out = Vec::with_capacity(field.len());
     let bytes = field.as_bytes();
     let mut i = 0;

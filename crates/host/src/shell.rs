@@ -1,5 +1,12 @@
 //! Words for a shell.
 
+/// The shell for a line of the configuration: as /bin/sh, but a pipeline fails with any of its stages. Ubuntu's dash
+/// cannot do that.
+pub const WITH_PIPEFAIL: (&str, [&str; 6]) = (
+    "/bin/bash",
+    ["--posix", "-O", "xpg_echo", "-o", "pipefail", "-c"],
+);
+
 /// Quotes a word for a shell, so that it stays unchanged.
 pub fn quoted(word: &str) -> String {
     let plain = |c: char| c.is_ascii_alphanumeric() || "-_=./,:@".contains(c);

@@ -240,6 +240,12 @@ impl Paths {
         self.run().join("pair.lock")
     }
 
+    /// The lock of a backup by `[backup]`.
+    #[must_use]
+    pub fn backup_lock(&self) -> PathBuf {
+        self.run().join("backup.lock")
+    }
+
     /// The record of this node's last backup.
     #[must_use]
     pub fn last_backup(&self) -> PathBuf {

@@ -56,6 +56,12 @@ pub const EXT4: Need = Need::Program("mkfs.ext4", "e2fsprogs");
 pub const XFS: Need = Need::Program("mkfs.xfs", "xfsprogs");
 /// For the import of a claim.
 pub const RSYNC: Need = Need::Program("rsync", "rsync");
+/// For a packed snapshot.
+pub const XZ: Need = Need::Program("xz", "xz-utils");
+/// For a packed snapshot.
+pub const ZSTD: Need = Need::Program("zstd", "zstd");
+/// For a packed snapshot.
+pub const BZIP2: Need = Need::Program("bzip2", "bzip2");
 /// `mkfs.btrfs`.
 pub const BTRFS: Need = Need::Program("mkfs.btrfs", "btrfs-progs");
 

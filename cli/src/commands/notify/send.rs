@@ -11,6 +11,7 @@ use tokio_rustls::rustls::pki_types::pem::PemObject as _;
 use two_node_ha_command as command;
 use two_node_ha_command::{Call, Runner};
 use two_node_ha_config::{Notify, Webhook};
+use two_node_ha_host::shell::WITH_PIPEFAIL;
 use two_node_ha_kube::Credentials;
 use two_node_ha_node::Paths;
 use two_node_ha_planner::printable::printable;
@@ -39,8 +40,9 @@ pub fn send(
 
 /// The message is never part of the line, so the shell does not interpret it.
 fn run(line: &str, message: &Message, runner: &dyn Runner) -> Result<(), String> {
-    let call = Call::new("/bin/sh", WITHIN)
-        .args(["-c", "eval \"$NOTIFY_COMMAND\""])
+    let call = Call::new(WITH_PIPEFAIL.0, WITHIN)
+        .args(WITH_PIPEFAIL.1)
+        .args(["eval \"$NOTIFY_COMMAND\""])
         .env("NOTIFY_COMMAND", line)
         .env("HOME", "/root")
         .env("SUBJECT", &message.subject)

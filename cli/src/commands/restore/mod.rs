@@ -66,7 +66,7 @@ fn go(args: &Args, this: &ThisNode) -> Result<(), Failure> {
     let refused = |why| format!("nothing was done: {why}");
     let source = Source::open(site, &args.file).map_err(refused)?;
     let backup = source
-        .read(|file| two_node_ha_backup::read(file, |_| Ok(())))
+        .read(|file| two_node_ha_backup::read(file, |_| Ok(()))?.require_keys())
         .map_err(refused)?;
     outln!("{}: {}", args.file.display(), describe(&backup));
     let snap = Installed::here(&site.runner, &site.config);

@@ -8,7 +8,7 @@ use crate::application::FloatingAddress;
 use crate::names::{NOT_KEPT, within};
 use crate::reader::{Fault, Reader};
 use crate::schema::Config;
-use crate::shell_line::find_unfinished;
+use crate::shell_line::{find_unfinished, reads_unset};
 use crate::webhook::Webhook;
 use crate::{keys, units};
 
@@ -17,8 +17,18 @@ pub(super) fn warn(r: &mut Reader<'_>, c: &Config) {
     warn_of_idle_tables(r, c);
     warn_of_fleeting_directory(r, "backup.directory", &c.backup.directory);
     warn_of_fleeting_directory(r, "hooks.copy_dir", &c.hooks.copy_dir);
-    warn_of_unfinished_command(r, "backup.command", c.backup.command.as_deref());
-    warn_of_unfinished_command(r, "notify.command", c.notify.command.as_deref());
+    warn_of_slips(
+        r,
+        "backup.command",
+        c.backup.command.as_deref(),
+        &["BACKUP_NAME"],
+    );
+    warn_of_slips(
+        r,
+        "notify.command",
+        c.notify.command.as_deref(),
+        &["SUBJECT", "SEVERITY"],
+    );
     warn_of_forgotten_level(r, c);
     if let Some(Err(why)) = c.notify.webhook.as_deref().map(Webhook::parse) {
         r.warning_at("notify.webhook", 0, Fault::from(why));
@@ -100,11 +110,19 @@ fn warn_of_fleeting_directory(r: &mut Reader<'_>, key: &'static str, directory: 
     }
 }
 
-fn warn_of_unfinished_command(r: &mut Reader<'_>, key: &'static str, line: Option<&str>) {
+fn warn_of_slips(r: &mut Reader<'_>, key: &'static str, line: Option<&str>, given: &[&str]) {
     if let Some(why) = line.and_then(find_unfinished) {
         let fault = Fault::from(format!("the shell cannot parse this command: {why}"))
             .public("the shell cannot parse it")
             .help("try it as `sh -n -c '…'`");
+        r.warning_at(key, 0, fault);
+    } else if line.is_some_and(|line| reads_unset(line, given)) {
+        let fault = Fault::from("this command reads a variable that nothing sets")
+            .public("it reads a variable that nothing sets")
+            .help(format!(
+                "it gets ${}, and the content on its standard input",
+                given.join(", $")
+            ));
         r.warning_at(key, 0, fault);
     }
 }

@@ -1,0 +1,163 @@
+//! Backups that must not pass for good ones.
+
+use std::fs;
+use std::process::Command;
+
+use two_node_ha_backup::{Change, KeyStore, Origin, Page};
+use two_node_ha_sample::{UNFENCED, skip_without};
+
+struct Node(tempfile::TempDir);
+
+impl Node {
+    fn new(table: &str) -> Self {
+        let node = Self(tempfile::tempdir().unwrap());
+        node.run("mkdir -p etc var/lib/two-node-ha proc/sys/kernel; echo alpha >proc/sys/kernel/hostname");
+        fs::write(
+            node.0.path().join("etc/two-node-ha.toml"),
+            format!("{UNFENCED}\n[backup]\nschedule = 'daily'\n{table}\n"),
+        )
+        .unwrap();
+        node
+    }
+
+    fn run(&self, script: &str) -> (Option<i32>, String) {
+        let output = Command::new("sh")
+            .args([
+                "-ec",
+                &format!("exec 2>&1; {script}"),
+                env!("CARGO_BIN_EXE_two-node-ha"),
+            ])
+            .env(
+                "SNAPSHOT",
+                concat!(
+                    env!("CARGO_MANIFEST_DIR"),
+                    "/../crates/backup/tests/fixtures/snapshot-3.6.db.gz"
+                ),
+            )
+            .env("TWO_NODE_HA_ROOT", self.0.path())
+            .env("TWO_NODE_HA_NODE", "alpha")
+            .current_dir(&self.0)
+            .output()
+            .unwrap();
+        (
+            output.status.code(),
+            String::from_utf8(output.stdout).unwrap(),
+        )
+    }
+
+    #[track_caller]
+    fn expect(&self, script: &str, code: i32, words: &str) {
+        let said = self.run(script);
+        assert!(
+            said.0 == Some(code) && said.1.contains(words),
+            "{script}: {said:?}"
+        );
+    }
+
+    fn write_empty_backup(&self, origin: Origin) {
+        two_node_ha_backup::write(
+            &Empty,
+            origin,
+            b"",
+            fs::File::create(self.0.path().join("file")).unwrap(),
+        )
+        .unwrap();
+    }
+}
+
+struct Empty;
+
+impl KeyStore for Empty {
+    fn revision(&self) -> Result<i64, String> {
+        Ok(1)
+    }
+
+    fn page(&self, _: &[u8], _: i64) -> Result<Page, String> {
+        Ok(Page::default())
+    }
+
+    fn change(&self, _: Vec<Change>) -> Result<(), String> {
+        panic!("a backup writes nothing")
+    }
+}
+
+#[test]
+fn a_backup_without_keys_is_neither_checked_nor_restored() {
+    let node = Node::new("");
+    node.write_empty_backup(Origin::default());
+    for command in [
+        "backup --check file",
+        "backup --check - <file",
+        "restore --dry-run file",
+    ] {
+        node.expect(&format!("\"$0\" {command}"), 1, "no key of Kubernetes");
+    }
+}
+
+#[test]
+fn a_manifest_of_megabytes_is_refused_before_it_is_read() {
+    let node = Node::new("");
+    node.write_empty_backup(Origin {
+        token_keys: vec![String::new(); 200_000],
+        ..Origin::default()
+    });
+    node.expect("\"$0\" backup --check file", 1, "more than 1 MiB");
+}
+
+#[test]
+fn a_packed_snapshot_is_read_unless_it_is_cut_or_grows_without_measure() {
+    skip_without!(XZ, ZSTD, BZIP2);
+    let node = Node::new("");
+    for packer in ["gzip", "xz", "zstd", "bzip2"] {
+        node.expect(
+            &format!("zcat \"$SNAPSHOT\" | {packer} >file; \"$0\" backup --check file"),
+            0,
+            "checked",
+        );
+        node.expect(
+            "truncate -s -2 file; \"$0\" backup --check file",
+            1,
+            "Unpack it",
+        );
+    }
+    node.expect(
+        "(zcat \"$SNAPSHOT\"; head -c 200M /dev/zero) | zstd >file; \"$0\" backup --check file",
+        1,
+        "a thousand times",
+    );
+}
+
+#[test]
+fn nothing_is_written_beneath_a_share_that_is_not_mounted_and_the_failure_is_recorded() {
+    let node = Node::new("directory = '/mnt/nas/k8s'");
+    node.expect(
+        "echo 'nas:/x /mnt/nas nfs nofail' >etc/fstab; \"$0\" backup",
+        1,
+        "/mnt/nas is not mounted",
+    );
+    node.expect(
+        "[ ! -e mnt ]; cat var/lib/two-node-ha/*backup*",
+        0,
+        "is not mounted",
+    );
+    node.expect("\"$0\" backup mnt/nas/file", 1, "is not mounted");
+}
+
+#[test]
+fn a_second_backup_is_refused_and_leaves_the_record_to_the_first() {
+    let node = Node::new("");
+    let paths = two_node_ha_node::Paths::rooted(node.0.path().into());
+    fs::create_dir_all(paths.run()).unwrap();
+    let _first = two_node_ha_host::lock::take(&paths, &paths.backup_lock()).unwrap();
+    node.expect("\"$0\" backup", 1, "another backup");
+    assert!(!paths.last_backup().exists());
+}
+
+#[test]
+fn check_warns_of_a_variable_that_nobody_sets() {
+    Node::new("command = 'rclone copy $BACKUP_FILE remote:k8s'").expect(
+        "\"$0\" check --node alpha etc/two-node-ha.toml",
+        0,
+        "$BACKUP_NAME",
+    );
+}
