@@ -58,6 +58,12 @@ pub fn unpack(mut file: File) -> Result<File, Error> {
                 Error::Packed(format!("{program} finds no whole snapshot in it"))
             })?);
     }
+    if let Some(new) = &unpacked {
+        // A snapshot has no other date.
+        file.metadata()
+            .and_then(|old| new.set_modified(old.modified()?))
+            .map_err(Error::Writing)?;
+    }
     file.rewind().map_err(Error::Writing)?;
     Ok(unpacked.unwrap_or(file))
 }

@@ -110,9 +110,9 @@ fn a_packed_snapshot_is_read_unless_it_is_cut_or_grows_without_measure() {
     let node = Node::new("");
     for packer in ["gzip", "xz", "zstd", "bzip2"] {
         node.expect(
-            &format!("zcat \"$SNAPSHOT\" | {packer} >file; \"$0\" backup --check file"),
+            &format!("zcat \"$SNAPSHOT\" | {packer} >file; touch -d 2020-02-15 file; \"$0\" backup --check file"),
             0,
-            "checked",
+            "as of 2020-02",
         );
         node.expect(
             "truncate -s -2 file; \"$0\" backup --check file",
