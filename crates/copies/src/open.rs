@@ -33,7 +33,7 @@ pub fn holders(paths: &[&Path]) -> Vec<Holder> {
             .into_iter()
             .flatten()
             .flatten()
-            .any(|file| holds(&file.path()))
+            .any(|file| holds(&file.path()) && !is_inherited(&entry.path(), &file))
         {
             let name = fs::read_to_string(entry.path().join("comm")).unwrap_or_default();
             found.push(Holder {
@@ -43,6 +43,21 @@ pub fn holders(paths: &[&Path]) -> Vec<Holder> {
         }
     }
     found
+}
+
+/// A child of this process has all its files until it has loaded its own program.
+fn is_inherited(process: &Path, file: &fs::DirEntry) -> bool {
+    let read = |path, key, radix| {
+        let text = fs::read_to_string(path).ok()?;
+        i64::from_str_radix(
+            text.lines().find_map(|line| line.strip_prefix(key))?.trim(),
+            radix,
+        )
+        .ok()
+    };
+    read(process.join("status"), "PPid:", 10) == Some(std::process::id().into())
+        && read(process.join("fdinfo").join(file.file_name()), "flags:", 8)
+            .is_none_or(|flags| flags & i64::from(nix::libc::O_CLOEXEC) != 0)
 }
 
 /// Identifies a file by device number and inode, and a block device by its own number.
@@ -58,6 +73,25 @@ fn identity(path: &Path) -> Option<(bool, u64, u64)> {
 mod tests {
     use super::*;
     use std::process::{Command, Stdio};
+
+    #[test]
+    fn a_file_that_closes_at_exec_counts_in_any_process_but_a_child() {
+        let script = tempfile::NamedTempFile::new().unwrap();
+        fs::write(&script, "echo; read -r line").unwrap();
+        // A shell has its script open in that way.
+        for (line, count) in [("exec sh $0", 0), ("sh $0; :", 1)] {
+            let mut child = Command::new("sh")
+                .args(["-c", line])
+                .arg(script.path())
+                .stdin(Stdio::piped())
+                .stdout(Stdio::piped())
+                .spawn()
+                .unwrap();
+            std::io::Read::read_exact(child.stdout.as_mut().unwrap(), &mut [0]).unwrap();
+            assert_eq!(holders(&[script.path()]).len(), count, "{line}");
+            child.wait().unwrap();
+        }
+    }
 
     #[test]
     fn a_process_that_has_the_file_open_is_named_and_this_one_is_not() {
