@@ -18,7 +18,6 @@ use crate::site::Site;
 use crate::waiting::waiting_for;
 use crate::witness::pause;
 use crate::workloads::drain;
-use crate::workloads::followers::Followers;
 
 /// Whether maintenance begins or ends.
 #[derive(Debug, Clone, clap::Subcommand)]
@@ -118,17 +117,16 @@ fn wait_for_join(site: &Site, within: Duration) -> Result<(), String> {
 
 fn begin_of_node(site: &Site, node: &str, within: Duration) -> Result<(), Failure> {
     let configured = site.node(node)?;
-    let mut followers = Followers::default();
-    // The pods with claims go first, so that the drained ones do not take their room.
-    if let Some(target) =
-        successor(&picture_of(site), node)?.filter(|_| site.config.storage.is_some())
-    {
-        followers = r#move::hand_over(site, &target, wait::deadline(within))?;
-        followers.wait_until_scheduled(site, wait::deadline(within))?;
-    }
-    let undrained = drain_node(site, configured, within);
-    put_on_standby(site, configured, within)?;
-    followers.wait_until_running(site, wait::deadline(within))?;
+    let undrained = match successor(&picture_of(site), node)? {
+        Some(target) if site.config.storage.is_some() => {
+            move_and_drain(site, configured, &target, within)?
+        }
+        _ => {
+            let undrained = drain_node(site, configured, within);
+            put_on_standby(site, configured, within)?;
+            undrained
+        }
+    };
     outln!(
         "{node} may be switched off or rebooted. Until it is back nobody can take over.\n\
          After it: two-node-ha maintenance off {node}"
@@ -141,6 +139,34 @@ fn begin_of_node(site: &Site, node: &str, within: Duration) -> Result<(), Failur
         );
     }
     Ok(())
+}
+
+/// Empties a voter that has the storage. The pods with claims go first, so that the drained ones do not take their room.
+/// Returns why pods are left.
+fn move_and_drain(
+    site: &Site,
+    node: &Node,
+    target: &str,
+    within: Duration,
+) -> Result<Option<String>, Failure> {
+    let (name, followers) = (
+        &node.name,
+        r#move::hand_over(site, target, wait::deadline(within))?,
+    );
+    let empty = || {
+        followers.wait_until_scheduled(site, wait::deadline(within))?;
+        let undrained = drain_node(site, node, within);
+        // A voter on which all pods are starting may be slow to answer.
+        until_both(site, within, |pair| successor(pair, name) == Ok(None))?;
+        stop_resources(site, name, within)?;
+        followers.wait_until_running(site, wait::deadline(within))?;
+        Ok(undrained)
+    };
+    empty().map_err(|why: Failure| {
+        why.with_help(&format!(
+            "to go back: `two-node-ha maintenance off {name}`, and `two-node-ha move {name}`"
+        ))
+    })
 }
 
 /// Moves the role first, then puts the node on standby. Standby alone would stop the voter even if the peer cannot take
@@ -158,6 +184,10 @@ pub(super) fn put_on_standby(
             successor.map_or(Ok(()), |successor| r#move::to(site, &successor, within))
         });
     moved.inspect_err(|_| uncordon(site, configured))?;
+    stop_resources(site, node, within)
+}
+
+fn stop_resources(site: &Site, node: &str, within: Duration) -> Result<(), Failure> {
     standby(&site.runner, node, true)?;
     outln!("waiting until Pacemaker has stopped everything on {node}");
     until_both(site, within, |picture| is_empty(picture, node))
