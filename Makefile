@@ -112,6 +112,12 @@ bench-backup: ## a backup against etcdctl, and a restore against the last releas
 	tests/install-deps test
 	tests/bench/backup
 
+.PHONY: bench-repository
+bench-repository: ## a backup of a claim against restic alone (SIZES="1 10", in GiB; needs root, and twice that on the disk)
+	tests/install-deps test
+	$(CARGO) bench --quiet --locked -p two-node-ha-repository --bench repository \
+		--config "target.'cfg(unix)'.runner = ['$(CURDIR)/tests/as-root']" -- $(or $(SIZES),1 10)
+
 .PHONY: scenarios
 scenarios: ## every scenario of the lab in its full length: hours; before a release
 	tests/install-deps demo

@@ -42,6 +42,7 @@ impl LastRead {
                 locked: last.locked,
                 workloads: last.workloads,
                 room: last.room,
+                backup: last.backup,
                 storage: last.storage,
                 ..status
             };

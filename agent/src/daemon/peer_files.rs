@@ -82,6 +82,7 @@ pub(super) fn publish(shared: &Shared, report: Report) {
         drills: Vec::new(),
         etcd_version: None,
         room: None,
+        backup: None,
         storage: None,
         locked: false,
         workloads: None,

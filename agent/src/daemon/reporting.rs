@@ -112,6 +112,7 @@ pub(super) fn status(snapshot: &Snapshot) -> Status {
         drills: Vec::new(),
         etcd_version: None,
         room: None,
+        backup: None,
         storage: None,
         locked: false,
         workloads: None,

@@ -295,6 +295,11 @@ impl Shared {
         status.room = permit
             .as_ref()
             .and_then(|_| room::measure(&self.paths, &self.config));
+        status.backup = two_node_ha_host::store::last_backup::summarize(
+            &self.paths,
+            &self.config,
+            permit.is_some(),
+        );
         drop(permit);
         if let Some(storage) = &self.storage {
             all.extend(

@@ -25,6 +25,7 @@ pub enum Name {
     Confirmation,
     Resolution,
     Storage,
+    Backup,
 }
 
 impl Name {

@@ -2,6 +2,7 @@
 //! so that none waits for a copy that takes hours or for a program that hangs, and the machine for none (V2).
 
 mod address;
+mod backup;
 mod board;
 pub mod confirmation;
 mod connection;
@@ -67,6 +68,7 @@ pub fn create(
         }
         if volume.is_storage() {
             all.push(scope.drive(storage::Storage::default()));
+            all.push(scope.drive(backup::Backup::default()));
         }
     }
     Ok(all)

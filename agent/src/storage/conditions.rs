@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
 
 use two_node_ha_kube::survey::Survey;
-use two_node_ha_planner::claims::listing::{Entry, State};
+use two_node_ha_planner::claims::listing::{Entry, RESTORING, State};
 use two_node_ha_planner::condition::{Condition, Kind};
 
 use super::raise_for;
@@ -13,6 +13,9 @@ use super::raise_for;
 const SCHEDULING: Duration = Duration::from_secs(45);
 
 pub fn check(entries: &[Entry], root: &str) -> Vec<Condition> {
+    let (restoring, entries): (Vec<_>, Vec<_>) = entries
+        .iter()
+        .partition(|one| one.volume.starts_with(RESTORING));
     let having = |state| entries.iter().filter(move |one| one.state == state);
     let name = |state| {
         having(state)
@@ -34,6 +37,12 @@ pub fn check(entries: &[Entry], root: &str) -> Vec<Condition> {
     };
     let found = [
         raise_for(
+            Kind::warning("claim-restore-unfinished", "A restore has not finished"),
+            "claims are being restored, or that was interrupted",
+            &Vec::from_iter(restoring.iter().map(|one| one.claim.clone())),
+            "run the same `two-node-ha restore` again, on the voter",
+        ),
+        raise_for(
             Kind::warning("claim-full", "A claim is refused, full or lost"),
             "claims use over 95 % of their bytes or files",
             &full,
@@ -44,7 +53,7 @@ pub fn check(entries: &[Entry], root: &str) -> Vec<Condition> {
             "claims have no data, and their pods do not start",
             &name(State::NoData),
             &format!(
-                "{} adopts a directory of that name. To begin empty, delete the claim and make it again",
+                "{} adopts a directory of that name, and `two-node-ha restore` lists the backups. To begin empty, delete the claim and make it again",
                 import(State::NoData)
             ),
         ),

@@ -6,14 +6,14 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::os::unix::fs::{MetadataExt as _, lchown};
 use std::path::Path;
-use std::time::Duration;
 use std::{fs, io};
 
 use nix::sys::statvfs::statvfs;
 use serde::{Deserialize, Serialize};
-use two_node_ha_command::{Call, Error, Runner, describe_error};
+use two_node_ha_command::Runner;
 use two_node_ha_disk::space::free_and_total;
 use two_node_ha_disk::{effects, private_directory, rename_new, tree};
+use two_node_ha_host::claims_clone;
 use two_node_ha_host::store::Record;
 pub use two_node_ha_node::{claim_data as data, claims_root as root};
 use two_node_ha_planner::claims::listing::Content;
@@ -23,9 +23,6 @@ use two_node_ha_versioned::Versioned;
 use super::quota::Quota;
 
 const RECORD: &str = "claim.json";
-
-/// How long one turn deletes files.
-const DELETING: Duration = Duration::from_secs(2);
 
 /// `claim.json`
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -245,8 +242,12 @@ impl<'a> Directories<'a> {
 
     /// Never makes a claim smaller: after a restore, Kubernetes may have an older size.
     pub fn enlarge(&mut self, name: &str, size: u64) -> Result<(), String> {
+        self.resize(name, self.require(name)?.size.max(size))
+    }
+
+    pub fn resize(&mut self, name: &str, size: u64) -> Result<(), String> {
         let record = self.require(name)?;
-        if record.size < size {
+        if record.size != size {
             let record = ClaimRecord {
                 size,
                 ..record.clone()
@@ -295,19 +296,14 @@ impl<'a> Directories<'a> {
         Ok(())
     }
 
-    /// Deletes what was discarded, and returns whether there was any. A release would kill an agent that did this itself.
+    /// Deletes what was discarded, and returns whether there was any.
     pub fn sweep(&self, runner: &dyn Runner) -> Result<bool, String> {
         let deleted = self.point.join("deleted");
         if !deleted.exists() {
             return Ok(false);
         }
-        let call = Call::new("rm", DELETING)
-            .args(["-rf", "--one-file-system", "--"])
-            .args([deleted]);
-        match runner.run(&call) {
-            Ok(output) if !output.success() => Err(output.failure(&call)),
-            Ok(_) | Err(Error::Deadline { .. }) => Ok(true),
-            Err(error) => Err(describe_error(&error)),
-        }
+        claims_clone::sweep(&deleted, runner)
+            .map(|()| true)
+            .map_err(|why| why.to_string())
     }
 }

@@ -168,6 +168,7 @@ impl StorageState {
 
     pub fn note_mounts(&self) {
         self.tell(ClaimsMessage::Mounts);
+        self.keepers.wake((VolumeKind::Storage, Name::Backup));
     }
 
     /// Notes whether a voter works on this node.
@@ -230,6 +231,10 @@ impl StorageState {
         let (reply, done) = channel();
         match order {
             Order::EndPods => self.tell(ClaimsMessage::EndPods(reply)),
+            Order::WatchBackup => {
+                self.keepers.wake((VolumeKind::Storage, Name::Backup));
+                return Ok(());
+            }
             Order::MendCopy => drop(self.replica.send(ReplicaMessage::Mend(reply))),
             Order::TrustCopy => drop(self.replica.send(ReplicaMessage::Trust(reply))),
         }

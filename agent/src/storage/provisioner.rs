@@ -1,4 +1,4 @@
-//! Takes the planner's steps for the claims, and carries out the orders of an import.
+//! Takes the planner's steps for the claims, and carries out the orders of an import or a restore.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -95,15 +95,19 @@ impl Provisioner<'_> {
             }
             ClaimsOrder::Complete(volume) => directories.complete(volume)?,
             ClaimsOrder::Abandon(volume) => directories.abandon(volume)?,
+            ClaimsOrder::Resize { volume, size } => {
+                let own = require_unused(&entries, volume)?;
+                directories.resize(
+                    volume,
+                    own.content
+                        .as_ref()
+                        .map_or(own.size, listing::Content::choose_size)
+                        .min(own.size)
+                        .max(*size),
+                )?;
+            }
             ClaimsOrder::Adopt { from, to, claim } => {
-                if !entries
-                    .iter()
-                    .any(|one| one.volume == *from && one.state == State::NoVolume)
-                {
-                    return Err(format!(
-                        "{from} is no directory without a volume: see `two-node-ha claims list`"
-                    ));
-                }
+                require_unused(&entries, from)?;
                 directories.rename(from, to, claim)?;
                 tracing::info!("the claim {claim} has adopted {from}, as {to}");
             }
@@ -189,6 +193,15 @@ impl Provisioner<'_> {
         }
         Ok(())
     }
+}
+
+fn require_unused<'a>(entries: &'a [Entry], name: &str) -> Result<&'a Entry, String> {
+    entries
+        .iter()
+        .find(|one| one.volume == name && one.state == State::NoVolume)
+        .ok_or_else(|| {
+            format!("{name} is no directory without a volume: see `two-node-ha claims list`")
+        })
 }
 
 fn list_entries(view: &View, directories: &Directories<'_>, survey: &Survey) -> Vec<Entry> {

@@ -237,6 +237,7 @@ impl Site {
         }
         let state = &mut *self.state.borrow_mut();
         match words {
+            ["rm", .., tree] => fs::remove_dir_all(tree).unwrap(),
             ["systemctl", "kill", ..] => {
                 assert!(
                     state.is_cluster_down,
@@ -552,4 +553,49 @@ fn a_persons_disconnect_outlasts_a_lost_address() {
         site.play(&|| false);
     }
     assert!(site.state.borrow().is_storage_alone);
+}
+
+#[test]
+fn what_a_backup_has_left_is_thawed_and_deleted_after_a_kill_anywhere() {
+    for nth in 1..=4 {
+        let site = Site::new(VOTER);
+        let at = |path: &str| site.paths().at(path.as_ref());
+        let (pod, clone) = (at("/pod"), at("/mnt/drbd1/backup"));
+        [&pod, &clone]
+            .iter()
+            .for_each(|one| fs::create_dir_all(one).unwrap());
+        fs::write(pod.join("cgroup.freeze"), "0").unwrap();
+        let mounts = fs::read_to_string(at("/proc/self/mountinfo")).unwrap();
+        fs::write(
+            at("/proc/self/mountinfo"),
+            mounts + "41 21 147:1 / /mnt/drbd1 rw - xfs /dev/drbd1 rw\n",
+        )
+        .unwrap();
+        let freeze = || {
+            std::mem::forget(
+                two_node_ha_host::freezer::Freeze::begin(site.paths(), &[&pod]).unwrap(),
+            )
+        };
+        let is_frozen = || fs::read(pod.join("cgroup.freeze")).unwrap() == b"1";
+
+        let hanging =
+            two_node_ha_host::lock::take(site.paths(), &site.paths().backup_lock()).unwrap();
+        freeze();
+        assert!(is_frozen());
+        site.play(&|| false);
+        assert!(!is_frozen());
+
+        freeze();
+        drop(hanging);
+        plug_in(&site.bench, Loss::Nothing, power::flags());
+        let changes = super::fence_peer::kill_before(nth);
+        site.play(&|| changes.get() >= nth);
+        power::before_each(None);
+        site.start_keepers();
+        site.play(&|| false);
+        assert!(
+            !is_frozen() && at("/mnt/drbd1").read_dir().unwrap().count() == 0,
+            "{nth}"
+        );
+    }
 }

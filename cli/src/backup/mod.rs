@@ -3,6 +3,7 @@
 mod make;
 pub mod names;
 pub mod place;
+pub mod repository;
 pub mod snapshot;
 mod unpack;
 

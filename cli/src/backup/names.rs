@@ -44,7 +44,7 @@ pub fn prune(site: &Site, made: &Path, uid: Option<&str>) -> io::Result<Vec<Path
     let prefix = prefix(site);
     let is_regular = |name: &str| {
         let time = name.strip_prefix(&prefix)?.strip_suffix(EXTENSION)?;
-        Some(time.replace(|c: char| c.is_ascii_digit(), "0") == "00000000T000000Z")
+        Some(two_node_ha_repository::catalog::is_name(time))
     };
     let mut others = Vec::new();
     for entry in directory(site).read_dir()? {

@@ -1,7 +1,8 @@
-//! `two-node-ha backup`: the datastore's contents in one file.
+//! `two-node-ha backup`: the datastore's contents in one file, and the whole site in a repository.
 
 use std::fs::File;
 use std::io::{self, IsTerminal as _};
+use std::os::unix::process::CommandExt as _;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::time::Duration;
@@ -15,19 +16,23 @@ use two_node_ha_host::store::hold;
 use two_node_ha_host::store::last_backup::LastBackup;
 use two_node_ha_host::{lock, shell, wait};
 use two_node_ha_planner::printable::printable;
+use two_node_ha_protocol::storage::ClaimsOrder;
+use two_node_ha_repository::Restic;
+use two_node_ha_repository::send::Sent;
 
-use crate::backup::{Made, make, names, place, snapshot, unpack};
+use crate::backup::{Made, make, names, place, repository, snapshot, unpack};
 use crate::config_file::{Selection, site};
 use crate::failure::Failure;
 use crate::output::{self};
 use crate::site::Site;
 use crate::waiting::waiting_for;
 
-/// Write a backup of the datastore, on either node, without an interruption
+/// Back the datastore up, and with a repository the claims, too
 ///
 /// It has every write that was acknowledged before the command began, and is read again before it gets its name. Without
-/// FILE it goes to backup.directory, the oldest beyond backup.keep are deleted, and backup.command gets it. A backup
-/// contains every Secret of the cluster, and is not encrypted.
+/// FILE it goes to backup.directory, the oldest beyond backup.keep are deleted, and backup.command gets it. Such a file
+/// contains every Secret of the cluster, and is not encrypted. The voter then sends the datastore and all claims to
+/// backup.repository, and freezes their pods for a moment. See two-node-ha-backup(7).
 #[derive(Debug, Clone, clap::Args)]
 pub struct Args {
     /// A new file, or - for standard output
@@ -38,6 +43,9 @@ pub struct Args {
     /// Print the result as JSON
     #[arg(long)]
     json: bool,
+    /// Make no backup, but run restic on backup.repository with all further arguments, such as `init`
+    #[arg(long, value_name = "ARGUMENT", num_args = 1.., allow_hyphen_values = true, conflicts_with_all = ["file", "json"])]
+    restic: Vec<std::ffi::OsString>,
     /// For the timer: wait for the datastore, and do nothing if backup.schedule is off
     #[arg(long, conflicts_with = "file", hide = true)]
     scheduled: bool,
@@ -49,38 +57,113 @@ pub struct Args {
 const BOOT: Duration = Duration::from_secs(15 * 60);
 
 pub fn run(args: &Args) -> Result<(), Failure> {
-    let (file, contents) = match &args.file {
-        Some(file) if args.check => (file.clone(), check(file)?),
-        Some(file) if file == Path::new("-") => return to_standard_output(args),
-        Some(file) => (file.clone(), to_file(&site(&args.selection)?, file)?),
-        None => {
-            let site = site(&args.selection)?;
-            if args.scheduled && !is_time(&site) {
-                return Ok(());
-            }
-            let _lock = lock_backups(&site)?;
-            let made = regular(&site, &Keys::new(&site.paths, &site.config));
-            let failure = made.as_ref().err().map(String::as_str);
-            let recorded = LastBackup::record(&site.paths, time::now(), failure);
-            let made = made?;
-            recorded.map_err(Failure::of)?;
-            made
-        }
+    if !args.restic.is_empty() {
+        let site = site(&args.selection)?;
+        let restic = repository::open(&site.paths, &site.config).map_err(Failure::of)?;
+        return Err(format!(
+            "running restic: {}",
+            restic.prepare_interactive().args(&args.restic).exec()
+        )
+        .into());
+    }
+    match &args.file {
+        Some(file) if args.check => report(args, file, &check(file)?, None),
+        Some(file) if file == Path::new("-") => to_standard_output(args),
+        Some(file) => report(args, file, &to_file(&site(&args.selection)?, file)?, None),
+        None => follow_table(args, &site(&args.selection)?),
+    }
+}
+
+/// The failure of the file does not hold up the repository, nor the other way round.
+fn follow_table(args: &Args, site: &Site) -> Result<(), Failure> {
+    if args.scheduled && !is_time(site) {
+        return Ok(());
+    }
+    let _lock = lock_backups(site)?;
+    let made = regular(site, &Keys::new(&site.paths, &site.config));
+    let has_repository = site.config.backup.repository.is_some();
+    let sends = has_repository && repository::is_mounted(site, &site.config.volume);
+    let mut failures = Vec::from_iter(made.as_ref().err().cloned());
+    if has_repository && !sends {
+        let opened = repository::open(&site.paths, &site.config)
+            .and_then(|restic| Ok(restic.list(Restic::PATIENCE)?));
+        failures.extend(
+            opened
+                .err()
+                .map(|why| format!("as the voter, this node could not use the repository: {why}")),
+        );
+    }
+    let recorded = LastBackup::record(
+        &site.paths,
+        time::now(),
+        failures.first().map(String::as_str),
+    );
+    failures.extend(recorded.err().map(|why| why.to_string()));
+    let datastore = || match &made {
+        Ok((file, contents)) => Ok((open(file)?, contents.clone())),
+        Err(_) => whole(site, &site.paths.state()).map(|made| (made.file, made.contents)),
     };
-    match args.json {
-        true => {
-            let file = file.to_string_lossy();
-            let result = json!({"format": 1, "file": file, "backup": contents});
-            out!("{}", output::json(&result)?);
+    let sent = sends.then(|| repository::send(site, datastore, args.scheduled));
+    failures.extend(match &sent {
+        Some(Ok(sent)) => sent.failure.as_ref().map(ToString::to_string),
+        Some(Err(why)) => Some(format!("the repository has got no backup: {why}")),
+        None => (has_repository && !args.scheduled).then(|| {
+            "the repository has got no backup, as this node is not the voter. Run this there".into()
+        }),
+    });
+    if let Ok((file, contents)) = &made {
+        report(args, file, contents, sent.and_then(Result::ok))?;
+    }
+    if failures.is_empty() {
+        Ok(())
+    } else {
+        Err(failures.join("\n").into())
+    }
+}
+
+fn report(
+    args: &Args,
+    file: &Path,
+    contents: &Contents,
+    sent: Option<Sent>,
+) -> Result<(), Failure> {
+    if args.json {
+        let mut result = json!({"format": 1, "file": file.to_string_lossy(), "backup": contents});
+        if let Some(Sent {
+            backup,
+            manifest,
+            longest_freeze,
+            ..
+        }) = &sent
+        {
+            let claims = Vec::from_iter(manifest.claims.iter().map(|one| &one.claim));
+            result["repository"] = json!({"name": backup.name, "claims": claims, "missing": manifest.missing, "bytes": backup.bytes, "frozen_seconds": longest_freeze.as_secs_f64()});
         }
-        false => outln!("{}: {}; checked", file.display(), describe(&contents)),
+        out!("{}", output::json(&result)?);
+        return Ok(());
+    }
+    outln!("{}: {}; checked", file.display(), describe(contents));
+    if let Some(Sent {
+        backup,
+        longest_freeze,
+        ..
+    }) = sent
+    {
+        outln!(
+            "{} in the repository: the same, and {} of {} claims with {}; no pod was frozen for more than {:.1} s",
+            backup.name,
+            backup.claims,
+            backup.claims + backup.missing,
+            crate::table::size(backup.bytes),
+            longest_freeze.as_secs_f64()
+        );
     }
     let summary = &contents.summary;
     for (name, address) in [
         ("the API", summary.api_address),
         ("DNS", summary.dns_address),
     ] {
-        if let Some(address) = address.filter(|_| args.check && !args.json) {
+        if let Some(address) = address.filter(|_| args.check) {
             outln!(
                 "  the Service of {name} has the address {address}, which a new cluster needs, too"
             );
@@ -124,14 +207,14 @@ pub(super) fn open(file: &Path) -> Result<File, String> {
 }
 
 /// Each of two backups would count the other's file as an old one, and might delete it.
-fn lock_backups(site: &Site) -> Result<lock::Lock, String> {
+pub(super) fn lock_backups(site: &Site) -> Result<lock::Lock, String> {
     let file = site.paths.backup_lock();
     let taken = private_directory(&site.paths.run()).and_then(|()| lock::take(&site.paths, &file));
     taken.map_err(|error| format!("locking {}, as only root may: {error}", file.display()))?
-        .map_err(|other| format!("nothing was done: another backup is under way, by {other}. See `journalctl -u two-node-ha-backup`"))
+        .map_err(|other| format!("nothing was done: another backup is under way, or a restore, by {other}. See `journalctl -u two-node-ha-backup`"))
 }
 
-/// Waits for the datastore, unless the schedule was turned off: the timer goes on until the next boot.
+/// Waits for the datastore and the claims, unless the schedule was turned off: the timer goes on until the next boot.
 fn is_time(site: &Site) -> bool {
     if site.config.backup.schedule.period().is_none() {
         return false;
@@ -140,7 +223,17 @@ fn is_time(site: &Site) -> bool {
     let _waiting = waiting_for("the datastore");
     // If it never answers, the backup says why.
     let _ = wait::until(wait::deadline(BOOT), Duration::from_secs(5), || {
-        Ok::<_, ()>(keys.revision().ok())
+        let config = &site.config;
+        let needs_claims = || {
+            config.backup.repository.is_some()
+                && config.storage.is_some()
+                && repository::is_mounted(site, &config.volume)
+        };
+        Ok::<_, ()>(
+            keys.revision()
+                .ok()
+                .filter(|_| !needs_claims() || site.agent().list_claims(ClaimsOrder::Look).is_ok()),
+        )
     });
     true
 }

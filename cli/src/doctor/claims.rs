@@ -92,7 +92,7 @@ fn check_velero(api: &dyn Api) -> Option<Finding> {
         Finding::warning(
             "velero",
             "skips the files of all claims on the storage, and calls such a backup complete",
-            "back those up in another way: two-node-ha-storage(7)",
+            "back those up by backup.repository: two-node-ha-backup(7)",
         )
     })
 }

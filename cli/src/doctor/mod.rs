@@ -7,6 +7,7 @@
 //! why.
 
 mod address;
+mod backup;
 mod carrier;
 mod certificates;
 mod claims;
@@ -122,6 +123,7 @@ pub fn examine(node: &Node<'_>) -> Vec<Finding> {
     all.extend(etcd::running(node));
     all.extend(workloads::examine(node));
     all.extend(storage::examine(node));
+    all.extend(backup::check_repository(node));
     all.extend(address::examine(node));
     all
 }

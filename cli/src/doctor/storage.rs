@@ -10,8 +10,11 @@ use super::{Finding, Node, STORAGE};
 
 pub(super) fn examine(node: &Node<'_>) -> Vec<Finding> {
     let api = KubeClient::new(node.runner, node.config, node.paths).ok();
+    let unsaved = api
+        .as_ref()
+        .and_then(|api| super::backup::check_claims(node, api));
     let claims = api.map(|api| super::claims::examine(&api, node.config.storage.as_ref()));
-    [check_machine(node), check_snapshots(node)]
+    [check_machine(node), check_snapshots(node), unsaved]
         .into_iter()
         .flatten()
         .chain(claims.unwrap_or_default())

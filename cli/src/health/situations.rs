@@ -49,6 +49,7 @@ pub fn agents() -> [Status; 2] {
         drills: Vec::new(),
         etcd_version: None,
         room: None,
+        backup: None,
         storage: None,
         locked: false,
         workloads: None,

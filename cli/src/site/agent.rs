@@ -144,6 +144,12 @@ impl<'a> Agent<'a> {
         })
     }
 
+    pub fn watch_backup(&self) -> Result<(), Failure> {
+        self.order(&Request::Storage {
+            order: Order::WatchBackup,
+        })
+    }
+
     pub fn list_claims(&self, order: ClaimsOrder) -> Result<Vec<Entry>, Failure> {
         match self.ask(&Request::Claims { order })? {
             Response::Claims { entries } => Ok(entries),

@@ -1,5 +1,6 @@
 //! What commands do to the Nodes and pods of Kubernetes.
 
+pub mod claim_pods;
 pub mod drain;
 pub mod followers;
 pub mod labelling;

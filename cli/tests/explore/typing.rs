@@ -198,7 +198,7 @@ fn carry_out(on: &On, line: &str) -> Result<(), Failure> {
         Line::Drill(command) => drill::go(command, site),
         Line::Rotate(args) => rotate::go(args, this),
         Line::Refresh(args) => refresh::go(args, this),
-        Line::Restore(args) => restore::put_into_service(args, this, on).map(drop),
+        Line::Restore(args) => restore::datastore::put_into_service(args, this, on).map(drop),
         Line::Replace(args) => replace::go(args, this),
         Line::Readdress(args) => readdress::go(args, this),
         Line::Copies(copies::Command::Restore { copy, no_copy, .. }) => {

@@ -161,3 +161,42 @@ fn check_warns_of_a_variable_that_nobody_sets() {
         "$BACKUP_NAME",
     );
 }
+
+#[test]
+fn a_repository_is_made_only_on_request_and_is_listed() {
+    skip_without!(RESTIC);
+    let node =
+        Node::new("repository = '/repo'\npassword_file = '/password'\nenvironment_file = '/keys'");
+    node.expect("$0 restore", 1, "backup.password_file cannot be read");
+    node.expect(
+        "umask 077; echo a >password; echo b >keys; $0 restore",
+        1,
+        "number 1, that is not NAME=VALUE",
+    );
+    node.expect(
+        "echo RESTIC_PASSWORD_COMMAND=false >keys; $0 restore",
+        1,
+        "`two-node-ha backup --restic init`",
+    );
+    node.expect(
+        "$0 backup --restic init --quiet; $0 restore --json",
+        0,
+        r#""repository":[]"#,
+    );
+    node.expect(
+        "$0 restore 20270101T000000Z --only datastore",
+        1,
+        "has no backup 20270101T000000Z",
+    );
+    node.expect(
+        "$0 restore password --claim db",
+        1,
+        "only a backup in the repository has claims",
+    );
+    node.expect(
+        "$0 restore 20270101T000000Z --claim db --as ../x",
+        2,
+        "no claim can have this name",
+    );
+    node.expect("$0 restore --yes", 2, "<BACKUP>");
+}

@@ -7,7 +7,7 @@
 //! | `keys/N` | [`Entry`] after entry in protobuf, each behind its length, in ascending order |
 //! | `end.json` | how many keys there are, and the SHA-256 of all members before it |
 //!
-//! Members of other names are passed over.
+//! Members of other names are passed over. The archive is also read without gzip.
 
 use std::io::{self, Read, Write};
 use std::sync::mpsc::{SyncSender, sync_channel};
@@ -200,12 +200,38 @@ impl<W: Write> Archive<W> {
     }
 }
 
+/// Copies a backup without gzip, and without dates in the headers of its keys. Two such copies differ only where the keys do.
+pub fn write_plain(from: impl Read, to: impl Write) -> io::Result<()> {
+    let mut plain = tar::Builder::new(to);
+    for member in tar::Archive::new(GzDecoder::new(from)).entries()? {
+        let member = member?;
+        let mut header = member.header().clone();
+        if header.path_bytes().starts_with(KEYS.as_bytes()) {
+            header.set_mtime(0);
+            header.set_cksum();
+        }
+        plain.append(&header, member)?;
+    }
+    plain.into_inner()?.flush()
+}
+
 /// Reads a backup, and passes its keys to `each`. Damage may show only at the end: read a file once before acting on it.
 pub fn read(
-    from: impl Read,
+    mut from: impl Read,
     mut each: impl FnMut(Entry) -> Result<(), Error>,
 ) -> Result<Contents, Error> {
-    let mut archive = tar::Archive::new(GzDecoder::new(from));
+    let mut start = Vec::new();
+    from.by_ref()
+        .take(MANIFEST.len() as u64)
+        .read_to_end(&mut start)
+        .map_err(|error| Error::Foreign(error.to_string()))?;
+    let whole = start.chain(from);
+    let unpacked: Box<dyn Read> = if start == MANIFEST.as_bytes() {
+        Box::new(whole)
+    } else {
+        Box::new(GzDecoder::new(whole))
+    };
+    let mut archive = tar::Archive::new(unpacked);
     // Raw, because tar would read a long name of any size into memory.
     let mut members = archive.entries().map_err(damaged)?.raw(true).map(member);
     let first = match members.next() {

@@ -194,7 +194,10 @@ pub fn facts(c: &Config) -> Facts {
         nic = Vec::from_iter(addresses.iter().map(|a| a.nic.as_deref())));
 
     let given = |secret: &Option<String>| secret.as_ref().map(|_| "given");
-    put!("backup", c.backup; directory keep; schedule; command = given(&c.backup.command));
+    let repository = c.backup.repository.as_ref();
+    put!("backup", c.backup; directory keep freeze_timeout; schedule verify; command = given(&c.backup.command),
+        repository = repository.map(|own| if own.location.contains("://") && own.location.contains('@') { "given" } else { &own.location }),
+        password_file = repository.map(|_| "given"), environment_file = repository.and_then(|own| own.environment_file.as_ref()).map(|_| "given"));
     put!("notify", c.notify; after interval repeat;; command = given(&c.notify.command), webhook = given(&c.notify.webhook));
     let options = c
         .peer

@@ -77,6 +77,6 @@ pub use units::{
     format_ago, format_duration, format_rfc3339, format_size, format_time, rounded_size,
     size as parse_size,
 };
-pub use upkeep::{Backup, Notify, Schedule};
+pub use upkeep::{Backup, Notify, Repository, Schedule};
 pub use webhook::Webhook;
 pub use witness::Witness;

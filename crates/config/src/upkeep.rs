@@ -1,6 +1,6 @@
 //! The tables about unattended operation: `[backup]` and `[notify]`.
 
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use toml::de::DeTable;
@@ -67,6 +67,36 @@ pub struct Backup {
     pub keep: u32,
     /// A line for the shell that gets each new backup on its standard input.
     pub command: Option<String>,
+    /// Where the voter sends the datastore and the claims.
+    pub repository: Option<Repository>,
+    /// How often a part of that is read back.
+    pub verify: Schedule,
+    /// How long a pod may be frozen while its claims are cloned.
+    pub freeze_timeout: Duration,
+}
+
+/// A repository of restic.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Repository {
+    /// As for restic's `--repo`. It may have a password.
+    pub location: String,
+    /// The file with the password that encrypts it.
+    pub password_file: PathBuf,
+    /// A file with variables for restic, such as the keys for S3.
+    pub environment_file: Option<PathBuf>,
+}
+
+impl Repository {
+    /// Its path, if it is a directory of this machine.
+    #[must_use]
+    pub fn directory(&self) -> Option<&Path> {
+        Some(Path::new(
+            self.location
+                .strip_prefix("local:")
+                .unwrap_or(&self.location),
+        ))
+        .filter(|path| path.is_absolute())
+    }
 }
 
 /// `[notify]`
@@ -94,7 +124,36 @@ impl Notify {
 
 pub(crate) fn backup<'t>(r: &mut Reader<'_>, root: &'t DeTable<'t>) -> Backup {
     let s = r.section(Some(root), "backup");
+    let location = r.text(&s, "repository", check_location);
+    let [password_file, environment_file] =
+        ["password_file", "environment_file"].map(|name| r.path(&s, name, names::anything));
+    for (given, needed) in [
+        ("backup.repository", "backup.password_file"),
+        ("backup.password_file", "backup.repository"),
+        ("backup.environment_file", "backup.repository"),
+    ] {
+        if r.given(given, 0) && !r.given(needed, 0) && r.absence_is_error(needed) {
+            r.error_at(
+                given,
+                0,
+                Fault::from(format!("`{given}` needs `{needed}`"))
+                    .public("a repository and its password file need each other")
+                    .help("see two-node-ha-backup(7)"),
+            );
+        }
+    }
     Backup {
+        repository: location
+            .zip(password_file)
+            .map(|(location, password_file)| Repository {
+                location,
+                password_file,
+                environment_file,
+            }),
+        verify: Schedule::named(r.choice(&s, "verify")),
+        freeze_timeout: r
+            .duration(&s, "freeze_timeout", Duration::from_secs(1), 5 * MINUTE)
+            .unwrap_or_default(),
         schedule: Schedule::named(r.choice(&s, "schedule")),
         directory: r.path(&s, "directory", names::anything).unwrap_or_default(),
         keep: r.integer(&s, "keep").unwrap_or_default(),
@@ -115,6 +174,22 @@ pub(crate) fn notify<'t>(r: &mut Reader<'_>, root: &'t DeTable<'t>) -> Notify {
         after: time("after", Duration::ZERO, DAY),
         interval: time("interval", MINUTE, DAY),
         repeat: time("repeat", Duration::ZERO, 31 * DAY),
+    }
+}
+
+/// restic takes whatever else for a directory below the current one.
+fn check_location(text: &str) -> Result<(), Fault> {
+    let kinds = [
+        "/", "local:/", "sftp:", "s3:", "rest:", "rclone:", "b2:", "azure:", "gs:", "swift:",
+    ];
+    match kinds
+        .iter()
+        .any(|kind| text.starts_with(kind) && text != *kind)
+        && text.trim() == text
+    {
+        true => Ok(()),
+        false => Err(Fault::from("this is no repository of restic")
+            .help("write an absolute path, sftp:USER@HOST:/PATH, or s3:https://HOST/BUCKET")),
     }
 }
 

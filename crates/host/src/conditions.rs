@@ -48,6 +48,11 @@ pub fn find(paths: &Paths, config: &Config, has_volume: bool, now: u64) -> Vec<C
         .map(|file| file.mtime().unsigned_abs());
     all.extend(LastBackup::of(paths).condition(config.backup.schedule, configured, now));
     all.extend(
+        has_volume
+            .then(|| LastBackup::check_sent(paths, config, configured, now))
+            .flatten(),
+    );
+    all.extend(
         Memory::of(paths)
             .condition()
             .filter(|_| config.notify.is_on()),

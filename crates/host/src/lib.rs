@@ -6,9 +6,11 @@
 
 pub mod backing_disk;
 pub mod certificates;
+pub mod claims_clone;
 pub mod conditions;
 pub mod connection;
 pub mod disk_health;
+pub mod freezer;
 pub mod holder;
 pub mod http;
 pub mod hung_drbd;

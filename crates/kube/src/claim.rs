@@ -7,7 +7,7 @@ use std::time::SystemTime;
 use http::Method;
 use serde::Deserialize;
 use serde_json::{Value, json};
-use two_node_ha_planner::claims::{Access, Claim, Volume};
+use two_node_ha_planner::claims::{Access, Claim, Volume, backup};
 
 use super::api::{self, Api, ApiError};
 use super::class::{PROVISIONER, policy};
@@ -64,6 +64,7 @@ impl From<Object> for Claim {
                 metadata.annotations.owner.as_deref(),
                 metadata.annotations.mode.as_deref(),
             ),
+            backup: backup::Mode::parse(metadata.annotations.backup.as_deref()),
             namespace: metadata.namespace,
             name: metadata.name,
             uid: metadata.uid,

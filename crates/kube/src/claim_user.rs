@@ -105,6 +105,14 @@ impl ClaimUser {
         ["Succeeded", "Failed"].contains(&&*self.status.phase)
     }
 
+    pub fn is_running(&self) -> bool {
+        self.status
+            .container_statuses
+            .iter()
+            .any(|one| !one.state["running"].is_null())
+            && !self.is_terminating()
+    }
+
     pub fn waits_for_node(&self) -> bool {
         self.node().is_empty() && !self.is_terminating() && self.spec.scheduling_gates.is_empty()
     }

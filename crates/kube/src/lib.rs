@@ -7,6 +7,7 @@
 pub mod address_pool;
 mod api;
 pub mod claim;
+pub mod claim_template;
 pub mod claim_user;
 pub mod class;
 mod client;

@@ -45,6 +45,8 @@ pub(super) struct OurAnnotations {
     pub owner: Option<String>,
     #[serde(rename = "two-node-ha/mode")]
     pub mode: Option<String>,
+    #[serde(rename = "two-node-ha/backup")]
+    pub backup: Option<String>,
 }
 
 #[derive(Debug, Default, Deserialize)]

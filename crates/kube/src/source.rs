@@ -101,6 +101,13 @@ impl Source {
         api.change(Method::POST, VOLUMES, &self.copy(&claim.volume, claim))
     }
 
+    /// Creates a removed volume as it was.
+    pub fn create_again(&self, api: &dyn Api, claim: &Claim) -> Result<(), ApiError> {
+        let mut same = self.copy(&claim.volume, claim);
+        same["spec"] = self.0["spec"].clone();
+        api.change(Method::POST, VOLUMES, &same)
+    }
+
     fn copy(&self, name: &str, claim: &Claim) -> Value {
         let mut notes = self.0["metadata"]["annotations"]
             .as_object()

@@ -246,6 +246,24 @@ impl Paths {
         self.run().join("backup.lock")
     }
 
+    /// The directory with a link to each control group that a backup has frozen.
+    #[must_use]
+    pub fn frozen(&self) -> PathBuf {
+        self.run().join("frozen")
+    }
+
+    /// restic's cache, and what else the backups to a repository keep on this node. All of it may be deleted.
+    #[must_use]
+    pub fn repository_cache(&self) -> PathBuf {
+        self.state().join("restic")
+    }
+
+    /// The record of the last backup to the repository. It is on the volume, so that the next voter has it.
+    #[must_use]
+    pub fn last_sent_backup(&self, config: &Config) -> PathBuf {
+        self.mount_point(config).join("backup.json")
+    }
+
     /// The record of this node's last backup.
     #[must_use]
     pub fn last_backup(&self) -> PathBuf {

@@ -236,6 +236,20 @@ pub struct Status {
     /// With `[storage]`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub storage: Option<StorageStatus>,
+    /// If there has been a backup.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub backup: Option<LastBackups>,
+}
+
+/// The last good backups, in Unix seconds.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct LastBackups {
+    /// This node's own file.
+    pub file: Option<u64>,
+    /// On the voter: the one in the repository.
+    pub repository: Option<u64>,
+    /// On the voter: when a part of the repository was last read back.
+    pub verified: Option<u64>,
 }
 
 /// Sizes in bytes.

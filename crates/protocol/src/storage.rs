@@ -14,6 +14,8 @@ pub enum Order {
     MendCopy,
     /// As [`Request::TrustCopy`](crate::control::Request::TrustCopy).
     TrustCopy,
+    /// From a backup that has its lock: watch its freeze and its clone.
+    WatchBackup,
 }
 
 /// The storage on one node, read anew for each request.
@@ -62,6 +64,13 @@ pub enum ClaimsOrder {
     Complete(String),
     /// Delete this directory, if its copy is not complete.
     Abandon(String),
+    /// Set the size of a directory without a volume, but not below what it has. The caller has reserved the room.
+    Resize {
+        /// Its name.
+        volume: String,
+        /// In bytes.
+        size: u64,
+    },
     /// Give a directory without a volume to a claim.
     Adopt {
         /// Its name.

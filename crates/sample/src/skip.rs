@@ -56,6 +56,8 @@ pub const EXT4: Need = Need::Program("mkfs.ext4", "e2fsprogs");
 pub const XFS: Need = Need::Program("mkfs.xfs", "xfsprogs");
 /// For the import of a claim.
 pub const RSYNC: Need = Need::Program("rsync", "rsync");
+/// For backups to a repository.
+pub const RESTIC: Need = Need::Program("restic", "restic");
 /// For a packed snapshot.
 pub const XZ: Need = Need::Program("xz", "xz-utils");
 /// For a packed snapshot.

@@ -110,7 +110,7 @@ fn fetch_parts(places: &Places, plan: &Plan) -> Result<Parts> {
                 [..3 + usize::from(plan.snap.storage)],
         )?,
         snapd: debs(plan.snap.snapd == Snapd::Real, &["snapd"])?,
-        xfs: debs(plan.snap.storage, &["xfsprogs", "rsync"])?,
+        xfs: debs(plan.snap.storage, &["xfsprogs", "rsync", "restic"])?,
         server: debs(
             plan.snap.is_server(),
             &server::list_packages(plan.snap.userland),

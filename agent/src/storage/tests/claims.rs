@@ -191,6 +191,10 @@ fn no_order_of_an_import_touches_data_that_pods_may_have_written() {
         "import-unfinished",
         &check(&order(&reserve("half", 5)).unwrap(), ""),
     );
+    expect_raised(
+        "claim-restore-unfinished",
+        &check(&order(&reserve("restoring-1", 5)).unwrap(), ""),
+    );
     order(&reserve("whole", 5)).unwrap();
     order(&ClaimsOrder::Complete("whole".into())).unwrap();
     for refused in [
@@ -199,6 +203,10 @@ fn no_order_of_an_import_touches_data_that_pods_may_have_written() {
         reserve("../out", 5),
         reserve("huge", u64::MAX),
         abandon("whole"),
+        ClaimsOrder::Resize {
+            volume: "pvc-grows".into(),
+            size: 1,
+        },
         adopt("half", "pvc-new"),
         adopt("pvc-grows", "pvc-new"),
         adopt("pvc-goes", "pvc-new"),

@@ -166,9 +166,11 @@ fn backups(c: &Config) -> String {
     let Some(when) = backup.schedule.calendar() else {
         return "off".into();
     };
-    let elsewhere = match backup.command {
-        Some(_) => "and to backup.command",
-        None => "and nowhere else",
+    let elsewhere = match (&backup.command, &backup.repository) {
+        (Some(_), Some(_)) => "to backup.command, and with the claims to backup.repository",
+        (None, Some(_)) => "and with the claims to backup.repository",
+        (Some(_), None) => "and to backup.command",
+        (None, None) => "and nowhere else",
     };
     format!(
         "{when}, the last {} in {}, {elsewhere}",

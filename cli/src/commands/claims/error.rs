@@ -2,7 +2,7 @@
 
 use two_node_ha_kube::ApiError;
 
-use crate::workloads::followers;
+use crate::workloads::claim_pods;
 
 #[derive(Debug, thiserror::Error)]
 pub enum Error {
@@ -19,10 +19,8 @@ pub enum Error {
         "the copy keeps differing from its source, as in `{0}`: something that is no pod of the claim may write there"
     )]
     Differs(String),
-    #[error("{0} has taken longer than --timeout")]
-    Late(&'static str),
-    #[error("the claim has its volume, but {0}")]
-    Pods(#[from] followers::Error),
+    #[error(transparent)]
+    Pods(#[from] claim_pods::Error),
     #[error(
         "{0}\nThe claim has its old volume. The same command goes on with the copy, and with --cancel deletes it"
     )]

@@ -1,14 +1,8 @@
 //! The steps of an import. [`two_node_ha_planner::claims::import`] says why each may be interrupted.
 
-use std::collections::BTreeSet;
-use std::time::Duration;
-
 use two_node_ha_command::System;
 use two_node_ha_config::rounded_size;
-use two_node_ha_host::wait;
-use two_node_ha_kube::claim_user::{self, ClaimUser};
 use two_node_ha_kube::source::{self, Source, name_saved};
-use two_node_ha_kube::survey::Survey;
 use two_node_ha_kube::{ApiError, claim};
 use two_node_ha_node::claim_data;
 use two_node_ha_planner::claims::import::Way;
@@ -20,11 +14,8 @@ use super::error::Error;
 use super::rsync::{Remote, Rsync};
 use super::situation::{Import, Situation};
 use crate::commands::confirmed;
-use crate::waiting::waiting_for;
+use crate::workloads::claim_pods::ClaimPods;
 use crate::workloads::drain::retried;
-use crate::workloads::followers::Followers;
-
-const PAUSE: Duration = Duration::from_millis(500);
 
 impl Import<'_> {
     /// Both nodes are locked. `peer` is needed for files on the other one.
@@ -203,27 +194,11 @@ impl Import<'_> {
         }
         self.require_no_volume(claim)?;
         outln!("ending the pods");
-        let mut pods = retried(|| claim_user::list(api))?;
-        pods.retain(|pod| {
-            !pod.node().is_empty() && pod.list_claims().any(|one| one == claim.full_name())
-        });
-        for pod in pods.iter().filter(|pod| !pod.is_terminating()) {
-            retried(|| {
-                pod.end(api).or_else(|error| {
-                    if error.is_outdated() {
-                        Ok(())
-                    } else {
-                        Err(error)
-                    }
-                })
-            })?;
+        Ok(ClaimPods {
+            api,
+            within: self.within,
         }
-        let uids: BTreeSet<_> = pods.iter().map(ClaimUser::uid).collect();
-        self.wait("the end of the pods", || {
-            Ok(claim_user::list(api)?
-                .iter()
-                .all(|pod| pod.has_finished() || !uids.contains(pod.uid())))
-        })
+        .end(|pod| pod.list_claims().any(|one| one == claim.full_name()))?)
     }
 
     fn require_no_volume(&self, claim: &Claim) -> Result<(), Error> {
@@ -273,19 +248,6 @@ impl Import<'_> {
     /// Waits until the claim is bound, and its pods run.
     fn start(&self, before: &Situation) -> Result<(), Error> {
         let (api, claim) = (self.api, &before.claim);
-        self.wait("the scheduling of the claim's pods", || {
-            claim::touch(api, claim)?;
-            let now = Survey::read_beside(api, Vec::new())?;
-            let is_bound = now
-                .claims
-                .iter()
-                .any(|one| one.uid == claim.uid && one.granted.is_some());
-            Ok(is_bound
-                && !now
-                    .list_users([claim])
-                    .iter()
-                    .any(|pod| pod.waits_for_node()))
-        })?;
         let (ending, others): (Vec<_>, Vec<_>) = before
             .survey
             .list_users([claim])
@@ -296,20 +258,11 @@ impl Import<'_> {
         } else {
             others
         };
-        let followers = Followers::expect(pods).among_users_of(claim);
-        Ok(followers.wait(api, wait::deadline(self.within), ClaimUser::is_ready)?)
-    }
-
-    fn wait(
-        &self,
-        what: &'static str,
-        is_over: impl Fn() -> Result<bool, ApiError>,
-    ) -> Result<(), Error> {
-        let _waiting = waiting_for(what);
-        wait::until(wait::deadline(self.within), PAUSE, || {
-            retried(&is_over).map(|is| is.then_some(()))
-        })?
-        .ok_or(Error::Late(what))
+        Ok(ClaimPods {
+            api,
+            within: self.within,
+        }
+        .start(claim, pods)?)
     }
 
     /// Lets the application go on after a failure.

@@ -83,6 +83,11 @@ pub fn text(seen: &Seen<'_>) -> String {
         "When this node last made a backup in its directory, and backup.command took it.",
         seen.backup,
     );
+    out.value(
+        "repository_backup_timestamp_seconds",
+        "On the voter: when the last good backup to backup.repository has ended.",
+        status.and_then(|own| own.backup?.repository),
+    );
     conditions(&mut out, &seen.pair);
     if let Some(status) = status {
         agent(&mut out, status);

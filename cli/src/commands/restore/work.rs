@@ -27,8 +27,8 @@ const CONNECTING: Duration = Duration::from_secs(120);
 /// The backup.
 pub struct Source<'a> {
     /// Stays open, so that the file that was checked is the one that is restored.
-    file: File,
-    name: &'a Path,
+    pub file: File,
+    pub name: &'a Path,
 }
 
 impl<'a> Source<'a> {
@@ -60,7 +60,11 @@ impl<'a> Source<'a> {
     }
 }
 
+/// What is done after the question, while the API is still on.
+pub type First<'a> = &'a dyn Fn() -> Result<(), String>;
+
 pub struct Work<'a> {
+    pub first: Option<First<'a>>,
     pub site: &'a Site,
     pub source: Source<'a>,
     /// Whether all keys of the datastore could be read.
@@ -100,7 +104,8 @@ impl Data for Work<'_> {
             }
             nodes.both(|_| Task::TryEmptyDatastore)?;
         }
-        own_directory(self.site).map(drop)
+        own_directory(self.site)?;
+        self.first.map_or(Ok(()), |first| first())
     }
 
     fn keep(&self) -> Result<String, String> {

@@ -276,8 +276,35 @@ fn cluster(picture: &PairStatus, now: SystemTime) -> Vec<(&'static str, String)>
     }
     let pods = told().find_map(|status| Some(status.workloads.as_ref()?.describe(&status.peer)));
     lines.extend(pods.map(|words| ("pods", words)));
+    lines.extend(describe_backups(picture, now).map(|words| ("backup", words)));
     lines.push(("drills", drills(told(), now)));
     lines
+}
+
+/// The age of the last good one.
+fn describe_backups(picture: &PairStatus, now: SystemTime) -> Option<String> {
+    let all = || {
+        picture
+            .nodes
+            .iter()
+            .filter_map(|node| node.status.as_ref().ok()?.backup)
+    };
+    let ago = |time: Option<u64>| time.map(|at| format_ago(at, now));
+    let file = ago(all().filter_map(|one| one.file).max())
+        .map(|when| format!("the datastore alone {when}"));
+    if picture.config.backup.repository.is_none() {
+        return file;
+    }
+    Some(match ago(all().find_map(|one| one.repository)) {
+        Some(when) => format!(
+            "to the repository {when}; read back in part: {}",
+            ago(all().find_map(|one| one.verified)).unwrap_or("never".into())
+        ),
+        None => format!(
+            "NONE known in the repository{}",
+            file.map(|words| format!("; {words}")).unwrap_or_default()
+        ),
+    })
 }
 
 fn copies(picture: &PairStatus, status: &Status, now: SystemTime) -> String {

@@ -100,6 +100,9 @@ impl Key {
             "peer.ssh_options",
             "drbd.shared_secret_file",
             "backup.command",
+            "backup.repository",
+            "backup.password_file",
+            "backup.environment_file",
             "notify.command",
             "notify.webhook",
         ];
@@ -226,7 +229,7 @@ pub const TABLES: &[Table] = &[
         "address",
         "An address that follows the voter, for clients outside the cluster. There is none by default.",
     ),
-    table("backup", "Backups of the datastore."),
+    table("backup", "Backups of the datastore and of the claims."),
     table("notify", "Messages to a person when something is wrong."),
     table(
         "storage",

@@ -91,6 +91,31 @@ pub(crate) fn check(r: &mut Reader<'_>, c: &Config) {
         lies_on_volume(r, mount.1, "backup.directory", &c.backup.directory);
     }
     copies(r, c, &states);
+    check_repository(r, c);
+}
+
+/// What is on a replicated volume is lost with it.
+fn check_repository(r: &mut Reader<'_>, c: &Config) {
+    let Some(own) = &c.backup.repository else {
+        return;
+    };
+    for (key, path) in [
+        ("backup.repository", own.directory()),
+        ("backup.password_file", Some(&*own.password_file)),
+        ("backup.environment_file", own.environment_file.as_deref()),
+    ] {
+        if path.is_some_and(|path| {
+            c.volumes()
+                .any(|volume| path.starts_with(&volume.mount_point))
+        }) && r.usable(&["volume.mount_point", "storage.mount_point"])
+        {
+            r.error_at(
+                key,
+                0,
+                "it would be on a replicated volume, and be lost with that",
+            );
+        }
+    }
 }
 
 /// Checks that `hooks.copy_dir` is separate from the volume, the backing file, the databases and the agent's state.

@@ -32,6 +32,8 @@ webhook = "https://chat.example.org/hunter2"
 command = "page --token hunter2"
 
 [backup]
+repository = "rest:https://me:hunter2@example.org/"
+password_file = "/hunter2"
 command = "RESTIC_PASSWORD=hunter2 restic backup --stdin"
 "#;
 

@@ -42,6 +42,7 @@ use unmount::{Device, Failed};
 use crate::mounts;
 
 pub use log_thread::LogThread;
+pub(crate) use private_mounts::pod as find_pod;
 pub use process::has_ended;
 pub use second_mounts::SecondMount;
 

@@ -215,7 +215,7 @@ pub(super) fn to_unmount(list: &str, volumes: &BTreeSet<Device>) -> io::Result<V
 
 /// The UID of the pod that a process belongs to, from the names that the kubelet gives to control groups:
 /// `kubepods-besteffort-pod1b2c…_….slice` with systemd's driver, `pod1b2c…-…` with the other.
-fn pod(groups: &str) -> Option<String> {
+pub fn pod(groups: &str) -> Option<String> {
     let names = groups.lines().flat_map(|line| line.split('/'));
     names
         .filter_map(|name| {

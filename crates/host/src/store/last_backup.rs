@@ -1,11 +1,15 @@
-//! How this node's last backup has ended. No decision depends on it, so a record that cannot be read counts as none.
+//! How the last backup has ended: this node's own, or the pair's to the repository.
+//! No decision depends on it, so a record that cannot be read counts as none.
+
+use std::collections::BTreeSet;
 
 use serde::{Deserialize, Serialize};
-use two_node_ha_config::Schedule;
+use two_node_ha_config::{Config, Schedule};
 use two_node_ha_copies::time;
 use two_node_ha_node::Paths;
 use two_node_ha_planner::condition::{Condition, Kind};
 use two_node_ha_planner::printable::printable;
+use two_node_ha_protocol::control::LastBackups;
 use two_node_ha_versioned::Versioned;
 
 use crate::store::{Error, Record};
@@ -19,7 +23,29 @@ pub struct LastBackup {
     /// Unix time of the last one that has succeeded.
     pub succeeded: Option<u64>,
     /// Why the last one has failed, if it has.
-    failure: Option<String>,
+    pub failure: Option<String>,
+    /// The node that has begun one, until that ends.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub begun_by: Option<String>,
+    /// Unix time at which a part of the repository was last read back.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub verified: Option<u64>,
+    /// The volumes of the claims that the last one has.
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    pub volumes: BTreeSet<String>,
+}
+
+/// For the status. The volume is looked at only if `has_volume`.
+pub fn summarize(paths: &Paths, config: &Config, has_volume: bool) -> Option<LastBackups> {
+    let sent = (has_volume && config.backup.repository.is_some())
+        .then(|| LastBackup::read_sent(paths, config))
+        .unwrap_or_default();
+    Some(LastBackups {
+        file: LastBackup::of(paths).succeeded,
+        repository: sent.succeeded,
+        verified: sent.verified,
+    })
+    .filter(|all| *all != LastBackups::default())
 }
 
 impl Versioned for LastBackup {
@@ -34,11 +60,53 @@ impl LastBackup {
         read.ok().flatten().unwrap_or_default()
     }
 
+    /// That of the repository.
+    pub fn read_sent(paths: &Paths, config: &Config) -> Self {
+        Self {
+            format: Self::VERSION,
+            ..Self::read(&paths.last_sent_backup(config))
+                .ok()
+                .flatten()
+                .unwrap_or_default()
+        }
+    }
+
+    /// The same as [`Self::condition`] for that of the repository. One that was begun and has no process has failed.
+    pub fn check_sent(
+        paths: &Paths,
+        config: &Config,
+        configured: Option<u64>,
+        now: u64,
+    ) -> Option<Condition> {
+        config.backup.repository.as_ref()?;
+        let is_running = || crate::lock::is_held(&paths.backup_lock()).unwrap_or(false);
+        let (was_running, mut last) = (is_running(), Self::read_sent(paths, config));
+        if !was_running && !is_running() {
+            last.note_interruption();
+        }
+        let what = last
+            .condition(config.backup.schedule, configured, now)?
+            .what;
+        Some(
+            Kind::warning("repository-backup-failed", "A backup has failed")
+                .raise(format!("to the repository, {}", printable(&what)))
+                .with_remedy("once the cause is gone, on the voter: `two-node-ha backup`"),
+        )
+    }
+
+    /// Takes a backup that has not ended for a failed one.
+    pub fn note_interruption(&mut self) {
+        if let Some(node) = self.begun_by.take() {
+            self.failure = Some(format!("it was interrupted on {node}"));
+        }
+    }
+
     pub fn record(paths: &Paths, now: u64, failure: Option<&str>) -> Result<(), Error> {
         let record = Self {
             format: Self::VERSION,
             succeeded: failure.map_or(Some(now), |_| Self::of(paths).succeeded),
             failure: failure.map(|why| printable(why).into_owned()),
+            ..Self::default()
         };
         record.write(&paths.last_backup())
     }
@@ -66,9 +134,51 @@ impl LastBackup {
 
 #[cfg(test)]
 mod tests {
+    use two_node_ha_planner::condition::expect_raised;
     use two_node_ha_sample::contract::fixtures;
 
     use super::*;
+
+    #[test]
+    fn a_backup_that_another_voter_has_begun_is_a_failure_here() {
+        let root = tempfile::tempdir().unwrap();
+        let (paths, mut config) = (
+            Paths::rooted(root.path().into()),
+            two_node_ha_planner::world::config(),
+        );
+        config.backup.schedule = Schedule::Daily;
+        config.backup.repository = Some(two_node_ha_config::Repository {
+            location: "/r".into(),
+            password_file: "/p".into(),
+            environment_file: None,
+        });
+        [paths.run(), paths.mount_point(&config)]
+            .iter()
+            .for_each(|one| std::fs::create_dir_all(one).unwrap());
+        let begun = LastBackup {
+            succeeded: Some(7),
+            begun_by: Some("hatwo".into()),
+            ..LastBackup::read_sent(&paths, &config)
+        };
+        begun.write(&paths.last_sent_backup(&config)).unwrap();
+        let all = crate::conditions::find(&paths, &config, true, 8);
+        assert!(
+            expect_raised("repository-backup-failed", &all)
+                .what
+                .ends_with("interrupted on hatwo")
+        );
+        assert_eq!(
+            summarize(&paths, &config, true).unwrap().repository,
+            Some(7)
+        );
+        assert_eq!(summarize(&paths, &config, false), None);
+
+        let _running = crate::lock::take(&paths, &paths.backup_lock()).unwrap();
+        assert_eq!(
+            [8, 50 * 3600].map(|now| LastBackup::check_sent(&paths, &config, None, now).is_some()),
+            [false, true]
+        );
+    }
 
     #[test]
     fn a_failed_or_overdue_backup_is_a_warning_while_there_is_a_schedule() {

@@ -55,6 +55,17 @@ pub struct Content {
     pub mode: String,
 }
 
+impl Content {
+    /// A size for a claim that just holds this.
+    #[must_use]
+    pub fn choose_size(&self) -> u64 {
+        let used = self
+            .bytes
+            .max(self.files.saturating_mul(super::BYTES_PER_FILE));
+        (used.saturating_add(used / 16).div_ceil(1 << 20) + 1).saturating_mul(1 << 20)
+    }
+}
+
 /// One line of `two-node-ha claims list`.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Entry {
@@ -71,6 +82,9 @@ pub struct Entry {
     /// The names of its pods.
     pub pods: Vec<String>,
 }
+
+/// How the name of a directory begins while a restore fills it.
+pub const RESTORING: &str = "restoring-";
 
 impl Entry {
     /// Whether over 95 % of its bytes or of its files are in use.

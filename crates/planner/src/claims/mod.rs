@@ -4,6 +4,7 @@
 //! a reason to delete (V4): a restore takes objects away whose data is still wanted.
 
 mod access;
+pub mod backup;
 pub mod import;
 pub mod listing;
 #[cfg(test)]
@@ -46,6 +47,8 @@ pub struct Claim {
     pub is_terminating: bool,
     /// What its annotations ask for. `None` if they are not valid.
     pub access: Option<Access>,
+    /// How a backup copies it. `None` if that annotation is not valid.
+    pub backup: Option<backup::Mode>,
 }
 
 impl Claim {

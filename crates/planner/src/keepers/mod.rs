@@ -5,6 +5,7 @@
 #![allow(missing_docs)]
 
 pub mod address;
+pub mod backup;
 pub mod confirmation;
 pub mod connection;
 pub mod corosync;

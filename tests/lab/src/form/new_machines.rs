@@ -28,6 +28,11 @@ pub fn prepare(lab: &Lab, plan: &up::Plan) -> Result<()> {
 /// Boots the nodes, makes them a cluster that runs, and gives the first one this configuration.
 pub fn boot_and_configure(lab: &Lab, plan: &up::Plan, toml: &str) -> Result<()> {
     up::boot(lab, &NODES)?;
+    configure(lab, plan, toml)
+}
+
+/// The same for nodes that are on.
+pub fn configure(lab: &Lab, plan: &up::Plan, toml: &str) -> Result<()> {
     if plan.snap.witness {
         witness::install(lab, plan)?;
     }

@@ -14,9 +14,9 @@
 //! | system | base, stand-ins, guest files, the project's package, as an ext4 image | seconds |
 
 mod cache;
+mod conda;
 mod debs;
 mod kernel;
-mod kubernetes;
 mod system;
 
 use crate::host;
@@ -27,9 +27,9 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 
 pub use cache::{Recipe, entry as cache_entry};
+pub use conda::{kubernetes, rclone};
 pub use debs::debs;
 pub use kernel::{Kernel, kernel};
-pub use kubernetes::kubernetes;
 pub use system::{Parts, system};
 
 /// Debian of the nodes.

@@ -97,6 +97,8 @@ mod spare_dies;
 mod split_brain;
 mod stage;
 mod storage_apps;
+mod storage_backup;
+mod storage_backup_faults;
 mod storage_claims;
 mod storage_import;
 mod storage_moves;
@@ -111,6 +113,7 @@ mod typo;
 mod unplugged;
 mod updates;
 pub mod upgraded;
+mod vault;
 mod volume_left;
 mod wedged;
 mod witness_added;
@@ -162,7 +165,7 @@ impl Scenario {
 
 /// All of them, in the order in which they are taken: what the product is for comes first, and long
 /// ones before short ones, so that all lanes end at about the same time.
-pub static SCENARIOS: [Scenario; 140] = [
+pub static SCENARIOS: [Scenario; 143] = [
     first_start::SCENARIO,
     power_cut::SCENARIO,
     orderly_end::VOTER_OFF,
@@ -197,6 +200,9 @@ pub static SCENARIOS: [Scenario; 140] = [
     storage_apps::SCENARIO,
     storage_repair::SCENARIO,
     storage_claims::SCENARIO,
+    storage_backup::CLAIM,
+    storage_backup_faults::SCENARIO,
+    storage_backup::SITE,
     storage_stale::STALE,
     storage_stale::SPLIT,
     storage_upkeep::SCENARIO,

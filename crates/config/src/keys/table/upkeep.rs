@@ -14,7 +14,7 @@ pub(super) const KEYS: &[Key] = &[
     )
     .more(
         "two-node-ha-backup.timer starts it. `two-node-ha status` warns if it has failed, or is \
-         overdue. See two-node-ha(8), section BACKUPS.",
+         overdue. See two-node-ha-backup(7).",
     )
     .default("\"off\""),
     key(
@@ -26,7 +26,7 @@ pub(super) const KEYS: &[Key] = &[
     key(
         "backup.keep",
         Integer(1, 10_000),
-        "How many backups a node keeps there.",
+        "How many backups a node keeps there, and the cluster in the repository.",
     )
     .more(
         "The oldest is deleted once a new one is checked. Files with other names, and those of the \
@@ -43,7 +43,19 @@ pub(super) const KEYS: &[Key] = &[
         "It runs as root, and has to exit with 0. For example, `rclone rcat remote:k8s/$BACKUP_NAME`, \
          or `ssh vault \"cat >$BACKUP_NAME\"`. Nothing is deleted at the other end.",
     )
-    .optional("'restic -r /srv/restic -p /etc/ha/restic backup --stdin'"),
+    .optional("'rclone rcat remote:k8s/$BACKUP_NAME'"),
+    key("backup.repository", Text, "A repository of restic, to which the voter sends the datastore and all claims on the storage.")
+    .more("It is a directory that both nodes mount, `sftp:USER@HOST:/PATH`, or `s3:https://HOST/BUCKET`. \
+         `two-node-ha backup --restic init` creates it.")
+    .optional("\"sftp:backup@nas.example.org:/srv/k8s\""),
+    key("backup.password_file", Path, "The file with the repository's password, on both nodes. Keep a copy elsewhere: nothing can be restored without it.")
+    .optional("\"/etc/two-node-ha.restic\""),
+    key("backup.environment_file", Path, "A file with lines of `NAME=VALUE` for restic, such as `AWS_ACCESS_KEY_ID` and `AWS_SECRET_ACCESS_KEY`.")
+    .optional("\"/etc/two-node-ha.restic-env\""),
+    key("backup.verify", Choice(&["off", "daily", "weekly", "monthly"]), "How often a backup also checks the repository, and reads the next twelfth of its data back.")
+    .default("\"weekly\""),
+    key("backup.freeze_timeout", Duration, "How long a pod may be frozen while its claims are cloned. A claim that takes longer is left out, which is a failure.")
+    .default("\"10s\""),
     // [notify]
     key(
         "notify.command",

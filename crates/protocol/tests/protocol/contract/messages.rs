@@ -242,6 +242,7 @@ pub fn status() -> control::Status {
         drills: Vec::new(),
         etcd_version: None,
         room: None,
+        backup: None,
         storage: None,
         locked: false,
         workloads: None,

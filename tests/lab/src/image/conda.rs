@@ -1,4 +1,4 @@
-//! The real control plane, kubelet and kubectl, from conda-forge.
+//! Programs from conda-forge: the real control plane, kubelet and kubectl, and a server for backups.
 
 use super::cache::{self, Recipe};
 use crate::host;
@@ -16,10 +16,44 @@ const PACKAGES: [&str; 3] = [
 
 /// A directory with the five programs. Fails if they are not cached and nothing here can install them.
 pub fn kubernetes(places: &Places) -> Result<PathBuf> {
-    let mut recipe = Recipe::new("kubernetes", 2);
-    PACKAGES.iter().for_each(|p| recipe.add(p.as_bytes()));
-    let what = "installing the control plane of Kubernetes";
-    cache::entry(&places.cache, "kubernetes", what, recipe, |dir| {
+    let programs = [
+        "kube-apiserver",
+        "kube-controller-manager",
+        "kube-scheduler",
+        "kubectl",
+        "kubelet",
+    ];
+    install(
+        places,
+        "kubernetes",
+        "installing the control plane of Kubernetes",
+        &PACKAGES,
+        &programs,
+    )
+}
+
+/// The program. Debian's serves no S3.
+pub fn rclone(places: &Places) -> Result<PathBuf> {
+    Ok(install(
+        places,
+        "rclone",
+        "installing rclone",
+        &["rclone=1.73.3"],
+        &["rclone"],
+    )?
+    .join("rclone"))
+}
+
+fn install(
+    places: &Places,
+    name: &str,
+    what: &str,
+    packages: &[&str],
+    programs: &[&str],
+) -> Result<PathBuf> {
+    let mut recipe = Recipe::new(name, 2);
+    packages.iter().for_each(|p| recipe.add(p.as_bytes()));
+    cache::entry(&places.cache, name, what, recipe, |dir| {
         let installer = ["micromamba", "mamba", "conda"]
             .into_iter()
             .find_map(host::find);
@@ -30,15 +64,9 @@ pub fn kubernetes(places: &Places) -> Result<PathBuf> {
             .args(["create", "--yes", "--quiet", "--no-deps"])
             .args(["--override-channels", "--channel=conda-forge", "--prefix"])
             .arg(&prefix)
-            .args(PACKAGES);
+            .args(packages);
         host::run_long(&command)?;
-        for program in [
-            "kube-apiserver",
-            "kube-controller-manager",
-            "kube-scheduler",
-            "kubectl",
-            "kubelet",
-        ] {
+        for program in programs {
             fs::copy(prefix.join("bin").join(program), dir.join(program))
                 .with_context(|| format!("keep {program}"))?;
         }

@@ -1,0 +1,134 @@
+//! This node's part in the backups to `backup.repository`.
+
+use std::fs::File;
+use std::time::Duration;
+
+use two_node_ha_backup::Contents;
+use two_node_ha_config::{Config, PATH, Volume};
+use two_node_ha_copies::time;
+use two_node_ha_host::store::Record as _;
+use two_node_ha_host::store::last_backup::LastBackup;
+use two_node_ha_host::{mounts, wait};
+use two_node_ha_node::Paths;
+use two_node_ha_planner::observation::Mount;
+use two_node_ha_protocol::storage::ClaimsOrder;
+use two_node_ha_repository::Restic;
+use two_node_ha_repository::send::{Job, Sent};
+
+use super::place;
+use crate::site::Site;
+
+#[derive(Debug, thiserror::Error)]
+pub enum Error {
+    #[error("{PATH} has no backup.repository: see two-node-ha-backup(7)")]
+    NotConfigured,
+    #[error(transparent)]
+    NotMounted(#[from] place::NotMounted),
+    #[error(transparent)]
+    Repository(#[from] two_node_ha_repository::Error),
+    #[error("{0}")]
+    Datastore(String),
+    #[error("the claims cannot be listed: {0}")]
+    Claims(String),
+}
+
+pub fn open<'a>(paths: &'a Paths, config: &'a Config) -> Result<Restic<'a>, Error> {
+    let repository = config
+        .backup
+        .repository
+        .as_ref()
+        .ok_or(Error::NotConfigured)?;
+    repository
+        .directory()
+        .map_or(Ok(()), |own| place::require_mounted(paths, &paths.at(own)))?;
+    Ok(Restic::new(paths, repository, &|line| errln!("{line}"))?)
+}
+
+pub fn is_mounted(site: &Site, volume: &Volume) -> bool {
+    mounts::of(&site.paths, volume).is_ok_and(|mount| mount == Mount::ReadWrite)
+}
+
+/// On the voter, with the lock for backups. If `is_patient`, it outwaits the lock of a node that died while it deleted.
+pub fn send(
+    site: &Site,
+    datastore: impl FnOnce() -> Result<(File, Contents), String>,
+    is_patient: bool,
+) -> Result<Sent, Error> {
+    update_record(site, |last| {
+        last.note_interruption();
+        last.begun_by = Some(site.me.name.clone());
+    });
+    let sent = datastore()
+        .map_err(Error::Datastore)
+        .and_then(|(file, contents)| {
+            let deadline = wait::deadline(Restic::STALE);
+            loop {
+                let may_wait = is_patient && !wait::left(deadline).is_zero();
+                match send_once(site, &file, &contents) {
+                    Err(why @ Error::Repository(two_node_ha_repository::Error::Locked(_)))
+                        if may_wait =>
+                    {
+                        errln!("trying again in ten minutes: {why}")
+                    }
+                    sent => return sent,
+                }
+                std::thread::sleep(Duration::from_secs(600));
+            }
+        });
+    update_record(site, |last| {
+        (last.begun_by, last.failure) = (None, sent.as_ref().err().map(Error::to_string));
+        if let Ok(Sent {
+            backup,
+            manifest,
+            failure,
+            ..
+        }) = &sent
+        {
+            last.failure = failure.as_ref().map(ToString::to_string);
+            last.succeeded = failure.is_none().then(time::now).or(last.succeeded);
+            last.verified = (backup.verified.count > 0).then_some(backup.verified.at);
+            last.volumes = manifest
+                .claims
+                .iter()
+                .map(|one| one.volume.clone())
+                .collect();
+        }
+    });
+    sent
+}
+
+fn send_once(site: &Site, file: &File, contents: &Contents) -> Result<Sent, Error> {
+    let restic = &open(&site.paths, &site.config)?;
+    let look = |_| {
+        let entries = site
+            .agent()
+            .watch_backup()
+            .and_then(|()| site.agent().list_claims(ClaimsOrder::Look));
+        Ok((site.kube()?, entries.map_err(|why| why.to_string())?))
+    };
+    let claims = site
+        .config
+        .storage
+        .as_ref()
+        .map(look)
+        .transpose()
+        .map_err(Error::Claims)?;
+    Ok(Job {
+        restic,
+        config: &site.config,
+        datastore: (file, contents),
+        claims: claims.as_ref().map(|(api, entries)| (&**api, &entries[..])),
+    }
+    .run()?)
+}
+
+/// If the volume has left, the next voter finds the backup begun, and reports that.
+fn update_record(site: &Site, change: impl FnOnce(&mut LastBackup)) {
+    if is_mounted(site, &site.config.volume) {
+        let mut last = LastBackup::read_sent(&site.paths, &site.config);
+        change(&mut last);
+        if let Err(why) = last.write(&site.paths.last_sent_backup(&site.config)) {
+            errln!("warning: `two-node-ha status` will not know of this backup: {why}");
+        }
+    }
+}

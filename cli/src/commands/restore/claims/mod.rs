@@ -1,0 +1,15 @@
+//! Gives claims the files of a backup.
+//!
+//! The files go into a directory of their own, while the application runs. Only when all are compared are the volumes taken
+//! away, so that no pod starts; the pods are ended; and the directories are renamed. The new directory gets its name last,
+//! so the storage and Kubernetes always show what is left to do.
+
+mod error;
+mod steps;
+#[cfg(test)]
+mod tests;
+mod wanted;
+
+pub use error::Error;
+pub use steps::Restore;
+pub use wanted::Wanted;

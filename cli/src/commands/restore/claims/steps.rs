@@ -1,0 +1,257 @@
+//! The steps, each of which may be interrupted.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::path::Path;
+
+use two_node_ha_config::Storage;
+use two_node_ha_kube::claim;
+use two_node_ha_kube::source::{self, Source};
+use two_node_ha_kube::survey::Survey;
+use two_node_ha_node::{claim_data, claims_root};
+use two_node_ha_planner::claims::Claim;
+use two_node_ha_planner::claims::backup::Mode;
+use two_node_ha_planner::claims::listing::{Entry, State};
+use two_node_ha_protocol::storage::ClaimsOrder;
+use two_node_ha_repository::manifest::Saved;
+
+use super::error::Error;
+use super::wanted::{Place, Wanted};
+use crate::workloads::claim_pods::ClaimPods;
+use crate::workloads::drain::retried;
+
+type Fill<'a> = &'a dyn Fn(&Saved, &Path) -> Result<(), two_node_ha_repository::Error>;
+
+pub struct Restore<'a> {
+    pub storage: &'a Storage,
+    pub pods: ClaimPods<'a>,
+    /// Asks this node's agent.
+    pub order: &'a dyn Fn(ClaimsOrder) -> Result<Vec<Entry>, Error>,
+    /// Fetches and compares the files of a claim.
+    pub fill: Fill<'a>,
+    pub wanted: &'a [Wanted<'a>],
+    /// Whether these are all claims of the backup.
+    pub is_all: bool,
+}
+
+impl Restore<'_> {
+    fn look(&self) -> Result<(Survey, Vec<Entry>), Error> {
+        Ok((
+            retried(|| Survey::read_beside(self.pods.api, Vec::new()))?,
+            (self.order)(ClaimsOrder::Look)?,
+        ))
+    }
+
+    /// Changes nothing. Returns those whose claims have to be created.
+    pub fn check(&self) -> Result<Vec<&Wanted<'_>>, Error> {
+        let ((survey, entries), mut absent) = (self.look()?, Vec::new());
+        for one in self.wanted {
+            if one.locate(self.storage, &survey, &entries)?.is_none() {
+                retried(|| one.create_claim(self.pods.api, self.storage, true))?;
+                absent.push(one);
+            }
+        }
+        Ok(absent)
+    }
+
+    /// All room is reserved before the first file. Data that is replaced shrinks to what it has, and leaves the rest of its size
+    /// to the new.
+    pub fn fetch(&self) -> Result<(), Error> {
+        let entries = (self.order)(ClaimsOrder::Look)?;
+        let is_fetched = |one: &Wanted<'_>| {
+            entries
+                .iter()
+                .any(|own| own.volume == one.name_fetched() && own.state == State::NoVolume)
+        };
+        let left: Vec<_> = self.wanted.iter().filter(|one| !is_fetched(one)).collect();
+        for one in &left {
+            let old = entries.iter().find(|own| {
+                own.claim == one.name
+                    && own.state == State::Bound
+                    && (!self.is_all || own.volume == one.saved.volume)
+            });
+            let more = old.and_then(|old| {
+                Some(
+                    old.content
+                        .as_ref()?
+                        .choose_size()
+                        .saturating_add(one.saved.size.saturating_sub(old.size)),
+                )
+            });
+            (self.order)(ClaimsOrder::Reserve {
+                volume: one.name_fetched(),
+                claim: one.name.clone(),
+                size: more.unwrap_or(one.saved.size).max(one.saved.needs),
+            })
+            .map_err(|why| Error::Refused(format!("making room for {}: {why}", one.name)))?;
+        }
+        for one in left {
+            outln!("fetching and comparing the files of {}", one.saved.claim);
+            (self.fill)(
+                one.saved,
+                &claim_data(&self.storage.volume.mount_point, &one.name_fetched()),
+            )?;
+            (self.order)(ClaimsOrder::Complete(one.name_fetched()))?;
+        }
+        Ok(())
+    }
+
+    /// Returns what there was before the pods ended.
+    pub fn replace(&self) -> Result<Survey, Error> {
+        let api = self.pods.api;
+        self.check()?
+            .into_iter()
+            .try_for_each(|one| one.create_claim(api, self.storage, false))?;
+        let ((survey, entries), mut places, mut removed) =
+            (self.look()?, Vec::new(), BTreeMap::new());
+        for one in self.wanted {
+            let place = one.locate(self.storage, &survey, &entries)?;
+            places.push((
+                one,
+                place.ok_or_else(|| {
+                    Error::Refused(format!("the claim {} has just been deleted", one.name))
+                })?,
+            ));
+        }
+        for (one, place) in places.iter().filter(|(_, place)| place.old.is_some()) {
+            removed.insert(&one.name, retried(|| Source::read(api, &place.directory))?);
+            retried(|| source::remove(api, &place.directory))?;
+        }
+        outln!("ending the pods");
+        // Without data a pod has never started, but a restored datastore may call it ready.
+        let names: BTreeSet<_> = self.wanted.iter().map(|one| &one.name).collect();
+        self.pods.end(|pod| {
+            pod.list_claims().any(|claim| {
+                removed.contains_key(&claim)
+                    || names.contains(&claim) && pod.replaced_by().is_some()
+            })
+        })?;
+        for (one, place) in &places {
+            self.prepare_place(
+                one,
+                place,
+                removed.remove(&one.name).flatten(),
+                one.name_kept(&entries),
+            )?;
+        }
+        if self.is_all {
+            self.provide_empty(&survey, &entries)?;
+        }
+        for (one, place) in places {
+            (self.order)(ClaimsOrder::Adopt {
+                from: one.name_fetched(),
+                to: place.directory,
+                claim: one.name.clone(),
+            })?;
+        }
+        Ok(survey)
+    }
+
+    /// Leaves the claim with a volume whose directory is missing.
+    fn prepare_place(
+        &self,
+        one: &Wanted<'_>,
+        place: &Place<'_>,
+        removed: Option<Source>,
+        kept: String,
+    ) -> Result<(), Error> {
+        let (
+            api,
+            point,
+            Place {
+                claim, directory, ..
+            },
+        ) = (self.pods.api, &self.storage.volume.mount_point, place);
+        let size = one
+            .saved
+            .size
+            .max(claim.granted.unwrap_or(0))
+            .max(place.old.map_or(0, |old| old.size));
+        (self.order)(ClaimsOrder::Resize {
+            volume: one.name_fetched(),
+            size,
+        })?;
+        if place.old.is_some() {
+            (self.order)(ClaimsOrder::Adopt {
+                from: directory.clone(),
+                to: kept.clone(),
+                claim: one.name.clone(),
+            })?;
+            (self.order)(ClaimsOrder::Adopt {
+                from: kept.clone(),
+                to: kept.clone(),
+                claim: format!("{}-before-restore", one.name),
+            })?;
+            outln!(
+                "what {} had is kept. Once it is not needed: rm -r {}",
+                one.name,
+                claims_root(point).join(&kept).display()
+            );
+            (self.order)(ClaimsOrder::Resize {
+                volume: kept,
+                size: 0,
+            })?;
+        }
+        match removed {
+            Some(volume) => volume.create_again(api, claim)?,
+            None if place.has_volume || claim.waits => {}
+            None => {
+                let classed = Claim {
+                    class: self.storage.class.clone(),
+                    ..Claim::clone(claim)
+                };
+                claim::create_volume(
+                    api,
+                    &classed,
+                    (directory, size),
+                    &claim_data(point, directory),
+                    false,
+                )?;
+            }
+        }
+        Ok(())
+    }
+
+    /// For the claims that no backup is meant to have, unless data of their name is there.
+    fn provide_empty(&self, survey: &Survey, entries: &[Entry]) -> Result<(), Error> {
+        for claim in survey
+            .claims
+            .iter()
+            .filter(|one| one.is_scratch || one.backup == Some(Mode::Off))
+        {
+            let name = claim.full_name();
+            if let [
+                own @ Entry {
+                    state: State::NoData,
+                    ..
+                },
+            ] = Vec::from_iter(entries.iter().filter(|one| one.claim == name))[..]
+            {
+                outln!("{name} is left out of backups, and begins empty");
+                (self.order)(ClaimsOrder::Reserve {
+                    volume: own.volume.clone(),
+                    claim: name,
+                    size: own.size,
+                })?;
+                (self.order)(ClaimsOrder::Complete(own.volume.clone()))?;
+            }
+        }
+        Ok(())
+    }
+
+    pub fn start(&self, before: &Survey) -> Result<(), Error> {
+        outln!("starting the pods");
+        for claim in before
+            .claims
+            .iter()
+            .filter(|claim| self.wanted.iter().any(|one| one.name == claim.full_name()))
+        {
+            let (ending, others): (Vec<_>, Vec<_>) = before
+                .list_users([claim])
+                .into_iter()
+                .partition(|pod| pod.is_terminating());
+            self.pods
+                .start(claim, if others.is_empty() { ending } else { others })?;
+        }
+        Ok(())
+    }
+}

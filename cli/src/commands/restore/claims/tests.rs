@@ -1,0 +1,326 @@
+//! Restores against a model of Kubernetes and the agent, with one pod that has two claims. The lab has the real ones.
+
+use std::cell::{Cell, RefCell};
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use serde_json::{Value, json};
+use two_node_ha_kube::scripted::{ScriptedApi, pod};
+use two_node_ha_kube::{Api, ApiError, Method, claim};
+use two_node_ha_planner::claims::listing::{self, Content, Entry, State};
+use two_node_ha_planner::claims::{Directory, View};
+use two_node_ha_planner::world;
+use two_node_ha_protocol::storage::ClaimsOrder;
+use two_node_ha_repository::catalog::Backup;
+use two_node_ha_repository::manifest::Saved;
+
+use super::*;
+use crate::workloads::claim_pods::ClaimPods;
+
+const BOTH: [&str; 2] = ["db", "log"];
+
+#[derive(Default)]
+struct Cluster {
+    objects: RefCell<ScriptedApi<'static>>,
+    /// With a word for its files.
+    directories: RefCell<BTreeMap<String, (Directory, &'static str)>>,
+    /// The files on which the pod runs.
+    running: Cell<Option<&'static str>>,
+    /// After so many more changes nothing has an effect, as if the command were killed.
+    changes_left: Cell<usize>,
+}
+
+fn refuse(status: u16) -> ApiError {
+    ApiError {
+        request: String::new(),
+        status: Some(status),
+        why: status.to_string(),
+    }
+}
+
+impl Cluster {
+    fn new(has_data: bool) -> Self {
+        let mut cluster = Self {
+            changes_left: usize::MAX.into(),
+            ..Self::default()
+        };
+        let objects = cluster.objects.get_mut();
+        for name in BOTH {
+            objects.add_with_volume(
+                pod(name, "haone", "StatefulSet"),
+                json!({"hostPath": {"path": format!("/mnt/drbd1/claims/{name}/data")}}),
+            );
+            cluster.directories.get_mut().extend(has_data.then(|| {
+                (
+                    name.into(),
+                    (
+                        Directory {
+                            claim: format!("shop/{name}"),
+                            ..Directory::default()
+                        },
+                        "old",
+                    ),
+                )
+            }));
+        }
+        objects.pods.truncate(1);
+        objects.pods[0]["spec"]["volumes"] =
+            json!(BOTH.map(|name| json!({"persistentVolumeClaim": {"claimName": name}})));
+        cluster
+    }
+
+    fn restore(&self, claims: &[&str], new_name: Option<&str>) -> Result<(), Error> {
+        let saved: Vec<_> = claims
+            .iter()
+            .map(|name| Saved {
+                claim: format!("shop/{name}"),
+                ..Saved::default()
+            })
+            .collect();
+        let restore = Restore {
+            storage: &world::storage().unwrap(),
+            pods: ClaimPods {
+                api: self,
+                within: Duration::ZERO,
+            },
+            order: &|order| self.obey(order),
+            fill: &|_, data| {
+                for files in ["half", "saved"] {
+                    self.admit(1)?;
+                    self.directories
+                        .borrow_mut()
+                        .get_mut(data.iter().nth(4).unwrap().to_str().unwrap())
+                        .unwrap()
+                        .1 = files;
+                }
+                Ok(())
+            },
+            wanted: &Vec::from_iter(
+                saved
+                    .iter()
+                    .map(|one| Wanted::new(&Backup::default(), one, new_name)),
+            ),
+            is_all: new_name.is_none(),
+        };
+        restore.check()?;
+        restore.fetch()?;
+        restore.replace()?;
+        Ok(self.admit(0)?)
+    }
+
+    /// The pod starts as soon as it can.
+    fn admit(&self, cost: usize) -> Result<(), ApiError> {
+        let find = |name| {
+            self.find_volume(name)
+                .and_then(|_| Some(self.directories.borrow().get(name)?.1))
+        };
+        if let (None, [Some(db), Some(log)]) = (self.running.get(), BOTH.map(find)) {
+            assert!(
+                db != "half" && (db == log || log == "empty"),
+                "the pod starts on {db} and {log}"
+            );
+            self.running.set(Some(db));
+        }
+        let left = self.changes_left.get();
+        self.changes_left.set(left.saturating_sub(cost));
+        if left == 0 { Err(refuse(403)) } else { Ok(()) }
+    }
+
+    fn find_volume(&self, name: &str) -> Option<usize> {
+        self.objects
+            .borrow()
+            .volumes
+            .iter()
+            .position(|one| one["metadata"]["name"] == name)
+    }
+
+    fn list(&self) -> Vec<Entry> {
+        let (api, all) = (&*self.objects.borrow(), self.directories.borrow());
+        let directories = all
+            .iter()
+            .map(|(name, own)| (name.clone(), own.0.clone()))
+            .collect();
+        let view = View {
+            root: "/mnt/drbd1/claims".into(),
+            volumes: claim::list_volumes(api).unwrap(),
+            claims: claim::list(api).unwrap(),
+            directories,
+            free: 0,
+        };
+        listing::list(&view)
+            .into_iter()
+            .map(|one| Entry {
+                content: all.get(&one.volume).map(|_| Content::default()),
+                ..one
+            })
+            .collect()
+    }
+
+    fn obey(&self, order: ClaimsOrder) -> Result<Vec<Entry>, Error> {
+        self.admit((order != ClaimsOrder::Look).into())?;
+        let (before, mut all) = (self.list(), self.directories.borrow_mut());
+        match order {
+            ClaimsOrder::Reserve { volume, claim, .. } => assert!(
+                all.entry(volume)
+                    .or_insert((
+                        Directory {
+                            claim,
+                            is_importing: true,
+                            ..Directory::default()
+                        },
+                        "empty"
+                    ))
+                    .0
+                    .is_importing
+            ),
+            ClaimsOrder::Complete(volume) => all.get_mut(&volume).unwrap().0.is_importing = false,
+            ClaimsOrder::Adopt { from, to, claim } => {
+                assert!(
+                    before
+                        .iter()
+                        .any(|one| one.volume == from && one.state == State::NoVolume)
+                );
+                assert!(
+                    !BOTH.contains(&&*from) || self.running.get().is_none(),
+                    "it is renamed beneath its pod"
+                );
+                let (own, files) = all.remove(&from).unwrap();
+                assert!(
+                    all.insert(to, (Directory { claim, ..own }, files))
+                        .is_none()
+                );
+            }
+            _ => {}
+        }
+        drop(all);
+        Ok(self.list())
+    }
+
+    fn count(&self, files: &str) -> usize {
+        self.directories
+            .borrow()
+            .values()
+            .filter(|one| one.1 == files)
+            .count()
+    }
+}
+
+impl Api for Cluster {
+    fn get(&self, path: &str, query: &[(&str, &str)]) -> Result<Vec<u8>, ApiError> {
+        self.admit(0)?;
+        match path.split_once("persistentvolumes/") {
+            Some((_, name)) => Ok(self.objects.borrow().volumes
+                [self.find_volume(name).ok_or(refuse(404))?]
+            .to_string()
+            .into()),
+            None => self.objects.borrow().get(path, query),
+        }
+    }
+
+    fn change(&self, method: Method, path: &str, body: &Value) -> Result<(), ApiError> {
+        self.admit(1)?;
+        let (last, mut body) = (path.rsplit('/').next().unwrap(), body.clone());
+        let (volume, mut objects) = (self.find_volume(last), self.objects.borrow_mut());
+        match (method, last) {
+            _ if path.contains("/pods/") => {
+                objects.pods[0]["metadata"]["uid"] = self.changes_left.get().to_string().into();
+                self.running.take();
+            }
+            (Method::POST, "persistentvolumes") => objects.volumes.push(body),
+            (Method::POST, "persistentvolumeclaims") => {
+                (body["metadata"]["namespace"], body["metadata"]["uid"]) =
+                    ("shop".into(), "new".into());
+                objects.claims.push(body);
+            }
+            (Method::PATCH, _) if body["spec"].is_null() => {
+                drop(objects.volumes.remove(volume.unwrap()))
+            }
+            _ => {}
+        }
+        Ok(())
+    }
+}
+
+#[test]
+fn a_restore_that_is_killed_after_any_change_goes_on_keeps_the_old_data_and_starts_no_pod_on_a_mixture()
+ {
+    for has_data in [true, false] {
+        for changes in 1.. {
+            let cluster = Cluster::new(has_data);
+            cluster.changes_left.set(changes);
+            if cluster.restore(&BOTH, None).is_ok() {
+                assert!(changes > 10);
+                break;
+            }
+            cluster.changes_left.set(usize::MAX);
+            cluster.restore(&BOTH, None).unwrap();
+            assert_eq!(
+                (cluster.running.get(), cluster.count("old")),
+                (Some("saved"), 2 * usize::from(has_data)),
+                "{changes}"
+            );
+        }
+    }
+}
+
+#[test]
+fn a_copy_under_a_new_name_goes_on_after_a_kill_and_touches_nothing_else() {
+    for changes in 1..10 {
+        let cluster = Cluster::new(true);
+        cluster.changes_left.set(changes);
+        assert!(cluster.restore(&["db"], Some("shop/copy")).is_err());
+        cluster.changes_left.set(usize::MAX);
+        cluster.restore(&["db"], Some("shop/copy")).unwrap();
+        assert!(cluster.list().iter().all(|one| one.state == State::Bound));
+        assert_eq!(
+            (cluster.running.get(), cluster.count("saved")),
+            (Some("old"), 1)
+        );
+        assert!(
+            cluster
+                .restore(&["db"], Some("shop/copy"))
+                .unwrap_err()
+                .to_string()
+                .contains("exists already")
+        );
+    }
+}
+
+#[test]
+fn only_a_claim_that_has_opted_out_begins_empty() {
+    for mode in ["off", "freeze"] {
+        let cluster = Cluster::new(false);
+        cluster.objects.borrow_mut().claims[1]["metadata"]["annotations"] =
+            json!({"two-node-ha/backup": mode});
+        cluster.restore(&["db"], None).unwrap();
+        assert_eq!(cluster.running.get().is_some(), mode == "off");
+    }
+}
+
+#[test]
+fn what_would_lose_a_pod_or_touch_other_files_is_refused_before_any_change() {
+    type Change = fn(&mut ScriptedApi<'_>);
+    let cases: [(&str, Change); 4] = [
+        ("no controller", |all| {
+            all.pods[0]["metadata"]["ownerReferences"] = json!([])
+        }),
+        ("being deleted", |all| {
+            all.claims[0]["metadata"]["deletionGracePeriodSeconds"] = 0.into()
+        }),
+        ("no volume of its own", |all| {
+            all.volumes[0]["spec"]["hostPath"]["path"] = "/srv".into()
+        }),
+        ("no volume of its own", |all| {
+            all.volumes[1]["spec"]["hostPath"] = all.volumes[0]["spec"]["hostPath"].clone()
+        }),
+    ];
+    for (words, change) in cases {
+        let cluster = Cluster::new(true);
+        change(&mut cluster.objects.borrow_mut());
+        let why = cluster.restore(&["db"], None).unwrap_err().to_string();
+        assert!(
+            why.contains(words) && cluster.changes_left.get() == usize::MAX,
+            "{why}"
+        );
+    }
+}

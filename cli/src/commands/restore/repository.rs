@@ -1,0 +1,181 @@
+//! The restore of a backup in the repository: the claims' files are fetched, then the datastore is restored, and then the
+//! claims that it has get those files.
+
+use std::time::Duration;
+
+use two_node_ha_planner::printable::printable;
+use two_node_ha_repository::catalog::Backup;
+use two_node_ha_repository::manifest::Manifest;
+use two_node_ha_repository::{Restic, fetch};
+
+use super::args::{Args, Part};
+use super::claims::{Error, Restore, Wanted};
+use super::datastore;
+use super::work::Source;
+use crate::backup::repository;
+use crate::commands::backup::lock_backups;
+use crate::commands::confirmed;
+use crate::failure::Failure;
+use crate::pair::{ThisNode, lock_and_ask_peer};
+use crate::table::{size, table};
+use crate::waiting::waiting_for;
+use crate::workloads::claim_pods::ClaimPods;
+
+fn refuse(why: impl std::fmt::Display) -> String {
+    format!("nothing was done: {why}")
+}
+
+pub fn run(args: &Args, this: &ThisNode, name: &str) -> Result<(), Failure> {
+    let (site, waiting) = (&this.site, waiting_for("the repository"));
+    let _no_backup = lock_backups(site)?;
+    let restic = &repository::open(&site.paths, &site.config).map_err(refuse)?;
+    let backup = &find(restic, name, &site.config.cluster.name).map_err(refuse)?;
+    let (file, manifest) = fetch::open(restic, backup).map_err(refuse)?;
+    drop(waiting);
+    let (source, is_all) = (
+        Source {
+            file,
+            name: name.as_ref(),
+        },
+        args.claim.is_empty(),
+    );
+    if args.only == Some(Part::Datastore)
+        || is_all
+            && args.only.is_none()
+            && site.config.storage.is_none()
+            && manifest == Manifest::default()
+    {
+        return datastore::run(args, this, source, None).map(drop);
+    }
+    let wanted = choose(args, backup, &manifest).map_err(refuse)?;
+    show(&wanted, &manifest);
+    let storage = site
+        .config
+        .storage
+        .as_ref()
+        .filter(|own| repository::is_mounted(site, &own.volume));
+    let storage = storage.ok_or_else(|| refuse("the claims need [storage], mounted here. Run this on the voter; if there is none, first with `--only datastore`"))?;
+    let restore = Restore {
+        storage,
+        pods: ClaimPods {
+            api: &*site.kube()?,
+            within: Duration::from_secs(args.timeout),
+        },
+        order: &|order| {
+            site.agent()
+                .list_claims(order)
+                .map_err(|why| Error::Refused(why.to_string()))
+        },
+        fill: &|saved, data| fetch::fill(restic, backup, saved, data),
+        wanted: &wanted,
+        is_all,
+    };
+    let mut is_asked = false;
+    if is_all && args.only.is_none() {
+        let first = || {
+            restore.fetch().map_err(|why| {
+                format!("{why}\nIf Kubernetes' API does not work, begin with `--only datastore`")
+            })
+        };
+        is_asked = datastore::run(args, this, source, Some(&first))?;
+    } else {
+        restore.check().map_err(refuse)?;
+    }
+    match (args.options.dry_run, is_asked, is_all) {
+        (true, ..) => return Ok(()),
+        (_, true, _) => {}
+        (.., true) => args.confirm(&site.config)?,
+        _ => confirmed(args.options.yes, "Do this?", "nothing was done")?,
+    }
+    let again = if is_all {
+        format!("`two-node-ha restore {name} --only claims`")
+    } else {
+        "the same command".into()
+    };
+    let unfinished = |why: String| {
+        format!(
+            "{why}\nThe claims are not restored yet, and their pods may be waiting. No data is lost: run {again} on the voter"
+        )
+    };
+    let _lock = lock_and_ask_peer(site).map_err(unfinished)?;
+    let before = restore
+        .fetch()
+        .and_then(|()| restore.replace())
+        .map_err(|why| unfinished(why.to_string()))?;
+    restore
+        .start(&before)
+        .map_err(|why| format!("the data is restored; do not run this again. {why}"))?;
+    match manifest.missing.len() {
+        count @ 1.. if is_all => Err(format!("the backup is restored, but it lacks the {count} claims named above. Take them from an earlier one, with --claim").into()),
+        _ => {
+            outln!("the claims are restored, and the pods that they had run");
+            Ok(())
+        }
+    }
+}
+
+/// Of two sites that share the repository and the second, this one is meant.
+fn find(restic: &Restic<'_>, name: &str, cluster: &str) -> Result<Backup, Error> {
+    let named = restic
+        .list(Restic::PATIENCE)?
+        .0
+        .into_iter()
+        .filter(|one| one.name == name && one.is_finished());
+    named
+        .max_by_key(|one| one.cluster == cluster)
+        .ok_or_else(|| {
+            Error::Refused(format!(
+                "the repository has no backup {name}. `two-node-ha restore` lists them"
+            ))
+        })
+}
+
+fn choose<'a>(
+    args: &Args,
+    backup: &Backup,
+    manifest: &'a Manifest,
+) -> Result<Vec<Wanted<'a>>, String> {
+    if let Some(name) = args
+        .claim
+        .iter()
+        .find(|name| !manifest.claims.iter().any(|one| one.claim == **name))
+    {
+        return Err(format!(
+            "the backup has no claim {name}. `two-node-ha restore {} --dry-run` shows those that it has",
+            backup.name
+        ));
+    }
+    let new_name = match (&args.new_name, &args.claim[..]) {
+        (None, _) => None,
+        (Some(name), [_]) if name.contains('/') => Some(name.clone()),
+        (Some(name), [old]) => old
+            .split_once('/')
+            .map(|(namespace, _)| format!("{namespace}/{name}")),
+        _ => return Err("--as takes one --claim".into()),
+    };
+    let chosen = manifest
+        .claims
+        .iter()
+        .filter(|one| args.claim.is_empty() || args.claim.contains(&one.claim));
+    Ok(chosen
+        .map(|saved| Wanted::new(backup, saved, new_name.as_deref()))
+        .collect())
+}
+
+fn show(wanted: &[Wanted<'_>], manifest: &Manifest) {
+    let rows = wanted.iter().map(|one| {
+        [
+            one.name.clone(),
+            one.saved.files.to_string(),
+            size(one.saved.bytes),
+            size(one.saved.size),
+        ]
+    });
+    out!("{}", table(["CLAIM", "FILES", "USED", "SIZE"], rows));
+    for (claim, why) in &manifest.missing {
+        errln!("warning: the backup LACKS {claim}: {}", printable(why));
+    }
+    outln!(
+        "These claims get the backup's files, and their pods restart, whatever their disruption budgets say. What they have now is kept."
+    );
+}

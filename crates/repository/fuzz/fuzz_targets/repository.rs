@@ -1,0 +1,14 @@
+#![no_main]
+
+use two_node_ha_repository::{catalog::Catalog, environment};
+
+libfuzzer_sys::fuzz_target!(|bytes: &[u8]| {
+    for (name, value) in environment::parse(bytes).unwrap_or_default() {
+        assert!(!name.contains(['=', '\0']) && !value.contains('\0'));
+    }
+    let catalog = Catalog::parse(bytes).unwrap_or_default();
+    for new in &catalog.0 {
+        let expired = catalog.list_expired(new, 1);
+        assert!(expired.iter().all(|old| old.uid == new.uid));
+    }
+});

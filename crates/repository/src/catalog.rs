@@ -1,0 +1,167 @@
+//! The backups in a repository, by the tags of its snapshots, and which of them are deleted.
+
+use std::collections::BTreeMap;
+use std::io::Read;
+
+use serde::{Deserialize, Serialize};
+
+#[derive(Debug, Deserialize)]
+struct Snapshot {
+    id: String,
+    #[serde(default)]
+    hostname: String,
+    tags: Option<Vec<String>>,
+}
+
+impl Snapshot {
+    /// What follows this in each tag that begins with it.
+    fn find<'a>(&'a self, start: &'a str) -> impl Iterator<Item = &'a str> {
+        self.tags
+            .iter()
+            .flatten()
+            .filter_map(move |tag| tag.strip_prefix(start))
+    }
+
+    fn count(&self, start: &str) -> u64 {
+        self.find(start)
+            .filter_map(|number| number.parse().ok())
+            .max()
+            .unwrap_or(0)
+    }
+}
+
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize)]
+pub struct Backup {
+    /// Its time, such as `20270101T031500Z`.
+    pub name: String,
+    pub cluster: String,
+    /// The cluster's own. A new cluster of the same name has another.
+    pub uid: String,
+    /// How many claims it has.
+    pub claims: u64,
+    /// How many more it should have.
+    pub missing: u64,
+    /// The size of their files.
+    pub bytes: u64,
+    pub claims_snapshot: Option<String>,
+    pub datastore_snapshot: Option<String>,
+    #[serde(skip)]
+    pub verified: Verified,
+}
+
+/// When a part of the repository was last read back, and how often. Each backup hands it on, so that both nodes know it.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub struct Verified {
+    pub count: u64,
+    pub at: u64,
+}
+
+impl Verified {
+    pub(crate) fn spell(self) -> String {
+        format!("verified={}:{}", self.count, self.at)
+    }
+}
+
+/// Whether this has the form of a backup's name.
+pub fn is_name(text: &str) -> bool {
+    text.replace(|c: char| c.is_ascii_digit(), "0") == "00000000T000000Z"
+}
+
+impl Backup {
+    /// The tags that select its snapshot of the `claims`, or of the `datastore`.
+    pub(crate) fn spell_tags(&self, part: &str) -> String {
+        format!("two-node-ha,{part},backup={},uid={}", self.name, self.uid)
+    }
+
+    pub(crate) fn spell_summary(&self) -> String {
+        format!(
+            "has={},missing={},bytes={},{}",
+            self.claims,
+            self.missing,
+            self.bytes,
+            self.verified.spell()
+        )
+    }
+
+    pub fn is_finished(&self) -> bool {
+        self.datastore_snapshot.is_some()
+    }
+
+    pub fn is_whole(&self) -> bool {
+        self.is_finished()
+            && self.missing == 0
+            && (self.claims == 0 || self.claims_snapshot.is_some())
+    }
+}
+
+/// The oldest first.
+#[derive(Debug, Default)]
+pub struct Catalog(pub Vec<Backup>);
+
+impl Catalog {
+    /// Reads what `restic snapshots --json` prints.
+    pub fn parse(answer: impl Read) -> Result<Self, serde_json::Error> {
+        let mut all = BTreeMap::new();
+        for one in serde_json::from_reader::<_, Option<Vec<Snapshot>>>(answer)?
+            .iter()
+            .flatten()
+        {
+            let is_id = |text: &str| {
+                text.chars().all(|c| c.is_ascii_alphanumeric() || c == '-')
+                    && !text.starts_with('-')
+            };
+            let (Some(name), Some(uid), true) = (
+                one.find("backup=").find(|name| is_name(name)),
+                one.find("uid=").find(|uid| is_id(uid)),
+                is_id(&one.id),
+            ) else {
+                continue;
+            };
+            let key = [name, &one.hostname, uid].map(String::from);
+            let [name, cluster, uid] = key.clone();
+            let own = all.entry(key).or_insert(Backup {
+                name,
+                cluster,
+                uid,
+                ..Backup::default()
+            });
+            if one.find("datastore").any(str::is_empty) {
+                own.datastore_snapshot = Some(one.id.clone());
+                (own.claims, own.bytes) = (one.count("has="), one.count("bytes="));
+                own.missing = own.missing.max(one.count("missing="));
+                let times = one
+                    .find("verified=")
+                    .filter_map(|tag| tag.split_once(':'))
+                    .filter_map(|(count, at)| count.parse().ok().zip(at.parse().ok()));
+                (own.verified.count, own.verified.at) = times.max().unwrap_or_default();
+            } else if one.find("claims").any(str::is_empty) {
+                own.claims_snapshot = Some(one.id.clone());
+            }
+            // `restic repair snapshots` has taken files out.
+            own.missing = own
+                .missing
+                .max(one.find("repaired").any(str::is_empty).into());
+        }
+        Ok(Self(all.into_values().collect()))
+    }
+
+    /// Those of the same cluster as this one, the newest first.
+    pub(crate) fn list_beside<'a>(&'a self, new: &'a Backup) -> impl Iterator<Item = &'a Backup> {
+        self.0
+            .iter()
+            .rev()
+            .filter(|one| one.cluster == new.cluster && one.uid == new.uid)
+    }
+
+    /// What `new`, which is not listed yet, makes needless. Only a whole backup pushes a whole one out.
+    pub fn list_expired<'a>(&'a self, new: &'a Backup, keep: u32) -> Vec<&'a Backup> {
+        let (mut newer, mut newer_whole) = (1, u32::from(new.missing == 0));
+        let is_expired = |one: &&Backup| {
+            let is = !one.is_finished() || keep <= if one.is_whole() { newer_whole } else { newer };
+            newer += u32::from(one.is_finished());
+            newer_whole += u32::from(one.is_whole());
+            is
+        };
+        self.list_beside(new).filter(is_expired).collect()
+    }
+}

@@ -1,0 +1,259 @@
+//! Clones the claims by reflinks, while their pods are frozen. A frozen file system would make no reflink.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::io::{BufRead as _, BufReader};
+use std::path::Path;
+use std::time::{Duration, Instant};
+
+use two_node_ha_disk::{io_error, private_directory};
+use two_node_ha_host::claims_clone::ClaimsClone;
+use two_node_ha_host::freezer::{self, Freeze};
+use two_node_ha_kube::{Api, claim_user};
+use two_node_ha_node::{Paths, claim_data};
+use two_node_ha_planner::claims::backup::group;
+
+use crate::error::Error;
+use crate::inventory::{Inventory, measure};
+use crate::manifest::{Manifest, Saved};
+use crate::program::{self, Watch};
+
+/// How often a group is tried whose pods start or end just then.
+const ATTEMPTS: u32 = 3;
+
+pub struct Cloning<'a> {
+    pub paths: &'a Paths,
+    pub api: &'a dyn Api,
+    pub clone: ClaimsClone<'a>,
+    pub freeze_timeout: Duration,
+    pub watch: Watch<'a>,
+}
+
+#[derive(Default)]
+pub struct Cloned {
+    pub inventory: Inventory,
+    pub longest_freeze: Duration,
+}
+
+#[derive(Default)]
+struct Pod {
+    name: String,
+    is_running: bool,
+    claims: Vec<String>,
+}
+
+/// By their uids.
+type Pods = BTreeMap<String, Pod>;
+
+impl Cloning<'_> {
+    /// A claim that cannot be cloned becomes a missing one, and holds up no other.
+    pub fn run(&self, manifest: &mut Manifest) -> Result<Cloned, Error> {
+        let (wanted, mut pods, mut cloned) = (
+            std::mem::take(&mut manifest.claims),
+            self.list_pods()?,
+            Cloned::default(),
+        );
+        let frozen: BTreeMap<_, _> = wanted
+            .iter()
+            .filter(|one| one.frozen)
+            .map(|one| (&*one.claim, one))
+            .collect();
+        let together = group(
+            frozen.keys().copied().collect(),
+            &Vec::from_iter(pods.values().map(|pod| &pod.claims[..])),
+        );
+        let live = wanted.iter().filter(|one| !one.frozen).map(|one| vec![one]);
+        for claims in together
+            .iter()
+            .map(|names| names.iter().map(|name| frozen[name]).collect())
+            .chain(live)
+        {
+            match self.clone_group(&claims, &mut pods, &mut cloned) {
+                Ok(()) => {
+                    for one in claims {
+                        let (files, bytes) = measure(&one.locate(&self.clone.path()), self.watch)?;
+                        manifest.claims.push(Saved {
+                            files,
+                            bytes,
+                            ..one.clone()
+                        });
+                    }
+                }
+                Err(why) => {
+                    (self.watch)()?;
+                    manifest.missing.extend(
+                        claims
+                            .iter()
+                            .map(|one| (one.claim.clone(), why.to_string())),
+                    );
+                }
+            }
+        }
+        Ok(cloned)
+    }
+
+    /// A control group that was there before Kubernetes was asked, and that it does not know, is a static pod's or is ending.
+    fn list_pods(&self) -> Result<Pods, Error> {
+        let mut pods: Pods = freezer::list_pods(self.paths)
+            .into_keys()
+            .map(|uid| (uid, Pod::default()))
+            .collect();
+        for pod in claim_user::list(self.api)? {
+            pods.insert(
+                pod.uid().into(),
+                Pod {
+                    name: pod.name(),
+                    is_running: pod.is_running(),
+                    claims: pod.list_claims().collect(),
+                },
+            );
+        }
+        Ok(pods)
+    }
+
+    fn clone_group(
+        &self,
+        claims: &[&Saved],
+        pods: &mut Pods,
+        cloned: &mut Cloned,
+    ) -> Result<(), Error> {
+        let mut attempt = 1;
+        loop {
+            let Err(why) = self.clone_once(claims, pods, cloned) else {
+                return Ok(());
+            };
+            claims.iter().try_for_each(|one| {
+                self.call(
+                    "rm",
+                    &["-rf", "--one-file-system"],
+                    &[&one.locate(&self.clone.path())],
+                    self.watch,
+                    |_| false,
+                )
+            })?;
+            if attempt == ATTEMPTS || !matches!(why, Error::Disturbed | Error::NotFreezable(_)) {
+                return Err(why);
+            }
+            (attempt, *pods) = (attempt + 1, self.list_pods()?);
+        }
+    }
+
+    fn clone_once(
+        &self,
+        claims: &[&Saved],
+        pods: &mut Pods,
+        cloned: &mut Cloned,
+    ) -> Result<(), Error> {
+        // The disk is waited for before the freeze.
+        for one in claims {
+            measure(&claim_data(self.clone.0, &one.volume), self.watch)?;
+            let target = one.locate(&self.clone.path());
+            target
+                .parent()
+                .map_or(Ok(()), private_directory)
+                .map_err(io_error("prepare", &target))?;
+        }
+        self.call(
+            "sync",
+            &["--file-system"],
+            &[self.clone.0],
+            self.watch,
+            |_| false,
+        )?;
+
+        let names: BTreeSet<_> = claims
+            .iter()
+            .filter(|one| one.frozen)
+            .map(|one| &one.claim)
+            .collect();
+        let is_writer = |pod: &Pod| pod.claims.iter().any(|claim| names.contains(claim));
+        let mut groups = freezer::list_pods(self.paths);
+        groups.retain(|uid, _| pods.get(uid).is_some_and(is_writer));
+        if let Some((_, pod)) = pods
+            .iter()
+            .find(|(uid, pod)| is_writer(pod) && pod.is_running && !groups.contains_key(*uid))
+        {
+            return Err(Error::NotFreezable(pod.name.clone()));
+        }
+        let began = Instant::now();
+        let inventory = self.copy_frozen(
+            claims,
+            &Vec::from_iter(groups.values().map(|group| &**group)),
+        );
+        if !groups.is_empty() {
+            cloned.longest_freeze = cloned.longest_freeze.max(began.elapsed());
+        }
+        let (inventory, now) = (inventory?, freezer::list_pods(self.paths));
+        if now.keys().any(|uid| !pods.contains_key(uid)) {
+            pods.extend(self.list_pods()?);
+        }
+        if now
+            .keys()
+            .any(|uid| !groups.contains_key(uid) && pods.get(uid).is_none_or(is_writer))
+        {
+            return Err(Error::Disturbed);
+        }
+        cloned.inventory.append(inventory);
+        Ok(())
+    }
+
+    fn copy_frozen(&self, claims: &[&Saved], groups: &[&Path]) -> Result<Inventory, Error> {
+        let (began, mut inventory) = (Instant::now(), Inventory::default());
+        let watch = &|| {
+            if !groups.is_empty() && began.elapsed() > self.freeze_timeout {
+                Err(Error::FrozenTooLong)
+            } else {
+                (self.watch)()
+            }
+        };
+        let freeze = Freeze::begin(self.paths, groups)
+            .map_err(io_error("freeze the pods noted in", &self.paths.frozen()))?;
+        while !freeze.holds() {
+            watch()?;
+            std::thread::sleep(Duration::from_millis(2));
+        }
+        for one in claims {
+            let source = claim_data(self.clone.0, &one.volume);
+            inventory.add(&one.claim, &source, watch)?;
+            let has_vanished = |line: &str| {
+                !one.frozen && source.exists() && line.ends_with("No such file or directory")
+            };
+            self.call(
+                "cp",
+                &["--archive", "--reflink=always", "--no-target-directory"],
+                &[&source, &one.locate(&self.clone.path())],
+                watch,
+                has_vanished,
+            )?;
+        }
+        freeze.holds().then_some(inventory).ok_or(Error::Disturbed)
+    }
+
+    fn call(
+        &self,
+        name: &str,
+        options: &[&str],
+        files: &[&Path],
+        watch: Watch<'_>,
+        is_harmless: impl Fn(&str) -> bool,
+    ) -> Result<(), Error> {
+        let ended = program::run(
+            program::prepare(name).args(options).args(files),
+            &self.paths.repository_cache(),
+            watch,
+            None,
+        )?;
+        let mut errors = BufReader::new(&ended.err).lines().peekable();
+        if ended.status.success()
+            || ended.status.code() == Some(1)
+                && errors.peek().is_some()
+                && errors.all(|line| line.is_ok_and(|line| is_harmless(&line)))
+        {
+            return Ok(());
+        }
+        Err(Error::Program {
+            command: name.into(),
+            said: ended.explain(),
+            advice: "",
+        })
+    }
+}

@@ -1,0 +1,123 @@
+//! Reads a backup. That takes no lock, so it works beside a dead node's, and on a repository that is read-only.
+
+use std::fs::{self, File};
+use std::io::{self, Read as _};
+use std::path::Path;
+
+use two_node_ha_disk::{effects, io_error, list_if_there, private_directory, tree};
+use two_node_ha_host::lock;
+use two_node_ha_versioned::Versioned as _;
+
+use crate::catalog::Backup;
+use crate::error::Error;
+use crate::inventory::measure;
+use crate::manifest::{DATASTORE, MANIFEST, Manifest, Saved, is_claim_name};
+use crate::restic::Restic;
+
+/// The largest manifest.
+const LARGEST: u64 = 16 << 20;
+
+/// Returns the backup of the datastore, in a file without a name, and the list of the claims. The caller has the lock for backups.
+pub fn open(restic: &Restic<'_>, backup: &Backup) -> Result<(File, Manifest), Error> {
+    let inbox = restic.scratch().join("inbox");
+    tree::remove_if_there(&inbox)
+        .and_then(|()| private_directory(&inbox))
+        .map_err(io_error("create", &inbox))?;
+    let fetched = restic.run(
+        &[
+            "restore",
+            "--quiet",
+            "--no-lock",
+            "--no-cache",
+            "--tag",
+            &backup.spell_tags("datastore"),
+            "latest",
+            "--target",
+            ".",
+        ],
+        &inbox,
+        &|| Ok(()),
+    );
+    let [datastore, manifest] = [DATASTORE, MANIFEST].map(|name| File::open(inbox.join(name)));
+    tree::remove_if_there(&inbox).map_err(io_error("delete", &inbox))?;
+    fetched?;
+    let unsound = |name: &str, why: &dyn ToString| {
+        Error::Unsound(format!("{name} in {}", backup.name), why.to_string())
+    };
+    let text = manifest
+        .and_then(|file| io::read_to_string(file.take(LARGEST)))
+        .map_err(|why| unsound(MANIFEST, &why))?;
+    let manifest =
+        Manifest::from_json(text.as_bytes()).map_err(|why| unsound(MANIFEST, &why.clause()))?;
+    if !manifest
+        .claims
+        .iter()
+        .map(|one| &one.claim)
+        .chain(manifest.missing.keys())
+        .all(|name| is_claim_name(name))
+    {
+        return Err(unsound(MANIFEST, &"it has a name that no claim can have"));
+    }
+    Ok((datastore.map_err(|why| unsound(DATASTORE, &why))?, manifest))
+}
+
+/// Makes `data`, which no pod has, what the claim was. The files are compared and flushed when it returns.
+pub fn fill(restic: &Restic<'_>, backup: &Backup, saved: &Saved, data: &Path) -> Result<(), Error> {
+    let unsound = |why| Error::Unsound(format!("copy of {} in {}", saved.claim, backup.name), why);
+    let snapshot = backup
+        .claims_snapshot
+        .as_ref()
+        .ok_or_else(|| unsound("the snapshot of the claims is gone".into()))?;
+    let watch = &|| {
+        if lock::is_held(&restic.paths.storage_leaving()).unwrap_or(false) {
+            Err(Error::StorageLeft)
+        } else {
+            Ok(())
+        }
+    };
+    let aside = data.with_file_name("fetched");
+    clear(data)
+        .and_then(|()| tree::remove_if_there(&aside))
+        .map_err(io_error("empty", data))?;
+
+    let pattern = saved.locate(Path::new("/")).display().to_string();
+    let mut words = vec![
+        "restore",
+        "--no-lock",
+        "--verify",
+        snapshot,
+        "--include",
+        &pattern,
+        "--target",
+        ".",
+    ];
+    // Since restic 0.15.
+    let help = io::read_to_string(restic.ask(&["restore", "--help"], Restic::PATIENCE)?)
+        .unwrap_or_default();
+    words.extend(Some("--sparse").filter(|option| help.contains(option)));
+    restic.run(&words, data, watch)?;
+    let (top, wanted) = (saved.locate(data), (saved.files, saved.bytes));
+    let found = measure(&top, watch)?;
+    if found != wanted || !top.symlink_metadata().is_ok_and(|top| top.is_dir()) {
+        return Err(unsound(format!(
+            "it has {} files with {} bytes, and had {} with {}",
+            found.0, found.1, wanted.0, wanted.1
+        )));
+    }
+    // It was made below `data`, so it has that quota.
+    effects::rename(&top, &aside)
+        .and_then(|()| clear(data))
+        .and_then(|()| effects::rename(&aside, data))
+        .and_then(|()| Ok(rustix::fs::syncfs(File::open(data)?)?))
+        .map_err(|why| io_error("put the files into", data)(why).into())
+}
+
+fn clear(directory: &Path) -> io::Result<()> {
+    list_if_there(directory)?.iter().try_for_each(|entry| {
+        if entry.file_type()?.is_dir() {
+            fs::remove_dir_all(entry.path())
+        } else {
+            fs::remove_file(entry.path())
+        }
+    })
+}

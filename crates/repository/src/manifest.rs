@@ -1,0 +1,71 @@
+//! `claims.json`: the claims of one backup.
+
+use std::collections::BTreeMap;
+use std::path::{Path, PathBuf};
+
+use serde::{Deserialize, Serialize};
+use serde_json::Value;
+use two_node_ha_versioned::Versioned;
+
+pub(crate) const MANIFEST: &str = "claims.json";
+pub(crate) const DATASTORE: &str = "datastore.tar";
+pub(crate) const CLAIMS: &str = "claims";
+
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Manifest {
+    format: u32,
+    pub claims: Vec<Saved>,
+    /// Why it lacks each of the claims that it should have.
+    pub missing: BTreeMap<String, String>,
+}
+
+impl Versioned for Manifest {
+    const VERSION: u32 = 1;
+}
+
+impl Default for Manifest {
+    fn default() -> Self {
+        Self {
+            format: Self::VERSION,
+            claims: Vec::new(),
+            missing: BTreeMap::new(),
+        }
+    }
+}
+
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Saved {
+    /// `NAMESPACE/NAME`
+    pub claim: String,
+    /// Its directory on the storage.
+    pub volume: String,
+    /// Its quota.
+    pub size: u64,
+    /// The smallest quota that holds it.
+    pub needs: u64,
+    /// How many regular files it has.
+    pub files: u64,
+    /// The sum of their lengths.
+    pub bytes: u64,
+    /// Whether its pods were frozen.
+    pub frozen: bool,
+    /// Labels, annotations and access modes of its object.
+    pub template: Value,
+}
+
+impl Saved {
+    /// Where its files are in a clone, or in a snapshot.
+    pub(crate) fn locate(&self, top: &Path) -> PathBuf {
+        top.join(CLAIMS).join(&self.claim)
+    }
+}
+
+/// Whether this is a `NAMESPACE/NAME` of Kubernetes, and so is safe in a path, a pattern and a URL.
+pub fn is_claim_name(text: &str) -> bool {
+    let is_plain = |c: char| c.is_ascii_lowercase() || c.is_ascii_digit();
+    let is_name = |part: &str| {
+        part.starts_with(is_plain) && part.chars().all(|c| is_plain(c) || "-.".contains(c))
+    };
+    text.split_once('/')
+        .is_some_and(|(namespace, name)| is_name(namespace) && is_name(name))
+}

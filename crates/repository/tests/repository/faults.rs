@@ -1,0 +1,199 @@
+use std::cell::RefCell;
+use std::env::temp_dir;
+use std::process::Stdio;
+use std::time::Duration;
+
+use serde_json::json;
+use two_node_ha_config::Schedule;
+use two_node_ha_host::{freezer, lock};
+use two_node_ha_planner::claims::listing::State;
+use two_node_ha_repository::{Error, Restic};
+use two_node_ha_sample::skip_without;
+
+use super::site::{POD, Site};
+
+/// With one good backup, whose name it returns, and room for no second.
+fn begin(claims: &[&str]) -> (Site, String) {
+    let mut site = Site::new(&temp_dir(), "400M", claims);
+    site.config.backup.keep = 1;
+    site.run("head -c 99999 /dev/urandom >db/file");
+    let good = site.back_up().backup.name;
+    (site, good)
+}
+
+fn list_whole(site: &Site) -> Vec<String> {
+    site.open(&|_| ())
+        .unwrap()
+        .list(Restic::PATIENCE)
+        .unwrap()
+        .0
+        .into_iter()
+        .filter(|one| one.is_whole())
+        .map(|one| one.name)
+        .collect()
+}
+
+#[test]
+fn no_fault_during_a_backup_passes_for_success_or_costs_the_good_one() {
+    skip_without!(ROOT, XFS, RESTIC);
+    let (site, good) = begin(&["db"]);
+    for (fault, words, mend) in [
+        (
+            "echo other >password",
+            "wrong password",
+            "echo secret >password",
+        ),
+        ("mv repo away", "--restic init", "mv away repo"),
+        (
+            "fallocate -l $(($(df -B1 --output=avail db/ | tail -1) - 5000000)) db/large",
+            "too little room",
+            "truncate -s 0 db/large",
+        ),
+        (
+            "cd mnt/drbd1; mv backup gone; mkdir -p backup/claims/shop",
+            "taken the clone",
+            "true",
+        ),
+    ] {
+        let sent = site.send(&|line| drop((line == "sending the claims").then(|| site.run(fault))));
+        assert!(
+            sent.as_ref()
+                .is_err_and(|why| why.to_string().contains(words)),
+            "{fault}: {sent:?}"
+        );
+        assert!(!site.at("mnt/drbd1/backup").exists());
+        site.run(mend);
+    }
+    let leaving = RefCell::new(None);
+    let sent = site.send(&|line| {
+        if line.starts_with("  ") {
+            leaving
+                .borrow_mut()
+                .get_or_insert_with(|| lock::take(&site.paths, &site.paths.storage_leaving()));
+        }
+    });
+    assert!(matches!(sent, Err(Error::StorageLeft)), "{sent:?}");
+    drop(leaving);
+    assert_eq!(list_whole(&site), [good]);
+    site.back_up();
+    site.run("[ $(ls repo/snapshots | wc -l) = 2 ]; ! ls repo/locks/*");
+    site.run("chmod 644 password");
+    assert!(
+        site.send(&|_| ())
+            .unwrap_err()
+            .to_string()
+            .contains("chmod 600")
+    );
+}
+
+#[test]
+fn a_claim_that_cannot_be_copied_is_a_failure_that_holds_up_no_other() {
+    skip_without!(ROOT, XFS, RESTIC);
+    let (mut site, good) = begin(&["db", "other", "lost", "waiting"]);
+    let expect_lack = |site: &Site, words, missing| {
+        let sent = site.send(&|_| ()).unwrap();
+        assert!(
+            sent.failure
+                .as_ref()
+                .is_some_and(|why| why.to_string().contains(words))
+                && (sent.backup.missing, sent.backup.claims) == (missing, 4 - missing),
+            "{sent:?}"
+        );
+    };
+    site.add_pod(&["db"]);
+    expect_lack(&site, "cannot be frozen", 1);
+    site.start_container("exec sleep 999");
+    site.config.backup.freeze_timeout = Duration::ZERO;
+    expect_lack(&site, "freeze_timeout", 1);
+    site.run("grep -x 0 sys/fs/cgroup/kubepods/*/pod*/cgroup.freeze");
+    site.api.claims[0]["metadata"]["annotations"] = json!({"two-node-ha/backup": "live"});
+    (site.entries[2].content, site.entries[3].state, _) =
+        (None, State::NoVolume, site.api.volumes.pop());
+    expect_lack(&site, "shop/lost", 2);
+    assert_eq!(list_whole(&site), [good]);
+}
+
+#[test]
+fn a_clone_is_not_used_if_its_pod_was_thawed_or_another_has_started() {
+    skip_without!(ROOT, XFS, RESTIC);
+    let mut site = Site::new(&temp_dir(), "400M", &["db"]);
+    site.add_pod(&["db"]);
+    site.start_container("exec sleep 999");
+    let group = freezer::list_pods(&site.paths)
+        .remove(POD)
+        .unwrap()
+        .display()
+        .to_string();
+    site.run("cp /usr/bin/cp real; install /dev/null slow; mount --bind slow /usr/bin/cp");
+    for number in 1..=3 {
+        site.add_pod(&["db"]);
+        let pending = site.api.pods.last_mut().unwrap();
+        (pending["metadata"]["uid"], pending["status"]) =
+            (format!("{POD}{number}").into(), json!({}));
+    }
+    for meanwhile in [
+        format!("echo 0 >{group}/cgroup.freeze"),
+        format!("for n in 1 2 3; do mkdir {group}$n && break; done"),
+    ] {
+        std::fs::write(
+            site.at("slow"),
+            format!(
+                "#!/bin/sh\n{meanwhile}; exec {} \"$@\"",
+                site.at("real").display()
+            ),
+        )
+        .unwrap();
+        let failure = site.send(&|_| ()).unwrap().failure;
+        assert!(
+            failure
+                .as_ref()
+                .is_some_and(|why| why.to_string().contains("while it was cloned")),
+            "{meanwhile}: {failure:?}"
+        );
+    }
+}
+
+#[test]
+fn a_lock_holds_up_no_backup_and_goes_when_its_process_is_known_to_be_dead() {
+    skip_without!(ROOT, XFS, RESTIC);
+    let (site, _) = begin(&["db"]);
+    let mut other = site
+        .prepare("exec restic backup --quiet --stdin")
+        .stdin(Stdio::piped())
+        .spawn()
+        .unwrap();
+    site.run("until ls repo/locks/*; do sleep 0.1; done");
+    site.back_up();
+    other.kill().and_then(|()| other.wait()).unwrap();
+    site.run("echo 60.0 >proc/uptime");
+    site.back_up();
+    site.back_up();
+    assert!(matches!(
+        site.send(&|_| ()).unwrap().failure,
+        Some(Error::Locked(_))
+    ));
+    site.run("ls repo/locks/*; echo 1801.0 >proc/uptime");
+    assert_eq!([site.back_up().backup.name], list_whole(&site)[..]);
+    site.run("! ls repo/locks/*");
+}
+
+#[test]
+fn damage_is_found_on_schedule_and_no_backup_is_deleted_until_it_is_mended() {
+    skip_without!(ROOT, XFS, RESTIC);
+    let (mut site, good) = begin(&["db"]);
+    site.config.backup.verify = Schedule::Weekly;
+    // The largest pack, whose part is next.
+    site.run("p=$(ls -S repo/data/*/* | head -1); cp $p sound; ln -s $p pack; printf damage | dd of=pack bs=1 seek=999 conv=notrunc
+        restic tag --tag datastore --add verified=$((16#${p:10:2})):1");
+    for _ in 0..2 {
+        assert!(matches!(
+            site.send(&|_| ()).unwrap().failure,
+            Some(Error::Unverified(_))
+        ));
+    }
+    assert_eq!(list_whole(&site)[0], good);
+    site.run("cat sound >pack");
+    let verified = site.back_up().backup.verified;
+    assert!(verified.at > 1);
+    assert_eq!(site.back_up().backup.verified, verified);
+}

@@ -1,0 +1,184 @@
+//! A voter below a directory. Its mounts and its network are those of one thread, and end with it.
+
+use std::cell::RefCell;
+use std::fs::{self, File};
+use std::path::{Path, PathBuf};
+use std::process::{Child, Command};
+
+use nix::sched::{CloneFlags, unshare};
+use serde_json::json;
+use two_node_ha_backup::{Change, Entry as Key, KeyStore, Origin, Page};
+use two_node_ha_config::{Config, Repository, Schedule};
+use two_node_ha_kube::scripted::{ScriptedApi, pod};
+use two_node_ha_node::Paths;
+use two_node_ha_planner::claims::listing::{Content, Entry};
+use two_node_ha_planner::world;
+use two_node_ha_repository::send::{Job, Sent};
+use two_node_ha_repository::{Error, Restic};
+
+pub const POD: &str = "00000000-0000-0000-0000-000000000001";
+
+pub struct Site {
+    pub root: tempfile::TempDir,
+    pub paths: Paths,
+    pub config: Config,
+    pub api: ScriptedApi<'static>,
+    pub entries: Vec<Entry>,
+    pods: RefCell<Vec<Child>>,
+}
+
+impl Site {
+    /// It has these claims of the namespace `shop`, and a link of its name to each.
+    pub fn new(parent: &Path, size: &str, claims: &[&str]) -> Self {
+        unshare(CloneFlags::CLONE_NEWNS | CloneFlags::CLONE_NEWNET).unwrap();
+        let (root, mut config) = (tempfile::tempdir_in(parent).unwrap(), world::config());
+        (config.storage, config.backup.verify) = (world::storage(), Schedule::Off);
+        config.backup.freeze_timeout *= 30;
+        config.backup.repository = Some(Repository {
+            location: "/repo".into(),
+            password_file: "/password".into(),
+            environment_file: None,
+        });
+        let mut site = Self {
+            paths: Paths::rooted(root.path().into()),
+            root,
+            config,
+            api: ScriptedApi::default(),
+            entries: Vec::new(),
+            pods: RefCell::default(),
+        };
+        site.run(&format!(
+            "mount --make-rprivate /; mkdir -p mnt/drbd1 sys/fs proc run/two-node-ha repo; echo 9999.0 >proc/uptime
+            truncate -s {size} image; mkfs.xfs -q image; mount -o loop image mnt/drbd1; mkdir mnt/drbd1/claims
+            groups=$(findmnt -fnt cgroup2 -o TARGET); own=$(mktemp -d $groups/two-node-ha-test.XXXXXX); ln -s $own sys/fs/cgroup
+            umask 077; echo secret >password; restic init"));
+        for name in claims {
+            let data = format!("mnt/drbd1/claims/{name}/data");
+            site.run(&format!("mkdir -p {data}; ln -s {data} {name}"));
+            site.api.add_with_volume(
+                pod(name, "", ""),
+                json!({"hostPath": {"path": format!("/{data}")}}),
+            );
+            site.entries.push(Entry {
+                claim: format!("shop/{name}"),
+                volume: (*name).into(),
+                content: Some(Content::default()),
+                ..Entry::default()
+            });
+        }
+        site
+    }
+
+    pub fn at(&self, path: &str) -> PathBuf {
+        self.root.path().join(path)
+    }
+
+    pub fn prepare(&self, script: &str) -> Command {
+        let mut command = Command::new("bash");
+        command.args(["-ec", script]).current_dir(&self.root).envs(
+            [
+                ("RESTIC_REPOSITORY", "repo"),
+                ("RESTIC_PASSWORD_FILE", "password"),
+                ("RESTIC_CACHE_DIR", "cache"),
+            ]
+            .map(|(name, path)| (name, self.at(path))),
+        );
+        command
+    }
+
+    #[track_caller]
+    pub fn run(&self, script: &str) -> String {
+        let output = self.prepare(script).output().unwrap();
+        assert!(output.status.success(), "{script}: {output:?}");
+        output.stdout.escape_ascii().to_string()
+    }
+
+    /// Kubernetes gets a pod that has these claims, and calls it running.
+    pub fn add_pod(&mut self, claims: &[&str]) {
+        let mut own = pod("writer", "haone", "StatefulSet");
+        own["metadata"]["uid"] = POD.into();
+        own["spec"]["volumes"] = claims
+            .iter()
+            .map(|name| json!({"persistentVolumeClaim": {"claimName": name}}))
+            .collect();
+        own["status"]["containerStatuses"] = json!([{"state": {"running": {}}}]);
+        self.api.pods.push(own);
+    }
+
+    pub fn start_container(&self, script: &str) {
+        let group = self.at(&format!("sys/fs/cgroup/kubepods/besteffort/pod{POD}/1"));
+        fs::create_dir_all(&group).unwrap();
+        let child = self.prepare(script).spawn().unwrap();
+        fs::write(group.join("cgroup.procs"), child.id().to_string()).unwrap();
+        self.pods.borrow_mut().push(child);
+    }
+
+    pub fn open<'a>(&'a self, say: &'a dyn Fn(&str)) -> Result<Restic<'a>, Error> {
+        Restic::new(
+            &self.paths,
+            self.config.backup.repository.as_ref().unwrap(),
+            say,
+        )
+    }
+
+    /// `say` gets each step before it is taken.
+    pub fn send(&self, say: &dyn Fn(&str)) -> Result<Sent, Error> {
+        let file: File = tempfile::tempfile().unwrap();
+        let contents = two_node_ha_backup::write(
+            &OneKey,
+            Origin {
+                time: two_node_ha_copies::time::now(),
+                ..Origin::default()
+            },
+            b"# as it was",
+            &file,
+        )
+        .unwrap();
+        Job {
+            restic: &self.open(say)?,
+            config: &self.config,
+            datastore: (&file, &contents),
+            claims: Some((&self.api, &self.entries)),
+        }
+        .run()
+    }
+
+    #[track_caller]
+    pub fn back_up(&self) -> Sent {
+        let sent = self.send(&|_| ()).unwrap();
+        assert!(sent.failure.is_none(), "{sent:?}");
+        sent
+    }
+}
+
+impl Drop for Site {
+    fn drop(&mut self) {
+        for mut pod in self.pods.take() {
+            pod.kill().and_then(|()| pod.wait()).unwrap();
+        }
+        let _ = self.prepare("set +e; find $(realpath -e sys/fs/cgroup || echo none) -depth -type d -delete; umount -ql mnt/drbd1 repo").output();
+    }
+}
+
+struct OneKey;
+
+impl KeyStore for OneKey {
+    fn revision(&self) -> Result<i64, String> {
+        Ok(1)
+    }
+
+    fn page(&self, _: &[u8], _: i64) -> Result<Page, String> {
+        Ok(Page {
+            count: 1,
+            entries: vec![Key {
+                key: b"/registry/one".into(),
+                ..Key::default()
+            }],
+            more: false,
+        })
+    }
+
+    fn change(&self, _: Vec<Change>) -> Result<(), String> {
+        panic!("a backup writes nothing")
+    }
+}
