@@ -560,7 +560,7 @@ fn what_a_backup_has_left_is_thawed_and_deleted_after_a_kill_anywhere() {
     for nth in 1..=4 {
         let site = Site::new(VOTER);
         let at = |path: &str| site.paths().at(path.as_ref());
-        let (pod, clone) = (at("/pod"), at("/mnt/drbd1/backup"));
+        let (pod, clone) = (at("/pod"), at("/mnt/drbd1/.two-node-ha-clone"));
         [&pod, &clone]
             .iter()
             .for_each(|one| fs::create_dir_all(one).unwrap());

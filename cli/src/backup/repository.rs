@@ -1,9 +1,7 @@
 //! This node's part in the backups to `backup.repository`.
 
-use std::fs::File;
 use std::time::Duration;
 
-use two_node_ha_backup::Contents;
 use two_node_ha_config::{Config, PATH, Volume};
 use two_node_ha_copies::time;
 use two_node_ha_host::store::Record as _;
@@ -15,7 +13,7 @@ use two_node_ha_protocol::storage::ClaimsOrder;
 use two_node_ha_repository::Restic;
 use two_node_ha_repository::send::{Job, Sent};
 
-use super::place;
+use super::{Made, place};
 use crate::site::Site;
 
 #[derive(Debug, thiserror::Error)]
@@ -51,30 +49,27 @@ pub fn is_mounted(site: &Site, volume: &Volume) -> bool {
 /// On the voter, with the lock for backups. If `is_patient`, it outwaits the lock of a node that died while it deleted.
 pub fn send(
     site: &Site,
-    datastore: impl FnOnce() -> Result<(File, Contents), String>,
+    datastore: impl Fn() -> Result<Made, String>,
     is_patient: bool,
 ) -> Result<Sent, Error> {
     update_record(site, |last| {
         last.note_interruption();
         last.begun_by = Some(site.me.name.clone());
     });
-    let sent = datastore()
-        .map_err(Error::Datastore)
-        .and_then(|(file, contents)| {
-            let deadline = wait::deadline(Restic::STALE);
-            loop {
-                let may_wait = is_patient && !wait::left(deadline).is_zero();
-                match send_once(site, &file, &contents) {
-                    Err(why @ Error::Repository(two_node_ha_repository::Error::Locked(_)))
-                        if may_wait =>
-                    {
-                        errln!("trying again in ten minutes: {why}")
-                    }
-                    sent => return sent,
-                }
-                std::thread::sleep(Duration::from_secs(600));
+    let deadline = wait::deadline(Restic::STALE);
+    let sent = loop {
+        let may_wait = is_patient && !wait::left(deadline).is_zero();
+        match datastore()
+            .map_err(Error::Datastore)
+            .and_then(|made| send_once(site, &made))
+        {
+            Err(why @ Error::Repository(two_node_ha_repository::Error::Locked(_))) if may_wait => {
+                errln!("trying again in ten minutes: {why}")
             }
-        });
+            sent => break sent,
+        }
+        std::thread::sleep(Duration::from_secs(600));
+    };
     update_record(site, |last| {
         (last.begun_by, last.failure) = (None, sent.as_ref().err().map(Error::to_string));
         if let Ok(Sent {
@@ -97,7 +92,7 @@ pub fn send(
     sent
 }
 
-fn send_once(site: &Site, file: &File, contents: &Contents) -> Result<Sent, Error> {
+fn send_once(site: &Site, Made { file, contents, .. }: &Made) -> Result<Sent, Error> {
     let restic = &open(&site.paths, &site.config)?;
     let look = |_| {
         let entries = site

@@ -99,10 +99,8 @@ fn follow_table(args: &Args, site: &Site) -> Result<(), Failure> {
         failures.first().map(String::as_str),
     );
     failures.extend(recorded.err().map(|why| why.to_string()));
-    let datastore = || match &made {
-        Ok((file, contents)) => Ok((open(file)?, contents.clone())),
-        Err(_) => whole(site, &site.paths.state()).map(|made| (made.file, made.contents)),
-    };
+    // Anew, so that it has the claims of now: backup.command may have taken hours.
+    let datastore = || whole(site, &site.paths.state());
     let sent = sends.then(|| repository::send(site, datastore, args.scheduled));
     failures.extend(match &sent {
         Some(Ok(sent)) => sent.failure.as_ref().map(ToString::to_string),
@@ -150,7 +148,7 @@ fn report(
     }) = sent
     {
         outln!(
-            "{} in the repository: the same, and {} of {} claims with {}; no pod was frozen for more than {:.1} s",
+            "{} in the repository: the datastore, and {} of {} claims with {}; no pod was frozen for more than {:.1} s",
             backup.name,
             backup.claims,
             backup.claims + backup.missing,

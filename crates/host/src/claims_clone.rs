@@ -14,12 +14,13 @@ use two_node_ha_disk::space::free_and_total;
 pub struct ClaimsClone<'a>(pub &'a Path);
 
 impl ClaimsClone<'_> {
+    /// The agent deletes whatever has this name, so it is none that a person would choose.
     pub fn path(self) -> PathBuf {
-        self.0.join("backup")
+        self.0.join(".two-node-ha-clone")
     }
 
     pub fn discarded(self) -> PathBuf {
-        self.0.join("backup.old")
+        self.0.join(".two-node-ha-clone.old")
     }
 
     /// The free bytes beyond those that a clone has to leave.

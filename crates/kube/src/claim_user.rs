@@ -159,7 +159,7 @@ impl ClaimUser {
         (!["DaemonSet", "Node"].contains(&&*owner.kind)).then_some((&owner.kind, &owner.uid))
     }
 
-    fn has_controller(&self) -> bool {
+    pub fn has_controller(&self) -> bool {
         self.metadata
             .owner_references
             .iter()

@@ -14,7 +14,7 @@ use two_node_ha_planner::claims::backup::group;
 
 use crate::error::Error;
 use crate::inventory::{Inventory, measure};
-use crate::manifest::{Manifest, Saved};
+use crate::manifest::{Manifest, Saved, choose_size};
 use crate::program::{self, Watch};
 
 /// How often a group is tried whose pods start or end just then.
@@ -70,10 +70,12 @@ impl Cloning<'_> {
             match self.clone_group(&claims, &mut pods, &mut cloned) {
                 Ok(()) => {
                     for one in claims {
-                        let (files, bytes) = measure(&one.locate(&self.clone.path()), self.watch)?;
+                        let (files, bytes, taken) =
+                            measure(&one.locate(&self.clone.path()), self.watch)?;
                         manifest.claims.push(Saved {
                             files,
                             bytes,
+                            needs: one.needs.max(choose_size(files, taken)),
                             ..one.clone()
                         });
                     }
@@ -249,6 +251,9 @@ impl Cloning<'_> {
                 && errors.all(|line| line.is_ok_and(|line| is_harmless(&line)))
         {
             return Ok(());
+        }
+        if ended.explain().contains("replaced while being copied") {
+            return Err(Error::Disturbed);
         }
         Err(Error::Program {
             command: name.into(),

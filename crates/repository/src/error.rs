@@ -52,7 +52,9 @@ pub enum Error {
         "the pod {0} has no control group of version 2 on this node, and cannot be frozen. To do without, annotate the claim with two-node-ha/backup=live"
     )]
     NotFreezable(String),
-    #[error("pods have kept starting, or were thawed, while it was cloned")]
+    #[error(
+        "pods have started or were thawed, or files were replaced, each time while it was cloned"
+    )]
     Disturbed,
     #[error("the backup {0} lacks {1}")]
     Partial(String, String),

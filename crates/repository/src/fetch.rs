@@ -11,7 +11,7 @@ use two_node_ha_versioned::Versioned as _;
 use crate::catalog::Backup;
 use crate::error::Error;
 use crate::inventory::measure;
-use crate::manifest::{DATASTORE, MANIFEST, Manifest, Saved, is_claim_name};
+use crate::manifest::{DATASTORE, MANIFEST, Manifest, Saved, choose_size, is_claim_name};
 use crate::restic::Restic;
 
 /// The largest manifest.
@@ -23,15 +23,14 @@ pub fn open(restic: &Restic<'_>, backup: &Backup) -> Result<(File, Manifest), Er
     tree::remove_if_there(&inbox)
         .and_then(|()| private_directory(&inbox))
         .map_err(io_error("create", &inbox))?;
-    let fetched = restic.run(
+    // Not by `latest`, which fails if any other snapshot is damaged.
+    let snapshot = backup.datastore_snapshot.as_deref().unwrap_or("none");
+    let fetched = restic.read(
         &[
             "restore",
-            "--quiet",
             "--no-lock",
             "--no-cache",
-            "--tag",
-            &backup.spell_tags("datastore"),
-            "latest",
+            snapshot,
             "--target",
             ".",
         ],
@@ -59,6 +58,32 @@ pub fn open(restic: &Restic<'_>, backup: &Backup) -> Result<(File, Manifest), Er
         return Err(unsound(MANIFEST, &"it has a name that no claim can have"));
     }
     Ok((datastore.map_err(|why| unsound(DATASTORE, &why))?, manifest))
+}
+
+/// Raises what the claims need by the holes that restic may fill. Even with `--sparse` it fills the small ones.
+pub fn allow_for_holes(restic: &Restic<'_>, claims: &mut [Saved]) -> Result<(), Error> {
+    let makes_holes = makes_holes(restic)?;
+    for one in claims {
+        one.needs =
+            one.needs
+                .max(measure_filled(one).min(if makes_holes { one.size } else { u64::MAX }));
+    }
+    Ok(())
+}
+
+fn measure_filled(saved: &Saved) -> u64 {
+    choose_size(
+        saved.files,
+        saved.bytes.saturating_add(saved.files.saturating_mul(4096)),
+    )
+}
+
+/// Since restic 0.15.
+fn makes_holes(restic: &Restic<'_>) -> Result<bool, Error> {
+    Ok(
+        io::read_to_string(restic.ask(&["restore", "--help"], Restic::PATIENCE)?)
+            .is_ok_and(|help| help.contains("--sparse")),
+    )
 }
 
 /// Makes `data`, which no pod has, what the claim was. The files are compared and flushed when it returns.
@@ -91,14 +116,14 @@ pub fn fill(restic: &Restic<'_>, backup: &Backup, saved: &Saved, data: &Path) ->
         "--target",
         ".",
     ];
-    // Since restic 0.15.
-    let help = io::read_to_string(restic.ask(&["restore", "--help"], Restic::PATIENCE)?)
-        .unwrap_or_default();
-    words.extend(Some("--sparse").filter(|option| help.contains(option)));
+    // Otherwise what a database has preallocated stays so.
+    words.extend(
+        (measure_filled(saved) > saved.needs && makes_holes(restic)?).then_some("--sparse"),
+    );
     restic.run(&words, data, watch)?;
     let (top, wanted) = (saved.locate(data), (saved.files, saved.bytes));
     let found = measure(&top, watch)?;
-    if found != wanted || !top.symlink_metadata().is_ok_and(|top| top.is_dir()) {
+    if (found.0, found.1) != wanted || !top.symlink_metadata().is_ok_and(|top| top.is_dir()) {
         return Err(unsound(format!(
             "it has {} files with {} bytes, and had {} with {}",
             found.0, found.1, wanted.0, wanted.1

@@ -71,13 +71,17 @@ impl Inventory {
     }
 }
 
-/// The number of the regular files, and the sum of their lengths.
-pub fn measure(top: &Path, watch: Watch<'_>) -> Result<(u64, u64), Error> {
-    let (mut files, mut bytes) = (0, 0_u64);
+/// The number of the regular files, the sum of their lengths, and the bytes that they take.
+pub fn measure(top: &Path, watch: Watch<'_>) -> Result<(u64, u64, u64), Error> {
+    let (mut files, mut bytes, mut taken) = (0, 0_u64, 0);
     walk(top, watch, |_, file| {
-        (files, bytes) = (files + 1, bytes.saturating_add(file.len()))
+        (files, bytes, taken) = (
+            files + 1,
+            bytes.saturating_add(file.len()),
+            taken + 512 * file.blocks() / file.nlink().max(1),
+        )
     })?;
-    Ok((files, bytes))
+    Ok((files, bytes, taken))
 }
 
 /// Passes over what vanishes meanwhile.

@@ -5,6 +5,7 @@ use std::path::{Path, PathBuf};
 
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
+use two_node_ha_planner::claims::listing::Content;
 use two_node_ha_versioned::Versioned;
 
 pub(crate) const MANIFEST: &str = "claims.json";
@@ -21,6 +22,21 @@ pub struct Manifest {
 
 impl Versioned for Manifest {
     const VERSION: u32 = 1;
+}
+
+impl Manifest {
+    pub(crate) fn lacking(wanted: &Self, why: &dyn ToString) -> Self {
+        let missing = wanted
+            .claims
+            .iter()
+            .map(|one| (one.claim.clone(), why.to_string()))
+            .chain(wanted.missing.clone())
+            .collect();
+        Self {
+            missing,
+            ..Self::default()
+        }
+    }
 }
 
 impl Default for Manifest {
@@ -58,6 +74,15 @@ impl Saved {
     pub(crate) fn locate(&self, top: &Path) -> PathBuf {
         top.join(CLAIMS).join(&self.claim)
     }
+}
+
+pub(crate) fn choose_size(files: u64, bytes: u64) -> u64 {
+    Content {
+        files,
+        bytes,
+        ..Content::default()
+    }
+    .choose_size()
 }
 
 /// Whether this is a `NAMESPACE/NAME` of Kubernetes, and so is safe in a path, a pattern and a URL.

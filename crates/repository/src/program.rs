@@ -46,7 +46,7 @@ impl Ended {
         let tail = String::from_utf8_lossy(&tail);
         let lines: Vec<_> = tail
             .lines()
-            .map(str::trim)
+            .map(unwrap_message)
             .filter(|line| line.contains(' '))
             .collect();
         match &lines[lines.len().saturating_sub(4)..] {
@@ -54,6 +54,16 @@ impl Ended {
             last => printable(&last.join("; ")).chars().take(900).collect(),
         }
     }
+}
+
+/// With `--json`, newer versions of restic give their errors that form, too.
+fn unwrap_message(line: &str) -> String {
+    let object: serde_json::Value = serde_json::from_str(line).unwrap_or_default();
+    object["message"]
+        .as_str()
+        .unwrap_or(line)
+        .trim()
+        .replace('\n', "; ")
 }
 
 fn read_at(file: &File, offset: u64) -> Vec<u8> {

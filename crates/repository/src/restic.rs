@@ -38,7 +38,7 @@ const ADVICE: [(&str, &str); 5] = [
     ),
     (
         "Is there a repository",
-        " If it is new: `two-node-ha backup --restic init`",
+        ". If it is new: `two-node-ha backup --restic init`",
     ),
 ];
 
@@ -125,8 +125,19 @@ impl<'a> Restic<'a> {
             &["snapshots", "--no-lock", "--json", "--tag", "two-node-ha"],
             within,
         )?;
-        Catalog::parse(std::io::BufReader::new(answer))
-            .map_err(|why| Error::Unsound("list of snapshots".into(), why.to_string()))
+        let mut catalog = Catalog::parse(std::io::BufReader::new(answer))
+            .map_err(|why| Error::Unsound("list of snapshots".into(), why.to_string()))?;
+        for one in &mut catalog.0 {
+            one.missing = one
+                .missing
+                .max(self.locate_unread(&one.name).exists().into());
+        }
+        Ok(catalog)
+    }
+
+    /// The mark of a backup that this node has sent, and has not read back.
+    pub(crate) fn locate_unread(&self, name: &str) -> PathBuf {
+        self.scratch().join(format!("unread-{name}"))
     }
 
     /// Returns what it prints.
@@ -153,7 +164,28 @@ impl<'a> Restic<'a> {
         directory: &Path,
         watch: Watch<'_>,
     ) -> Result<(), Error> {
-        let call = || self.call(words, directory, watch, Some(self.say)).map(drop);
+        self.call_unlocking(words, directory, watch, Some(self.say))
+            .map(drop)
+    }
+
+    /// Returns what it prints, however long that takes.
+    pub(crate) fn read(
+        &self,
+        words: &[&str],
+        directory: &Path,
+        watch: Watch<'_>,
+    ) -> Result<File, Error> {
+        self.call_unlocking(words, directory, watch, None)
+    }
+
+    fn call_unlocking(
+        &self,
+        words: &[&str],
+        directory: &Path,
+        watch: Watch<'_>,
+        say: Option<Say<'_>>,
+    ) -> Result<File, Error> {
+        let call = || self.call(words, directory, watch, say);
         match call() {
             Err(Error::Locked(_)) if self.remove_stale_locks(watch)? => call(),
             done => done,
@@ -162,7 +194,7 @@ impl<'a> Restic<'a> {
 
     /// Returns whether it has tried. restic sends SIGHUP to the process id in each young lock of this host, and after a
     /// reboot that may be any daemon's.
-    pub(crate) fn remove_stale_locks(&self, watch: Watch<'_>) -> Result<bool, Error> {
+    fn remove_stale_locks(&self, watch: Watch<'_>) -> Result<bool, Error> {
         let uptime =
             fs::read_to_string(self.paths.at(Path::new("/proc/uptime"))).unwrap_or_default();
         match uptime

@@ -1,7 +1,7 @@
 //! Makes one backup.
 
 use std::fs::{self, File};
-use std::io::{BufWriter, Seek as _};
+use std::io::{BufRead as _, BufReader, BufWriter, Seek as _};
 use std::os::unix::fs::MetadataExt as _;
 use std::path::Path;
 use std::time::Duration;
@@ -11,7 +11,7 @@ use two_node_ha_command::System;
 use two_node_ha_config::Config;
 use two_node_ha_copies::time;
 use two_node_ha_disk::space::free_and_total;
-use two_node_ha_disk::{atomic, effects, io_error, private_directory, tree};
+use two_node_ha_disk::{atomic, effects, io_error, private_directory, remove_file_if_there, tree};
 use two_node_ha_host::claims_clone::ClaimsClone;
 use two_node_ha_host::lock;
 use two_node_ha_kube::Api;
@@ -65,11 +65,15 @@ impl Job<'_> {
                 entries,
                 &claims_root(&storage.volume.mount_point).to_string_lossy(),
             )?;
+            let wanted = manifest.clone();
             let point = self.restic.paths.at(&storage.volume.mount_point);
             let sent = self.send_claims(api, ClaimsClone(&point), &catalog, &backup, &mut manifest);
             // The agent deletes it, also if this fails.
             let _ = ClaimsClone(&point).discard();
-            longest_freeze = sent?;
+            match sent {
+                Err(why @ Error::NoRoom(_)) => manifest = Manifest::lacking(&wanted, &why),
+                sent => longest_freeze = sent?,
+            }
         }
         (backup.claims, backup.missing) =
             (manifest.claims.len() as u64, manifest.missing.len() as u64);
@@ -89,9 +93,15 @@ impl Job<'_> {
             };
             Error::Partial(backup.name.clone(), format!("{more}{claim}: {why}"))
         });
-        let failure = upkeep::run(self.restic, &self.config.backup, &catalog, &mut backup)
-            .err()
-            .or(lack);
+        let failure = upkeep::run(
+            self.restic,
+            &self.config.backup,
+            &catalog,
+            &mut backup,
+            &|| self.require_storage(),
+        )
+        .err()
+        .or(lack);
         Ok(Sent {
             backup,
             manifest,
@@ -129,14 +139,8 @@ impl Job<'_> {
         manifest: &mut Manifest,
     ) -> Result<Duration, Error> {
         let (paths, top) = (self.restic.paths, clone.path());
-        let require_storage = || match claims_root(clone.0).exists()
-            && !lock::is_held(&paths.storage_leaving()).unwrap_or(false)
-        {
-            true => Ok(()),
-            false => Err(Error::StorageLeft),
-        };
         while top.exists() || clone.discarded().exists() {
-            require_storage()?;
+            self.require_storage()?;
             if clone.discarded().exists() {
                 clone.sweep(&System::new())
             } else {
@@ -144,7 +148,7 @@ impl Job<'_> {
             }
             .map_err(io_error("delete", &top))?;
         }
-        require_storage()?;
+        self.require_storage()?;
         let mark = top.join("begun");
         private_directory(&mark).map_err(io_error("create", &mark))?;
         let margin = manifest
@@ -153,7 +157,7 @@ impl Job<'_> {
             .fold(0_u64, |sum, one| sum.saturating_add(one.needs))
             .min(MARGIN);
         let watch = &|| {
-            require_storage()?;
+            self.require_storage()?;
             match clone.measure_room().map_err(io_error("measure", clone.0))? {
                 room if room < margin => Err(Error::NoRoom(margin - room)),
                 _ if !mark.exists() => Err(Error::Discarded),
@@ -201,6 +205,20 @@ impl Job<'_> {
         Ok(cloned.longest_freeze)
     }
 
+    fn require_storage(&self) -> Result<(), Error> {
+        let paths = self.restic.paths;
+        let is_here = |point| {
+            claims_root(&paths.at(point)).exists()
+                && !lock::is_held(&paths.storage_leaving()).unwrap_or(false)
+        };
+        self.config
+            .storage
+            .as_ref()
+            .is_none_or(|own| is_here(&own.volume.mount_point))
+            .then_some(())
+            .ok_or(Error::StorageLeft)
+    }
+
     /// A repository beside the node's own files leaves a twentieth of that disk free, or 1 GiB.
     fn require_own_room(&self) -> Result<(), Error> {
         let own = self.restic.scratch();
@@ -230,7 +248,7 @@ impl Job<'_> {
         backup: &Backup,
         manifest: &Manifest,
     ) -> Result<(), Error> {
-        let (restic, (mut file, contents)) = (self.restic, self.datastore);
+        let (restic, mut file) = (self.restic, self.datastore.0);
         tree::remove_if_there(outbox)
             .and_then(|()| private_directory(outbox))
             .and_then(|()| {
@@ -248,23 +266,50 @@ impl Job<'_> {
             })
             .map_err(io_error("write to", outbox))?;
         (restic.say)("sending the datastore, and reading it back");
-        let tags = [backup.spell_tags("datastore"), backup.spell_summary()].join(",");
-        restic.run(
-            &[
-                "backup",
-                "--quiet",
-                "--force",
-                "--host",
-                &backup.cluster,
-                "--tag",
-                &tags,
-                DATASTORE,
-                MANIFEST,
-            ],
-            outbox,
-            &|| self.require_own_room(),
-        )?;
-        let (file, same) = fetch::open(restic, backup)?;
+        let (tags, unread) = (
+            [backup.spell_tags("datastore"), backup.spell_summary()].join(","),
+            restic.locate_unread(&backup.name),
+        );
+        atomic::replace(&unread, b"").map_err(io_error("write", &unread))?;
+        let words = [
+            "backup",
+            "--json",
+            "--quiet",
+            "--force",
+            "--host",
+            &backup.cluster,
+            "--tag",
+            &tags,
+            DATASTORE,
+            MANIFEST,
+        ];
+        let said = BufReader::new(restic.read(&words, outbox, &|| self.require_own_room())?);
+        let id = said.lines().map_while(Result::ok).find_map(|line| {
+            Some(
+                serde_json::from_str::<serde_json::Value>(&line).ok()?["snapshot_id"]
+                    .as_str()?
+                    .to_owned(),
+            )
+        });
+        let id = id.ok_or_else(|| {
+            Error::Unsound(
+                format!("backup {}", backup.name),
+                "restic has named no snapshot".into(),
+            )
+        })?;
+        self.read_back(
+            &Backup {
+                datastore_snapshot: Some(id.clone()),
+                ..backup.clone()
+            },
+            manifest,
+        )
+        .inspect_err(|_| drop(restic.ask(&["forget", &id], Restic::PATIENCE)))?;
+        Ok(remove_file_if_there(&unread).map_err(io_error("delete", &unread))?)
+    }
+
+    fn read_back(&self, backup: &Backup, manifest: &Manifest) -> Result<(), Error> {
+        let ((file, same), contents) = (fetch::open(self.restic, backup)?, self.datastore.1);
         match two_node_ha_backup::read(file, |_| Ok(())) {
             Ok(found) if found == *contents && same == *manifest => Ok(()),
             found => Err(Error::Unsound(

@@ -6,6 +6,7 @@ use two_node_ha_copies::time;
 
 use crate::catalog::{Backup, Catalog, Verified};
 use crate::error::Error;
+use crate::program::Watch;
 use crate::restic::Restic;
 
 /// After so many checks all data has been read.
@@ -20,6 +21,7 @@ pub fn run(
     settings: &two_node_ha_config::Backup,
     before: &Catalog,
     new: &mut Backup,
+    watch: Watch<'_>,
 ) -> Result<(), Error> {
     let age = time::now().abs_diff(new.verified.at).saturating_add(EARLY);
     let periods = settings
@@ -36,11 +38,11 @@ pub fn run(
         .cloned()
         .collect();
     let verified = if periods > 0 {
-        verify(restic, new)
+        verify(restic, new, watch)
     } else {
         Ok(())
     };
-    match verified.and_then(|()| forget(restic, &snapshots)) {
+    match verified.and_then(|()| forget(restic, &snapshots, watch)) {
         Err(why @ Error::Locked(_)) if !is_late => {
             (restic.say)(&format!(
                 "checks and deletions are left to the next backup, as {why}"
@@ -52,13 +54,13 @@ pub fn run(
 }
 
 /// A part that has failed is read again by each backup, until it passes.
-fn verify(restic: &Restic<'_>, new: &mut Backup) -> Result<(), Error> {
+fn verify(restic: &Restic<'_>, new: &mut Backup, watch: Watch<'_>) -> Result<(), Error> {
     let part = format!("{}/{PARTS}", new.verified.count % PARTS + 1);
     (restic.say)(&format!(
         "checking the repository, and reading part {part} of its data"
     ));
-    call(restic, &["check", "--read-data-subset", &part]).map_err(|why| match why {
-        Error::Locked(_) => why,
+    call(restic, watch, &["check", "--read-data-subset", &part]).map_err(|why| match why {
+        Error::Locked(_) | Error::StorageLeft => why,
         _ => Error::Unverified(why.into()),
     })?;
     new.verified = Verified {
@@ -67,6 +69,7 @@ fn verify(restic: &Restic<'_>, new: &mut Backup) -> Result<(), Error> {
     };
     call(
         restic,
+        watch,
         &[
             "tag",
             "--quiet",
@@ -78,11 +81,12 @@ fn verify(restic: &Restic<'_>, new: &mut Backup) -> Result<(), Error> {
     )
 }
 
-fn forget(restic: &Restic<'_>, snapshots: &[String]) -> Result<(), Error> {
+fn forget(restic: &Restic<'_>, snapshots: &[String], watch: Watch<'_>) -> Result<(), Error> {
     for some in snapshots.chunks(1000) {
         (restic.say)(&format!("deleting {} old snapshots", some.len()));
         call(
             restic,
+            watch,
             &Vec::from_iter(
                 ["forget", "--quiet", "--prune"]
                     .into_iter()
@@ -93,6 +97,6 @@ fn forget(restic: &Restic<'_>, snapshots: &[String]) -> Result<(), Error> {
     Ok(())
 }
 
-fn call(restic: &Restic<'_>, words: &[&str]) -> Result<(), Error> {
-    restic.run(words, Path::new("/"), &|| Ok(()))
+fn call(restic: &Restic<'_>, watch: Watch<'_>, words: &[&str]) -> Result<(), Error> {
+    restic.run(words, Path::new("/"), watch)
 }

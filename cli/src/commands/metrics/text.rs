@@ -425,6 +425,10 @@ exists -
         let mut pair = on("haone", healthy());
         pair.nodes[0].status = Ok(Status {
             storage: with_storage(|_| ()).nodes[0].storage().cloned(),
+            backup: Some(two_node_ha_protocol::control::LastBackups {
+                repository: Some(1_795_990_100),
+                ..Default::default()
+            }),
             ..serde_json::from_str(STATUS).unwrap()
         });
         pair.cluster = Ok(cluster(&config));

@@ -75,6 +75,6 @@ fn describe(one: &Backup) -> [String; 6] {
         one.uid.chars().take(8).collect(),
         one.claims.to_string(),
         size(one.bytes),
-        if one.is_whole() { "" } else { "LACKS CLAIMS" }.into(),
+        if one.is_whole() { "" } else { "NOT WHOLE" }.into(),
     ]
 }

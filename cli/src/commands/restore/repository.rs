@@ -30,7 +30,8 @@ pub fn run(args: &Args, this: &ThisNode, name: &str) -> Result<(), Failure> {
     let _no_backup = lock_backups(site)?;
     let restic = &repository::open(&site.paths, &site.config).map_err(refuse)?;
     let backup = &find(restic, name, &site.config.cluster.name).map_err(refuse)?;
-    let (file, manifest) = fetch::open(restic, backup).map_err(refuse)?;
+    let (file, mut manifest) = fetch::open(restic, backup).map_err(refuse)?;
+    fetch::allow_for_holes(restic, &mut manifest.claims).map_err(refuse)?;
     drop(waiting);
     let (source, is_all) = (
         Source {
@@ -102,16 +103,15 @@ pub fn run(args: &Args, this: &ThisNode, name: &str) -> Result<(), Failure> {
         .fetch()
         .and_then(|()| restore.replace())
         .map_err(|why| unfinished(why.to_string()))?;
-    restore
-        .start(&before)
-        .map_err(|why| format!("the data is restored; do not run this again. {why}"))?;
-    match manifest.missing.len() {
-        count @ 1.. if is_all => Err(format!("the backup is restored, but it lacks the {count} claims named above. Take them from an earlier one, with --claim").into()),
-        _ => {
-            outln!("the claims are restored, and the pods that they had run");
-            Ok(())
-        }
+    let late = |why| format!("the data is restored; do not run this again. {why}");
+    let mut left = restore.list_unrestored().map_err(late)?;
+    left.extend(manifest.missing.keys().filter(|_| is_all).cloned());
+    if !left.is_empty() {
+        return Err(format!("these claims are NOT restored: {}. All others have their files. Use --claim, with this backup or an earlier one", printable(&Vec::from_iter(left).join(", "))).into());
     }
+    restore.start(&before).map_err(late)?;
+    outln!("the claims are restored, and any pods that they had are ready");
+    Ok(())
 }
 
 /// Of two sites that share the repository and the second, this one is meant.

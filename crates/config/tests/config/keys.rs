@@ -30,6 +30,13 @@ fn base() -> Vec<Part<'static>> {
         ),
         part("address", &[("ip", "10.0.0.100/24")]),
         part("witness", &[("address", "10.0.0.200")]),
+        part(
+            "backup",
+            &[
+                ("repository", "/srv/restic"),
+                ("password_file", "/etc/password"),
+            ],
+        ),
         part("storage", &[("backing_file", "/opt/y"), ("size", "1GiB")]),
     ]
 }
@@ -98,6 +105,7 @@ fn other(key: &Key) -> String {
         "drbd.after_sb_0pri" => return "\"discard-zero-changes\"".into(),
         "address.ip" => return "\"10.0.0.101/24\"".into(),
         "notify.webhook" => return "\"https://chat.example.org/x\"".into(),
+        "backup.repository" => return "\"sftp:nas:/k8s\"".into(),
         "notify.interval" => return "\"2min\"".into(),
         "metrics.textfile" => return "\"/srv/x.prom\"".into(),
         _ => {}
@@ -196,6 +204,8 @@ fn every_field_of_the_schema_has_a_key_and_the_reverse() {
                 .replace("volume.backing.symlink", "volume.loop_symlink")
                 .replace("volume.backing.size", "volume.size")
                 .replace("volume.backing.direct_io", "volume.direct_io")
+                .replace("backup.repository.", "backup.")
+                .replace("backup.location", "backup.repository")
                 .replace("storage.volume.", "storage.")
                 .replace("storage.deletes", "storage.reclaim")
         })

@@ -37,9 +37,11 @@ pub struct LastBackup {
 
 /// For the status. The volume is looked at only if `has_volume`.
 pub fn summarize(paths: &Paths, config: &Config, has_volume: bool) -> Option<LastBackups> {
-    let sent = (has_volume && config.backup.repository.is_some())
-        .then(|| LastBackup::read_sent(paths, config))
-        .unwrap_or_default();
+    let sent = if has_volume && config.backup.repository.is_some() {
+        LastBackup::read_sent(paths, config)
+    } else {
+        LastBackup::default()
+    };
     Some(LastBackups {
         file: LastBackup::of(paths).succeeded,
         repository: sent.succeeded,

@@ -1,6 +1,13 @@
 #![no_main]
+#![allow(dead_code)]
 
-use two_node_ha_repository::{catalog::Catalog, environment};
+// The whole crate would bring D-Bus and TLS along.
+#[path = "../../src/catalog.rs"]
+mod catalog;
+#[path = "../../src/environment.rs"]
+mod environment;
+
+use catalog::Catalog;
 
 libfuzzer_sys::fuzz_target!(|bytes: &[u8]| {
     for (name, value) in environment::parse(bytes).unwrap_or_default() {

@@ -50,18 +50,19 @@ fn no_fault_during_a_backup_passes_for_success_or_costs_the_good_one() {
             "truncate -s 0 db/large",
         ),
         (
-            "cd mnt/drbd1; mv backup gone; mkdir -p backup/claims/shop",
+            "cd mnt/drbd1; mv .two-node-ha-clone gone; mkdir -p .two-node-ha-clone/claims/shop",
             "taken the clone",
             "true",
         ),
     ] {
         let sent = site.send(&|line| drop((line == "sending the claims").then(|| site.run(fault))));
+        let sent = sent.and_then(|sent| sent.failure.map_or(Ok(()), Err));
         assert!(
             sent.as_ref()
                 .is_err_and(|why| why.to_string().contains(words)),
             "{fault}: {sent:?}"
         );
-        assert!(!site.at("mnt/drbd1/backup").exists());
+        assert!(!site.at("mnt/drbd1/.two-node-ha-clone").exists());
         site.run(mend);
     }
     let leaving = RefCell::new(None);
@@ -196,4 +197,17 @@ fn damage_is_found_on_schedule_and_no_backup_is_deleted_until_it_is_mended() {
     let verified = site.back_up().backup.verified;
     assert!(verified.at > 1);
     assert_eq!(site.back_up().backup.verified, verified);
+}
+
+#[test]
+fn a_backup_that_cannot_be_read_back_is_not_whole_and_a_damaged_snapshot_hides_no_other() {
+    skip_without!(ROOT, XFS, RESTIC);
+    let (site, good) = begin(&["db"]);
+    site.run(r#"cp /usr/bin/restic real; printf '#!/bin/sh\ncase $1 in restore | forget) exit 1; esac; exec %s/real "$@"' $PWD >deaf; chmod +x deaf; mount --bind deaf /usr/bin/restic"#);
+    assert!(site.send(&|_| ()).is_err());
+    site.run("umount /usr/bin/restic; printf %0200d 0 >repo/snapshots/$(printf %064d 1)");
+    assert_eq!(list_whole(&site), [good]);
+    let restic = site.open(&|_| ()).unwrap();
+    two_node_ha_repository::fetch::open(&restic, &restic.list(Restic::PATIENCE).unwrap().0[0])
+        .unwrap();
 }

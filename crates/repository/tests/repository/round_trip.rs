@@ -29,6 +29,9 @@ fn every_kind_of_file_comes_back_also_by_restic_alone_and_a_claim_can_opt_out() 
     );
     let backup = &restic.list(Restic::PATIENCE).unwrap().0[0];
     let mut claims = fetch::open(&restic, backup).unwrap().1.claims;
+    claims[0].size = 20 << 20;
+    fetch::allow_for_holes(&restic, &mut claims).unwrap();
+    assert!(claims[0].needs > 9 << 20);
     for saved in &claims {
         fetch::fill(&restic, backup, saved, &data).unwrap();
         assert_eq!(list("cache"), list(&saved.volume));
@@ -64,8 +67,8 @@ fn the_claims_of_a_pod_are_of_one_moment() {
 fn an_unchanged_file_is_not_read_again_and_one_that_keeps_its_length_and_time_is() {
     skip_without!(ROOT, XFS, RESTIC);
     let site = Site::new(&temp_dir(), "400M", &["db"]);
-    site.run("echo old >db/file; touch -d @7 db/file");
-    site.back_up();
+    site.run("echo old >db/file; touch -d @7 db/file; head -c 5M /dev/zero >db/grown");
+    assert!(site.back_up().manifest.claims[0].needs > 5 << 20);
     let said = std::cell::RefCell::new(String::new());
     site.send(&|line| said.borrow_mut().push_str(line)).unwrap();
     assert!(said.borrow().contains("using parent snapshot"), "{said:?}");

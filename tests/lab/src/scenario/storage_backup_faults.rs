@@ -28,7 +28,7 @@ fn run(stage: &mut Stage) -> Result<()> {
         until("the clone to be deleted", || {
             lab.sh(
                 node,
-                "cd /mnt/drbd1; [ -d claims ]; [ ! -e backup ]; [ ! -e backup.old ]",
+                "cd /mnt/drbd1; [ -d claims ]; ! ls -d .two-node-ha-clone*",
                 COMMAND,
             )
         })?;

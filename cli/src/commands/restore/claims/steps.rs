@@ -41,16 +41,50 @@ impl Restore<'_> {
         ))
     }
 
-    /// Changes nothing. Returns those whose claims have to be created.
-    pub fn check(&self) -> Result<Vec<&Wanted<'_>>, Error> {
-        let ((survey, entries), mut absent) = (self.look()?, Vec::new());
+    /// Changes nothing.
+    pub fn check(&self) -> Result<(), Error> {
+        self.admit(true).map(drop)
+    }
+
+    /// Creates the claims that are gone. Returns those that can be restored: of a whole site, one that cannot holds up no other.
+    fn admit(&self, dry_run: bool) -> Result<Vec<&Wanted<'_>>, Error> {
+        let ((survey, entries), mut admitted, mut directories) =
+            (self.look()?, Vec::new(), BTreeSet::new());
         for one in self.wanted {
-            if one.locate(self.storage, &survey, &entries)?.is_none() {
-                retried(|| one.create_claim(self.pods.api, self.storage, true))?;
-                absent.push(one);
+            let found = one
+                .locate(self.storage, &survey, &entries)
+                .and_then(|place| match place {
+                    None => Ok(one.create_claim(self.pods.api, self.storage, dry_run)?),
+                    Some(place) => directories
+                        .insert(place.directory)
+                        .then_some(())
+                        .ok_or_else(|| {
+                            Error::Refused("it has the directory of another claim".into())
+                        }),
+                });
+            match found {
+                Ok(()) => admitted.push(one),
+                Err(why) if self.is_all => errln!("warning: {} is left out: {why}", one.name),
+                Err(why) => return Err(why),
             }
         }
-        Ok(absent)
+        Ok(admitted)
+    }
+
+    /// The claims that were left out, and of a whole site those without data.
+    pub fn list_unrestored(&self) -> Result<BTreeSet<String>, Error> {
+        let is_left = |own: &Entry| {
+            self.is_all && own.state == State::NoData
+                || self
+                    .wanted
+                    .iter()
+                    .any(|one| one.name_fetched() == own.volume)
+        };
+        Ok((self.order)(ClaimsOrder::Look)?
+            .into_iter()
+            .filter(is_left)
+            .map(|own| own.claim)
+            .collect())
     }
 
     /// All room is reserved before the first file. Data that is replaced shrinks to what it has, and leaves the rest of its size
@@ -63,6 +97,11 @@ impl Restore<'_> {
                 .any(|own| own.volume == one.name_fetched() && own.state == State::NoVolume)
         };
         let left: Vec<_> = self.wanted.iter().filter(|one| !is_fetched(one)).collect();
+        let advice = if left.len() < self.wanted.len() {
+            ". --claim alone finishes one that `two-node-ha status` has as being restored"
+        } else {
+            ""
+        };
         for one in &left {
             let old = entries.iter().find(|own| {
                 own.claim == one.name
@@ -82,7 +121,9 @@ impl Restore<'_> {
                 claim: one.name.clone(),
                 size: more.unwrap_or(one.saved.size).max(one.saved.needs),
             })
-            .map_err(|why| Error::Refused(format!("making room for {}: {why}", one.name)))?;
+            .map_err(|why| {
+                Error::Refused(format!("making room for {}: {why}{advice}", one.name))
+            })?;
         }
         for one in left {
             outln!("fetching and comparing the files of {}", one.saved.claim);
@@ -98,12 +139,10 @@ impl Restore<'_> {
     /// Returns what there was before the pods ended.
     pub fn replace(&self) -> Result<Survey, Error> {
         let api = self.pods.api;
-        self.check()?
-            .into_iter()
-            .try_for_each(|one| one.create_claim(api, self.storage, false))?;
+        let admitted = self.admit(false)?;
         let ((survey, entries), mut places, mut removed) =
             (self.look()?, Vec::new(), BTreeMap::new());
-        for one in self.wanted {
+        for one in &admitted {
             let place = one.locate(self.storage, &survey, &entries)?;
             places.push((
                 one,
@@ -116,13 +155,17 @@ impl Restore<'_> {
             removed.insert(&one.name, retried(|| Source::read(api, &place.directory))?);
             retried(|| source::remove(api, &place.directory))?;
         }
-        outln!("ending the pods");
+        if !survey
+            .list_users(places.iter().map(|(_, place)| place.claim))
+            .is_empty()
+        {
+            outln!("ending the pods");
+        }
         // Without data a pod has never started, but a restored datastore may call it ready.
-        let names: BTreeSet<_> = self.wanted.iter().map(|one| &one.name).collect();
+        let names: BTreeSet<_> = admitted.iter().map(|one| &one.name).collect();
         self.pods.end(|pod| {
             pod.list_claims().any(|claim| {
-                removed.contains_key(&claim)
-                    || names.contains(&claim) && pod.replaced_by().is_some()
+                removed.contains_key(&claim) || names.contains(&claim) && pod.has_controller()
             })
         })?;
         for (one, place) in &places {
@@ -195,6 +238,10 @@ impl Restore<'_> {
             Some(volume) => volume.create_again(api, claim)?,
             None if place.has_volume || claim.waits => {}
             None => {
+                outln!(
+                    "{} gets a new PersistentVolume, with the policy Retain",
+                    one.name
+                );
                 let classed = Claim {
                     class: self.storage.class.clone(),
                     ..Claim::clone(claim)
@@ -239,12 +286,12 @@ impl Restore<'_> {
     }
 
     pub fn start(&self, before: &Survey) -> Result<(), Error> {
-        outln!("starting the pods");
         for claim in before
             .claims
             .iter()
             .filter(|claim| self.wanted.iter().any(|one| one.name == claim.full_name()))
         {
+            outln!("waiting for {} and its pods", claim.full_name());
             let (ending, others): (Vec<_>, Vec<_>) = before
                 .list_users([claim])
                 .into_iter()

@@ -28,6 +28,7 @@ struct Cluster {
     running: Cell<Option<&'static str>>,
     /// After so many more changes nothing has an effect, as if the command were killed.
     changes_left: Cell<usize>,
+    is_all: bool,
 }
 
 fn refuse(status: u16) -> ApiError {
@@ -42,6 +43,7 @@ impl Cluster {
     fn new(has_data: bool) -> Self {
         let mut cluster = Self {
             changes_left: usize::MAX.into(),
+            is_all: !has_data,
             ..Self::default()
         };
         let objects = cluster.objects.get_mut();
@@ -69,7 +71,7 @@ impl Cluster {
         cluster
     }
 
-    fn restore(&self, claims: &[&str], new_name: Option<&str>) -> Result<(), Error> {
+    fn restore(&self, claims: &[&str], new_name: Option<&str>) -> Result<Vec<String>, Error> {
         let saved: Vec<_> = claims
             .iter()
             .map(|name| Saved {
@@ -100,12 +102,12 @@ impl Cluster {
                     .iter()
                     .map(|one| Wanted::new(&Backup::default(), one, new_name)),
             ),
-            is_all: new_name.is_none(),
+            is_all: self.is_all,
         };
         restore.check()?;
         restore.fetch()?;
         restore.replace()?;
-        Ok(self.admit(0)?)
+        restore.list_unrestored().map(Vec::from_iter)
     }
 
     /// The pod starts as soon as it can.
@@ -221,6 +223,9 @@ impl Api for Cluster {
         self.admit(1)?;
         let (last, mut body) = (path.rsplit('/').next().unwrap(), body.clone());
         let (volume, mut objects) = (self.find_volume(last), self.objects.borrow_mut());
+        if let Some(metadata) = body["metadata"].as_object_mut() {
+            metadata.retain(|_, value| !value.is_null());
+        }
         match (method, last) {
             _ if path.contains("/pods/") => {
                 objects.pods[0]["metadata"]["uid"] = self.changes_left.get().to_string().into();
@@ -265,7 +270,8 @@ fn a_restore_that_is_killed_after_any_change_goes_on_keeps_the_old_data_and_star
 
 #[test]
 fn a_copy_under_a_new_name_goes_on_after_a_kill_and_touches_nothing_else() {
-    for changes in 1..10 {
+    // The ninth change is the last.
+    for changes in 1..9 {
         let cluster = Cluster::new(true);
         cluster.changes_left.set(changes);
         assert!(cluster.restore(&["db"], Some("shop/copy")).is_err());
@@ -292,7 +298,10 @@ fn only_a_claim_that_has_opted_out_begins_empty() {
         let cluster = Cluster::new(false);
         cluster.objects.borrow_mut().claims[1]["metadata"]["annotations"] =
             json!({"two-node-ha/backup": mode});
-        cluster.restore(&["db"], None).unwrap();
+        assert_eq!(
+            cluster.restore(&["db"], None).unwrap().is_empty(),
+            mode == "off"
+        );
         assert_eq!(cluster.running.get().is_some(), mode == "off");
     }
 }
@@ -323,4 +332,14 @@ fn what_would_lose_a_pod_or_touch_other_files_is_refused_before_any_change() {
             "{why}"
         );
     }
+}
+
+#[test]
+fn a_claim_that_is_refused_holds_up_no_other_of_a_whole_site() {
+    let cluster = Cluster::new(false);
+    cluster.objects.borrow_mut().volumes[0]["spec"]["hostPath"]["path"] = "/srv".into();
+    cluster.objects.borrow_mut().volumes[1]["spec"]["hostPath"]["path"] =
+        "/mnt/drbd1/claims/by-hand/data".into();
+    assert_eq!(cluster.restore(&BOTH, None).unwrap(), ["shop/db"]);
+    assert_eq!(cluster.directories.borrow()["by-hand"].1, "saved");
 }

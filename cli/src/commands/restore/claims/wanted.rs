@@ -11,7 +11,7 @@ use two_node_ha_kube::survey::Survey;
 use two_node_ha_kube::{Api, ApiError};
 use two_node_ha_node::{claim_data, claims_root};
 use two_node_ha_planner::claims::listing::{Entry, RESTORING, State};
-use two_node_ha_planner::claims::{Claim, volume_name};
+use two_node_ha_planner::claims::{Claim, Volume, volume_name};
 use two_node_ha_repository::catalog::Backup;
 use two_node_ha_repository::manifest::Saved;
 
@@ -109,7 +109,7 @@ impl<'a> Wanted<'a> {
         else {
             return Ok(None);
         };
-        let (point, directory) = (
+        let (point, name) = (
             &storage.volume.mount_point,
             if claim.waits {
                 volume_name(&claim.uid)
@@ -117,25 +117,31 @@ impl<'a> Wanted<'a> {
                 claim.volume.clone()
             },
         );
-        let volume = survey.volumes.iter().find(|one| one.name == directory);
+        let (root, volume) = (
+            claims_root(point).display().to_string(),
+            survey.volumes.iter().find(|one| one.name == name),
+        );
+        let directory = volume
+            .map_or(Some(&*name), |own| {
+                own.directory(&root).filter(|_| own.claim_uid == claim.uid)
+            })
+            .unwrap_or_default()
+            .to_owned();
         let old = entries
             .iter()
             .find(|one| one.volume == directory && one.content.is_some());
-        let is_foreign = directory.is_empty()
-            || volume.is_some_and(|own| {
-                own.claim_uid != claim.uid
-                    || own.path.as_deref().map(Path::new) != Some(&claim_data(point, &directory))
-            });
-        let root = claims_root(point).display().to_string();
+        // Such a volume would not come back as it was, or would keep its pods on the old files.
+        let is_made_by_hand = |one: &Volume| {
+            one.directory(&root) == Some(&directory)
+                && (one.name != directory
+                    || one.path.as_deref().map(Path::new) != Some(&claim_data(point, &directory)))
+        };
         let why = if self.must_be_new && (old.is_some() || !directory.ends_with(&self.digest)) {
             "exists already. Give --as another name".into()
         } else if claim.is_terminating || claim.is_scratch {
             "is being deleted, or ends with its pod. Run this again once it is gone".into()
-        } else if is_foreign
-            || survey
-                .volumes
-                .iter()
-                .any(|one| one.name != directory && one.directory(&root) == Some(&directory))
+        } else if directory.is_empty()
+            || old.is_some() && survey.volumes.iter().any(is_made_by_hand)
         {
             "has no volume of its own on the storage. Delete the claim first, or use --claim with --as".into()
         } else if old.is_some_and(|own| {
@@ -144,9 +150,11 @@ impl<'a> Wanted<'a> {
                 || claim.waits
         }) {
             "is just getting a volume: see `two-node-ha claims list`".into()
-        } else if let Some(pod) = old.and(survey.list_users([claim]).into_iter().find(|pod| {
-            pod.replaced_by().is_none() && !pod.is_terminating() && !pod.node().is_empty()
-        })) {
+        } else if let Some(pod) =
+            old.and(survey.list_users([claim]).into_iter().find(|pod| {
+                !pod.has_controller() && !pod.is_terminating() && !pod.node().is_empty()
+            }))
+        {
             format!(
                 "has the pod {}, which no controller would create again. Delete that first",
                 pod.name()

@@ -272,3 +272,30 @@ fn resync_speed_comes_from_the_progress_between_two_samples() {
     }
     assert_eq!(Resync::between(&look(Some(1)), &look(None), 500), None);
 }
+
+#[test]
+fn a_file_does_not_pass_for_a_backup_in_the_repository() {
+    let describe = |repository| {
+        let mut both = agents();
+        both[0].backup = Some(two_node_ha_protocol::control::LastBackups {
+            file: Some(7),
+            repository,
+            verified: None,
+        });
+        let mut pair = crate::health::situations::of(both);
+        pair.config.backup.repository = Some(two_node_ha_config::Repository {
+            location: "/r".into(),
+            password_file: "/p".into(),
+            environment_file: None,
+        });
+        describe_backups(&pair, now()).unwrap()
+    };
+    assert!(describe(None).starts_with("NONE known in the repository; the datastore alone "));
+    assert_eq!(
+        describe(Some(9)),
+        format!(
+            "to the repository {}; read back in part: never",
+            format_ago(9, now())
+        )
+    );
+}
