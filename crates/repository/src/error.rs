@@ -21,7 +21,7 @@ pub enum Error {
         advice: &'static str,
     },
     #[error(
-        "the repository is locked: {0}. If that process is dead, its lock is removed by the first backup after 30 minutes"
+        "the repository is locked: {0}. If that process is dead, a backup removes its lock once that is 30 minutes old, and this node has been up as long"
     )]
     Locked(String),
     #[error(

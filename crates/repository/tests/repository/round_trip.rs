@@ -71,7 +71,7 @@ fn an_unchanged_file_is_not_read_again_and_one_that_keeps_its_length_and_time_is
     assert!(site.back_up().manifest.claims[0].needs > 5 << 20);
     let said = std::cell::RefCell::new(String::new());
     site.send(&|line| said.borrow_mut().push_str(line)).unwrap();
-    assert!(said.borrow().contains("using parent snapshot"), "{said:?}");
+    assert!(said.borrow().contains(" 2 unmodified"), "{said:?}");
     site.run("echo new >db/file; touch -d @7 db/file");
     site.back_up();
     site.run("restic dump latest --tag claims /claims/shop/db/file | grep new");
