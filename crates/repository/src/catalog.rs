@@ -153,14 +153,15 @@ impl Catalog {
             .filter(|one| one.cluster == new.cluster && one.uid == new.uid)
     }
 
-    /// What `new`, which is not listed yet, makes needless. Only a whole backup pushes a whole one out.
+    /// What `new`, which is not listed yet, makes needless. Only a whole backup pushes out a whole one, or one with
+    /// more claims.
     pub fn list_expired<'a>(&'a self, new: &'a Backup, keep: u32) -> Vec<&'a Backup> {
         let (mut newer, mut newer_whole) = (1, u32::from(new.missing == 0));
         let is_expired = |one: &&Backup| {
             let is = !one.is_finished() || keep <= if one.is_whole() { newer_whole } else { newer };
             newer += u32::from(one.is_finished());
             newer_whole += u32::from(one.is_whole());
-            is
+            is && (new.missing == 0 || one.claims <= new.claims)
         };
         self.list_beside(new).filter(is_expired).collect()
     }

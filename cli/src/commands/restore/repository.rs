@@ -75,7 +75,7 @@ pub fn run(args: &Args, this: &ThisNode, name: &str) -> Result<(), Failure> {
     if is_all && args.only.is_none() {
         let first = || {
             restore.fetch().map_err(|why| {
-                format!("{why}\nIf Kubernetes' API does not work, begin with `--only datastore`")
+                format!("{why}\nIf Kubernetes' API does not work, or a claim is damaged: first `--only datastore`, then `--only claims` or --claim")
             })
         };
         is_asked = datastore::run(args, this, source, Some(&first))?;

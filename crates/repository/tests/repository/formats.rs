@@ -70,7 +70,7 @@ fn only_a_whole_backup_of_the_same_cluster_pushes_a_whole_one_out() {
             list_days("ha", 0, 1),
             list_days("other", 0, 1)
         ],
-        ["6532", "653", "765432", ""]
+        ["6532", "53", "765432", ""]
     );
 }
 

@@ -46,7 +46,8 @@ impl Restore<'_> {
         self.admit(true).map(drop)
     }
 
-    /// Creates the claims that are gone. Returns those that can be restored: of a whole site, one that cannot holds up no other.
+    /// Creates the claims that are gone. Returns those that can be restored: of a whole site, one without data
+    /// holds up no other. One with data does, or its pod would start on claims of two different days.
     fn admit(&self, dry_run: bool) -> Result<Vec<&Wanted<'_>>, Error> {
         let ((survey, entries), mut admitted, mut directories) =
             (self.look()?, Vec::new(), BTreeSet::new());
@@ -62,9 +63,14 @@ impl Restore<'_> {
                             Error::Refused("it has the directory of another claim".into())
                         }),
                 });
+            let has_data = entries
+                .iter()
+                .any(|own| own.claim == one.name && own.state == State::Bound);
             match found {
                 Ok(()) => admitted.push(one),
-                Err(why) if self.is_all => errln!("warning: {} is left out: {why}", one.name),
+                Err(why) if self.is_all && !has_data => {
+                    errln!("warning: {} is left out: {why}", one.name)
+                }
                 Err(why) => return Err(why),
             }
         }

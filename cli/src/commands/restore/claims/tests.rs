@@ -343,3 +343,14 @@ fn a_claim_that_is_refused_holds_up_no_other_of_a_whole_site() {
     assert_eq!(cluster.restore(&BOTH, None).unwrap(), ["shop/db"]);
     assert_eq!(cluster.directories.borrow()["by-hand"].1, "saved");
 }
+
+#[test]
+fn a_refused_claim_with_data_is_not_left_beside_a_restored_one() {
+    let cluster = Cluster {
+        is_all: true,
+        ..Cluster::new(true)
+    };
+    cluster.objects.borrow_mut().claims[0]["metadata"]["deletionGracePeriodSeconds"] = 0.into();
+    assert!(cluster.restore(&BOTH, None).is_err());
+    assert_eq!(cluster.running.get(), Some("old"));
+}
