@@ -19,7 +19,8 @@ const BLOCK: usize = 4096;
 /// The blocks of one checksum at the first reading.
 const PIECE: usize = 256;
 
-const READ: Duration = Duration::from_secs(120);
+/// Only a hang reaches it: on a busy host, the default volume takes minutes.
+const READ: Duration = Duration::from_secs(600);
 
 /// In a node: prints a checksum for each `piece` of these blocks.
 pub fn print_sums(device: &Path, blocks: Range<usize>, piece: usize) -> Result<()> {
