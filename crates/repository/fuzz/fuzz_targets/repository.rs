@@ -1,8 +1,8 @@
 #![no_main]
-#![allow(dead_code)]
 
 // The whole crate would bring D-Bus and TLS along.
 #[path = "../../src/catalog.rs"]
+#[allow(dead_code, reason = "only the crate itself writes tags")]
 mod catalog;
 #[path = "../../src/environment.rs"]
 mod environment;
