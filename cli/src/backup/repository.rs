@@ -117,6 +117,15 @@ fn send_once(site: &Site, Made { file, contents, .. }: &Made) -> Result<Sent, Er
     .run()?)
 }
 
+/// After a restore, a later backup is of what was replaced, such as a new pair that was still empty.
+pub fn date_back(site: &Site, restored: u64) {
+    if site.config.backup.repository.is_some() {
+        update_record(site, |last| {
+            last.succeeded = last.succeeded.min(Some(restored))
+        });
+    }
+}
+
 /// If the volume has left, the next voter finds the backup begun, and reports that.
 fn update_record(site: &Site, change: impl FnOnce(&mut LastBackup)) {
     if is_mounted(site, &site.config.volume) {

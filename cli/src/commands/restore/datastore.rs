@@ -60,6 +60,7 @@ pub fn run(
         return renew_tokens(site, &backup).map(|()| false);
     };
     let kept = put_into_service(args, this, &work)?;
+    crate::backup::repository::date_back(site, backup.manifest.origin.time);
     outln!(
         "the {} is restored, and was compared again. The data from before is in {kept}",
         if first.is_some() {
