@@ -8,7 +8,7 @@ use two_node_ha_datastore::effect::Pin;
 use two_node_ha_datastore::engine;
 use two_node_ha_disk as disk;
 use two_node_ha_host::live;
-use two_node_ha_host::snap::{datastore_units, gated_units};
+use two_node_ha_host::snap::{datastore_units, find_replaced_proxy, gated_units};
 use two_node_ha_host::systemd::{self, UnitState, Units};
 use two_node_ha_host::{holder, links, release};
 use two_node_ha_node::FORWARDER_UNIT;
@@ -306,6 +306,7 @@ impl Actor {
             engine(manager.database).prepare_start(self.context());
         }
         let mut units: Vec<String> = down.iter().map(|name| self.config.k8s.unit(name)).collect();
+        self.leave_replaced_out(&mut units);
         let old = self.outdated_others()?;
         if !old.is_empty() {
             let text = "stopping services that run from an old revision of the snap";
@@ -338,11 +339,17 @@ impl Actor {
         self.units_where(others, |state| state == UnitState::Active)
     }
 
-    /// The units of all services but the datastore, with those that write a database first.
+    /// The units of all services to start beside the datastore, with those that write a database first.
     fn all_but_datastore(&self) -> Vec<String> {
         let mut units: Vec<String> = datastore_units(&self.config).into_iter().skip(1).collect();
         units.extend(self.other_units());
+        self.leave_replaced_out(&mut units);
         units
+    }
+
+    fn leave_replaced_out(&self, units: &mut Vec<String>) {
+        let replaced = find_replaced_proxy(&self.paths, &self.config);
+        units.retain(|unit| Some(unit) != replaced.as_ref());
     }
 
     /// The units that write no database, in the order of their start.

@@ -473,6 +473,10 @@ fn start_workloads(shared: Arc<Shared>) -> Result<(), String> {
         };
         spawn("leases", run)?;
     }
+    let own = Arc::clone(&shared);
+    spawn("role-change", move || {
+        crate::workloads::role_change::run(&own.config, &own.workloads)
+    })?;
     let run = move || crate::workloads::run(&shared.config, &shared.paths, &shared.workloads);
     spawn("workloads", run)
 }

@@ -6,6 +6,7 @@ use std::time::Instant;
 use two_node_ha_datastore::logs::LogReader;
 use two_node_ha_drbd::query::CachedQuery;
 use two_node_ha_host::live;
+use two_node_ha_host::snap::find_replaced_proxy;
 use two_node_ha_host::{links, mounts};
 use two_node_ha_node::FAILOVER_UNIT;
 use two_node_ha_pacemaker::lock;
@@ -50,7 +51,11 @@ impl Observer {
         let token = paths.token().exists();
         let observe_units = || {
             let forwards = token && links::forwards(paths, config);
-            units::observe(&*actor.systemd, config, FAILOVER_UNIT, forwards)
+            let mut units = units::observe(&*actor.systemd, config, FAILOVER_UNIT, forwards);
+            units
+                .down
+                .retain(|name| find_replaced_proxy(paths, config) != Some(config.k8s.unit(name)));
+            units
         };
         let mut systemd = observe_units();
         let drbd = live::drbd_of(drbd.now(&*actor.runner), config);

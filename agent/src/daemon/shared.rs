@@ -301,6 +301,7 @@ impl Shared {
             permit.is_some(),
         );
         drop(permit);
+        two_node_ha_host::quorum::note_connection(&System::new(), &self.paths, &self.config);
         if let Some(storage) = &self.storage {
             all.extend(
                 storage.find_conditions(status.storage.insert(storage.status(&System::new()))),

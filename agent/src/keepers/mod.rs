@@ -29,12 +29,16 @@ use two_node_ha_config::{Backing, Config};
 use two_node_ha_copies::postponed::Postponed;
 use two_node_ha_copies::unconfirmed::Unconfirmed;
 use two_node_ha_host::peer::client::Client;
+use two_node_ha_host::quorum::{has_witness, note_connection};
 use two_node_ha_node::Paths;
 
 use crate::thread::spawn;
 pub use board::{Board, Name};
 use driver::{Driven, Scope};
 use keeper::Outside;
+
+/// No event tells of a new connection to the witness.
+const WITNESS_LOOKS: Duration = Duration::from_secs(2);
 
 /// The keepers of this configuration. From now on the handlers leave their marks and requests, in every mode of fencing.
 pub fn create(
@@ -92,6 +96,15 @@ pub fn start(
                 peer: &peer,
                 find_device: &disk::device::find,
             });
+        })?;
+    }
+    if config.witness.is_some() || has_witness(paths) {
+        let (config, paths) = (Arc::clone(config), paths.clone());
+        spawn("witness", move || {
+            loop {
+                note_connection(&System::new(), &paths, &config);
+                std::thread::sleep(WITNESS_LOOKS);
+            }
         })?;
     }
     let (config, paths, board) = (Arc::clone(config), paths.clone(), Arc::clone(board));

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use two_node_ha_command::{Call, succeed};
 use two_node_ha_host::quorum::{self, COMMAND};
-use two_node_ha_pacemaker::consent;
+use two_node_ha_pacemaker::{PeerMembership, consent, fence, query};
 use two_node_ha_planner::keepers::Next;
 use two_node_ha_planner::keepers::quorum::{DEVICE, Device, PeerAgent, Step, View, decide};
 
@@ -46,10 +46,13 @@ impl Keeper for Quorum {
         self.since = (!votes.quorate || is_uneven).then(|| since.unwrap_or(cx.now));
         let waited = cx.now.saturating_sub(self.since.unwrap_or(cx.now));
         let was_asked = self.asked_peer.is_some_and(|at| cx.now < at + ASK_AGAIN);
+        let has_only_copy = quorum::has_only_copy(cx.paths, cx.config);
+        let needs_witness = votes.quorate && votes.peer().is_none() && !votes.is_last_node();
         Ok(Some(View {
+            is_fencing: has_only_copy && needs_witness && is_fencing(cx),
             is_witness_waived: votes.are_even()
                 && quorum::is_witness_waived(runner).map_err(Error::local)?,
-            has_only_copy: quorum::has_only_copy(cx.paths, cx.config),
+            has_only_copy,
             has_consent: consent::is_given(&cx.paths.run(), quorum::CONSENT),
             // The quorum device looks for the peer during one time-out, and for the witness during the next.
             has_waited: waited
@@ -87,6 +90,20 @@ impl Keeper for Quorum {
             }
         }
         .map_err(Error::local)
+    }
+}
+
+/// A Pacemaker that runs and does not answer, or has not missed the peer yet, may be about to fence it.
+fn is_fencing(cx: &Context<'_>) -> bool {
+    match fence::local_cib(cx.outside.runner, COMMAND) {
+        Ok(cib) => {
+            let is_unfenced = matches!(
+                cib.peer_state(cx.peer_name()),
+                PeerMembership::UncleanOffline | PeerMembership::Online
+            );
+            is_unfenced && cib.fencing_enabled && !cib.maintenance_mode
+        }
+        Err(error) => !matches!(error, query::Error::NotRunning(_)),
     }
 }
 

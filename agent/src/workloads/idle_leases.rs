@@ -9,7 +9,6 @@ use two_node_ha_kube::{Api, lease};
 use two_node_ha_node::Paths;
 use two_node_ha_planner::workloads::IdleLeases;
 
-use super::cached_client::CachedClient;
 use super::state::{Situation, WorkloadState};
 
 /// More than the 2 s after which a leader renews its lease.
@@ -23,7 +22,7 @@ pub fn run(config: &Config, paths: &Paths, state: &WorkloadState) {
     let Some(nodes) = config.this_node().zip(config.peer_node()) else {
         return;
     };
-    let (client, mut idle) = (CachedClient::default(), IdleLeases::default());
+    let (client, mut idle) = (&state.client, IdleLeases::default());
     let get_client = || client.get(&System::new(), config, paths);
     loop {
         std::thread::sleep(BETWEEN);

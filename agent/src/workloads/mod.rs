@@ -2,16 +2,20 @@
 //! voter: a failure is a warning, and is tried again.
 
 pub mod cached_client;
+mod ended_leaders;
 pub mod idle_leases;
 mod ledger_file;
 mod mover;
+pub mod role_change;
 mod slow_steps;
 mod state;
 #[cfg(test)]
 mod tests;
 mod thread;
 mod tracker;
+mod voter_label;
 mod watchdog;
+mod withdrawal;
 
 pub use state::{Situation, WorkloadState};
 pub use thread::run;

@@ -17,6 +17,7 @@ use super::slow_steps::SlowSteps;
 use super::state::WorkloadState;
 use super::tracker::{PeerPower, Tracker};
 use super::watchdog::{pacemaker_run, presence};
+use super::withdrawal::Withdrawal;
 
 /// How long Pacemaker's answer serves turns that change nothing.
 const ANSWER_LASTS: Duration = Duration::from_secs(10);
@@ -44,6 +45,7 @@ pub(super) struct Mover<'a> {
     tracker: Tracker<'a>,
     lingering: Lingering,
     slow: SlowSteps,
+    withdrawal: Arc<Withdrawal>,
 }
 
 impl<'a> Mover<'a> {
@@ -64,6 +66,7 @@ impl<'a> Mover<'a> {
             evidence: None,
             lingering: Lingering::default(),
             slow: SlowSteps::default(),
+            withdrawal: Withdrawal::new(&state.paths, config, peer.address).into(),
             tracker: Tracker::new(&peer.name),
         })
     }
@@ -102,6 +105,7 @@ impl<'a> Mover<'a> {
     fn spend_fencings(&mut self) {
         if self.state.had_contact() {
             self.evidence = None;
+            self.withdrawal.reset();
             self.update_ledger();
         }
     }
@@ -154,6 +158,7 @@ impl<'a> Mover<'a> {
         let mut view = View {
             here,
             peer,
+            has_endpoints: self.withdrawal.is_due(),
             ..View::default()
         };
         if away || self.tracker.is_moving(now) {
@@ -268,25 +273,32 @@ impl<'a> Mover<'a> {
             if !self.state.situation().voter || needs_evidence && self.state.had_contact() {
                 break;
             }
-            let (nodes, own) = (Arc::clone(nodes), step.clone());
-            result =
-                result.and(
-                    self.slow
-                        .take(api, step, move |api| match take(api, &nodes, &own) {
-                            Err(error) if error.is_outdated() => {
-                                tracing::debug!(%error, "the object has changed");
-                                Ok(())
-                            }
-                            taken => Ok(taken?),
-                        }),
-                );
+            let (nodes, withdrawal, own) = (
+                Arc::clone(nodes),
+                Arc::clone(&self.withdrawal),
+                step.clone(),
+            );
+            result = result.and(self.slow.take(api, step, move |api| {
+                match take(api, &nodes, &withdrawal, &own) {
+                    Err(error) if error.is_outdated() => {
+                        tracing::debug!(%error, "the object has changed");
+                        Ok(())
+                    }
+                    taken => Ok(taken?),
+                }
+            }));
         }
         result
     }
 }
 
 /// `two-node-ha timeline` recognises these messages.
-fn take(api: &dyn Api, nodes: &[NodeObject], step: &WorkloadStep) -> Result<(), ApiError> {
+fn take(
+    api: &dyn Api,
+    nodes: &[NodeObject],
+    withdrawal: &Withdrawal,
+    step: &WorkloadStep,
+) -> Result<(), ApiError> {
     let set_mark = |name: &str, fencing| {
         nodes
             .iter()
@@ -298,6 +310,7 @@ fn take(api: &dyn Api, nodes: &[NodeObject], step: &WorkloadStep) -> Result<(), 
             set_mark(node, None)?;
             tracing::info!(node, "removed the taint out-of-service from {node}");
         }
+        WorkloadStep::Withdraw(node) => withdrawal.carry_out(api, node)?,
         WorkloadStep::Release(lease) => {
             lease::release(api, lease)?;
             tracing::info!(
@@ -332,7 +345,7 @@ fn take(api: &dyn Api, nodes: &[NodeObject], step: &WorkloadStep) -> Result<(), 
         }
         WorkloadStep::SetUnready(pod) => {
             pod::set_unready(api, pod)?;
-            tracing::info!(%pod, "the pod {pod} stays on {}, and gets no more clients", pod.node);
+            tracing::info!(%pod, "the pod {pod} on {} gets no more clients", pod.node);
         }
     }
     Ok(())

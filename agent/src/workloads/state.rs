@@ -8,6 +8,7 @@ use two_node_ha_planner::condition::Condition;
 use two_node_ha_planner::workloads::{Fencings, Ledger, Summary, Ticket};
 use two_node_ha_protocol::control::Status;
 
+use super::cached_client::CachedClient;
 use super::ledger_file;
 use crate::thread::locked;
 
@@ -37,7 +38,8 @@ struct Guarded {
 
 #[derive(Debug)]
 pub struct WorkloadState {
-    paths: Paths,
+    pub(super) paths: Paths,
+    pub(super) client: CachedClient,
     guarded: Mutex<Guarded>,
     changed: Condvar,
 }
@@ -52,6 +54,7 @@ impl WorkloadState {
         };
         Self {
             paths,
+            client: CachedClient::default(),
             guarded: Mutex::new(guarded),
             changed: Condvar::new(),
         }
@@ -166,6 +169,16 @@ impl WorkloadState {
         if let (None, Some(warning)) = (before.warning, report.warning) {
             tracing::warn!("{warning}");
         }
+    }
+
+    /// Returns the situation once it is another one, or after the pause.
+    pub(super) fn wait_for_change(&self, seen: Situation, pause: Option<Duration>) -> Situation {
+        let waited = self.changed.wait_timeout_while(
+            locked(&self.guarded),
+            pause.unwrap_or(Duration::MAX),
+            |guarded| guarded.situation == seen,
+        );
+        waited.unwrap_or_else(PoisonError::into_inner).0.situation
     }
 
     /// Sleeps for this long, or without a limit. Returns whether the thread was woken.

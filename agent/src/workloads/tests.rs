@@ -210,6 +210,10 @@ fn pacemaker_is_asked_after_the_view_of_every_turn_that_changes_something() {
     let (config, runner, state) = (config(), pacemaker("success", ""), started(&root));
     let asked = std::cell::Cell::new(0);
     let check = |request: &str| {
+        if request.ends_with("/endpointslices") {
+            // That is a part of the first step.
+            return None;
+        }
         let before = asked.replace(runner.calls().len());
         assert_eq!(asked.get() > before, request == DELETE, "{request}");
         None
@@ -490,5 +494,24 @@ fn only_the_cordon_of_an_earlier_boots_shutdown_is_lifted() {
         api.nodes[0]["metadata"]["annotations"] = json!({"two-node-ha/cordoned": reason});
         super::thread::uncordon(&api, &config(), &paths).unwrap();
         assert_eq!(api.requests().len(), changes, "{reason}");
+    }
+}
+
+#[test]
+fn a_fenced_node_leaves_the_services_once_and_a_refusal_is_tried_again() {
+    let root = tempfile::tempdir().unwrap();
+    let (config, runner, state) = (config(), pacemaker("success", ""), started(&root));
+    let asked = std::cell::Cell::new(0);
+    let refuse_first = |request: &str| {
+        (request.ends_with("/endpointslices") && asked.replace(asked.get() + 1) == 0).then_some(409)
+    };
+    let api = ScriptedApi {
+        on_request: Some(&refuse_first),
+        ..marked()
+    };
+    let mut mover = Mover::new(&config, &runner, &state).unwrap();
+    for wanted in [1, 2, 2] {
+        mover.turn(&api, Instant::now());
+        assert_eq!(asked.get(), wanted);
     }
 }

@@ -8,7 +8,6 @@ use two_node_ha_config::Config;
 use two_node_ha_kube::{Api, node};
 use two_node_ha_node::Paths;
 
-use super::cached_client::CachedClient;
 use super::mover::{Mover, Next};
 use super::state::{Situation, WorkloadState};
 
@@ -22,7 +21,7 @@ pub fn run(config: &Config, paths: &Paths, state: &WorkloadState) {
     let Some(mut mover) = Mover::new(config, &runner, state) else {
         return;
     };
-    let client = CachedClient::default();
+    let client = &state.client;
     let mut last_event = Instant::now();
     let mut may_be_cordoned = true;
     loop {

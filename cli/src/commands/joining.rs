@@ -2,10 +2,11 @@
 
 use two_node_ha_config::Config;
 use two_node_ha_host::snap::membership;
-use two_node_ha_kube::upgrade;
+use two_node_ha_kube::{node, upgrade};
 
 use crate::site::Site;
 use crate::tasks::NodeState;
+use crate::workloads::workers::Workers;
 
 const ENTRY: &str = "see two-node-ha-runbook(7), \"A node cannot leave or join Kubernetes\"";
 
@@ -28,11 +29,20 @@ pub fn check_cluster(site: &Site, member: &NodeState, with_options: bool) -> Res
             member.external_authorities.join(" and ")
         ));
     }
-    match site.kube().and_then(|api| Ok(upgrade::in_progress(&*api)?)) {
-        Ok(None) => Ok(()),
-        Ok(Some(upgrade)) => Err(format!(
-            "the snap lets no node join during an upgrade, and {upgrade}; {ENTRY}"
-        )),
+    match site
+        .kube()
+        .and_then(|api| Ok((node::list(&*api)?, upgrade::in_progress(&*api)?)))
+    {
+        Ok((nodes, upgrade)) => {
+            Workers::among(&nodes, &site.config)
+                .check_join()
+                .map_err(|why| format!("{why}; {ENTRY}"))?;
+            upgrade.map_or(Ok(()), |upgrade| {
+                Err(format!(
+                    "the snap lets no node join during an upgrade, and {upgrade}; {ENTRY}"
+                ))
+            })
+        }
         Err(why) => Err(format!(
             "a join needs Kubernetes' API, which does not answer: {why}. See `two-node-ha status`"
         )),
@@ -45,6 +55,22 @@ pub fn warn_of_uncarried(node: &str, settings: &[String], kept: &str) {
         outln!(
             "These settings are NOT carried over. Set them on {node} after its join; they are in {kept}:\n  {}",
             settings.join("\n  ")
+        );
+    }
+}
+
+/// Says what to look at on the workers, once a node has joined anew.
+pub fn advise_on_workers(site: &Site) {
+    let nodes = site
+        .kube()
+        .ok()
+        .and_then(|api| node::list(&*api).ok())
+        .unwrap_or_default();
+    if let Some(workers) = Workers::among(&nodes, &site.config).describe(|_| true) {
+        outln!(
+            "The workers that are on learn the API servers' addresses by themselves ({workers}). One that `{} kubectl get nodes` \
+             still shows as NotReady after some minutes has to join again.",
+            site.config.k8s.snap
         );
     }
 }

@@ -1,8 +1,10 @@
 //! `two-node-ha notify`: tells a person what `status` says.
 
+mod event;
 mod forms;
 mod send;
 
+use two_node_ha_host::holder;
 use two_node_ha_host::store::notified::{Memory, Trouble, UNDELIVERED};
 use two_node_ha_node::Paths;
 use two_node_ha_planner::condition::{Condition, Severity};
@@ -17,7 +19,8 @@ use crate::site::Site;
 
 /// Tell a person if something is wrong, by notify.command and notify.webhook
 ///
-/// A timer runs this each minute. A message has the text of `status`, and is sent only if one is due.
+/// A timer runs this each minute. A message has the text of `status`, and is sent only if one is due. The voter
+/// also tells Kubernetes by an event when the spare cannot take over.
 #[derive(Debug, Clone, clap::Args)]
 pub struct Args {
     /// Send a test message now, with the current state
@@ -32,20 +35,39 @@ pub fn run(args: &Args) -> Result<(), Failure> {
     // `load` would warn of a broken file each minute. The message has the agent's warning.
     let config = choose(&args.selection, &paths)?.config;
     let site = Site::new(paths, config)?;
-    let (paths, settings) = (&site.paths, &site.config.notify);
-    if !settings.is_on() {
-        return match args.test {
-            true => Err("nothing was sent: set `command` or `webhook` in the table [notify] of the configuration, \
-                         on both nodes, and run `two-node-ha apply`; see two-node-ha(8), section NOTIFICATIONS".into()),
-            // The timer goes on after the keys are removed.
-            false => Ok(()),
-        };
+    let is_on = site.config.notify.is_on();
+    if args.test && !is_on {
+        return Err("nothing was sent: set `command` or `webhook` in the table [notify] of the configuration, \
+                    on both nodes, and run `two-node-ha apply`; see two-node-ha(8), section NOTIFICATIONS".into());
     }
-    let (picture, now) = (picture_of(&site), uptime()?);
-    let (trouble, mut memory) = (trouble(&picture), Memory::of(paths));
+    if !is_on && !holder::is_held(&site.paths).unwrap_or(false) {
+        return Ok(());
+    }
+    let picture = picture_of(&site);
+    let sent = if is_on {
+        tell_person(args, &site, &picture)
+    } else {
+        Ok(())
+    };
+    if !args.test && picture.is_voter_here() && !picture.lacks_an_answer() {
+        if let Err(why) = site
+            .kube()
+            .and_then(|api| Ok(event::record(&*api, &picture)?))
+        {
+            errln!(
+                "Kubernetes was not told whether the spare can take over, and the next run tries again: {why}"
+            );
+        }
+    }
+    sent
+}
+
+fn tell_person(args: &Args, site: &Site, picture: &PairStatus) -> Result<(), Failure> {
+    let (paths, settings, now) = (&site.paths, &site.config.notify, uptime()?);
+    let (trouble, mut memory) = (trouble(picture), Memory::of(paths));
     let mut failures = Vec::new();
-    if args.test || memory.is_due(trouble.as_ref(), is_in_charge(&picture), now, settings) {
-        let message = message(&site.config.cluster.name, &picture, args.test);
+    if args.test || memory.is_due(trouble.as_ref(), is_in_charge(picture), now, settings) {
+        let message = message(&site.config.cluster.name, picture, args.test);
         for (way, result) in send(&message, settings, paths, &site.runner) {
             match result {
                 Ok(()) => {

@@ -83,6 +83,11 @@ pub(super) fn examine(node: &Node<'_>) -> Vec<Finding> {
         }
         all.push(load_balancer(advice, balancer.as_deref(), ip));
     }
+    all.push(Finding::good("address serves", match snap::find_replaced_proxy(node.paths, config) {
+        None => "the API, NodePorts, and the voter's pods in the host's network",
+        Some(_) => "the API, and the voter's pods in the host's network, but NO NodePort: kube-proxy is off, and Cilium serves \
+                    only a node's own address. Try the address in the Service's externalIPs",
+    }));
     all
 }
 

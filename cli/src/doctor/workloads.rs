@@ -1,32 +1,56 @@
-//! Checks that this node could move its peer's pods.
+//! Checks that this node could move its peer's pods, and the versions of the workers.
 
 use two_node_ha_config::{Config, PATH, PodFailover};
 use two_node_ha_kube as kube;
-use two_node_ha_kube::{Api, KubeClient};
+use two_node_ha_kube::KubeClient;
+use two_node_ha_kube::node::NodeObject;
 
 use super::{Finding, Node};
+use crate::workloads::workers::Workers;
 
 const CHECK: &str = "workloads";
 
-pub(super) fn examine(node: &Node<'_>) -> Option<Finding> {
-    if node.config.workloads.failover == PodFailover::Never {
-        return None;
-    }
-    let judged = KubeClient::new(node.runner, node.config, node.paths)
-        .and_then(|api| judge(&api, node.config));
-    Some(judged.unwrap_or_else(|why| {
-        let remedy = format!("if `{} kubectl get nodes` works here, correct k8s.kubeconfig or k8s.kubectl_path in {PATH}", node.config.k8s.distribution.snap);
-        Finding::warning(CHECK, format!("could not be moved now: {why}"), remedy)
-    }))
+pub(super) fn examine(node: &Node<'_>) -> Vec<Finding> {
+    let config = node.config;
+    let all = KubeClient::new(node.runner, config, node.paths)
+        .and_then(|api| Ok(kube::node::list(&api)?));
+    let moves = (config.workloads.failover != PodFailover::Never).then(|| match &all {
+        Ok(all) => judge(all, config),
+        Err(why) => {
+            let remedy = format!("if `{} kubectl get nodes` works here, correct k8s.kubeconfig or k8s.kubectl_path in {PATH}", config.k8s.distribution.snap);
+            Finding::warning(CHECK, format!("could not be moved now: {why}"), remedy)
+        }
+    });
+    moves
+        .into_iter()
+        .chain(judge_workers(&Workers::among(
+            &all.unwrap_or_default(),
+            config,
+        )))
+        .collect()
 }
 
-fn judge(api: &dyn Api, config: &Config) -> Result<Finding, String> {
-    let all = kube::node::list(api)?;
+fn judge_workers(workers: &Workers<'_>) -> Option<Finding> {
+    let all = workers.describe(|_| true)?;
+    Some(match workers.check_join() {
+        Ok(()) => Finding::good(
+            "workers",
+            format!("{all}; their pods are left to Kubernetes"),
+        ),
+        Err(why) => Finding::warning(
+            "workers",
+            "would keep `replace` and `readdress` from working",
+            format!("{why}. `snap refresh --hold k8s` keeps a worker's version"),
+        ),
+    })
+}
+
+fn judge(all: &[NodeObject], config: &Config) -> Finding {
     let unknown = config
         .nodes
         .iter()
-        .find(|node| kube::node::find(&all, node).is_none());
-    Ok(match unknown {
+        .find(|node| kube::node::find(all, node).is_none());
+    match unknown {
         None => Finding::good(CHECK, "move when their node is confirmed to be off"),
         Some(_) if all.is_empty() => Finding::good(CHECK, "none: no kubelet has registered"),
         Some(node) => Finding::warning(
@@ -37,13 +61,13 @@ fn judge(api: &dyn Api, config: &Config) -> Result<Finding, String> {
                 config.k8s.distribution.snap
             ),
         ),
-    })
+    }
 }
 
 #[cfg(test)]
 mod tests {
     use two_node_ha_config::{Host, parse};
-    use two_node_ha_kube::scripted::{ScriptedApi, node};
+    use two_node_ha_kube::scripted::node;
 
     use super::*;
 
@@ -52,13 +76,9 @@ mod tests {
         let config = parse(two_node_ha_sample::FENCED, "sample", Host::Any).unwrap();
         let found = |names: [&str; 2]| {
             judge(
-                &ScriptedApi {
-                    nodes: names.map(node).into(),
-                    ..Default::default()
-                },
+                &names.map(|name| serde_json::from_value(node(name)).unwrap()),
                 &config,
             )
-            .unwrap()
         };
         assert_eq!(found(["alpha", "beta"]).remedy, None);
         assert_eq!(

@@ -26,9 +26,14 @@ impl Node<'_> {
         })
     }
 
+    pub(super) fn await_snap(&self) -> Result<(), String> {
+        membership::of(self.config).wait_until_ready(self.here()?)
+    }
+
     /// Only the lists of members show the result. With `--force`, k8sd succeeds whatever has failed, and MicroK8s fails
     /// if the node was removed before.
     pub(super) fn remove_peer(&self) -> Result<(), String> {
+        self.await_snap()?;
         if !holder::is_held(self.paths).unwrap_or(false) {
             return Err(
                 "it is no longer the voter, so the other node is not removed from Kubernetes"

@@ -114,6 +114,7 @@ impl Node<'_> {
                 newcomer::adopt_epoch(paths, runner, self.names()?.0, *epoch)?
             }
             Task::ForgetCopy => self.forget_copy()?,
+            Task::AwaitSnap => self.await_snap()?,
             Task::RemovePeer => self.remove_peer()?,
             Task::JoinToken => return self.join_token().map(Answer::Text),
             Task::OwnJoinOptions => return self.own_join_options().map(Answer::Text),

@@ -85,6 +85,8 @@ pub enum Task {
     AdoptEpoch(u64),
     /// Give the backing device new metadata, unless DRBD uses it.
     ForgetCopy,
+    /// Wait until the snap on this node can take part in a change of the members.
+    AwaitSnap,
     /// On the voter: remove the other node from the Kubernetes cluster.
     RemovePeer,
     /// On the voter: wait until the other node is ready to join, and return the token for it.

@@ -11,6 +11,8 @@ use two_node_ha_host::links::revision::Backend;
 use two_node_ha_host::snap::arguments::Arguments;
 use two_node_ha_node::{ETCD_ENVIRONMENT, Paths};
 
+use super::after_pods::wait_for_pods;
+use crate::config_file::{Selection, site};
 use crate::exit;
 
 /// Arguments of `gate`.
@@ -33,12 +35,29 @@ pub struct Args {
     /// The service is etcd, with the arguments in this file
     #[arg(long, value_name = "FILE", requires = "database")]
     etcd: Option<PathBuf>,
+    /// The service is k8sd, whose start may restart the pod network
+    #[arg(long, requires = "database")]
+    after_pods: bool,
 }
 
 /// Exit 0 lets the service start. Exit 1 makes systemd skip it (systemd.service(5), `ExecCondition=`). An error in the
 /// check itself also exits with 1.
 pub fn run(args: &Args) -> ExitCode {
     let paths = Paths::from_env();
+    // A node that is to join has a directory of its own, and no API to ask.
+    if args.after_pods
+        && args
+            .database
+            .as_ref()
+            .is_some_and(|state| paths.at(state).is_symlink())
+    {
+        site(&Selection {
+            config: None,
+            node: None,
+        })
+        .iter()
+        .for_each(wait_for_pods);
+    }
     let view = gate::observe(&paths, args.database.as_deref(), args.minor);
     let judged = view
         .map_err(|error| format!("cannot check whether it may start: {error}"))

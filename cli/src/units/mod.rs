@@ -1,5 +1,6 @@
 //! What systemd and Pacemaker call. People type none of it, except to look for a fault.
 
+mod after_pods;
 pub mod agent;
 pub mod failover;
 pub mod forwarder;

@@ -4,3 +4,4 @@ pub mod claim_pods;
 pub mod drain;
 pub mod followers;
 pub mod labelling;
+pub mod workers;

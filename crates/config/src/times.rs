@@ -36,3 +36,6 @@ pub const SHUTDOWN_DRAIN: Duration = Duration::from_secs(180);
 
 /// The grace of the containers that are left when the kubelet has ended. It is Kubernetes' default.
 pub const SHUTDOWN_CONTAINERS: Duration = Duration::from_secs(30);
+
+/// How long k8sd's start waits for pods after a change of role, where that start restarts the pod network.
+pub const K8SD_AFTER_PODS: Duration = Duration::from_secs(180);

@@ -11,6 +11,9 @@ use crate::reader::{Fault, Reader};
 const SHORTEST: Duration = Duration::from_secs(5);
 /// The fencer has to end its wait within Pacemaker's `stonith-timeout` of a minute.
 const LONGEST: Duration = Duration::from_secs(25);
+/// How often sbd looks at the cluster, and how long it bears a Corosync that does not answer.
+const SBD_INTERVAL: Duration = Duration::from_secs(1);
+const SBD_PATIENCE: Duration = Duration::from_secs(4);
 
 /// `[witness]`
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -23,6 +26,8 @@ pub struct Witness {
     pub watchdog: Option<PathBuf>,
     /// The watchdog's time-out, in whole seconds. The other times follow from it.
     pub timeout: Duration,
+    /// `corosync.token`
+    token: Duration,
 }
 
 impl Witness {
@@ -51,11 +56,23 @@ impl Witness {
         self.timeout / 4
     }
 
-    /// After this time a lost node counts as reset: it has waited for the vote in vain, and its watchdog has fired.
+    /// After this time a lost node counts as reset, in whole seconds. It begins once this node has the vote. The other one
+    /// may notice its loss later, by Corosync's token, sbd's patience or the witness's heartbeats. Its watchdog begins only then.
     #[must_use]
     pub fn fencing_wait(&self) -> Duration {
+        let notices = self.token.max(SBD_PATIENCE).max(self.timeout / 4) + SBD_INTERVAL;
+        round_up(self.timeout + notices).min(self.start_delay())
+    }
+
+    /// How long Pacemaker waits at each start. A node that was reset counts as fenced by then.
+    #[must_use]
+    pub fn start_delay(&self) -> Duration {
         self.timeout * 2
     }
+}
+
+fn round_up(time: Duration) -> Duration {
+    Duration::from_secs(time.as_secs() + u64::from(time.subsec_nanos() > 0))
 }
 
 pub(crate) fn read<'t>(
@@ -80,7 +97,8 @@ pub(crate) fn read<'t>(
         address,
         port: port.unwrap_or_default(),
         watchdog,
-        timeout: Duration::from_secs(timeout.as_secs() + u64::from(timeout.subsec_nanos() > 0)),
+        timeout: round_up(timeout),
+        token,
     })
 }
 

@@ -37,6 +37,7 @@ mod store;
 mod sys;
 pub mod time;
 pub mod unconfirmed;
+pub mod witness_connection;
 
 #[cfg(test)]
 mod tests;

@@ -3,7 +3,7 @@
 //! - The target of a resync is UpToDate before the source's metadata stops calling it outdated. Until then the source
 //!   asks no handler: not when it loses the link, and not when it boots alone.
 //! - With a witness: while Pacemaker is stopped, no watchdog resets a node that is cut off. If DRBD has stayed up, the
-//!   peer may have written on.
+//!   peer may have written on. So it may while this node was [not connected to the witness](crate::witness_connection).
 //!
 //! fence-peer claims nothing while there is a mark. The agent removes it once the peer has confirmed that both copies are
 //! the same. The marks are in `/run`: after a boot, DRBD itself calls such a copy only Consistent.

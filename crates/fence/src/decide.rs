@@ -24,6 +24,8 @@
 //!   and nothing is claimed for such a copy without a person's consent.
 //! - Nothing is claimed for a copy that is UpToDate, but [unconfirmed](crate::Subject::unconfirmed). Without a witness
 //!   a primary is exempt: it has every write, and its constraint holds against a peer that cannot start alone.
+//! - A primary that has the witness's vote for itself does not wait for the fencing. The witness has either refused the
+//!   peer, which is then reset, or closed its connection, after which the peer's copy is unconfirmed.
 //! - Code 5 is an assumption without evidence. It needs `fencing.mode = "constraint"`.
 //! - Nothing is waited for beyond the deadline. The code is then 1, and suspended I/O stays suspended.
 //! - Pacemaker fences a lost peer. If it has not begun after [`FENCING_START_LIMIT`], fence-peer asks the fencer
@@ -72,6 +74,8 @@ pub enum Next {
     AskPeer,
     /// Ask the fencer for its record of the peer.
     AskFencer,
+    /// Ask Corosync whether the witness votes for this node alone. The CIB learns of a lost quorum later than of a lost peer.
+    AskCorosync,
     /// Have the peer fenced, unless a fencing is running already.
     FencePeer,
     /// End with this answer.
@@ -211,6 +215,21 @@ fn decide_by_cluster(s: &Situation<'_>, disks: &Disks) -> Next {
     let trusts_cib = !subject.witness || subject.consent;
     // A constraint from before this call shows that this node's data was the newest.
     let has_newest_data = is_current || (trusts_cib && mine && s.done.found);
+    if may_outvote(s, view, disks) {
+        match s.done.has_vote {
+            None => return Next::AskCorosync,
+            Some(true) if !mine => return place(s),
+            Some(true) if !has_own_mark(s, view) => return renew(s),
+            Some(true) => {
+                return answer(
+                    FenceCode::Outdated,
+                    Decision::Excluded,
+                    reasons::outvoted(s, view),
+                );
+            }
+            Some(false) => {}
+        }
+    }
     match view.peer {
         PeerMembership::Online if !is_current && !trusts_cib => broken(
             Decision::Stale,
@@ -378,6 +397,19 @@ fn lost(s: &Situation<'_>, view: &View, disks: &Disks, mine: bool, has_newest_da
             }
         }
     }
+}
+
+/// Whether the witness's vote is enough. A secondary has to wait: its peer may still run the datastore.
+fn may_outvote(s: &Situation<'_>, view: &View, disks: &Disks) -> bool {
+    s.subject.witness
+        && s.subject.peer_doubts
+        && disks.primary
+        && disks.data() == Data::UpToDate
+        // If the peer was the DC, the CIB has it online until the election is over.
+        && matches!(view.peer, PeerMembership::UncleanOffline | PeerMembership::Online)
+        && view.fencing_enabled
+        && !view.maintenance
+        && !s.last
 }
 
 /// Whether Pacemaker should fence the peer, and has not begun for too long.

@@ -111,8 +111,8 @@ pub fn not_compared(subject: &Subject, disks: &Disks) -> String {
 pub fn unconfirmed(subject: &Subject) -> String {
     let Subject { peer, .. } = subject;
     format!(
-        "{peer} has not confirmed this node's copy since the last resync or the start of Pacemaker, and may have \
-         written more: this node must not go on alone; answered 1. Bring {peer} back. If that is not possible: \
+        "{peer} has not confirmed this node's copy since the last resync, start of Pacemaker or connection to the \
+         witness, and may have written more: this node must not go on alone; answered 1. Bring {peer} back. If that is not possible: \
          `{}`",
         subject.volume.command("alone")
     )
@@ -186,6 +186,16 @@ pub fn alive(s: &Situation<'_>, view: &View) -> String {
         s.subject.peer,
         view.id(),
         maintenance(view)
+    )
+}
+
+/// The peer is lost, and its fencing has not ended.
+pub fn outvoted(s: &Situation<'_>, view: &View) -> String {
+    format!(
+        "{} is lost, and the witness votes for this node alone: DRBD may take it as outdated before its fencing ends, \
+         and the constraint {} keeps it from being promoted when it comes back",
+        s.subject.peer,
+        view.id()
     )
 }
 

@@ -58,6 +58,8 @@ pub struct Done {
     pub alive: Option<Result<(), String>>,
     /// The fencer's record of the peer.
     pub fenced: Option<FencerRecord>,
+    /// Whether Corosync has this node alone, with the witness's vote. Reset to `None` after each wait.
+    pub has_vote: Option<bool>,
     /// Why the last change of the CIB failed.
     pub last_error: Option<String>,
     /// Since when the peer has been lost and unfenced without interruption, relative to the start of the call. The

@@ -23,6 +23,8 @@ pub struct Subject {
     pub consent: bool,
     /// Whether the peer has yet to confirm that this node's copy is the same as its own.
     pub unconfirmed: bool,
+    /// Whether the peer is of a version that takes its copy as unconfirmed after each new connection to the witness.
+    pub peer_doubts: bool,
 }
 
 /// The CIB at one time, reduced to one resource and its two nodes.

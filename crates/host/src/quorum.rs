@@ -9,6 +9,7 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 use two_node_ha_command::{Call, Runner, describe_error, succeed};
 use two_node_ha_config::Config;
 use two_node_ha_copies::unconfirmed::{Unconfirmed, is_only_current_copy};
+use two_node_ha_copies::witness_connection;
 use two_node_ha_node::Paths;
 use two_node_ha_pacemaker::corosync;
 use two_node_ha_planner::keepers::quorum::{
@@ -60,6 +61,20 @@ pub fn has_only_copy(paths: &Paths, config: &Config) -> bool {
         && config
             .peer_node()
             .is_some_and(|peer| is_only_current_copy(&backing, peer.id))
+}
+
+/// Marks each copy that a new connection to the witness leaves unconfirmed. If that fails, fence-peer tries again, and says why.
+pub fn note_connection(runner: &dyn Runner, paths: &Paths, config: &Config) {
+    let Some(witness) = corosync::find_witness(&paths.at(Path::new(corosync::CONFIGURATION)))
+    else {
+        return;
+    };
+    for volume in config.volumes() {
+        let run = paths.for_volume(volume).run_of_volume();
+        if let Err(error) = witness_connection::note(runner, witness, &volume.resource, &run) {
+            tracing::debug!("{error}");
+        }
+    }
 }
 
 pub fn read_votes(runner: &dyn Runner, within: Duration) -> Result<Votes, Error> {

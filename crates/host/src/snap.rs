@@ -10,10 +10,12 @@ pub mod snapd;
 #[cfg(any(test, feature = "testing"))]
 pub mod testing;
 
+use std::path::Path;
 use std::time::Duration;
 
 use two_node_ha_command::Call;
 use two_node_ha_config::Config;
+use two_node_ha_node::Paths;
 
 /// The command `k8s` or `microk8s`, without its arguments yet. /snap/bin is not in every PATH.
 pub fn command(config: &Config, within: Duration) -> Call {
@@ -38,4 +40,13 @@ pub fn datastore_units(config: &Config) -> Vec<String> {
     let rest = k8s.datastore_services.iter().map(String::as_str);
     let all = std::iter::once(datastore).chain(rest.filter(|service| *service != datastore));
     all.map(|service| k8s.unit(service)).collect()
+}
+
+/// The unit of kube-proxy, if k8sd has switched it off because Cilium does its work. A person who has disabled all services
+/// means nothing of that kind.
+pub fn find_replaced_proxy(paths: &Paths, config: &Config) -> Option<String> {
+    let wants = paths.at(Path::new("/etc/systemd/system/multi-user.target.wants"));
+    let is_enabled = |unit: &str| wants.join(unit).symlink_metadata().is_ok();
+    Some(config.k8s.unit("kube-proxy"))
+        .filter(|proxy| !is_enabled(proxy) && is_enabled(&config.k8s.unit("kubelet")))
 }

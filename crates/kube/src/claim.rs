@@ -11,6 +11,7 @@ use two_node_ha_planner::claims::{Access, Claim, Volume, backup};
 
 use super::api::{self, Api, ApiError};
 use super::class::{PROVISIONER, policy};
+use super::event::Event;
 use super::metadata::{Metadata, each, text};
 use super::node::STORAGE;
 use super::quantity;
@@ -197,22 +198,15 @@ pub fn delete_volume(api: &dyn Api, volume: &Volume, dry_run: bool) -> Result<()
 pub fn warn(api: &dyn Api, claim: &Claim, message: &str) -> Result<(), ApiError> {
     let mut digest = DefaultHasher::new();
     message.hash(&mut digest);
-    let now = humantime::format_rfc3339_seconds(SystemTime::now()).to_string();
-    let event = json!({
-        "metadata": {"name": format!("{}.{:x}", claim.uid, digest.finish())},
-        "involvedObject": reference(claim),
-        "type": "Warning",
-        "reason": if claim.waits { "ProvisioningFailed" } else { "VolumeResizeFailed" },
-        "message": message,
-        "source": {"component": "two-node-ha"},
-        "firstTimestamp": now, "lastTimestamp": now, "count": 1,
-    });
-    match api.change(
-        Method::POST,
-        &format!("/api/v1/namespaces/{}/events", claim.namespace),
-        &event,
-    ) {
-        Err(error) if error.is_outdated() => Ok(()),
-        done => done,
-    }
+    let event = Event {
+        name: format!("{}.{:x}", claim.uid, digest.finish()),
+        is_warning: true,
+        reason: if claim.waits {
+            "ProvisioningFailed"
+        } else {
+            "VolumeResizeFailed"
+        },
+        message,
+    };
+    event.record(api, &claim.namespace, &reference(claim))
 }

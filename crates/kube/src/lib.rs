@@ -12,6 +12,8 @@ pub mod claim_user;
 pub mod class;
 mod client;
 mod credentials;
+pub mod endpoints;
+pub mod event;
 pub mod fit;
 pub mod lease;
 mod metadata;

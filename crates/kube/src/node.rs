@@ -16,6 +16,9 @@ pub const NODES: &str = "/api/v1/nodes";
 /// Key and value of the label that the node with the storage has.
 pub(super) const STORAGE: [&str; 2] = ["two-node-ha/storage", "mounted"];
 
+/// The voter's label, which `kubectl get nodes` shows as a role.
+const VOTER: &str = "node-role.kubernetes.io/voter";
+
 /// Begins the annotation of a node that has cordoned itself.
 const SHUTDOWN: &str = "shutdown of boot ";
 /// Key, value and effect of the taint.
@@ -47,6 +50,7 @@ pub(super) struct NodeStatus {
     pub(super) allocatable: BTreeMap<String, String>,
     volumes_in_use: Vec<String>,
     conditions: Vec<Condition>,
+    node_info: Value,
 }
 
 /// The labels and taints of a Node, without the taints by which Kubernetes and Cilium tell of its state.
@@ -76,6 +80,25 @@ fn is_out_of_service(taint: &Value) -> bool {
 impl NodeObject {
     pub fn name(&self) -> &str {
         &self.metadata.name
+    }
+
+    /// Such as `v1.34.3`; empty if no kubelet has reported yet.
+    pub fn kubelet_version(&self) -> &str {
+        self.status.node_info["kubeletVersion"]
+            .as_str()
+            .unwrap_or_default()
+    }
+
+    pub fn is_voter(&self) -> bool {
+        self.metadata.labels.contains_key(VOTER)
+    }
+
+    /// Gives the node the voter's label, or takes it away.
+    pub fn set_voter(&self, api: &dyn Api, is: bool) -> Result<(), ApiError> {
+        match self.is_voter() == is {
+            true => Ok(()),
+            false => self.patch(api, json!({"labels": {VOTER: is.then_some("")}}), json!({})),
+        }
     }
 
     /// Whether a volume that names this host is on this node.
@@ -219,7 +242,9 @@ impl NodeObject {
     /// Adds the labels and taints that the node lacks.
     pub fn label(&self, api: &dyn Api, saved: &Labelling) -> Result<(), ApiError> {
         let (mut labels, mut taints) = (saved.labels.clone(), self.spec.taints.clone());
-        labels.retain(|key, _| !self.metadata.labels.contains_key(key) && key != STORAGE[0]);
+        labels.retain(|key, _| {
+            !self.metadata.labels.contains_key(key) && key != STORAGE[0] && key != VOTER
+        });
         let lacks = |taint: &&Value| {
             let is_same =
                 |own: &Value| own["key"] == taint["key"] && own["effect"] == taint["effect"];

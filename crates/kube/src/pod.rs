@@ -1,5 +1,7 @@
 //! Pods. Each change names the uid or the version, because a StatefulSet's new pod has the old one's name.
 
+use std::time::SystemTime;
+
 use http::Method;
 use serde::Deserialize;
 use serde_json::{Value, json};
@@ -121,6 +123,15 @@ pub fn list(api: &dyn Api) -> Result<Vec<Pod>, ApiError> {
         .into_iter()
         .map(Pod::from)
         .collect())
+}
+
+/// Whether a pod that was created after that time has yet to start its containers.
+pub fn is_any_pending(api: &dyn Api, since: SystemTime) -> Result<bool, ApiError> {
+    let all: Vec<Value> = api::select(api, "/api/v1/pods", "status.phase=Pending")?;
+    let mut created = all.iter().filter_map(|pod| {
+        humantime::parse_rfc3339(pod["metadata"]["creationTimestamp"].as_str()?).ok()
+    });
+    Ok(created.any(|at| at > since))
 }
 
 fn path(pod: &Pod) -> String {

@@ -16,6 +16,8 @@ pub struct ScriptedApi<'a> {
     pub claims: Vec<Value>,
     pub volumes: Vec<Value>,
     pub classes: Vec<Value>,
+    pub slices: Vec<Value>,
+    pub events: Vec<Value>,
     /// Called with method and path of each request. It returns the status of a refusal.
     pub on_request: Option<Refusal<'a>>,
     pub changes: RefCell<Vec<(String, Value)>>,
@@ -73,6 +75,8 @@ impl Api for ScriptedApi<'_> {
             Some("persistentvolumeclaims") => &self.claims,
             Some("persistentvolumes") => &self.volumes,
             Some("storageclasses") => &self.classes,
+            Some("endpointslices") => &self.slices,
+            Some("events") => &self.events,
             _ => &self.leases,
         };
         let at: usize = query[1].1.parse().unwrap_or(0);

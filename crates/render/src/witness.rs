@@ -20,7 +20,7 @@ pub const PATHS: [&str; 5] = [
 /// The files, the same on both nodes. One of them changes with each setting that needs a restart of the cluster.
 #[must_use]
 pub fn render(c: &Config, witness: &Witness) -> [String; 5] {
-    let (timeout, delay) = (witness.timeout.as_secs(), witness.fencing_wait().as_secs());
+    let (timeout, delay) = (witness.timeout.as_secs(), witness.start_delay().as_secs());
     let device = witness.watchdog.as_ref();
     let device = device.map_or(String::new(), |path| format!(" {}", path.display()));
     let (name, endpoint) = (&c.cluster.name, witness.endpoint());

@@ -5,6 +5,7 @@
 //! service, disabled ones too. A drop-in with a condition works whoever starts the service, and survives a refresh of
 //! the snap.
 
+use two_node_ha_config::times::K8SD_AFTER_PODS;
 use two_node_ha_config::{Config, Database, Distribution, Store};
 use two_node_ha_node::{ETCD_ENVIRONMENT, RESTORING, TOKEN};
 
@@ -184,6 +185,19 @@ fn gate(service: &str, datastore: bool, services: &Services<'_>, origin: Origin<
     if let Some(file) = etcd_arguments {
         ask.push_str(" --etcd ");
         ask.push_str(file);
+    }
+    // Only the tracks with etcd reach 1.36.
+    let manager = services
+        .distribution
+        .manager
+        .as_ref()
+        .filter(|_| services.etcd_arguments.is_some());
+    if manager.is_some_and(|manager| manager.service == service) {
+        ask.push_str(" --after-pods");
+        unit.set(
+            "TimeoutStartSec",
+            &(2 * K8SD_AFTER_PODS).as_secs().to_string(),
+        );
     }
     unit.set("ExecCondition", &ask);
     if etcd_arguments.is_some() {

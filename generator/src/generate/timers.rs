@@ -30,7 +30,7 @@ fn tasks(config: &Config) -> impl Iterator<Item = Task> {
         backup
             .calendar()
             .map(|when| task("two-node-ha-backup", "backup", Some(when))),
-        (config.notify.is_on()).then(|| task("two-node-ha-notify", "notification", None)),
+        Some(task("two-node-ha-notify", "notification", None)),
     ]
     .into_iter()
     .flatten()

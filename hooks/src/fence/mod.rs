@@ -16,9 +16,10 @@ use std::time::Duration;
 
 use two_node_ha_command::Runner;
 use two_node_ha_copies::unconfirmed::Unconfirmed;
+use two_node_ha_copies::witness_connection;
 use two_node_ha_drbd::Decision;
 use two_node_ha_node::RUN;
-use two_node_ha_pacemaker::{consent, lock};
+use two_node_ha_pacemaker::{consent, corosync, lock};
 
 use self::run::Run;
 use crate::call::Call;
@@ -34,7 +35,7 @@ const LOCK_SHARE: u32 = 4;
 /// Answers fence-peer.
 pub fn fence(call: &Call, settings: &Settings) -> Answer {
     let programs = Programs::new(&call.root);
-    let subject = match subject(call, settings, &programs) {
+    let mut subject = match subject(call, settings, &programs) {
         Ok(subject) => subject,
         Err(why) => {
             let reason = format!("{why}: answered 1, nothing is claimed about the peer");
@@ -42,18 +43,31 @@ pub fn fence(call: &Call, settings: &Settings) -> Answer {
         }
     };
     let journal = Journal::open(&call.root);
+    let Subject { resource, peer, .. } = subject.clone();
     let note = |text: &str| {
-        let Subject { resource, peer, .. } = &subject;
         let text = format!("fence-peer of {resource} (peer {peer}): waiting: {text}");
         journal.send(&Record::new(Level::Notice, text));
     };
     let deadline = settings.deadline(&call.request.handler);
     let _lock = take_lock(call, &subject, deadline, &journal);
     let configured = settings.minor_of(&subject.resource);
+    let minors = minors(call.request.minors(), configured);
+    let is_primary = || {
+        disks::read(&programs, &subject.resource, &minors, deadline / LOCK_SHARE)
+            .is_ok_and(|disks| disks.primary)
+    };
+    let witness = corosync::find_witness(&call.root.path(corosync::CONFIGURATION));
+    if let Some(witness) = witness.filter(|_| !is_primary()) {
+        // The agent may not have looked since the connection was made.
+        let run = settings.paths(&call.root).run_of_volume();
+        let noted = witness_connection::note(&programs, witness, &subject.resource, &run)
+            .inspect_err(|why| note(&why.to_string()));
+        subject.unconfirmed |= noted.is_err() || Unconfirmed::new(&run).is_marked();
+    }
     Run {
         runner: &programs,
         subject: &subject,
-        minors: &minors(call.request.minors(), configured),
+        minors: &minors,
         clock: &call.clock,
         deadline,
         note: &note,
@@ -120,6 +134,7 @@ fn subject(call: &Call, settings: &Settings, programs: &Programs) -> Result<Subj
         witness,
         consent: consent::is_given(&run, &resource),
         unconfirmed: Unconfirmed::new(&settings.paths(&call.root).run_of_volume()).is_marked(),
+        peer_doubts: settings.paths(&call.root).peer_returns_votes().exists(),
         resource,
         me,
         peer: peer.ok_or("neither /etc/two-node-ha.toml nor DRBD provides the peer's name")?,

@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use two_node_ha_command::Runner;
 use two_node_ha_pacemaker::fence::{self, ChangeError};
-use two_node_ha_pacemaker::{FencingConstraint, PeerMembership, query};
+use two_node_ha_pacemaker::{FencingConstraint, PeerMembership, corosync, query};
 
 use super::disks;
 use crate::clock::Clock;
@@ -143,6 +143,10 @@ impl Run<'_> {
                         observed = None;
                     }
                 }
+                Next::AskCorosync => {
+                    done.has_vote =
+                        Some(corosync::has_sole_vote(self.runner, self.limit(READ_LIMIT)));
+                }
                 Next::FencePeer => {
                     self.fence_peer(&mut done);
                     observed = None;
@@ -154,6 +158,7 @@ impl Run<'_> {
                     }
                     self.pause();
                     observed = None;
+                    done.has_vote = None;
                     done.alive = None;
                     done.fenced = None;
                 }

@@ -9,9 +9,10 @@ use std::path::{Path, PathBuf};
 use crate::machine::{CONFIG, DRBDADM_84, Machine};
 
 /// The programs that handlers run. None changes DRBD, and none runs a program that it is given.
-const PROGRAMS: [&str; 10] = [
+const PROGRAMS: [&str; 11] = [
     "attrd_updater",
     "cibadmin",
+    "corosync-quorumtool",
     "crm_mon",
     "crmadmin",
     "drbdsetup",

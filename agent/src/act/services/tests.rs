@@ -456,3 +456,32 @@ fn a_spare_whose_k8sd_was_cut_off_in_its_daemon_yaml_starts_with_a_whole_one() {
     node.actor.take(&Step::StartRest, &mut |_| {}).unwrap();
     assert_eq!(fs::read_to_string(&path).unwrap(), "name: hao");
 }
+
+#[test]
+fn a_kube_proxy_that_k8sd_has_switched_off_is_not_started() {
+    for (enabled, starts) in [
+        (&[][..], true),
+        (&["kubelet"], false),
+        (&["kubelet", "kube-proxy"], true),
+    ] {
+        let node = Node::new(WRITABLE);
+        let (k8s, wants) = (
+            &node.actor.config.k8s,
+            node.actor
+                .paths
+                .root()
+                .join("etc/systemd/system/multi-user.target.wants"),
+        );
+        fs::create_dir_all(&wants).unwrap();
+        for service in enabled {
+            std::os::unix::fs::symlink("/nowhere", wants.join(k8s.unit(service))).unwrap();
+        }
+        assert_eq!(
+            node.actor
+                .all_but_datastore()
+                .contains(&k8s.unit("kube-proxy")),
+            starts,
+            "{enabled:?}"
+        );
+    }
+}

@@ -90,6 +90,7 @@ pub(super) fn go(args: &Args, this: &ThisNode) -> Result<(), Failure> {
         "the old addresses can be removed now. Make the new ones permanent, correct /etc/hosts and DNS, and fetch the \
          kubeconfigs that name a node's address again"
     );
+    joining::advise_on_workers(&work.site);
     Ok(())
 }
 
@@ -198,6 +199,7 @@ impl Work<'_> {
 
     fn leave(&self, which: usize) -> Result<(), String> {
         let nodes = self.pair.nodes();
+        nodes.ask(which, &Task::AwaitSnap)?;
         nodes.ask(1 - which, &Task::RemovePeer)?;
         let left = wait::until(wait::deadline(SOON), Duration::from_secs(1), || {
             Ok::<_, String>((!nodes.state(which)?.member).then_some(()))

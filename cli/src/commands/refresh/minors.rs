@@ -18,7 +18,8 @@ const NEEDS: [(u32, &str); 3] = [
     ),
     (
         36,
-        "Cilium, MetalLB and the Gateway API are upgraded; kube-proxy stays, unless you turn it off",
+        "Cilium, MetalLB and the Gateway API are upgraded; kube-proxy stays, unless you turn it off. Each start \
+         of k8sd now restarts Cilium, so after a change of the voter k8sd waits for the pods",
     ),
 ];
 

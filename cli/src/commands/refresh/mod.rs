@@ -12,7 +12,7 @@ use std::time::Duration;
 
 use two_node_ha_host::snap::installed::Installed;
 use two_node_ha_host::wait;
-use two_node_ha_kube::upgrade;
+use two_node_ha_kube::{node, upgrade};
 
 use super::until_both::until_both;
 use super::{confirmed, r#move, pair};
@@ -24,6 +24,7 @@ use crate::pair::ThisNode;
 use crate::site::Site;
 use crate::tasks::{HERE, Nodes, THERE};
 use crate::workloads::followers::Followers;
+use crate::workloads::workers::Workers;
 use minors::Stage;
 use plan::RefreshStep;
 use snap::Snap;
@@ -96,13 +97,28 @@ fn both(args: &Args, this: &ThisNode) -> Result<(), Failure> {
     )?;
     outln!("{}, {}", has(&voter, &on_voter), has(&spare, &on_spare));
     out!("{}", minors::describe(distribution, &stages));
+    // A refresh may be what mends an API server.
+    let objects = site.kube().and_then(|api| Ok(node::list(&*api)?));
+    let objects = objects
+        .inspect_err(|why| errln!("warning: whether there are workers is not known: {why}"))
+        .unwrap_or_default();
+    let workers = Workers::among(&objects, &site.config);
+    let advise = |snap: &Installed| {
+        if let Some(left) =
+            workers.describe_refresh(channel, &format!("{} ({})", snap.version, snap.revision))
+        {
+            outln!("{left}");
+        }
+    };
     if stages.iter().all(|stage| stage.steps.is_empty()) {
         if !args.options.dry_run {
             nodes.hold()?;
         }
         outln!("there is nothing to refresh");
+        advise(&on_voter);
         return Ok(());
     }
+    check_workers(site, &workers, &stages).map_err(|why| format!("nothing was done: {why}"))?;
     if stages
         .iter()
         .flat_map(|stage| &stage.steps)
@@ -137,7 +153,23 @@ fn both(args: &Args, this: &ThisNode) -> Result<(), Failure> {
         .into());
     }
     outln!("both nodes run {} ({})", one.version, one.revision);
+    advise(&one);
     Ok(())
+}
+
+/// Fails if a stage would wait for workers that only a person refreshes.
+fn check_workers(site: &Site, workers: &Workers<'_>, stages: &[Stage]) -> Result<(), String> {
+    let Some(all) = workers.describe(|_| true) else {
+        return Ok(());
+    };
+    outln!("afterwards, refresh the workers: {all}");
+    let Some(to) = stages.iter().filter_map(|stage| stage.begins).max() else {
+        return Ok(());
+    };
+    workers.check_refresh(to).map_err(|why| why.to_string())?;
+    upgrade::in_progress(&*site.kube()?)?.map_or(Ok(()), |upgrade| {
+        Err(format!("the upgrade {upgrade}, and ends only once each worker has the revision of `snap list k8s` here. Refresh those first"))
+    })
 }
 
 fn has(node: &str, snap: &Installed) -> String {

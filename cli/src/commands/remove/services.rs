@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use two_node_ha_drbd::query;
-use two_node_ha_host::snap::{datastore_units, gated_units};
+use two_node_ha_host::snap::{datastore_units, find_replaced_proxy, gated_units};
 use two_node_ha_host::systemd::JOB;
 use two_node_ha_node::{DRAIN_UNIT, FORWARDER_UNIT, HALT_UNIT};
 
@@ -58,7 +58,11 @@ impl Services<'_> {
     pub(super) fn start(&self) -> Result<(), String> {
         outln!("starting the snap's services");
         self.systemctl(&["daemon-reload"], &[])?;
-        let units = self.of_the_snap()?;
+        let (mut units, replaced) = (
+            self.of_the_snap()?,
+            find_replaced_proxy(&self.site.paths, &self.site.config),
+        );
+        units.retain(|unit| Some(unit) != replaced.as_ref());
         if !units.is_empty() {
             // This fails for a unit that systemd has unloaded, and such a one has no limit of starts to forget.
             let _ = self.systemctl(&["reset-failed"], &units);

@@ -152,6 +152,7 @@ pub(super) fn go(args: &Args, this: &ThisNode) -> Result<(), Failure> {
     outln!(
         "{name} is the spare. Run `two-node-ha doctor` on each node: it also tries the fence devices"
     );
+    joining::advise_on_workers(site);
     Ok(())
 }
 

@@ -71,7 +71,7 @@ fn the_watchdog_stays_the_last_level_as_devices_come_and_go() {
         assert_eq!(all, expected);
         for property in [
             "no-quorum-policy\" value=\"suicide",
-            "stonith-watchdog-timeout\" value=\"16\"",
+            "stonith-watchdog-timeout\" value=\"13\"",
         ] {
             assert!(text.contains(property), "{property}");
         }
@@ -113,7 +113,8 @@ fn pcs_gets_no_id_for_a_level_and_no_unit_for_the_watchdog_since_it_refuses_both
     );
     for words in [
         "level add 2 haone watchdog --force\n",
-        " stonith-watchdog-timeout=16\n",
+        " stonith-watchdog-timeout=13\n",
+        "name=\"pcmk_reboot_retries\" value=\"1\"",
     ] {
         assert!(script.contains(words), "{script}");
     }

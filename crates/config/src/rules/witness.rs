@@ -106,20 +106,53 @@ mod tests {
             assert!(w.silence() * 6 / 5 < w.vote_wait(), "{line}");
             assert!(w.heuristic_wait() < w.vote_wait(), "{line}");
             assert!(w.vote_wait() < w.timeout, "{line}");
-            assert!(w.vote_wait() + w.timeout < w.fencing_wait(), "{line}");
+            assert!(w.fencing_wait() <= w.start_delay(), "{line}");
             assert!(w.fencing_wait().as_secs() < 60, "{line}");
+        }
+    }
+
+    /// In ms from the moment at which the nodes lose each other. The loser's own reset fails, so only its watchdog acts.
+    #[test]
+    fn the_watchdog_has_fired_when_the_wait_ends_whenever_the_loser_hangs_or_loses_the_witness() {
+        for (token, seconds) in [
+            (1000, 5),
+            (1000, 25),
+            (3000, 5),
+            (3000, 8),
+            (3000, 25),
+            (10_000, 15),
+        ] {
+            let text = format!(
+                "{PAIR}corosync.token = \"{token}ms\"\nwitness = {{ address = \"192.0.2.9\", timeout = \"{seconds}s\" }}"
+            );
+            let w = parse(&text, "t", Host::Any).unwrap().witness.unwrap();
+            let [timeout, silence, wait] =
+                [w.timeout, w.silence(), w.fencing_wait()].map(|time| time.as_millis() as i64);
+            // Its quorum device hangs, and so does Corosync from the new membership on.
+            let mut needed = 4000 + 1000 + timeout;
+            for last_heartbeat in (-timeout..2 * timeout).step_by(100) {
+                for is_alone in (token..=2 * token).step_by(100) {
+                    let wait_begins = token.max(last_heartbeat + silence * 6 / 5);
+                    let loses_quorum = is_alone.max(last_heartbeat + silence * 8 / 5);
+                    needed = needed.max(loses_quorum + 1000 + timeout - wait_begins);
+                }
+            }
+            assert!(
+                (needed..=needed + 2000).contains(&wait),
+                "{text}: {wait} for {needed}"
+            );
         }
     }
 
     #[test]
     fn a_handler_that_gives_up_before_the_watchdog_has_fenced_is_warned_of() {
         let text =
-            format!("{PAIR}witness.address = \"192.0.2.9\"\nhooks.fence_peer_deadline = \"20s\"");
+            format!("{PAIR}witness.address = \"192.0.2.9\"\nhooks.fence_peer_deadline = \"18s\"");
         let said = parse_with_warnings(&text, "t", Host::Any)
             .unwrap()
             .warnings
             .to_string();
-        assert!(said.contains("takes up to 22s"), "{said}");
+        assert!(said.contains("takes up to 19s"), "{said}");
     }
 
     #[test]

@@ -207,6 +207,7 @@ fn every_field_of_the_schema_has_a_key_and_the_reverse() {
                 .replace("backup.repository.", "backup.")
                 .replace("backup.location", "backup.repository")
                 .replace("storage.volume.", "storage.")
+                .replace("witness.token", "corosync.token")
                 .replace("storage.deletes", "storage.reclaim")
         })
         // What a volume has, and is fixed for the storage.

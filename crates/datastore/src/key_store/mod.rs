@@ -6,7 +6,7 @@ mod paging;
 mod writing;
 
 use std::cell::{Cell, RefCell};
-use std::net::Ipv4Addr;
+use std::net::{IpAddr, Ipv4Addr};
 use std::path::PathBuf;
 use std::time::Duration;
 
@@ -92,6 +92,19 @@ impl Keys {
             value,
         }])?;
         Ok(revision + 1)
+    }
+
+    /// Deletes the key by which the API server at this address is in the Service `kubernetes`. One that runs writes it
+    /// again within 10 s.
+    pub fn forget_api_server(&self, address: IpAddr) -> Result<(), String> {
+        let key = format!("/registry/masterleases/{address}").into_bytes();
+        self.get(&key)?.0.map_or(Ok(()), |entry| {
+            self.change(vec![Change {
+                key,
+                revision: entry.revision,
+                value: None,
+            }])
+        })
     }
 
     fn is_etcd(&self) -> bool {

@@ -51,6 +51,7 @@ pub(super) fn case(view: View) -> Case {
             witness: false,
             consent: false,
             unconfirmed: false,
+            peer_doubts: false,
         },
         disks: Disks {
             local: vec![DiskState::UpToDate],

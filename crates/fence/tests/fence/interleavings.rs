@@ -160,6 +160,7 @@ fn decided(rules: Rules, seen: &Seen, up: bool) -> Deed {
             witness: false,
             consent: false,
             unconfirmed: false,
+            peer_doubts: false,
         },
         disks: &disks,
         cluster: &Cluster::Seen(View {
@@ -208,6 +209,7 @@ fn decided(rules: Rules, seen: &Seen, up: bool) -> Deed {
         Next::Remove => Deed::Remove,
         Next::TakeBack => Deed::TakeBack,
         Next::AskPeer => Deed::AskPeer,
+        Next::AskCorosync => panic!("there is no witness"),
         Next::AskFencer => Deed::AskFencer,
         Next::Answer(answer) => match answer.code {
             Code::Fence(FenceCode::Broken) => Deed::ClaimNothing,

@@ -197,6 +197,7 @@ impl State {
                     "ActiveState=active\nJob=\n\nActiveState={device}\nJob=\n"
                 ));
             }
+            ["cibadmin", ..] => return Some("<cib><configuration><crm_config/><nodes/><resources/><constraints/></configuration><status/></cib>".into()),
             ["systemctl", "start", ..] => {
                 self.tables[n].has_device = true;
                 self.tell_device(n);

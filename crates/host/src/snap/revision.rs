@@ -8,6 +8,8 @@ use std::path::{Path, PathBuf};
 use two_node_ha_config::Config;
 use two_node_ha_node::Paths;
 
+use super::installed::minor;
+
 /// The places of systemd's control group hierarchy: version 2 alone, version 2 beside version 1, and version 1.
 const GROUPS: [&str; 3] = [
     "/sys/fs/cgroup/system.slice",
@@ -24,6 +26,14 @@ pub fn installed(paths: &Paths, config: &Config) -> Option<String> {
     let current = paths.at(&directory(config)).join("current");
     let leads = fs::read_link(current).ok()?;
     leads.file_name()?.to_str().map(str::to_owned)
+}
+
+/// Whether each start of k8sd restarts Cilium, as it does from 1.36 on. snapd may be too busy to be asked.
+pub fn restarts_network(paths: &Paths, config: &Config) -> bool {
+    let text = fs::read_to_string(paths.at(&directory(config)).join("current/meta/snap.yaml"))
+        .unwrap_or_default();
+    let version = text.lines().find_map(|line| line.strip_prefix("version:"));
+    version.and_then(|version| minor(version.trim().trim_matches(['"', '\'']))) >= Some(36)
 }
 
 /// The services that run from another revision than the installed one.

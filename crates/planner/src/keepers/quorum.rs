@@ -103,6 +103,8 @@ pub struct View {
     pub is_witness_waived: bool,
     /// Whether DRBD's metadata says that this copy is current, and the peer's older.
     pub has_only_copy: bool,
+    /// Whether Pacemaker has lost the peer, and has yet to fence it.
+    pub is_fencing: bool,
     /// Whether `two-node-ha alone` is asking the witness.
     pub has_consent: bool,
     /// Whether this node has been without a quorum, or the votes uneven, for so long that the witness or the peer's agent
@@ -241,6 +243,9 @@ fn decide_alone(view: &View) -> Next<Step> {
         )
     } else if votes.is_outvoted {
         wait("the witness votes for the other node", SOON)
+    } else if view.is_fencing && votes.quorate {
+        // A peer that was only stalled could get the vote, and outlive the wait for its watchdog.
+        wait("this node needs the witness until its peer is fenced", SOON)
     } else if (votes.quorate || view.has_waited) && view.peer_agent == PeerAgent::Helps {
         take(Step::TakeSecondVote, "it has the only current data")
     } else if *device == Device::Stopped {

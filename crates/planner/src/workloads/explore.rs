@@ -369,6 +369,7 @@ impl World {
                     }
                     WorkloadStep::Delete(_) => self.pod = None,
                     WorkloadStep::Release(_)
+                    | WorkloadStep::Withdraw(_)
                     | WorkloadStep::SetUnready(_)
                     | WorkloadStep::SetNodeUnready(_) => {}
                 }

@@ -21,5 +21,5 @@ pub use evidence::{Fencings, Ledger, Presence, Ticket, Watchdog};
 pub use idle_leases::IdleLeases;
 pub use lingering::Lingering;
 pub use progress::{Progress, Summary};
-pub use steps::{WorkloadStep, plan, unmark};
+pub use steps::{WorkloadStep, is_overdue, plan, unmark};
 pub use view::{Controller, KubeNode, Lease, Pod, Taint, View};

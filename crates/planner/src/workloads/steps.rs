@@ -15,6 +15,9 @@ const ABANDONED: Duration = Duration::from_secs(10);
 pub enum WorkloadStep {
     /// Removes our taint and annotation from the node of this name.
     Unmark(String),
+    /// Takes the pods and the API server of the node of this name out of all Services. Kubernetes does that only once it has
+    /// a new leader, and the API server's key has expired.
+    Withdraw(String),
     /// Releases a dead leader's lease. Nothing acts on the taint until there is a new leader.
     Release(Lease),
     /// Sets taint and annotation. Kubernetes then evicts the node's pods, and detaches their volumes without waiting.
@@ -29,7 +32,7 @@ pub enum WorkloadStep {
     Terminate(Pod),
     /// Deletes a terminating pod, as its kubelet would. Kubernetes itself needs up to 70 s for that.
     Delete(Pod),
-    /// Sets `Ready` to false on a pod that stays, so that no client is sent to it.
+    /// Sets `Ready` to false on a pod, so that the new leader sends no client to it.
     SetUnready(Pod),
     /// Sets `Ready` to unknown on the node of this name, as Kubernetes does most of a minute later. While two nodes are
     /// ready and all pods of CoreDNS are on one, k8sd restarts them at each change of a node.
@@ -50,10 +53,14 @@ pub fn plan(view: &View, fencing: Option<&str>, policy: PodFailover) -> Vec<Work
         steps.extend(unmark(peer));
         return steps;
     };
+    steps.extend(
+        view.has_endpoints
+            .then(|| WorkloadStep::Withdraw(peer.name.clone())),
+    );
     let dead = view
         .leases
         .iter()
-        .filter(|lease| lease.of_peer || lease.idle_for >= ABANDONED);
+        .filter(|lease| lease.of_peer || is_overdue(lease));
     steps.extend(dead.cloned().map(WorkloadStep::Release));
     if matches!(peer.taint, Taint::Absent | Taint::Removed) {
         steps.push(WorkloadStep::Mark {
@@ -69,10 +76,10 @@ pub fn plan(view: &View, fencing: Option<&str>, policy: PodFailover) -> Vec<Work
                 steps.push(WorkloadStep::Terminate(pod.clone()))
             }
             Some(1..) => steps.push(WorkloadStep::Delete(pod.clone())),
-            None if pod.stays && pod.ready => steps.push(WorkloadStep::SetUnready(pod.clone())),
             None if !pod.stays && pod.keeps_name => {
                 steps.push(WorkloadStep::Terminate(pod.clone()))
             }
+            None if pod.ready => steps.push(WorkloadStep::SetUnready(pod.clone())),
             Some(0) | None => {}
         }
     }
@@ -81,6 +88,12 @@ pub fn plan(view: &View, fencing: Option<&str>, policy: PodFailover) -> Vec<Work
         steps.push(WorkloadStep::SetNodeUnready(peer.name.clone()));
     }
     steps
+}
+
+/// Whether the lease is this node's, and has not been renewed for so long that its holder may have ended.
+#[must_use]
+pub fn is_overdue(lease: &Lease) -> bool {
+    !lease.of_peer && lease.idle_for >= ABANDONED
 }
 
 /// The step that removes what is ours from a node, if there is anything.

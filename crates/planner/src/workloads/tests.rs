@@ -31,7 +31,7 @@ pub(super) fn view(taint: Taint, pods: &[Pod]) -> View {
         here: node("alpha", Taint::Absent),
         peer: node("beta", taint),
         pods: pods.to_vec(),
-        leases: Vec::new(),
+        ..View::default()
     }
 }
 
@@ -73,6 +73,7 @@ fn busy(taint: Taint) -> View {
     ];
     View {
         leases: vec![lease(true, 0), lease(false, 10), lease(false, 9)],
+        has_endpoints: true,
         ..view(taint, &pods)
     }
 }
@@ -82,6 +83,7 @@ fn after_a_fencing_only_dead_leases_and_the_peers_pods_are_touched() {
     for taint in [Taint::Absent, Taint::Removed] {
         let view = busy(taint);
         let steps = [
+            WorkloadStep::Withdraw("beta".into()),
             Release(view.leases[0].clone()),
             Release(view.leases[1].clone()),
             Mark {
@@ -90,6 +92,7 @@ fn after_a_fencing_only_dead_leases_and_the_peers_pods_are_touched() {
             },
             Delete(view.pods[0].clone()),
             SetUnready(view.pods[1].clone()),
+            SetUnready(view.pods[7].clone()),
             Terminate(view.pods[8].clone()),
         ];
         assert_eq!(plan(&view, Some("noon"), Fenced), steps);

@@ -13,6 +13,8 @@ pub struct View {
     pub pods: Vec<Pod>,
     /// The leases of the controller manager and the scheduler, if one of the two nodes holds them.
     pub leases: Vec<Lease>,
+    /// Whether Services may still lead to the peer.
+    pub has_endpoints: bool,
 }
 
 impl View {

@@ -57,6 +57,12 @@ pub enum Mutant {
     StaleAsks,
     /// With a witness: a node that is alone takes a second vote, whatever its data.
     StandsWithoutProof,
+    /// With a witness: fence-peer takes the quorum in the CIB for the witness's vote.
+    TrustsCibQuorum,
+    /// With a witness: a new connection to it leaves the copy confirmed.
+    ReconnectsUnmarked,
+    /// With a witness: a node takes its second vote before its peer is fenced.
+    StandsBeforeFencing,
 }
 
 /// An input of the machine, as a small value.

@@ -302,7 +302,7 @@ pub fn may_go_up(world: &World, n: N) -> bool {
 fn pacemaker(world: &World, n: N, next: &mut Vec<Next>) {
     let p = other(n);
     let (node, peer) = (&world.nodes[n], &world.nodes[p]);
-    if !node.on {
+    if !node.on || world.watched(n).stalled {
         return;
     }
     let mut then = *world;

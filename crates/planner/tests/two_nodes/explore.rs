@@ -81,6 +81,8 @@ fn is_late(did: Did) -> bool {
             | Did::WaitEnds(_)
             | Did::ClusterStarts(_)
             | Did::WitnessBack
+            | Did::Wakes(_)
+            | Did::WatchdogFires(_)
     )
 }
 
@@ -116,9 +118,13 @@ fn turn(did: Did) -> (u8, u64) {
         | Did::CablesBack
         | Did::DiskFreed(_) => 5,
         Did::GetsVote(_) | Did::WaitBegins(_) | Did::WaitEnds(_) => 5,
-        Did::ClusterStarts(_) | Did::WitnessBack => 5,
+        Did::ClusterStarts(_) | Did::WitnessBack | Did::Wakes(_) | Did::WatchdogFires(_) => 5,
         Did::Writes(_) => 6,
-        Did::CutOff(_) | Did::WitnessFails | Did::WitnessRestarts | Did::Leaves(_) => 7,
+        Did::Stalls(_)
+        | Did::CutOff(_)
+        | Did::WitnessFails
+        | Did::WitnessRestarts
+        | Did::Leaves(_) => 7,
         Did::PowerCut(_) | Did::AgentKilled(_) | Did::AgentGone(_) | Did::Paused(_) => 7,
         Did::LinkLost | Did::Partition | Did::Sigterm(_) | Did::Full(_) | Did::Move(_) => 7,
         Did::HandlerReportsLoss(_) | Did::AnswerIsLost(_) | Did::RequestRepeated(_) => 7,

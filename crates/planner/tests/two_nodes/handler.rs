@@ -39,6 +39,7 @@ pub struct Call {
     renewed_mark: Option<u8>,
     alive: Option<bool>,
     fenced: bool,
+    has_vote: Option<bool>,
     removal: Removal,
     trouble: bool,
     /// The handler's time is up.
@@ -62,6 +63,7 @@ pub enum Operation {
     TakeBack,
     AskPeer,
     AskFencer,
+    AskCorosync,
     Claim,
     ClaimNothing,
     Wait,
@@ -74,6 +76,7 @@ pub struct Case {
     fencing: bool,
     witness: bool,
     unconfirmed: bool,
+    peer_doubts: bool,
     primary: bool,
     local: Local,
     peer: Remote,
@@ -111,6 +114,7 @@ impl Handler {
             renewed_mark: None,
             alive: None,
             fenced: false,
+            has_vote: None,
             removal: Removal::NotTried,
             trouble: false,
             last: false,
@@ -161,6 +165,7 @@ impl Case {
             fencing: world.fencing,
             witness: world.witness.is_some(),
             unconfirmed: world.watched(n).unconfirmed,
+            peer_doubts: world.witness.is_some_and(|it| it.has_last_node),
             primary: node.is_primary(),
             local: match (node.partial, node.certain) {
                 _ if node.diskless => Local::Diskless,
@@ -200,6 +205,7 @@ impl Case {
             witness: self.witness && mutant != trusting,
             consent: false,
             unconfirmed: self.unconfirmed,
+            peer_doubts: self.peer_doubts,
         };
         let view = View {
             peer: match seen.peer_status {
@@ -239,6 +245,9 @@ impl Case {
                 .alive
                 .map(|yes| yes.then_some(()).ok_or_else(String::new)),
             fenced: call.fenced.then(|| FencerRecord::Confirmed("`off`".into())),
+            has_vote: call
+                .has_vote
+                .map(|has| has || mutant == Mutant::TrustsCibQuorum),
             last_error: call.trouble.then(String::new),
             // A lost node may be fenced at any time in this model, whoever asks for it.
             lost_since: None,
@@ -276,6 +285,7 @@ impl Case {
             Decided::Remove => Operation::Remove,
             Decided::TakeBack => Operation::TakeBack,
             Decided::AskPeer => Operation::AskPeer,
+            Decided::AskCorosync => Operation::AskCorosync,
             Decided::AskFencer => Operation::AskFencer,
             Decided::Answer(answer) => match answer.code {
                 Code::Fence(FenceCode::Broken) => Operation::ClaimNothing,
@@ -352,6 +362,7 @@ impl Driver<'_> {
             seen: None,
             alive: None,
             fenced: false,
+            has_vote: None,
             ..call
         };
         push(Did::HandlerObserves(n), waits);
@@ -434,6 +445,10 @@ fn act(then: &mut World, n: N, mut call: Call, operation: Operation) {
             }
         }
         Operation::AskPeer => call.alive = Some(then.reaches()),
+        Operation::AskCorosync => {
+            call.has_vote =
+                Some(!then.together() && then.witness.is_some_and(|it| it.vote == Some(n)));
+        }
         Operation::AskFencer => {
             call.fenced = true;
             call.seen = call

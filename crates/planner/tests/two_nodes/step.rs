@@ -94,6 +94,10 @@ pub enum Did {
     DiskFails(N),
     // Only with a witness: faults and commands, then the other events.
     CutOff(N),
+    /// The node stands still, for so long that its peer and the witness give it up.
+    Stalls(N),
+    Wakes(N),
+    WatchdogFires(N),
     WitnessFails,
     WitnessRestarts,
     Leaves(N),
@@ -130,6 +134,7 @@ impl Did {
                 | Self::SnapshotDamaged(_)
                 | Self::DiskFails(_)
                 | Self::CutOff(_)
+                | Self::Stalls(_)
                 | Self::WitnessFails
                 | Self::WitnessRestarts
                 | Self::Leaves(_)

@@ -250,6 +250,9 @@ fn words(did: Did) -> (Option<N>, Option<String>) {
         ),
         Did::DiskFails(n) => (n, "DRBD'S DISK FAILS HERE".into()),
         Did::SnapshotDamaged(n) => (n, "THE DATASTORE'S NEWEST SNAPSHOT IS DAMAGED".into()),
+        Did::Stalls(n) => (n, "STANDS STILL".into()),
+        Did::Wakes(n) => (n, "runs again, and connects to the witness".into()),
+        Did::WatchdogFires(n) => (n, "IS RESET BY ITS WATCHDOG".into()),
         Did::CutOff(n) => (n, "IS CUT OFF FROM THE WITNESS".into()),
         Did::Leaves(n) => (n, "THE OPERATOR STOPS THE CLUSTER SERVICES".into()),
         Did::Left(n) => (n, "the cluster services have stopped".into()),
@@ -279,7 +282,9 @@ fn words(did: Did) -> (Option<N>, Option<String>) {
 fn handler_words(operation: handler::Operation, peer: &str) -> Option<String> {
     use handler::Operation;
     let words = match operation {
-        Operation::Wait | Operation::AskPeer | Operation::AskFencer => return None,
+        Operation::Wait | Operation::AskPeer | Operation::AskFencer | Operation::AskCorosync => {
+            return None;
+        }
         Operation::Place => format!("{peer} must not be promoted"),
         Operation::Renew => "relies on the constraint that stands".into(),
         Operation::Remove => "takes the constraint away: the link is back".into(),

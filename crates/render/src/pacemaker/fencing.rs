@@ -81,6 +81,12 @@ pub(super) fn devices(c: &Config) -> impl Iterator<Item = Resource> {
             .map(|(name, value)| pair(name, value.as_str()))
             .collect();
         params.push(pair("pcmk_host_list", device.node.as_str()));
+        // A controller that has died with its node would be asked twice, before the watchdog gets its turn.
+        for name in ["pcmk_reboot_retries", "pcmk_off_retries"] {
+            if c.witness.is_some() && !device.params.iter().any(|(own, _)| own == name) {
+                params.push(pair(name, "1"));
+            }
+        }
         let delay = delay(c, device);
         if !delay.is_zero() {
             // Use the form `NODE:TIME`: with a bare time, some Pacemaker versions log an empty mapping at each fencing.

@@ -28,6 +28,7 @@ fn subject(mode: FencingMode) -> Subject {
         witness: false,
         consent: false,
         unconfirmed: false,
+        peer_doubts: false,
     }
 }
 

@@ -232,6 +232,7 @@ impl World {
             witness: false,
             consent: false,
             unconfirmed: false,
+            peer_doubts: false,
         };
         let mut done = Done::default();
         let mut deeds = Vec::new();
@@ -333,6 +334,7 @@ impl World {
                     done.alive = Some(if world.alive { Ok(()) } else { silence() });
                     "ask peer"
                 }
+                Next::AskCorosync => panic!("there is no witness"),
                 Next::AskFencer => {
                     done.fenced = Some(if world.fenced {
                         FencerRecord::Confirmed("`off` at 12:00".into())

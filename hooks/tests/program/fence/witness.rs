@@ -133,3 +133,82 @@ fn under_an_agent_that_would_remove_no_mark_none_is_made() {
     assert_eq!(node.call("before-resync-target").0, Some(0));
     assert!(!marks(&node).is_marked());
 }
+
+#[test]
+fn only_a_primary_with_the_witnesss_vote_and_a_peer_of_this_version_does_not_wait_for_the_fencing()
+{
+    two_node_ha_sample::skip_without!(PACEMAKER);
+    for (role, is_known, (nodes, quorate, vote), decided) in [
+        ("Primary", true, (1, "Yes", "V"), "excluded"),
+        ("Secondary", true, (1, "Yes", "V"), "undecided"),
+        ("Primary", false, (1, "Yes", "V"), "undecided"),
+        ("Primary", true, (2, "Yes", "V"), "undecided"),
+        ("Primary", true, (1, "No", "V"), "undecided"),
+        ("Primary", true, (1, "Yes", "NV"), "undecided"),
+    ] {
+        let node = Node::with_witness();
+        node.peer(r#"in_ccm="false" crmd="offline" join="down" expected="member""#);
+        node.drbd_with(
+            "WFConnection",
+            &format!("{role}/Unknown"),
+            "UpToDate/DUnknown",
+        );
+        node.program(
+            "corosync-quorumtool",
+            &format!(
+                "echo 'Nodes:  {nodes}\nQuorate:  {quorate}\n 1 1 A,{vote},NMW 192.0.2.1 (local)'"
+            ),
+        );
+        if is_known {
+            node.file("var/lib/two-node-ha/peer-returns-votes", "");
+        }
+        assert_eq!(
+            decision(&node),
+            decided,
+            "{role} {is_known} {nodes} {quorate} {vote}"
+        );
+        assert_eq!(node.constraint().is_some(), decided == "excluded");
+    }
+}
+
+#[test]
+fn a_new_connection_to_the_witness_stops_a_secondary_that_may_have_missed_writes() {
+    two_node_ha_sample::skip_without!(PACEMAKER);
+    for (role, theirs, socket, decided) in [
+        ("Secondary", "DUnknown", 71, "fenced"),
+        ("Secondary", "DUnknown", 7, "stale"),
+        ("Secondary", "Outdated", 7, "outdated"),
+        ("Primary", "DUnknown", 7, "fenced"),
+    ] {
+        let node = Node::with_witness();
+        marks(&node).enable().unwrap();
+        node.peer_that_ran(DOWN, "");
+        node.drbd_with(
+            "WFConnection",
+            &format!("{role}/Unknown"),
+            &format!("UpToDate/{theirs}"),
+        );
+        node.program("drbdsetup", &format!(
+            "echo 'exists resource name:r0 role:{role} suspended:no
+exists connection name:r0 conn-name:peer connection:WFConnection role:Unknown
+exists device name:r0 volume:0 minor:0 disk:UpToDate
+exists peer-device name:r0 conn-name:peer volume:0 replication:Off peer-disk:{theirs} resync-suspended:no
+exists -'"));
+        node.file(
+            "etc/corosync/corosync.conf",
+            " mcastport: 5405\n host: 192.0.2.9\n port: 5403\n",
+        );
+        node.file("run/two-node-ha/witness-connection", "71");
+        node.file(
+            "proc/net/tcp",
+            &format!("0: 010200C0:9C40 090200C0:151B 01 0:0 0:0 0 0 0 {socket} 1\n"),
+        );
+        // The mark outlasts the call that has made it.
+        assert_eq!(
+            [decision(&node), decision(&node)],
+            [decided; 2],
+            "{role} {theirs} {socket}"
+        );
+        assert_eq!(marks(&node).is_marked(), decided == "stale");
+    }
+}

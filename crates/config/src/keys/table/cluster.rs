@@ -484,8 +484,8 @@ pub(super) const KEYS: &[Key] = &[
     key(
         "witness.timeout",
         Duration,
-        "After this time the watchdog resets a node that hangs; after twice as long a lost node counts \
-         as fenced.",
+        "After this time the watchdog resets a node that hangs. A lost node counts as fenced a little \
+         later: by default after 13s, and with 5s after 10s.",
     )
     .more(
         "From 5s to 25s. The witness has to answer within 0.4 times this. A longer time bears a worse \

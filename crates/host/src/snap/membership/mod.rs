@@ -24,6 +24,11 @@ pub struct Here<'a> {
 
 /// What differs between the distributions when a node leaves or joins.
 pub trait Membership {
+    /// Waits until this node can change the members.
+    fn wait_until_ready(&self, _here: Here<'_>) -> Result<(), String> {
+        Ok(())
+    }
+
     /// What `remove-node` takes for this node.
     fn name_for_removal(&self, node: &Node) -> String;
 

@@ -27,6 +27,7 @@ fn step(votes: Votes, change: impl FnOnce(&mut View)) -> Option<Step> {
         is_witness_waived: false,
         has_only_copy: false,
         has_consent: false,
+        is_fencing: false,
         has_waited: false,
         peer_agent: PeerAgent::Helps,
     };
@@ -51,6 +52,13 @@ fn only_a_node_that_is_alone_with_the_only_current_data_takes_a_second_vote() {
     assert_eq!(step(count(1, None), |view| view.has_waited = true), None);
     assert_eq!(step(count(1, Some(1)), proven), None);
     assert_eq!(step(count(2, None), proven), None);
+    assert_eq!(
+        step(count(1, None), |view| (
+            view.has_only_copy,
+            view.is_fencing
+        ) = (true, true)),
+        None
+    );
     let beside_older =
         |view: &mut View| (view.has_only_copy, view.peer_agent) = (true, PeerAgent::NotAsked);
     assert_eq!(step(count(1, None), beside_older), None);

@@ -45,6 +45,7 @@ pub fn follow(before: &World, next: &mut Next, witness: &mut Witness, mutant: Mu
         Did::Synced => unfence(world, before.syncing.expect("it ran")),
         _ => {}
     }
+    let doubts = witness.has_last_node && mutant != Mutant::ReconnectsUnmarked;
     for (n, mine) in witness.nodes.iter_mut().enumerate() {
         let (was, is) = (before.nodes[n].constraint, world.nodes[n].constraint);
         if is.is_some() || matches!(next.did, Did::Joined | Did::Left(_)) {
@@ -57,6 +58,10 @@ pub fn follow(before: &World, next: &mut Next, witness: &mut Witness, mutant: Mu
             world.nodes[n].constraint = Some(Constraint { allows, mark });
         }
         let node = &mut world.nodes[n];
+        let has_connected =
+            !mine.cut_off && (before.watched(n).cut_off || next.did == Did::WitnessRestarts);
+        mine.unconfirmed |=
+            doubts && has_connected && !node.is_primary() && node.certain && !mine.peer_outdated;
         mine.unconfirmed &= node.on;
         mine.attached = node.quorate && (mine.attached || node.peer_status != PeerStatus::Lost);
         if !mine.attached {

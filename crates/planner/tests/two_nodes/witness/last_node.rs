@@ -56,6 +56,8 @@ pub fn events(world: &World, mutant: Mutant, next: &mut Vec<Next>) {
             is_witness_waived: false,
             has_only_copy: has_only_copy(world, n) || mutant == Mutant::StandsWithoutProof,
             has_consent: false,
+            is_fencing: node.peer_status == PeerStatus::Lost
+                && mutant != Mutant::StandsBeforeFencing,
             has_waited: mine.cut_off || !asks_witness(world, n, mutant),
             peer_agent: PeerAgent::Helps,
         };

@@ -5,6 +5,8 @@
 //! - The witness gives its vote to one node at a time. It may choose either, whatever their heuristics say.
 //! - A node that has lost its quorum is reset within the wait of a fencing that begins afterwards. Until then it may
 //!   act as if it had one.
+//! - A stalled node wakes before its watchdog fires, and so some seconds before the wait for that ends. A peer that has
+//!   lost its quorum by then resets itself within those seconds.
 //! - Pacemaker misses a node before that has booted again.
 //! - A second vote ends when the nodes meet. `two-node-ha-host` plays how Corosync counts meanwhile.
 //! - DRBD stops with a node's cluster services, and a constraint is on the disk as soon as it is placed.
@@ -25,7 +27,7 @@ pub struct Witness {
     pub vote: Option<N>,
     /// Whether there are fence devices that work.
     pub devices: bool,
-    /// Whether the nodes are of a version in which the last one needs no vote.
+    /// Whether the nodes are of a version in which the last one needs no vote, and a voter does not wait for its spare's fencing.
     pub has_last_node: bool,
     /// A node that does not boot again.
     pub broken_down: Option<N>,
@@ -37,6 +39,8 @@ pub struct Witness {
 pub struct Watched {
     /// The node does not reach the witness.
     pub cut_off: bool,
+    /// It notices nothing until it wakes, or its watchdog fires.
+    pub stalled: bool,
     pub cluster: ClusterServices,
     /// The node has lost its quorum, and is about to be reset.
     pub doomed: bool,
@@ -84,7 +88,8 @@ impl World {
 
     /// Whether Corosync runs on both nodes, and they reach each other.
     pub fn together(&self) -> bool {
-        let runs = |n| self.watched(n).cluster != ClusterServices::Stopped;
+        let runs =
+            |n| self.watched(n).cluster != ClusterServices::Stopped && !self.watched(n).stalled;
         self.reaches() && runs(0) && runs(1)
     }
 
@@ -134,6 +139,17 @@ pub fn fault(world: World, did: Did) -> Option<World> {
     let reaches = |n: N| !witness.nodes[n].cut_off;
     Some(match did {
         Did::CutOff(n) if reaches(n) => world.with(|w| w.nodes[n].cut_off = true),
+        Did::Stalls(n)
+            if reaches(n)
+                && world.together()
+                && world.nodes[n].quorate
+                && !witness.nodes[n].doomed =>
+        {
+            let mut world = world.with(|w| (w.nodes[n].stalled, w.nodes[n].cut_off) = (true, true));
+            (world.cable, world.network) = (false, false);
+            world.unlink();
+            world
+        }
         Did::WitnessFails if reaches(0) && reaches(1) => {
             world.with(|w| w.nodes.iter_mut().for_each(|node| node.cut_off = true))
         }

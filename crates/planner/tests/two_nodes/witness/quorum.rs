@@ -9,14 +9,35 @@ use super::{ClusterServices, Wait, Witness};
 
 pub fn events(world: &World, mutant: Mutant, next: &mut Vec<Next>) {
     let Some(witness) = world.witness else { return };
-    if witness.nodes.iter().any(|node| node.cut_off) {
-        let then = world.with(|w| w.nodes.iter_mut().for_each(|node| node.cut_off = false));
+    if witness
+        .nodes
+        .iter()
+        .any(|node| node.cut_off && !node.stalled)
+    {
+        let then = world.with(|w| {
+            w.nodes
+                .iter_mut()
+                .for_each(|node| node.cut_off = node.stalled)
+        });
         next.push(Next::of(Did::WitnessBack, then));
     }
     for n in (0..2).filter(|n| world.nodes[*n].on) {
         let p = other(n);
         let (node, mine, theirs) = (&world.nodes[n], witness.nodes[n], witness.nodes[p]);
         let mut push = |did, then| next.push(Next::of(did, then));
+        if mine.stalled {
+            let then = world.with(|w| {
+                (w.nodes[n].stalled, w.nodes[n].cut_off) = (false, false);
+                if theirs.doomed {
+                    w.nodes[p].wait = Wait::None;
+                }
+            });
+            push(Did::Wakes(n), then);
+            let mut then = *world;
+            then.power_off(n);
+            push(Did::WatchdogFires(n), then);
+            continue;
+        }
         let is_free = witness.vote.is_none() && !world.together();
         if node.peer_status == PeerStatus::Online {
             // The node that notices first gets the vote, unless the witness chooses the other one.
@@ -92,7 +113,7 @@ pub fn follow(before: &World, next: &mut Next, witness: &mut Witness, agents: &A
     for n in [0, 1] {
         let (node, mine) = (&next.world.nodes[n], &mut witness.nodes[n]);
         if !node.on {
-            mine.cluster = ClusterServices::Run;
+            (mine.cluster, mine.stalled) = (ClusterServices::Run, false);
         }
         if witness.vote == Some(n) && (!node.quorate || mine.cut_off) {
             witness.vote = None;
@@ -119,13 +140,16 @@ pub fn follow(before: &World, next: &mut Next, witness: &mut Witness, agents: &A
     for (n, mine) in witness.nodes.iter_mut().enumerate() {
         let lacks = vote == Some(other(n)) || is_alone(n) && vote.is_none();
         let stays = mine.doomed && agents.mutant != Mutant::OutlivesQuorum;
-        mine.doomed = world.nodes[n].quorate && (lacks && !mine.stands || stays);
+        mine.doomed = world.nodes[n].quorate && (lacks && !mine.stands && !mine.stalled || stays);
     }
     for n in [0, 1] {
         let node = &world.nodes[n];
         if !node.quorate || node.peer_status != PeerStatus::Lost {
             witness.nodes[n].wait = Wait::None;
-        } else if witness.nodes[n].wait == Wait::ForReset && !witness.nodes[other(n)].doomed {
+        } else if witness.nodes[n].wait == Wait::ForReset
+            && !witness.nodes[other(n)].doomed
+            && !witness.nodes[other(n)].stalled
+        {
             witness.nodes[n].wait = Wait::MayEnd;
         }
     }

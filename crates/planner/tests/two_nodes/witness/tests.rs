@@ -7,6 +7,7 @@ use std::collections::HashMap;
 
 use super::super::agents::{Agents, Driver, Mutant};
 use super::super::explore::{Explored, Search, fair};
+use super::super::handler::Operation;
 use super::super::model::*;
 use super::super::step::{Broken, Did};
 use super::super::{number, print, settled, trace};
@@ -183,6 +184,68 @@ fn the_same_holds_if_the_last_node_needs_no_vote() {
             .spare_is_behind()
             .holds("from a last node", count, &FAULTS);
     }
+}
+
+/// hatwo stands still, and haone has written on before the wait for its watchdog has begun.
+fn outvote_stalled_spare(story: Story<'_>) -> Story<'_> {
+    let mut story = story
+        .with_last_node(false)
+        .event(Did::Stalls(1))
+        .event(Did::LosesPeer(0));
+    for operation in [Operation::AskCorosync, Operation::Place, Operation::Claim] {
+        story = story
+            .event(Did::HandlerObserves(0))
+            .event(Did::Handler(0, operation));
+    }
+    story.event(Did::Writes(0))
+}
+
+#[test]
+fn a_spare_that_stalls_loses_no_write_whatever_fails_before_it_wakes() {
+    let agents = agents(Mutant::None);
+    let story = Story::new(&agents)
+        .with_last_node(false)
+        .event(Did::Stalls(1));
+    story.holds(
+        "with a stalled spare",
+        if is_thorough() { 2 } else { 1 },
+        &FAULTS,
+    );
+}
+
+#[test]
+fn if_a_new_connection_to_the_witness_left_no_mark_a_stalled_spare_would_lose_writes() {
+    let broken = needed(
+        Mutant::ReconnectsUnmarked,
+        |story| outvote_stalled_spare(story).event(Did::PowerCut(0)),
+        &[],
+    );
+    assert!(is_loss(broken), "{broken:?}");
+}
+
+#[test]
+fn if_the_voter_needed_no_witness_during_the_fencing_a_stalled_spare_could_outlive_that() {
+    let broken = needed(
+        Mutant::StandsBeforeFencing,
+        outvote_stalled_spare,
+        &[Did::CutOff(0)],
+    );
+    assert_eq!(broken, Broken::MovesRunningPods(0));
+}
+
+#[test]
+fn if_the_quorum_in_the_cib_were_enough_a_voter_that_is_cut_off_would_write_on() {
+    let broken = needed(
+        Mutant::TrustsCibQuorum,
+        |story| {
+            story
+                .with_last_node(false)
+                .event(Did::CutOff(0))
+                .event(Did::Partition)
+        },
+        &[],
+    );
+    assert!(is_loss(broken), "{broken:?}");
 }
 
 /// hatwo is stale and off, and haone, the last node, has lost all its cables.

@@ -6,6 +6,7 @@ use std::net::SocketAddr;
 use std::time::Duration;
 
 use two_node_ha_command::succeed;
+use two_node_ha_config::times::K8SD_AFTER_PODS;
 use two_node_ha_config::{Config, Database, Node};
 
 use super::{Here, Membership, SNAP};
@@ -22,11 +23,22 @@ const K8SD_PORT: u16 = 6400;
 pub(super) struct K8sd;
 
 impl Membership for K8sd {
+    /// After a change of the voter, k8sd may be waiting for the pods.
+    fn wait_until_ready(&self, here: Here<'_>) -> Result<(), String> {
+        if snap::revision::restarts_network(here.paths, here.config) {
+            wait::until_ok(K8SD_AFTER_PODS + UNDO, || {
+                order(here, "GET /core/1.0/ready", "", UNDO)
+            })?;
+        }
+        Ok(())
+    }
+
     fn name_for_removal(&self, node: &Node) -> String {
         node.name.clone()
     }
 
     fn invite(&self, here: Here<'_>) -> Result<String, String> {
+        self.wait_until_ready(here)?;
         // k8sd would return an earlier token, which may be about to expire.
         self.revoke(here, "")?;
         let call = snap::command(here.config, SNAP).args([
