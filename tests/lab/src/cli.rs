@@ -7,7 +7,7 @@ use crate::cluster::{NODES, Node};
 use crate::places::Places;
 use crate::release::Release;
 use crate::scenario::Length;
-use crate::snap::{ApiServer, Datastore, Setup};
+use crate::snap::{ApiServer, Datastore, Setup, Userland};
 use crate::supervisor::protocol::Event;
 use crate::{
     agent, application, artefacts, bench, campaign, control, copies, demo, ending, form, image,
@@ -305,6 +305,14 @@ pub fn main() -> Result<i32> {
             campaign::run(&places, asked, &wish, &mut |kind| {
                 (args.datastore, args.suite, args.workloads) =
                     (kind.datastore, kind.suite, kind.workloads);
+                (args.witness, args.storage) = (kind.witness, kind.storage);
+                if kind.server == (args.userland == Userland::Plain) {
+                    args.userland = if kind.server {
+                        Userland::Ubuntu
+                    } else {
+                        Userland::Plain
+                    };
+                }
                 let mut plan = plan(&places, &args)?;
                 plan.hold(wish.size);
                 plan.from = kind.from;
@@ -327,6 +335,9 @@ pub fn main() -> Result<i32> {
             if order.compares_datastores() || (order.compares_releases() || order.needs_storage()) {
                 args.api_server.get_or_insert(ApiServer::Real);
                 args.token.get_or_insert(form::Token::Product);
+            }
+            if order.asks_clients() {
+                (args.witness, args.network, args.setup) = (true, true, Some(Setup::New));
             }
             args.workloads |= order.moves_pods();
             args.storage |= order.needs_storage();

@@ -51,6 +51,7 @@ mod trouble;
 mod up;
 mod wait;
 mod witness;
+mod worker;
 
 use std::process::ExitCode;
 

@@ -16,6 +16,9 @@ pub enum Release {
     #[serde(rename = "5f117f05")]
     #[value(name = "0.2.0", alias = "5f117f05")]
     Third,
+    #[serde(rename = "6781f8df")]
+    #[value(name = "0.3.0", alias = "6781f8df")]
+    Fourth,
 }
 
 impl Release {
@@ -26,6 +29,7 @@ impl Release {
             Self::First => "0.1.0",
             Self::Second => "0.1.1",
             Self::Third => "0.2.0",
+            Self::Fourth => "0.3.0",
         }
     }
 
@@ -34,6 +38,7 @@ impl Release {
             Self::First => "9ec99dc",
             Self::Second => "dae1d40",
             Self::Third => "5f117f05",
+            Self::Fourth => "6781f8df",
         }
     }
 

@@ -153,6 +153,9 @@ pub struct Snap {
     /// Whether the pair has `[storage]`, with PostgreSQL on it.
     #[serde(default)]
     pub storage: bool,
+    /// Whether pods have a network, with Services and DNS.
+    #[serde(default)]
+    pub network: bool,
     #[serde(default)]
     pub setup: Setup,
     #[serde(default)]

@@ -92,7 +92,10 @@ pub fn parts(places: &Places, plan: &Plan) -> Result<Parts> {
 
 /// The parts that are not compiled.
 fn fetch_parts(places: &Places, plan: &Plan) -> Result<Parts> {
-    let (kernel, base) = (image::kernel(places)?, image::base(places, plan.suite)?);
+    let (kernel, base) = (
+        image::kernel(places, plan.snap.network)?,
+        image::base(places, plan.suite)?,
+    );
     let kubernetes = (plan.snap.api_server == ApiServer::Real).then(|| image::kubernetes(places));
     let debs = |wanted: bool, names: &[&str]| {
         wanted
@@ -108,6 +111,15 @@ fn fetch_parts(places: &Places, plan: &Plan) -> Result<Parts> {
             plan.snap.workloads,
             &["containerd", "runc", "busybox-static", "postgresql"]
                 [..3 + usize::from(plan.snap.storage)],
+        )?,
+        network: plan
+            .snap
+            .network
+            .then(|| image::network(places))
+            .transpose()?,
+        cni: debs(
+            plan.snap.network,
+            &["iptables", "containernetworking-plugins"],
         )?,
         snapd: debs(plan.snap.snapd == Snapd::Real, &["snapd"])?,
         xfs: debs(plan.snap.storage, &["xfsprogs", "rsync", "restic"])?,

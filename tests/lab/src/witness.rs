@@ -54,21 +54,26 @@ pub fn configure(lab: &Lab, toml: &str) -> Result<()> {
 /// Boots a new witness, and installs Debian's packages on all three machines.
 pub fn install(lab: &Lab, plan: &up::Plan) -> Result<()> {
     progress::step("installing the witness", || {
-        let (places, name) = (lab.places(), Node::Witness.name());
-        lab.cut(Node::Witness)?;
-        let bin = places.host_dir(name).join("bin");
-        fs::create_dir_all(&bin).with_context(|| format!("make {}", bin.display()))?;
-        up::install_hands(&bin.join("lab"))?;
-        up::copy_disk(
-            &up::images(places, plan)?.1,
-            &places.node(name).join("disk.img"),
-        )?;
-        lab.boot(Node::Witness, &BOOT)?;
+        boot_new(lab, plan)?;
         both(|node| install_on_node(lab, plan, node))?;
         up::hands(lab, Node::Witness)?;
         up::settled(lab, Node::Witness)?;
         install_packages(lab, plan, Node::Witness, &["corosync-qnetd"])
     })
+}
+
+/// Switches the third machine on with a new disk, and does not wait for it.
+pub fn boot_new(lab: &Lab, plan: &up::Plan) -> Result<()> {
+    let (places, name) = (lab.places(), Node::Witness.name());
+    lab.cut(Node::Witness)?;
+    let bin = places.host_dir(name).join("bin");
+    fs::create_dir_all(&bin).with_context(|| format!("make {}", bin.display()))?;
+    up::install_hands(&bin.join("lab"))?;
+    up::copy_disk(
+        &up::images(places, plan)?.1,
+        &places.node(name).join("disk.img"),
+    )?;
+    lab.boot(Node::Witness, &BOOT)
 }
 
 /// Installs what a node needs for a witness.

@@ -114,3 +114,11 @@ func kubeletArgs(address string) map[string]string {
 	}
 	return map[string]string{"config": "/usr/lib/two-node-ha-lab/kubelet.yaml", "kubeconfig": adminConfig, "node-ip": address}
 }
+
+// proxyArgs are those of a real kube-proxy.
+func proxyArgs() map[string]string {
+	if !hasPodNetwork() {
+		return nil
+	}
+	return map[string]string{"cluster-cidr": "10.1.0.0/16", "kubeconfig": adminConfig, "profiling": "false"}
+}

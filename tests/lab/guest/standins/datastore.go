@@ -38,6 +38,12 @@ func hasRealAPIServer() bool { return installed(labKV) }
 
 func hasWorkloads() bool { return installed(labPods) }
 
+// apiServiceAddress is that of the Service `kubernetes`.
+const apiServiceAddress = "10.152.183.1"
+
+// hasPodNetwork tells whether kube-proxy is real, too.
+func hasPodNetwork() bool { return installed("/usr/sbin/lab-probe") }
+
 func installed(program string) bool {
 	_, err := os.Stat(program)
 	return err == nil

@@ -125,7 +125,7 @@ func onStart(ctx context.Context, s state.State) error {
 
 // runNode has the node serve.
 func runNode(ctx context.Context, s state.State) error {
-	for _, services := range [][]string{{datastoreName()}, controlPlaneServices} {
+	for _, services := range [][]string{{datastoreName()}, listWantedServices()} {
 		if err := startNamed(ctx, services); err != nil {
 			if ctx.Err() != nil {
 				return nil // told to stop meanwhile
@@ -140,6 +140,7 @@ func runNode(ctx context.Context, s state.State) error {
 	go restartOnOtherArguments(ctx)
 	if hasWorkloads() {
 		go spreadDNS(ctx)
+		go applyNetwork(ctx)
 	}
 	return nil
 }

@@ -59,8 +59,6 @@ func spreadDNS(ctx context.Context) {
 		if slices.ContainsFunc(pods.Items, func(pod resource) bool { return pod.Spec.NodeName != pods.Items[0].Spec.NodeName }) {
 			continue
 		}
-		restarted := jsonObject{"annotations": jsonObject{"kubectl.kubernetes.io/restartedAt": timestamp()}}
-		patch := jsonObject{"spec": jsonObject{"template": jsonObject{"metadata": restarted}}}
-		log.Printf("rolling CoreDNS: %v", api.call(ctx, http.MethodPatch, "/apis/apps/v1/namespaces/kube-system/deployments/coredns", patch, nil))
+		log.Printf("rolling CoreDNS: %v", rollOut(ctx, api, "deployments/coredns"))
 	}
 }

@@ -259,6 +259,7 @@ func writeArgs(address string) error {
 	args := map[string]map[string]string{
 		"k8s-dqlite":     {"listen": localK8sDqlite, "storage-dir": k8sDqliteStateDir},
 		"kube-apiserver": {"advertise-address": address, "etcd-servers": localK8sDqlite, "secure-port": apiServerPort},
+		"kube-proxy":     proxyArgs(),
 		"kubelet":        kubeletArgs(address),
 		"k8sd":           {"port": k8sdPort, "state-dir": k8sdStateDir},
 	}

@@ -28,7 +28,9 @@ func runLabPods([]string) int {
 		return 1
 	}
 	api := &kubeClient{}
-	go followService(api)
+	if !hasPodNetwork() {
+		go followService(api)
+	}
 	go confirmAttachments(api, node)
 
 	mux := http.NewServeMux()

@@ -85,6 +85,9 @@ func (pki sharedPKI) write(dir, node, address string) error {
 		one.nameNode(node, address)
 		if one.path == apiServerCert {
 			one.addNames(joinOptions().sans())
+			if hasPodNetwork() {
+				one.addNames([]string{apiServiceAddress})
+			}
 		}
 		made, err := pki.issue(one)
 		if err != nil {

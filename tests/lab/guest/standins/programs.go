@@ -12,6 +12,7 @@ func programs() map[string]program {
 		"snapctl":                 runSnapctl,
 		"lab-snapd":               runSnapd,
 		"lab-cluster":             runLabCluster,
+		"lab-probe":               runProbe,
 		"containerd":              runIdleContainerd,
 		"kubelet":                 runIdle,
 		"kube-controller-manager": runIdle,

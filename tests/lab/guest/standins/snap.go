@@ -101,7 +101,8 @@ func snapRun(args []string) error {
 		return becomeProgram(service, argv)
 	}
 	// The snap's wrappers wait for the API server, too.
-	for hasWorkloads() && slices.Contains([]string{"kubelet", "kube-controller-manager", "kube-scheduler"}, service) {
+	for hasWorkloads() && slices.Contains([]string{"kubelet", "kube-controller-manager", "kube-scheduler"}, service) ||
+		hasPodNetwork() && service == "kube-proxy" {
 		if _, err := fetchAPI(context.Background(), "/readyz"); err == nil {
 			break
 		}

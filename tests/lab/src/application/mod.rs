@@ -3,6 +3,7 @@
 pub mod api;
 mod clerk;
 mod mariadb;
+pub mod network;
 mod placement;
 pub mod pod_log;
 mod postgres;
@@ -45,6 +46,9 @@ pub fn settle(lab: &Lab) -> Result<()> {
     if lab.snap().storage {
         shop::settle(lab)?;
     }
+    if lab.snap().network {
+        network::settle(lab, agent::voter(lab, SETTLE)?)?;
+    }
     Ok(())
 }
 
@@ -71,6 +75,13 @@ pub fn settle_without_storage(lab: &Lab) -> Result<()> {
         until("the application to be whole", || is_whole(lab, voter))
     })?;
     ran_once(lab)
+}
+
+/// Puts the leaders on this node, and waits for their rivals.
+pub fn lead(lab: &Lab, node: Node) -> Result<()> {
+    placement::candidates_are_up(lab)?;
+    placement::lead(lab, node)?;
+    placement::candidates_are_up(lab)
 }
 
 /// Puts pods and leaders on these nodes.

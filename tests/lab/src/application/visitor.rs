@@ -33,9 +33,12 @@ impl Visitor {
     }
 
     /// Asks through the Service, which leads to the pod on either node. Returns after the first answer, because a silence
-    /// is measured from an answer.
-    pub fn of_service(supervisor: u32, limit: Duration) -> Result<Self> {
-        let visitor = Self::asking(supervisor, PORT, "/service");
+    /// is measured from an answer. Without a NodePort it asks kube-proxy's stand-in.
+    pub fn of_service(supervisor: u32, node_port: Option<u16>, limit: Duration) -> Result<Self> {
+        let visitor = match node_port {
+            Some(port) => Self::asking(supervisor, port, "/"),
+            None => Self::asking(supervisor, PORT, "/service"),
+        };
         visitor.wait_for_answer(limit)?;
         Ok(visitor)
     }
@@ -124,7 +127,7 @@ mod tests {
     #[test]
     fn a_service_that_never_answers_is_not_measured() {
         // No process has this id, so no request is made.
-        assert!(Visitor::of_service(u32::MAX, Duration::ZERO).is_err());
+        assert!(Visitor::of_service(u32::MAX, None, Duration::ZERO).is_err());
     }
 
     #[test]

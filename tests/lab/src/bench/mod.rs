@@ -4,6 +4,7 @@
 //!
 //! No time is asserted. A run fails only when something is lost or missing.
 
+mod clients;
 mod comparison;
 mod datastores;
 mod handlers;
@@ -45,10 +46,16 @@ pub struct Order {
     /// Only this one in `datastores` [default: both]
     #[arg(long, value_enum, value_name = "DATASTORE")]
     only: Vec<Datastore>,
-    /// Repetitions of each measurement [default: 5 in `interruptions`, 3 in `storage`, 10 in `workloads`]
+    /// Repetitions of each measurement [default: 5 in `clients` and `interruptions`, 3 in `storage`, 10 in `workloads`]
     #[arg(long, value_name = "N")]
     runs: Option<u32>,
-    /// In `interruptions`: only these columns [default: all]
+    /// In `clients`: only these faults [default: all]
+    #[arg(long, value_enum, value_delimiter = ',')]
+    fault: Vec<clients::Fault>,
+    /// In `clients`: leave the lab up
+    #[arg(long)]
+    keep: bool,
+    /// In `clients` and `interruptions`: only these columns [default: all]
     #[arg(long, value_enum)]
     side: Vec<ratios::Side>,
     /// In `workloads`: only these ways to move the pods [default: all]
@@ -58,6 +65,8 @@ pub struct Order {
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
 enum What {
+    /// What clients see with a witness, the storage and a pod network, beside the last release; only by itself
+    Clients,
     /// fence-peer and unfence-peer
     Handlers,
     /// A resync of the volume beside a datastore that writes
@@ -113,10 +122,16 @@ impl Order {
         self.what.contains(&What::Interruptions)
     }
 
+    /// Whether the order is `clients`, which has defaults of its own.
+    #[must_use]
+    pub fn asks_clients(&self) -> bool {
+        self.what.contains(&What::Clients)
+    }
+
     /// Whether the order needs a lab with the storage.
     #[must_use]
     pub fn needs_storage(&self) -> bool {
-        self.what.contains(&What::Storage)
+        self.what.contains(&What::Storage) || self.asks_clients()
     }
 
     /// Whether the order needs a lab with workloads.
@@ -135,7 +150,11 @@ impl Order {
                         .iter()
                         .all(|case| *case == Case::Move && self.compares_releases())
                     && self.size.is_empty()),
-            "`interruptions` and `storage` are measured by themselves, without --size; only the first takes `--case move`"
+            "`interruptions`, `clients` and `storage` are measured by themselves, without --size; only the first takes `--case move`"
+        );
+        ensure!(
+            self.asks_clients() || self.fault.is_empty() && !self.keep,
+            "--fault and --keep are for `clients`"
         );
         if self.compares_datastores() {
             ensure!(
@@ -179,6 +198,9 @@ impl Order {
 /// Brings up a lab of its own, measures, and ends it.
 pub fn run(places: &Places, mut plan: up::Plan, order: &Order) -> Result<()> {
     order.check()?;
+    if order.asks_clients() {
+        return clients::run(places, &plan, order);
+    }
     if order.needs_storage() {
         return storage::run(places, &plan, order.runs.unwrap_or(3));
     }
@@ -255,6 +277,9 @@ mod tests {
             ["datastores", "resync"],
             ["datastores", "--case=move"],
             ["takeover", "--only=etcd"],
+            ["takeover", "--fault=move"],
+            ["storage", "--keep"],
+            ["clients", "resync"],
         ] {
             assert!(order(&words).check().is_err(), "{words:?}");
         }

@@ -1,6 +1,6 @@
 //! The table that compares this package with the last release.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 
 /// A column.
@@ -39,11 +39,45 @@ const ROWS: [(Figure, &str); 8] = [
 ];
 
 /// All runs so far, sorted.
-#[derive(Default)]
-pub struct Ratios(BTreeMap<(Side, Figure), Vec<f64>>);
+pub struct Ratios<F = Figure>(BTreeMap<(Side, F), Vec<f64>>);
 
-impl Ratios {
-    pub fn add(&mut self, side: Side, figure: Figure, value: f64) {
+impl<F> Default for Ratios<F> {
+    fn default() -> Self {
+        Self(BTreeMap::new())
+    }
+}
+
+impl<F: Copy + Ord + fmt::Debug> Ratios<F> {
+    /// A line for each figure that has been measured.
+    pub fn compare(&self, name: impl Fn(F) -> String) -> String {
+        let line = |[name, released, this, ratio]: [&str; 4]| {
+            format!("{name:<64}{released:>17}{this:>17}{ratio:>7}\n")
+        };
+        let mut text = line([
+            "seconds without an answer: median (worst)",
+            "last release",
+            "this package",
+            "ratio",
+        ]);
+        for figure in self.0.keys().map(|cell| cell.1).collect::<BTreeSet<_>>() {
+            let [released, this] = [Side::Released, Side::This].map(|side| (side, figure));
+            text += &line([
+                &name(figure),
+                &self.describe(released),
+                &self.describe(this),
+                &self.ratio(this, released),
+            ]);
+        }
+        text
+    }
+
+    fn describe(&self, cell: (Side, F)) -> String {
+        self.spread(cell).map_or("-".into(), |(median, worst)| {
+            format!("{median:.2} ({worst:.2})")
+        })
+    }
+
+    pub fn add(&mut self, side: Side, figure: F, value: f64) {
         eprintln!("measured: {side:?} {figure:?} {value:.2}");
         let runs = self.0.entry((side, figure)).or_default();
         runs.push(value);
@@ -51,12 +85,12 @@ impl Ratios {
     }
 
     /// The median and the worst.
-    fn spread(&self, cell: (Side, Figure)) -> Option<(f64, f64)> {
+    fn spread(&self, cell: (Side, F)) -> Option<(f64, f64)> {
         let runs = self.0.get(&cell)?;
         Some((*runs.get(runs.len() / 2)?, *runs.last()?))
     }
 
-    fn ratio(&self, of: (Side, Figure), to: (Side, Figure)) -> String {
+    fn ratio(&self, of: (Side, F), to: (Side, F)) -> String {
         match (self.spread(of), self.spread(to)) {
             (Some((of, _)), Some((to, _))) if to > 0.0 => format!("{:.2}", of / to),
             _ => "-".into(),
@@ -80,12 +114,8 @@ impl fmt::Display for Ratios {
             "4 x the volume",
         ])?;
         for (figure, name) in ROWS {
-            let [released, this, larger] = [Side::Released, Side::This, Side::Larger].map(|side| {
-                let found = self.spread((side, figure));
-                found.map_or("-".into(), |(median, worst)| {
-                    format!("{median:.2} ({worst:.2})")
-                })
-            });
+            let [released, this, larger] = [Side::Released, Side::This, Side::Larger]
+                .map(|side| self.describe((side, figure)));
             let ratio = self.ratio((Side::This, figure), (Side::Released, figure));
             line([name, &released, &this, &ratio, &larger])?;
         }

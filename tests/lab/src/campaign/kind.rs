@@ -28,16 +28,32 @@ pub struct Kind {
     pub from: Option<Release>,
 }
 
-/// Each kind, with its share of 100 rounds. In 300 rounds each datastore meets each fault, and so does the application.
-pub const SHARES: [(Kind, u32); 10] = [
-    (Kind::new(Etcd, Trixie), 21),
-    (Kind::new(Microk8s, Trixie), 15),
-    (Kind::new(K8sDqlite, Trixie), 19),
-    (Kind::new(Etcd, Bookworm), 10),
-    (Kind::new(Microk8s, Bookworm), 6),
-    (Kind::new(K8sDqlite, Bookworm), 10),
-    (Kind::with_workloads(Etcd), 15),
+/// Each kind, with its share of 100 rounds. In 300 rounds each datastore meets each fault.
+pub const SHARES: [(Kind, u32); 12] = [
+    (Kind::new(Etcd, Trixie), 16),
+    (Kind::new(Microk8s, Trixie), 14),
+    (Kind::new(K8sDqlite, Trixie), 15),
+    (Kind::new(Etcd, Bookworm), 5),
+    (Kind::new(Microk8s, Bookworm), 4),
+    (Kind::new(K8sDqlite, Bookworm), 5),
+    (Kind::with_workloads(Etcd), 11),
     (Kind::with_workloads(Microk8s), 2),
+    (
+        Kind {
+            witness: true,
+            storage: true,
+            ..Kind::with_workloads(Etcd)
+        },
+        13,
+    ),
+    (
+        Kind {
+            witness: true,
+            server: true,
+            ..Kind::new(Etcd, Trixie)
+        },
+        13,
+    ),
     (Kind::upgraded(Release::First), 1),
     (Kind::upgraded(Release::Second), 1),
 ];
@@ -109,6 +125,7 @@ impl Kind {
             | (self.datastore as u64) << 40
             | (self.suite as u64) << 36
             | u64::from(self.workloads) << 32
+            | u64::from(self.witness) << 33
     }
 }
 

@@ -37,6 +37,9 @@ pub struct UpArgs {
     /// The same with the storage, and PostgreSQL on a claim [default: in `bench storage`, and in that demo]
     #[arg(long, conflicts_with_all = ["api_server", "bare"])]
     pub storage: bool,
+    /// Workloads with a pod network: kube-proxy, CNI plugins and CoreDNS, on a slower kernel [default: in `bench clients`]
+    #[arg(long, conflicts_with_all = ["api_server", "userland"])]
+    pub network: bool,
     /// A third machine as the witness, and no fence device
     #[arg(long, conflicts_with = "bare")]
     pub witness: bool,
@@ -87,7 +90,12 @@ pub fn plan(places: &Places, args: &UpArgs) -> Result<up::Plan> {
 pub fn snap(places: &Places, args: &UpArgs) -> Result<Snap> {
     let datastore = args.datastore;
     let mut api_server = args.api_server.unwrap_or_default();
-    if args.workloads || args.storage {
+    ensure!(
+        !args.network || datastore != Datastore::Microk8s,
+        "the stand-in for kubelite has no kube-proxy: leave --network out"
+    );
+    let workloads = args.workloads || args.storage || args.network;
+    if workloads {
         api_server = ApiServer::Real;
     } else if api_server == ApiServer::Real {
         if let Err(why) = image::kubernetes(places) {
@@ -110,7 +118,8 @@ pub fn snap(places: &Places, args: &UpArgs) -> Result<Snap> {
         datastore,
         api_server,
         snapd: args.snapd,
-        workloads: args.workloads || args.storage,
+        workloads,
+        network: args.network,
         storage: args.storage,
         witness: args.witness || setup == Setup::Readme,
     })

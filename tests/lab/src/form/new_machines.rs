@@ -19,7 +19,8 @@ pub fn prepare(lab: &Lab, plan: &up::Plan) -> Result<()> {
         (_, true) => witness::with_fencing(&own_configuration(places, plan)?, &witness::table())?,
         (_, false) => own_configuration(places, plan)?,
     };
-    if plan.snap.storage {
+    // A released version adds the storage only to a pair that runs.
+    if plan.snap.storage && plan.from.is_none() {
         toml = format!("{toml}\n{}\n", shop::TABLE);
     }
     boot_and_configure(lab, plan, &with_address(toml, plan))

@@ -32,6 +32,18 @@ pub fn kubernetes(places: &Places) -> Result<PathBuf> {
     )
 }
 
+/// A directory with kube-proxy and CoreDNS.
+pub fn network(places: &Places) -> Result<PathBuf> {
+    let (packages, programs) = ([PACKAGES[0], "coredns=1.8.4"], ["kube-proxy", "coredns"]);
+    install(
+        places,
+        "network",
+        "installing kube-proxy and CoreDNS",
+        &packages,
+        &programs,
+    )
+}
+
 /// The program. Debian's serves no S3.
 pub fn rclone(places: &Places) -> Result<PathBuf> {
     Ok(install(

@@ -54,23 +54,28 @@ impl Kernel {
     }
 }
 
-/// The kernel, fetched and tried if it is not cached.
-pub fn kernel(places: &Places) -> Result<Kernel> {
+/// The kernel, fetched and tried if it is not cached. Only the stable one has NAT.
+pub fn kernel(places: &Places, with_nat: bool) -> Result<Kernel> {
     let preload = preload(places)?;
     let at = |tree: &Path| Kernel {
         tree: tree.to_owned(),
         preload: preload.clone(),
     };
     let what = "fetching the kernel of the nodes";
-    let recipe = Recipe::new("kernel", 4);
-    let tree = cache::entry(&places.cache, "kernel", what, recipe, |dir| {
+    let name = if with_nat { "nat" } else { "kernel" };
+    let tree = cache::entry(&places.cache, name, what, Recipe::new(name, 4), |dir| {
         let packages = ["user-mode-linux", "libc6", "busybox-static"].map(str::to_owned);
-        choose_suite(|suite| {
+        let take = |suite: &str| {
             // What another suite has left there is none of this one's.
             let _ = fs::remove_dir_all(dir);
             mmdebstrap(suite, "extract", &packages, None, dir)?;
             boot_once(&at(dir))
-        })
+        };
+        if with_nat {
+            take(STABLE)
+        } else {
+            choose_suite(take)
+        }
     })?;
     Ok(at(&tree))
 }

@@ -27,7 +27,7 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 
 pub use cache::{Recipe, entry as cache_entry};
-pub use conda::{kubernetes, rclone};
+pub use conda::{kubernetes, network, rclone};
 pub use debs::debs;
 pub use kernel::{Kernel, kernel};
 pub use system::{Parts, system};

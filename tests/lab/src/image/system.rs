@@ -26,6 +26,10 @@ pub struct Parts {
     pub kubernetes: Option<PathBuf>,
     /// The packages for containers. With them the controller manager, the scheduler and the kubelet are real, too.
     pub containers: Option<PathBuf>,
+    /// kube-proxy and CoreDNS, for a pod network.
+    pub network: Option<PathBuf>,
+    /// The packages for that.
+    pub cni: Option<PathBuf>,
     /// The packages of the real snapd, in place of its stand-in.
     pub snapd: Option<PathBuf>,
     /// The packages for the storage.
@@ -57,6 +61,8 @@ pub fn system(places: &Places, parts: &Parts) -> Result<PathBuf> {
         &parts.etcd,
         &parts.kubernetes,
         &parts.containers,
+        &parts.network,
+        &parts.cni,
         &parts.snapd,
         &parts.xfs,
         &parts.server,
@@ -69,6 +75,9 @@ pub fn system(places: &Places, parts: &Parts) -> Result<PathBuf> {
     }
     if parts.containers.is_some() {
         recipe.add_tree(&places.guest().join("containers"))?;
+    }
+    if parts.network.is_some() {
+        recipe.add_tree(&places.guest().join("network"))?;
     }
     if parts.server.is_some() {
         recipe.add_tree(&places.guest().join("server"))?;
@@ -123,8 +132,9 @@ mount -t proc proc "$dir/tree/proc"
 cp "$setup" "$dir/tree/setup.sh"
 mkdir "$dir/tree/debs"
 if [ -n "$package" ]; then cp "$package" "$dir/tree/debs/package.deb"; fi
-for debs in "$snapd" "$xfs" "$server"; do [ -z "$debs" ] || cp "$debs"/*.deb "$dir/tree/debs/"; done
+for debs in "$snapd" "$xfs" "$cni" "$server"; do [ -z "$debs" ] || cp "$debs"/*.deb "$dir/tree/debs/"; done
 chroot "$dir/tree" /usr/bin/env -i PATH=/usr/sbin:/usr/bin LANG=C.UTF-8 sh /setup.sh >&2
+if [ -n "$network" ]; then "$install_network" "$network" "$dir/tree"; fi
 if [ -n "$server" ]; then
     cp -R "$server_files/root/." "$server_files/setup.sh" "$dir/tree/"
     cp -R "$updates" "$dir/tree/srv/updates"
@@ -156,6 +166,9 @@ rm -rf "$dir/upper" "$dir/work" "$dir/tree"
             "CONTAINER_DEBS",
             parts.containers.as_ref().unwrap_or(&empty),
         )
+        .env("network", parts.network.as_ref().unwrap_or(&empty))
+        .env("cni", parts.cni.as_ref().unwrap_or(&empty))
+        .env("install_network", places.guest().join("network/install.sh"))
         .env("xfs", parts.xfs.as_ref().unwrap_or(&empty))
         .env("server", parts.server.as_ref().unwrap_or(&empty))
         .env("server_files", places.guest().join("server"))

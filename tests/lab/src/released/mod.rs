@@ -8,6 +8,7 @@ mod by_hand;
 mod configuration;
 
 use crate::agent::{self, Status};
+use crate::application::Clerk;
 use crate::client::Lab;
 use crate::cluster::{NODES, Node};
 use crate::demo::writer::{Writer, longest_gap, missing};
@@ -15,7 +16,8 @@ use crate::places::Places;
 use crate::release::Release;
 use crate::scenario::backed_up::{FILE, RESTORE};
 use crate::scenario::upgraded::carry;
-use crate::scenario::{SETTLE, copies_are_verified, in_sync};
+use crate::scenario::{Length, SETTLE, Stage, copies_are_verified, in_sync};
+use crate::snap::Setup;
 use crate::wait::{self, Seen};
 use crate::{artefacts, both, form, progress, up};
 use anyhow::{Context as _, Result, bail, ensure};
@@ -30,7 +32,7 @@ const STEP: Duration = Duration::from_secs(120);
 pub fn run(places: &Places, plan: &up::Plan, from: Release, repository: &Path) -> Result<i32> {
     let lab = bring(places, plan, from)?;
     // Earlier versions had no backups.
-    let done = if from == Release::Third {
+    let done = if matches!(from, Release::Third | Release::Fourth) {
         restore_after(&lab, || upgrade(&lab, repository))
     } else {
         upgrade(&lab, repository)
@@ -42,6 +44,20 @@ pub fn run(places: &Places, plan: &up::Plan, from: Release, repository: &Path) -
 /// A lab with a cluster of the released version. The first node is the voter, the second one the spare.
 pub fn bring(places: &Places, plan: &up::Plan, from: Release) -> Result<Lab> {
     let package = from.package(places)?;
+    if plan.snap.witness {
+        // The example has fence devices.
+        let mut plan = up::Plan {
+            package: Some(package),
+            from: Some(from),
+            ..plan.clone()
+        };
+        plan.snap.setup = Setup::New;
+        let mut stage = Stage::raise(places, &plan, Length::Smoke)?;
+        stage
+            .settle()
+            .inspect_err(|_| artefacts::collect(&stage.lab, &places.name))?;
+        return Ok(stage.lab);
+    }
     let toml = configuration::of(&package, plan)?;
     let bare = up::Plan {
         package: None,
@@ -146,8 +162,9 @@ pub fn finish_upgrade(lab: &Lab) -> Result<()> {
 fn reboot_both(lab: &Lab) -> Result<()> {
     let voter = agent::voter(lab, SETTLE)?;
     for node in [voter.peer(), voter] {
+        crate::scenario::copies_are_trusted(lab)?;
         lab.sh(node, "systemctl poweroff --no-block", STEP)?;
-        lab.wait_off(node, SETTLE)?;
+        crate::scenario::orderly_end::wait_for_end(lab, node, "poweroff")?;
         agent::wait_for(lab, node.peer(), "the voter", SETTLE, Status::is_voter)?;
         up::boot(lab, &[node])?;
         agent::spare(lab, node, SETTLE)?;
@@ -158,16 +175,22 @@ fn reboot_both(lab: &Lab) -> Result<()> {
 
 fn upgrade(lab: &Lab, repository: &Path) -> Result<()> {
     let supervisor = lab.status()?.supervisor;
-    let writer = Writer::start(supervisor, "released");
+    let writer = Writer::paced(
+        supervisor,
+        "released",
+        Duration::from_millis(40) * lab.snap().write_cost().pow(2),
+    );
     writer.wait_count(20, STEP)?;
-    one_at_a_time(lab, &writer, |node| apt::upgrade(lab, node, repository))?;
-    progress::step("a planned move by today's version", || {
-        let line = ["two-node-ha", "move", Node::Two.name()];
-        lab.run(Node::One, &line, SETTLE)?;
-        agent::wait_for(lab, Node::Two, "the voter", SETTLE, Status::is_voter)?;
-        agent::spare(lab, Node::One, SETTLE)
+    with_rows(lab, || {
+        one_at_a_time(lab, &writer, |node| apt::upgrade(lab, node, repository))?;
+        progress::step("a planned move by today's version", || {
+            let line = ["two-node-ha", "move", Node::Two.name()];
+            lab.run(Node::One, &line, SETTLE)?;
+            agent::wait_for(lab, Node::Two, "the voter", SETTLE, Status::is_voter)?;
+            agent::spare(lab, Node::One, SETTLE)
+        })?;
+        progress::step("apply and init", || finish_upgrade(lab))
     })?;
-    progress::step("apply and init", || finish_upgrade(lab))?;
     progress::step("a reboot of each node", || reboot_both(lab))?;
     writer.wait_after(SystemTime::now(), STEP)?;
     let acks = writer.stop();
@@ -197,6 +220,11 @@ fn restore_after(lab: &Lab, upgrade: impl FnOnce() -> Result<()>) -> Result<()> 
         let writer = Writer::start(supervisor, name);
         writer.wait_count(20, STEP).map(|_| writer.stop())
     };
+    let clerk = lab
+        .snap()
+        .storage
+        .then(|| Clerk::start(lab).map(Clerk::pause))
+        .transpose()?;
     let saved = write("saved")?;
     lab.run(Node::One, &["two-node-ha", "backup", FILE], SETTLE)?;
     let later = write("later")?;
@@ -213,7 +241,29 @@ fn restore_after(lab: &Lab, upgrade: impl FnOnce() -> Result<()>) -> Result<()> 
             "{node} still has keys from after the backup"
         );
     }
+    if let Some(clerk) = clerk {
+        clerk.finish(lab)?;
+    }
     println!("restored {} keys of the backup", saved.len());
+    Ok(())
+}
+
+/// Does the work while PostgreSQL takes rows, if the lab has it. Fails if one is lost, or if a node is reset.
+pub fn with_rows(lab: &Lab, work: impl FnOnce() -> Result<()>) -> Result<()> {
+    let list_ends = || {
+        lab.status()
+            .map(|status| NODES.map(|node| status.node(node).ends.len()))
+    };
+    let (before, clerk) = (
+        list_ends()?,
+        lab.snap().storage.then(|| Clerk::start(lab)).transpose()?,
+    );
+    work()?;
+    ensure!(list_ends()? == before, "a node was reset");
+    if let Some(clerk) = clerk {
+        clerk.wait_for_row(agent::voter(lab, SETTLE)?, SystemTime::now())?;
+        clerk.finish(lab)?;
+    }
     Ok(())
 }
 

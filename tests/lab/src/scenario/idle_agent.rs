@@ -37,6 +37,8 @@ fn run(stage: &mut Stage) -> Result<()> {
     let lab = &stage.lab;
     let mut before = BTreeMap::new();
     for node in NODES {
+        // Each minute it asks both agents for their status.
+        lab.sh(node, "systemctl stop two-node-ha-notify.timer", COMMAND)?;
         arrived(lab, node)?;
     }
     // A query wakes the agent.
@@ -73,7 +75,7 @@ fn run(stage: &mut Stage) -> Result<()> {
         reading.contains(&voter),
         "the datastore of the voter is read, and was not"
     );
-    Ok(())
+    crate::both(|node| lab.sh(node, "systemctl start two-node-ha-notify.timer", COMMAND)).map(drop)
 }
 
 /// Waits until systemd has no jobs on a node and no service of the snap is starting. A spare settles earlier: the agent

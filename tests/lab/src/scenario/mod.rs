@@ -12,7 +12,8 @@ pub mod backed_up;
 mod boot_delay;
 mod broken_config;
 mod cables;
-mod cannot_take_over;
+pub mod cannot_take_over;
+mod cilium_waits;
 mod clients;
 mod clock_set_back;
 mod constraint_only;
@@ -85,6 +86,7 @@ mod rotated;
 mod runbook;
 mod second_link;
 pub mod service;
+mod services_follow;
 mod services_gated;
 mod shutdown_order;
 mod sick;
@@ -110,7 +112,7 @@ mod stranger;
 mod stubborn;
 pub mod two_outlets;
 mod typo;
-mod unplugged;
+pub mod unplugged;
 mod updates;
 pub mod upgraded;
 mod vault;
@@ -165,7 +167,7 @@ impl Scenario {
 
 /// All of them, in the order in which they are taken: what the product is for comes first, and long
 /// ones before short ones, so that all lanes end at about the same time.
-pub static SCENARIOS: [Scenario; 143] = [
+pub static SCENARIOS: [Scenario; 146] = [
     first_start::SCENARIO,
     power_cut::SCENARIO,
     orderly_end::VOTER_OFF,
@@ -293,6 +295,9 @@ pub static SCENARIOS: [Scenario; 143] = [
     witness_unconfirmed::UNWATCHED,
     witness_unconfirmed::WATCHED,
     witness_unconfirmed::RESYNCED,
+    witness_unconfirmed::RECONNECTED,
+    cilium_waits::SCENARIO,
+    services_follow::SCENARIO,
     witness_shared::SCENARIO,
     drilled::UNPLUGGED,
     witness_added::SCENARIO,
@@ -331,7 +336,7 @@ const COMPARES_NOTHING: [&str; 9] = [
 
 /// DRBD calls both copies of the volume equal, and neither node doubts it: a doubt keeps a node from taking over. Returns
 /// the voter.
-fn copies_are_trusted(lab: &Lab) -> Result<Node> {
+pub fn copies_are_trusted(lab: &Lab) -> Result<Node> {
     let voter = agent::voter(lab, SETTLE)?;
     agent::spare(lab, voter.peer(), SETTLE)?;
     in_sync(lab, voter)?;

@@ -1,13 +1,13 @@
 //! Which kind of lab each scenario needs.
 
 use super::{
-    Scenario, Stage, address, cables, cannot_take_over, corosync_ended, damaged_log, dead_watches,
-    dns_stays, drained, drilled, expired, first_start, grown, handover, hard_shutdown, installed,
-    joined_anew, k8sd_never_up, kubelite, last_node, left_alone, left_behind, maintained,
-    microk8s_typed, move_back, new_cluster, older_etcd, orderly_end, pod_on_volume, pods_cut_again,
-    pods_move, pods_stay, power_cut, readdressed, readme, refreshed, removed, replaced, reverted,
-    rotated, services_gated, sick, upgraded, witness_decides, witness_shared, witness_stale,
-    witness_unconfirmed,
+    Scenario, Stage, address, cables, cannot_take_over, cilium_waits, corosync_ended, damaged_log,
+    dead_watches, dns_stays, drained, drilled, expired, first_start, grown, handover,
+    hard_shutdown, installed, joined_anew, k8sd_never_up, kubelite, last_node, left_alone,
+    left_behind, maintained, microk8s_typed, move_back, new_cluster, older_etcd, orderly_end,
+    pod_on_volume, pods_cut_again, pods_move, pods_stay, power_cut, readdressed, readme, refreshed,
+    removed, replaced, reverted, rotated, services_gated, sick, upgraded, witness_decides,
+    witness_shared, witness_stale, witness_unconfirmed,
 };
 use crate::snap::{Datastore, Snap, Snapd};
 
@@ -24,6 +24,12 @@ impl Scenario {
         }
         if NEED_STORE.contains(&self.name) && snap.snapd == Snapd::Real {
             return Some("it needs a store, which only snapd's stand-in has".to_owned());
+        }
+        if self.name.starts_with("network-") {
+            return (!snap.network).then(|| "it needs --network".to_owned());
+        }
+        if snap.network && WITHOUT_NETWORK.contains(&self.name) {
+            return Some("it is written for a lab without a pod network".to_owned());
         }
         if self.name.starts_with("storage-") {
             return (!snap.storage).then(|| "it needs --storage".to_owned());
@@ -71,6 +77,7 @@ const ONLY_ON: &[(&str, &[Datastore])] = &[
     (damaged_log::SCENARIO.name, DQLITE),
     (left_behind::SCENARIO.name, DQLITE),
     (dead_watches::SCENARIO.name, DQLITE),
+    (cilium_waits::SCENARIO.name, &[Datastore::Etcd]),
     (grown::FULL.name, &[Datastore::Etcd]),
     (older_etcd::SCENARIO.name, &[Datastore::Etcd]),
     (cannot_take_over::SCENARIO.name, &[Datastore::Etcd]),
@@ -107,8 +114,16 @@ const NEED_WORKLOADS: [&str; 11] = [
     expired::SCENARIO.name,
 ];
 
+/// Scenarios that count the pods, or change the addresses by which the pod network is routed.
+const WITHOUT_NETWORK: [&str; 3] = [
+    dns_stays::SCENARIO.name,
+    pods_move::SCENARIO.name,
+    readdressed::SCENARIO.name,
+];
+
 /// Scenarios about the witness. They are skipped in a lab without one.
-const NEED_WITNESS: [&str; 17] = [
+const NEED_WITNESS: [&str; 18] = [
+    witness_unconfirmed::RECONNECTED.name,
     installed::WATCHDOG.name,
     last_node::STANDS.name,
     last_node::SWITCH.name,
@@ -152,7 +167,9 @@ const ALSO_WITH_WITNESS: [&str; 19] = [
 ];
 
 /// Scenarios with `two-node-ha refresh`. They are skipped under the real snapd.
-const NEED_STORE: [&str; 3] = [
+const NEED_STORE: [&str; 5] = [
+    cilium_waits::SCENARIO.name,
+    super::services_follow::SCENARIO.name,
     readme::SCENARIO.name,
     refreshed::SCENARIO.name,
     refreshed::ACROSS.name,

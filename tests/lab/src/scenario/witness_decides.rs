@@ -95,6 +95,10 @@ pub fn suffer(stage: &mut Stage, fault: Fault) -> Result<Duration> {
     let struck = SystemTime::now();
     let first = writer.wait_after(struck, SETTLE)?;
     let took = first.acked.duration_since(struck)?;
+    if loser != voter {
+        // The voter needs only the witness's vote.
+        lab.wait_off(loser, SETTLE)?;
+    }
     let now = lab.status()?;
     let ended = now.node(loser).ends.get(before.node(loser).ends.len());
     let ended = *ended.with_context(|| format!("{loser} runs on, and {} has written", first.by))?;
@@ -104,7 +108,7 @@ pub fn suffer(stage: &mut Stage, fault: Fault) -> Result<Duration> {
         took.as_secs_f64()
     );
     ensure!(
-        ended < epoch(first.acked),
+        loser != voter || ended < epoch(first.acked),
         "a write was acknowledged while {loser} ran"
     );
     switch_on(lab, loser)?;

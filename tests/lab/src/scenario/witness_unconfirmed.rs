@@ -4,9 +4,9 @@ use super::administrator::expect_refusal;
 use super::cannot_take_over::wait_for_status;
 use super::witness_decides::start_writer;
 use super::{SETTLE, Scenario, Stage, switch_on, whole_again};
-use crate::agent;
 use crate::client::Lab;
 use crate::cluster::Node;
+use crate::{agent, witness};
 use anyhow::{Result, ensure};
 use std::time::SystemTime;
 
@@ -108,4 +108,37 @@ fn wait_for_refusal(lab: &Lab, node: Node) -> Result<()> {
         node,
         "then: `two-node-ha alone` see two-node-ha-runbook(7), \"A copy is not confirmed",
     )
+}
+
+pub const RECONNECTED: Scenario = Scenario {
+    name: "witness-renewed",
+    proves: "a spare that has connected to the witness anew does not go on alone before the voter has confirmed its copy, although no agent saw that",
+    run: reconnect,
+};
+
+fn reconnect(stage: &mut Stage) -> Result<()> {
+    let lab = &stage.lab;
+    let spare = super::copies_are_trusted(lab)?.peer();
+    super::cannot_take_over::wait_for_status(lab, spare, 0, "can take over")?;
+    let began = lab.sh(spare, "systemctl stop two-node-ha-k8s; date +%s", SETTLE)?;
+    for (verb, votes) in [("stop", false), ("start", true)] {
+        lab.run(
+            Node::Witness,
+            &["systemctl", verb, "corosync-qnetd"],
+            SETTLE,
+        )?;
+        witness::wait_for_votes(lab, votes)?;
+    }
+    lab.cut(spare.peer())?;
+    let refusal = format!(
+        "journalctl -qb --since @{} TWO_NODE_HA_DECISION=stale | grep 'connection to the witness'",
+        began.trim()
+    );
+    crate::application::api::until("fence-peer to refuse", || lab.sh(spare, &refusal, SETTLE))?;
+    lab.sh(
+        spare,
+        "systemctl start two-node-ha-k8s; drbdadm role r0 | grep ^Secondary",
+        SETTLE,
+    )?;
+    super::switch_on(lab, spare.peer())
 }

@@ -59,7 +59,15 @@ impl Onlookers {
             expiring,
             visitor: snap
                 .workloads
-                .then(|| Visitor::of_service(supervisor, SETTLE))
+                .then(|| {
+                    Visitor::of_service(
+                        supervisor,
+                        lab.snap()
+                            .network
+                            .then_some(crate::application::network::DB),
+                        SETTLE,
+                    )
+                })
                 .transpose()?,
         })
     }
