@@ -11,6 +11,7 @@ mod layout;
 mod machine;
 mod monitoring;
 mod papers;
+mod planning;
 mod runbook;
 mod side_by_side;
 mod steps;
