@@ -1,7 +1,7 @@
 //! What the keepers share with each other, and with the rest of the agent.
 
 use std::collections::BTreeMap;
-use std::sync::atomic::{AtomicBool, AtomicUsize};
+use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::sync::{Condvar, Mutex, MutexGuard, PoisonError, TryLockError};
 use std::time::Duration;
 
@@ -57,6 +57,8 @@ pub struct Board {
     storage_trust: Mutex<Trust>,
     /// How many of DRBD's reports about the storage are not in that record yet.
     pub storage_news: AtomicUsize,
+    /// How often the peer's agent has asked this voter for its report. Each one does when it starts, whatever its version.
+    pub(super) peer_visits: AtomicUsize,
     /// At the last look of the storage's keeper.
     pub is_storage_excluded: AtomicBool,
 }
@@ -83,6 +85,12 @@ impl Board {
         self.drbd
             .keys()
             .for_each(|volume| self.wake((*volume, name)));
+    }
+
+    /// Has the keeper of the votes find out which agent the peer has now.
+    pub fn note_peer_visit(&self) {
+        self.peer_visits.fetch_add(1, Ordering::SeqCst);
+        self.wake((VolumeKind::Datastore, Name::Quorum));
     }
 
     /// Returns whether the keeper was woken.

@@ -1,24 +1,59 @@
 //! The keeper of the votes, in a pair with a witness.
 
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use two_node_ha_command::{Call, succeed};
 use two_node_ha_host::quorum::{self, COMMAND};
 use two_node_ha_pacemaker::{PeerMembership, consent, fence, query};
 use two_node_ha_planner::keepers::Next;
-use two_node_ha_planner::keepers::quorum::{DEVICE, Device, PeerAgent, Step, View, decide};
+use two_node_ha_planner::keepers::quorum::{DEVICE, Device, PeerAgent, Step, View, Votes, decide};
 
 use super::keeper::{Context, Decide, Keeper, Name};
 use crate::act::Error;
 
-/// How often an agent that has refused the question about its votes is asked again.
+/// The peer's agent is asked about its votes no more often.
 const ASK_AGAIN: Duration = Duration::from_secs(15);
+/// For so long, a node that is alone with a quorum goes by the votes that it has read, unless the members change. Reading
+/// them takes the processor from a takeover.
+const REREAD: Duration = Duration::from_secs(5);
+/// The same on a last node, which cannot lose its quorum.
+const REREAD_AS_LAST: Duration = Duration::from_secs(30);
 
 #[derive(Debug, Default)]
 pub struct Quorum {
     /// Since when this node has been without a quorum, or the votes uneven.
     since: Option<Duration>,
     asked_peer: Option<Duration>,
+    /// The peer's visits before its last answer. A later one may be by an older version.
+    answered_after: Option<usize>,
+    /// What was last read, and until when it holds.
+    read: Option<(Device, Votes, Duration)>,
+}
+
+impl Quorum {
+    /// `None` unless Corosync runs.
+    fn read_votes(&mut self, cx: &Context<'_>) -> Result<Option<(Device, Votes)>, Error> {
+        self.read.take_if(|(_, votes, until)| {
+            cx.now >= *until || !quorum::is_same_ring(cx.paths, votes)
+        });
+        if let Some((device, votes, _)) = &self.read {
+            return Ok(Some((*device, votes.clone())));
+        }
+        let Some(device) = read_device(cx)? else {
+            return Ok(None);
+        };
+        let votes = quorum::read_votes(cx.outside.runner, COMMAND).map_err(Error::local)?;
+        if votes.quorate && votes.peer().is_none() {
+            let holds = if votes.is_last_node() {
+                REREAD_AS_LAST
+            } else {
+                REREAD
+            };
+            self.read = Some((device, votes.clone(), cx.now + holds));
+        }
+        Ok(Some((device, votes)))
+    }
 }
 
 impl Keeper for Quorum {
@@ -38,14 +73,15 @@ impl Keeper for Quorum {
         else {
             return Ok(None);
         };
-        let Some(device) = read_device(cx)? else {
+        let Some((device, votes)) = self.read_votes(cx)? else {
             return Ok(None);
         };
-        let votes = quorum::read_votes(runner, COMMAND).map_err(Error::local)?;
         let is_uneven = votes.peer().is_some() && !votes.are_even();
         self.since = (!votes.quorate || is_uneven).then(|| since.unwrap_or(cx.now));
         let waited = cx.now.saturating_sub(self.since.unwrap_or(cx.now));
         let was_asked = self.asked_peer.is_some_and(|at| cx.now < at + ASK_AGAIN);
+        let may_have_changed = votes.peer().is_some()
+            && self.answered_after != Some(cx.board.peer_visits.load(Ordering::SeqCst));
         let has_only_copy = quorum::has_only_copy(cx.paths, cx.config);
         let needs_witness = votes.quorate && votes.peer().is_none() && !votes.is_last_node();
         Ok(Some(View {
@@ -62,7 +98,7 @@ impl Keeper for Quorum {
                     } else {
                         4
                     },
-            peer_agent: match cx.paths.peer_returns_votes().exists() {
+            peer_agent: match cx.paths.peer_returns_votes().exists() && !may_have_changed {
                 true => PeerAgent::Helps,
                 false if was_asked => PeerAgent::Unsure,
                 false => PeerAgent::NotAsked,
@@ -73,7 +109,11 @@ impl Keeper for Quorum {
     }
 
     fn take(&mut self, step: &Step, cx: &Context<'_>) -> Result<(), Error> {
-        if !matches!(decide(&self.observe(cx)?), Next::Take(now, _) if now == *step) {
+        // A step goes by the votes of this moment, and changes them.
+        self.read = None;
+        let view = self.observe(cx)?;
+        self.read = None;
+        if !matches!(decide(&view), Next::Take(now, _) if now == *step) {
             return Err(Error::guard("the members or the votes have changed"));
         }
         let (runner, peer) = (cx.outside.runner, cx.outside.peer);
@@ -86,7 +126,9 @@ impl Keeper for Quorum {
             Step::StopDevice => quorum::stop_device(runner),
             Step::AskPeer => {
                 self.asked_peer = Some(cx.now);
+                let visits = cx.board.peer_visits.load(Ordering::SeqCst);
                 quorum::get_to_know_peer(cx.paths, peer, cx.config)
+                    .map(|()| self.answered_after = Some(visits))
             }
         }
         .map_err(Error::local)

@@ -6,13 +6,17 @@ use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
+use two_node_ha_command::Runner;
+use two_node_ha_command::scripted::Scripted;
 use two_node_ha_config::{Backing, Config};
+use two_node_ha_host::peer::client::{self, Peer};
 use two_node_ha_host::quorum::votequorum::Pair;
 use two_node_ha_host::quorum::{COMMAND, hand_over, read_votes};
 use two_node_ha_node::Paths;
 use two_node_ha_pacemaker::corosync;
 use two_node_ha_planner::keepers::quorum::EXPECTED;
 use two_node_ha_planner::world;
+use two_node_ha_protocol::peer::{Request, Response};
 
 use crate::keepers::Board;
 use crate::keepers::driver::Scope;
@@ -102,4 +106,88 @@ fn both_nodes_get_one_vote_and_the_witness_after_a_cut_anywhere() {
             );
         }
     });
+}
+
+#[derive(Debug)]
+struct Refusing(String);
+
+impl Peer for Refusing {
+    fn ask(&self, _: &Request, _: Duration) -> Result<Response, client::Error> {
+        Ok(Response::Refused {
+            reason: self.0.clone(),
+        })
+    }
+
+    fn fetch(&self, _: &Request, _: &Path, _: Duration) -> Result<Response, client::Error> {
+        panic!("nothing is fetched")
+    }
+}
+
+#[test]
+fn a_peer_that_has_an_older_version_again_is_no_longer_relied_on() {
+    let (root, pair) = (tempfile::tempdir().unwrap(), Pair::well());
+    let (config, paths) = lay_out(root.path(), 0);
+    let board = Arc::new(Board::new(&config));
+    let mut keeper = Scope::new(&config, &paths, &board).drive(Quorum::default());
+    let older = Refusing(Request::read(r#"{"request": "unknown", "version": 1}"#).unwrap_err());
+    let mut now = Duration::ZERO;
+    let mut relies_on = |peer: &dyn Peer| {
+        now += Duration::from_secs(15);
+        keeper.turn(
+            &Outside {
+                runner: &pair.on(0),
+                peer,
+                find_device: &|_, _| None,
+            },
+            now,
+        );
+        paths.peer_returns_votes().exists()
+    };
+    assert!(
+        !relies_on(&older),
+        "it has changed while this agent was off"
+    );
+    assert!(relies_on(&pair.on(1)));
+    assert!(relies_on(&older), "an idle agent asks nothing");
+    board.note_peer_visit();
+    assert!(relies_on(&Refusing("it has only just started".into())));
+    assert!(!relies_on(&older));
+}
+
+#[test]
+fn a_last_node_runs_no_program_until_the_members_change_or_half_a_minute_is_over() {
+    let (root, pair) = (tempfile::tempdir().unwrap(), Pair::after_loss());
+    let (config, paths) = lay_out(root.path(), ONLY_COPY);
+    let store_ring = || {
+        let ring = read_votes(&pair.on(0), COMMAND).unwrap().ring;
+        let number = u64::from_str_radix(ring.split_once('.').unwrap().1, 16).unwrap();
+        let directory = root.path().join("var/lib/corosync");
+        fs::create_dir_all(&directory).unwrap();
+        fs::write(directory.join("ringid_1"), number.to_ne_bytes()).unwrap();
+    };
+    let mut keeper =
+        Scope::new(&config, &paths, &Arc::new(Board::new(&config))).drive(Quorum::default());
+    let mut turn = |runner: &dyn Runner, now| {
+        keeper.turn(
+            &Outside {
+                runner,
+                peer: &pair.on(1),
+                find_device: &|_, _| None,
+            },
+            Duration::from_secs(now),
+        );
+    };
+    store_ring();
+    turn(&pair.on(0), 0);
+    turn(&pair.on(0), 0);
+    for (now, programs) in [(29, 0), (30, 1)] {
+        let runner = Scripted::new().answer("systemctl", 0, "");
+        turn(&runner, now);
+        assert_eq!(runner.calls().len(), programs, "after {now} s");
+    }
+    turn(&pair.on(0), 31);
+    pair.join();
+    store_ring();
+    turn(&pair.on(0), 32);
+    assert!(read_votes(&pair.on(0), COMMAND).unwrap().are_even());
 }

@@ -167,7 +167,11 @@ fn hand_over(site: &Site) -> Result<(), Failure> {
     {
         return Ok(());
     }
-    quorum::get_to_know_peer(paths, &*runner.peer(paths, config, peer), config)
+    let known = match paths.peer_returns_votes().exists() {
+        true => Ok(()),
+        false => quorum::get_to_know_peer(paths, &*runner.peer(paths, config, peer), config),
+    };
+    known
         .and_then(|()| quorum::hand_over(runner))
         .map_err(|why| {
             format!(

@@ -10,12 +10,13 @@ use two_node_ha_command::{Call, Runner, describe_error, succeed};
 use two_node_ha_config::Config;
 use two_node_ha_copies::unconfirmed::{Unconfirmed, is_only_current_copy};
 use two_node_ha_copies::witness_connection;
+use two_node_ha_disk as disk;
 use two_node_ha_node::Paths;
 use two_node_ha_pacemaker::corosync;
 use two_node_ha_planner::keepers::quorum::{
     DEVICE, EXPECTED, Member, QUORUM, Votes, plan_handover,
 };
-use two_node_ha_protocol::peer::{Order, Request, Response, VERSION};
+use two_node_ha_protocol::peer::{Order, Refusal, Request, Response, VERSION};
 
 use crate::peer::client::Peer;
 
@@ -88,6 +89,20 @@ pub fn read_votes(runner: &dyn Runner, within: Duration) -> Result<Votes, Error>
     Ok(Votes {
         is_outvoted: !votes.quorate && is_connected(runner, within),
         ..votes
+    })
+}
+
+/// Whether the members have not formed anew since these votes were read. Corosync stores the number of each ring before it
+/// counts the votes in it.
+pub fn is_same_ring(paths: &Paths, votes: &Votes) -> bool {
+    let file = Path::new("/var/lib/corosync").join(format!("ringid_{}", votes.own().id));
+    let stored = std::fs::read(paths.at(&file))
+        .ok()
+        .and_then(|bytes| bytes.try_into().ok());
+    stored.is_some_and(|bytes| {
+        votes
+            .ring
+            .ends_with(&format!(".{:x}", u64::from_ne_bytes(bytes)))
     })
 }
 
@@ -292,15 +307,22 @@ pub fn order(peer: &dyn Peer, config: &Config, order: Order) -> Result<Response,
     }
 }
 
-/// Records that the peer's agent helps to give a second vote back, if it says so. An older one does not.
+/// Asks the peer's agent whether it helps to give a second vote back, and records the answer. An older one does not know the
+/// question. Silence or another refusal leaves the record as it is.
 pub fn get_to_know_peer(paths: &Paths, peer: &dyn Peer, config: &Config) -> Result<(), Error> {
-    let mark = paths.peer_returns_votes();
-    if !mark.exists() {
-        order(peer, config, Order::AskLastNode)?;
-        two_node_ha_disk::atomic::replace(&mark, b"")
-            .map_err(|error| Error::Mark(mark.display().to_string(), error))?;
-    }
-    Ok(())
+    let (mark, answer) = (
+        paths.peer_returns_votes(),
+        order(peer, config, Order::AskLastNode),
+    );
+    let recorded = match &answer {
+        Ok(_) if !mark.exists() => disk::atomic::replace(&mark, b""),
+        Err(Error::Peer(why)) if mark.exists() && Refusal::read(why) == Refusal::UnknownRequest => {
+            disk::remove_file_if_there(&mark).and_then(|()| disk::sync_directory(&paths.state()))
+        }
+        _ => Ok(()),
+    };
+    recorded.map_err(|error| Error::Mark(mark.display().to_string(), error))?;
+    answer.map(drop)
 }
 
 /// Gives the peer a quorum of its own. Pacemaker must have ended here, and Corosync must be about to.

@@ -165,7 +165,7 @@ impl Paths {
         self.state().join("apt-policy")
     }
 
-    /// An empty file that exists once the peer's agent has shown that it helps to give a second vote back. Such a version
+    /// An empty file that exists while the peer's agent is known to help to give a second vote back. Such a version
     /// also doubts its copy after a new connection to the witness.
     #[must_use]
     pub fn peer_returns_votes(&self) -> PathBuf {

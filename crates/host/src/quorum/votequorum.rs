@@ -38,6 +38,7 @@ struct State {
     /// The members. The first node is always one.
     tables: Vec<Table>,
     has_witness: bool,
+    ring: u64,
 }
 
 impl State {
@@ -150,7 +151,8 @@ impl State {
             )
         };
         format!(
-            "Quorate: {}\nExpected votes: {}\nMembership information\n{}",
+            "Ring ID: 1.{:x}\nQuorate: {}\nExpected votes: {}\nMembership information\n{}",
+            self.ring,
             if table.is_quorate { "Yes" } else { "No" },
             table.expected[n],
             (0..self.tables.len()).map(member).collect::<String>()
@@ -224,6 +226,7 @@ impl Pair {
                 ..STARTED
             }],
             has_witness: true,
+            ring: 5,
         };
         state.recalculate(0, false);
         Self {
@@ -250,6 +253,7 @@ impl Pair {
         let mut state = self.state.borrow_mut();
         state.tables[0].votes[1] = 1;
         state.tables.push(STARTED);
+        state.ring += 4;
         for (n, sent) in state.tables.clone().iter().enumerate() {
             state.announce(n, sent, true);
         }
@@ -258,6 +262,7 @@ impl Pair {
     pub fn leave(&self) {
         let mut state = self.state.borrow_mut();
         state.tables.truncate(1);
+        state.ring += 4;
         state.recalculate(0, false);
     }
 
