@@ -155,6 +155,9 @@ impl<'a> Mover<'a> {
         let [here, peer] =
             [self.here, self.peer].map(|one| node::find(&nodes, one).map(NodeObject::view));
         let away = self.peer_is_away() && peer.is_some();
+        if !away {
+            self.withdrawal.reset();
+        }
         let mut view = View {
             here,
             peer,

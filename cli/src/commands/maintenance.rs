@@ -160,6 +160,7 @@ fn move_and_drain(
         until_both(site, within, |pair| successor(pair, name) == Ok(None))?;
         stop_resources(site, name, within)?;
         followers.wait_until_running(site, wait::deadline(within))?;
+        r#move::wait_for_snap(site, wait::deadline(within));
         Ok(undrained)
     };
     empty().map_err(|why: Failure| {
@@ -209,7 +210,7 @@ pub(super) fn drain_node(site: &Site, node: &Node, within: Duration) -> Option<S
     outln!("draining {}", node.name);
     match site
         .kube()
-        .and_then(|api| drain::drain(&*api, node, site.config.storage.as_ref(), limit.min(within)))
+        .and_then(|api| drain::drain(&*api, node, &site.config, limit.min(within)))
     {
         Ok(left) if left.is_empty() => None,
         Ok(left) => Some(format!(

@@ -5,6 +5,7 @@ use std::time::{Duration, Instant};
 use two_node_ha_command::{Call, Runner, succeed};
 use two_node_ha_config::Difference;
 use two_node_ha_host::live;
+use two_node_ha_host::snap::membership::{self, Here};
 use two_node_ha_host::wait::{self, Lasting};
 use two_node_ha_planner::State;
 use two_node_ha_planner::observation::{Asked, Drbd, Promotion, Role};
@@ -17,6 +18,7 @@ use crate::failure::Failure;
 use crate::health::picture_of;
 use crate::pair;
 use crate::site::{Site, changes};
+use crate::waiting::waiting_for;
 use crate::workloads::followers::Followers;
 
 /// Arguments of `move`.
@@ -51,7 +53,35 @@ pub(super) fn go(args: &Args, site: &Site) -> Result<(), Failure> {
 /// Moves the role to one of the two nodes, and waits until the pods with claims run there.
 pub(super) fn to(site: &Site, target: &str, within: Duration) -> Result<(), Failure> {
     let deadline = wait::deadline(within);
-    Ok(hand_over(site, target, deadline)?.wait_until_running(site, deadline)?)
+    hand_over(site, target, deadline)?.wait_until_running(site, deadline)?;
+    wait_for_snap(site, deadline);
+    Ok(())
+}
+
+/// Waits until the snap's commands work on this node again: k8sd may start only after the pods.
+pub(super) fn wait_for_snap(site: &Site, deadline: Option<Instant>) {
+    let Site {
+        config,
+        paths,
+        runner,
+        me: node,
+        peer,
+        ..
+    } = site;
+    let _waiting = waiting_for("k8sd, which starts after the pods");
+    let here = Here {
+        config,
+        paths,
+        runner,
+        node,
+        peer,
+    };
+    if let Err(why) = membership::of(config).wait_until_ready(here, wait::left(deadline)) {
+        errln!(
+            "warning: k8sd does not answer yet: {why}. See `journalctl -u {}`",
+            config.k8s.unit("k8sd")
+        );
+    }
 }
 
 /// Moves the role, waits until it is there, and removes the constraint of the move. Returns the pods that are to follow.

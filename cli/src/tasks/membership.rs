@@ -27,7 +27,7 @@ impl Node<'_> {
     }
 
     pub(super) fn await_snap(&self) -> Result<(), String> {
-        membership::of(self.config).wait_until_ready(self.here()?)
+        membership::of(self.config).wait_until_ready(self.here()?, Duration::MAX)
     }
 
     /// Only the lists of members show the result. With `--force`, k8sd succeeds whatever has failed, and MicroK8s fails

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use two_node_ha_config::{Node, Storage};
+use two_node_ha_config::{Config, Node, Storage};
 use two_node_ha_host::wait::{self, Printed};
 use two_node_ha_kube::node::{self, NodeObject};
 use two_node_ha_kube::survey::Survey;
@@ -24,22 +24,28 @@ const API_TIMEOUT: Duration = Duration::from_secs(30);
 pub fn drain(
     api: &dyn Api,
     node: &Node,
-    storage: Option<&Storage>,
+    config: &Config,
     within: Duration,
 ) -> Result<Vec<String>, String> {
     let nodes = retried(|| node::list(api))?;
-    let name = node::find(&nodes, node)
-        .ok_or("Kubernetes has no node of that name")?
-        .name();
-    if !nodes
-        .iter()
-        .any(|other| other.name() != name && other.takes_pods())
-    {
-        return Err("every other node is cordoned or not ready".into());
+    let own = node::find(&nodes, node).ok_or("Kubernetes has no node of that name")?;
+    let (name, pair) = (
+        own.name(),
+        config
+            .nodes
+            .iter()
+            .filter_map(|one| node::find(&nodes, one)),
+    );
+    // A tainted worker is set aside for other pods.
+    let mut others = pair.chain(nodes.iter().filter(|one| !one.repels_pods_of(own)));
+    if !others.any(|other| other.name() != name && other.takes_pods()) {
+        return Err(
+            "every other node is cordoned or not ready, or is a worker with a taint".into(),
+        );
     }
     change(api, node, |object| object.cordon(api))?;
     outln!("{name} is cordoned");
-    let with_claims = retried(|| list_claim_users(api, storage))?;
+    let with_claims = retried(|| list_claim_users(api, config.storage.as_ref()))?;
     let (mut left, mut printed) = (Vec::new(), Printed::default());
     wait::until(wait::deadline(within), PAUSE, || {
         let mut pods = retried(|| pod::list(api))?;
@@ -93,13 +99,14 @@ pub fn uncordon(api: &dyn Api, node: &Node) -> Result<bool, String> {
     Ok(change(api, node, |object| object.uncordon(api))?)
 }
 
-/// Removes our taints and cordons from both Nodes, where no agent would. A failure is printed as a warning.
-pub fn clean_both(site: &Site) {
+/// Removes our taints and cordons from both Nodes, where no agent would, and leaves the voter's label only on that node. A
+/// failure is printed as a warning.
+pub fn clean_both(site: &Site, voter: Option<&str>) {
     let both = |api: Box<dyn Api>| {
         site.config
             .nodes
             .iter()
-            .try_for_each(|node| clean(&*api, node))
+            .try_for_each(|node| clean(&*api, node, voter == Some(&node.name)))
     };
     if let Err(why) = site.kube().and_then(both) {
         errln!(
@@ -108,13 +115,13 @@ pub fn clean_both(site: &Site) {
     }
 }
 
-/// Removes everything of ours from the node.
-pub fn clean(api: &dyn Api, node: &Node) -> Result<(), String> {
+fn clean(api: &dyn Api, node: &Node, is_voter: bool) -> Result<(), String> {
     change(api, node, |object| match unmark(&object.view()) {
         Some(_) => object.set_mark(api, None),
         None => Ok(()),
     })?;
-    uncordon(api, node).map(drop)
+    uncordon(api, node)?;
+    Ok(change(api, node, |object| object.set_voter(api, is_voter))?)
 }
 
 /// Reads a node and changes it, again after a conflict. A node that Kubernetes lacks needs no change.
@@ -168,7 +175,7 @@ mod tests {
             on_request: Some(&|request| request.contains("budget").then_some(429)),
             ..cluster()
         };
-        let left = drain(&api, &config().nodes[1], None, Duration::ZERO).unwrap();
+        let left = drain(&api, &config().nodes[1], &config(), Duration::ZERO).unwrap();
         assert_eq!(
             left,
             [
@@ -188,16 +195,45 @@ mod tests {
 
     #[test]
     fn a_pod_with_a_claim_on_the_storage_is_left_to_the_move() {
-        let (mut api, storage) = (cluster(), two_node_ha_planner::world::storage());
+        let (mut api, mut with_storage) = (cluster(), config());
+        with_storage.storage = two_node_ha_planner::world::storage();
         api.add_with_volume(
             pod("db", "beta", "StatefulSet"),
             json!({"hostPath": {"path": "/mnt/drbd1/claims/db/data"}}),
         );
         assert_eq!(
-            drain(&api, &config().nodes[1], storage.as_ref(), Duration::ZERO),
+            drain(&api, &config().nodes[1], &with_storage, Duration::ZERO),
             Ok(Vec::new())
         );
         assert_eq!(api.requests(), ["PATCH /api/v1/nodes/beta"]);
+    }
+
+    #[test]
+    fn a_tainted_worker_is_no_place_for_the_pods_and_a_tainted_peer_is() {
+        for (name, effect, drains) in [
+            ("edge", "NoSchedule", false),
+            ("edge", "PreferNoSchedule", true),
+            ("beta", "NoSchedule", true),
+        ] {
+            let mut api = cluster();
+            api.nodes[1] = node(name);
+            api.nodes[1]["spec"] = json!({"taints": [{"key": "gpu", "effect": effect}]});
+            let drained = drain(&api, &config().nodes[0], &config(), Duration::ZERO);
+            assert_eq!(drained.is_ok(), drains, "{name} {effect}");
+        }
+    }
+
+    #[test]
+    fn a_label_from_a_backup_goes_to_the_node_that_is_the_voter_now() {
+        let (mut api, label) = (cluster(), "node-role.kubernetes.io/voter");
+        api.nodes[0]["metadata"]["labels"] = json!({label: ""});
+        for (node, is_voter) in config().nodes.iter().zip([false, true]) {
+            clean(&api, node, is_voter).unwrap();
+            assert_eq!(
+                api.changes.take()[0].1["metadata"]["labels"],
+                json!({label: is_voter.then_some("")})
+            );
+        }
     }
 
     #[test]
@@ -206,15 +242,18 @@ mod tests {
         let mut api = cluster();
         let taint = json!({"key": "node.kubernetes.io/out-of-service", "value": "nodeshutdown", "effect": "NoExecute"});
         api.nodes[0]["spec"] = json!({"unschedulable": true, "taints": [taint]});
-        assert!(drain(&api, beta, None, Duration::ZERO).is_err());
-        assert_eq!(drain(&api, alpha, None, Duration::ZERO), Ok(Vec::new()));
+        assert!(drain(&api, beta, &config(), Duration::ZERO).is_err());
+        assert_eq!(
+            drain(&api, alpha, &config(), Duration::ZERO),
+            Ok(Vec::new())
+        );
         assert_eq!(uncordon(&api, alpha), Ok(true));
-        clean(&api, alpha).unwrap();
+        clean(&api, alpha, false).unwrap();
         assert_eq!(api.requests(), [""; 0]);
 
         api.nodes[0]["metadata"]["annotations"] =
             json!({"two-node-ha/cordoned": "", "two-node-ha/out-of-service": ""});
-        clean(&api, alpha).unwrap();
+        clean(&api, alpha, false).unwrap();
         let specs: Vec<_> = api
             .changes
             .take()

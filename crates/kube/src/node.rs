@@ -134,6 +134,14 @@ impl NodeObject {
         !self.spec.unschedulable && is_ready(&self.status.conditions)
     }
 
+    /// Whether it has a taint that the pods of `other` have had no need to tolerate.
+    pub fn repels_pods_of(&self, other: &Self) -> bool {
+        let mut taints = self.spec.taints.iter();
+        taints.any(|taint| {
+            taint["effect"] != "PreferNoSchedule" && !other.spec.taints.contains(taint)
+        })
+    }
+
     /// Sets our taint and annotation in one write, or with `None` removes both.
     pub fn set_mark(&self, api: &dyn Api, fencing: Option<&str>) -> Result<(), ApiError> {
         let mut taints = self.spec.taints.clone();

@@ -75,7 +75,10 @@ pub fn run(
     wait_for_the_api(site)?;
     // The backup may be from a time when a node was marked as off. Both run now.
     if !args.here {
-        drain::clean_both(site);
+        drain::clean_both(
+            site,
+            picture_of(site).voter().map(|voter| voter.name.as_str()),
+        );
     }
     renew_tokens(site, &backup).map(|()| true)
 }

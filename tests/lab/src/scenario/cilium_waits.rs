@@ -48,13 +48,24 @@ fn run(stage: &mut Stage) -> Result<()> {
     };
     let starts = count_starts()?;
 
-    lab.run(next, &["two-node-ha", "move", next.name()], SETTLE)?;
-    until("PostgreSQL", || shop::query(lab, next, "select 1"))?;
-    let restarted = until("k8sd to restart Cilium", || {
+    let read_restart = || {
         let object = api.get(&cilium)?;
         ensure!(object["metadata"]["generation"] != 1, "it has not");
         Ok(object["spec"]["template"]["metadata"]["annotations"]["kubectl.kubernetes.io/restartedAt"].to_string())
+    };
+    let restarted = std::thread::scope(|scope| {
+        // The next restart overwrites the time of the first.
+        let first = scope.spawn(|| until("k8sd to restart Cilium", read_restart));
+        lab.sh(
+            next,
+            &format!("two-node-ha move {next} && k8s status"),
+            SETTLE,
+        )?;
+        first
+            .join()
+            .unwrap_or_else(|_| anyhow::bail!("a thread panicked"))
     })?;
+    until("PostgreSQL", || shop::query(lab, next, "select 1"))?;
     let pod = api.get("/api/v1/namespaces/default/pods/shop-0")?;
     let started =
         pod["status"]["containerStatuses"][0]["state"]["running"]["startedAt"].to_string();

@@ -25,7 +25,7 @@ pub struct Here<'a> {
 /// What differs between the distributions when a node leaves or joins.
 pub trait Membership {
     /// Waits until this node can change the members.
-    fn wait_until_ready(&self, _here: Here<'_>) -> Result<(), String> {
+    fn wait_until_ready(&self, _here: Here<'_>, _at_most: Duration) -> Result<(), String> {
         Ok(())
     }
 

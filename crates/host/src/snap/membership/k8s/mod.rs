@@ -24,9 +24,9 @@ pub(super) struct K8sd;
 
 impl Membership for K8sd {
     /// After a change of the voter, k8sd may be waiting for the pods.
-    fn wait_until_ready(&self, here: Here<'_>) -> Result<(), String> {
+    fn wait_until_ready(&self, here: Here<'_>, at_most: Duration) -> Result<(), String> {
         if snap::revision::restarts_network(here.paths, here.config) {
-            wait::until_ok(K8SD_AFTER_PODS + UNDO, || {
+            wait::until_ok(at_most.min(K8SD_AFTER_PODS + UNDO), || {
                 order(here, "GET /core/1.0/ready", "", UNDO)
             })?;
         }
@@ -38,7 +38,7 @@ impl Membership for K8sd {
     }
 
     fn invite(&self, here: Here<'_>) -> Result<String, String> {
-        self.wait_until_ready(here)?;
+        self.wait_until_ready(here, Duration::MAX)?;
         // k8sd would return an earlier token, which may be about to expire.
         self.revoke(here, "")?;
         let call = snap::command(here.config, SNAP).args([
