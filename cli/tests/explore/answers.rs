@@ -140,6 +140,9 @@ impl Api for On {
         let upgrade = r#"{"metadata": {"name": "it"}, "status": {"phase": "NodeUpgrade"}}"#;
         let items = if path.ends_with("upgrades") && world.has(Trouble::Upgrade) {
             upgrade
+        } else if path.ends_with("nodes") && world.has(Trouble::OlderWorker) {
+            r#"{"metadata": {"name": "haone"}, "status": {"nodeInfo": {"kubeletVersion": "v1.34.0"}}},
+                {"metadata": {"name": "edge"}, "status": {"nodeInfo": {"kubeletVersion": "v1.32.0"}}}"#
         } else {
             ""
         };

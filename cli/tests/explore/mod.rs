@@ -16,8 +16,9 @@ mod world;
 
 use clap::CommandFactory as _;
 
-use states::STATES;
+use states::{STATES, new_machine, with};
 use typing::Scene;
+use world::Trouble::OlderWorker;
 
 /// Each command line, with the states in which it has to succeed on at least one node. It is cut anywhere in the first.
 const LINES: &[(&str, &[&str])] = &[
@@ -188,6 +189,23 @@ fn no_node_is_taken_out_of_service_beside_a_command_on_the_other_one() {
     for line in ["move hatwo", "drill fencing --yes", "maintenance on hatwo"] {
         let why = scene.run(0, line, None).result.unwrap_err();
         assert!(why.contains("another command"), "{line}: {why}");
+    }
+}
+
+#[test]
+fn an_older_worker_stops_a_join_or_a_refresh_before_its_first_change() {
+    let mut well = Scene::new(|on| _ = with(on, &[OlderWorker]));
+    let mut new = Scene::new(|on| _ = with(new_machine(on), &[OlderWorker]));
+    for run in [
+        well.run(0, "readdress 10.0.0.2=10.0.1.2 --yes", None),
+        well.run(0, "refresh --yes --channel 1.35-classic/stable", None),
+        new.run(0, "replace hatwo --yes", None),
+    ] {
+        let why = run.result.unwrap_err();
+        assert!(
+            why.contains("edge has v1.32.0") && run.changes == 0,
+            "{why}"
+        );
     }
 }
 

@@ -194,7 +194,7 @@ pub const STATES: &[State] = &[
     }),
 ];
 
-fn with<'a>(on: &'a On, troubles: &[Trouble]) -> &'a On {
+pub fn with<'a>(on: &'a On, troubles: &[Trouble]) -> &'a On {
     on.world().troubles.extend(troubles);
     on
 }
@@ -240,7 +240,7 @@ fn left_behind(on: &On) -> &On {
     on
 }
 
-fn new_machine(on: &On) -> &On {
+pub fn new_machine(on: &On) -> &On {
     let mut world = on.world();
     world.switch_off(1);
     world.machines[1] = Machine::new("hatwo", &world.config);

@@ -39,6 +39,7 @@ pub enum Trouble {
     NoApi,
     NoWitness,
     OlderPeer,
+    OlderWorker,
     ThirdNode,
     Upgrade,
     Branch,

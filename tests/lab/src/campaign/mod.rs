@@ -138,7 +138,7 @@ pub fn answer(places: &Places, wish: &Wish, asked: Kind) -> Result<i32> {
     if wish.dry_run {
         for (kind, order) in wish.orders(asked, &dir, "")? {
             let task = task(&order)?;
-            println!("{:<11}{:<34}{}", task.name, kind.to_string(), task.proves);
+            println!("{:<11}{:<42} {}", task.name, kind.to_string(), task.proves);
         }
         return Ok(0);
     }
