@@ -117,9 +117,10 @@ fn wait_for_join(site: &Site, within: Duration) -> Result<(), String> {
 
 fn begin_of_node(site: &Site, node: &str, within: Duration) -> Result<(), Failure> {
     let configured = site.node(node)?;
-    let undrained = match successor(&picture_of(site), node)? {
+    let target = successor(&picture_of(site), node)?;
+    let undrained = match &target {
         Some(target) if site.config.storage.is_some() => {
-            move_and_drain(site, configured, &target, within)?
+            move_and_drain(site, configured, target, within)?
         }
         _ => {
             let undrained = drain_node(site, configured, within);
@@ -127,6 +128,9 @@ fn begin_of_node(site: &Site, node: &str, within: Duration) -> Result<(), Failur
             undrained
         }
     };
+    if target.is_some() {
+        r#move::wait_for_snap(site, wait::deadline(within));
+    }
     outln!(
         "{node} may be switched off or rebooted. Until it is back nobody can take over.\n\
          After it: two-node-ha maintenance off {node}"
@@ -160,7 +164,6 @@ fn move_and_drain(
         until_both(site, within, |pair| successor(pair, name) == Ok(None))?;
         stop_resources(site, name, within)?;
         followers.wait_until_running(site, wait::deadline(within))?;
-        r#move::wait_for_snap(site, wait::deadline(within));
         Ok(undrained)
     };
     empty().map_err(|why: Failure| {

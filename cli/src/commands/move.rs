@@ -46,16 +46,21 @@ pub fn run(args: &Args) -> Result<(), Failure> {
 }
 
 pub(super) fn go(args: &Args, site: &Site) -> Result<(), Failure> {
-    let _lock = pair::lock_and_ask_peer(site)?;
-    to(site, &args.target, Duration::from_secs(args.timeout))
+    let (lock, within) = (
+        pair::lock_and_ask_peer(site)?,
+        Duration::from_secs(args.timeout),
+    );
+    let deadline = wait::deadline(within);
+    to(site, &args.target, within)?;
+    drop(lock);
+    wait_for_snap(site, deadline);
+    Ok(())
 }
 
 /// Moves the role to one of the two nodes, and waits until the pods with claims run there.
 pub(super) fn to(site: &Site, target: &str, within: Duration) -> Result<(), Failure> {
     let deadline = wait::deadline(within);
-    hand_over(site, target, deadline)?.wait_until_running(site, deadline)?;
-    wait_for_snap(site, deadline);
-    Ok(())
+    Ok(hand_over(site, target, deadline)?.wait_until_running(site, deadline)?)
 }
 
 /// Waits until the snap's commands work on this node again: k8sd may start only after the pods.

@@ -99,14 +99,14 @@ pub fn uncordon(api: &dyn Api, node: &Node) -> Result<bool, String> {
     Ok(change(api, node, |object| object.uncordon(api))?)
 }
 
-/// Removes our taints and cordons from both Nodes, where no agent would, and leaves the voter's label only on that node. A
-/// failure is printed as a warning.
-pub fn clean_both(site: &Site, voter: Option<&str>) {
+/// Removes our taints and cordons from both Nodes, where no agent would, and corrects the voter's label where `is_voter`
+/// knows the node's role. A failure is printed as a warning.
+pub fn clean_both(site: &Site, is_voter: impl Fn(&Node) -> Option<bool>) {
     let both = |api: Box<dyn Api>| {
         site.config
             .nodes
             .iter()
-            .try_for_each(|node| clean(&*api, node, voter == Some(&node.name)))
+            .try_for_each(|node| clean(&*api, node, is_voter(node)))
     };
     if let Err(why) = site.kube().and_then(both) {
         errln!(
@@ -115,13 +115,15 @@ pub fn clean_both(site: &Site, voter: Option<&str>) {
     }
 }
 
-fn clean(api: &dyn Api, node: &Node, is_voter: bool) -> Result<(), String> {
+fn clean(api: &dyn Api, node: &Node, is_voter: Option<bool>) -> Result<(), String> {
     change(api, node, |object| match unmark(&object.view()) {
         Some(_) => object.set_mark(api, None),
         None => Ok(()),
     })?;
     uncordon(api, node)?;
-    Ok(change(api, node, |object| object.set_voter(api, is_voter))?)
+    Ok(is_voter.map_or(Ok(()), |is| {
+        change(api, node, |object| object.set_voter(api, is))
+    })?)
 }
 
 /// Reads a node and changes it, again after a conflict. A node that Kubernetes lacks needs no change.
@@ -228,7 +230,7 @@ mod tests {
         let (mut api, label) = (cluster(), "node-role.kubernetes.io/voter");
         api.nodes[0]["metadata"]["labels"] = json!({label: ""});
         for (node, is_voter) in config().nodes.iter().zip([false, true]) {
-            clean(&api, node, is_voter).unwrap();
+            clean(&api, node, Some(is_voter)).unwrap();
             assert_eq!(
                 api.changes.take()[0].1["metadata"]["labels"],
                 json!({label: is_voter.then_some("")})
@@ -248,12 +250,12 @@ mod tests {
             Ok(Vec::new())
         );
         assert_eq!(uncordon(&api, alpha), Ok(true));
-        clean(&api, alpha, false).unwrap();
+        clean(&api, alpha, None).unwrap();
         assert_eq!(api.requests(), [""; 0]);
 
         api.nodes[0]["metadata"]["annotations"] =
             json!({"two-node-ha/cordoned": "", "two-node-ha/out-of-service": ""});
-        clean(&api, alpha, false).unwrap();
+        clean(&api, alpha, None).unwrap();
         let specs: Vec<_> = api
             .changes
             .take()

@@ -131,7 +131,7 @@ pub(super) fn go(args: &Args, this: &ThisNode) -> Result<(), Failure> {
             .ok_or_else(|| words.into());
     }
     if part == Part::Voter {
-        crate::workloads::drain::clean_both(site, None);
+        crate::workloads::drain::clean_both(site, |_| Some(false));
     }
     outln!("{}", left(config, &kept));
     Ok(())

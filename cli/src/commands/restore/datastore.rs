@@ -75,10 +75,10 @@ pub fn run(
     wait_for_the_api(site)?;
     // The backup may be from a time when a node was marked as off. Both run now.
     if !args.here {
-        drain::clean_both(
-            site,
-            picture_of(site).voter().map(|voter| voter.name.as_str()),
-        );
+        let pair = picture_of(site);
+        drain::clean_both(site, |node| {
+            pair.voter().map(|voter| voter.name == node.name)
+        });
     }
     renew_tokens(site, &backup).map(|()| true)
 }

@@ -16,6 +16,8 @@ use join_options::JoinOptions;
 
 /// How long k8sd may take to undo a join, or to start.
 const UNDO: Duration = Duration::from_secs(120);
+/// How long one question whether it is ready may take.
+const ANSWER: Duration = Duration::from_secs(10);
 /// The default of `k8s join-cluster`.
 const K8SD_PORT: u16 = 6400;
 
@@ -27,7 +29,7 @@ impl Membership for K8sd {
     fn wait_until_ready(&self, here: Here<'_>, at_most: Duration) -> Result<(), String> {
         if snap::revision::restarts_network(here.paths, here.config) {
             wait::until_ok(at_most.min(K8SD_AFTER_PODS + UNDO), || {
-                order(here, "GET /core/1.0/ready", "", UNDO)
+                order(here, "GET /core/1.0/ready", "", ANSWER)
             })?;
         }
         Ok(())
