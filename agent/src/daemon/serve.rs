@@ -267,7 +267,7 @@ impl server::Agent for Shared {
             PeerRequest::Report { .. } => {
                 if report.voter {
                     self.workloads.contact();
-                    self.keepers.note_peer_visit();
+                    self.keepers.note_peer_visit(&self.paths);
                 }
                 PeerResponse::Report(report)
             }

@@ -1,7 +1,7 @@
 //! What the keepers share with each other, and with the rest of the agent.
 
 use std::collections::BTreeMap;
-use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicUsize};
 use std::sync::{Condvar, Mutex, MutexGuard, PoisonError, TryLockError};
 use std::time::Duration;
 
@@ -57,8 +57,7 @@ pub struct Board {
     storage_trust: Mutex<Trust>,
     /// How many of DRBD's reports about the storage are not in that record yet.
     pub storage_news: AtomicUsize,
-    /// How often the peer's agent has asked this voter for its report. Each one does when it starts, whatever its version.
-    pub(super) peer_visits: AtomicUsize,
+    peer_visits: Mutex<usize>,
     /// At the last look of the storage's keeper.
     pub is_storage_excluded: AtomicBool,
 }
@@ -87,9 +86,18 @@ impl Board {
             .for_each(|volume| self.wake((*volume, name)));
     }
 
-    /// Has the keeper of the votes find out which agent the peer has now.
-    pub fn note_peer_visit(&self) {
-        self.peer_visits.fetch_add(1, Ordering::SeqCst);
+    /// How often the peer's agent has asked this voter for its report. Each one does when it starts, whatever its version.
+    pub(super) fn peer_visits(&self) -> MutexGuard<'_, usize> {
+        locked(&self.peer_visits)
+    }
+
+    /// Keeps fence-peer from relying on the peer's version, until the keeper of the votes has asked for it again.
+    pub fn note_peer_visit(&self, paths: &Paths) {
+        let (mut visits, mark) = (self.peer_visits(), paths.peer_doubts());
+        *visits += 1;
+        if let Err(error) = two_node_ha_disk::remove_file_if_there(&mark) {
+            tracing::warn!("removing {}: {error}", mark.display());
+        }
         self.wake((VolumeKind::Datastore, Name::Quorum));
     }
 

@@ -1,6 +1,5 @@
 //! The keeper of the votes, in a pair with a witness.
 
-use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use two_node_ha_command::{Call, succeed};
@@ -12,13 +11,11 @@ use two_node_ha_planner::keepers::quorum::{DEVICE, Device, PeerAgent, Step, View
 use super::keeper::{Context, Decide, Keeper, Name};
 use crate::act::Error;
 
-/// The peer's agent is asked about its votes no more often.
+/// How often an agent that has refused the question about its votes is asked again.
 const ASK_AGAIN: Duration = Duration::from_secs(15);
 /// For so long, a node that is alone with a quorum goes by the votes that it has read, unless the members change. Reading
 /// them takes the processor from a takeover.
 const REREAD: Duration = Duration::from_secs(5);
-/// The same on a last node, which cannot lose its quorum.
-const REREAD_AS_LAST: Duration = Duration::from_secs(30);
 
 #[derive(Debug, Default)]
 pub struct Quorum {
@@ -32,6 +29,20 @@ pub struct Quorum {
 }
 
 impl Quorum {
+    fn ask_peer(&mut self, cx: &Context<'_>) -> Result<(), Error> {
+        self.asked_peer = Some(cx.now);
+        let (before, mark) = (*cx.board.peer_visits(), cx.paths.peer_doubts());
+        let failed = |error| Error::local(format!("changing {}: {error}", mark.display()));
+        two_node_ha_disk::remove_file_if_there(&mark).map_err(failed)?;
+        quorum::get_to_know_peer(cx.paths, cx.outside.peer, cx.config).map_err(Error::local)?;
+        let visits = cx.board.peer_visits();
+        if *visits == before {
+            std::fs::write(&mark, "").map_err(failed)?;
+        }
+        (self.asked_peer, self.answered_after) = (None, Some(before));
+        Ok(())
+    }
+
     /// `None` unless Corosync runs.
     fn read_votes(&mut self, cx: &Context<'_>) -> Result<Option<(Device, Votes)>, Error> {
         self.read.take_if(|(_, votes, until)| {
@@ -45,12 +56,7 @@ impl Quorum {
         };
         let votes = quorum::read_votes(cx.outside.runner, COMMAND).map_err(Error::local)?;
         if votes.quorate && votes.peer().is_none() {
-            let holds = if votes.is_last_node() {
-                REREAD_AS_LAST
-            } else {
-                REREAD
-            };
-            self.read = Some((device, votes.clone(), cx.now + holds));
+            self.read = Some((device, votes.clone(), cx.now + REREAD));
         }
         Ok(Some((device, votes)))
     }
@@ -80,8 +86,8 @@ impl Keeper for Quorum {
         self.since = (!votes.quorate || is_uneven).then(|| since.unwrap_or(cx.now));
         let waited = cx.now.saturating_sub(self.since.unwrap_or(cx.now));
         let was_asked = self.asked_peer.is_some_and(|at| cx.now < at + ASK_AGAIN);
-        let may_have_changed = votes.peer().is_some()
-            && self.answered_after != Some(cx.board.peer_visits.load(Ordering::SeqCst));
+        let may_have_changed =
+            votes.peer().is_some() && self.answered_after != Some(*cx.board.peer_visits());
         let has_only_copy = quorum::has_only_copy(cx.paths, cx.config);
         let needs_witness = votes.quorate && votes.peer().is_none() && !votes.is_last_node();
         Ok(Some(View {
@@ -124,12 +130,7 @@ impl Keeper for Quorum {
             Step::CountWitness => quorum::count_witness(runner),
             Step::StartDevice => quorum::start_device(runner),
             Step::StopDevice => quorum::stop_device(runner),
-            Step::AskPeer => {
-                self.asked_peer = Some(cx.now);
-                let visits = cx.board.peer_visits.load(Ordering::SeqCst);
-                quorum::get_to_know_peer(cx.paths, peer, cx.config)
-                    .map(|()| self.answered_after = Some(visits))
-            }
+            Step::AskPeer => return self.ask_peer(cx),
         }
         .map_err(Error::local)
     }

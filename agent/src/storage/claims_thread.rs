@@ -167,7 +167,7 @@ impl StorageState {
                 Kind::warning("claim-pods-behind", "Pods do not move"),
                 "pods have yet to end before they follow the storage",
                 &placed.ending,
-                "if their node is off: `two-node-ha alone`",
+                "if this lasts, their kubelet does not reach the API: repair it, or reboot their node. If that is off: `two-node-ha alone`",
             ));
             report.conditions.extend(raise_for(
                 Kind::warning("claim-pods-kept", "Pods do not move"),

@@ -35,6 +35,7 @@ fn lay_out(root: &Path, flags: u8) -> (Config, Paths) {
         (paths.at("/disk".as_ref()), &disk[..]),
         (paths.at(corosync::CONFIGURATION.as_ref()), b"model: net"),
         (paths.peer_returns_votes(), b""),
+        (paths.peer_doubts(), b""),
     ] {
         fs::create_dir_all(path.parent().unwrap()).unwrap();
         fs::write(path, bytes).unwrap();
@@ -141,21 +142,26 @@ fn a_peer_that_has_an_older_version_again_is_no_longer_relied_on() {
             },
             now,
         );
-        paths.peer_returns_votes().exists()
+        [paths.peer_returns_votes(), paths.peer_doubts()].map(|mark| mark.exists())
     };
-    assert!(
-        !relies_on(&older),
+    assert_eq!(
+        relies_on(&older),
+        [false; 2],
         "it has changed while this agent was off"
     );
-    assert!(relies_on(&pair.on(1)));
-    assert!(relies_on(&older), "an idle agent asks nothing");
-    board.note_peer_visit();
-    assert!(relies_on(&Refusing("it has only just started".into())));
-    assert!(!relies_on(&older));
+    assert_eq!(relies_on(&pair.on(1)), [true; 2]);
+    assert_eq!(relies_on(&older), [true; 2], "an idle agent asks nothing");
+    board.note_peer_visit(&paths);
+    assert!(!paths.peer_doubts().exists());
+    assert_eq!(
+        relies_on(&Refusing("it has only just started".into())),
+        [true, false]
+    );
+    assert_eq!(relies_on(&older), [false; 2]);
 }
 
 #[test]
-fn a_last_node_runs_no_program_until_the_members_change_or_half_a_minute_is_over() {
+fn a_last_node_runs_no_program_until_the_members_change_or_five_seconds_are_over() {
     let (root, pair) = (tempfile::tempdir().unwrap(), Pair::after_loss());
     let (config, paths) = lay_out(root.path(), ONLY_COPY);
     let store_ring = || {
@@ -180,14 +186,14 @@ fn a_last_node_runs_no_program_until_the_members_change_or_half_a_minute_is_over
     store_ring();
     turn(&pair.on(0), 0);
     turn(&pair.on(0), 0);
-    for (now, programs) in [(29, 0), (30, 1)] {
+    for (now, programs) in [(4, 0), (5, 1)] {
         let runner = Scripted::new().answer("systemctl", 0, "");
         turn(&runner, now);
         assert_eq!(runner.calls().len(), programs, "after {now} s");
     }
-    turn(&pair.on(0), 31);
+    turn(&pair.on(0), 6);
     pair.join();
     store_ring();
-    turn(&pair.on(0), 32);
+    turn(&pair.on(0), 7);
     assert!(read_votes(&pair.on(0), COMMAND).unwrap().are_even());
 }

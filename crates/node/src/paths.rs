@@ -165,11 +165,17 @@ impl Paths {
         self.state().join("apt-policy")
     }
 
-    /// An empty file that exists while the peer's agent is known to help to give a second vote back. Such a version
-    /// also doubts its copy after a new connection to the witness.
+    /// An empty file that exists while the peer's agent is known to help to give a second vote back.
     #[must_use]
     pub fn peer_returns_votes(&self) -> PathBuf {
         self.state().join("peer-returns-votes")
+    }
+
+    /// An empty file that exists while the peer's present agent is known to doubt its copy after a new connection to the
+    /// witness. It is one for all volumes.
+    #[must_use]
+    pub fn peer_doubts(&self) -> PathBuf {
+        self.run().join("peer-doubts")
     }
 
     /// Locked while Pacemaker waits for the stop of the voter's role.

@@ -117,7 +117,7 @@ pub struct View {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum PeerAgent {
     Helps,
-    /// It has just been asked, in vain or before it may have changed.
+    /// It has just been asked in vain.
     Unsure,
     NotAsked,
 }

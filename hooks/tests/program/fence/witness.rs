@@ -160,7 +160,7 @@ fn only_a_primary_with_the_witnesss_vote_and_a_peer_of_this_version_does_not_wai
             ),
         );
         if is_known {
-            node.file("var/lib/two-node-ha/peer-returns-votes", "");
+            node.file("run/two-node-ha/peer-doubts", "");
         }
         assert_eq!(
             decision(&node),
