@@ -318,6 +318,10 @@ impl Driver<'_> {
                     {
                         Did::HandlerUnanswered(n, operation)
                     }
+                    // It asks again and again, and time passes meanwhile.
+                    Operation::AskCorosync if !has_vote_alone(world, n) => {
+                        Did::HandlerUnanswered(n, operation)
+                    }
                     operation => Did::Handler(n, operation),
                 };
                 next.push(Next::of(did, then));
@@ -380,6 +384,10 @@ impl Driver<'_> {
             }
         }
     }
+}
+
+fn has_vote_alone(world: &World, n: N) -> bool {
+    !world.together() && world.witness.is_some_and(|it| it.vote == Some(n))
 }
 
 /// Carries out the decided operation in the world as it is by then.
@@ -445,10 +453,7 @@ fn act(then: &mut World, n: N, mut call: Call, operation: Operation) {
             }
         }
         Operation::AskPeer => call.alive = Some(then.reaches()),
-        Operation::AskCorosync => {
-            call.has_vote =
-                Some(!then.together() && then.witness.is_some_and(|it| it.vote == Some(n)));
-        }
+        Operation::AskCorosync => call.has_vote = Some(has_vote_alone(then, n)),
         Operation::AskFencer => {
             call.fenced = true;
             call.seen = call

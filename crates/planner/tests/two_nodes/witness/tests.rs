@@ -406,3 +406,19 @@ fn if_the_target_of_a_resync_did_not_ask_the_source_that_could_boot_alone_with_o
 fn is_loss(broken: Broken) -> bool {
     matches!(broken, Broken::StartedBehind(_) | Broken::SplitBrain)
 }
+
+#[test]
+fn a_stalled_spare_that_has_the_vote_beside_a_rebooted_last_node_does_no_harm() {
+    let agents = agents(Mutant::None);
+    let events = [
+        Did::CutOff(0),
+        Did::Resets(0),
+        Did::Wakes(1),
+        Did::LosesPeer(1),
+        Did::Boots(0),
+    ];
+    let story = events
+        .into_iter()
+        .fold(outvote_stalled_spare(Story::new(&agents)), Story::event);
+    story.holds("with a quorum on both nodes", 1, &[Did::Partition]);
+}
