@@ -99,7 +99,7 @@ pub(super) fn hand_over(
     let now = there(site, target)?;
     if now.arrived {
         outln!("{target} is the voter already");
-        return Ok(Followers::default());
+        return Ok(Followers::find_left_on(site, other));
     }
     if let Some(refused) = now.configured_apart.or(now.doubted) {
         return Err(refused.into());

@@ -61,9 +61,51 @@ impl Followers {
         let Some(storage) = &site.config.storage else {
             return Ok(Self::default());
         };
-        site.kube().and_then(|api| Self::read(&*api, storage, target, STARTING)).unwrap_or_else(|why| {
-            errln!("warning: it is NOT KNOWN whether the pods with claims follow: {why}. Afterwards: `kubectl get pods -A`");
-            Ok(Self::default())
+        let read = site
+            .kube()
+            .and_then(|api| Self::read(&*api, storage, target, STARTING));
+        read.unwrap_or_else(|why| Ok(Self::warn_of_unknown(&why)))
+    }
+
+    /// Those that an earlier move has left on the former voter.
+    pub fn find_left_on(site: &Site, former: &Node) -> Self {
+        let Some(storage) = &site.config.storage else {
+            return Self::default();
+        };
+        let read = site
+            .kube()
+            .and_then(|api| Self::read_left(&*api, storage, former));
+        read.unwrap_or_else(|why| Self::warn_of_unknown(&why))
+    }
+
+    fn warn_of_unknown(why: &str) -> Self {
+        errln!(
+            "warning: it is NOT KNOWN whether the pods with claims follow: {why}. Afterwards: `kubectl get pods -A`"
+        );
+        Self::default()
+    }
+
+    fn read_left(api: &dyn Api, storage: &Storage, former: &Node) -> Result<Self, String> {
+        let survey = Survey::read(api)?;
+        let mut pods = survey.list_on_storage(storage);
+        pods.retain(|pod| {
+            [&former.name, &former.hostname]
+                .iter()
+                .any(|name| name.eq_ignore_ascii_case(pod.node()))
+        });
+        let old: BTreeSet<String> = pods.iter().map(|pod| pod.uid().into()).collect();
+        // A StatefulSet's pod that has followed is no successor of one that has not.
+        let sets: BTreeSet<_> = pods
+            .iter()
+            .filter_map(|pod| pod.replaced_by())
+            .filter(|(kind, _)| *kind == "StatefulSet")
+            .collect();
+        pods.extend(survey.pods.iter().filter(|pod| {
+            !old.contains(pod.uid()) && pod.replaced_by().is_some_and(|set| sets.contains(&set))
+        }));
+        Ok(Self {
+            old,
+            ..Self::expect(pods)
         })
     }
 
@@ -252,6 +294,26 @@ mod tests {
         ));
         api.pods.clear();
         assert!(read(&api).unwrap().is_empty());
+    }
+
+    #[test]
+    fn a_repeated_move_waits_for_a_pod_that_has_not_ended_on_the_former_voter() {
+        let mut api = cluster();
+        api.pods[0]["metadata"]["deletionGracePeriodSeconds"] = 30.into();
+        let mut sibling = pod("db", "hatwo", "StatefulSet");
+        sibling["metadata"]["uid"] = "another".into();
+        api.pods.push(sibling);
+        let [left, none] = world::config()
+            .nodes
+            .map(|former| Followers::read_left(&api, &world::storage().unwrap(), &former).unwrap());
+        assert!(none.is_empty());
+        let has_followed = |api: &dyn Api| {
+            left.wait(api, Some(Instant::now()), ClaimUser::is_ready)
+                .is_ok()
+        };
+        assert!(!has_followed(&api));
+        api.pods[0] = pod("db", "hatwo", "StatefulSet");
+        assert!(has_followed(&api));
     }
 
     #[test]

@@ -58,7 +58,7 @@ fn run(stage: &mut Stage) -> Result<()> {
         let first = scope.spawn(|| until("k8sd to restart Cilium", read_restart));
         lab.sh(
             next,
-            &format!("two-node-ha move {next} && k8s status"),
+            &format!("two-node-ha move {next} && /snap/bin/k8s status"),
             SETTLE,
         )?;
         first
