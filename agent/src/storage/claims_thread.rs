@@ -167,7 +167,7 @@ impl StorageState {
                 Kind::warning("claim-pods-behind", "Pods do not move"),
                 "pods have yet to end before they follow the storage",
                 &placed.ending,
-                "if this lasts, their kubelet does not reach the API: repair it, or reboot their node. If that is off: `two-node-ha alone`",
+                "if their node is off: `two-node-ha alone`. If it is on and this lasts, repair its kubelet, or reboot it",
             ));
             report.conditions.extend(raise_for(
                 Kind::warning("claim-pods-kept", "Pods do not move"),
