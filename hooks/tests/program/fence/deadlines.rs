@@ -57,7 +57,13 @@ fn a_peer_is_waited_for_until_it_is_fenced_and_then_the_answer_is_seven() {
         assert!(took < Duration::from_secs(40), "slept through it");
         assert!(node.constraint().is_some());
         let records = node.machine.records();
-        assert!(records[0]["MESSAGE"].contains("12:00:00"), "{records:?}");
+        // On a busy machine, a line about a slow cibadmin comes first.
+        assert!(
+            records
+                .iter()
+                .any(|record| record["MESSAGE"].contains("12:00:00")),
+            "{records:?}"
+        );
     }
 }
 
