@@ -40,7 +40,7 @@ pub fn drain(
     let mut others = pair.chain(nodes.iter().filter(|one| !one.repels_pods_of(own)));
     if !others.any(|other| other.name() != name && other.takes_pods()) {
         return Err(
-            "every other node is cordoned or not ready, or is a worker with a taint".into(),
+            "every other node is cordoned or not ready, or is a worker with a taint: see `kubectl describe nodes`".into(),
         );
     }
     change(api, node, |object| object.cordon(api))?;

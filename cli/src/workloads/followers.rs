@@ -88,11 +88,8 @@ impl Followers {
     fn read_left(api: &dyn Api, storage: &Storage, former: &Node) -> Result<Self, String> {
         let survey = Survey::read(api)?;
         let mut pods = survey.list_on_storage(storage);
-        pods.retain(|pod| {
-            [&former.name, &former.hostname]
-                .iter()
-                .any(|name| name.eq_ignore_ascii_case(pod.node()))
-        });
+        let former = two_node_ha_kube::node::find(&survey.nodes, former);
+        pods.retain(|pod| former.is_some_and(|node| node.name() == pod.node()));
         let old: BTreeSet<String> = pods.iter().map(|pod| pod.uid().into()).collect();
         // A StatefulSet's pod that has followed is no successor of one that has not.
         let sets: BTreeSet<_> = pods
