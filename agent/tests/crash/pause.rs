@@ -186,10 +186,15 @@ fn pause_at(bench: &Rc<Bench>, nth: u64, world: World) -> Rc<Cell<Option<bool>>>
 
 /// Plays an act with a pause before each of its changes, and then goes on from where the volume is.
 pub fn pause_everywhere(bench: &Rc<Bench>, act: Goal, world: World) {
+    pause_in_steps(bench, act, world, step_size(11));
+}
+
+/// The same before every `step`th change. A test that has to find a fault takes 1: a sample can step over it.
+pub fn pause_in_steps(bench: &Rc<Bench>, act: Goal, world: World, step: usize) {
     log();
     let before = disk::save(bench);
     let (mut paused, mut killed) = (0, 0);
-    for nth in (1..).step_by(step_size(11)) {
+    for nth in (1..).step_by(step) {
         disk::restore(bench, &before);
         plug_in(bench, Loss::Nothing, before.flags.clone());
         let struck = pause_at(bench, nth, world);

@@ -18,7 +18,7 @@ use two_node_ha_protocol::control::Response;
 use super::bench::{Bench, BenchGuard, members};
 use super::handover::handed_over;
 use super::outside::Outside;
-use super::pause::{World, pause_everywhere};
+use super::pause::{World, pause_in_steps};
 use super::{BOTH_ON_FIRST, BOTH_ON_SECOND, SECOND_ALONE, after, invariants, raft, snap};
 
 const DQLITE: Database = Database::K8sDqlite;
@@ -286,7 +286,7 @@ fn a_gate_that_is_open_is_found_where_a_paused_agent_is_given_the_volume() {
     let bench = after(&[BOTH_ON_FIRST, SECOND_ALONE]);
     bench.gates_open.set(true);
     noticed("own disk beside the volume", &bench, |bench| {
-        pause_everywhere(bench, BOTH_ON_SECOND, World::Gives);
+        pause_in_steps(bench, BOTH_ON_SECOND, World::Gives, 1);
     });
 }
 
@@ -295,6 +295,6 @@ fn a_volume_that_is_not_pinned_is_found_where_it_is_taken_from_a_paused_agent() 
     let bench = after(&[BOTH_ON_FIRST, SECOND_ALONE, BOTH_ON_SECOND]);
     bench.pins_fail.set(true);
     noticed("I", &bench, |bench| {
-        pause_everywhere(bench, BOTH_ON_FIRST, World::TakesAway);
+        pause_in_steps(bench, BOTH_ON_FIRST, World::TakesAway, 1);
     });
 }
