@@ -167,7 +167,7 @@ impl Scenario {
 
 /// All of them, in the order in which they are taken: what the product is for comes first, and long
 /// ones before short ones, so that all lanes end at about the same time.
-pub static SCENARIOS: [Scenario; 146] = [
+pub static SCENARIOS: [Scenario; 147] = [
     first_start::SCENARIO,
     power_cut::SCENARIO,
     orderly_end::VOTER_OFF,
@@ -177,6 +177,7 @@ pub static SCENARIOS: [Scenario; 146] = [
     last_node::SWITCH,
     last_node::STANDS,
     orderly_end::UPS,
+    orderly_end::UPS_IN_TAKEOVER,
     hard_shutdown::BROKEN,
     hard_shutdown::BARE_PODS,
     installed::LOGIN,

@@ -122,12 +122,13 @@ const WITHOUT_NETWORK: [&str; 3] = [
 ];
 
 /// Scenarios about the witness. They are skipped in a lab without one.
-const NEED_WITNESS: [&str; 18] = [
+const NEED_WITNESS: [&str; 19] = [
     witness_unconfirmed::RECONNECTED.name,
     installed::WATCHDOG.name,
     last_node::STANDS.name,
     last_node::SWITCH.name,
     orderly_end::UPS.name,
+    orderly_end::UPS_IN_TAKEOVER.name,
     readme::SCENARIO.name,
     witness_decides::VOTER.name,
     witness_decides::SPARE.name,

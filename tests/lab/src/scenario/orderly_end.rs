@@ -36,17 +36,20 @@ pub const SPARE_REBOOTED: Scenario = Scenario {
 
 pub const UPS: Scenario = Scenario {
     name: "site-off",
-    proves: "a UPS switches all three machines off, in four orders: none is reset, and the last voter comes back without the others",
+    proves: "a UPS switches all three machines off, in three orders: none is reset, and the last voter comes back without the others",
     run: |stage| {
-        let orders = [
-            Order::VoterFirst,
-            Order::AtOnce,
-            Order::WitnessFirst,
-            Order::InTakeover,
-        ];
+        let orders = [Order::VoterFirst, Order::AtOnce, Order::WitnessFirst];
         (0..stage.length.choose(1, 5))
             .flat_map(|_| orders)
             .try_for_each(|order| switch_site_off(stage, order))
+    },
+};
+
+pub const UPS_IN_TAKEOVER: Scenario = Scenario {
+    name: "off-in-takeover",
+    proves: "a UPS switches the spare off while it takes over: no node is reset, and the pair comes back by itself",
+    run: |stage| {
+        (0..stage.length.choose(1, 5)).try_for_each(|_| switch_site_off(stage, Order::InTakeover))
     },
 };
 
