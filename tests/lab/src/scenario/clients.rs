@@ -48,11 +48,17 @@ impl Clients {
 
     /// Reports, and fails if anything is lost.
     pub fn finish(self, stage: &mut Stage, what: &str) -> Result<()> {
+        self.stop(stage, what)?;
+        stage.check_writes()
+    }
+
+    /// The same while a node is off: the writes are left to a later check, which asks both nodes.
+    pub fn stop(self, stage: &mut Stage, what: &str) -> Result<()> {
         self.report(what);
         stage.acks.extend(self.writer.stop());
         if let Some(clerk) = self.clerk {
             clerk.finish(&stage.lab)?;
         }
-        stage.check_writes()
+        Ok(())
     }
 }

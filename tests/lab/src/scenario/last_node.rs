@@ -17,6 +17,12 @@ pub const STANDS: Scenario = Scenario {
     run: |stage| (0..stage.length.choose(1, 5)).try_for_each(|_| stand(stage)),
 };
 
+pub const REPAIR: Scenario = Scenario {
+    name: "long-repair",
+    proves: "during one repair of its peer, a node serves on each time that the witness is away for a minute, and comes back from a reboot without it",
+    run: outlast_repair,
+};
+
 pub const SWITCH: Scenario = Scenario {
     name: "switch-restart",
     proves: "after `maintenance on`, a restart of the only switch resets no node",
@@ -92,6 +98,49 @@ fn stand(stage: &mut Stage) -> Result<()> {
     );
     application::settle(lab)?;
     clients.finish(stage, "the last node")
+}
+
+fn outlast_repair(stage: &mut Stage) -> Result<()> {
+    let away = super::copies_are_trusted(&stage.lab)?;
+    wait_for_status(&stage.lab, away, 0, "can take over")?;
+    let (last, before, clients) = (away.peer(), stage.lab.status()?, Clients::start(stage)?);
+    stage.lab.cut(away)?;
+    clients.wait_for(last)?;
+    clients.stop(stage, "the plug of the voter")?;
+    (0..stage.length.choose(2, 5)).try_for_each(|_| lose_witness_and_reboot(stage, last))?;
+    switch_on(&stage.lab, away)?;
+    whole_again(&stage.lab, last, &before, 0)?;
+    wait_for_status(&stage.lab, last, 0, "can take over")?;
+    application::settle(&stage.lab)?;
+    stage.check_writes()
+}
+
+fn lose_witness_and_reboot(stage: &mut Stage, last: Node) -> Result<()> {
+    let lab = &stage.lab;
+    wait_for_own_quorum(lab, last)?;
+    let (epoch, clients) = (agent::status(lab, last)?.epoch, Clients::start(stage)?);
+    let started = lab.status()?.node(last).boots;
+    let votes = "until corosync-qnetd-tool -l | grep -q 'Vote:.*[ (]ACK'; do sleep 1; done";
+    lab.sh(Node::Witness, votes, SETTLE)?;
+    lab.cut(Node::Witness)?;
+    std::thread::sleep(FAULT);
+    clients.wait_for(last)?;
+    ensure!(
+        agent::status(lab, last)?.epoch == epoch,
+        "the voter was started again"
+    );
+    clients.report("a minute without the witness");
+
+    lab.sh(last, "systemctl reboot", COMMAND)?;
+    wait_for_end(lab, last, "reboot")?;
+    switch_on(lab, last)?;
+    clients.wait_for(last)?;
+    witness::switch_on(lab)?;
+    ensure!(
+        lab.status()?.node(last).boots == started + 1,
+        "{last} was reset"
+    );
+    clients.stop(stage, "`reboot` of the last node")
 }
 
 fn restart_switch(stage: &mut Stage, begins_on_voter: bool) -> Result<()> {

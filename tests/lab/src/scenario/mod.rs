@@ -167,7 +167,7 @@ impl Scenario {
 
 /// All of them, in the order in which they are taken: what the product is for comes first, and long
 /// ones before short ones, so that all lanes end at about the same time.
-pub static SCENARIOS: [Scenario; 147] = [
+pub static SCENARIOS: [Scenario; 148] = [
     first_start::SCENARIO,
     power_cut::SCENARIO,
     orderly_end::VOTER_OFF,
@@ -176,6 +176,7 @@ pub static SCENARIOS: [Scenario; 147] = [
     orderly_end::SPARE_REBOOTED,
     last_node::SWITCH,
     last_node::STANDS,
+    last_node::REPAIR,
     orderly_end::UPS,
     orderly_end::UPS_IN_TAKEOVER,
     hard_shutdown::BROKEN,
