@@ -18,6 +18,14 @@ impl Shared {
             )),
         };
         match order {
+            // The peer takes any answer as proof of this node's version.
+            Order::AskLastNode if self.paths.downgrading().exists() => {
+                return Err(format!(
+                    "{} goes back to an older version; once that is installed, type there: systemctl restart \
+                     two-node-ha-k8s",
+                    self.node.name
+                ));
+            }
             Order::AskLastNode => {
                 require_witness()?;
                 let is = quorum::read_votes(runner, quorum::COMMAND)?.is_last_node();

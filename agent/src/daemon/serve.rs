@@ -411,6 +411,28 @@ mod tests {
         }
     }
 
+    #[test]
+    fn a_voter_that_is_asked_for_its_report_stops_relying_on_the_peers_version() {
+        let (shared, _dir) = peer_files::node_with_messages(channel().0, &[]);
+        let mut report = peer_files::report(State::PrimaryRunning, 2);
+        report.voter = true;
+        peer_files::publish(&shared, report);
+        std::fs::create_dir_all(shared.paths.run()).unwrap();
+        std::fs::write(shared.paths.peer_doubts(), "").unwrap();
+        server::Agent::answer(&shared, PeerRequest::Report { version: 1 });
+        assert!(!shared.paths.peer_doubts().exists());
+    }
+
+    #[test]
+    fn an_agent_that_is_being_downgraded_gives_no_proof_of_its_version() {
+        let (shared, _dir) = peer_files::node_with_messages(channel().0, &[]);
+        std::fs::create_dir_all(shared.paths.run()).unwrap();
+        std::fs::write(shared.paths.downgrading(), "").unwrap();
+        let order = two_node_ha_protocol::peer::Order::AskLastNode;
+        let refusal = shared.carry_out(order, &System::new()).unwrap_err();
+        assert!(refusal.contains("goes back to an older"), "{refusal}");
+    }
+
     fn stop_spare(shared: &Shared, node: &str, epoch: u64) -> PeerResponse {
         let request = PeerRequest::StopSpare {
             version: 1,

@@ -4,6 +4,7 @@
 mod backup;
 mod configuration;
 mod copies;
+mod downgrade;
 mod forwarder;
 mod give_up;
 mod manual;

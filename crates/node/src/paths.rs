@@ -178,6 +178,12 @@ impl Paths {
         self.run().join("peer-doubts")
     }
 
+    /// An empty file that the package's prerm makes before a version comes whose agent does not doubt its copy.
+    #[must_use]
+    pub fn downgrading(&self) -> PathBuf {
+        self.run().join("downgrading")
+    }
+
     /// Locked while Pacemaker waits for the stop of the voter's role.
     #[must_use]
     pub fn role_stopping(&self) -> PathBuf {
