@@ -176,7 +176,7 @@ impl PairStatus {
             _ if self.started_alone() => {
                 "NO NODE IS THE VOTER: the cluster waits for both nodes after a start.".to_owned()
             }
-            _ if is_outage => format!(
+            _ if is_outage && self.cluster.is_ok() => format!(
                 "NO NODE IS THE VOTER: {}.",
                 all.first().map_or("", Condition::headline)
             ),

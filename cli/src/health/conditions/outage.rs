@@ -1,7 +1,9 @@
 //! A pair without a voter that gets none by itself. That is no lack of a spare: the API is away until a person acts.
 
+use two_node_ha_host::pause::MAINTENANCE;
 use two_node_ha_planner::State;
 use two_node_ha_planner::condition::{Condition, Severity};
+use two_node_ha_planner::observation::Role;
 
 use crate::health::picture::{Node, PairStatus};
 
@@ -21,7 +23,12 @@ const OF_NODE: [&str; 6] = [
 pub(super) fn escalate(pair: &PairStatus, all: &mut [Condition]) {
     let is_on_its_way =
         |node: &Node| matches!(node.state(), Some(State::PrimaryPrep | State::Recovering));
-    if pair.cluster.is_err()
+    // A spare that a maintenance has stopped has no Pacemaker to ask, and goes by DRBD.
+    let misses_voter = all.iter().any(|one| one.is(MAINTENANCE))
+        && pair
+            .here()
+            .is_some_and(|here| ![here.drbd.role, here.drbd.peer_role].contains(&Role::Primary));
+    if pair.cluster.is_err() && !misses_voter
         || pair.acting_voter().is_some()
         || pair.node_with_role().is_some()
         || pair.nodes.iter().any(is_on_its_way)

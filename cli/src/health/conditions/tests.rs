@@ -448,6 +448,25 @@ fn a_spare_that_pacemaker_would_not_promote_cannot_take_over() {
 }
 
 #[test]
+fn a_voter_that_is_lost_during_a_maintenance_is_an_outage_for_the_stopped_spare() {
+    use two_node_ha_planner::observation::Role;
+    let judge = |peer_role| {
+        let pair = without_voter(|pair| {
+            pair.cluster = Err(NoCluster::Stopped(String::new()));
+            let spare = pair.nodes[1].status.as_mut().unwrap();
+            spare.raise(two_node_ha_host::pause::raise_maintenance());
+            spare.drbd.peer_role = peer_role;
+        });
+        pair.outlook()
+    };
+    let (outlook, words) = judge(Role::Unknown);
+    assert_eq!(outlook, Outlook::Blocked);
+    // It may only be out of reach.
+    assert!(words.starts_with("No node is known to be"), "{words}");
+    assert_eq!(judge(Role::Primary).0, Outlook::Unsettled);
+}
+
+#[test]
 fn a_spare_that_a_maintenance_has_stopped_is_not_to_be_started() {
     let paused = |change: fn(&mut PairStatus)| {
         let mut pair = with_agent(1, |spare| {
