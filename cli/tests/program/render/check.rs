@@ -33,6 +33,22 @@ fn a_valid_file_is_summarized_and_exits_with_0() {
 }
 
 #[test]
+fn a_second_cable_is_advised_where_a_witness_has_only_one_switch() {
+    let advises = |toml: &str, more: &str| {
+        let file = tempfile::NamedTempFile::new().unwrap();
+        fs::write(&file, [toml, more].join("\n")).unwrap();
+        let out = two_node_ha(&["check", file.path().to_str().unwrap()]);
+        assert_eq!(out.status.code(), Some(0), "{}", text(&out.stderr));
+        text(&out.stdout).contains("switch: a restart of the only one resets both nodes")
+    };
+    let two_links = fs::read_to_string(case("ipv6-two-links-device")).unwrap();
+    let witness = "[witness]\naddress = \"192.0.2.9\"\n";
+    assert!(advises(two_node_ha_sample::FENCED, witness));
+    assert!(!advises(two_node_ha_sample::FENCED, ""));
+    assert!(!advises(&two_links, witness));
+}
+
+#[test]
 fn the_summary_has_the_levels_and_what_is_switched_on_without_its_secrets() {
     let device = |level| {
         format!("[[fencing.device]]\nnode = \"alpha\"\nagent = \"fence_wti\"\nlevel = {level}\n")
