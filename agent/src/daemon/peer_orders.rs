@@ -41,6 +41,13 @@ impl Shared {
                 pause::begin(&self.paths, runner).map_err(|error| error.to_string())?;
             }
             Order::Resume => pause::end(&self.paths, runner).map_err(|error| error.to_string())?,
+            Order::NoteDowngrade => {
+                self.keepers.note_peer_visit(&self.paths);
+                quorum::forget_peer(&self.paths)?;
+                tracing::info!(
+                    "the peer goes back to an older version: this node needs the witness when it is alone"
+                );
+            }
             Order::AskTicket => {
                 let peer = self.config.peer_node().ok_or(super::NO_NODE)?;
                 let ticket = self

@@ -424,6 +424,22 @@ mod tests {
     }
 
     #[test]
+    fn a_spare_too_stops_relying_on_a_peer_that_announces_its_downgrade() {
+        let (shared, _dir) = peer_files::node_with_messages(channel().0, &[]);
+        let marks = [
+            shared.paths.peer_doubts(),
+            shared.paths.peer_returns_votes(),
+        ];
+        for mark in &marks {
+            std::fs::create_dir_all(mark.parent().unwrap()).unwrap();
+            std::fs::write(mark, "").unwrap();
+        }
+        let order = two_node_ha_protocol::peer::Order::NoteDowngrade;
+        shared.carry_out(order, &System::new()).unwrap();
+        assert_eq!(marks.map(|mark| mark.exists()), [false; 2]);
+    }
+
+    #[test]
     fn an_agent_that_is_being_downgraded_gives_no_proof_of_its_version() {
         let (shared, _dir) = peer_files::node_with_messages(channel().0, &[]);
         std::fs::create_dir_all(shared.paths.run()).unwrap();

@@ -49,7 +49,10 @@ fn run(root: &TempDir, script: &str, args: [&str; 2]) -> (String, bool) {
 fn the_mark_is_made_before_the_peer_is_told_and_goes_if_dpkg_gives_up() {
     let node = lay_out(WITH_WITNESS, 0);
     let told = run(&node, "prerm", ["upgrade", "0.3.0"]);
-    assert_eq!(told, ("peer check: downgrading\n".into(), true));
+    assert_eq!(
+        told,
+        ("peer announce-downgrade: downgrading\n".into(), true)
+    );
     let undone = run(&node, "postinst", ["abort-upgrade", "0.3.0"]);
     assert_eq!(undone, (String::new(), false));
 }

@@ -314,15 +314,23 @@ pub fn get_to_know_peer(paths: &Paths, peer: &dyn Peer, config: &Config) -> Resu
         paths.peer_returns_votes(),
         order(peer, config, Order::AskLastNode),
     );
-    let recorded = match &answer {
-        Ok(_) if !mark.exists() => disk::atomic::replace(&mark, b""),
+    match &answer {
+        Ok(_) if !mark.exists() => disk::atomic::replace(&mark, b"")
+            .map_err(|error| Error::Mark(mark.display().to_string(), error))?,
         Err(Error::Peer(why)) if mark.exists() && Refusal::read(why) == Refusal::UnknownRequest => {
-            disk::remove_file_if_there(&mark).and_then(|()| disk::sync_directory(&paths.state()))
+            forget_peer(paths)?;
         }
-        _ => Ok(()),
-    };
-    recorded.map_err(|error| Error::Mark(mark.display().to_string(), error))?;
+        _ => {}
+    }
     answer.map(drop)
+}
+
+/// Records that the peer's agent does not help to give a second vote back.
+pub fn forget_peer(paths: &Paths) -> Result<(), Error> {
+    let mark = paths.peer_returns_votes();
+    disk::remove_file_if_there(&mark)
+        .and_then(|()| disk::sync_directory(&paths.state()))
+        .map_err(|error| Error::Mark(mark.display().to_string(), error))
 }
 
 /// Gives the peer a quorum of its own. Pacemaker must have ended here, and Corosync must be about to.

@@ -150,6 +150,8 @@ pub enum Order {
         /// What [`Self::AskTicket`] has returned.
         ticket: String,
     },
+    /// The node that asks goes back to a version that knows no orders.
+    NoteDowngrade,
 }
 
 /// Begins the reason for which an agent refuses a request that it does not know. Every version keeps these words.
