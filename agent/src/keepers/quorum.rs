@@ -3,10 +3,12 @@
 use std::time::Duration;
 
 use two_node_ha_command::{Call, succeed};
+use two_node_ha_host::pause;
 use two_node_ha_host::quorum::{self, COMMAND};
 use two_node_ha_pacemaker::{PeerMembership, consent, fence, query};
 use two_node_ha_planner::keepers::Next;
 use two_node_ha_planner::keepers::quorum::{DEVICE, Device, PeerAgent, Step, View, Votes, decide};
+use two_node_ha_protocol::peer::Order;
 
 use super::keeper::{Context, Decide, Keeper, Name};
 use crate::act::Error;
@@ -109,6 +111,7 @@ impl Keeper for Quorum {
                 false if was_asked => PeerAgent::Unsure,
                 false => PeerAgent::NotAsked,
             },
+            is_pause_deferred: cx.paths.peer_to_pause().exists(),
             votes,
             device,
         }))
@@ -131,9 +134,19 @@ impl Keeper for Quorum {
             Step::StartDevice => quorum::start_device(runner),
             Step::StopDevice => quorum::stop_device(runner),
             Step::AskPeer => return self.ask_peer(cx),
+            Step::PausePeer => return pause_peer(cx),
         }
         .map_err(Error::local)
     }
+}
+
+/// The maintenance may have been ended with crm, which a peer whose Pacemaker has yet to start cannot know.
+fn pause_peer(cx: &Context<'_>) -> Result<(), Error> {
+    let cib = fence::local_cib(cx.outside.runner, COMMAND).map_err(Error::local)?;
+    if cib.maintenance_mode {
+        quorum::order(cx.outside.peer, cx.config, Order::Pause).map_err(Error::local)?;
+    }
+    pause::forget_deferred(cx.paths).map_err(Error::local)
 }
 
 /// A Pacemaker that runs and does not answer, or has not missed the peer yet, may be about to fence it.

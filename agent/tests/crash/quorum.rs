@@ -1,13 +1,14 @@
 //! The keepers of the votes on both nodes, with their agents killed before each program that they run. The model of
 //! Corosync fails the test if a node loses its quorum on the way. Votes do not outlast a power cut.
 
+use std::cell::Cell;
 use std::fs;
 use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
-use two_node_ha_command::Runner;
 use two_node_ha_command::scripted::Scripted;
+use two_node_ha_command::{Call, Output, Runner};
 use two_node_ha_config::{Backing, Config};
 use two_node_ha_host::peer::client::{self, Peer};
 use two_node_ha_host::quorum::votequorum::Pair;
@@ -16,7 +17,7 @@ use two_node_ha_node::Paths;
 use two_node_ha_pacemaker::corosync;
 use two_node_ha_planner::keepers::quorum::EXPECTED;
 use two_node_ha_planner::world;
-use two_node_ha_protocol::peer::{Request, Response};
+use two_node_ha_protocol::peer::{Order, Request, Response};
 
 use crate::keepers::Board;
 use crate::keepers::driver::Scope;
@@ -196,4 +197,77 @@ fn a_last_node_runs_no_program_until_the_members_change_or_five_seconds_are_over
     store_ring();
     turn(&pair.on(0), 7);
     assert!(read_votes(&pair.on(0), COMMAND).unwrap().are_even());
+}
+
+/// A node whose CIB has this maintenance mode, with a peer that refuses its first order to pause.
+#[derive(Debug)]
+struct Maintained<'a> {
+    pair: &'a Pair,
+    is_on: bool,
+    pauses: Cell<usize>,
+}
+
+impl Runner for Maintained<'_> {
+    fn run(&self, call: &Call) -> Result<Output, two_node_ha_command::Error> {
+        if !call.to_string().starts_with("cibadmin") {
+            return self.pair.on(0).run(call);
+        }
+        let cib = format!(
+            r#"<cib><configuration><crm_config><cluster_property_set id="cib-bootstrap-options">
+            <nvpair id="mode" name="maintenance-mode" value="{}"/></cluster_property_set></crm_config>
+            <nodes/><resources/><constraints/></configuration><status/></cib>"#,
+            self.is_on
+        );
+        Scripted::new().answer("cibadmin", 0, cib).run(call)
+    }
+
+    fn read(&self, path: &Path) -> std::io::Result<Vec<u8>> {
+        self.pair.on(0).read(path)
+    }
+}
+
+impl Peer for Maintained<'_> {
+    fn ask(&self, request: &Request, within: Duration) -> Result<Response, client::Error> {
+        let is_pause = matches!(
+            request,
+            Request::Order {
+                order: Order::Pause,
+                ..
+            }
+        );
+        if is_pause && self.pauses.replace(self.pauses.get() + 1) == 0 {
+            return Refusing("not yet".into()).ask(request, within);
+        }
+        self.pair.on(1).ask(request, within)
+    }
+
+    fn fetch(&self, _: &Request, _: &Path, _: Duration) -> Result<Response, client::Error> {
+        panic!("nothing is fetched")
+    }
+}
+
+#[test]
+fn a_deferred_pause_is_repeated_until_it_is_taken_and_dropped_after_the_maintenance() {
+    for (is_on, pauses) in [(true, 2), (false, 0)] {
+        let (root, pair) = (tempfile::tempdir().unwrap(), Pair::well());
+        let (config, paths) = lay_out(root.path(), 0);
+        two_node_ha_host::pause::defer(&paths).unwrap();
+        let node = Maintained {
+            pair: &pair,
+            is_on,
+            pauses: Cell::new(0),
+        };
+        let outside = Outside {
+            runner: &node,
+            peer: &node,
+            find_device: &|_, _| None,
+        };
+        let mut keeper =
+            Scope::new(&config, &paths, &Arc::new(Board::new(&config))).drive(Quorum::default());
+        for now in (0..60).step_by(5) {
+            keeper.turn(&outside, Duration::from_secs(now));
+        }
+        assert_eq!(node.pauses.get(), pauses);
+        assert!(!paths.peer_to_pause().exists());
+    }
 }

@@ -33,7 +33,8 @@ pub fn begin(site: &Site, within: Duration) -> Result<(), Failure> {
         true => Ok(order(site, Order::AskLastNode)? == Response::LastNode { is: true }),
         false => read_votes().map(|votes| votes.is_last_node()),
     };
-    let pause = || {
+    let mut is_away = false;
+    let mut pause = || {
         if leaves {
             // An agent that refuses this would be left without the vote.
             is_last()?;
@@ -42,9 +43,8 @@ pub fn begin(site: &Site, within: Duration) -> Result<(), Failure> {
             if read_votes()?.peer().is_some() {
                 return Err(why);
             }
-            errln!(
-                "warning: if {leaving} joins the cluster during the maintenance, type this command again"
-            );
+            pause::defer(&site.paths).map_err(|error| error.to_string())?;
+            is_away = true;
         }
         let _waiting = waiting_for(format!("Corosync to stop on {leaving}"));
         wait::until_ok(within.min(8 * COMMAND), || {
@@ -59,9 +59,17 @@ pub fn begin(site: &Site, within: Duration) -> Result<(), Failure> {
              `two-node-ha status`, and type this command again; to give up: `two-node-ha maintenance off`"
         )
     })?;
-    outln!(
-        "Corosync and Pacemaker are stopped on {leaving}, and {staying} needs no vote: no loss of the network resets a node."
-    );
+    if is_away {
+        outln!(
+            "{leaving} is away, and {staying} needs no vote: no loss of the network resets a node.\n\
+             If {leaving} boots, it joins, and its Corosync and Pacemaker are then stopped. Leave the network alone \
+             until they are: `crm status` shows it."
+        );
+    } else {
+        outln!(
+            "Corosync and Pacemaker are stopped on {leaving}, and {staying} needs no vote: no loss of the network resets a node."
+        );
+    }
     Ok(())
 }
 

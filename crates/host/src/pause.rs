@@ -51,8 +51,21 @@ pub fn begin(paths: &Paths, runner: &dyn Runner) -> Result<(), Error> {
     systemctl(runner, "stop")
 }
 
+/// Has this node's agent pause the peer once that has joined.
+pub fn defer(paths: &Paths) -> Result<(), Error> {
+    let mark = paths.peer_to_pause();
+    atomic::replace(&mark, b"").map_err(|error| Error::Mark(mark.display().to_string(), error))
+}
+
+/// Takes [`defer`] back.
+pub fn forget_deferred(paths: &Paths) -> Result<(), Error> {
+    let mark = paths.peer_to_pause();
+    remove_file_if_there(&mark).map_err(|error| Error::Mark(mark.display().to_string(), error))
+}
+
 /// Has them start again, if [`begin`] has stopped them.
 pub fn end(paths: &Paths, runner: &dyn Runner) -> Result<(), Error> {
+    forget_deferred(paths)?;
     let mark = paths.paused();
     if !mark.exists() {
         return Ok(());
@@ -102,7 +115,9 @@ mod tests {
             Err(Error::Voter)
         ));
         drop(voter);
+        defer(&paths).unwrap();
         end(&paths, &Scripted::new()).unwrap();
+        assert!(!paths.peer_to_pause().exists());
 
         let runner = cluster(UNMANAGED);
         begin(&paths, &runner).unwrap();

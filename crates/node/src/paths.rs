@@ -147,6 +147,12 @@ impl Paths {
         self.at(Path::new(PAUSED))
     }
 
+    /// An empty file that exists while a peer that was away at `maintenance on` has yet to be paused.
+    #[must_use]
+    pub fn peer_to_pause(&self) -> PathBuf {
+        self.state().join("peer-to-pause")
+    }
+
     /// The interface that last had each of the node's addresses.
     #[must_use]
     pub fn last_interfaces(&self) -> PathBuf {

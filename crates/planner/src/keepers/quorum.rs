@@ -111,6 +111,8 @@ pub struct View {
     /// would have answered.
     pub has_waited: bool,
     pub peer_agent: PeerAgent,
+    /// Whether `maintenance on` could not pause the peer, because that was away.
+    pub is_pause_deferred: bool,
 }
 
 /// What is known of the peer's agent. One of an older version does not help to give a vote back.
@@ -133,6 +135,7 @@ pub enum Step {
     StartDevice,
     StopDevice,
     AskPeer,
+    PausePeer,
 }
 
 impl super::Step for Step {
@@ -145,6 +148,7 @@ impl super::Step for Step {
             Self::StartDevice => "start corosync-qdevice",
             Self::StopDevice => "stop corosync-qdevice",
             Self::AskPeer => "ask the peer's agent for its votes",
+            Self::PausePeer => "stop the peer's Corosync and Pacemaker, if the maintenance goes on",
         }
         .into()
     }
@@ -200,6 +204,8 @@ fn decide_together(view: &View) -> Next<Step> {
             Step::AskPeer,
             "a second vote is given back only with its help",
         )
+    } else if view.is_pause_deferred && view.peer_agent == PeerAgent::Helps {
+        take(Step::PausePeer, "it was away at `maintenance on`")
     } else if view.has_only_copy
         || view.device == Device::Starting
         || view.peer_agent == PeerAgent::Unsure

@@ -19,7 +19,7 @@ pub const STANDS: Scenario = Scenario {
 
 pub const REPAIR: Scenario = Scenario {
     name: "long-repair",
-    proves: "during one repair of its peer, a node serves on each time that the witness is away for a minute, and comes back from a reboot without it",
+    proves: "during one repair of its peer, a node serves on each time that the witness is away for a minute, and comes back from a reboot without it; a peer that returns during a maintenance is stopped",
     run: outlast_repair,
 };
 
@@ -108,11 +108,23 @@ fn outlast_repair(stage: &mut Stage) -> Result<()> {
     clients.wait_for(last)?;
     clients.stop(stage, "the plug of the voter")?;
     (0..stage.length.choose(2, 5)).try_for_each(|_| lose_witness_and_reboot(stage, last))?;
-    switch_on(&stage.lab, away)?;
+    return_in_maintenance(&stage.lab, away)?;
     whole_again(&stage.lab, last, &before, 0)?;
     wait_for_status(&stage.lab, last, 0, "can take over")?;
     application::settle(&stage.lab)?;
     stage.check_writes()
+}
+
+fn return_in_maintenance(lab: &Lab, away: Node) -> Result<()> {
+    let last = away.peer();
+    eprint!("{}", lab.sh(last, "two-node-ha maintenance on", SETTLE)?);
+    switch_on(lab, away)?;
+    let is_paused =
+        "until [ -e /var/lib/two-node-ha/paused ] && ! pgrep -x corosync; do sleep 1; done";
+    lab.sh(away, is_paused, SETTLE)?;
+    wait_for_own_quorum(lab, last)?;
+    eprint!("{}", lab.sh(last, "two-node-ha maintenance off", SETTLE)?);
+    Ok(())
 }
 
 fn lose_witness_and_reboot(stage: &mut Stage, last: Node) -> Result<()> {

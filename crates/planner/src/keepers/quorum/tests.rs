@@ -30,6 +30,7 @@ fn step(votes: Votes, change: impl FnOnce(&mut View)) -> Option<Step> {
         is_fencing: false,
         has_waited: false,
         peer_agent: PeerAgent::Helps,
+        is_pause_deferred: false,
     };
     change(&mut view);
     match decide(&Some(view)) {
@@ -155,4 +156,12 @@ fn a_waiver_from_before_an_upgrade_is_left_as_it_is() {
         };
         assert_eq!(step(waived, alone), None);
     }
+}
+
+#[test]
+fn a_peer_that_has_missed_the_maintenance_is_paused_once_the_votes_are_even() {
+    let deferred = |view: &mut View| view.is_pause_deferred = true;
+    assert_eq!(step(count(2, None), deferred), None);
+    assert_eq!(step(count(2, Some(1)), deferred), Some(Step::EvenVotes));
+    assert_eq!(step(count(1, Some(1)), deferred), Some(Step::PausePeer));
 }
