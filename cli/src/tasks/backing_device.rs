@@ -113,11 +113,14 @@ fn data(file: &File, end: u64) -> io::Result<Option<u64>> {
 /// Finds the first non-zero byte between two offsets.
 fn find(file: &File, mut from: u64, end: u64) -> io::Result<Option<u64>> {
     let mut buffer = vec![0; usize::try_from(CHUNK).unwrap_or(4096)];
+    // Comparing is many times as fast as looking at each byte.
+    let zeros = buffer.clone();
     while from < end {
         let length = usize::try_from((end - from).min(CHUNK)).unwrap_or(buffer.len());
         let chunk = &mut buffer[..length];
         file.read_exact_at(chunk, from)?;
-        if let Some(at) = chunk.iter().position(|byte| *byte != 0) {
+        if *chunk != zeros[..length] {
+            let at = chunk.iter().take_while(|byte| **byte == 0).count();
             return Ok(Some(from + at as u64));
         }
         from += length as u64;

@@ -111,13 +111,14 @@ fn copy_range(source: &File, mut target: &File, start: u64, end: u64) -> io::Res
     reader.seek(SeekFrom::Start(start))?;
     let mut reader = reader.take(end - start);
     let mut buffer = vec![0; 1 << 16];
+    let zeros = buffer.clone();
     let (mut position, mut bytes) = (start, 0);
     loop {
         let n = reader.read(&mut buffer)?;
         if n == 0 {
             return Ok(bytes);
         }
-        if buffer[..n].iter().any(|byte| *byte != 0) {
+        if buffer[..n] != zeros[..n] {
             target.seek(SeekFrom::Start(position))?;
             target.write_all(&buffer[..n])?;
             bytes += n as u64;
