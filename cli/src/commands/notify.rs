@@ -50,10 +50,8 @@ pub fn run(args: &Args) -> Result<(), Failure> {
         Ok(())
     };
     if !args.test && picture.is_voter_here() && !picture.lacks_an_answer() {
-        if let Err(why) = site
-            .kube()
-            .and_then(|api| Ok(event::record(&*api, &picture)?))
-        {
+        let record = || Ok(event::record(&*site.kube()?, &picture)?);
+        if let Err(why) = event::skip_while_well(&site.paths, &picture, record) {
             errln!(
                 "Kubernetes was not told whether the spare can take over, and the next run tries again: {why}"
             );

@@ -190,6 +190,12 @@ impl Paths {
         self.run().join("downgrading")
     }
 
+    /// Has the voter's epoch while no Event in Kubernetes says that its spare cannot take over.
+    #[must_use]
+    pub fn recorded_well(&self) -> PathBuf {
+        self.run().join("recorded-well")
+    }
+
     /// Locked while Pacemaker waits for the stop of the voter's role.
     #[must_use]
     pub fn role_stopping(&self) -> PathBuf {

@@ -4,12 +4,40 @@ use std::time::{SystemTime, UNIX_EPOCH};
 
 use two_node_ha_kube::event::{self, Event};
 use two_node_ha_kube::{Api, ApiError, node};
+use two_node_ha_node::Paths;
 use two_node_ha_planner::printable::printable;
 
 use crate::health::picture::PairStatus;
 
 const CAN: &str = "CanTakeOver";
 const CANNOT: &str = "CannotTakeOver";
+
+/// Calls `record` unless Kubernetes knows that this voter's spare can take over. Each login there starts kubectl.
+pub fn skip_while_well(
+    paths: &Paths,
+    picture: &PairStatus,
+    record: impl FnOnce() -> Result<(), String>,
+) -> Result<(), String> {
+    let mark = paths.recorded_well();
+    let own = picture
+        .me()
+        .status
+        .as_ref()
+        .ok()
+        .filter(|_| picture.is_well());
+    let epoch = own.map(|own| own.epoch.to_string());
+    if epoch.is_some() && std::fs::read_to_string(&mark).ok() == epoch {
+        return Ok(());
+    }
+    two_node_ha_disk::remove_file_if_there(&mark)
+        .map_err(|error| format!("removing {}: {error}", mark.display()))?;
+    record()?;
+    if let Some(epoch) = epoch {
+        // Without the mark, the next run only asks again.
+        let _ = std::fs::write(&mark, epoch);
+    }
+    Ok(())
+}
 
 /// Called on the voter. Kubernetes forgets an event after an hour, so a trouble that lasts is recorded again.
 pub fn record(api: &dyn Api, picture: &PairStatus) -> Result<(), ApiError> {
@@ -64,6 +92,37 @@ mod tests {
 
     use super::*;
     use crate::health::situations::{healthy, on, resyncing};
+
+    #[test]
+    fn kubernetes_is_left_alone_once_it_knows_that_this_voters_pair_is_well() {
+        let root = tempfile::tempdir().unwrap();
+        let paths = Paths::rooted(root.path().into());
+        std::fs::create_dir_all(paths.run()).unwrap();
+        let asks = |picture, result: Result<(), String>| {
+            let mut asked = false;
+            let _ = skip_while_well(&paths, &on("haone", picture), || {
+                asked = true;
+                result
+            });
+            asked
+        };
+        assert!(asks(healthy(), Err("no answer".into())));
+        let mut next_epoch = healthy();
+        next_epoch.nodes[0].status.as_mut().unwrap().epoch += 2;
+        let turns = [
+            healthy(),
+            healthy(),
+            resyncing(),
+            resyncing(),
+            healthy(),
+            healthy(),
+            next_epoch,
+        ];
+        assert_eq!(
+            turns.map(|picture| asks(picture, Ok(()))),
+            [true, false, true, true, true, false, true]
+        );
+    }
 
     #[test]
     fn a_trouble_and_its_end_are_one_event_each_for_the_spares_node() {
