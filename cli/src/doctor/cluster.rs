@@ -83,6 +83,12 @@ fn drbd(node: &Node<'_>) -> Finding {
     let drbd = live::drbd(node.runner, node.config);
     if drbd.equal && drbd.connected {
         Finding::good(CHECK, drbd.summary)
+    } else if drbd.is_silent() {
+        Finding::bad(
+            CHECK,
+            drbd.summary,
+            "`uptime`, `drbdadm status` and `journalctl -k`; on a busy node, try again",
+        )
     } else if drbd.connected {
         let remedy = "wait for the end of the resync: `two-node-ha status --watch`";
         Finding::warning(CHECK, drbd.summary, remedy)

@@ -99,7 +99,19 @@ impl PairStatus {
     /// The voter, also if it is too busy to say so.
     pub(super) fn acting_voter(&self) -> Option<&Node> {
         let busy = |node: &&Node| self.busy_as(node) == Some(State::PrimaryRunning);
-        self.voter().or_else(|| self.nodes.iter().find(busy))
+        // Its agent takes no step without DRBD's state, and its databases run on.
+        let waits_for_drbd = |node: &&Node| {
+            self.node_with_role() == Some(&node.name)
+                && node
+                    .status
+                    .as_ref()
+                    .is_ok_and(|own| own.state == State::PrimaryPrep && own.drbd.is_silent())
+        };
+        self.voter().or_else(|| {
+            self.nodes
+                .iter()
+                .find(|node| busy(node) || waits_for_drbd(node))
+        })
     }
 
     /// Infers the state of a peer whose agent timed out from its DRBD role. Returns `None` unless the peer is merely

@@ -25,7 +25,7 @@ pub fn drbd_of(answer: Result<drbd::State, drbd::query::Error>, config: &Config)
     };
     let state = match answer {
         Ok(state) => state,
-        Err(error) => return unknown(format!("DRBD does not answer: {error}")),
+        Err(error) => return unknown(format!("{}: {error}", Drbd::SILENT)),
     };
     match state.resource(&config.volume.resource) {
         None => unknown(format!("the resource {} is not up", config.volume.resource)),

@@ -247,6 +247,17 @@ pub struct Drbd {
     pub summary: String,
 }
 
+impl Drbd {
+    /// How the summary begins if the state could not be read, in every released version.
+    pub const SILENT: &str = "DRBD does not answer";
+
+    /// Whether the state could not be read. The other fields are false then, which is safe to act on, but not to report.
+    #[must_use]
+    pub fn is_silent(&self) -> bool {
+        self.role == Role::Unknown && self.summary.starts_with(Self::SILENT)
+    }
+}
+
 /// The directory of the mount point, which is visible only while nothing is mounted on it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]

@@ -317,6 +317,7 @@ fn copies(picture: &PairStatus, status: &Status, now: SystemTime) -> String {
     }
     let drbd = &status.drbd;
     let how = match (drbd.connected, drbd.equal) {
+        _ if drbd.is_silent() => "NOT KNOWN: DRBD does not answer",
         (true, true) => "replicated",
         (true, false) => "NOT IN SYNC YET",
         (false, _) => "NOT CONNECTED: writes reach only one node",

@@ -27,6 +27,7 @@ pub(super) fn escalate(pair: &PairStatus, all: &mut [Condition]) {
     let misses_voter = all.iter().any(|one| one.is(MAINTENANCE))
         && pair
             .here()
+            .filter(|here| !here.drbd.is_silent())
             .is_some_and(|here| ![here.drbd.role, here.drbd.peer_role].contains(&Role::Primary));
     if pair.cluster.is_err() && !misses_voter
         || pair.acting_voter().is_some()
@@ -49,6 +50,10 @@ pub(super) fn escalate(pair: &PairStatus, all: &mut [Condition]) {
             .filter(|one| is_cause(one) || one.id == "no-voter")
         {
             condition.severity = Severity::Blocked;
+            // Without the voter, this node gets no quorum.
+            if condition.is(MAINTENANCE) && pair.cluster.is_err() {
+                *condition = condition.clone().with_remedy(format!("bring {} back, by its power or its network; then `two-node-ha maintenance off`", pair.peer().name));
+            }
         }
     }
 }

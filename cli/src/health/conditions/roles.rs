@@ -4,6 +4,7 @@ use two_node_ha_config::Database;
 use two_node_ha_datastore::etcd::version::{self, Skew};
 use two_node_ha_planner::State;
 use two_node_ha_planner::condition::{Condition, Kind};
+use two_node_ha_planner::observation::Drbd;
 
 use crate::health::picture::{Node, PairStatus};
 
@@ -20,6 +21,8 @@ pub const ETCD_VERSION_UNKNOWN: Kind = Kind::unknown(
 /// Pacemaker gives a node no role until its failures are forgotten.
 pub const FAILED_TOO_OFTEN: Kind =
     Kind::degraded("failed-too-often", "This node could not become the voter");
+
+const DRBD_SILENT: Kind = Kind::unknown("drbd-silent", "A node is busy");
 
 pub(super) fn find(pair: &PairStatus) -> Vec<Condition> {
     let mut all = Vec::new();
@@ -44,8 +47,30 @@ pub(super) fn find(pair: &PairStatus) -> Vec<Condition> {
     all
 }
 
+/// Stands in for whatever would be concluded from a state that could not be read.
+pub(super) fn check_answer(
+    drbd: &Drbd,
+    node: &Node,
+    kind: Kind,
+    volume: &str,
+) -> Option<Condition> {
+    drbd.is_silent().then(|| {
+        kind.raise(format!(
+            "{} could not read the state of its copy of the {volume}: {}",
+            node.name, drbd.summary
+        ))
+        .with_remedy(format!(
+            "if that lasts: `uptime` and `drbdadm status` on {}",
+            node.name
+        ))
+    })
+}
+
 fn check_writes(voter: &Node) -> Option<Condition> {
-    voter.status.as_ref().ok()?.drbd.suspended.as_ref()?;
+    let drbd = &voter.status.as_ref().ok()?.drbd;
+    if drbd.suspended.is_none() {
+        return check_answer(drbd, voter, DRBD_SILENT, "volume");
+    }
     let kind = Kind::blocked("writes-suspended", "All writes are suspended");
     Some(kind.raise("all writes are suspended").on(&voter.name))
 }
@@ -69,6 +94,9 @@ fn check_spare(pair: &PairStatus, spare: &Node) -> Option<Condition> {
     // Without the spare's status, the voter's view of DRBD counts, and any doubt.
     let own = spare.status.as_ref().ok();
     let status = own.or(pair.here())?;
+    if status.drbd.is_silent() {
+        return check_answer(&own?.drbd, spare, DRBD_SILENT, "volume");
+    }
     let is_doubted = status.trust.doubt.as_ref().is_some_and(|doubt| {
         own.is_none() || doubt.copy.as_ref().is_none_or(|copy| *copy == spare.name)
     });

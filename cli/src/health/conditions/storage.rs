@@ -6,6 +6,7 @@ use two_node_ha_planner::newest::{Disk, Newest, Service, Side, locate};
 use two_node_ha_planner::observation::Mount;
 use two_node_ha_protocol::storage::StorageStatus;
 
+use super::roles::check_answer;
 use crate::health::picture::{Node, PairStatus};
 
 const SPLIT: Kind = Kind::blocked("storage-split-brain", "The storage has a split brain");
@@ -13,6 +14,7 @@ const STALE: Kind = Kind::blocked("storage-stale", "The storage is not mounted")
 const SUSPENDED: Kind = Kind::blocked("storage-suspended", "All writes are suspended");
 const DOWN: Kind = Kind::degraded("storage-down", "The storage is not mounted");
 const NO_REPLICA: Kind = Kind::degraded("storage-no-replica", "The storage has no replica");
+const SILENT: Kind = Kind::unknown("storage-silent", "A node is busy");
 
 /// Planned work that moves the pods asks Kubernetes itself.
 pub const SPARE_UNFIT: Kind = Kind::degraded("spare-unfit", "Pods with claims have no node");
@@ -20,7 +22,7 @@ pub const UNSCHEDULED: Kind =
     Kind::degraded("claim-pods-unscheduled", "Pods with claims have no node");
 
 /// What stops planned work, but says nothing against the datastore's takeover (V2).
-pub const OF_STORAGE: [Kind; 5] = [SPLIT, STALE, SUSPENDED, DOWN, NO_REPLICA];
+pub const OF_STORAGE: [Kind; 6] = [SPLIT, STALE, SUSPENDED, DOWN, NO_REPLICA, SILENT];
 
 impl Node {
     pub fn storage(&self) -> Option<&StorageStatus> {
@@ -100,8 +102,8 @@ impl PairStatus {
     fn explain_staleness(&self, node: &Node) -> Option<&'static str> {
         match node.storage() {
             None => Some("is not known to its agent"),
+            Some(own) if own.drbd.is_silent() => Some("is in an unknown state"),
             Some(own) if !own.drbd.up_to_date => Some("is not up to date"),
-
             Some(_) if self.doubts_storage(node) => Some("may differ from the other one"),
             Some(own) if own.excluded => Some("has missed writes"),
             Some(own) if own.unconfirmed && !node.serves_storage() => {
@@ -129,6 +131,7 @@ impl PairStatus {
         let drbd = spare.storage().map(|own| &own.drbd);
         let (what, remedy) = match (drbd, self.explain_staleness(spare)) {
             (None, why) => (why?, "`two-node-ha apply`, there".into()),
+            (Some(drbd), _) if drbd.is_silent() => return check_answer(drbd, spare, SILENT, "storage"),
             (Some(drbd), _) if !drbd.connected => ("is not connected", format!("`drbdadm status {}`, on both nodes; TCP port {} has to be open", storage.volume.resource, storage.port)),
             (_, why) if self.doubts_storage(spare) => (why?, "`two-node-ha verify --storage --mend` on the voter, once `two-node-ha verify --storage` has found the blocks".into()),
             (_, why) => (why?, String::new()),
@@ -154,6 +157,9 @@ impl PairStatus {
                     .on(&voter.name),
             );
         }
+        if voter.serves_storage() && own.drbd.is_silent() {
+            return check_answer(&own.drbd, voter, SILENT, "storage");
+        }
         if voter.serves_storage() {
             // Without a node, because what is degraded on the voter counts only as a warning.
             let what = format!(
@@ -163,10 +169,9 @@ impl PairStatus {
             return (!own.drbd.up_to_date).then(|| NO_REPLICA.raise(what));
         }
         let is_doubted = self.doubts_storage(voter);
-        let Some(why) = self
-            .explain_staleness(voter)
-            .filter(|_| !own.drbd.connected || is_doubted)
-        else {
+        let Some(why) = self.explain_staleness(voter).filter(|_| {
+            is_doubted || !own.drbd.connected && (own.excluded || !own.drbd.is_silent())
+        }) else {
             return Some(DOWN.raise("the storage is not mounted: pods with claims wait").with_remedy("that takes seconds after a takeover, or until a resync ends; otherwise `crm_mon -1rf` says why"));
         };
         let last = if is_doubted {

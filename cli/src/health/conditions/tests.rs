@@ -1,6 +1,6 @@
 use two_node_ha_pacemaker::{FailedOperation, FenceEvent, FenceStatus, ResourceInstance};
 use two_node_ha_planner::condition::expect_raised;
-use two_node_ha_planner::observation::{Role, Suspended};
+use two_node_ha_planner::observation::{Drbd, Mount, Role, Suspended};
 use two_node_ha_planner::record::Doubt;
 use two_node_ha_planner::{State, world};
 use two_node_ha_protocol::control::Status;
@@ -8,7 +8,7 @@ use two_node_ha_protocol::control::Status;
 use super::*;
 use crate::health::Outlook;
 use crate::health::silence::{NoCluster, Silence};
-use crate::health::situations::{healthy, late_spare, on, resyncing, silent};
+use crate::health::situations::{healthy, late_spare, on, resyncing, silent, with_storage};
 
 /// The healthy pair, as hatwo sees it, after a change.
 fn changed(change: impl FnOnce(&mut PairStatus)) -> PairStatus {
@@ -457,6 +457,12 @@ fn a_voter_that_is_lost_during_a_maintenance_is_an_outage_for_the_stopped_spare(
             spare.raise(two_node_ha_host::pause::raise_maintenance());
             spare.drbd.peer_role = peer_role;
         });
+        let advice = pair.conditions()[0].advice();
+        assert_eq!(
+            advice.starts_with("bring haone back"),
+            peer_role == Role::Unknown,
+            "{advice}"
+        );
         pair.outlook()
     };
     let (outlook, words) = judge(Role::Unknown);
@@ -484,4 +490,56 @@ fn a_spare_that_a_maintenance_has_stopped_is_not_to_be_started() {
     ] {
         assert_eq!(all, [expect_raised("maintenance", &all)]);
     }
+}
+
+fn fail_to_read_drbd() -> Drbd {
+    let runner = two_node_ha_command::scripted::Scripted::new()
+        .file("/sys/module/drbd/version", "8.4.11\n")
+        .answer("drbdsetup", 20, "");
+    two_node_ha_host::live::drbd(&runner, &world::config())
+}
+
+#[test]
+fn a_drbd_that_does_not_answer_is_neither_a_bad_copy_nor_a_lost_voter_and_stops_planned_work() {
+    for pair in [
+        with_agent(0, |voter| {
+            (voter.state, voter.drbd) = (State::PrimaryPrep, fail_to_read_drbd())
+        }),
+        with_agent(1, |spare| spare.drbd = fail_to_read_drbd()),
+        with_storage(|[voter, _]| voter.drbd = fail_to_read_drbd()),
+        with_storage(|[_, spare]| spare.drbd = fail_to_read_drbd()),
+    ] {
+        if pair.config.storage.is_some() {
+            expect_raised("storage-silent", &pair.conditions());
+        } else {
+            expect_raised("drbd-silent", &pair.conditions());
+        }
+        assert_eq!(
+            pair.has_spare_for_datastore(),
+            pair.config.storage.is_some()
+        );
+        let said = pair.outlook().1;
+        assert!(
+            said.starts_with("haone is the voter. It is NOT KNOWN"),
+            "{said}"
+        );
+        assert!(!pair.has_spare());
+    }
+}
+
+#[test]
+fn a_storage_whose_state_is_not_known_is_not_moved_to_and_nobody_is_told_to_force_it() {
+    let pair = with_storage(|[_, spare]| spare.drbd = fail_to_read_drbd());
+    assert!(pair.may_move_storage("hatwo").is_err());
+    let pair =
+        with_storage(|[voter, _]| (voter.mount, voter.drbd) = (Mount::None, fail_to_read_drbd()));
+    expect_raised("storage-down", &pair.conditions());
+}
+
+#[test]
+fn a_storage_that_has_missed_writes_stays_an_outage_while_drbd_does_not_answer() {
+    let pair = with_storage(|[voter, _]| {
+        (voter.mount, voter.excluded, voter.drbd) = (Mount::None, true, fail_to_read_drbd())
+    });
+    expect_raised("storage-stale", &pair.conditions());
 }

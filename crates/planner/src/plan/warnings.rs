@@ -78,7 +78,9 @@ fn no_replica(o: &Observation, resource: &str) -> Option<Condition> {
         return None;
     }
     let peer = &o.peer;
-    let text = if !drbd.up_to_date {
+    let text = if drbd.is_silent() {
+        "DRBD does not answer, so it is not known whether writes reach both disks (`drbdadm status`)".to_owned()
+    } else if !drbd.up_to_date {
         format!(
             "this node's own copy of the volume is not current: the voter's writes reach only {peer}'s disk \
              (`drbdadm status`, `journalctl -k`)"

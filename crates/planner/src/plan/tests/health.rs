@@ -157,6 +157,18 @@ fn nobody_settles_as_a_voter_without_a_replica_and_keeps_quiet_about_it() {
 }
 
 #[test]
+fn a_voter_whose_drbd_does_not_answer_blames_no_disk() {
+    let mut o = voter();
+    (o.drbd.role, o.drbd.summary) = (Role::Unknown, Drbd::SILENT.into());
+    (o.drbd.up_to_date, o.drbd.equal) = (false, false);
+    let said = plan(&o, &config()).warnings.join("\n");
+    assert!(
+        said.contains("not known whether writes") && !said.contains("not current"),
+        "{said}"
+    );
+}
+
+#[test]
 fn a_voter_without_a_replica_says_on_whose_disk_the_writes_are_and_what_to_type() {
     let mut o = voter();
     for (connected, up_to_date, alone, words) in [
