@@ -141,6 +141,14 @@ fn a_machine_without_a_lab_fails_at_once_under_ci_and_otherwise_says_what_is_lef
 }
 
 #[test]
+fn a_log_ends_with_what_the_failed_step_has_said() {
+    let project = Project::new();
+    project.write("tests/steps", &STEPS.replace("note last", "cat the-cause"));
+    let run = project.run(&["sh", "-c", "tests/run last 2>&1 | tail -4"], true);
+    run.expect(true, "", &["cat: the-cause: ", "FAILED in step 'last'"]);
+}
+
+#[test]
 fn a_step_without_its_program_names_the_package() {
     for under_ci in [false, true] {
         let run = Project::new().run(&["tests/run", "lint"], under_ci);
