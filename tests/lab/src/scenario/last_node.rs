@@ -31,6 +31,12 @@ pub const SWITCH: Scenario = Scenario {
     },
 };
 
+pub const CUT: Scenario = Scenario {
+    name: "maintenance-cut",
+    proves: "a voter that loses its power during a maintenance is an outage, and the first advice of `status` on the spare ends it",
+    run: cut_in_maintenance,
+};
+
 /// How long a fault lasts. It is longer than each of the witness's times.
 const FAULT: Duration = Duration::from_secs(60);
 
@@ -187,4 +193,28 @@ fn restart_switch(stage: &mut Stage, begins_on_voter: bool) -> Result<()> {
     );
     application::settle(lab)?;
     clients.finish(stage, "the switch's restart")
+}
+
+fn cut_in_maintenance(stage: &mut Stage) -> Result<()> {
+    let lab = &stage.lab;
+    let former = super::copies_are_trusted(lab)?;
+    wait_for_status(lab, former, 0, "can take over")?;
+    let (spare, before, clients) = (former.peer(), lab.status()?, Clients::start(stage)?);
+    lab.sh(former, "two-node-ha maintenance on", SETTLE)?;
+    lab.cut(former)?;
+    let said = wait_for_status(lab, spare, 3, "No node is known to be the voter")?;
+    let advice = said.lines().find(|line| line.contains(" do: "));
+    ensure!(
+        advice.is_some_and(|line| line.contains(&format!("bring {former} back"))),
+        "status says: {said}"
+    );
+    switch_on(lab, former)?;
+    let started = boots(lab)?;
+    eprint!("{}", lab.sh(spare, "two-node-ha maintenance off", SETTLE)?);
+    let voter = agent::voter(lab, SETTLE)?;
+    clients.wait_for(voter)?;
+    whole_again(lab, voter, &before, 0)?;
+    ensure!(boots(lab)? == started, "a node was reset");
+    application::settle(lab)?;
+    clients.finish(stage, "the voter's plug during a maintenance")
 }

@@ -167,7 +167,7 @@ impl Scenario {
 
 /// All of them, in the order in which they are taken: what the product is for comes first, and long
 /// ones before short ones, so that all lanes end at about the same time.
-pub static SCENARIOS: [Scenario; 148] = [
+pub static SCENARIOS: [Scenario; 149] = [
     first_start::SCENARIO,
     power_cut::SCENARIO,
     orderly_end::VOTER_OFF,
@@ -175,6 +175,7 @@ pub static SCENARIOS: [Scenario; 148] = [
     orderly_end::SPARE_OFF,
     orderly_end::SPARE_REBOOTED,
     last_node::SWITCH,
+    last_node::CUT,
     last_node::STANDS,
     last_node::REPAIR,
     orderly_end::UPS,

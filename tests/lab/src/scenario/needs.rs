@@ -122,12 +122,13 @@ const WITHOUT_NETWORK: [&str; 3] = [
 ];
 
 /// Scenarios about the witness. They are skipped in a lab without one.
-const NEED_WITNESS: [&str; 20] = [
+const NEED_WITNESS: [&str; 21] = [
     witness_unconfirmed::RECONNECTED.name,
     installed::WATCHDOG.name,
     last_node::STANDS.name,
     last_node::REPAIR.name,
     last_node::SWITCH.name,
+    last_node::CUT.name,
     orderly_end::UPS.name,
     orderly_end::UPS_IN_TAKEOVER.name,
     readme::SCENARIO.name,
