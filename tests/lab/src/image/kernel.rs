@@ -54,8 +54,32 @@ impl Kernel {
     }
 }
 
-/// The kernel, fetched and tried if it is not cached. Only the stable one has NAT.
-pub fn kernel(places: &Places, with_nat: bool) -> Result<Kernel> {
+/// The kernel, fetched and tried if it is not cached. Only the stable one comes with NAT.
+pub fn kernel(places: &Places, needs_nat: bool) -> Result<Kernel> {
+    if let Some(added) = places.modules.as_ref().filter(|_| needs_nat) {
+        let usual = fetch(places, false)?;
+        if adds_nat(added, &usual.modules()) {
+            return Ok(usual);
+        }
+    }
+    fetch(places, needs_nat)
+}
+
+/// Whether the added modules have NAT for the version of a kernel's own.
+fn adds_nat(added: &Path, own: &Path) -> bool {
+    fs::read_dir(own)
+        .into_iter()
+        .flatten()
+        .flatten()
+        .any(|version| {
+            added
+                .join(version.file_name())
+                .join("updates/iptable_nat.ko")
+                .exists()
+        })
+}
+
+fn fetch(places: &Places, with_nat: bool) -> Result<Kernel> {
     let preload = preload(places)?;
     let at = |tree: &Path| Kernel {
         tree: tree.to_owned(),
@@ -139,6 +163,23 @@ fn preload(places: &Places) -> Result<PathBuf> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn added_nat_counts_only_for_its_version_of_the_kernel() {
+        let dir = tempfile::tempdir().unwrap();
+        let [added, own] = ["added", "own"].map(|name| dir.path().join(name));
+        fs::create_dir_all(own.join("7.2.7")).unwrap();
+        for (version, module, counts) in [
+            ("7.1.0", "iptable_nat.ko", false),
+            ("7.2.7", "drbd.ko", false),
+            ("7.2.7", "iptable_nat.ko", true),
+        ] {
+            let updates = added.join(version).join("updates");
+            fs::create_dir_all(&updates).unwrap();
+            fs::write(updates.join(module), "").unwrap();
+            assert_eq!(adds_nat(&added, &own), counts, "{version}: {module}");
+        }
+    }
 
     #[test]
     fn the_stable_kernel_is_taken_only_if_that_of_testing_fails() {
