@@ -1,6 +1,7 @@
 //! Measures how long clients go without an answer: on the last release, and on the same pair after its upgrade.
 
-use super::ratios::{Ratios, Side};
+use super::ratios::Side;
+use super::runs::Runs;
 use super::takeover::{TIMELINE, bring_back, machine};
 use super::{Order, chosen};
 use crate::application::network::{ANY_PROBE, Attempts, Target};
@@ -16,9 +17,10 @@ use crate::scenario::{COMMAND, Length, SETTLE, Stage, copies_are_trusted, orderl
 use crate::{artefacts, released, up, witness};
 use anyhow::{Context, Result, ensure};
 use clap::ValueEnum;
+use serde::{Deserialize, Serialize};
 use std::time::SystemTime;
 
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, ValueEnum)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, ValueEnum, Serialize, Deserialize)]
 pub enum Fault {
     /// The spare's plug
     SparePlug,
@@ -36,8 +38,6 @@ pub enum Fault {
     Controller,
 }
 
-type Table = Ratios<(Fault, usize)>;
-
 const FIGURES: [&str; 5] = [
     "the API",
     "rows",
@@ -46,7 +46,7 @@ const FIGURES: [&str; 5] = [
     "last failure after the first write: API from a pod",
 ];
 
-/// A lab that is up already is taken as it is.
+/// A lab that is up already is taken as it is, with the runs that it has had.
 pub fn run(places: &Places, plan: &up::Plan, order: &Order) -> Result<()> {
     let sides = chosen(&order.side, &[Side::Released, Side::This]);
     ensure!(
@@ -67,14 +67,25 @@ pub fn run(places: &Places, plan: &up::Plan, order: &Order) -> Result<()> {
         true => Stage::serving(Lab::connect(places)?, plan, Length::Smoke),
         false => Stage::raise(places, &first, Length::Smoke)?,
     };
-    let mut table = Table::default();
+    if order.keep {
+        // At once, so that an interruption leaves the lab and its runs.
+        std::mem::replace(&mut stage.lab, Lab::connect(places)?).detach()?;
+    }
+    let mut runs = Runs::load(places.instance.join("clients.json"))?;
     let measured = sides.into_iter().try_for_each(|side| {
+        NODES
+            .into_iter()
+            .try_for_each(|node| bring_back(&stage.lab, node))?;
         stage.settle()?;
         let version = stage
             .lab
             .run(Node::One, &["two-node-ha", "--version"], COMMAND)?;
         match (side, version.contains(Release::Fourth.version())) {
-            (Side::This, true) => upgrade(&mut stage, plan)?,
+            // Also an upgrade that was interrupted.
+            (Side::This, is_old) if is_old || runs.has(Side::Released) && !runs.has(side) => {
+                upgrade(&mut stage, plan)?
+            }
+            (Side::Released, false) if runs.has(side) => return Ok(()),
             (Side::Released, false) => anyhow::bail!("the lab that is up has {version}"),
             _ => {}
         }
@@ -86,13 +97,16 @@ pub fn run(places: &Places, plan: &up::Plan, order: &Order) -> Result<()> {
                     &mut stage,
                     (side, fault),
                     order.runs.unwrap_or(5),
-                    &mut table,
+                    &mut runs,
                 )
             })
     });
-    if order.keep {
-        stage.lab.detach()?;
-    } else if measured.is_err() {
+    let measured = measured.and_then(|()| set_devices(&stage.lab, None));
+    let table = runs
+        .tabulate()
+        .compare(|(fault, row)| format!("{fault:?}: {}", FIGURES[row]));
+    println!("\n{table}{}", machine());
+    if measured.is_err() && !order.keep {
         artefacts::collect(&stage.lab, "bench");
     }
     measured
@@ -114,22 +128,20 @@ fn upgrade(stage: &mut Stage, plan: &up::Plan) -> Result<()> {
 fn repeat(
     stage: &mut Stage,
     (side, fault): (Side, Fault),
-    runs: u32,
-    table: &mut Table,
+    wanted: u32,
+    runs: &mut Runs<Fault>,
 ) -> Result<()> {
+    let missing = runs.count(side, fault)..wanted as usize;
+    if missing.is_empty() {
+        return Ok(());
+    }
     let devices = match fault {
         Fault::Controller => Some(unplugged::CONTROLLERS.to_owned()),
         Fault::Outlet => Some(unplugged::CONTROLLERS.replace("{ port", "{ outlet = true, port")),
         _ => None,
     };
-    let usual = stage
-        .lab
-        .read(Node::One, witness::TOML)?
-        .unwrap_or_default();
-    if let Some(devices) = &devices {
-        apply(&stage.lab, &format!("{usual}\n{devices}"))?;
-    }
-    for _ in 0..runs {
+    set_devices(&stage.lab, devices.as_deref())?;
+    for _ in missing {
         let lab = &stage.lab;
         let voter = copies_are_trusted(lab)?;
         let struck = if fault == Fault::SparePlug {
@@ -139,19 +151,20 @@ fn repeat(
         };
         application::lead(lab, voter)?;
         wait_for_status(lab, voter, 0, "can take over")?;
-        for (row, seconds) in measure(stage, fault, struck)?.into_iter().enumerate() {
-            table.add(side, (fault, row), seconds);
-        }
+        runs.add(side, fault, &measure(stage, fault, struck)?)?;
         bring_back(&stage.lab, struck)?;
         stage.settle()?;
     }
-    let text = table.compare(|(fault, row)| format!("{fault:?}: {}", FIGURES[row]));
-    println!("\n{text}{}", machine());
-    devices.map_or(Ok(()), |_| apply(&stage.lab, &usual))
+    Ok(())
 }
 
-fn apply(lab: &Lab, toml: &str) -> Result<()> {
-    witness::configure(lab, toml)?;
+/// Replaces the fence devices of the runs before.
+fn set_devices(lab: &Lab, devices: Option<&str>) -> Result<()> {
+    const HEADING: &str = "\n# The benchmark's fence devices\n";
+    let now = lab.read(Node::One, witness::TOML)?.unwrap_or_default();
+    let usual = now.split_once(HEADING).map_or(&*now, |parts| parts.0);
+    let wanted = devices.map_or(usual.into(), |devices| format!("{usual}{HEADING}{devices}"));
+    witness::configure(lab, &wanted)?;
     NODES
         .into_iter()
         .try_for_each(|node| lab.sh(node, "two-node-ha apply --yes", SETTLE).map(drop))

@@ -13,6 +13,7 @@ mod latency;
 mod phases;
 mod ratios;
 mod resync;
+mod runs;
 mod sampler;
 mod starts;
 mod storage;
@@ -52,7 +53,7 @@ pub struct Order {
     /// In `clients`: only these faults [default: all]
     #[arg(long, value_enum, value_delimiter = ',')]
     fault: Vec<clients::Fault>,
-    /// In `clients`: leave the lab up
+    /// In `clients`: leave the lab up, so that the next call adds the runs that are missing
     #[arg(long)]
     keep: bool,
     /// In `clients` and `interruptions`: only these columns [default: all]

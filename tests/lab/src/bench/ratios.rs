@@ -4,7 +4,18 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 
 /// A column.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, clap::ValueEnum)]
+#[derive(
+    Debug,
+    Clone,
+    Copy,
+    PartialEq,
+    Eq,
+    PartialOrd,
+    Ord,
+    clap::ValueEnum,
+    serde::Serialize,
+    serde::Deserialize,
+)]
 pub enum Side {
     /// This package
     This,
@@ -79,6 +90,10 @@ impl<F: Copy + Ord + fmt::Debug> Ratios<F> {
 
     pub fn add(&mut self, side: Side, figure: F, value: f64) {
         eprintln!("measured: {side:?} {figure:?} {value:.2}");
+        self.insert(side, figure, value);
+    }
+
+    pub fn insert(&mut self, side: Side, figure: F, value: f64) {
         let runs = self.0.entry((side, figure)).or_default();
         runs.push(value);
         runs.sort_by(f64::total_cmp);
