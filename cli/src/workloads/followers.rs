@@ -75,7 +75,12 @@ impl Followers {
         let read = site
             .kube()
             .and_then(|api| Self::read_left(&*api, storage, former));
-        read.unwrap_or_else(|why| Self::warn_of_unknown(&why))
+        let (left, down) = read.unwrap_or_else(|why| (Self::warn_of_unknown(&why), Vec::new()));
+        // Nothing tells whether these ran before that move, so they are not waited for.
+        if !down.is_empty() {
+            errln!("warning: {}", Error::Down(down.join(", ")));
+        }
+        left
     }
 
     fn warn_of_unknown(why: &str) -> Self {
@@ -85,7 +90,12 @@ impl Followers {
         Self::default()
     }
 
-    fn read_left(api: &dyn Api, storage: &Storage, former: &Node) -> Result<Self, String> {
+    /// Also returns the other pods with claims that do not run, each with its reason.
+    fn read_left(
+        api: &dyn Api,
+        storage: &Storage,
+        former: &Node,
+    ) -> Result<(Self, Vec<String>), String> {
         let survey = Survey::read(api)?;
         let mut pods = survey.list_on_storage(storage);
         let former = two_node_ha_kube::node::find(&survey.nodes, former);
@@ -100,10 +110,13 @@ impl Followers {
         pods.extend(survey.pods.iter().filter(|pod| {
             !old.contains(pod.uid()) && pod.replaced_by().is_some_and(|set| sets.contains(&set))
         }));
-        Ok(Self {
+        let mut down = survey.list_unready_on_storage(storage);
+        down.retain(|pod| !old.contains(pod.uid()));
+        let left = Self {
             old,
             ..Self::expect(pods)
-        })
+        };
+        Ok((left, down.into_iter().map(ClaimUser::explain).collect()))
     }
 
     fn read(
@@ -300,9 +313,11 @@ mod tests {
         let mut sibling = pod("db", "hatwo", "StatefulSet");
         sibling["metadata"]["uid"] = "another".into();
         api.pods.push(sibling);
-        let [left, none] = world::config()
-            .nodes
-            .map(|former| Followers::read_left(&api, &world::storage().unwrap(), &former).unwrap());
+        let [left, none] = world::config().nodes.map(|former| {
+            Followers::read_left(&api, &world::storage().unwrap(), &former)
+                .unwrap()
+                .0
+        });
         assert!(none.is_empty());
         let has_followed = |api: &dyn Api| {
             left.wait(api, Some(Instant::now()), ClaimUser::is_ready)
@@ -311,6 +326,21 @@ mod tests {
         assert!(!has_followed(&api));
         api.pods[0] = pod("db", "hatwo", "StatefulSet");
         assert!(has_followed(&api));
+    }
+
+    #[test]
+    fn a_repeated_move_names_a_successor_that_has_no_node() {
+        let (mut api, storage) = (cluster(), world::storage().unwrap());
+        let list_down = |api: &dyn Api| {
+            Followers::read_left(api, &storage, &world::config().nodes[1])
+                .unwrap()
+                .1
+        };
+        assert!(list_down(&api).is_empty());
+        api.pods[0]["spec"]["nodeName"] = "".into();
+        api.pods[0]["status"]["conditions"] =
+            json!([{"type": "PodScheduled", "status": "False", "message": "no free port"}]);
+        assert_eq!(list_down(&api), ["shop/db (no free port)"]);
     }
 
     #[test]

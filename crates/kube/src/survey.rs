@@ -71,6 +71,17 @@ impl Survey {
         pods
     }
 
+    /// The pods with a volume on the storage that are not ready, also those without a node.
+    pub fn list_unready_on_storage(&self, storage: &Storage) -> Vec<&ClaimUser> {
+        let root = claims_root(&storage.volume.mount_point);
+        let bound = self
+            .list_bound()
+            .filter(|(_, volume)| volume.directory(&root.to_string_lossy()).is_some());
+        let mut pods = self.list_users(bound.map(|(claim, _)| claim));
+        pods.retain(|pod| !pod.is_ready());
+        pods
+    }
+
     /// The pods that have a node, and a volume on the storage.
     pub fn list_on_storage(&self, storage: &Storage) -> Vec<&ClaimUser> {
         let root = claims_root(&storage.volume.mount_point);
