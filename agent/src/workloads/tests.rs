@@ -515,3 +515,31 @@ fn a_fenced_node_leaves_the_services_once_and_a_refusal_is_tried_again() {
         assert_eq!(asked.get(), wanted);
     }
 }
+
+#[test]
+fn a_node_that_was_back_between_two_turns_leaves_the_services_again() {
+    let root = tempfile::tempdir().unwrap();
+    let (config, first, state) = (config(), pacemaker("success", ""), started(&root));
+    let second = with_history(
+        "action='off' target='beta' status='success' client='c' origin='alpha' completed='dusk'/>\
+         <fence_event action='off' target='beta' status='success'",
+        "",
+    );
+    let asked = std::cell::Cell::new(0);
+    let count = |request: &str| {
+        asked.set(asked.get() + u32::from(request.ends_with("/endpointslices")));
+        None
+    };
+    let api = ScriptedApi {
+        on_request: Some(&count),
+        ..marked()
+    };
+    let mut mover = Mover::new(&config, &first, &state).unwrap();
+    mover.turn(&api, Instant::now());
+    state.contact();
+    mover.turn(&api, Instant::now());
+    assert_eq!(asked.get(), 1);
+    mover.runner = &second;
+    mover.turn(&api, Instant::now());
+    assert_eq!(asked.get(), 2);
+}
