@@ -2,7 +2,7 @@
 
 use two_node_ha_command::Runner;
 use two_node_ha_host::{pause, quorum};
-use two_node_ha_protocol::peer::{Order, Response};
+use two_node_ha_protocol::peer::{NO_REQUEST, Order, Response};
 
 use super::shared::Shared;
 use crate::keepers::Name;
@@ -18,11 +18,11 @@ impl Shared {
             )),
         };
         match order {
-            // The peer takes any answer as proof of this node's version.
+            // The peer takes any answer as proof of this node's version. It gets the refusal of the version that comes.
             Order::AskLastNode if self.paths.downgrading().exists() => {
                 return Err(format!(
-                    "{} goes back to an older version; once that is installed, type there: systemctl restart \
-                     two-node-ha-k8s",
+                    "{NO_REQUEST} for the older version to which {} goes back; once that is installed, type there: \
+                     systemctl restart two-node-ha-k8s",
                     self.node.name
                 ));
             }
@@ -41,13 +41,6 @@ impl Shared {
                 pause::begin(&self.paths, runner).map_err(|error| error.to_string())?;
             }
             Order::Resume => pause::end(&self.paths, runner).map_err(|error| error.to_string())?,
-            Order::NoteDowngrade => {
-                self.keepers.note_peer_visit(&self.paths);
-                quorum::forget_peer(&self.paths)?;
-                tracing::info!(
-                    "the peer goes back to an older version: this node needs the witness when it is alone"
-                );
-            }
             Order::AskTicket => {
                 let peer = self.config.peer_node().ok_or(super::NO_NODE)?;
                 let ticket = self

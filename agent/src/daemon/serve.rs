@@ -263,6 +263,13 @@ impl server::Agent for Shared {
                 self.node.name
             ));
         };
+        // Either may confirm a copy that a downgrade has marked.
+        if matches!(
+            request,
+            PeerRequest::Side { .. } | PeerRequest::ConfirmStorage { .. }
+        ) {
+            self.keepers.note_peer_visit(&self.paths);
+        }
         match request {
             PeerRequest::Report { .. } => {
                 if report.voter {
@@ -424,29 +431,35 @@ mod tests {
     }
 
     #[test]
-    fn a_spare_too_stops_relying_on_a_peer_that_announces_its_downgrade() {
+    fn a_node_that_is_asked_to_confirm_a_copy_stops_relying_on_the_peers_version() {
         let (shared, _dir) = peer_files::node_with_messages(channel().0, &[]);
-        let marks = [
-            shared.paths.peer_doubts(),
-            shared.paths.peer_returns_votes(),
-        ];
-        for mark in &marks {
-            std::fs::create_dir_all(mark.parent().unwrap()).unwrap();
-            std::fs::write(mark, "").unwrap();
+        peer_files::publish(&shared, peer_files::report(State::PrimaryRunning, 2));
+        std::fs::create_dir_all(shared.paths.run()).unwrap();
+        let side = PeerRequest::Side {
+            version: 1,
+            logs: false,
+            storage: true,
+        };
+        for request in [side, PeerRequest::ConfirmStorage { version: 1 }] {
+            std::fs::write(shared.paths.peer_doubts(), "").unwrap();
+            server::Agent::answer(&shared, request);
+            assert!(!shared.paths.peer_doubts().exists());
         }
-        let order = two_node_ha_protocol::peer::Order::NoteDowngrade;
-        shared.carry_out(order, &System::new()).unwrap();
-        assert_eq!(marks.map(|mark| mark.exists()), [false; 2]);
     }
 
     #[test]
     fn an_agent_that_is_being_downgraded_gives_no_proof_of_its_version() {
+        use two_node_ha_protocol::peer::Refusal;
         let (shared, _dir) = peer_files::node_with_messages(channel().0, &[]);
         std::fs::create_dir_all(shared.paths.run()).unwrap();
         std::fs::write(shared.paths.downgrading(), "").unwrap();
         let order = two_node_ha_protocol::peer::Order::AskLastNode;
         let refusal = shared.carry_out(order, &System::new()).unwrap_err();
-        assert!(refusal.contains("goes back to an older"), "{refusal}");
+        assert_eq!(
+            Refusal::read(&refusal),
+            Refusal::UnknownRequest,
+            "{refusal}"
+        );
     }
 
     fn stop_spare(shared: &Shared, node: &str, epoch: u64) -> PeerResponse {

@@ -8,6 +8,7 @@ pub mod confirmation;
 mod connection;
 mod corosync;
 mod disk;
+pub mod downgrade;
 pub mod driver;
 mod floating;
 pub mod keeper;
@@ -101,8 +102,10 @@ pub fn start(
     if config.witness.is_some() || has_witness(paths) {
         let (config, paths) = (Arc::clone(config), paths.clone());
         spawn("witness", move || {
+            let mut program = downgrade::Watch::default();
             loop {
                 note_connection(&System::new(), &paths, &config);
+                program.look(&System::new(), &paths, &config);
                 std::thread::sleep(WITNESS_LOOKS);
             }
         })?;

@@ -10,9 +10,8 @@ use std::time::Instant;
 
 use two_node_ha_command::System;
 use two_node_ha_host::peer::keys;
-use two_node_ha_host::{peer_ports, quorum};
+use two_node_ha_host::peer_ports;
 use two_node_ha_node::Paths;
-use two_node_ha_protocol::peer::{Order, Refusal};
 
 use crate::config_file::{Selection, site};
 use crate::failure::Failure;
@@ -30,9 +29,6 @@ pub enum Command {
     /// Carry the peer's requests to the agent (the forced command of ssh)
     #[command(hide = true)]
     Serve,
-    /// Tell the other node's agent that this node goes back to an older version (the package's prerm)
-    #[command(hide = true)]
-    AnnounceDowngrade(Selection),
 }
 
 /// Arguments of `peer setup`.
@@ -73,7 +69,6 @@ pub fn run(command: &Command) -> ExitCode {
         }
         Command::Setup(setup) => self::setup(setup),
         Command::Check(selection) => check(selection),
-        Command::AnnounceDowngrade(selection) => announce_downgrade(selection),
         Command::OpenPorts => open_ports().map_err(Into::into),
         Command::Serve => serve().map_err(Into::into),
     };
@@ -144,16 +139,6 @@ fn check(selection: &Selection) -> Result<(), Failure> {
     }
     outln!("{} answers after {took} ms: {}", peer.name, report.state);
     Ok(())
-}
-
-fn announce_downgrade(selection: &Selection) -> Result<(), Failure> {
-    let site = site(selection)?;
-    let peer = site.runner.peer(&site.paths, &site.config, &site.peer);
-    match quorum::order(&*peer, &site.config, Order::NoteDowngrade) {
-        // That node has gone back first.
-        Err(quorum::Error::Peer(why)) if Refusal::read(&why) == Refusal::UnknownRequest => Ok(()),
-        answer => answer.map(drop).map_err(Failure::of),
-    }
 }
 
 /// Reads what `peer setup --export` has printed, which is short.

@@ -1,26 +1,26 @@
-//! The package's scripts tell the other node before a version comes that it must not rely on.
+//! The package's scripts leave the copies unconfirmed before a version comes that the other node must not rely on.
 
 use std::fs;
-use std::os::unix::fs::PermissionsExt;
 use std::process::Command;
 
 use tempfile::TempDir;
+use two_node_ha_copies::unconfirmed::Unconfirmed;
 use two_node_ha_node::Paths;
 
 const WITH_WITNESS: &str = "quorum {\n\tdevice {\n\t\tmodel: net\n\t}\n}\n";
 
-/// A node whose `two-node-ha` prints its arguments and the marks of that moment, and exits with `code`.
-fn lay_out(corosync: &str, code: u8) -> TempDir {
+fn list_copies(root: &TempDir) -> [Unconfirmed; 2] {
+    let run = Paths::rooted(root.path().into()).run();
+    [run.join("storage-1"), run].map(|run| Unconfirmed::new(&run))
+}
+
+fn lay_out(corosync: &str) -> TempDir {
     let root = tempfile::tempdir().unwrap();
-    let at = |path| root.path().join(path);
-    for directory in ["run/two-node-ha", "etc/corosync"] {
-        fs::create_dir_all(at(directory)).unwrap();
+    fs::create_dir_all(root.path().join("etc/corosync")).unwrap();
+    fs::write(root.path().join("etc/corosync/corosync.conf"), corosync).unwrap();
+    for copy in list_copies(&root) {
+        copy.enable().unwrap();
     }
-    fs::write(at("etc/corosync/corosync.conf"), corosync).unwrap();
-    let program =
-        format!("#!/bin/sh\necho \"$*:\" $(ls \"$DPKG_ROOT/run/two-node-ha\") >&2\nexit {code}\n");
-    fs::write(at("two-node-ha"), program).unwrap();
-    fs::set_permissions(at("two-node-ha"), fs::Permissions::from_mode(0o755)).unwrap();
     root
 }
 
@@ -33,7 +33,7 @@ fn run(root: &TempDir, script: &str, args: [&str; 2]) -> (String, bool) {
         ))
         .args(args)
         .env_clear()
-        .env("PATH", format!("{}:/usr/bin:/bin", root.path().display()))
+        .env("PATH", "/usr/bin:/bin")
         .env("DPKG_ROOT", root.path())
         .output()
         .unwrap();
@@ -46,35 +46,25 @@ fn run(root: &TempDir, script: &str, args: [&str; 2]) -> (String, bool) {
 }
 
 #[test]
-fn the_mark_is_made_before_the_peer_is_told_and_goes_if_dpkg_gives_up() {
-    let node = lay_out(WITH_WITNESS, 0);
-    let told = run(&node, "prerm", ["upgrade", "0.3.0"]);
-    assert_eq!(
-        told,
-        ("peer announce-downgrade: downgrading\n".into(), true)
-    );
+fn a_downgrade_marks_both_copies_and_the_agent_until_dpkg_gives_up() {
+    let node = lay_out(WITH_WITNESS);
+    let (said, is_marked) = run(&node, "prerm", ["upgrade", "0.3.0"]);
+    assert!(is_marked && said.contains("two-node-ha status"), "{said}");
+    assert!(list_copies(&node).iter().all(Unconfirmed::is_marked));
     let undone = run(&node, "postinst", ["abort-upgrade", "0.3.0"]);
     assert_eq!(undone, (String::new(), false));
 }
 
 #[test]
-fn a_peer_that_cannot_be_told_is_named_with_what_to_type_there() {
-    let (said, _) = run(&lay_out(WITH_WITNESS, 1), "prerm", ["upgrade", "0.3.0"]);
-    let command = format!(
-        "rm -f {}",
-        Paths::rooted("/".into()).peer_doubts().display()
-    );
-    assert!(said.contains(&command), "{said}");
-}
-
-#[test]
-fn nobody_is_told_of_an_upgrade_or_without_a_witness() {
+fn nothing_is_marked_for_an_upgrade_or_without_a_witness() {
     for (corosync, version) in [
         (WITH_WITNESS, "0.4.0"),
         (WITH_WITNESS, "0.10.0"),
         ("quorum {\n\ttwo_node: 1\n}\n", "0.3.0"),
     ] {
-        let quiet = run(&lay_out(corosync, 0), "prerm", ["upgrade", version]);
+        let node = lay_out(corosync);
+        let quiet = run(&node, "prerm", ["upgrade", version]);
+        assert!(!list_copies(&node).iter().any(Unconfirmed::is_marked));
         assert_eq!(quiet, (String::new(), false), "{version}");
     }
 }

@@ -326,7 +326,7 @@ pub fn get_to_know_peer(paths: &Paths, peer: &dyn Peer, config: &Config) -> Resu
 }
 
 /// Records that the peer's agent does not help to give a second vote back.
-pub fn forget_peer(paths: &Paths) -> Result<(), Error> {
+fn forget_peer(paths: &Paths) -> Result<(), Error> {
     let mark = paths.peer_returns_votes();
     disk::remove_file_if_there(&mark)
         .and_then(|()| disk::sync_directory(&paths.state()))

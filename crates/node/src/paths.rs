@@ -184,7 +184,7 @@ impl Paths {
         self.run().join("peer-doubts")
     }
 
-    /// An empty file that the package's prerm makes before a version comes whose agent does not doubt its copy.
+    /// An empty file that is made when a version comes whose agent does not doubt its copy. The package's postinst removes it.
     #[must_use]
     pub fn downgrading(&self) -> PathBuf {
         self.run().join("downgrading")

@@ -150,12 +150,10 @@ pub enum Order {
         /// What [`Self::AskTicket`] has returned.
         ticket: String,
     },
-    /// The node that asks goes back to a version that knows no orders.
-    NoteDowngrade,
 }
 
 /// Begins the reason for which an agent refuses a request that it does not know. Every version keeps these words.
-const NO_REQUEST: &str = "this is no request";
+pub const NO_REQUEST: &str = "this is no request";
 
 /// What a [`Response::Refused`] means. On the wire it is only a text, also from the first version.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

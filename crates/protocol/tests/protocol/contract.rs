@@ -85,9 +85,7 @@ fn a_node_tells_its_whole_status_to_a_person_on_the_other() {
 
 #[test]
 fn the_orders_have_their_form() {
-    use peer::Order::{
-        AskLastNode, AskTicket, NoteDowngrade, NoteHalt, Pause, Resume, WaiveWitness,
-    };
+    use peer::Order::{AskLastNode, AskTicket, NoteHalt, Pause, Resume, WaiveWitness};
     let ticket = || "noon".to_owned();
     let orders = [
         AskLastNode,
@@ -96,7 +94,6 @@ fn the_orders_have_their_form() {
         Resume,
         AskTicket,
         NoteHalt { ticket: ticket() },
-        NoteDowngrade,
     ];
     let requests = orders.map(|order| peer::Request::Order { version: 1, order });
     let responses = [
