@@ -26,6 +26,8 @@ const ANSWER_LASTS: Duration = Duration::from_secs(10);
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Next {
     Soon,
+    /// No event tells of the peer's fencing if the voter has gone on before it.
+    UntilFenced,
     Later,
     WhenWoken,
 }
@@ -42,6 +44,8 @@ pub(super) struct Mover<'a> {
     state: &'a WorkloadState,
     /// The last evidence, and when it was obtained.
     evidence: Option<(String, Instant)>,
+    /// Whether the API has not answered since this node became the voter.
+    is_taking_over: bool,
     tracker: Tracker<'a>,
     lingering: Lingering,
     slow: SlowSteps,
@@ -64,6 +68,7 @@ impl<'a> Mover<'a> {
             runner,
             state,
             evidence: None,
+            is_taking_over: false,
             lingering: Lingering::default(),
             slow: SlowSteps::default(),
             withdrawal: Withdrawal::new(&state.paths, config, peer.address).into(),
@@ -76,6 +81,7 @@ impl<'a> Mover<'a> {
         if forget {
             self.tracker = Tracker::new(&self.peer.name);
         }
+        self.is_taking_over = true;
         self.state.set_report(Default::default());
         self.spend_fencings();
         self.unless_contact(Next::WhenWoken)
@@ -151,7 +157,11 @@ impl<'a> Mover<'a> {
 
     fn try_turn(&mut self, api: &dyn Api, now: Instant) -> Result<Next, String> {
         let earlier = self.slow.collect();
+        // The API server takes seconds to find the new datastore, so this question delays nothing.
+        let early = (self.is_taking_over && self.peer_is_away())
+            .then(|| self.peer_power(&View::default(), now));
         let nodes: Arc<[NodeObject]> = node::list(api)?.into();
+        self.is_taking_over = false;
         let [here, peer] =
             [self.here, self.peer].map(|one| node::find(&nodes, one).map(NodeObject::view));
         let away = self.peer_is_away() && peer.is_some();
@@ -164,6 +174,9 @@ impl<'a> Mover<'a> {
             has_endpoints: self.withdrawal.is_due(),
             ..View::default()
         };
+        if let Some(Ok(PeerPower::Off(fencing))) = early.filter(|_| away) {
+            self.withdraw_at_once(api, &nodes, &mut view, &fencing);
+        }
         if away || self.tracker.is_moving(now) {
             view.pods = pod::list(api)?;
         }
@@ -187,6 +200,8 @@ impl<'a> Mover<'a> {
         Ok(
             if !steps.is_empty() || !self.slow.is_idle() || self.tracker.is_moving(now) {
                 Next::Soon
+            } else if away && known.fencing().is_none() {
+                Next::UntilFenced
             } else if away {
                 Next::Later
             } else {
@@ -195,7 +210,24 @@ impl<'a> Mover<'a> {
         )
     }
 
-    /// Asks Pacemaker. Every change rests on an answer that is newer than `view` (I13).
+    /// Takes the peer out of the Services before the pods are read. That ends no pod, so the evidence may be older than
+    /// the view. After a failure, the rest of the turn tries again.
+    fn withdraw_at_once(
+        &mut self,
+        api: &dyn Api,
+        nodes: &Arc<[NodeObject]>,
+        view: &mut View,
+        fencing: &str,
+    ) {
+        let mut steps = plan(view, Some(fencing), self.policy);
+        steps.retain(|step| matches!(step, WorkloadStep::Withdraw(_)));
+        if let Err(why) = self.take_all(api, nodes, &steps) {
+            tracing::debug!(why, "the peer is still in the Services");
+        }
+        view.has_endpoints = self.withdrawal.is_due();
+    }
+
+    /// Asks Pacemaker. Every change of a Node, a lease or a pod rests on an answer that is newer than `view` (I13).
     fn peer_power(&mut self, view: &View, now: Instant) -> Result<PeerPower, String> {
         if let Some((fencing, at)) = &self.evidence {
             if now - *at < ANSWER_LASTS && plan(view, Some(fencing), self.policy).is_empty() {

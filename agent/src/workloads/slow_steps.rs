@@ -1,5 +1,5 @@
 //! A step that an admission webhook keeps waiting goes on in a thread of its own, beside later steps and turns. Each
-//! names the version or the uid that was read, so it may arrive at any time.
+//! names the version or the uid that was read, or is undone by a kubelet that runs, so it may arrive at any time.
 
 use std::sync::mpsc::{Receiver, TryRecvError, channel};
 use std::time::Duration;

@@ -1,3 +1,4 @@
+mod services;
 mod witness;
 
 use std::time::{Duration, Instant, SystemTime};
@@ -370,17 +371,6 @@ fn a_pod_that_is_late_is_not_forgotten_while_pacemaker_does_not_answer() {
 }
 
 #[test]
-fn a_marked_node_is_set_unready_in_the_version_that_was_read() {
-    let (root, mut api) = (tempfile::tempdir().unwrap(), marked());
-    api.nodes[1]["status"] = node("beta")["status"].take();
-    turn(&started(&root), &api);
-    let (request, body) = api.changes.take().pop().unwrap();
-    assert_eq!(request, format!("{PATCH_BETA}/status"));
-    assert_eq!(body["metadata"]["resourceVersion"], "7");
-    assert_eq!(body["status"]["conditions"][0]["status"], "Unknown");
-}
-
-#[test]
 fn a_replica_that_tolerates_every_taint_is_ended_a_few_times_and_one_that_names_ours_never() {
     let root = tempfile::tempdir().unwrap();
     let (config, runner, state) = (config(), pacemaker("success", ""), started(&root));
@@ -495,51 +485,4 @@ fn only_the_cordon_of_an_earlier_boots_shutdown_is_lifted() {
         super::thread::uncordon(&api, &config(), &paths).unwrap();
         assert_eq!(api.requests().len(), changes, "{reason}");
     }
-}
-
-#[test]
-fn a_fenced_node_leaves_the_services_once_and_a_refusal_is_tried_again() {
-    let root = tempfile::tempdir().unwrap();
-    let (config, runner, state) = (config(), pacemaker("success", ""), started(&root));
-    let asked = std::cell::Cell::new(0);
-    let refuse_first = |request: &str| {
-        (request.ends_with("/endpointslices") && asked.replace(asked.get() + 1) == 0).then_some(409)
-    };
-    let api = ScriptedApi {
-        on_request: Some(&refuse_first),
-        ..marked()
-    };
-    let mut mover = Mover::new(&config, &runner, &state).unwrap();
-    for wanted in [1, 2, 2] {
-        mover.turn(&api, Instant::now());
-        assert_eq!(asked.get(), wanted);
-    }
-}
-
-#[test]
-fn a_node_that_was_back_between_two_turns_leaves_the_services_again() {
-    let root = tempfile::tempdir().unwrap();
-    let (config, first, state) = (config(), pacemaker("success", ""), started(&root));
-    let second = with_history(
-        "action='off' target='beta' status='success' client='c' origin='alpha' completed='dusk'/>\
-         <fence_event action='off' target='beta' status='success'",
-        "",
-    );
-    let asked = std::cell::Cell::new(0);
-    let count = |request: &str| {
-        asked.set(asked.get() + u32::from(request.ends_with("/endpointslices")));
-        None
-    };
-    let api = ScriptedApi {
-        on_request: Some(&count),
-        ..marked()
-    };
-    let mut mover = Mover::new(&config, &first, &state).unwrap();
-    mover.turn(&api, Instant::now());
-    state.contact();
-    mover.turn(&api, Instant::now());
-    assert_eq!(asked.get(), 1);
-    mover.runner = &second;
-    mover.turn(&api, Instant::now());
-    assert_eq!(asked.get(), 2);
 }

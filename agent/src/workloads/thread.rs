@@ -51,6 +51,7 @@ pub fn run(config: &Config, paths: &Paths, state: &WorkloadState) {
             Next::Later | Next::WhenWoken if may_be_cordoned => {
                 Some((last_event.elapsed() / 10).clamp(SHORTEST, LONGEST))
             }
+            Next::UntilFenced => Some((last_event.elapsed() / 10).clamp(SHORTEST, LONGEST)),
             Next::Soon => Some(SHORTEST),
             Next::Later => Some(last_event.elapsed().clamp(SHORTEST, LONGEST)),
             Next::WhenWoken => None,

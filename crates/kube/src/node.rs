@@ -157,6 +157,8 @@ impl NodeObject {
     }
 
     /// Says that the node is not ready. Its kubelet reverses that when it returns.
+    ///
+    /// This names no version: the controllers change a tainted Node again and again, and the patch keeps their changes.
     pub fn set_unready(&self, api: &dyn Api) -> Result<(), ApiError> {
         let ready = json!({
             "type": "Ready",
@@ -164,10 +166,7 @@ impl NodeObject {
             "reason": "NodeFenced",
             "message": "two-node-ha: the node is confirmed to be off",
         });
-        let patch = json!({
-            "metadata": {"resourceVersion": self.metadata.resource_version},
-            "status": {"conditions": [ready]},
-        });
+        let patch = json!({"status": {"conditions": [ready]}});
         api.change(
             Method::PATCH,
             &format!("/api/v1/nodes/{}/status", self.name()),

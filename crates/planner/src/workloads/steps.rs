@@ -68,6 +68,10 @@ pub fn plan(view: &View, fencing: Option<&str>, policy: PodFailover) -> Vec<Work
             fencing: fencing.to_owned(),
         });
     }
+    // After the mark, which names the Node's version. Before the evicted pods go, which leaves CoreDNS on one node.
+    if peer.ready && view.peer_is_tainted() {
+        steps.push(WorkloadStep::SetNodeUnready(peer.name.clone()));
+    }
     for pod in view.pods.iter().filter(|pod| view.is_on_peer(pod)) {
         match pod.terminating {
             // Its replacement may be put on the dead node, too. Until Kubernetes removes this one, its ports prevent that.
@@ -82,10 +86,6 @@ pub fn plan(view: &View, fencing: Option<&str>, policy: PodFailover) -> Vec<Work
             None if pod.ready => steps.push(WorkloadStep::SetUnready(pod.clone())),
             Some(0) | None => {}
         }
-    }
-    // This and the mark both name the node's version, so they need a turn each. The mark moves the pods, and is first.
-    if peer.ready && view.peer_is_tainted() {
-        steps.push(WorkloadStep::SetNodeUnready(peer.name.clone()));
     }
     steps
 }

@@ -190,7 +190,7 @@ fn a_pod_that_kubernetes_has_replaced_already_is_not_waited_for() {
 }
 
 #[test]
-fn a_node_is_set_unready_only_after_its_mark_and_with_evidence() {
+fn a_node_is_set_unready_with_evidence_after_its_mark_and_before_its_pods_go() {
     for (taint, fencing, expected) in [
         (Taint::Ours, Some("noon"), true),
         (Taint::Ours, None, false),
@@ -198,7 +198,13 @@ fn a_node_is_set_unready_only_after_its_mark_and_with_evidence() {
     ] {
         let mut view = busy(taint);
         let mut steps = plan(&view, fencing, Fenced);
-        steps.extend(expected.then(|| WorkloadStep::SetNodeUnready("beta".into())));
+        if expected {
+            let is_early = |step: &WorkloadStep| {
+                matches!(step, WorkloadStep::Withdraw(_) | WorkloadStep::Release(_))
+            };
+            let of_pods = steps.iter().position(|step| !is_early(step)).unwrap();
+            steps.insert(of_pods, WorkloadStep::SetNodeUnready("beta".into()));
+        }
         view.peer.as_mut().unwrap().ready = true;
         assert_eq!(plan(&view, fencing, Fenced), steps);
     }
