@@ -26,7 +26,11 @@ grep -E ' /mnt| /opt| /var/snap' /proc/mounts | cut -d' ' -f1,2 | sed 's/^/mount
 "##;
 
 /// Files that appear with the first fault and are kept on purpose, each within its own limit.
-const KEPT: [&str; 16] = [
+const KEPT: [&str; 19] = [
+    // From the first run of the notify timer on a voter.
+    "/run/two-node-ha/recorded-well",
+    // Removed for a moment whenever the peer is asked for its version again.
+    "/run/two-node-ha/peer-doubts",
     // From the first start of etcd after a boot.
     "/run/two-node-ha/etcd.env",
     // How the last backup has ended.
@@ -40,6 +44,7 @@ const KEPT: [&str; 16] = [
     // A lock ends with its holder; the file itself means nothing.
     "/run/two-node-ha/fence.",
     "/run/two-node-ha/pair.lock",
+    "/run/two-node-ha/role-stopping.lock",
     "/run/two-node-ha/joining.lock",
     "/run/two-node-ha/defragmenting.lock",
     "/run/two-node-ha/storage-leaving.lock",
