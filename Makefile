@@ -136,7 +136,7 @@ campaign: ## random faults under writes, on every kind of cluster (DATASTORE=etc
 		$(if $(LANES),--lanes $(LANES))
 
 .PHONY: relapses
-relapses: ## faults of the past, put back one at a time: the campaign has to find each (40 minutes)
+relapses: ## faults of the past, put back one at a time: the campaign has to find each (25 minutes, once built)
 	tests/relapse $(FAULTS)
 
 .PHONY: upgrades
