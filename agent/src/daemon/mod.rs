@@ -293,8 +293,6 @@ pub fn run(chosen: ChosenConfig, paths: Paths) -> Result<(), String> {
     daemon.run_loop();
     daemon.notify.stopping();
     drbd_process.end();
-    // The next agent may be an older one.
-    keepers::downgrade::Watch::default().look(&System::new(), &daemon.shared.paths, &daemon.config);
     daemon.result.unwrap_or(Ok(()))
 }
 

@@ -1,8 +1,9 @@
 //! Carries out the peer's orders. None of them concerns the machine, so none waits for the loop.
 
 use two_node_ha_command::Runner;
+use two_node_ha_copies::unconfirmed::Unconfirmed;
 use two_node_ha_host::{pause, quorum};
-use two_node_ha_protocol::peer::{NO_REQUEST, Order, Response};
+use two_node_ha_protocol::peer::{Order, Response};
 
 use super::shared::Shared;
 use crate::keepers::Name;
@@ -18,16 +19,13 @@ impl Shared {
             )),
         };
         match order {
-            // The peer takes any answer as proof of this node's version. It gets the refusal of the version that comes.
-            Order::AskLastNode if self.paths.downgrading().exists() => {
-                return Err(format!(
-                    "{NO_REQUEST} for the older version to which {} goes back; once that is installed, type there: \
-                     systemctl restart two-node-ha-k8s",
-                    self.node.name
-                ));
-            }
             Order::AskLastNode => {
                 require_witness()?;
+                // The peer takes the answer as proof of this node's version, which a downgrade may change at any time.
+                for volume in self.config.volumes() {
+                    Unconfirmed::new(&self.paths.for_volume(volume).run_of_volume())
+                        .mark_for_older_versions()?;
+                }
                 let is = quorum::read_votes(runner, quorum::COMMAND)?.is_last_node();
                 return Ok(Response::LastNode { is });
             }

@@ -263,7 +263,7 @@ impl server::Agent for Shared {
                 self.node.name
             ));
         };
-        // Either may confirm a copy that a downgrade has marked.
+        // Either may confirm the copy of a node that has gone back to an older version.
         if matches!(
             request,
             PeerRequest::Side { .. } | PeerRequest::ConfirmStorage { .. }
@@ -448,18 +448,22 @@ mod tests {
     }
 
     #[test]
-    fn an_agent_that_is_being_downgraded_gives_no_proof_of_its_version() {
-        use two_node_ha_protocol::peer::Refusal;
-        let (shared, _dir) = peer_files::node_with_messages(channel().0, &[]);
-        std::fs::create_dir_all(shared.paths.run()).unwrap();
-        std::fs::write(shared.paths.downgrading(), "").unwrap();
-        let order = two_node_ha_protocol::peer::Order::AskLastNode;
-        let refusal = shared.carry_out(order, &System::new()).unwrap_err();
-        assert_eq!(
-            Refusal::read(&refusal),
-            Refusal::UnknownRequest,
-            "{refusal}"
-        );
+    fn an_agent_proves_its_version_only_after_it_has_left_a_mark_for_older_ones() {
+        let (mut shared, _dir) = peer_files::node_with_messages(channel().0, &[]);
+        shared.config = two_node_ha_planner::world::witness_config().into();
+        let marks = shared.paths.run().join("unconfirmed");
+        let reads_votes = || {
+            let runner =
+                two_node_ha_command::scripted::Scripted::new().absent("corosync-quorumtool");
+            let order = two_node_ha_protocol::peer::Order::AskLastNode;
+            shared.carry_out(order, &runner).unwrap_err();
+            !runner.calls().is_empty()
+        };
+        std::fs::write(&marks, "no directory").unwrap();
+        assert!(!reads_votes());
+        std::fs::remove_file(&marks).unwrap();
+        assert!(reads_votes());
+        assert_eq!(std::fs::read_dir(&marks).unwrap().count(), 1);
     }
 
     fn stop_spare(shared: &Shared, node: &str, epoch: u64) -> PeerResponse {

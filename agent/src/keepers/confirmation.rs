@@ -106,7 +106,7 @@ pub fn check(paths: &Paths, config: &Config, drbd: &Drbd) -> Option<Condition> {
         )
     };
     let condition = COPY_UNCONFIRMED.raise(format!(
-        "its copy of the volume is not confirmed by {peer}: after a resync, a restart of Pacemaker, a downgrade or a new \
+        "its copy of the volume is not confirmed by {peer}: after a resync, a restart of Pacemaker or a new \
          connection to the witness, it does not go on alone without that"
     ));
     Some(condition.with_remedy(remedy))

@@ -8,7 +8,6 @@ pub mod confirmation;
 mod connection;
 mod corosync;
 mod disk;
-pub mod downgrade;
 pub mod driver;
 mod floating;
 pub mod keeper;
@@ -102,10 +101,8 @@ pub fn start(
     if config.witness.is_some() || has_witness(paths) {
         let (config, paths) = (Arc::clone(config), paths.clone());
         spawn("witness", move || {
-            let mut program = downgrade::Watch::default();
             loop {
                 note_connection(&System::new(), &paths, &config);
-                program.look(&System::new(), &paths, &config);
                 std::thread::sleep(WITNESS_LOOKS);
             }
         })?;

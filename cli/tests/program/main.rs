@@ -4,7 +4,6 @@
 mod backup;
 mod configuration;
 mod copies;
-mod downgrade;
 mod forwarder;
 mod give_up;
 mod manual;

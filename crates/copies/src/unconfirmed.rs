@@ -17,6 +17,9 @@ use two_node_ha_disk::remove_file_if_there;
 use crate::metadata::{Generation, calls_outdated};
 use crate::source::Source;
 
+/// The name that is a mark only for versions before 0.4.0.
+const FOR_OLDER_VERSIONS: &str = ".for-older-versions";
+
 /// The directory of the marks. It is missing under an agent that would remove none.
 #[derive(Debug, Clone)]
 pub struct Unconfirmed(PathBuf);
@@ -67,6 +70,20 @@ impl Unconfirmed {
         }
     }
 
+    /// Leaves the copy unconfirmed for versions before 0.4.0, however and whenever one is installed.
+    ///
+    /// Those do not doubt their copy after a new connection to the witness. They take any file for a mark, and a peer that
+    /// confirms the copy stops relying on this node's version.
+    ///
+    /// # Errors
+    ///
+    /// If the file cannot be made.
+    pub fn mark_for_older_versions(&self) -> Result<(), String> {
+        self.enable()?;
+        fs::write(self.0.join(FOR_OLDER_VERSIONS), "")
+            .map_err(|error| self.describe("writing to", &error))
+    }
+
     /// Lists the marks.
     ///
     /// # Errors
@@ -78,7 +95,11 @@ impl Unconfirmed {
             Err(error) if error.kind() != io::ErrorKind::NotFound => {
                 Err(self.describe("reading", &error))
             }
-            all => Ok(Marks(all.unwrap_or_default())),
+            all => {
+                let mut all: Vec<PathBuf> = all.unwrap_or_default();
+                all.retain(|mark| !mark.ends_with(FOR_OLDER_VERSIONS));
+                Ok(Marks(all))
+            }
         }
     }
 
@@ -157,5 +178,17 @@ mod tests {
             assert!(!has_recorded_resync(disk.path(), 2));
             assert_eq!((after(create), after(outdate)), (true, false), "{format}");
         }
+    }
+
+    #[test]
+    fn the_mark_for_older_versions_is_none_for_this_one_and_outlasts_a_confirmation() {
+        let run = tempfile::tempdir().unwrap();
+        let copy = Unconfirmed::new(run.path());
+        copy.mark_for_older_versions().unwrap();
+        assert!(!copy.is_marked());
+        copy.mark("resync").unwrap();
+        assert!(copy.is_marked());
+        copy.list().unwrap().remove().unwrap();
+        assert_eq!(fs::read_dir(copy.directory()).unwrap().count(), 1);
     }
 }

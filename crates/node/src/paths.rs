@@ -184,12 +184,6 @@ impl Paths {
         self.run().join("peer-doubts")
     }
 
-    /// An empty file that is made when a version comes whose agent does not doubt its copy. The package's postinst removes it.
-    #[must_use]
-    pub fn downgrading(&self) -> PathBuf {
-        self.run().join("downgrading")
-    }
-
     /// Has the voter's epoch while no Event in Kubernetes says that its spare cannot take over.
     #[must_use]
     pub fn recorded_well(&self) -> PathBuf {

@@ -153,7 +153,7 @@ pub enum Order {
 }
 
 /// Begins the reason for which an agent refuses a request that it does not know. Every version keeps these words.
-pub const NO_REQUEST: &str = "this is no request";
+const NO_REQUEST: &str = "this is no request";
 
 /// What a [`Response::Refused`] means. On the wire it is only a text, also from the first version.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

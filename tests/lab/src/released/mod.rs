@@ -6,6 +6,7 @@
 mod apt;
 mod by_hand;
 mod configuration;
+mod downgrade;
 
 use crate::agent::{self, Status};
 use crate::application::Clerk;
@@ -37,7 +38,14 @@ pub fn run(places: &Places, plan: &up::Plan, from: Release, repository: &Path) -
     } else {
         upgrade(&lab, repository)
     };
-    done.inspect_err(|_| artefacts::collect(&lab, &places.name))?;
+    let go_back = |()| match plan.snap.witness {
+        true => progress::step("the spare goes back, without the package's scripts", || {
+            downgrade::run(&lab, &fs::read(from.package(places)?)?)
+        }),
+        false => Ok(()),
+    };
+    done.and_then(go_back)
+        .inspect_err(|_| artefacts::collect(&lab, &places.name))?;
     Ok(0)
 }
 

@@ -26,11 +26,13 @@ grep -E ' /mnt| /opt| /var/snap' /proc/mounts | cut -d' ' -f1,2 | sed 's/^/mount
 "##;
 
 /// Files that appear with the first fault and are kept on purpose, each within its own limit.
-const KEPT: [&str; 19] = [
+const KEPT: [&str; 20] = [
     // From the first run of the notify timer on a voter.
     "/run/two-node-ha/recorded-well",
     // Removed for a moment whenever the peer is asked for its version again.
     "/run/two-node-ha/peer-doubts",
+    // From the first time that the peer asks for this node's version.
+    "/run/two-node-ha/unconfirmed/.for-older-versions",
     // From the first start of etcd after a boot.
     "/run/two-node-ha/etcd.env",
     // How the last backup has ended.
