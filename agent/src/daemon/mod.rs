@@ -232,7 +232,7 @@ pub fn run(chosen: ChosenConfig, paths: Paths) -> Result<(), String> {
     shared.storage = crate::storage::start(&config, &paths, &shared.keepers)?;
     keepers::start(&config, &paths, &shared.keepers, &client)?;
     let shared = Arc::new(shared);
-    start_workloads(Arc::clone(&shared))?;
+    start_workloads(Arc::clone(&shared), client.clone())?;
     serve::start(&shared, &instance_lock)?;
     sources::watch_mounts(shared.storage.clone(), sender.clone())?;
     let drbd_process = sources::watch_drbd(Arc::clone(&shared), sender.clone())?;
@@ -464,7 +464,7 @@ impl Daemon {
     }
 }
 
-fn start_workloads(shared: Arc<Shared>) -> Result<(), String> {
+fn start_workloads(shared: Arc<Shared>, peer: Client) -> Result<(), String> {
     shared.workloads.load();
     if shared.config.k8s.distribution.has_kubelite {
         let shared = Arc::clone(&shared);
@@ -477,7 +477,8 @@ fn start_workloads(shared: Arc<Shared>) -> Result<(), String> {
     spawn("role-change", move || {
         crate::workloads::role_change::run(&own.config, &own.workloads)
     })?;
-    let run = move || crate::workloads::run(&shared.config, &shared.paths, &shared.workloads);
+    let run =
+        move || crate::workloads::run(&shared.config, &shared.paths, &shared.workloads, &peer);
     spawn("workloads", run)
 }
 

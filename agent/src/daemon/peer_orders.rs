@@ -46,6 +46,14 @@ impl Shared {
                     .issue_ticket(quorum::read_join(runner, peer.id)?);
                 return Ok(Response::Ticket { ticket });
             }
+            Order::AskBoot => {
+                let file = self.paths.boot_id();
+                let id = std::fs::read_to_string(&file)
+                    .map_err(|error| format!("reading {}: {error}", file.display()))?;
+                return Ok(Response::Boot {
+                    id: id.trim().into(),
+                });
+            }
             Order::NoteHalt { ticket } => {
                 if !self.workloads.note_halt(&ticket) {
                     return Err("the ticket has expired".into());

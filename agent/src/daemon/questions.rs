@@ -94,6 +94,7 @@ pub(super) fn lacks_configuration(answer: &Response, facts: &Facts) -> bool {
         | Response::Compared
         | Response::LastNode { .. }
         | Response::Ticket { .. }
+        | Response::Boot { .. }
         | Response::Woken
         | Response::Status(_)
         | Response::Refused { .. } => false,

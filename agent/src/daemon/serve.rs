@@ -466,6 +466,15 @@ mod tests {
         assert_eq!(std::fs::read_dir(&marks).unwrap().count(), 1);
     }
 
+    #[test]
+    fn the_boot_is_named_as_a_kubelet_names_it() {
+        let (shared, _dir) = peer_files::node_with_messages(channel().0, &[]);
+        std::fs::create_dir_all(shared.paths.boot_id().parent().unwrap()).unwrap();
+        std::fs::write(shared.paths.boot_id(), "seven\n").unwrap();
+        let answer = shared.carry_out(two_node_ha_protocol::peer::Order::AskBoot, &System::new());
+        assert_eq!(answer, Ok(PeerResponse::Boot { id: "seven".into() }));
+    }
+
     fn stop_spare(shared: &Shared, node: &str, epoch: u64) -> PeerResponse {
         let request = PeerRequest::StopSpare {
             version: 1,

@@ -6,6 +6,7 @@ mod ended_leaders;
 pub mod idle_leases;
 mod ledger_file;
 mod mover;
+mod reboot;
 pub mod role_change;
 mod slow_steps;
 mod state;

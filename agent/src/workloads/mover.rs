@@ -13,6 +13,7 @@ use two_node_ha_pacemaker::query::DEADLINE;
 use two_node_ha_pacemaker::{FenceStatus, PeerMembership, fence};
 use two_node_ha_planner::workloads::{Fencings, Lingering, View, Watchdog, WorkloadStep, plan};
 
+use super::reboot::Reboot;
 use super::slow_steps::SlowSteps;
 use super::state::WorkloadState;
 use super::tracker::{PeerPower, Tracker};
@@ -48,6 +49,7 @@ pub(super) struct Mover<'a> {
     is_taking_over: bool,
     tracker: Tracker<'a>,
     lingering: Lingering,
+    reboot: Option<Reboot<'a>>,
     slow: SlowSteps,
     withdrawal: Arc<Withdrawal>,
 }
@@ -70,10 +72,16 @@ impl<'a> Mover<'a> {
             evidence: None,
             is_taking_over: false,
             lingering: Lingering::default(),
+            reboot: None,
             slow: SlowSteps::default(),
             withdrawal: Withdrawal::new(&state.paths, config, peer.address).into(),
             tracker: Tracker::new(&peer.name),
         })
+    }
+
+    pub(super) fn with_reboot(mut self, reboot: Reboot<'a>) -> Self {
+        self.reboot = (self.policy == PodFailover::Fenced).then_some(reboot);
+        self
     }
 
     /// The turn of a node on which no voter works. With `forget`, the last move is no longer reported.
@@ -82,6 +90,7 @@ impl<'a> Mover<'a> {
             self.tracker = Tracker::new(&self.peer.name);
         }
         self.is_taking_over = true;
+        self.suspect_reboot();
         self.state.set_report(Default::default());
         self.spend_fencings();
         self.unless_contact(Next::WhenWoken)
@@ -101,6 +110,18 @@ impl<'a> Mover<'a> {
             .try_turn(api, now)
             .unwrap_or_else(|why| self.failed(&why, now));
         self.unless_contact(next)
+    }
+
+    fn suspect_reboot(&mut self) {
+        if self.peer_is_away() {
+            self.reboot.iter_mut().for_each(Reboot::suspect);
+        }
+    }
+
+    /// Call it only while the peer is there: a question to a dead one would hold up its pods.
+    fn has_rebooted(&mut self, nodes: &[NodeObject]) -> bool {
+        let both = self.reboot.as_mut().zip(node::find(nodes, self.peer));
+        both.is_some_and(|(reboot, node)| reboot.has_outdated(node))
     }
 
     pub(super) fn is_failing(&self) -> bool {
@@ -150,6 +171,7 @@ impl<'a> Mover<'a> {
 
     fn failed(&mut self, why: &str, now: Instant) -> Next {
         tracing::debug!(why, "the pods cannot be looked after");
+        self.suspect_reboot();
         let recent = self.tracker.failed(why, self.peer_is_away(), now);
         self.state.set_report(self.tracker.report());
         if recent { Next::Soon } else { Next::Later }
@@ -177,13 +199,16 @@ impl<'a> Mover<'a> {
         if let Some(Ok(PeerPower::Off(fencing))) = early.filter(|_| away) {
             self.withdraw_at_once(api, &nodes, &mut view, &fencing);
         }
-        if away || self.tracker.is_moving(now) {
+        view.peer_has_rebooted = !away && self.has_rebooted(&nodes);
+        if away || view.peer_has_rebooted || self.tracker.is_moving(now) {
             view.pods = pod::list(api)?;
         }
         let mut power = Ok(PeerPower::On);
         if away {
             view.leases = lease::list(api, self.here, self.peer)?;
             power = self.peer_power(&view, now);
+            view.peer_has_rebooted =
+                matches!(power, Ok(PeerPower::On)) && self.has_rebooted(&nodes);
         }
         // If Pacemaker does not answer, there is no evidence, and the marks are still removed.
         let known = power.clone().unwrap_or(PeerPower::Unknown);
@@ -193,7 +218,8 @@ impl<'a> Mover<'a> {
         }
         self.lingering.limit(&mut steps);
         self.tracker.update(&view, &known, now);
-        self.take_all(api, &nodes, &steps).and(earlier)?;
+        self.take_all(api, &nodes, &steps, known.fencing().is_some())
+            .and(earlier)?;
         power?;
         self.tracker.succeeded();
         self.state.set_report(self.tracker.report());
@@ -221,7 +247,7 @@ impl<'a> Mover<'a> {
     ) {
         let mut steps = plan(view, Some(fencing), self.policy);
         steps.retain(|step| matches!(step, WorkloadStep::Withdraw(_)));
-        if let Err(why) = self.take_all(api, nodes, &steps) {
+        if let Err(why) = self.take_all(api, nodes, &steps, true) {
             tracing::debug!(why, "the peer is still in the Services");
         }
         view.has_endpoints = self.withdrawal.is_due();
@@ -301,10 +327,11 @@ impl<'a> Mover<'a> {
         api: &dyn Api,
         nodes: &Arc<[NodeObject]>,
         steps: &[WorkloadStep],
+        peer_is_off: bool,
     ) -> Result<(), String> {
         let mut result = Ok(());
         for step in steps {
-            let needs_evidence = !matches!(step, WorkloadStep::Unmark(_));
+            let needs_evidence = peer_is_off && !matches!(step, WorkloadStep::Unmark(_));
             if !self.state.situation().voter || needs_evidence && self.state.had_contact() {
                 break;
             }

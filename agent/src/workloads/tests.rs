@@ -1,3 +1,4 @@
+mod reboot;
 mod services;
 mod witness;
 

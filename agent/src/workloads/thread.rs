@@ -5,10 +5,12 @@ use std::time::{Duration, Instant};
 
 use two_node_ha_command::System;
 use two_node_ha_config::Config;
+use two_node_ha_host::peer::client::Peer;
 use two_node_ha_kube::{Api, node};
 use two_node_ha_node::Paths;
 
 use super::mover::{Mover, Next};
+use super::reboot::Reboot;
 use super::state::{Situation, WorkloadState};
 
 /// The shortest and the longest pause between two turns. It grows with the time since the last event.
@@ -16,11 +18,12 @@ const SHORTEST: Duration = Duration::from_millis(500);
 const LONGEST: Duration = Duration::from_secs(30);
 
 /// Runs as long as the agent.
-pub fn run(config: &Config, paths: &Paths, state: &WorkloadState) {
+pub fn run(config: &Config, paths: &Paths, state: &WorkloadState, peer: &dyn Peer) {
     let runner = System::new();
-    let Some(mut mover) = Mover::new(config, &runner, state) else {
+    let Some(mover) = Mover::new(config, &runner, state) else {
         return;
     };
+    let mut mover = mover.with_reboot(Reboot::new(peer, config));
     let client = &state.client;
     let mut last_event = Instant::now();
     let mut may_be_cordoned = true;

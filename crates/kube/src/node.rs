@@ -89,6 +89,13 @@ impl NodeObject {
             .unwrap_or_default()
     }
 
+    /// The kernel's identifier of the boot in which its kubelet has last reported.
+    pub fn boot(&self) -> Option<&str> {
+        self.status.node_info["bootID"]
+            .as_str()
+            .filter(|id| !id.is_empty())
+    }
+
     pub fn is_voter(&self) -> bool {
         self.metadata.labels.contains_key(VOTER)
     }
@@ -158,15 +165,22 @@ impl NodeObject {
 
     /// Says that the node is not ready. Its kubelet reverses that when it returns.
     ///
-    /// This names no version: the controllers change a tainted Node again and again, and the patch keeps their changes.
+    /// For a tainted Node this names no version: the controllers change that again and again, and the patch keeps their changes.
     pub fn set_unready(&self, api: &dyn Api) -> Result<(), ApiError> {
-        let ready = json!({
-            "type": "Ready",
-            "status": "Unknown",
-            "reason": "NodeFenced",
-            "message": "two-node-ha: the node is confirmed to be off",
-        });
-        let patch = json!({"status": {"conditions": [ready]}});
+        let is_off = self.spec.taints.iter().any(is_out_of_service);
+        let (reason, message) = match is_off {
+            true => ("NodeFenced", "two-node-ha: the node is confirmed to be off"),
+            false => (
+                "NodeRebooted",
+                "two-node-ha: the node has booted again, and its kubelet has not reported yet",
+            ),
+        };
+        let ready =
+            json!({"type": "Ready", "status": "Unknown", "reason": reason, "message": message});
+        let mut patch = json!({"status": {"conditions": [ready]}});
+        if !is_off {
+            patch["metadata"] = json!({"resourceVersion": self.metadata.resource_version});
+        }
         api.change(
             Method::PATCH,
             &format!("/api/v1/nodes/{}/status", self.name()),

@@ -150,6 +150,8 @@ pub enum Order {
         /// What [`Self::AskTicket`] has returned.
         ticket: String,
     },
+    /// The response is [`Response::Boot`].
+    AskBoot,
 }
 
 /// Begins the reason for which an agent refuses a request that it does not know. Every version keeps these words.
@@ -235,6 +237,11 @@ pub enum Response {
     Ticket {
         /// It expires when the node that has asked may start its kubelet again.
         ticket: String,
+    },
+    /// The response to [`Order::AskBoot`].
+    Boot {
+        /// The kernel's identifier of the present boot, which a kubelet reports, too.
+        id: String,
     },
     /// The response to [`Request::Configuration`].
     Compared,

@@ -51,6 +51,9 @@ pub fn plan(view: &View, fencing: Option<&str>, policy: PodFailover) -> Vec<Work
     };
     let (Some(fencing), PodFailover::Fenced) = (fencing, policy) else {
         steps.extend(unmark(peer));
+        if view.peer_has_rebooted && policy == PodFailover::Fenced {
+            steps.extend(withdraw_rebooted(view, peer));
+        }
         return steps;
     };
     steps.extend(
@@ -87,6 +90,19 @@ pub fn plan(view: &View, fencing: Option<&str>, policy: PodFailover) -> Vec<Work
             Some(0) | None => {}
         }
     }
+    steps
+}
+
+/// Keeps clients from the pods of a boot that has ended. The kubelet may start at any moment, so this ends no pod and
+/// releases no lease. The Node is last: once it is unready, nothing is repeated.
+fn withdraw_rebooted(view: &View, peer: &KubeNode) -> Vec<WorkloadStep> {
+    let ready = view
+        .pods
+        .iter()
+        .filter(|pod| view.is_on_peer(pod) && pod.ready);
+    let mut steps = vec![WorkloadStep::Withdraw(peer.name.clone())];
+    steps.extend(ready.cloned().map(WorkloadStep::SetUnready));
+    steps.push(WorkloadStep::SetNodeUnready(peer.name.clone()));
     steps
 }
 

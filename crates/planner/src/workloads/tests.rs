@@ -237,3 +237,22 @@ fn a_contact_that_was_saved_only_in_part_has_ended_the_peers_membership() {
     let ledger = Ledger::new(None).with_member_in(Some("first".into()));
     assert_eq!(ledger.member_in(), None);
 }
+
+#[test]
+fn a_peer_that_has_booted_again_loses_its_clients_and_nothing_else() {
+    let pods = [
+        pod("web", "beta"),
+        pod("web", "alpha"),
+        terminating("db", "beta", 30),
+    ];
+    let view = View {
+        peer_has_rebooted: true,
+        pods: pods.to_vec(),
+        ..busy(Taint::Absent)
+    };
+    let [web, _, db] = pods.map(SetUnready);
+    let [first, last] =
+        [WorkloadStep::Withdraw, WorkloadStep::SetNodeUnready].map(|step| step("beta".into()));
+    assert_eq!(plan(&view, None, Fenced), [first, web, db, last]);
+    assert_eq!(plan(&view, None, Never), []);
+}

@@ -15,6 +15,8 @@ pub struct View {
     pub leases: Vec<Lease>,
     /// Whether Services may still lead to the peer.
     pub has_endpoints: bool,
+    /// Whether the peer counts as ready, although it has booted again since its kubelet's last report.
+    pub peer_has_rebooted: bool,
 }
 
 impl View {

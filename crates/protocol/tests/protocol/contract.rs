@@ -85,7 +85,7 @@ fn a_node_tells_its_whole_status_to_a_person_on_the_other() {
 
 #[test]
 fn the_orders_have_their_form() {
-    use peer::Order::{AskLastNode, AskTicket, NoteHalt, Pause, Resume, WaiveWitness};
+    use peer::Order::{AskBoot, AskLastNode, AskTicket, NoteHalt, Pause, Resume, WaiveWitness};
     let ticket = || "noon".to_owned();
     let orders = [
         AskLastNode,
@@ -94,11 +94,13 @@ fn the_orders_have_their_form() {
         Resume,
         AskTicket,
         NoteHalt { ticket: ticket() },
+        AskBoot,
     ];
     let requests = orders.map(|order| peer::Request::Order { version: 1, order });
     let responses = [
         peer::Response::LastNode { is: true },
         peer::Response::Ticket { ticket: ticket() },
+        peer::Response::Boot { id: "seven".into() },
     ];
     let stored = here().read(1, "peer-orders.jsonl");
     assert_eq!(stored, lines(&requests) + &lines(&responses));

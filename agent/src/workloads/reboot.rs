@@ -1,0 +1,55 @@
+//! Notices a peer that is back before the takeover has ended. It no longer counts as off, but Kubernetes still has the
+//! Node and the pods of its last boot as ready.
+
+use two_node_ha_config::Config;
+use two_node_ha_host::peer::client::Peer;
+use two_node_ha_host::quorum::order;
+use two_node_ha_kube::node::NodeObject;
+use two_node_ha_protocol::peer::{Order, Response};
+
+/// A peer that is older than the question never answers it.
+const ATTEMPTS: u8 = 3;
+
+pub(super) struct Reboot<'a> {
+    peer: &'a dyn Peer,
+    config: &'a Config,
+    attempts_left: u8,
+    /// A boot of the peer that has ended.
+    ended: Option<String>,
+}
+
+impl<'a> Reboot<'a> {
+    pub fn new(peer: &'a dyn Peer, config: &'a Config) -> Self {
+        Self {
+            peer,
+            config,
+            attempts_left: 0,
+            ended: None,
+        }
+    }
+
+    /// Notes that the peer is away while this node cannot tell Kubernetes.
+    pub fn suspect(&mut self) {
+        self.attempts_left = ATTEMPTS;
+    }
+
+    /// Whether the peer's Node is ready by a report from a boot that has ended. The Node was read before the peer is asked,
+    /// so another boot is a later one.
+    pub fn has_outdated(&mut self, node: &NodeObject) -> bool {
+        let Some(reported) = node.boot().filter(|_| node.view().ready) else {
+            self.attempts_left = 0;
+            return false;
+        };
+        if self.attempts_left > 0 {
+            self.attempts_left -= 1;
+            match order(self.peer, self.config, Order::AskBoot) {
+                Ok(Response::Boot { id }) => {
+                    self.attempts_left = 0;
+                    self.ended = (id != reported).then(|| reported.to_owned());
+                }
+                answer => tracing::debug!(?answer, "the peer's boot is not known"),
+            }
+        }
+        self.ended.as_deref() == Some(reported)
+    }
+}

@@ -1,0 +1,100 @@
+//! A peer that is back before the takeover has ended.
+
+use std::cell::Cell;
+use std::path::Path;
+
+use two_node_ha_host::peer::client::{Error, Peer};
+use two_node_ha_protocol::peer::{Request, Response};
+
+use super::*;
+use crate::workloads::reboot::Reboot;
+
+/// Its boot, unless it is older than the question; and how often it was asked.
+#[derive(Debug)]
+struct Booted(Option<&'static str>, Cell<u8>);
+
+impl Peer for Booted {
+    fn ask(&self, _: &Request, _: Duration) -> Result<Response, Error> {
+        self.1.set(self.1.get() + 1);
+        Ok(match self.0 {
+            Some(id) => Response::Boot { id: id.into() },
+            None => Response::Refused {
+                reason: "this is no request".into(),
+            },
+        })
+    }
+
+    fn fetch(&self, _: &Request, _: &Path, _: Duration) -> Result<Response, Error> {
+        unreachable!()
+    }
+}
+
+/// A takeover with a turn for each of the kubelet's reports. `connected` is DRBD's state before and after it. Returns
+/// the changes, and the number of questions.
+fn take_over(
+    boot: Option<&'static str>,
+    connected: [bool; 2],
+    reports: &[(&str, &str)],
+) -> (Vec<(String, Value)>, u8) {
+    let root = tempfile::tempdir().unwrap();
+    let (config, runner, state) = (config(), pacemaker("failed", ""), started(&root));
+    let peer = Booted(boot, Cell::new(0));
+    let mut mover = Mover::new(&config, &runner, &state)
+        .unwrap()
+        .with_reboot(Reboot::new(&peer, &config));
+    state.set_situation(Situation {
+        voter: false,
+        connected: connected[0],
+    });
+    mover.stand_by(connected[0]);
+    state.set_situation(Situation {
+        voter: true,
+        connected: connected[1],
+    });
+    // A node that becomes the spare asks the voter again and again.
+    let visit = |_: &str| {
+        state.contact();
+        None
+    };
+    let mut api = ScriptedApi {
+        on_request: Some(&visit),
+        ..cluster()
+    };
+    api.pods = vec![pod("web", "beta", "DaemonSet")];
+    for (boot, ready) in reports {
+        api.nodes[1]["status"]["nodeInfo"] = json!({"bootID": boot});
+        api.nodes[1]["status"]["conditions"][0]["status"] = json!(ready);
+        mover.turn(&api, Instant::now());
+    }
+    (api.changes.take(), peer.1.get())
+}
+
+#[test]
+fn the_pods_of_an_ended_boot_get_no_clients_and_a_later_report_stands() {
+    let reports = [
+        ("one", "True"),
+        ("one", "Unknown"),
+        ("two", "True"),
+        ("three", "True"),
+    ];
+    let (changes, asked) = take_over(Some("two"), [false, true], &reports);
+    let [pod, node] = changes.try_into().unwrap();
+    assert_eq!(pod.0, "PATCH /api/v1/namespaces/shop/pods/web/status");
+    assert_eq!(node.0, format!("{PATCH_BETA}/status"));
+    assert_eq!(node.1["metadata"]["resourceVersion"], "7");
+    assert_eq!(asked, 1);
+}
+
+#[test]
+fn nothing_changes_without_another_boot_and_neither_a_move_nor_a_dead_peer_costs_a_question() {
+    for (boot, connected, reported, asked) in [
+        (Some("one"), [false, true], "one", 1),
+        (None, [false, true], "one", 3),
+        (Some("two"), [false, true], "", 0),
+        (Some("two"), [true, true], "one", 0),
+        (Some("two"), [false, false], "one", 0),
+    ] {
+        let seen = take_over(boot, connected, &[(reported, "True"); 5]);
+        assert_eq!(seen, (vec![], asked), "{boot:?} {connected:?} {reported}");
+    }
+}
