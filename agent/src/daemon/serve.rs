@@ -448,6 +448,21 @@ mod tests {
     }
 
     #[test]
+    fn a_new_connection_of_drbd_ends_the_reliance_on_the_peers_version_and_its_loss_does_not() {
+        use two_node_ha_planner::world;
+        let (shared, _dir) = peer_files::node_with_messages(channel().0, &[]);
+        peer_files::publish(&shared, peer_files::report(State::PrimaryRunning, 2));
+        for (connected, stays) in [(false, true), (true, false), (true, true), (false, true)] {
+            std::fs::write(shared.paths.peer_doubts(), "").unwrap();
+            let mut status = shared.status().unwrap();
+            status.drbd.connected = connected;
+            let last = (world::booted(), world::decide(&world::booted()));
+            shared.publish(status, last, shared.report().unwrap());
+            assert_eq!(shared.paths.peer_doubts().exists(), stays, "{connected}");
+        }
+    }
+
+    #[test]
     fn an_agent_proves_its_version_only_after_it_has_left_a_mark_for_older_ones() {
         let (mut shared, _dir) = peer_files::node_with_messages(channel().0, &[]);
         shared.config = two_node_ha_planner::world::witness_config().into();

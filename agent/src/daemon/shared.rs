@@ -228,6 +228,14 @@ impl Shared {
         self.storage
             .iter()
             .for_each(|storage| storage.set_voter(voter));
+        // The peer may have booted, and with another version.
+        let was_apart = locked(&self.inner)
+            .status
+            .as_ref()
+            .is_some_and(|last| !last.drbd.connected);
+        if was_apart && status.drbd.connected {
+            self.keepers.note_peer_visit(&self.paths);
+        }
         self.workloads.set_situation(Situation {
             voter,
             connected: status.drbd.connected,

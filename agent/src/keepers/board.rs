@@ -86,8 +86,8 @@ impl Board {
             .for_each(|volume| self.wake((*volume, name)));
     }
 
-    /// How often the peer's agent has asked for a confirmation, or this voter for its report. Each one asks for the report when it
-    /// starts, whatever its version.
+    /// How often DRBD has connected, or the peer's agent has asked for a confirmation, or this voter for its report. Each agent
+    /// asks for the report when it starts, whatever its version.
     pub(super) fn peer_visits(&self) -> MutexGuard<'_, usize> {
         locked(&self.peer_visits)
     }

@@ -90,9 +90,11 @@ impl<'a> Mover<'a> {
             self.tracker = Tracker::new(&self.peer.name);
         }
         self.is_taking_over = true;
-        self.suspect_reboot();
         self.state.set_report(Default::default());
         self.spend_fencings();
+        if self.peer_is_away() {
+            self.reboot.iter_mut().for_each(Reboot::suspect);
+        }
         self.unless_contact(Next::WhenWoken)
     }
 
@@ -112,18 +114,6 @@ impl<'a> Mover<'a> {
         self.unless_contact(next)
     }
 
-    fn suspect_reboot(&mut self) {
-        if self.peer_is_away() {
-            self.reboot.iter_mut().for_each(Reboot::suspect);
-        }
-    }
-
-    /// Call it only while the peer is there: a question to a dead one would hold up its pods.
-    fn has_rebooted(&mut self, nodes: &[NodeObject]) -> bool {
-        let both = self.reboot.as_mut().zip(node::find(nodes, self.peer));
-        both.is_some_and(|(reboot, node)| reboot.has_outdated(node))
-    }
-
     pub(super) fn is_failing(&self) -> bool {
         self.tracker.is_failing()
     }
@@ -133,6 +123,7 @@ impl<'a> Mover<'a> {
         if self.state.had_contact() {
             self.evidence = None;
             self.withdrawal.reset();
+            self.reboot.iter_mut().for_each(Reboot::note_contact);
             self.update_ledger();
         }
     }
@@ -171,7 +162,6 @@ impl<'a> Mover<'a> {
 
     fn failed(&mut self, why: &str, now: Instant) -> Next {
         tracing::debug!(why, "the pods cannot be looked after");
-        self.suspect_reboot();
         let recent = self.tracker.failed(why, self.peer_is_away(), now);
         self.state.set_report(self.tracker.report());
         if recent { Next::Soon } else { Next::Later }
@@ -199,7 +189,11 @@ impl<'a> Mover<'a> {
         if let Some(Ok(PeerPower::Off(fencing))) = early.filter(|_| away) {
             self.withdraw_at_once(api, &nodes, &mut view, &fencing);
         }
-        view.peer_has_rebooted = !away && self.has_rebooted(&nodes);
+        let object = node::find(&nodes, self.peer);
+        view.peer_has_rebooted = self
+            .reboot
+            .as_mut()
+            .is_some_and(|it| it.has_outdated(object));
         if away || view.peer_has_rebooted || self.tracker.is_moving(now) {
             view.pods = pod::list(api)?;
         }
@@ -207,8 +201,6 @@ impl<'a> Mover<'a> {
         if away {
             view.leases = lease::list(api, self.here, self.peer)?;
             power = self.peer_power(&view, now);
-            view.peer_has_rebooted =
-                matches!(power, Ok(PeerPower::On)) && self.has_rebooted(&nodes);
         }
         // If Pacemaker does not answer, there is no evidence, and the marks are still removed.
         let known = power.clone().unwrap_or(PeerPower::Unknown);
@@ -228,7 +220,7 @@ impl<'a> Mover<'a> {
                 Next::Soon
             } else if away && known.fencing().is_none() {
                 Next::UntilFenced
-            } else if away {
+            } else if away || self.reboot.as_ref().is_some_and(Reboot::is_question_due) {
                 Next::Later
             } else {
                 Next::WhenWoken

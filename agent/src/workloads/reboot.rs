@@ -14,6 +14,8 @@ pub(super) struct Reboot<'a> {
     peer: &'a dyn Peer,
     config: &'a Config,
     attempts_left: u8,
+    /// A question to a dead peer would hold up its pods.
+    is_back: bool,
     /// A boot of the peer that has ended.
     ended: Option<String>,
 }
@@ -24,23 +26,35 @@ impl<'a> Reboot<'a> {
             peer,
             config,
             attempts_left: 0,
+            is_back: false,
             ended: None,
         }
     }
 
     /// Notes that the peer is away while this node cannot tell Kubernetes.
     pub fn suspect(&mut self) {
-        self.attempts_left = ATTEMPTS;
+        (self.attempts_left, self.is_back) = (ATTEMPTS, false);
+    }
+
+    pub fn note_contact(&mut self) {
+        self.is_back = true;
+    }
+
+    pub fn is_question_due(&self) -> bool {
+        self.is_back && self.attempts_left > 0
     }
 
     /// Whether the peer's Node is ready by a report from a boot that has ended. The Node was read before the peer is asked,
     /// so another boot is a later one.
-    pub fn has_outdated(&mut self, node: &NodeObject) -> bool {
-        let Some(reported) = node.boot().filter(|_| node.view().ready) else {
+    pub fn has_outdated(&mut self, node: Option<&NodeObject>) -> bool {
+        let Some(reported) = node
+            .filter(|node| node.view().ready)
+            .and_then(NodeObject::boot)
+        else {
             self.attempts_left = 0;
             return false;
         };
-        if self.attempts_left > 0 {
+        if self.is_question_due() {
             self.attempts_left -= 1;
             match order(self.peer, self.config, Order::AskBoot) {
                 Ok(Response::Boot { id }) => {

@@ -84,6 +84,12 @@ impl Unconfirmed {
             .map_err(|error| self.describe("writing to", &error))
     }
 
+    /// Whether that mark is there. An older agent removes it.
+    #[must_use]
+    pub fn is_marked_for_older_versions(&self) -> bool {
+        self.0.join(FOR_OLDER_VERSIONS).exists()
+    }
+
     /// Lists the marks.
     ///
     /// # Errors

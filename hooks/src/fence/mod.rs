@@ -134,7 +134,9 @@ fn subject(call: &Call, settings: &Settings, programs: &Programs) -> Result<Subj
         witness,
         consent: consent::is_given(&run, &resource),
         unconfirmed: Unconfirmed::new(&settings.paths(&call.root).run_of_volume()).is_marked(),
-        peer_doubts: settings.paths(&call.root).peer_doubts().exists(),
+        // An older agent that has run here since has not kept that file current.
+        peer_doubts: settings.paths(&call.root).peer_doubts().exists()
+            && Unconfirmed::new(&run).is_marked_for_older_versions(),
         resource,
         me,
         peer: peer.ok_or("neither /etc/two-node-ha.toml nor DRBD provides the peer's name")?,

@@ -53,7 +53,9 @@ fn take_over(
     });
     // A node that becomes the spare asks the voter again and again.
     let visit = |_: &str| {
-        state.contact();
+        if connected[1] {
+            state.contact();
+        }
         None
     };
     let mut api = ScriptedApi {
@@ -65,6 +67,7 @@ fn take_over(
         api.nodes[1]["status"]["nodeInfo"] = json!({"bootID": boot});
         api.nodes[1]["status"]["conditions"][0]["status"] = json!(ready);
         mover.turn(&api, Instant::now());
+        api.pods[0]["status"]["conditions"] = json!([]);
     }
     (api.changes.take(), peer.1.get())
 }
@@ -72,6 +75,7 @@ fn take_over(
 #[test]
 fn the_pods_of_an_ended_boot_get_no_clients_and_a_later_report_stands() {
     let reports = [
+        ("one", "True"),
         ("one", "True"),
         ("one", "Unknown"),
         ("two", "True"),

@@ -94,7 +94,8 @@ pub fn plan(view: &View, fencing: Option<&str>, policy: PodFailover) -> Vec<Work
 }
 
 /// Keeps clients from the pods of a boot that has ended. The kubelet may start at any moment, so this ends no pod and
-/// releases no lease. The Node is last: once it is unready, nothing is repeated.
+/// releases no lease. The Node waits for its pods, since nothing is repeated once it is unready; and for the
+/// end of its taint, with which it would be called off.
 fn withdraw_rebooted(view: &View, peer: &KubeNode) -> Vec<WorkloadStep> {
     let ready = view
         .pods
@@ -102,7 +103,9 @@ fn withdraw_rebooted(view: &View, peer: &KubeNode) -> Vec<WorkloadStep> {
         .filter(|pod| view.is_on_peer(pod) && pod.ready);
     let mut steps = vec![WorkloadStep::Withdraw(peer.name.clone())];
     steps.extend(ready.cloned().map(WorkloadStep::SetUnready));
-    steps.push(WorkloadStep::SetNodeUnready(peer.name.clone()));
+    if steps.len() == 1 && !view.peer_is_tainted() {
+        steps.push(WorkloadStep::SetNodeUnready(peer.name.clone()));
+    }
     steps
 }
 

@@ -162,6 +162,10 @@ fn only_a_primary_with_the_witnesss_vote_and_a_peer_of_this_version_does_not_wai
         if is_known {
             node.file("run/two-node-ha/peer-doubts", "");
         }
+        if decided == "excluded" {
+            assert_ne!(decision(&node), decided, "an older agent has run here");
+        }
+        marks(&node).mark_for_older_versions().unwrap();
         assert_eq!(
             decision(&node),
             decided,
