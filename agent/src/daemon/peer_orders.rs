@@ -54,7 +54,8 @@ impl Shared {
                     id: id.trim().into(),
                 });
             }
-            Order::NoteHalt { ticket } => {
+            Order::NoteHalt { ticket, boot } => {
+                self.workloads.set_ended_boot(boot);
                 if !self.workloads.note_halt(&ticket) {
                     return Err("the ticket has expired".into());
                 }

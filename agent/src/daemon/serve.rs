@@ -482,6 +482,17 @@ mod tests {
     }
 
     #[test]
+    fn the_boot_of_a_halt_has_ended_even_if_the_ticket_is_void() {
+        let (shared, _dir) = peer_files::node_with_messages(channel().0, &[]);
+        let order = two_node_ha_protocol::peer::Order::NoteHalt {
+            ticket: "void".into(),
+            boot: Some("six".into()),
+        };
+        shared.carry_out(order, &System::new()).unwrap_err();
+        assert!(shared.workloads.is_ended_boot("six"));
+    }
+
+    #[test]
     fn the_boot_is_named_as_a_kubelet_names_it() {
         let (shared, _dir) = peer_files::node_with_messages(channel().0, &[]);
         std::fs::create_dir_all(shared.paths.boot_id().parent().unwrap()).unwrap();

@@ -193,7 +193,7 @@ impl<'a> Mover<'a> {
         view.peer_has_rebooted = self
             .reboot
             .as_mut()
-            .is_some_and(|it| it.has_outdated(object));
+            .is_some_and(|it| it.has_outdated(object, self.state));
         if away || view.peer_has_rebooted || self.tracker.is_moving(now) {
             view.pods = pod::list(api)?;
         }

@@ -1,11 +1,13 @@
 //! Notices a peer that is back before the takeover has ended. It no longer counts as off, but Kubernetes still has the
-//! Node and the pods of its last boot as ready.
+//! Node and the pods of its last boot as ready. A peer that shuts down names that boot; one that was reset has to be asked.
 
 use two_node_ha_config::Config;
 use two_node_ha_host::peer::client::Peer;
 use two_node_ha_host::quorum::order;
 use two_node_ha_kube::node::NodeObject;
 use two_node_ha_protocol::peer::{Order, Response};
+
+use super::state::WorkloadState;
 
 /// A peer that is older than the question never answers it.
 const ATTEMPTS: u8 = 3;
@@ -16,8 +18,6 @@ pub(super) struct Reboot<'a> {
     attempts_left: u8,
     /// A question to a dead peer would hold up its pods.
     is_back: bool,
-    /// A boot of the peer that has ended.
-    ended: Option<String>,
 }
 
 impl<'a> Reboot<'a> {
@@ -27,7 +27,6 @@ impl<'a> Reboot<'a> {
             config,
             attempts_left: 0,
             is_back: false,
-            ended: None,
         }
     }
 
@@ -46,24 +45,28 @@ impl<'a> Reboot<'a> {
 
     /// Whether the peer's Node is ready by a report from a boot that has ended. The Node was read before the peer is asked,
     /// so another boot is a later one.
-    pub fn has_outdated(&mut self, node: Option<&NodeObject>) -> bool {
+    pub fn has_outdated(&mut self, node: Option<&NodeObject>, state: &WorkloadState) -> bool {
         let Some(reported) = node
             .filter(|node| node.view().ready)
             .and_then(NodeObject::boot)
         else {
             self.attempts_left = 0;
+            // Once is enough, and `systemctl soft-reboot` comes back with the same identifier.
+            state.set_ended_boot(None);
             return false;
         };
-        if self.is_question_due() {
+        if self.is_question_due() && !state.is_ended_boot(reported) {
             self.attempts_left -= 1;
             match order(self.peer, self.config, Order::AskBoot) {
                 Ok(Response::Boot { id }) => {
                     self.attempts_left = 0;
-                    self.ended = (id != reported).then(|| reported.to_owned());
+                    if id != reported {
+                        state.set_ended_boot(Some(reported.into()));
+                    }
                 }
                 answer => tracing::debug!(?answer, "the peer's boot is not known"),
             }
         }
-        self.ended.as_deref() == Some(reported)
+        state.is_ended_boot(reported)
     }
 }

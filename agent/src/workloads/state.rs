@@ -32,6 +32,7 @@ pub(super) struct PodReport {
 struct Guarded {
     situation: Situation,
     ledger: Ledger,
+    ended_boot: Option<String>,
     woken: bool,
     report: PodReport,
 }
@@ -49,6 +50,7 @@ impl WorkloadState {
         let guarded = Guarded {
             situation: Situation::default(),
             ledger: Ledger::new(None),
+            ended_boot: None,
             woken: false,
             report: PodReport::default(),
         };
@@ -102,6 +104,15 @@ impl WorkloadState {
         let is_noted = self.change_ledger(|ledger| ledger.note_halt(ticket));
         self.wake();
         is_noted
+    }
+
+    /// Records a boot of the peer in which no container runs any more. Unlike a halt, that stays true after a contact.
+    pub fn set_ended_boot(&self, boot: Option<String>) {
+        locked(&self.guarded).ended_boot = boot;
+    }
+
+    pub fn is_ended_boot(&self, boot: &str) -> bool {
+        locked(&self.guarded).ended_boot.as_deref() == Some(boot)
     }
 
     pub(super) fn has_halt(&self) -> bool {

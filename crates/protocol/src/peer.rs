@@ -149,6 +149,8 @@ pub enum Order {
     NoteHalt {
         /// What [`Self::AskTicket`] has returned.
         ticket: String,
+        /// The boot that ends, as in [`Response::Boot`].
+        boot: Option<String>,
     },
     /// The response is [`Response::Boot`].
     AskBoot,

@@ -38,6 +38,7 @@ fn take_over(
 ) -> (Vec<(String, Value)>, u8) {
     let root = tempfile::tempdir().unwrap();
     let (config, runner, state) = (config(), pacemaker("failed", ""), started(&root));
+    state.set_ended_boot(Some("halted".into()));
     let peer = Booted(boot, Cell::new(0));
     let mut mover = Mover::new(&config, &runner, &state)
         .unwrap()
@@ -100,5 +101,17 @@ fn nothing_changes_without_another_boot_and_neither_a_move_nor_a_dead_peer_costs
     ] {
         let seen = take_over(boot, connected, &[(reported, "True"); 5]);
         assert_eq!(seen, (vec![], asked), "{boot:?} {connected:?} {reported}");
+    }
+}
+
+#[test]
+fn a_peer_that_has_named_its_boot_at_the_shutdown_loses_its_clients_once_and_without_a_question() {
+    for is_back in [false, true] {
+        let (changes, asked) = take_over(
+            None,
+            [false, is_back],
+            &["True", "True", "Unknown", "True"].map(|ready| ("halted", ready)),
+        );
+        assert_eq!((changes.len(), asked), (2, 0));
     }
 }

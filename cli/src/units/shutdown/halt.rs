@@ -45,7 +45,10 @@ pub(super) fn halt(site: &Site) -> Result<(), String> {
     let peer = runner.peer(paths, config, &site.peer);
     match order(&*peer, config, Order::AskTicket)? {
         Response::Ticket { ticket } => {
-            Ok(order(&*peer, config, Order::NoteHalt { ticket }).map(drop)?)
+            let boot = std::fs::read_to_string(paths.boot_id())
+                .ok()
+                .map(|id| id.trim().into());
+            Ok(order(&*peer, config, Order::NoteHalt { ticket, boot }).map(drop)?)
         }
         other => Err(format!("it has answered with {other:?}")),
     }

@@ -303,7 +303,13 @@ fn the_peer_is_told_only_once_no_service_could_start_a_container() {
     let ticket = "noon".into();
     assert_eq!(
         *machine.orders.lock().unwrap(),
-        [peer::Order::AskTicket, peer::Order::NoteHalt { ticket }]
+        [
+            peer::Order::AskTicket,
+            peer::Order::NoteHalt {
+                ticket,
+                boot: Some("seven".into())
+            }
+        ]
     );
 }
 

@@ -93,7 +93,10 @@ fn the_orders_have_their_form() {
         Pause,
         Resume,
         AskTicket,
-        NoteHalt { ticket: ticket() },
+        NoteHalt {
+            ticket: ticket(),
+            boot: Some("six".into()),
+        },
         AskBoot,
     ];
     let requests = orders.map(|order| peer::Request::Order { version: 1, order });
