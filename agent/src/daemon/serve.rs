@@ -489,7 +489,7 @@ mod tests {
             boot: Some("six".into()),
         };
         shared.carry_out(order, &System::new()).unwrap_err();
-        assert!(shared.workloads.is_ended_boot("six"));
+        assert_eq!(shared.workloads.ended_boot().as_deref(), Some("six"));
     }
 
     #[test]

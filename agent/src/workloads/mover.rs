@@ -169,8 +169,8 @@ impl<'a> Mover<'a> {
 
     fn try_turn(&mut self, api: &dyn Api, now: Instant) -> Result<Next, String> {
         let earlier = self.slow.collect();
-        // The API server takes seconds to find the new datastore, so this question delays nothing.
-        let early = (self.is_taking_over && self.peer_is_away())
+        // The API server takes seconds to find the new datastore, so this question delays nothing. While the peer joins it would.
+        let early = (self.is_taking_over && self.peer_is_away() && !self.state.has_halt())
             .then(|| self.peer_power(&View::default(), now));
         let nodes: Arc<[NodeObject]> = node::list(api)?.into();
         self.is_taking_over = false;
@@ -186,15 +186,22 @@ impl<'a> Mover<'a> {
             has_endpoints: self.withdrawal.is_due(),
             ..View::default()
         };
-        if let Some(Ok(PeerPower::Off(fencing))) = early.filter(|_| away) {
-            self.withdraw_at_once(api, &nodes, &mut view, &fencing);
-        }
         let object = node::find(&nodes, self.peer);
         view.peer_has_rebooted = self
             .reboot
             .as_mut()
             .is_some_and(|it| it.has_outdated(object, self.state));
+        let early = early.filter(|_| away).and_then(Result::ok);
+        self.withdraw_at_once(
+            api,
+            &nodes,
+            &mut view,
+            early.as_ref().and_then(PeerPower::fencing),
+        );
         if away || view.peer_has_rebooted || self.tracker.is_moving(now) {
+            view.pods = pod::list(api)?;
+        }
+        if away && self.withdraw_at_once(api, &nodes, &mut view, None) {
             view.pods = pod::list(api)?;
         }
         let mut power = Ok(PeerPower::On);
@@ -228,24 +235,30 @@ impl<'a> Mover<'a> {
         )
     }
 
-    /// Takes the peer out of the Services before the pods are read. That ends no pod, so the evidence may be older than
-    /// the view. After a failure, the rest of the turn tries again.
+    /// Keeps clients from the peer, as far as the view has been read. That ends no pod, so the evidence may be older than
+    /// the view. After a failure, the rest of the turn tries again. Returns whether there was anything to do.
     fn withdraw_at_once(
         &mut self,
         api: &dyn Api,
         nodes: &Arc<[NodeObject]>,
         view: &mut View,
-        fencing: &str,
-    ) {
-        let mut steps = plan(view, Some(fencing), self.policy);
-        steps.retain(|step| matches!(step, WorkloadStep::Withdraw(_)));
-        if let Err(why) = self.take_all(api, nodes, &steps, true) {
+        fencing: Option<&str>,
+    ) -> bool {
+        let mut steps = plan(view, fencing, self.policy);
+        steps.retain(|step| {
+            matches!(
+                step,
+                WorkloadStep::Withdraw(_) | WorkloadStep::SetUnready(_)
+            )
+        });
+        if let Err(why) = self.take_all(api, nodes, &steps, fencing.is_some()) {
             tracing::debug!(why, "the peer is still in the Services");
         }
         view.has_endpoints = self.withdrawal.is_due();
+        !steps.is_empty()
     }
 
-    /// Asks Pacemaker. Every change of a Node, a lease or a pod rests on an answer that is newer than `view` (I13).
+    /// Asks Pacemaker. Every taint, release of a lease and end of a pod rests on an answer that is newer than `view` (I13).
     fn peer_power(&mut self, view: &View, now: Instant) -> Result<PeerPower, String> {
         if let Some((fencing, at)) = &self.evidence {
             if now - *at < ANSWER_LASTS && plan(view, Some(fencing), self.policy).is_empty() {

@@ -55,7 +55,8 @@ impl<'a> Reboot<'a> {
             state.set_ended_boot(None);
             return false;
         };
-        if self.is_question_due() && !state.is_ended_boot(reported) {
+        let has_ended = || state.ended_boot().as_deref() == Some(reported);
+        if self.is_question_due() && !has_ended() {
             self.attempts_left -= 1;
             match order(self.peer, self.config, Order::AskBoot) {
                 Ok(Response::Boot { id }) => {
@@ -67,6 +68,6 @@ impl<'a> Reboot<'a> {
                 answer => tracing::debug!(?answer, "the peer's boot is not known"),
             }
         }
-        state.is_ended_boot(reported)
+        has_ended()
     }
 }

@@ -111,8 +111,8 @@ impl WorkloadState {
         locked(&self.guarded).ended_boot = boot;
     }
 
-    pub fn is_ended_boot(&self, boot: &str) -> bool {
-        locked(&self.guarded).ended_boot.as_deref() == Some(boot)
+    pub fn ended_boot(&self) -> Option<String> {
+        locked(&self.guarded).ended_boot.clone()
     }
 
     pub(super) fn has_halt(&self) -> bool {

@@ -112,6 +112,40 @@ fn a_peer_that_has_named_its_boot_at_the_shutdown_loses_its_clients_once_and_wit
             [false, is_back],
             &["True", "True", "Unknown", "True"].map(|ready| ("halted", ready)),
         );
-        assert_eq!((changes.len(), asked), (2, 0));
+        let of_node = changes
+            .iter()
+            .filter(|change| change.0.starts_with(PATCH_BETA));
+        assert_eq!((of_node.count(), asked), (1, 0));
     }
+}
+
+#[test]
+fn after_a_halt_the_clients_do_not_wait_for_pacemaker() {
+    let root = tempfile::tempdir().unwrap();
+    let (config, runner, state) = (
+        config(),
+        pacemaker("failed", "").absent("corosync-cmapctl"),
+        started(&root),
+    );
+    let peer = Booted(None, Cell::new(0));
+    let mut mover = Mover::new(&config, &runner, &state)
+        .unwrap()
+        .with_reboot(Reboot::new(&peer, &config));
+    mover.stand_by(false);
+    state.set_ended_boot(Some("halted".into()));
+    assert!(state.note_halt(&state.issue_ticket("1".into())));
+    let (before, early) = (runner.calls().len(), Cell::new(0));
+    let count = |request: &str| {
+        let is_step = request.ends_with("/endpointslices") || request.ends_with("/web/status");
+        early.set(early.get() + u8::from(is_step && runner.calls().len() == before));
+        None
+    };
+    let mut api = ScriptedApi {
+        on_request: Some(&count),
+        pods: vec![pod("web", "beta", "DaemonSet")],
+        ..cluster()
+    };
+    api.nodes[1]["status"]["nodeInfo"] = json!({"bootID": "halted"});
+    mover.turn(&api, Instant::now());
+    assert_eq!(early.get(), 2);
 }

@@ -101,9 +101,12 @@ fn withdraw_rebooted(view: &View, peer: &KubeNode) -> Vec<WorkloadStep> {
         .pods
         .iter()
         .filter(|pod| view.is_on_peer(pod) && pod.ready);
-    let mut steps = vec![WorkloadStep::Withdraw(peer.name.clone())];
-    steps.extend(ready.cloned().map(WorkloadStep::SetUnready));
-    if steps.len() == 1 && !view.peer_is_tainted() {
+    let mut steps = Vec::from_iter(
+        view.has_endpoints
+            .then(|| WorkloadStep::Withdraw(peer.name.clone())),
+    );
+    steps.extend(ready.clone().cloned().map(WorkloadStep::SetUnready));
+    if ready.count() == 0 && !view.peer_is_tainted() {
         steps.push(WorkloadStep::SetNodeUnready(peer.name.clone()));
     }
     steps

@@ -253,7 +253,7 @@ fn a_peer_that_has_booted_again_loses_its_clients_and_nothing_else() {
     let [web, _, db] = pods.map(SetUnready);
     let [first, last] =
         [WorkloadStep::Withdraw, WorkloadStep::SetNodeUnready].map(|step| step("beta".into()));
-    assert_eq!(plan(&view, None, Fenced), [first.clone(), web, db]);
+    assert_eq!(plan(&view, None, Fenced), [first, web, db]);
     assert_eq!(plan(&view, None, Never), []);
     let plan_without_pods = |taint| {
         plan(
@@ -265,9 +265,6 @@ fn a_peer_that_has_booted_again_loses_its_clients_and_nothing_else() {
             Fenced,
         )
     };
-    assert_eq!(plan_without_pods(Taint::Absent), [first.clone(), last]);
-    assert_eq!(
-        plan_without_pods(Taint::Ours),
-        [Unmark("beta".into()), first]
-    );
+    assert_eq!(plan_without_pods(Taint::Absent), [last]);
+    assert_eq!(plan_without_pods(Taint::Ours), [Unmark("beta".into())]);
 }
