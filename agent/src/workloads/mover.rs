@@ -169,7 +169,8 @@ impl<'a> Mover<'a> {
 
     fn try_turn(&mut self, api: &dyn Api, now: Instant) -> Result<Next, String> {
         let earlier = self.slow.collect();
-        // The API server takes seconds to find the new datastore, so this question delays nothing. While the peer joins it would.
+        // The API server takes seconds to find the new datastore, so this question delays nothing. After a halt it
+        // would: Pacemaker answers slowly while the peer joins again.
         let early = (self.is_taking_over && self.peer_is_away() && !self.state.has_halt())
             .then(|| self.peer_power(&View::default(), now));
         let nodes: Arc<[NodeObject]> = node::list(api)?.into();

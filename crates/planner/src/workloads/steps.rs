@@ -94,8 +94,8 @@ pub fn plan(view: &View, fencing: Option<&str>, policy: PodFailover) -> Vec<Work
 }
 
 /// Keeps clients from the pods of a boot that has ended. The kubelet may start at any moment, so this ends no pod and
-/// releases no lease. The Node waits for its pods, since nothing is repeated once it is unready; and for the
-/// end of its taint, with which it would be called off.
+/// releases no lease. The Node is set unready after its pods, since no step is retried from then on; and only
+/// without the taint, since a tainted Node is reported as fenced.
 fn withdraw_rebooted(view: &View, peer: &KubeNode) -> Vec<WorkloadStep> {
     let ready = view
         .pods

@@ -15,7 +15,7 @@ pub struct View {
     pub leases: Vec<Lease>,
     /// Whether Services may still lead to the peer.
     pub has_endpoints: bool,
-    /// Whether the peer counts as ready, although it has booted again since its kubelet's last report.
+    /// Whether the peer counts as ready, although it has shut down or booted since its kubelet's last report.
     pub peer_has_rebooted: bool,
 }
 
