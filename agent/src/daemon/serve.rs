@@ -465,8 +465,11 @@ mod tests {
     #[test]
     fn an_agent_proves_its_version_only_after_it_has_left_a_mark_for_older_ones() {
         let (mut shared, _dir) = peer_files::node_with_messages(channel().0, &[]);
-        shared.config = two_node_ha_planner::world::witness_config().into();
-        let marks = shared.paths.run().join("unconfirmed");
+        let mut config = two_node_ha_planner::world::witness_config();
+        config.storage = two_node_ha_planner::world::storage();
+        shared.config = config.into();
+        let run = shared.paths.run();
+        let marks = run.join("unconfirmed");
         let reads_votes = || {
             let runner =
                 two_node_ha_command::scripted::Scripted::new().absent("corosync-quorumtool");
@@ -478,7 +481,9 @@ mod tests {
         assert!(!reads_votes());
         std::fs::remove_file(&marks).unwrap();
         assert!(reads_votes());
-        assert_eq!(std::fs::read_dir(&marks).unwrap().count(), 1);
+        for marks in [marks, run.join("storage-1/unconfirmed")] {
+            assert_eq!(std::fs::read_dir(marks).unwrap().count(), 1);
+        }
     }
 
     #[test]

@@ -202,6 +202,23 @@ mod tests {
     }
 
     #[test]
+    fn a_drbd_that_does_not_answer_is_not_called_disconnected() {
+        let runner = Scripted::new()
+            .file("/sys/module/drbd/version", "8.4.11\n")
+            .answer("drbdsetup", 20, "");
+        let finding = drbd(&Node {
+            config: &world::config(),
+            paths: &Paths::rooted("/nowhere".into()),
+            runner: &runner,
+            unsafe_choices: &[],
+            agent: &Err("it does not listen".into()),
+            peer: &Err("it does not answer".into()),
+        });
+        assert_eq!(finding.grade, Bad);
+        assert!(!finding.found.contains("only one node"), "{finding:?}");
+    }
+
+    #[test]
     fn only_a_drill_that_has_passed_is_called_so() {
         let drill = |kind, failure: Option<&str>| Drill {
             kind,

@@ -528,6 +528,17 @@ fn a_drbd_that_does_not_answer_is_neither_a_bad_copy_nor_a_lost_voter_and_stops_
 }
 
 #[test]
+fn a_stopped_spare_that_cannot_read_drbd_reports_no_outage() {
+    let pair = without_voter(|pair| {
+        pair.cluster = Err(NoCluster::Stopped(String::new()));
+        let spare = pair.nodes[1].status.as_mut().unwrap();
+        spare.raise(two_node_ha_host::pause::raise_maintenance());
+        spare.drbd = fail_to_read_drbd();
+    });
+    assert_eq!(pair.outlook().0, Outlook::Unsettled);
+}
+
+#[test]
 fn a_storage_whose_state_is_not_known_is_not_moved_to_and_nobody_is_told_to_force_it() {
     let pair = with_storage(|[_, spare]| spare.drbd = fail_to_read_drbd());
     assert!(pair.may_move_storage("hatwo").is_err());
