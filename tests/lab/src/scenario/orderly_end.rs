@@ -118,6 +118,14 @@ fn end_node(stage: &mut Stage, is_voter: bool, command: &str) -> Result<()> {
     switch_on(lab, node)?;
     whole_again(lab, node.peer(), &before, 0)?;
     application::settle(lab)?;
+    if lab.snap().workloads && is_voter {
+        let said = format!("no Service leads to {node}");
+        let records = crate::journal::journal(lab, node.peer(), began)?;
+        ensure!(
+            records.iter().any(|record| record.message.contains(&said)),
+            "{node} has stayed in the Services through its `{command}`"
+        );
+    }
     clients.finish(
         stage,
         &format!(
