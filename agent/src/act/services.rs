@@ -14,6 +14,7 @@ use two_node_ha_host::{holder, links, release};
 use two_node_ha_node::FORWARDER_UNIT;
 use two_node_ha_planner::Database;
 use two_node_ha_planner::observation::{Contents, Known, LinkTarget, Role};
+use two_node_ha_planner::printable::printable;
 
 use super::{Actor, Error, Outcome, Progress};
 use crate::forwarder::control::{self, Mode};
@@ -42,7 +43,7 @@ impl Actor {
     /// the volume, which none of them has open. A later start is queued by systemd until they have ended.
     pub(super) fn stop_services(&self, progress: &mut Progress<'_>) -> Result<Outcome, Error> {
         let token = self.paths.token();
-        let is_orderly = self.is_orderly_release();
+        let disorder = self.find_disorder();
         // A token that cannot be removed must not keep the databases running: the error is reported after they were
         // killed.
         let taken =
@@ -67,15 +68,14 @@ impl Actor {
         databases.reverse();
         self.systemd
             .stop(&databases, STOP, &mut || progress(text))?;
-        if is_orderly && self.config.k8s.datastore() == Database::Etcd {
+        if disorder.is_none() && self.config.k8s.datastore() == Database::Etcd {
             // After each refusal the API server waits longer.
             self.give_port_to_forwarder();
         }
         // DRBD is asked after the last write.
-        let others = if is_orderly && self.is_replicated() {
-            Ok(())
-        } else {
-            self.stop_others(&databases, runs, progress)
+        let others = match disorder.or_else(|| self.find_replication_gap()) {
+            None => Ok(()),
+            Some(why) => self.stop_others(&why, &databases, runs, progress),
         };
         taken?;
         self.context().require_services_stopped()?;
@@ -94,25 +94,33 @@ impl Actor {
         }
     }
 
-    /// Whether this voter is giving its role up just now, and no container has the volume.
-    fn is_orderly_release(&self) -> bool {
+    /// Why this is no orderly release: one in which the voter gives its role up just now, and no container has the volume.
+    fn find_disorder(&self) -> Option<String> {
         let (paths, config) = (&self.paths, &self.config);
-        paths.token().exists()
-            && links::leads(paths, config, config.k8s.datastore()) == LinkTarget::ToVolume
-            && holder::is_held(paths).is_ok_and(|is_held| !is_held)
-            && !release::may_meet_container(paths)
+        if !paths.token().exists() {
+            return Some("the databases were stopped before".into());
+        }
+        if links::leads(paths, config, config.k8s.datastore()) != LinkTarget::ToVolume
+            || holder::is_held(paths).unwrap_or(true)
+        {
+            return Some("this node is not handing the voter role over".into());
+        }
+        let container = release::find_container(paths)?;
+        Some(format!("a container may have the volume: {container}"))
     }
 
-    /// Whether the peer has everything that this node has written.
-    fn is_replicated(&self) -> bool {
+    /// Why the peer may lack something that this node has written.
+    fn find_replication_gap(&self) -> Option<String> {
         let drbd = live::drbd(&*self.runner, &self.config);
-        drbd.role == Role::Primary && drbd.equal
+        (drbd.role != Role::Primary || !drbd.equal)
+            .then(|| format!("the peer may lack the last writes ({})", drbd.summary))
     }
 
     /// Stops the services that write no database, unless this node is a spare. The step waits for them only if no
     /// database was running, because then Pacemaker is not waiting for this node.
     fn stop_others(
         &self,
+        why: &str,
         databases: &[String],
         runs: impl Fn(UnitState) -> bool,
         progress: &mut Progress<'_>,
@@ -125,6 +133,10 @@ impl Actor {
         }
         let mut others = self.units_where(self.other_units(), runs)?;
         others.reverse();
+        if !others.is_empty() {
+            let why = printable(why);
+            tracing::info!("the other k8s services are stopped too, because {why}");
+        }
         // Kill the API server: a graceful stop waits up to 5 s for its watches, and delays the datastore's next start.
         // Nothing is lost, because the datastore is already down.
         let api_server = self.config.k8s.distribution.api_server;

@@ -189,17 +189,34 @@ fn leaving_the_volume_stops_the_other_services_without_waiting() {
 
 #[test]
 fn only_an_orderly_release_of_equal_copies_leaves_the_other_services_running() {
-    for case in ["orderly", "held", "repeated", "demoted", "resyncing", "pod"] {
+    for case in [
+        "orderly",
+        "busy",
+        "held",
+        "repeated",
+        "demoted",
+        "resyncing",
+        "pod",
+    ] {
         let mut node = Node::new(WRITABLE);
         node.lead_all(Target::Volume);
         if case != "repeated" {
             node.give_token();
         }
         let _held = (case == "held").then(|| super::holder::take(&node.paths).unwrap().unwrap());
+        let process = node.paths.root().join("proc/77");
+        fs::create_dir(&process).unwrap();
+        fs::copy("/proc/self/stat", process.join("stat")).unwrap();
+        if case == "busy" {
+            // The scan of /proc waits for this pipe.
+            let maps = process.join("maps");
+            nix::unistd::mkfifo(&maps, nix::sys::stat::Mode::S_IRWXU).unwrap();
+            std::thread::spawn(move || {
+                let _writer = fs::File::create(maps).unwrap();
+                std::thread::sleep(Duration::from_millis(3200));
+            });
+        }
         if case == "pod" {
-            let process = node.paths.root().join("proc/77");
-            fs::create_dir(&process).unwrap();
-            fs::copy("/proc/self/stat", process.join("stat")).unwrap();
             fs::write(process.join("cgroup"), "0::/kubepods/besteffort").unwrap();
             std::os::unix::fs::symlink(node.paths.mount_point(&node.config), process.join("cwd"))
                 .unwrap();
@@ -220,7 +237,7 @@ fn only_an_orderly_release_of_equal_copies_leaves_the_other_services_running() {
         for service in ["kube-apiserver", "kubelet", "containerd"] {
             assert_eq!(
                 asked.contains(service),
-                case != "orderly",
+                !["orderly", "busy"].contains(&case),
                 "{case}: {asked}"
             );
         }

@@ -36,6 +36,7 @@ use holders::{Findings, Holder, HolderKind};
 use private_mounts::PrivateMount;
 use process::Process;
 use second_mounts::SEE;
+use two_node_ha_config::times;
 use two_node_ha_node::Paths;
 use unmount::{Device, Failed};
 
@@ -109,18 +110,25 @@ pub fn run(paths: &Paths, before: EarlierRelease, log: &LogThread) {
     release_volume(paths, before, log, PATIENCE, mounts::DRBD_MAJOR);
 }
 
-/// Whether a release would have to take the volume from a container, which a running kubelet would start on it again. A scan
-/// that fails or hangs counts as yes.
+/// Describes a container from which a release would have to take the volume, and which a running kubelet would start on it
+/// again. A scan that fails or hangs may have missed one, and is described in its place.
+///
+/// The datastore still serves during this scan, so a busy node may take its time, short of looking like a hung agent.
 #[must_use]
-pub fn may_meet_container(paths: &Paths) -> bool {
-    let seen = ProcScanner::new(paths.clone(), mounts::DRBD_MAJOR).scan(PATIENCE.agent);
-    !seen.is_ok_and(|seen| {
-        let is_in_pod = |one: &Holder| {
-            let group = one.proc.join(format!("{}/cgroup", one.process.pid));
-            std::fs::read_to_string(group).is_ok_and(|group| group.contains("kubepods"))
-        };
-        seen.private.is_empty() && seen.second.is_none() && !seen.holders.iter().any(is_in_pod)
-    })
+pub fn find_container(paths: &Paths) -> Option<String> {
+    let mut scanner = ProcScanner::new(paths.clone(), mounts::DRBD_MAJOR);
+    let seen = match scanner.scan(times::AGENT_SILENT / 2) {
+        Ok(seen) => seen,
+        Err(why) => return Some(why),
+    };
+    let is_in_pod = |one: &&Holder| {
+        let group = one.proc.join(format!("{}/cgroup", one.process.pid));
+        std::fs::read_to_string(group).is_ok_and(|group| group.contains("kubepods"))
+    };
+    let holder = seen.holders.iter().find(is_in_pod).map(ToString::to_string);
+    holder
+        .or_else(|| seen.private.first().map(ToString::to_string))
+        .or_else(|| seen.second.as_ref().map(ToString::to_string))
 }
 
 fn release_volume(
