@@ -62,7 +62,7 @@ const KEPT: [&str; 20] = [
 ];
 
 /// What every cluster of this version has, and one of a released version may lack.
-const ADDED_BY_UPGRADE: [&str; 9] = [
+const ADDED_BY_UPGRADE: [&str; 11] = [
     "/run/two-node-ha/resync",
     "/run/two-node-ha/resync/agent",
     "/run/two-node-ha/agent.lock",
@@ -71,7 +71,9 @@ const ADDED_BY_UPGRADE: [&str; 9] = [
     "/run/two-node-ha/unconfirmed",
     "/var/lib/two-node-ha/accepted-node",
     "/var/lib/two-node-ha/accepted.toml",
+    "/var/lib/two-node-ha/apt-policy",
     "/var/lib/two-node-ha/identity",
+    "/var/lib/two-node-ha/interfaces.json",
 ];
 
 /// Entries that restrict promotion. A healthy cluster has none, even before the first round.
