@@ -26,7 +26,7 @@ grep -E ' /mnt| /opt| /var/snap' /proc/mounts | cut -d' ' -f1,2 | sed 's/^/mount
 "##;
 
 /// Files that appear with the first fault and are kept on purpose, each within its own limit.
-const KEPT: [&str; 20] = [
+const KEPT: [&str; 15] = [
     // From the first run of the notify timer on a voter.
     "/run/two-node-ha/recorded-well",
     // Removed for a moment whenever the peer is asked for its version again.
@@ -43,13 +43,8 @@ const KEPT: [&str; 20] = [
     // One for each boot of a service.
     "/tmp/systemd-private-",
     "/var/tmp/systemd-private-",
-    // A lock ends with its holder; the file itself means nothing.
+    // The locks of DRBD's handlers.
     "/run/two-node-ha/fence.",
-    "/run/two-node-ha/pair.lock",
-    "/run/two-node-ha/role-stopping.lock",
-    "/run/two-node-ha/joining.lock",
-    "/run/two-node-ha/defragmenting.lock",
-    "/run/two-node-ha/storage-leaving.lock",
     // Databases that were replaced: the newest few.
     "/var/lib/two-node-ha/quarantine",
     // How this node became the voter, for `status`.
@@ -62,10 +57,9 @@ const KEPT: [&str; 20] = [
 ];
 
 /// What every cluster of this version has, and one of a released version may lack.
-const ADDED_BY_UPGRADE: [&str; 11] = [
+const ADDED_BY_UPGRADE: [&str; 10] = [
     "/run/two-node-ha/resync",
     "/run/two-node-ha/resync/agent",
-    "/run/two-node-ha/agent.lock",
     "/run/two-node-ha/holder",
     "/run/two-node-ha/spent-fencings",
     "/run/two-node-ha/unconfirmed",
@@ -141,7 +135,9 @@ fn names(text: &str) -> Things {
     let mut things = Things::new();
     let lines = text.lines().map(|line| numberless(line.trim()));
     for line in lines.filter(|line| !line.is_empty()) {
-        if !KEPT.iter().any(|kept| line.starts_with(kept)) {
+        // A lock ends with its holder; the file itself means nothing.
+        let is_lock = line.starts_with("/run/two-node-ha/") && line.ends_with(".lock");
+        if !is_lock && !KEPT.iter().any(|kept| line.starts_with(kept)) {
             *things.entry(line).or_default() += 1;
         }
     }
@@ -209,5 +205,11 @@ mod tests {
             new(&before, &more),
             ["haone: /tmp/x-#: 2 of them, and 1 before"]
         );
+    }
+
+    #[test]
+    fn a_lock_file_is_a_leftover_only_outside_the_run_directory() {
+        let found = names("/run/two-node-ha/backup.lock\n/tmp/backup.lock");
+        assert_eq!(found.keys().collect::<Vec<_>>(), ["/tmp/backup.lock"]);
     }
 }
