@@ -378,6 +378,18 @@ impl Units for Systemd {
     }
 }
 
+/// Runs a `systemctl` command again if the opposite job has replaced its own. k8sd, for one, starts all services of the
+/// snap whenever it starts itself, which cancels their stop even if a gate then keeps them off.
+pub fn repeat_if_canceled<T>(mut run: impl FnMut() -> Result<T, String>) -> Result<T, String> {
+    for _ in 0..4 {
+        match run() {
+            Err(why) if why.contains(".service canceled") => {}
+            other => return other,
+        }
+    }
+    run()
+}
+
 /// How to wait for jobs.
 struct Wait<'a> {
     jobs: &'a Receiver<(OwnedObjectPath, String)>,
@@ -557,5 +569,21 @@ mod tests {
         let given_up = run_jobs("start", &units, wait, &mut || {}, ask);
         assert!(matches!(given_up, Err(Error::Interrupted { .. })));
         later.join().unwrap();
+    }
+
+    #[test]
+    fn only_a_canceled_job_is_repeated_and_not_for_ever() {
+        let count_runs = |why: &str, failures| {
+            let mut runs = 0;
+            let result = repeat_if_canceled(|| {
+                runs += 1;
+                (runs > failures).then_some(()).ok_or(why.to_owned())
+            });
+            (runs, result.is_ok())
+        };
+        let canceled = "Job for snap.k8s.kube-apiserver.service canceled.";
+        assert_eq!(count_runs(canceled, 2), (3, true));
+        assert_eq!(count_runs(canceled, 99), (5, false));
+        assert_eq!(count_runs("Access denied", 1), (1, false));
     }
 }

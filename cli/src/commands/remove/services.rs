@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use two_node_ha_drbd::query;
 use two_node_ha_host::snap::{datastore_units, find_replaced_proxy, gated_units};
-use two_node_ha_host::systemd::JOB;
+use two_node_ha_host::systemd::{JOB, repeat_if_canceled};
 use two_node_ha_node::{DRAIN_UNIT, FORWARDER_UNIT, HALT_UNIT};
 
 use crate::site::Site;
@@ -49,7 +49,7 @@ impl Services<'_> {
         let mut units = self.of_the_snap()?;
         units.reverse();
         if !units.is_empty() {
-            self.systemctl(&["stop"], &units)?;
+            repeat_if_canceled(|| self.systemctl(&["stop"], &units))?;
         }
         Ok(())
     }

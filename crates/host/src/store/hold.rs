@@ -8,7 +8,7 @@ use two_node_ha_config::Config;
 use two_node_ha_disk::{atomic, remove_file_if_there, sync_directory};
 use two_node_ha_node::{Paths, RESTORING};
 
-use crate::systemd::JOB;
+use crate::systemd::{JOB, repeat_if_canceled};
 
 pub const WARNING: &str = "a restore is under way, or was interrupted: Kubernetes' API stays off until it has \
                            finished; see two-node-ha-runbook(7), \"A restore has not finished\"";
@@ -46,5 +46,6 @@ fn systemctl(config: &Config, runner: &dyn Runner, verb: &str) -> Result<(), Str
     let k8s = &config.k8s;
     let units = k8s.distribution.control_plane.iter();
     let call = Call::new("systemctl", JOB).args([verb]);
-    succeed(runner, &call.args(units.map(|service| k8s.unit(service)))).map(drop)
+    let call = call.args(units.map(|service| k8s.unit(service)));
+    repeat_if_canceled(|| succeed(runner, &call)).map(drop)
 }

@@ -136,7 +136,11 @@ fn spoil_log(lab: &Lab, voter: Node) -> Result<()> {
     damage(lab, voter, script)?;
     let advice = wait_for_advice(lab, voter.peer(), "datastore-damaged", file)?;
     eprint!("{}", wait_for_status(lab, voter, 3, "damaged")?);
-    follow(lab, voter.peer(), &advice[0])?;
+    let restore = || follow(lab, voter.peer(), &advice[0]).map(drop);
+    match lab.datastore() {
+        Datastore::Etcd => cancel_stop_during(lab, restore)?,
+        _ => restore()?,
+    }
     let kept = both(|node| {
         lab.sh(
             node,
@@ -147,6 +151,22 @@ fn spoil_log(lab: &Lab, voter: Node) -> Result<()> {
     ensure!(
         kept.concat().contains(file),
         "the damaged log is not in the quarantine"
+    );
+    Ok(())
+}
+
+/// Asks for the API server's start while a restore stops it, as a starting k8sd does.
+fn cancel_stop_during(lab: &Lab, restore: impl FnOnce() -> Result<()>) -> Result<()> {
+    let start = "systemd-run --unit=lab-cancel --remain-after-exit sh -c '
+        until [ -e /var/lib/two-node-ha/restoring ] && systemctl list-jobs | grep -q \"kube-apiserver.service *stop\"; do sleep 0.2; done
+        systemctl start --no-block snap.k8s.kube-apiserver'";
+    both(|node| lab.sh(node, start, COMMAND))?;
+    restore()?;
+    let end = "systemctl show -P SubState lab-cancel; systemctl stop lab-cancel";
+    let states = both(|node| lab.sh(node, end, COMMAND))?;
+    ensure!(
+        states.concat().contains("exited"),
+        "no start has met the restore's stop: {states:?}"
     );
     Ok(())
 }
