@@ -322,7 +322,8 @@ fn a_server_that_never_answers_costs_no_more_than_the_deadline() {
         let began = Instant::now();
         let why = ask(&place.socket, SHORT).unwrap_err();
         assert!(why.contains("nothing within 0.2 s"), "{why}");
-        assert!(began.elapsed() >= SHORT && began.elapsed() < LONG / 2);
+        let took = began.elapsed();
+        assert!(took >= SHORT && took < LONG / 2, "{took:?}");
     }
 }
 

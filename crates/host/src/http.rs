@@ -87,7 +87,12 @@ impl Pending {
             match self.stream.read(&mut part) {
                 Ok(0) => return Response::parse(&self.received).map(Some),
                 Ok(length) => self.received.extend(&part[..length]),
-                Err(error) if error.kind() == ErrorKind::WouldBlock => return Ok(None),
+                Err(error) if error.kind() == ErrorKind::WouldBlock => {
+                    // The kernel counts a socket's time-out in ticks, so it may end early.
+                    if left.is_zero() {
+                        return Ok(None);
+                    }
+                }
                 Err(error) if error.kind() == ErrorKind::Interrupted => {}
                 Err(error) => return Err(error),
             }
