@@ -31,10 +31,9 @@ const PACE: Duration = Duration::from_millis(40);
 const SLOW_PACE: Duration = Duration::from_millis(400);
 const EAGER: usize = 150;
 
-/// The pause of a patient writer.
+/// The pause of a patient writer, and how long it waits for an answer: as long as the real API server does.
 const PATIENT_PACE: Duration = Duration::from_millis(100);
-/// How long it waits for an answer: as long as the real API server does.
-pub const PATIENCE: Duration = Duration::from_secs(60);
+const PATIENCE: Duration = Duration::from_secs(60);
 /// After a refused write: the node is not serving, and asking it in a tight loop would only take
 /// time from its recovery.
 const PAUSE: Duration = Duration::from_millis(100);

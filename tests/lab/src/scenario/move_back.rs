@@ -4,7 +4,7 @@ use super::{COMMAND, SETTLE, Scenario, Stage};
 use crate::client::Lab;
 use crate::cluster::{NODES, Node};
 use crate::demo::watch::Watch;
-use crate::demo::writer::{Ack, PATIENCE, Writer, outage};
+use crate::demo::writer::{Ack, Writer, outage};
 use crate::snap::Datastore;
 use crate::wait::{self, Seen};
 use crate::{agent, progress};
@@ -106,9 +106,7 @@ fn run(stage: &mut Stage) -> Result<()> {
     let from = agent::voter(&stage.lab, SETTLE)?;
     let cost = move_under_writes(stage, from, "move")?;
     let (lab, to) = (&stage.lab, from.peer());
-    // On a busy host a move can outlast the API server's own limit, which then ends the waiting request on each node.
-    let timed_out = NODES.len() * usize::from(cost.outage >= PATIENCE);
-    let is_unnoticed = cost.failed.len() <= timed_out && cost.missed.is_empty();
+    let is_unnoticed = cost.failed.is_empty() && cost.missed.is_empty();
     if !cost.restarted.is_empty() {
         let why = "journalctl -b -u two-node-ha-k8s | grep -B2 'stopped too' | tail -n 3";
         let why = lab.sh(from, why, COMMAND).unwrap_or_default();
