@@ -19,17 +19,27 @@ pub fn text(records: &[Record]) -> String {
     datastores.retain(|(_, own)| !own.is_empty());
     let mut text = by_kind(records) + "\n" + &by_fault(records, &datastores);
     for (datastore, own) in &datastores {
-        let mut never = faults::usual(Kind {
-            datastore: *datastore,
-            workloads: true,
-            ..Kind::default()
-        });
-        never.retain(|name| !own.iter().any(|record| record.faults.contains(name)));
+        let never = list_unmet_faults(*datastore, own);
         if !never.is_empty() {
             let _ = write!(text, "\nnever met on {datastore}: {}", never.join(", "));
         }
     }
     text + "\n"
+}
+
+/// The faults that no round has had, of those for the datastore and for each kind of cluster that was played.
+fn list_unmet_faults(datastore: Datastore, records: &[Record]) -> Vec<String> {
+    let mut possible = faults::usual(Kind {
+        datastore,
+        workloads: true,
+        ..Kind::default()
+    });
+    possible.extend(records.iter().flat_map(|record| faults::usual(record.kind)));
+    faults::known()
+        .map(|fault| fault.name.to_owned())
+        .filter(|name| possible.contains(name))
+        .filter(|name| !records.iter().any(|record| record.faults.contains(name)))
+        .collect()
 }
 
 fn by_kind(records: &[Record]) -> String {
@@ -41,14 +51,16 @@ fn by_kind(records: &[Record]) -> String {
         row(&kind.to_string(), "", &own)
     };
     let all = row("all", "", &records.iter().collect::<Vec<_>>());
+    let heading = "cluster";
+    let lengths = kinds.iter().map(|kind| kind.to_string().len());
+    let width = lengths.fold(heading.len(), usize::max) + 2;
     let mut text = format!(
-        "{:<33}rounds  lost  double  stale  manual  left  broken  outage (worst)  whole (worst)\n",
-        "cluster"
+        "{heading:<width$}rounds  lost  double  stale  manual  left  broken  outage (worst)  whole (worst)\n"
     );
     for row in kinds.iter().map(of).chain([all]) {
         let _ = writeln!(
             text,
-            "{:<33}{:>6}{:>6}{:>8}{:>7}{:>8}{:>6}{:>8}{:>16}{:>15}",
+            "{:<width$}{:>6}{:>6}{:>8}{:>7}{:>8}{:>6}{:>8}{:>16}{:>15}",
             row.fault,
             row.rounds,
             row.lost,
@@ -103,6 +115,7 @@ fn spread(of: &Spread) -> String {
 mod tests {
     use super::super::tests::record;
     use super::*;
+    use crate::campaign::kind::SHARES;
     use crate::release::Release;
 
     #[test]
@@ -129,5 +142,30 @@ mod tests {
         assert!(text.contains("never met on etcd: spare-cut,"), "{text}");
         assert!(text.contains("never met on k8s-dqlite: voter-cut,"));
         assert!(!text.contains("microk8s"), "{text}");
+    }
+
+    #[test]
+    fn unmet_faults_of_a_witness_and_of_ubuntu_are_named_where_those_were_played() {
+        let mut records = [record(&["witness-cut"], 1.0, 0)];
+        let is_named = |records: &[Record]| {
+            let unmet = list_unmet_faults(Datastore::K8sDqlite, records);
+            ["last-node", "netplan", "witness-cut"].map(|name| unmet.contains(&name.to_owned()))
+        };
+        records[0].kind.witness = true;
+        assert_eq!(is_named(&records), [true, false, false]);
+        records[0].kind.server = true;
+        assert_eq!(is_named(&records), [true, true, false]);
+    }
+
+    #[test]
+    fn the_columns_of_all_kinds_are_aligned() {
+        let records = SHARES.map(|(kind, _)| Record {
+            kind,
+            ..record(&["moved"], 1.0, 0)
+        });
+        let table = by_kind(&records);
+        let mut widths: Vec<_> = table.lines().map(str::len).collect();
+        widths.dedup();
+        assert_eq!(widths.len(), 1, "{table}");
     }
 }
