@@ -100,7 +100,7 @@ pub fn disks(
         "forming the cluster",
         recipe,
         |dir| {
-            let forming = Places::new("forming")?;
+            let forming = Places::new(&format!("forming-{}", places.name))?;
             let lab = up::lay_out(&forming, plan, kernel, [system, system])?;
             for node in NODES {
                 grow(
@@ -108,7 +108,7 @@ pub fn disks(
                     plan.room.beyond,
                 )?;
             }
-            form(&lab, &toml).inspect_err(|_| crate::artefacts::collect(&lab, "forming"))?;
+            form(&lab, &toml).inspect_err(|_| crate::artefacts::collect(&lab, &forming.name))?;
             for node in NODES {
                 fs::rename(
                     forming.node(node.name()).join("disk.img"),

@@ -80,7 +80,7 @@ impl Recipe {
 }
 
 /// An entry of the cache: made if it is not there. `make` fills the directory it is given.
-/// Several labs may ask at once; one makes it, the others wait.
+/// Several labs may ask at once; one makes it, and those that want the same one wait.
 ///
 /// # Errors
 /// Those of `make`; a half-made entry is removed.
@@ -97,13 +97,15 @@ pub fn entry(
         return Ok(path);
     }
     fs::create_dir_all(cache).with_context(|| format!("make {}", cache.display()))?;
-    let _lock = lock(cache, kind)?;
+    let lock_file = path.with_extension("lock");
+    let _lock = lock(&lock_file, kind)?;
     if path.is_dir() {
         return Ok(path);
     }
-    sweep(cache, kind);
     progress::step(what, || {
-        let half = cache.join(format!("{kind}.part"));
+        let half = path.with_extension("part");
+        // A killed lab may have left it.
+        let _ = fs::remove_dir_all(&half);
         fs::create_dir(&half).with_context(|| format!("make {}", half.display()))?;
         let made = make(&half).and_then(|()| {
             fs::rename(&half, &path).with_context(|| format!("put {} in place", path.display()))
@@ -113,16 +115,17 @@ pub fn entry(
         }
         made
     })?;
+    // Whoever gets a lock from now on finds the entry.
+    let _ = fs::remove_file(&lock_file);
     prune(cache, kind, &path);
     Ok(path)
 }
 
-fn lock(cache: &Path, kind: &str) -> Result<Flock<File>> {
-    let path = cache.join(format!("{kind}.lock"));
+fn lock(path: &Path, kind: &str) -> Result<Flock<File>> {
     let file = File::options()
         .create(true)
         .append(true)
-        .open(&path)
+        .open(path)
         .with_context(|| format!("open {}", path.display()))?;
     match Flock::lock(file, FlockArg::LockExclusiveNonblock) {
         Ok(lock) => Ok(lock),
@@ -137,11 +140,6 @@ fn lock(cache: &Path, kind: &str) -> Result<Flock<File>> {
     }
 }
 
-/// Removes what a killed lab left half-made.
-fn sweep(cache: &Path, kind: &str) {
-    let _ = fs::remove_dir_all(cache.join(format!("{kind}.part")));
-}
-
 /// Marks the entry as used, for [`prune`].
 fn touch(path: &Path) {
     if let Ok(dir) = File::open(path) {
@@ -149,7 +147,7 @@ fn touch(path: &Path) {
     }
 }
 
-/// Removes the entries of the kind that were not used for longest, and not within the last hour,
+/// Removes the entries of the kind, also half-made ones, that were not used for longest, and not within the last hour,
 /// so that no running lab loses its kernel.
 fn prune(cache: &Path, kind: &str, new: &Path) {
     let Ok(entries) = fs::read_dir(cache) else {
@@ -210,8 +208,26 @@ mod tests {
             )
         };
         assert!(make(false).is_err());
-        assert!(!dir.path().join("thing.part").exists());
-        assert!(make(true).unwrap().join("file").is_file());
+        let list = || fs::read_dir(dir.path()).unwrap().map(|e| e.unwrap().path());
+        assert!(!list().any(|path| path.is_dir()));
+        let made = make(true).unwrap();
+        assert!(made.join("file").is_file());
+        assert_eq!(list().collect::<Vec<_>>(), [made]);
+    }
+
+    #[test]
+    fn another_entry_of_the_same_kind_does_not_wait() {
+        let dir = tempfile::tempdir().unwrap();
+        let (cache, (done, other_is_done)) = (dir.path().to_owned(), std::sync::mpsc::channel());
+        let first = |half: &Path| {
+            std::thread::spawn(move || {
+                let recipe = Recipe::new("thing", 2);
+                done.send(entry(&cache, "thing", "the other", recipe, |_| Ok(())))
+            });
+            other_is_done.recv_timeout(Duration::from_secs(120))??;
+            Ok(fs::write(half.join("file"), "x")?)
+        };
+        entry(dir.path(), "thing", "one", Recipe::new("thing", 1), first).unwrap();
     }
 
     #[test]
