@@ -7,19 +7,22 @@ use anyhow::Result;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-/// This machine's apt, with the tree's mirror and keys.
+/// This machine's apt, with the tree's mirror and keys. Its lists stay beside the tree: to read them anew takes longer
+/// than a download.
 const DOWNLOAD: &str = r#"
-base=$1; cd "$2"; shift 2
-mkdir -p apt/lists/partial
+base=$1 state=$1/../apt out=$2; shift 2
+mkdir -p "$state/lists/partial" "$out/partial"
+exec 9>"$state/turn"
+flock 9
 apt() {
     apt-get -qq -o Acquire::Retries=3 -o Dir::Etc::sourceparts=- -o "Dir::Etc::sourcelist=$base/etc/apt/sources.list" \
         -o "Dir::Etc::trustedparts=$base/etc/apt/trusted.gpg.d" -o "Dir::State::status=$base/var/lib/dpkg/status" \
-        -o "Dir::State=$PWD/apt" -o "Dir::Cache=$PWD/apt" "$@"
+        -o "Dir::State=$state" -o "Dir::Cache=$state" -o "Dir::Cache::archives=$out" \
+        -o Dir::Cache::pkgcache=pkgcache.bin -o Dir::Cache::srcpkgcache=srcpkgcache.bin "$@"
 }
 apt update --error-on=any
 apt install --download-only --reinstall --no-install-recommends "$@"
-mv apt/archives/*.deb .
-rm -r apt
+rm -r "$out/partial" "$out/lock"
 "#;
 
 /// A directory with these packages, and those that they need and the tree lacks.
