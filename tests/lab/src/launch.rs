@@ -34,6 +34,7 @@ pub fn keeper(args: &[String]) -> Result<i32> {
         bail!("no place given");
     };
     processor::keep_to_one(place.parse().context("the place of a node")?)?;
+    processor::start_session()?;
     unshare(CloneFlags::CLONE_NEWPID | CloneFlags::CLONE_NEWNS)
         .context("make namespaces for the kernel")?;
     let none: Option<&str> = None;
@@ -82,6 +83,8 @@ pub fn init(args: &[String]) -> Result<i32> {
         // closed. The exec fails, the kernel ends, and the supervisor boots the node properly.
         .arg0("two-node-ha-lab-kernel")
         .args(args)
+        // The leader of a group cannot start a session of its own, so the kernel stays in the keeper's.
+        .process_group(0)
         .env_clear()
         .env("LD_LIBRARY_PATH", libraries)
         .env("LD_PRELOAD", preload)

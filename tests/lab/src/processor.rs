@@ -1,4 +1,4 @@
-//! Which processor a node's kernel runs on.
+//! Which processor a node's kernel runs on, and its share of that.
 //!
 //! User Mode Linux and each of its programs are processes that wait for each other: one hands over to the
 //! other at every system call. Across two processors the other has to be woken there, which takes longer than
@@ -6,7 +6,8 @@
 
 use anyhow::{Context, Result};
 use nix::sched::{CpuSet, sched_getaffinity, sched_setaffinity};
-use nix::unistd::Pid;
+use nix::unistd::{Pid, setsid};
+use std::{fs, io};
 
 /// Keeps this process, and what it starts, on one of the processors that it may use: nodes side by side are spread over
 /// all of them. `place` counts the nodes, those of all labs.
@@ -20,6 +21,21 @@ pub fn keep_to_one(place: usize) -> Result<()> {
     one.set(allowed[turn(place, allowed.len())])
         .and_then(|()| sched_setaffinity(this, &one))
         .context("choose a processor")
+}
+
+/// Begins a session that has this process's nice value. With autogroups, Linux shares a processor among sessions, and a
+/// process's own value counts only within its session.
+pub fn start_session() -> Result<()> {
+    setsid().context("start a session")?;
+    let nice = rustix::process::getpriority_process(None).context("ask for the nice value")?;
+    match fs::write("/proc/self/autogroup", nice.to_string()) {
+        // A container may refuse it. The node runs all the same.
+        Err(error) if error.kind() != io::ErrorKind::NotFound => {
+            eprintln!("the node does not get the nice value {nice}: {error}");
+        }
+        Ok(()) | Err(_) => {}
+    }
+    Ok(())
 }
 
 /// Each lab begins with another processor, as their voters are mostly the first node.

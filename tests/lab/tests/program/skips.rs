@@ -1,5 +1,4 @@
 //! The lab's program leaves nothing out in silence. None of these calls gets as far as a boot.
-#![allow(clippy::unwrap_used)] // A test that panics has failed.
 
 use std::process::Command;
 
