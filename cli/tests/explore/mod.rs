@@ -14,6 +14,9 @@ mod typing;
 mod witness;
 mod world;
 
+use std::sync::Mutex;
+use std::thread;
+
 use clap::CommandFactory as _;
 
 use states::{STATES, new_machine, with};
@@ -154,30 +157,52 @@ fn no_command_does_harm_in_any_state() {
 #[test]
 fn a_command_that_is_cut_anywhere_does_no_harm_and_goes_on() {
     let everywhere = std::env::var_os("TWO_NODE_HA_TEST_ALL").is_some();
+    // The sample runs beside the other tests, which have the processors.
+    let workers = match everywhere {
+        true => thread::available_parallelism().map_or(1, usize::from),
+        false => 1,
+    };
+    let (states, faults) = (Mutex::new(STATES.iter()), Mutex::new(Vec::new()));
+    let next = || states.lock().unwrap().next();
+    thread::scope(|scope| {
+        for _ in 0..workers {
+            scope.spawn(|| {
+                while let Some(&(state, prepare)) = next() {
+                    let found = cut_commands(state, Scene::new(prepare), everywhere);
+                    faults.lock().unwrap().extend(found);
+                }
+            });
+        }
+    });
+    let faults = faults.into_inner().unwrap();
+    assert!(faults.is_empty(), "\n{}", faults.join("\n"));
+}
+
+/// Cuts the commands in one state, and returns what has gone wrong.
+fn cut_commands(state: &str, mut scene: Scene, everywhere: bool) -> Vec<String> {
     let mut faults = Vec::new();
-    for &(state, prepare) in STATES {
-        let mut scene = Scene::new(prepare);
-        let lines = LINES
-            .iter()
-            .filter(|(_, works_in)| everywhere || works_in.first() == Some(&state));
-        for (&(line, works_in), node) in lines.flat_map(|line| [(line, 0), (line, 1)]) {
-            let whole = scene.run(node, line, None);
-            let has_to_go_on = whole.result.is_ok() && works_in.contains(&state);
-            let step = if everywhere {
-                1
-            } else {
-                whole.changes / CUTS + 1
-            };
-            for cut in (0..whole.changes).step_by(step) {
-                let again = scene.run(node, line, Some(cut));
-                let fault = again.harm.or(again.result.err().filter(|_| has_to_go_on));
-                faults.extend(fault.map(|fault| {
+    let lines = LINES
+        .iter()
+        .filter(|(_, works_in)| everywhere || works_in.first() == Some(&state));
+    for (&(line, works_in), node) in lines.flat_map(|line| [(line, 0), (line, 1)]) {
+        let whole = scene.run(node, line, None);
+        let has_to_go_on = whole.result.is_ok() && works_in.contains(&state);
+        let step = if everywhere {
+            1
+        } else {
+            whole.changes / CUTS + 1
+        };
+        for cut in (0..whole.changes).step_by(step) {
+            let again = scene.run(node, line, Some(cut));
+            let fault = again.harm.or(again.result.err().filter(|_| has_to_go_on));
+            faults.extend(
+                fault.map(|fault| {
                     format!("`{line}` on node {node}, {state}, cut at {cut}: {fault:?}")
-                }));
-            }
+                }),
+            );
         }
     }
-    assert!(faults.is_empty(), "\n{}", faults.join("\n"));
+    faults
 }
 
 #[test]
