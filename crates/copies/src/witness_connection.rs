@@ -6,6 +6,7 @@
 
 use std::net::{IpAddr, SocketAddr};
 use std::path::{Path, PathBuf};
+use std::time::Duration;
 use std::{fs, io};
 
 use two_node_ha_command::Runner;
@@ -13,6 +14,8 @@ use two_node_ha_drbd::{DiskState, Resource, query};
 
 use crate::unconfirmed::Unconfirmed;
 
+/// The file with the sockets of the last connection.
+const RECORD: &str = "witness-connection";
 /// The state of a connection in `/proc/net/tcp`.
 const ESTABLISHED: &str = "01";
 
@@ -41,10 +44,7 @@ pub fn note(
     resource: &str,
     run: &Path,
 ) -> Result<(), Error> {
-    let (sockets, file) = (
-        list_sockets(runner, witness)?,
-        run.join("witness-connection"),
-    );
+    let (sockets, file) = (list_sockets(runner, witness)?, run.join(RECORD));
     let known = fs::read_to_string(&file).unwrap_or_default();
     if sockets
         .iter()
@@ -61,6 +61,13 @@ pub fn note(
     }
     // A reader that finds half of it only makes one more mark.
     fs::write(&file, sockets.join("\n")).map_err(|error| Error::File(file, error))
+}
+
+/// How long ago [`note`] has first seen the last connection.
+#[must_use]
+pub fn find_age(run: &Path) -> Option<Duration> {
+    let record = fs::metadata(run.join(RECORD)).ok()?;
+    record.modified().ok()?.elapsed().ok()
 }
 
 /// Whether DRBD calls the copy current, although the peer could have written without it.

@@ -8,8 +8,9 @@ use crate::application::ADDRESS;
 use crate::client::Lab;
 use crate::cluster::{LINKS, NODES, Node};
 use crate::server::set_carrier;
-use crate::{both, up, witness};
-use anyhow::{Result, ensure};
+use crate::wait::{self, Seen};
+use crate::{agent, both, up, witness};
+use anyhow::{Result, bail, ensure};
 use std::time::Duration;
 
 pub const LATE: Scenario = Scenario {
@@ -26,8 +27,19 @@ pub const NETPLAN: Scenario = Scenario {
 
 pub const CARRIER: Scenario = Scenario {
     name: "server-carrier",
-    proves: "DRBD connects again after its cable was out or its address was gone, but not after a person's disconnect",
+    proves: "DRBD connects again after its cable was out or its address was gone, but not after a person's disconnect; the floating address does not stay the source of connections",
     run: lose_carrier,
+};
+
+pub const FLAP: Scenario = Scenario {
+    name: "server-flap",
+    proves: "with a witness, the voter's only link loses its carrier for about the token's time: one node goes on without the other's boot",
+    run: |stage| {
+        let tenths = (0..stage.length.choose(1, 3)).flat_map(|_| [28, 31, 34]);
+        tenths
+            .map(|tenths| Duration::from_millis(100 * tenths))
+            .try_for_each(|gap| flap(stage, gap))
+    },
 };
 
 pub const DEAD_END: Scenario = Scenario {
@@ -138,6 +150,8 @@ fn lose_carrier(stage: &mut Stage) -> Result<()> {
         lab.sh(node, "networkctl reconfigure vec1", COMMAND)?;
         whole_again(lab, voter, &before, 0)?;
     }
+    replug_floating_address(lab, voter)?;
+    whole_again(lab, voter, &before, 0)?;
     lab.sh(voter.peer(), "drbdadm disconnect r0", COMMAND)?;
     wait_in(
         lab,
@@ -152,6 +166,72 @@ fn lose_carrier(stage: &mut Stage) -> Result<()> {
     )?;
     whole_again(lab, voter, &before, 0)?;
     clients.finish(stage, "the direct cable")
+}
+
+/// networkd takes only the node's own address away, which then comes back behind the floating one.
+fn replug_floating_address(lab: &Lab, voter: Node) -> Result<()> {
+    let has = |ip: &str| format!("ip -o -4 address show vec0 | grep -q ' {ip}/'");
+    let (own, floating) = (voter.address(), has(&ADDRESS.to_string()));
+    set_carrier(lab, voter, 0, false)?;
+    wait_in(lab, voter, &format!("! {}", has(&own)))?;
+    set_carrier(lab, voter, 0, true)?;
+    let is_source = format!(
+        "ip route get {} | grep -q 'src {own} '",
+        voter.peer().address()
+    );
+    wait_in(
+        lab,
+        voter,
+        &format!("{} && {floating} && {is_source}", has(&own)),
+    )
+}
+
+/// What follows depends on the moments of the heartbeats: nobody is reset, or the voter, or the spare.
+fn flap(stage: &mut Stage, gap: Duration) -> Result<()> {
+    let lab = &stage.lab;
+    let voter = super::copies_are_trusted(lab)?;
+    wait_for_status(lab, voter, 0, "can take over")?;
+    // Corosync can spin while it waits for the vote. At real-time priority it would take a node's only processor from the quorum device.
+    let set_class = |class| {
+        let script = format!("chrt --all-tasks {class} $(pidof corosync)");
+        both(|node| lab.sh(node, &script, COMMAND))
+    };
+    set_class("--other --pid 0")?;
+    let (before, clients) = (lab.status()?, Clients::start(stage)?);
+    let (gap, protodown) = (gap.as_secs_f64(), "ip link set vec0 protodown");
+    let script = format!(
+        "{protodown} on; sleep {gap}; {protodown} off
+        until corosync-cfgtool -s | grep -qw connected && corosync-qdevice-tool -s | grep -qw Connected; do sleep 0.5; done"
+    );
+    // The script ends with the node, or at its limit if the peer is reset.
+    let _ = lab.sh(voter, &script, Duration::from_secs(20));
+    let survivor = wait::until(
+        "a whole pair, or a voter beside a node that is off",
+        SETTLE,
+        || {
+            let now = lab.status()?;
+            let (node, is_settled) = match [voter, voter.peer()].map(|node| now.node(node).on) {
+                [false, false] => bail!("both nodes were reset"),
+                [true, true] => (voter, lab.sh(voter, "two-node-ha status", COMMAND).is_ok()),
+                [is_on, _] => {
+                    let node = if is_on { voter } else { voter.peer() };
+                    (
+                        node,
+                        agent::status(lab, node).is_ok_and(|status| status.is_voter()),
+                    )
+                }
+            };
+            Ok(match is_settled {
+                true => Seen::Ready(node),
+                false => Seen::NotYet(format!("{node} is not that far")),
+            })
+        },
+    )?;
+    clients.wait_for(survivor)?;
+    switch_on(lab, survivor.peer())?;
+    whole_again(lab, survivor, &before, 0)?;
+    set_class("--rr --pid 99")?;
+    clients.finish(stage, &format!("no carrier for {gap} s"))
 }
 
 fn lose_peer_and_carrier(stage: &mut Stage) -> Result<()> {

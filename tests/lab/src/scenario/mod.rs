@@ -167,7 +167,7 @@ impl Scenario {
 
 /// All of them, in the order in which they are taken: what the product is for comes first, and long
 /// ones before short ones, so that all lanes end at about the same time.
-pub static SCENARIOS: [Scenario; 149] = [
+pub static SCENARIOS: [Scenario; 151] = [
     first_start::SCENARIO,
     power_cut::SCENARIO,
     orderly_end::VOTER_OFF,
@@ -186,6 +186,7 @@ pub static SCENARIOS: [Scenario; 149] = [
     installed::WATCHDOG,
     cables::NETPLAN,
     cables::CARRIER,
+    cables::FLAP,
     cables::DEAD_END,
     cables::LATE,
     updates::ON_BOTH,
@@ -290,6 +291,7 @@ pub static SCENARIOS: [Scenario; 149] = [
     witness_decides::VOTER,
     witness_decides::SPARE,
     witness_decides::CABLES,
+    witness_decides::FLAP,
     witness_decides::LINK,
     witness_decides::AWAY,
     witness_decides::FAR,

@@ -122,7 +122,7 @@ const WITHOUT_NETWORK: [&str; 3] = [
 ];
 
 /// Scenarios about the witness. They are skipped in a lab without one.
-const NEED_WITNESS: [&str; 21] = [
+const NEED_WITNESS: [&str; 23] = [
     witness_unconfirmed::RECONNECTED.name,
     installed::WATCHDOG.name,
     last_node::STANDS.name,
@@ -135,6 +135,8 @@ const NEED_WITNESS: [&str; 21] = [
     witness_decides::VOTER.name,
     witness_decides::SPARE.name,
     witness_decides::CABLES.name,
+    witness_decides::FLAP.name,
+    cables::FLAP.name,
     witness_decides::LINK.name,
     witness_decides::AWAY.name,
     witness_decides::FAR.name,

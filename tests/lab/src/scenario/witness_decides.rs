@@ -28,6 +28,12 @@ pub const CABLES: Scenario = Scenario {
     run: |stage| repeat(stage, Fault::CablesOfVoter),
 };
 
+pub const FLAP: Scenario = Scenario {
+    name: "flap-of-voter",
+    proves: "a voter that reaches the witness again between the loss of its quorum and its reset does not take the spare's vote",
+    run: |stage| repeat(stage, Fault::FlapOfVoter),
+};
+
 pub const LINK: Scenario = Scenario {
     name: "link-alone",
     proves: "if only the link between the nodes fails, the voter survives, whichever node it is, also when the spare boots again",
@@ -69,6 +75,7 @@ pub enum Fault {
     PlugOfVoter,
     PlugOfSpare,
     CablesOfVoter,
+    FlapOfVoter,
     Link,
 }
 
@@ -84,16 +91,24 @@ pub fn suffer(stage: &mut Stage, fault: Fault) -> Result<Duration> {
     let before = lab.status()?;
     let writer = start_writer(stage)?;
     let loser = match fault {
-        Fault::PlugOfVoter | Fault::CablesOfVoter => voter,
+        Fault::PlugOfVoter | Fault::CablesOfVoter | Fault::FlapOfVoter => voter,
         Fault::PlugOfSpare | Fault::Link => voter.peer(),
     };
     match fault {
         Fault::PlugOfVoter | Fault::PlugOfSpare => drop(lab.cut(loser)?),
         Fault::CablesOfVoter => lab.partition(Some(loser))?,
+        Fault::FlapOfVoter => return_too_late(lab, loser)?,
         Fault::Link => lab.partition(None)?,
     }
     let struck = SystemTime::now();
-    let first = writer.wait_after(struck, SETTLE)?;
+    let first = writer.wait_after(struck, SETTLE).with_context(|| {
+        let is_on = lab.status().is_ok_and(|now| now.node(loser.peer()).on);
+        format!(
+            "{} is {}",
+            loser.peer(),
+            if is_on { "on" } else { "off, too" }
+        )
+    })?;
     let took = first.acked.duration_since(struck)?;
     if loser != voter {
         // The voter needs only the witness's vote.
@@ -131,6 +146,37 @@ pub fn suffer(stage: &mut Stage, fault: Fault) -> Result<Duration> {
     stage.acks.extend(acks);
     stage.check_writes()?;
     Ok(took)
+}
+
+/// The voter loses the witness and its peer, and reaches the witness again right before its reset. After a loss of the
+/// carrier that is a matter of tenths of a second, which a stopped controller of Pacemaker makes seconds.
+fn return_too_late(lab: &Lab, voter: Node) -> Result<()> {
+    let witness = format!("{} dev vec0", Node::Witness.address());
+    let is_connected = "corosync-qdevice-tool -s | grep -qw Connected";
+    // The switch drops frames for the port that they come from.
+    let lose_witness = format!(
+        "ip neighbour replace {witness} lladdr $(cat /sys/class/net/vec0/address)
+        while {is_connected}; do sleep 0.2; done"
+    );
+    lab.sh(voter, &lose_witness, SETTLE)?;
+    let is_dropped =
+        "until [ $(corosync-qnetd-tool -l | grep -c 'Node ID') = 1 ]; do sleep 0.2; done";
+    lab.sh(Node::Witness, is_dropped, SETTLE)?;
+    // The agent would stop the quorum device in that time.
+    let stall = "kill -STOP $(systemctl show -P MainPID two-node-ha-k8s) $(pgrep pacemaker-contr)";
+    lab.sh(voter, stall, SETTLE)?;
+    lab.partition(None)?;
+    let come_back = format!(
+        "until corosync-quorumtool -s | grep -q 'Quorate: *No'; do sleep 0.1; done
+        ip neighbour del {witness}
+        until {is_connected}; do sleep 0.1; done"
+    );
+    lab.sh(voter, &come_back, SETTLE)
+        .context("the voter was to reach the witness before its reset")?;
+    // The answer may be lost with the node.
+    let _ = lab.sh(voter, "pkill -CONT pacemaker-contr", SETTLE);
+    lab.wait_off(voter, SETTLE)?;
+    lab.heal()
 }
 
 /// A stream of writes that has begun, with keys of its own.

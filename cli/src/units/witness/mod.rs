@@ -1,5 +1,7 @@
 //! `two-node-ha witness`: what the cluster's units and the quorum device call.
 
+mod heuristic;
+
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 use std::time::Duration;
@@ -7,7 +9,7 @@ use std::time::Duration;
 use two_node_ha_command::{Call, Runner, System, succeed};
 use two_node_ha_copies::unconfirmed::Unconfirmed;
 use two_node_ha_disk::remove_file_if_there;
-use two_node_ha_drbd::{Resource, query};
+use two_node_ha_drbd::query;
 use two_node_ha_host::{quorum, wait};
 use two_node_ha_node::Paths;
 use two_node_ha_pacemaker::consent;
@@ -16,7 +18,6 @@ use two_node_ha_render::witness::WATCHDOG_LINK;
 
 use crate::config_file::{Selection, site};
 use crate::failure::Failure;
-use crate::health::copy::{self, Freshness};
 use crate::output::{failed, finished};
 use crate::setup::watchdog;
 use crate::site::Site;
@@ -67,11 +68,13 @@ pub fn run(command: &Command) -> ExitCode {
             outln!("the other node is back, and the witness counts again");
             ExitCode::SUCCESS
         }
-        Command::Prefer(selection) => match is_preferred(selection) {
-            Ok(true) => ExitCode::SUCCESS,
-            Ok(false) => ExitCode::FAILURE,
-            Err(error) => failed(error),
-        },
+        Command::Prefer(selection) => {
+            match site(selection).and_then(|site| heuristic::is_preferred(&site)) {
+                Ok(true) => ExitCode::SUCCESS,
+                Ok(false) => ExitCode::FAILURE,
+                Err(error) => failed(error),
+            }
+        }
     }
 }
 
@@ -195,21 +198,6 @@ fn is_leaving(answer: &str) -> bool {
         && has(pacemaker, "ActiveState=inactive")
 }
 
-fn is_preferred(selection: &Selection) -> Result<bool, Failure> {
-    let site = site(selection)?;
-    let name = &site.config.volume.resource;
-    Ok(match copy::attached(&site.runner, name)? {
-        Some(resource) => should_win(&resource, site.paths.peer_without_copy().exists()),
-        // Pacemaker starts DRBD only with a quorum.
-        None => copy::look(&site.runner, name)?.is_some_and(|copy| copy.worth == Freshness::Newest),
-    })
-}
-
-/// The voter wins, unless only the spare has a good copy.
-fn should_win(resource: &Resource, peer_without_copy: bool) -> bool {
-    resource.is_uptodate() && (resource.is_primary() || peer_without_copy)
-}
-
 #[cfg(test)]
 mod tests {
     use two_node_ha_command::scripted::Scripted;
@@ -237,28 +225,6 @@ mod tests {
             let unconfirmed = Unconfirmed::new(&paths.run());
             assert_eq!(unconfirmed.is_marked(), is_marked, "{resource:?} {code}");
             assert!(unconfirmed.directory().exists());
-        }
-    }
-
-    #[test]
-    fn a_node_without_a_good_copy_never_wins_and_a_spare_only_against_such_a_one() {
-        for (role, disk, peer_without_copy, wins) in [
-            ("Primary", "UpToDate", false, true),
-            ("Secondary", "UpToDate", false, false),
-            ("Secondary", "UpToDate", true, true),
-            ("Primary", "Diskless", false, false),
-            ("Primary", "Inconsistent", true, false),
-            ("Secondary", "Consistent", true, false),
-        ] {
-            let state = two_node_ha_drbd::parse_events2(&format!(
-                "exists resource name:r0 role:{role} suspended:no\nexists device name:r0 volume:0 minor:0 disk:{disk}\nexists -\n"
-            ));
-            let state = state.unwrap();
-            assert_eq!(
-                should_win(state.resource("r0").unwrap(), peer_without_copy),
-                wins,
-                "{role} {disk}"
-            );
         }
     }
 
