@@ -45,6 +45,11 @@ impl Floating {
             let seen = self.0.entry(ip).or_default();
             (seen.link, seen.was_link_away) = (link.name.clone(), false);
             seen.had_own |= has_own(link);
+            if link.list_behind(ip).any(is_own)
+                && network::promotes_secondaries(cx.outside.runner, &link.name)
+            {
+                return Some(Presence::First);
+            }
             return seen
                 .put_back
                 .filter(|at| cx.now < *at + WATCHED)
@@ -114,7 +119,7 @@ impl Keeper for Floating {
 
     /// No guard could rule out a stop by Pacemaker at this moment. The following turns look for one.
     fn take(&mut self, step: &Step, cx: &Context<'_>) -> Result<(), Error> {
-        let (Step::PutBack(ip) | Step::Remove(ip) | Step::Retry(ip)) = step;
+        let (Step::PutBack(ip) | Step::Remove(ip) | Step::Retry(ip) | Step::PutBehind(ip)) = step;
         let (runner, address) = (
             cx.outside.runner,
             cx.config.addresses.iter().find(|one| one.ip == *ip),
@@ -126,6 +131,12 @@ impl Keeper for Floating {
             Step::PutBack(_) => {
                 seen.put_back = Some(cx.now);
                 network::add_floating(runner, address, &seen.link).map_err(Error::local)
+            }
+            Step::PutBehind(_) => {
+                seen.put_back = Some(cx.now);
+                network::remove_floating(runner, address, &seen.link)
+                    .and_then(|()| network::add_floating(runner, address, &seen.link))
+                    .map_err(Error::local)
             }
             Step::Remove(_) => {
                 network::remove_floating(runner, address, &seen.link).map_err(Error::local)
@@ -160,20 +171,34 @@ mod tests {
     use super::*;
     use crate::act::tests::{Nobody, drbd};
 
-    #[test]
-    fn an_address_comes_back_behind_the_links_own_and_goes_again_if_pacemaker_had_stopped_it() {
-        let (mut config, mut keeper) = (world::config(), Floating::default());
-        config.addresses = vec![FloatingAddress {
-            ip: [192, 0, 2, 100].into(),
-            prefix: 24,
-            nic: None,
-        }];
-        let place = Place::new(&config, &Paths::rooted("/nowhere".into()));
-        let mut turn = |hosts: &[u8], role: &str, node: &str| {
-            let addresses: Vec<_> = hosts
-                .iter()
-                .map(|host| serde_json::json!({"local": format!("192.0.2.{host}")}))
-                .collect();
+    /// A keeper on a voter whose floating address is 192.0.2.100.
+    struct Voter {
+        keeper: Floating,
+        promote_secondaries: &'static str,
+    }
+
+    impl Voter {
+        fn new() -> Self {
+            Self {
+                keeper: Floating::default(),
+                promote_secondaries: "1\n",
+            }
+        }
+
+        /// One turn, with these addresses on the link. Returns the changes.
+        fn turn(&mut self, ips: &[&str], role: &str, node: &str) -> String {
+            let mut config = world::config();
+            config.addresses = vec![FloatingAddress {
+                ip: [192, 0, 2, 100].into(),
+                prefix: 24,
+                nic: None,
+            }];
+            let place = Place::new(&config, &Paths::rooted("/nowhere".into()));
+            let describe = |(at, ip): (usize, &&str)| {
+                let secondary = ips[..at].iter().any(|other| other[..2] == ip[..2]);
+                serde_json::json!({"local": format!("192.0.{ip}"), "prefixlen": 24, "secondary": secondary})
+            };
+            let addresses: Vec<_> = ips.iter().enumerate().map(describe).collect();
             let links = serde_json::json!([{"ifname": "eno1", "flags": ["LOWER_UP"], "addr_info": addresses}]);
             let status = format!(
                 r#"<pacemaker-result api-version="2.30" request="crm_mon"><summary><current_dc present="false"/><cluster_options/></summary><nodes/>
@@ -181,30 +206,54 @@ mod tests {
                 <status code="0" message="OK"/></pacemaker-result>"#,
                 config.addresses[0].resource()
             );
+            let setting = "/proc/sys/net/ipv4/conf/eno1/promote_secondaries";
             let runner: Scripted = drbd("Primary", "no", "Connected", "Established", "UpToDate")
+                .file(setting, self.promote_secondaries)
                 .answer("ip -json", 0, links.to_string())
                 .answer("ip address", 0, "")
                 .answer("crm_mon", 0, status);
             play(
-                &mut keeper,
+                &mut self.keeper,
                 &place.context(&place.outside(&runner, &Nobody)),
             );
-            runner
-                .calls()
-                .into_iter()
-                .filter(|call| call.starts_with("ip address"))
-                .collect::<String>()
-        };
-        assert_eq!(turn(&[1], "Started", "haone"), "");
-        assert_eq!(turn(&[1, 100], "Started", "haone"), "");
-        assert_eq!(turn(&[1], "Stopping", "haone"), "");
-        assert_eq!(turn(&[], "Started", "haone"), "");
-        assert!(
-            turn(&[1], "Started", "haone").starts_with("ip address add 192.0.2.100/24 dev eno1")
-        );
+            let mut calls = runner.calls();
+            calls.retain(|call| call.starts_with("ip address"));
+            calls.join("; ")
+        }
+    }
+
+    const ADD: &str = "ip address add 192.0.2.100/24 dev eno1 brd +";
+    const REMOVE: &str = "ip address del 192.0.2.100/24 dev eno1";
+
+    #[test]
+    fn an_address_comes_back_behind_the_links_own_and_goes_again_if_pacemaker_had_stopped_it() {
+        let mut voter = Voter::new();
+        assert_eq!(voter.turn(&["2.1"], "Started", "haone"), "");
+        assert_eq!(voter.turn(&["2.1", "2.100"], "Started", "haone"), "");
+        assert_eq!(voter.turn(&["2.1"], "Stopping", "haone"), "");
+        assert_eq!(voter.turn(&[], "Started", "haone"), "");
+        assert_eq!(voter.turn(&["2.1"], "Started", "haone"), ADD);
+        assert_eq!(voter.turn(&["2.1", "2.100"], "Started", "hatwo"), REMOVE);
+    }
+
+    #[test]
+    fn an_address_that_has_outlasted_the_links_own_is_put_behind_it() {
+        let mut voter = Voter::new();
+        for alone_in_its_subnet in [&["2.100"][..], &["2.100", "3.1", "3.2"]] {
+            assert_eq!(voter.turn(alone_in_its_subnet, "Started", "haone"), "");
+        }
         assert_eq!(
-            turn(&[1, 100], "Started", "hatwo"),
-            "ip address del 192.0.2.100/24 dev eno1"
+            voter.turn(&["2.100", "2.1"], "Started", "haone"),
+            format!("{REMOVE}; {ADD}")
         );
+        assert_eq!(voter.turn(&["2.1", "2.100", "2.3"], "Started", "haone"), "");
+        assert_eq!(voter.turn(&["2.1", "2.100"], "Started", "hatwo"), REMOVE);
+    }
+
+    #[test]
+    fn the_first_address_stays_if_the_kernel_would_remove_the_links_own_with_it() {
+        let mut voter = Voter::new();
+        voter.promote_secondaries = "0\n";
+        assert_eq!(voter.turn(&["2.100", "2.1"], "Started", "haone"), "");
     }
 }

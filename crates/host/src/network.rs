@@ -45,6 +45,20 @@ struct Address {
     metric: u32,
     /// Nothing can bind an IPv6 address until it is known to be unique.
     tentative: bool,
+    /// An IPv4 address behind another one of its subnet.
+    secondary: bool,
+    prefixlen: u8,
+}
+
+impl Address {
+    /// The bits of its IPv4 subnet, and how many those are.
+    fn find_subnet(&self) -> Option<(u32, u8)> {
+        let IpAddr::V4(ip) = self.local? else {
+            return None;
+        };
+        let of_host = 32_u8.checked_sub(self.prefixlen)?;
+        Some((ip.to_bits().checked_shr(of_host.into())?, self.prefixlen))
+    }
 }
 
 impl Interface {
@@ -59,6 +73,15 @@ impl Interface {
 
     pub fn list_held(&self) -> impl Iterator<Item = IpAddr> {
         self.select(true)
+    }
+
+    /// The addresses in the subnet of `first`, if that is the first one there. It is then the source of their connections.
+    pub fn list_behind(&self, first: IpAddr) -> impl Iterator<Item = IpAddr> {
+        let mut all = self.addr_info.iter();
+        let first = all.find(|one| one.local == Some(first) && !one.secondary);
+        let subnet = first.and_then(Address::find_subnet);
+        all.filter(move |one| one.secondary && subnet.is_some() && one.find_subnet() == subnet)
+            .filter_map(|one| one.local)
     }
 
     fn select(&self, held: bool) -> impl Iterator<Item = IpAddr> {
@@ -88,6 +111,16 @@ pub fn list(runner: &dyn Runner) -> Result<Vec<Interface>, Error> {
 pub fn find(all: &[Interface], ip: IpAddr) -> Option<&Interface> {
     all.iter()
         .find(|one| one.list_addresses().any(|own| own == ip))
+}
+
+/// Whether the other addresses of a subnet stay on this link when the first one is removed.
+pub fn promotes_secondaries(runner: &dyn Runner, link: &str) -> bool {
+    [link, "all"].iter().any(|name| {
+        let file = format!("/proc/sys/net/ipv4/conf/{name}/promote_secondaries");
+        runner
+            .read(Path::new(&file))
+            .is_ok_and(|value| value.trim_ascii() == b"1")
+    })
 }
 
 pub fn can_bind(ip: IpAddr) -> bool {

@@ -1,4 +1,5 @@
-//! Puts a floating address back that systemd-networkd has removed, as it does whenever it configures a link.
+//! Puts a floating address back that systemd-networkd has removed, as it does whenever it configures a link. With a
+//! carrier it removes only the link's own address, and the floating one is then put behind that again.
 //!
 //! Pacemaker would notice that only at its next check, count it as a failure, and do nothing during a maintenance. It still
 //! decides where the address is: one is put back only where it was, and only while Pacemaker has it started there.
@@ -29,6 +30,8 @@ pub enum Presence {
     /// It is missing, and the link was away meanwhile.
     LinkBack,
     Missing,
+    /// It has outlasted the link's own address, which has come back behind it. The node's connections would leave with it.
+    First,
 }
 
 /// An address that this node has had, and that needs a look.
@@ -48,6 +51,7 @@ pub enum Step {
     PutBack(IpAddr),
     Remove(IpAddr),
     Retry(IpAddr),
+    PutBehind(IpAddr),
 }
 
 impl super::Step for Step {
@@ -56,6 +60,7 @@ impl super::Step for Step {
             Self::PutBack(ip) => format!("put {ip} back"),
             Self::Remove(ip) => format!("remove {ip} again"),
             Self::Retry(ip) => format!("have Pacemaker try {ip} again"),
+            Self::PutBehind(ip) => format!("put {ip} behind the link's own address"),
         }
     }
 }
@@ -79,6 +84,12 @@ pub fn decide(view: &View) -> Next<Step> {
             (Presence::LinkAway, _) => {
                 next = Next::Wait(format!("{ip} waits for its link"), 2 * SOON)
             }
+            (Presence::First, Resource::Started) => {
+                return take(
+                    Step::PutBehind(ip),
+                    "it has become the source of this node's connections",
+                );
+            }
             (_, Resource::Started) => {
                 return take(
                     Step::PutBack(ip),
@@ -91,7 +102,7 @@ pub fn decide(view: &View) -> Next<Step> {
             (_, Resource::Changing) => {
                 next = Next::Wait(format!("Pacemaker is working on {ip}"), 5 * SOON)
             }
-            (Presence::Missing, Resource::Stopped) => {}
+            (Presence::Missing | Presence::First, Resource::Stopped) => {}
         }
     }
     next
@@ -128,6 +139,15 @@ mod tests {
                 Some(Step::Remove(ip)),
             ),
             (Presence::PutBack, Resource::Started, true, None),
+            (
+                Presence::First,
+                Resource::Started,
+                true,
+                Some(Step::PutBehind(ip)),
+            ),
+            (Presence::First, Resource::Started, false, None),
+            (Presence::First, Resource::Changing, true, None),
+            (Presence::First, Resource::Stopped, true, None),
         ] {
             let step = match decide(&vec![Address {
                 ip,
