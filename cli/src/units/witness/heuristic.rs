@@ -5,8 +5,8 @@
 //! A voter must not win by a connection that it has only just made. Its device has withdrawn the vote when the last one
 //! ended. If the ring was broken by then, Corosync applies that only in the next membership, after the witness's new vote.
 //! The voter loses its quorum for a moment and is reset, and so is the spare, from which it has taken the vote.
-
-use std::time::Duration;
+//!
+//! If both nodes fail the heuristic, the vote stays with a spare that has it for itself. Otherwise the lower id wins.
 
 use two_node_ha_command::Runner;
 use two_node_ha_config::Config;
@@ -18,48 +18,34 @@ use crate::failure::Failure;
 use crate::health::copy::{self, Freshness};
 use crate::site::Site;
 
-#[derive(Debug, PartialEq, Eq)]
-enum Answer {
-    Win,
-    Lose,
-    /// The same after this time, in which the spare gets the vote. On a tie before that, the lower id would win.
-    LoseAfter(Duration),
-}
-
 pub fn is_preferred(site: &Site) -> Result<bool, Failure> {
-    let answer = decide(&site.runner, &site.paths, &site.config)?;
-    if let Answer::LoseAfter(pause) = answer {
-        std::thread::sleep(pause);
-    }
-    Ok(answer == Answer::Win)
+    decide(&site.runner, &site.paths, &site.config)
 }
 
-fn decide(runner: &dyn Runner, paths: &Paths, config: &Config) -> Result<Answer, Failure> {
+fn decide(runner: &dyn Runner, paths: &Paths, config: &Config) -> Result<bool, Failure> {
     let name = &config.volume.resource;
-    let answer = |wins| if wins { Answer::Win } else { Answer::Lose };
     let Some(resource) = copy::attached(runner, name)? else {
         // Pacemaker starts DRBD only with a quorum.
-        let copy = copy::look(runner, name)?;
-        return Ok(answer(
-            copy.is_some_and(|copy| copy.worth == Freshness::Newest),
-        ));
+        return Ok(copy::look(runner, name)?.is_some_and(|copy| copy.worth == Freshness::Newest));
     };
     let peer_without_copy = paths.peer_without_copy().exists();
-    let wins = should_win(&resource, peer_without_copy);
     let mut theirs = resource.peers.iter().flat_map(|peer| &peer.volumes);
-    let is_ahead = theirs.any(|volume| volume.peer_disk == DiskState::Outdated);
-    let can_yield = wins && !peer_without_copy && !is_ahead;
-    let Some(witness) = config.witness.as_ref().filter(|_| can_yield) else {
-        return Ok(answer(wins));
+    let has_only_copy =
+        peer_without_copy || theirs.any(|volume| volume.peer_disk == DiskState::Outdated);
+    Ok(should_win(&resource, peer_without_copy)
+        && (has_only_copy || !has_just_connected(runner, paths, config)))
+}
+
+/// Whether the connection to the witness may be younger than a break of the ring.
+fn has_just_connected(runner: &dyn Runner, paths: &Paths, config: &Config) -> bool {
+    let Some(witness) = &config.witness else {
+        return false;
     };
+    let (name, run) = (&config.volume.resource, paths.run());
     // If that fails, the agent's last look counts.
-    let _ = witness_connection::note(runner, witness.endpoint(), name, &paths.run());
-    // An older connection was made before the ring broke.
+    let _ = witness_connection::note(runner, witness.endpoint(), name, &run);
     let recent = config.corosync.token + config.corosync.consensus + witness.heuristic_wait();
-    Ok(match witness_connection::find_age(&paths.run()) {
-        Some(age) if age < recent => Answer::LoseAfter(witness.heuristic_wait() * 3 / 4),
-        Some(_) | None => Answer::Win,
-    })
+    witness_connection::find_age(&run).is_some_and(|age| age < recent)
 }
 
 /// The voter wins, unless only the spare has a good copy.
@@ -70,7 +56,7 @@ fn should_win(resource: &Resource, peer_without_copy: bool) -> bool {
 #[cfg(test)]
 mod tests {
     use std::fs;
-    use std::time::SystemTime;
+    use std::time::{Duration, SystemTime};
 
     use two_node_ha_command::scripted::Scripted;
     use two_node_ha_config::{Host, parse};
@@ -99,8 +85,8 @@ mod tests {
         }
     }
 
-    /// The answer of a node that has seen socket 71 so many seconds ago, and now has this one.
-    fn ask(role: &str, age: u64, socket: u32, peer_disk: &str) -> Answer {
+    /// Whether a node wins that has seen socket 71 so many seconds ago, and now has this one.
+    fn wins(role: &str, age: u64, socket: u32, peer_disk: &str) -> bool {
         let toml = r#"
             node = [{ name = "haone", address = "10.0.0.1" }, { name = "hatwo", address = "10.0.0.2" }]
             volume.backing_file = "/opt/drbd0-backstore"
@@ -135,18 +121,16 @@ mod tests {
 
     #[test]
     fn a_voter_wins_only_by_a_connection_from_before_the_loss_of_its_peer() {
-        let late = Answer::LoseAfter(Duration::from_millis(4500));
-        assert_eq!(ask("Primary", 60, 71, "DUnknown"), Answer::Win);
-        assert_eq!(ask("Primary", 60, 72, "DUnknown"), late);
-        assert_eq!(ask("Primary", 7, 71, "DUnknown"), late);
+        assert!(wins("Primary", 60, 71, "DUnknown"));
+        assert!(!wins("Primary", 60, 72, "DUnknown"));
+        assert!(!wins("Primary", 7, 71, "DUnknown"));
+        assert!(!wins("Secondary", 60, 71, "DUnknown"));
     }
 
     #[test]
-    fn the_only_good_copy_wins_by_any_connection_and_a_spare_loses_at_once() {
-        for role in ["Primary", "Secondary"] {
-            assert_eq!(ask(role, 0, 72, "Diskless"), Answer::Win, "{role}");
-        }
-        assert_eq!(ask("Primary", 0, 72, "Outdated"), Answer::Win);
-        assert_eq!(ask("Secondary", 0, 72, "DUnknown"), Answer::Lose);
+    fn the_only_good_copy_wins_by_any_connection() {
+        assert!(wins("Primary", 0, 72, "Diskless"));
+        assert!(wins("Secondary", 0, 72, "Diskless"));
+        assert!(wins("Primary", 0, 72, "Outdated"));
     }
 }

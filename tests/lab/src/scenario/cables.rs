@@ -186,17 +186,12 @@ fn replug_floating_address(lab: &Lab, voter: Node) -> Result<()> {
     )
 }
 
-/// What follows depends on the moments of the heartbeats: nobody is reset, or the voter, or the spare.
+/// What follows depends on the moments of the heartbeats: nobody is reset, or the voter, or the spare. In some orders the
+/// product fails this, as two-node-ha-witness(7) says, so no tier runs it.
 fn flap(stage: &mut Stage, gap: Duration) -> Result<()> {
     let lab = &stage.lab;
     let voter = super::copies_are_trusted(lab)?;
     wait_for_status(lab, voter, 0, "can take over")?;
-    // Corosync can spin while it waits for the vote. At real-time priority it would take a node's only processor from the quorum device.
-    let set_class = |class| {
-        let script = format!("chrt --all-tasks {class} $(pidof corosync)");
-        both(|node| lab.sh(node, &script, COMMAND))
-    };
-    set_class("--other --pid 0")?;
     let (before, clients) = (lab.status()?, Clients::start(stage)?);
     let (gap, protodown) = (gap.as_secs_f64(), "ip link set vec0 protodown");
     let script = format!(
@@ -230,7 +225,6 @@ fn flap(stage: &mut Stage, gap: Duration) -> Result<()> {
     clients.wait_for(survivor)?;
     switch_on(lab, survivor.peer())?;
     whole_again(lab, survivor, &before, 0)?;
-    set_class("--rr --pid 99")?;
     clients.finish(stage, &format!("no carrier for {gap} s"))
 }
 
