@@ -1,5 +1,5 @@
-//! Puts a floating address back that systemd-networkd has removed, as it does whenever it configures a link. With a
-//! carrier it removes only the link's own address, and the floating one is then put behind that again.
+//! Puts a floating address back that systemd-networkd has removed, as it does whenever it configures a link. A lost
+//! carrier takes only the link's own address. When that is back, the floating one is put behind it again.
 //!
 //! Pacemaker would notice that only at its next check, count it as a failure, and do nothing during a maintenance. It still
 //! decides where the address is: one is put back only where it was, and only while Pacemaker has it started there.
