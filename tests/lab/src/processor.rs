@@ -29,9 +29,9 @@ pub fn start_session() -> Result<()> {
     setsid().context("start a session")?;
     let nice = rustix::process::getpriority_process(None).context("ask for the nice value")?;
     match fs::write("/proc/self/autogroup", nice.to_string()) {
-        // A container may refuse it. The node runs all the same.
+        // A container may refuse it. The lab runs all the same.
         Err(error) if error.kind() != io::ErrorKind::NotFound => {
-            eprintln!("the node does not get the nice value {nice}: {error}");
+            eprintln!("this session does not get the nice value {nice}: {error}");
         }
         Ok(()) | Err(_) => {}
     }

@@ -7,8 +7,8 @@ pub mod protocol;
 mod requests;
 
 use crate::cluster::{MACHINES, Node};
-use crate::net;
 use crate::wait::{self, Seen};
+use crate::{net, processor};
 use anyhow::{Context, Result};
 use machine::{End, Machine};
 use protocol::{Fencing, Spec};
@@ -73,7 +73,7 @@ pub fn try_lock(dir: &Path) -> Result<Option<nix::fcntl::Flock<File>>> {
 /// Runs the supervisor, and prints `ready` on standard output. Standard input is the lifeline: its end ends the lab,
 /// unless a byte came first.
 pub fn main(dir: &Path) -> Result<()> {
-    nix::unistd::setsid().context("leave the terminal")?;
+    processor::start_session().context("leave the terminal")?;
     let spec: Spec =
         serde_json::from_slice(&fs::read(dir.join("spec.json")).context("read spec.json")?)?;
     let _lock = try_lock(dir)?.context("another supervisor runs this instance")?;
