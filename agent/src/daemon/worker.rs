@@ -288,7 +288,7 @@ impl Worker {
     ) -> Result<Outcome, Failure> {
         let words = step.describe(&self.actor.node.name, &resolution.loser);
         tracing::info!(step = ?step, "split brain: {words}");
-        let taken = match step {
+        let forgotten = match step {
             resolve::Step::Forget(epoch) => self.forget_epochs(*epoch),
             resolve::Step::Begin
             | resolve::Step::Ban
@@ -298,26 +298,27 @@ impl Worker {
             | resolve::Step::Discard
             | resolve::Step::Connect
             | resolve::Step::Unban
-            | resolve::Step::Finish => {
-                let actor = &self.actor;
-                let copies = Copies {
-                    config: Arc::clone(&actor.config),
-                    root: actor.paths.root().to_owned(),
-                };
-                let executor = Executor {
-                    here: NodeContext {
-                        config: &actor.config,
-                        paths: &actor.paths,
-                        node: &actor.node.name,
-                    },
-                    runner: &*actor.runner,
-                    copier: &copies,
-                    held: self.is_held(),
-                    interrupt: &actor.interrupt,
-                };
-                executor.take(step, resolution, progress)
-            }
+            | resolve::Step::Finish => Ok(()),
         };
+        let taken = forgotten.and_then(|()| {
+            let actor = &self.actor;
+            let copies = Copies {
+                config: Arc::clone(&actor.config),
+                root: actor.paths.root().to_owned(),
+            };
+            let executor = Executor {
+                here: NodeContext {
+                    config: &actor.config,
+                    paths: &actor.paths,
+                    node: &actor.node.name,
+                },
+                runner: &*actor.runner,
+                copier: &copies,
+                held: self.is_held(),
+                interrupt: &actor.interrupt,
+            };
+            executor.take(step, resolution, progress)
+        });
         match taken {
             Ok(()) => Ok(Outcome::Done),
             Err(why) => {

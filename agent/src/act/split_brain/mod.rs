@@ -68,8 +68,8 @@ impl Executor<'_> {
         sides::side(self.here, self.runner, self.held, Logs::Unread, &access)
     }
 
-    /// Executes any step except [`Step::Forget`], which the worker handles. The error tells the operator what prevented
-    /// the step, and what to do.
+    /// Executes a step. For [`Step::Forget`], the worker has changed the journal before. The error tells the operator
+    /// what prevented the step, and what to do.
     pub fn take(
         &self,
         step: &Step,
@@ -121,7 +121,26 @@ impl Executor<'_> {
             }
             Step::Unban => self.unban(&asked.loser),
             Step::Finish => self.finish(&side, asked),
-            Step::Forget(_) => Err("the agent forgets epochs itself".into()),
+            Step::Forget(_) => {
+                self.retry_winner(&side, asked);
+                Ok(())
+            }
+        }
+    }
+
+    /// Clears the failures of the winner's voter, which has refused to start while a node knew the loser's epoch.
+    /// Otherwise no voter would run until the end of the resync. If this fails, `finish` clears them.
+    fn retry_winner(&self, side: &Side, asked: &Resolution) {
+        if asked.loser != self.here.node || !matches!(side.cluster, Cluster::Here { .. }) {
+            return;
+        }
+        let voter = &self.config().pacemaker.failover_resource;
+        let words = ["--cleanup", "--resource", voter, "--node", &asked.winner];
+        if let Err(why) = self.pacemaker("crm_resource", words) {
+            tracing::warn!(
+                "the voter on {} may start only at the end of the resolution: {why}",
+                asked.winner
+            );
         }
     }
 

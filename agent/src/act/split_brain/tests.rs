@@ -145,6 +145,28 @@ pub(super) fn changes(runner: &Scripted) -> Vec<String> {
 }
 
 #[test]
+fn the_loser_that_forgets_its_epoch_has_the_winners_voter_tried_again() {
+    let node = Node::new();
+    node.note(&asked());
+    // The resolution goes on if Pacemaker refuses.
+    for code in [0, 1] {
+        let runner = quiet().answer("crm_resource --cleanup", code, "");
+        node.take(&runner, &Step::Forget(2)).unwrap();
+        assert_eq!(
+            changes(&runner),
+            ["crm_resource --cleanup --resource ha_k8s_failover_service --node haone"]
+        );
+    }
+
+    // The winner forgets first, and its voter would fail again.
+    let kept = Resolution::new("hatwo", "haone", false);
+    node.note(&kept);
+    let runner = quiet();
+    node.take_as(&runner, &Step::Forget(2), &kept).unwrap();
+    assert_eq!(changes(&runner), Vec::<String>::new());
+}
+
+#[test]
 fn the_data_is_given_up_after_its_copy_and_with_the_record_of_it_on_the_disk() {
     let node = Node::new();
     node.take(&quiet(), &Step::Begin).unwrap();

@@ -11,8 +11,8 @@
 //!    loser in its usual order (failover unit, file system, promotion), as in a planned move. DRBD stays up there. A
 //!    stand-by would stop DRBD itself, and a maintenance mode would leave the services running.
 //! 3. The loser disconnects, so that nothing changes its data any more. Then the protected copy is made.
-//! 4. Both nodes forget the epochs that exist on the loser only. Otherwise the winner's volume would count as the older
-//!    copy, and the agents would block.
+//! 4. Both nodes forget the epochs that exist on the loser only. Until then the winner's volume counts as the older
+//!    copy, and its voter fails to start. The loser is last, and has Pacemaker try that voter again.
 //! 5. The loser connects with `--discard-my-data`, and the winner connects. DRBD overwrites the loser's data.
 //! 6. Once both copies are equal, the constraint is removed, and both nodes forget the resolution.
 
@@ -58,7 +58,7 @@ pub enum Step {
     Disconnect,
     /// Make a protected copy of this node's data.
     Copy,
-    /// Forget the epochs above this one.
+    /// Forget the epochs above this one. On the loser, also let Pacemaker retry the winner's voter.
     Forget(u64),
     /// Record that this node's data is given up, and connect with `--discard-my-data`.
     Discard,
@@ -77,14 +77,9 @@ impl Step {
     #[must_use]
     pub fn gives_way(&self) -> bool {
         match self {
-            Self::Ban | Self::Copy | Self::Unban | Self::Finish => true,
+            Self::Ban | Self::Copy | Self::Forget(_) | Self::Unban | Self::Finish => true,
             // These steps only change DRBD's state and the records.
-            Self::Begin
-            | Self::Demote
-            | Self::Disconnect
-            | Self::Forget(_)
-            | Self::Discard
-            | Self::Connect => false,
+            Self::Begin | Self::Demote | Self::Disconnect | Self::Discard | Self::Connect => false,
         }
     }
 
@@ -382,7 +377,7 @@ fn prepare(winner: &Side, loser: &Side, noted: &Resolution) -> Next {
         return Next::Take(On::Loser, Step::Copy);
     }
     if let Some(volume) = &winner.volume {
-        for (on, side) in [(On::Loser, loser), (On::Winner, winner)] {
+        for (on, side) in [(On::Winner, winner), (On::Loser, loser)] {
             if side.highest_epoch > volume.epoch {
                 return Next::Take(on, Step::Forget(volume.epoch));
             }

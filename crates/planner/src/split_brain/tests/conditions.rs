@@ -65,7 +65,7 @@ fn each_step_says_what_it_does_on_which_node_and_only_what_may_take_long_gives_w
         (
             Step::Forget(5),
             "forget on haone the epochs above 5, which are discarded",
-            false,
+            true,
         ),
         (
             Step::Discard,

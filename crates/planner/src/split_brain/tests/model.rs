@@ -119,12 +119,11 @@ fn check(world: &World, on: On, step: &Step, order: &Order) {
             loser.disk == Disk::UpToDate && loser.link == Link::Connected,
             "the loser could be promoted on what is being overwritten: {loser:?}"
         ),
-        Step::Begin
-        | Step::Ban
-        | Step::Disconnect
-        | Step::Forget(_)
-        | Step::Connect
-        | Step::Finish => {}
+        Step::Forget(epoch) => assert!(
+            on == On::Winner || winner.highest_epoch <= *epoch,
+            "Pacemaker retries a voter that still refuses its volume: {winner:?}"
+        ),
+        Step::Begin | Step::Ban | Step::Disconnect | Step::Connect | Step::Finish => {}
     }
     if !banned(loser) && matches!(loser.cluster, Cluster::Here { .. }) {
         assert!(
