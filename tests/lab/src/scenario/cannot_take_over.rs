@@ -82,7 +82,10 @@ fn check_channels(lab: &Lab, voter: Node, fault: &Fault<'_>) -> Result<()> {
     eprint!("{}", wait_for_status(lab, voter, 4, &verdict)?);
     wait_for_status(lab, voter.peer(), 4, &verdict)?;
 
-    let doctor = lab.try_run(voter, &["two-node-ha", "doctor", "--json"], SETTLE)?;
+    let doctor = wait::until("Pacemaker to answer doctor", SETTLE, || {
+        let doctor = lab.try_run(voter, &["two-node-ha", "doctor", "--json"], SETTLE)?;
+        Ok(unless_silent(&doctor.out.clone(), doctor))
+    })?;
     ensure!(
         doctor.code == 4 && doctor.out.contains(fault.id),
         "doctor says: {doctor:?}"
@@ -90,14 +93,27 @@ fn check_channels(lab: &Lab, voter: Node, fault: &Fault<'_>) -> Result<()> {
 
     let units = "rm -f /run/message /run/two-node-ha/notified.json
         systemctl start two-node-ha-notify.service two-node-ha-metrics.service";
-    lab.sh(voter, units, SETTLE)?;
-    let message = lab.read(voter, "/run/message")?.unwrap_or_default();
+    let (message, metrics) = wait::until("Pacemaker to answer both units", SETTLE, || {
+        lab.sh(voter, units, SETTLE)?;
+        let message = lab.read(voter, "/run/message")?.unwrap_or_default();
+        let metrics = lab.read(voter, "/run/ha.prom")?.unwrap_or_default();
+        let both = format!("{message}{metrics}");
+        Ok(unless_silent(&both, (message, metrics)))
+    })?;
     ensure!(
         message.contains(&verdict),
         "the notification says: {message:?}"
     );
-    let metrics = lab.read(voter, "/run/ha.prom")?.unwrap_or_default();
     check_alert(lab, &metrics, fault.id)
+}
+
+/// The result, unless the output says that Pacemaker has missed its time limit, as it can on a busy node.
+fn unless_silent<T>(output: &str, result: T) -> Seen<T> {
+    let signs = ["pacemaker-silent", "Pacemaker has not answered"];
+    match signs.into_iter().find(|sign| output.contains(sign)) {
+        Some(sign) => Seen::NotYet(sign.to_owned()),
+        None => Seen::Ready(result),
+    }
 }
 
 /// Waits until `status` has this exit code, and these words in its first line.
