@@ -15,6 +15,15 @@ const STABLE: &str = "trixie";
 /// Seconds for a trial boot, which takes one.
 const TRIAL_LIMIT: &str = "120";
 
+/// The sources in `tests/lab/host/preload`. Each one says what it is for.
+const PRELOADED: [&str; 5] = [
+    "broken_fork.c",
+    "disk.c",
+    "dropped_packet.c",
+    "timer.c",
+    "xstate.c",
+];
+
 /// A kernel tree: `usr/bin/linux.uml` and `usr/lib/uml/modules/VERSION`; and what is preloaded into it.
 #[derive(Debug, Clone)]
 pub struct Kernel {
@@ -35,7 +44,7 @@ impl Kernel {
         self.tree.join("usr/lib/x86_64-linux-gnu")
     }
 
-    /// The library that lets it live with more registers than it knows of, and with a fork that is killed.
+    /// The library that works around its faults, and saves the host needless work.
     #[must_use]
     pub fn preload(&self) -> PathBuf {
         self.preload.join("preload.so")
@@ -153,7 +162,7 @@ fn preload(places: &Places) -> Result<PathBuf> {
             command
                 .args(["-shared", "-fPIC", "-O2", "-Wall", "-Werror", "-o"])
                 .arg(dir.join("preload.so"))
-                .args(["xstate.c", "broken_fork.c"].map(|name| sources.join(name)))
+                .args(PRELOADED.map(|name| sources.join(name)))
                 .arg("-ldl");
             host::run_command(&mut command).map(drop)
         },

@@ -3,7 +3,7 @@
 //! | layer | made of | cost when cold |
 //! |---|---|---|
 //! | kernel | forky's `user-mode-linux`, or trixie's if that does not boot, with the C library that it needs and a host may not have | 10 s |
-//! | preload | `host/preload`, preloaded into the kernel: what it cannot live with on some hosts, or at all | 1 s |
+//! | preload | `host/preload`, preloaded into the kernel: what works around its faults, and saves the host work | 1 s |
 //! | builder | trixie's libdqlite and a newer Go, only unpacked | 20 s |
 //! | stand-ins | their sources and the modules of `go.sum`, in the builder | a minute and a half |
 //! | etcd | the modules of `guest/etcd/go.sum`, in the same builder | a minute |
