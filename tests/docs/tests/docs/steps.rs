@@ -149,6 +149,18 @@ fn a_log_ends_with_what_the_failed_step_has_said() {
 }
 
 #[test]
+fn after_a_failure_the_other_row_ends_its_step_and_begins_no_more() {
+    let project = Project::new();
+    let rows = r#"test=("fails | outlasts last")
+        steps+=("fails|||fail_beside" "outlasts|||outlast")
+        fail_beside() { until test -e target/begun; do sleep 0.05; done; false; }
+        outlast() { touch target/begun; until test -s "$TWO_NODE_HA_RUN/failures"; do sleep 0.05; done; note outlasts; }"#;
+    project.write("tests/steps", &format!("{STEPS}{rows}"));
+    let run = project.run(&["tests/run"], true);
+    run.expect(false, "outlasts", &["FAILED in step 'fails'"]);
+}
+
+#[test]
 fn a_step_without_its_program_names_the_package() {
     for under_ci in [false, true] {
         let run = Project::new().run(&["tests/run", "lint"], under_ci);
