@@ -31,11 +31,10 @@ LAB_SNAP := $(if $(DATASTORE),--datastore $(DATASTORE)) $(if $(API_SERVER),--api
 	$(if $(SNAPD),--snapd $(SNAPD)) $(if $(WORKLOADS),--workloads) $(if $(STORAGE),--storage)
 MIXED    := $(if $(strip $(LAB_SNAP) $(SUITE)),,--mixed)
 
-# Makes two targets at once. Linking and installing Debian's packages each keep only one processor busy. With `make -j2`
-# cargo would get only one.
-side_by_side = tests/side-by-side $(foreach target,$(1),'$(MAKE) --no-print-directory $(target)')
-
 DEMO_BUILD := $(CARGO) build --profile demo --locked $(PROGRAMS:%=-p %) -p two-node-ha-lab
+# The nodes' images come first. The compiler then has the processor that booting and forming the cluster leave idle.
+DEMO_PACKAGE := nice -n 4 $(DEMO_BUILD) --quiet && \
+	RELEASE=$(TARGET)/demo OUT=target/demo-deb DPKG_DEB_COMPRESSOR_LEVEL=0 packaging/build-deb
 
 .PHONY: build
 build: ## the three programs, optimised
@@ -49,15 +48,7 @@ demo: ## a failover of two real nodes from one TOML file, until the application 
 	@tests/check-machine demo $$PPID
 	tests/install-deps demo
 	$(DEMO_BUILD) --bin two-node-ha-lab
-	$(call side_by_side,demo-programs demo-images)
-	deb=$$(RELEASE=$(TARGET)/demo OUT=target/demo-deb DPKG_DEB_COMPRESSOR_LEVEL=0 packaging/build-deb); \
-		$(TARGET)/demo/two-node-ha-lab demo --package "$$deb" $(LAB_SNAP)
-
-.PHONY: demo-programs demo-images
-demo-programs:
-	$(DEMO_BUILD)
-demo-images:
-	$(TARGET)/demo/two-node-ha-lab images $(or $(strip $(LAB_SNAP)),--datastore etcd $(if $(shell type -P micromamba mamba conda),--storage))
+	{ $(DEMO_PACKAGE); } | $(TARGET)/demo/two-node-ha-lab demo --package-follows $(LAB_SNAP)
 
 .PHONY: test
 test: ## everything that CI runs (STEPS="format clippy" for some of it)

@@ -86,7 +86,13 @@ enum Command {
     },
     /// Bring up a lab, cut the power of the primary under a stream of writes, show what survived
     #[command(mut_arg("datastore", |arg| arg.default_value(Datastore::OF_DEMO.name())))]
-    Demo(UpArgs),
+    Demo {
+        #[command(flatten)]
+        up: UpArgs,
+        /// Boot the nodes while the package is being built, and then read its path from standard input
+        #[arg(long, conflicts_with_all = ["package", "bare", "setup", "userland", "witness"])]
+        package_follows: bool,
+    },
     /// Run all scenarios, or those that are named
     Smoke(ScenarioArgs),
     /// Random faults at random moments under writes, round after round, and what came of each
@@ -263,7 +269,7 @@ pub fn main() -> Result<i32> {
         _ => {}
     }
     let usual = match cli.command {
-        Command::Demo(_) => "demo",
+        Command::Demo { .. } => "demo",
         Command::Smoke(_) => "smoke",
         Command::Bench { .. } => "bench",
         Command::Campaign { .. } => "campaign",
@@ -293,7 +299,10 @@ pub fn main() -> Result<i32> {
         Command::Logs { node, follow } => {
             command_logs(&connect()?, node.as_deref(), follow).map(|()| 0)
         }
-        Command::Demo(args) => command_demo(&places, args),
+        Command::Demo {
+            up,
+            package_follows,
+        } => command_demo(&places, up, package_follows),
         Command::Smoke(args) => command_scenarios(&places, &args),
         Command::Campaign { up: args, wish } if wish.is_a_question() => campaign::answer(
             &places,
@@ -426,7 +435,7 @@ fn serving(lab: &Lab) -> Result<()> {
         .inspect_err(|_| artefacts::collect(lab, "first-start"))
 }
 
-fn command_demo(places: &Places, mut args: UpArgs) -> Result<i32> {
+fn command_demo(places: &Places, mut args: UpArgs, package_follows: bool) -> Result<i32> {
     if *args.setup.get_or_insert(Setup::New) != Setup::Readme {
         args.token.get_or_insert(form::Token::Product);
     }
@@ -440,7 +449,12 @@ fn command_demo(places: &Places, mut args: UpArgs) -> Result<i32> {
             )?,
         }
     }
-    let lab = up::bring(places, &plan(places, &args)?)?;
+    args.bare |= package_follows;
+    let plan = up::Plan {
+        package_follows,
+        ..plan(places, &args)?
+    };
+    let lab = up::bring(places, &plan)?;
     serving(&lab)?;
     let code = demo::fail_over(&lab).and_then(|outcome| demo::report(&lab, &outcome));
     if !matches!(code, Ok(0)) {

@@ -30,6 +30,8 @@ pub struct Plan {
     pub memory: u32,
     /// The project's package; none for bare nodes.
     pub package: Option<PathBuf>,
+    /// Whether bare nodes get a package once they are a cluster. Standard input names it.
+    pub package_follows: bool,
     /// The version that sets the cluster up, in a campaign's round that begins with an upgrade.
     pub from: Option<Release>,
     /// Room for the databases.

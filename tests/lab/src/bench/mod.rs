@@ -263,6 +263,7 @@ mod tests {
             suite: crate::image::Suite::default(),
             memory: 768,
             package: None,
+            package_follows: false,
             from: None,
             snap: crate::snap::Snap::default(),
             room: Room::usual(Datastore::K8sDqlite),

@@ -77,6 +77,7 @@ pub fn plan(places: &Places, args: &UpArgs) -> Result<up::Plan> {
             ApiServer::Real => 1536,
         }),
         package,
+        package_follows: false,
         from: None,
         room: args
             .volume
