@@ -33,7 +33,7 @@ MIXED    := $(if $(strip $(LAB_SNAP) $(SUITE)),,--mixed)
 
 DEMO_BUILD := $(CARGO) build --profile demo --locked $(PROGRAMS:%=-p %) -p two-node-ha-lab
 # The nodes' images come first. The compiler then has the processor that booting and forming the cluster leave idle.
-DEMO_PACKAGE := nice -n 4 $(DEMO_BUILD) --quiet && \
+DEMO_PACKAGE := nice -n 5 $(DEMO_BUILD) --quiet && \
 	RELEASE=$(TARGET)/demo OUT=target/demo-deb DPKG_DEB_COMPRESSOR_LEVEL=0 packaging/build-deb
 
 .PHONY: build

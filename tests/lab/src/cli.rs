@@ -411,14 +411,14 @@ fn command_up(places: &Places, args: &UpArgs) -> Result<i32> {
     }
     let lab = up::bring(places, &plan(places, args)?)?;
     if !args.bare {
-        serving(&lab)?;
+        serving(&lab, application::settle)?;
     }
     lab.detach()?;
     Ok(0)
 }
 
-/// Loads the resources, and waits until voter and spare are what they are to be.
-fn serving(lab: &Lab) -> Result<()> {
+/// Loads the resources, and waits until voter and spare are what they are to be. Then `settle` starts the application.
+fn serving(lab: &Lab, settle: fn(&Lab) -> Result<()>) -> Result<()> {
     let start = || {
         form::first_start(lab)?;
         let voter = agent::voter(lab, scenario::SETTLE)?;
@@ -431,7 +431,7 @@ fn serving(lab: &Lab) -> Result<()> {
         )
     };
     progress::step("first start", start)
-        .and_then(|_| application::settle(lab))
+        .and_then(|_| settle(lab))
         .inspect_err(|_| artefacts::collect(lab, "first-start"))
 }
 
@@ -455,7 +455,7 @@ fn command_demo(places: &Places, mut args: UpArgs, package_follows: bool) -> Res
         ..plan(places, &args)?
     };
     let lab = up::bring(places, &plan)?;
-    serving(&lab)?;
+    serving(&lab, application::settle_on_voter)?;
     let code = demo::fail_over(&lab).and_then(|outcome| demo::report(&lab, &outcome));
     if !matches!(code, Ok(0)) {
         artefacts::collect(&lab, "demo");

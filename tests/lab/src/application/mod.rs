@@ -46,10 +46,7 @@ pub fn settle(lab: &Lab) -> Result<()> {
     if lab.snap().storage {
         shop::settle(lab)?;
     }
-    if lab.snap().network {
-        network::settle(lab, agent::voter(lab, SETTLE)?)?;
-    }
-    Ok(())
+    settle_network(lab)
 }
 
 pub fn settle_without_storage(lab: &Lab) -> Result<()> {
@@ -60,21 +57,47 @@ pub fn settle_without_storage(lab: &Lab) -> Result<()> {
     let api = Api::of(lab, voter)?;
     progress::step("waiting for the application", || {
         if until("the API", || api.pods())?.is_empty() {
-            let manifest = "/run/application.yaml";
-            lab.write(voter, manifest, include_bytes!("manifest.yaml"))?;
-            let apply = format!(
-                "/snap/bin/{} kubectl apply --validate=false -f {manifest}",
-                lab.datastore().snap()
-            );
-            until("the application", || lab.sh(voter, &apply, SETTLE))?;
-            for node in NODES {
-                let taint = json!({"key": THEIR_TAINT, "effect": "PreferNoSchedule"});
-                set_taint(api, node, THEIR_TAINT, Some(&taint))?;
-            }
+            install(lab, voter)?;
         }
         until("the application to be whole", || is_whole(lab, voter))
     })?;
     ran_once(lab)
+}
+
+/// As [`settle`] on a new pair, with the pods on the voter. PostgreSQL starts while the others do.
+pub fn settle_on_voter(lab: &Lab) -> Result<()> {
+    if lab.snap().workloads {
+        placement::install_on_voter(lab, agent::voter(lab, SETTLE)?)?;
+    }
+    if lab.snap().storage {
+        shop::settle(lab)?;
+    }
+    settle_without_storage(lab)?;
+    settle_network(lab)
+}
+
+fn settle_network(lab: &Lab) -> Result<()> {
+    match lab.snap().network {
+        true => network::settle(lab, agent::voter(lab, SETTLE)?),
+        false => Ok(()),
+    }
+}
+
+/// Applies the manifest, and gives both nodes the administrator's taint.
+fn install(lab: &Lab, voter: Node) -> Result<()> {
+    let manifest = "/run/application.yaml";
+    lab.write(voter, manifest, include_bytes!("manifest.yaml"))?;
+    let apply = format!(
+        "/snap/bin/{} kubectl apply --validate=false -f {manifest}",
+        lab.datastore().snap()
+    );
+    until("the application", || lab.sh(voter, &apply, SETTLE))?;
+    let api = Api::of(lab, voter)?;
+    for node in NODES {
+        let taint = json!({"key": THEIR_TAINT, "effect": "PreferNoSchedule"});
+        set_taint(api, node, THEIR_TAINT, Some(&taint))?;
+    }
+    Ok(())
 }
 
 /// Puts the leaders on this node, and waits for their rivals.

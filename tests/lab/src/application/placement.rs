@@ -1,17 +1,53 @@
 //! Puts the pods and the leaders on the node where a fault is to find them.
 
 use super::api::{Api, PODS, until};
-use super::{APPS, serving_on};
+use super::shop::CLAIMS;
+use super::{APPS, install, serving_on};
 use crate::client::Lab;
 use crate::cluster::Node;
+use crate::journal::epoch;
 use crate::progress;
 use crate::scenario::SETTLE;
 use crate::wait::{self, Seen};
 use anyhow::{Result, ensure};
 use serde_json::json;
+use std::time::SystemTime;
 
 const LEASES: &str = "/apis/coordination.k8s.io/v1/namespaces/kube-system/leases";
 const LEADERS: [&str; 2] = ["kube-controller-manager", "kube-scheduler"];
+
+/// Installs the application so that its pods get the voter, and does not wait for their start.
+pub fn install_on_voter(lab: &Lab, voter: Node) -> Result<()> {
+    let api = Api::of(lab, voter)?;
+    progress::step(&format!("installing the application on {voter}"), || {
+        api.change_node(voter.peer(), |_| json!({"unschedulable": true}))?;
+        install(lab, voter)?;
+        wait_for_scheduling(api, "store-0", "data")?;
+        until("the pods to get a node", || {
+            let pods = api.pods()?;
+            let has_node =
+                |app: &&str| pods.iter().any(|pod| pod.app == *app && pod.node.is_some());
+            ensure!(APPS.iter().all(has_node), "{pods:?}");
+            Ok(())
+        })?;
+        api.change_node(voter.peer(), |_| json!({"unschedulable": null}))
+    })
+}
+
+/// Changes the claim until its pod has a node. Otherwise a claim that was not bound at once waits for its controller's next
+/// round. And kube-scheduler 1.34 can miss that a claim was bound, and then tries its pod again only after five minutes.
+pub fn wait_for_scheduling(api: Api, pod: &str, claim: &str) -> Result<()> {
+    until(&format!("the pod {pod} to get a node"), || {
+        let has_node = api.get(&format!("{PODS}/{pod}"))?["spec"]["nodeName"].is_string();
+        if !has_node {
+            let now = epoch(SystemTime::now()).to_string();
+            let change = json!({"metadata": {"annotations": {"lab/touched": now}}});
+            api.send("PATCH", &format!("{CLAIMS}/{claim}"), &change)?;
+        }
+        ensure!(has_node, "it has none");
+        Ok(())
+    })
+}
 
 /// Has the application's pods run on this node.
 pub fn gather(lab: &Lab, node: Node) -> Result<()> {

@@ -1,15 +1,14 @@
 //! The storage of a lab, and the PostgreSQL that has a claim on it.
 
 use super::Store;
-use super::api::{Api, PODS, each, until};
+use super::api::{Api, each, until};
+use super::placement::wait_for_scheduling;
 use crate::client::Lab;
 use crate::cluster::{NODES, Node};
-use crate::journal::epoch;
 use crate::scenario::{COMMAND, SETTLE};
 use crate::{agent, form, progress};
 use anyhow::{Context, Result, ensure};
 use serde_json::{Value, json};
-use std::time::SystemTime;
 
 pub const CLAIMS: &str = "/api/v1/namespaces/default/persistentvolumeclaims";
 
@@ -43,28 +42,14 @@ pub fn settle(lab: &Lab) -> Result<()> {
                 lab.datastore().snap()
             );
             until("the StatefulSet", || lab.sh(voter, &apply, SETTLE))?;
-            wait_for_scheduling(Api::of(lab, voter)?)?;
+            let api = Api::of(lab, voter)?;
+            wait_for_size(api, CLAIM, "128Mi")?;
+            wait_for_scheduling(api, "shop-0", CLAIM)?;
             until("the table", || {
                 query(lab, voter, "create table if not exists sales (id text)")
             })?;
         }
         until("the storage and PostgreSQL", || check(lab, voter))
-    })
-}
-
-/// kube-scheduler 1.34 can miss that a claim was bound, and then tries its pod again only after five minutes, or after
-/// the next change of the claim.
-fn wait_for_scheduling(api: Api) -> Result<()> {
-    wait_for_size(api, CLAIM, "128Mi")?;
-    until("PostgreSQL's pod to get a node", || {
-        let has_node = api.get(&format!("{PODS}/shop-0"))?["spec"]["nodeName"].is_string();
-        if !has_node {
-            let now = epoch(SystemTime::now()).to_string();
-            let change = json!({"metadata": {"annotations": {"lab/touched": now}}});
-            api.send("PATCH", &format!("{CLAIMS}/{CLAIM}"), &change)?;
-        }
-        ensure!(has_node, "it has none");
-        Ok(())
     })
 }
 
