@@ -61,7 +61,7 @@ fn read_named_package(from_build: impl BufRead) -> Result<Vec<u8>> {
     let path = from_build
         .lines()
         .next()
-        .context("the package was not built: mend what its build has reported above, and run `make demo` again")?
+        .context("the package was not built. The cause is further up, before the nodes' journals: mend it, and run `make demo` again")?
         .context("read the package's path from standard input")?;
     fs::read(&path).with_context(|| format!("read the package {path:?}"))
 }
