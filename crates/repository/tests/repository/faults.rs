@@ -33,6 +33,12 @@ fn list_whole(site: &Site) -> Vec<String> {
         .collect()
 }
 
+/// Asks restic, since its directories also hold files that are half written.
+fn count_files(site: &Site, kind: &str) -> usize {
+    let ids = site.run(&format!("restic list --quiet --no-lock {kind}"));
+    ids.matches("\\n").count()
+}
+
 #[test]
 fn no_fault_during_a_backup_passes_for_success_or_costs_the_good_one() {
     skip_without!(ROOT, XFS, RESTIC);
@@ -76,8 +82,15 @@ fn no_fault_during_a_backup_passes_for_success_or_costs_the_good_one() {
     assert!(matches!(sent, Err(Error::StorageLeft)), "{sent:?}");
     drop(leaving);
     assert_eq!(list_whole(&site), [good]);
+    // What restic leaves if it is interrupted while it writes one.
+    site.run(
+        "for kind in snapshots locks; do printf half >repo/$kind/$(printf %064d 1)-tmp-1; done",
+    );
     site.back_up();
-    site.run("[ $(ls repo/snapshots | wc -l) = 2 ]; ! ls repo/locks/*");
+    assert_eq!(
+        ["snapshots", "locks"].map(|kind| count_files(&site, kind)),
+        [2, 0]
+    );
     site.run("chmod 644 password");
     assert!(
         site.send(&|_| ())
@@ -163,7 +176,7 @@ fn a_lock_holds_up_no_backup_and_goes_when_its_process_is_known_to_be_dead() {
         .stdin(Stdio::piped())
         .spawn()
         .unwrap();
-    site.run("until ls repo/locks/*; do sleep 0.1; done");
+    site.run("until restic list --quiet --no-lock locks | grep .; do sleep 0.1; done");
     site.back_up();
     other.kill().and_then(|()| other.wait()).unwrap();
     site.run("echo 60.0 >proc/uptime");
