@@ -12,7 +12,7 @@ mod store;
 mod visitor;
 
 pub use clerk::Clerk;
-pub use placement::{gather, give_lease_to_the_dead, leaders_renew};
+pub use placement::{gather, give_lease_to_the_dead, leaders_renew, wait_for_scheduling};
 pub use store::Store;
 pub use visitor::{PORT, Visitor};
 
@@ -83,7 +83,7 @@ fn settle_network(lab: &Lab) -> Result<()> {
     }
 }
 
-/// Applies the manifest, and gives both nodes the administrator's taint.
+/// Applies the manifest, gives both nodes the administrator's taint, and waits until the pod with a volume has a node.
 fn install(lab: &Lab, voter: Node) -> Result<()> {
     let manifest = "/run/application.yaml";
     lab.write(voter, manifest, include_bytes!("manifest.yaml"))?;
@@ -97,7 +97,7 @@ fn install(lab: &Lab, voter: Node) -> Result<()> {
         let taint = json!({"key": THEIR_TAINT, "effect": "PreferNoSchedule"});
         set_taint(api, node, THEIR_TAINT, Some(&taint))?;
     }
-    Ok(())
+    wait_for_scheduling(api, "data")
 }
 
 /// Puts the leaders on this node, and waits for their rivals.

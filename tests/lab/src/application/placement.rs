@@ -1,6 +1,6 @@
 //! Puts the pods and the leaders on the node where a fault is to find them.
 
-use super::api::{Api, PODS, until};
+use super::api::{Api, PODS, each, until};
 use super::shop::CLAIMS;
 use super::{APPS, install, serving_on};
 use crate::client::Lab;
@@ -10,7 +10,7 @@ use crate::progress;
 use crate::scenario::SETTLE;
 use crate::wait::{self, Seen};
 use anyhow::{Result, ensure};
-use serde_json::json;
+use serde_json::{Value, json};
 use std::time::SystemTime;
 
 const LEASES: &str = "/apis/coordination.k8s.io/v1/namespaces/kube-system/leases";
@@ -22,7 +22,6 @@ pub fn install_on_voter(lab: &Lab, voter: Node) -> Result<()> {
     progress::step(&format!("installing the application on {voter}"), || {
         api.change_node(voter.peer(), |_| json!({"unschedulable": true}))?;
         install(lab, voter)?;
-        wait_for_scheduling(api, "store-0", "data")?;
         until("the pods to get a node", || {
             let pods = api.pods()?;
             let has_node =
@@ -36,9 +35,16 @@ pub fn install_on_voter(lab: &Lab, voter: Node) -> Result<()> {
 
 /// Changes the claim until its pod has a node. Otherwise a claim that was not bound at once waits for its controller's next
 /// round. And kube-scheduler 1.34 can miss that a claim was bound, and then tries its pod again only after five minutes.
-pub fn wait_for_scheduling(api: Api, pod: &str, claim: &str) -> Result<()> {
-    until(&format!("the pod {pod} to get a node"), || {
-        let has_node = api.get(&format!("{PODS}/{pod}"))?["spec"]["nodeName"].is_string();
+/// So whatever makes a pod together with its claim calls this.
+pub fn wait_for_scheduling(api: Api, claim: &str) -> Result<()> {
+    let uses_claim = |pod: &&Value| {
+        each(&pod["spec"]["volumes"])
+            .any(|volume| volume["persistentVolumeClaim"]["claimName"] == claim)
+    };
+    until(&format!("the pod of claim {claim} to get a node"), || {
+        let has_node = each(&api.get(PODS)?["items"])
+            .filter(uses_claim)
+            .any(|pod| pod["spec"]["nodeName"].is_string());
         if !has_node {
             let now = epoch(SystemTime::now()).to_string();
             let change = json!({"metadata": {"annotations": {"lab/touched": now}}});

@@ -44,7 +44,7 @@ pub fn settle(lab: &Lab) -> Result<()> {
             until("the StatefulSet", || lab.sh(voter, &apply, SETTLE))?;
             let api = Api::of(lab, voter)?;
             wait_for_size(api, CLAIM, "128Mi")?;
-            wait_for_scheduling(api, "shop-0", CLAIM)?;
+            wait_for_scheduling(api, CLAIM)?;
             until("the table", || {
                 query(lab, voter, "create table if not exists sales (id text)")
             })?;

@@ -2,8 +2,8 @@
 
 use super::administrator::kubectl;
 use super::{SETTLE, Scenario, Stage, switch_on};
-use crate::application::api::until;
-use crate::application::{Clerk, Store, shop};
+use crate::application::api::{Api, until};
+use crate::application::{Clerk, Store, shop, wait_for_scheduling};
 use crate::cluster::NODES;
 use crate::{agent, host, image};
 use anyhow::{Result, ensure};
@@ -38,6 +38,11 @@ fn install(stage: &Stage) -> Result<()> {
     }
     let voter = agent::voter(lab, SETTLE)?;
     kubectl(lab, voter, "apply --validate=false", MANIFEST)?;
+    let api = Api::of(lab, voter)?;
+    for (claim, size) in [("mariadb", "100Mi"), ("redis", "8Mi"), ("ledger", "8Mi")] {
+        shop::wait_for_size(api, claim, size)?;
+        wait_for_scheduling(api, claim)?;
+    }
     for sql in [
         "create database if not exists shop",
         "create table if not exists shop.sales (id text) engine=InnoDB",
