@@ -9,6 +9,7 @@ use two_node_ha_config::{Host, decode, parse_with_warnings};
 use two_node_ha_disk::{atomic, effects, remove_file_if_there, rename_new};
 use two_node_ha_host::links::have_moved;
 use two_node_ha_host::peer::{keys, next_key};
+use two_node_ha_host::release::replacements;
 use two_node_ha_host::snap::membership::k8s::join_options::JoinOptions;
 use two_node_ha_host::store::hold;
 use two_node_ha_host::systemd::{JOB, RESTART_OF_THE_AGENT};
@@ -158,6 +159,8 @@ impl Node<'_> {
             Task::UseNextSshKey => next_key::put_to_use(paths)?,
             Task::ReloadCorosync => self.reload_corosync()?,
             Task::HoldControlPlane(text) => hold::begin(paths, config, runner, text)?,
+            Task::EndReplacements(restored) => replacements::end(paths, config, runner, restored)
+                .map_err(|error| error.to_string())?,
             Task::TrustTokenKeys(keys) => crate::token_keys::trust(paths, config, keys)?,
             Task::TryEmptyDatastore => self.take_step(|step| step.try_empty_datastore())?,
             Task::EmptyDatastore(revision) => {

@@ -1,5 +1,6 @@
 //! The tasks, and the answers to them.
 
+use std::collections::BTreeMap;
 use std::net::IpAddr;
 use std::path::PathBuf;
 use std::time::Duration;
@@ -133,6 +134,8 @@ pub enum Task {
     ReloadCorosync,
     /// Stop the control plane, and keep it off by a mark with this text.
     HoldControlPlane(String),
+    /// While it is off: end the pods that must not run beside these of a backup, whose uids are given by `NAMESPACE/NAME`.
+    EndReplacements(BTreeMap<String, String>),
     /// Remove that mark, and start the control plane.
     ReleaseControlPlane,
     /// Have the API server accept tokens of service accounts that these public keys have signed.

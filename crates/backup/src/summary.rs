@@ -1,5 +1,6 @@
 //! What has to be known of a backup's keys before anything is stopped for a restore.
 
+use std::collections::BTreeMap;
 use std::net::IpAddr;
 
 use serde::Serialize;
@@ -23,6 +24,9 @@ pub struct Summary {
     pub token_secrets: u64,
     /// Whether the API server has encrypted a value.
     pub encrypted: bool,
+    /// The uid of each pod, by `NAMESPACE/NAME`. That of an encrypted pod is empty.
+    #[serde(skip)]
+    pub pods: BTreeMap<String, String>,
     /// The size of all keys.
     #[serde(skip)]
     pub weight: Weight,
@@ -39,6 +43,10 @@ impl Summary {
                 self.token_secrets += u64::from(objects::is_token(value))
             }
             _ => {}
+        }
+        if let Some(name) = key.strip_prefix(b"/registry/pods/") {
+            let uid = objects::uid(value).unwrap_or_default();
+            self.pods.insert(String::from_utf8_lossy(name).into(), uid);
         }
         self.encrypted |= objects::is_encrypted(value);
         self.weight.add(key, value);

@@ -147,7 +147,7 @@ fn show_plan<'a>(
     }
     outln!(
         "Kubernetes' API is off meanwhile, on both nodes. Afterwards pods start and stop as the backup has them{}. \
-         A pod that the backup has on the other node briefly runs on both.",
+         Newer pods that have the name of one of those, or use the storage, are ended first; a worker's are not.",
         if first.is_some() {
             ""
         } else {
@@ -171,6 +171,7 @@ fn show_plan<'a>(
         first: first.filter(|_| mark.is_none() && anew.is_none()),
         anew,
         token_keys,
+        pods: &backup.summary.pods,
     }))
 }
 

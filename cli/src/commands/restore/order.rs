@@ -31,6 +31,11 @@ pub trait Data {
 
     /// Makes the datastore equal to the backup that is being restored.
     fn write(&self) -> Result<(), String>;
+
+    /// Ends the pods that would run beside those of the backup. An API server that runs has the kubelets start those at once.
+    fn end_replacements(&self, _nodes: &Nodes<'_>) -> Result<(), String> {
+        Ok(())
+    }
 }
 
 /// Returns where the data from before is kept.
@@ -64,6 +69,7 @@ pub fn restore(
     };
     hold(&[kept.as_str(), if data.empties() { EMPTIED } else { "" }].concat())
         .and_then(|_| data.prepare(nodes)).and_then(|()| data.write())
+        .and_then(|()| data.end_replacements(nodes))
         .and_then(|()| release())
         .map_err(|why| {
             let back = if kept.starts_with(QUARANTINE) { String::new() } else { format!("; or, to go back, run it with {kept}") };
@@ -86,6 +92,7 @@ mod tests {
         written: usize,
         /// `written` at each backup.
         kept: Vec<usize>,
+        are_replacements_ended: bool,
         /// So many effects succeed.
         left: Option<usize>,
         /// Only one effect fails, as on a full disk. Otherwise all later ones do, as after a power cut.
@@ -104,6 +111,10 @@ mod tests {
         assert!(
             world.written != 1 || is_held,
             "half a restore is in service"
+        );
+        assert!(
+            world.written == 0 || is_held || world.are_replacements_ended,
+            "a pod runs twice"
         );
         assert!(
             world.written == 0 || world.kept.first() == Some(&0),
@@ -140,6 +151,10 @@ mod tests {
         fn write(&self) -> Result<(), String> {
             (1..=2).try_for_each(|n| effect(self, |world| world.written = world.written.max(n)))
         }
+
+        fn end_replacements(&self, _: &Nodes<'_>) -> Result<(), String> {
+            effect(self, |world| world.are_replacements_ended = true)
+        }
     }
 
     fn run(world: &Mutex<World>) -> Result<String, String> {
@@ -164,7 +179,7 @@ mod tests {
 
     #[test]
     fn half_a_restore_is_never_in_service_and_never_passes_for_the_data_from_before() {
-        for (cut, once) in (0..9).flat_map(|cut| [(cut, false), (cut, true)]) {
+        for (cut, once) in (0..10).flat_map(|cut| [(cut, false), (cut, true)]) {
             let world = Mutex::new(World {
                 left: Some(cut),
                 once,

@@ -1,5 +1,6 @@
 //! The work of a restore on the real file and the real datastore.
 
+use std::collections::BTreeMap;
 use std::fs::File;
 use std::io::Seek as _;
 use std::path::Path;
@@ -79,6 +80,8 @@ pub struct Work<'a> {
     pub anew: Option<i64>,
     /// The keys of another cluster whose tokens stay valid.
     pub token_keys: &'a [String],
+    /// The uids of the backup's pods, by their names.
+    pub pods: &'a BTreeMap<String, String>,
 }
 
 impl Work<'_> {
@@ -153,5 +156,12 @@ impl Data for Work<'_> {
                     .into(),
             ),
         }
+    }
+
+    fn end_replacements(&self, nodes: &Nodes<'_>) -> Result<(), String> {
+        outln!("ending any pods that have replaced those of the backup");
+        nodes
+            .both(|_| Task::EndReplacements(self.pods.clone()))
+            .map(drop)
     }
 }

@@ -192,6 +192,7 @@ fn a_backup_says_which_cluster_it_is_from_and_what_its_largest_value_is() {
             "k8s\0\x12\x25\x1a\x23kubernetes.io/service-account-token",
         ),
         ("/registry/secrets/shop/large", &"k8s:enc:".repeat(100)),
+        ("/registry/pods/shop/db-0", "k8s\0\x12\x05\n\x03\x2a\x018"),
     ]);
     let summary = read(&backup(&Store::of(&all)).unwrap()[..], |_| Ok(()))
         .unwrap()
@@ -201,6 +202,7 @@ fn a_backup_says_which_cluster_it_is_from_and_what_its_largest_value_is() {
         r#"{"uid":"7","dns_address":"10.0.0.9","api_address":null,"token_secrets":1,"encrypted":true}"#
     );
     assert_eq!(summary.weight.largest[0].1, b"/registry/secrets/shop/large");
+    assert_eq!(summary.pods, [("shop/db-0".into(), "8".into())].into());
 }
 
 #[test]

@@ -1,4 +1,4 @@
-//! Ends the containers of Kubernetes at a shutdown, without the kubelet and containerd, which have ended.
+//! Ends containers of Kubernetes by signals, where no kubelet can be asked to.
 
 use std::fs;
 use std::path::Path;
@@ -52,39 +52,61 @@ fn list(proc: &Path, place: Place) -> Result<Vec<i32>, Error> {
 
 /// Sends SIGTERM to the processes of all pods, and SIGKILL after the grace. Succeeds only if none is left.
 pub fn end(proc: &Path, grace: Duration) -> Result<(), Error> {
-    end_with(proc, [grace, KILLED], |pid, signal| {
+    end_some(proc, grace, &|_| true)
+}
+
+/// As [`end`], for those processes of pods that `is_meant` chooses.
+pub(super) fn end_some(
+    proc: &Path,
+    grace: Duration,
+    is_meant: &dyn Fn(i32) -> bool,
+) -> Result<(), Error> {
+    end_with(proc, [grace, KILLED], is_meant, |pid, signal| {
         // A process that cannot be signalled stays in the list.
-        let _ = signal_if(pid, signal, || locate(proc, pid) == Place::Pod);
+        let _ = signal_if(pid, signal, || {
+            locate(proc, pid) == Place::Pod && is_meant(pid)
+        });
     })
+}
+
+/// The processes of this node's pods.
+pub(super) fn list_processes(proc: &Path) -> Result<Vec<i32>, Error> {
+    list(proc, Place::Pod)
 }
 
 fn end_with(
     proc: &Path,
     [grace, killed]: [Duration; 2],
+    is_meant: &dyn Fn(i32) -> bool,
     send: impl Fn(i32, Signal),
 ) -> Result<(), Error> {
-    list(proc, Place::Pod)?
+    let list_meant = |place| {
+        let mut pids = list(proc, place)?;
+        pids.retain(|pid| is_meant(*pid));
+        Ok::<_, Error>(pids)
+    };
+    list_meant(Place::Pod)?
         .into_iter()
         .for_each(|pid| send(pid, Signal::TERM));
     wait::until(wait::deadline(grace), BETWEEN, || {
-        list(proc, Place::Pod).map(|left| left.is_empty().then_some(()))
+        list_meant(Place::Pod).map(|left| left.is_empty().then_some(()))
     })?;
     wait::until(wait::deadline(killed), BETWEEN, || {
-        let left = list(proc, Place::Pod)?;
+        let left = list_meant(Place::Pod)?;
         left.iter().for_each(|pid| send(*pid, Signal::KILL));
         Ok::<_, Error>(left.is_empty().then_some(()))
     })?;
-    let left = [list(proc, Place::Pod)?, list(proc, Place::Nested)?].concat();
+    let left = [list_meant(Place::Pod)?, list_meant(Place::Nested)?].concat();
     left.first().map_or(Ok(()), |pid| Err(Error::Runs(*pid)))
 }
 
 #[cfg(test)]
-mod tests {
+pub(super) mod tests {
     use std::cell::RefCell;
 
     use super::*;
 
-    fn start(proc: &Path, pid: i32, group: &str) {
+    pub(in crate::release) fn start(proc: &Path, pid: i32, group: &str) {
         let directory = proc.join(pid.to_string());
         fs::create_dir(&directory).unwrap();
         fs::write(
@@ -95,18 +117,23 @@ mod tests {
         fs::write(directory.join("cgroup"), format!("0::{group}\n")).unwrap();
     }
 
-    /// Process 1 ends by SIGTERM, 2 by SIGKILL, and no other one at all.
+    /// Process 1 ends by SIGTERM, 2 by SIGKILL, and no other one at all. Process 4 is not meant.
     fn end_all(groups: &[&str]) -> (Result<(), Error>, Vec<(i32, Signal)>) {
         let (proc, sent) = (tempfile::tempdir().unwrap(), RefCell::new(Vec::new()));
         (1..)
             .zip(groups)
             .for_each(|(pid, group)| start(proc.path(), pid, group));
-        let result = end_with(proc.path(), [Duration::ZERO; 2], |pid, signal| {
-            sent.borrow_mut().push((pid, signal));
-            if [(1, Signal::TERM), (2, Signal::KILL)].contains(&(pid, signal)) {
-                fs::remove_dir_all(proc.path().join(pid.to_string())).unwrap();
-            }
-        });
+        let result = end_with(
+            proc.path(),
+            [Duration::ZERO; 2],
+            &|pid| pid != 4,
+            |pid, signal| {
+                sent.borrow_mut().push((pid, signal));
+                if [(1, Signal::TERM), (2, Signal::KILL)].contains(&(pid, signal)) {
+                    fs::remove_dir_all(proc.path().join(pid.to_string())).unwrap();
+                }
+            },
+        );
         let mut sent = sent.into_inner();
         sent.sort_by_key(|(pid, _)| *pid);
         (result, sent)
@@ -119,7 +146,7 @@ mod tests {
 
     #[test]
     fn containers_get_sigterm_first_and_no_other_process_gets_a_signal() {
-        let (result, sent) = end_all(&[PODS[0], PODS[1], "/system.slice/ssh.service"]);
+        let (result, sent) = end_all(&[PODS[0], PODS[1], "/system.slice/ssh.service", PODS[0]]);
         assert!(result.is_ok());
         assert_eq!(
             sent,

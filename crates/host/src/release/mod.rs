@@ -18,6 +18,7 @@ mod log_thread;
 mod marks;
 mod private_mounts;
 mod process;
+pub mod replacements;
 mod second_mounts;
 pub mod storage;
 mod sys;

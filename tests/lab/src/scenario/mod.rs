@@ -106,6 +106,7 @@ mod storage_import;
 mod storage_moves;
 mod storage_pods;
 mod storage_repair;
+mod storage_restore;
 pub mod storage_stale;
 mod storage_upkeep;
 mod stranger;
@@ -167,7 +168,7 @@ impl Scenario {
 
 /// All of them, in the order in which they are taken: what the product is for comes first, and long
 /// ones before short ones, so that all lanes end at about the same time.
-pub static SCENARIOS: [Scenario; 151] = [
+pub static SCENARIOS: [Scenario; 152] = [
     first_start::SCENARIO,
     power_cut::SCENARIO,
     orderly_end::VOTER_OFF,
@@ -209,6 +210,7 @@ pub static SCENARIOS: [Scenario; 151] = [
     storage_backup::CLAIM,
     storage_backup_faults::SCENARIO,
     storage_backup::SITE,
+    storage_restore::SCENARIO,
     storage_stale::STALE,
     storage_stale::SPLIT,
     storage_upkeep::SCENARIO,
