@@ -91,6 +91,7 @@ impl Machine {
         machine.write(config.volume.backing.path(), vec![0; SIZE as usize]);
         for directory in [
             "/dev",
+            "/proc",
             "/snap/k8s",
             "/etc/corosync",
             "/run/two-node-ha",

@@ -21,7 +21,7 @@ use clap::CommandFactory as _;
 
 use states::{STATES, new_machine, with};
 use typing::Scene;
-use world::Trouble::OlderWorker;
+use world::Trouble::{OlderPeer, OlderWorker};
 
 /// Each command line, with the states in which it has to succeed on at least one node. It is cut anywhere in the first.
 const LINES: &[(&str, &[&str])] = &[
@@ -232,6 +232,17 @@ fn an_older_worker_stops_a_join_or_a_refresh_before_its_first_change() {
             "{why}"
         );
     }
+}
+
+#[test]
+fn a_copy_is_not_called_restored_while_an_interrupted_run_keeps_the_api_off() {
+    let mut held = Scene::new(|on| {
+        let mark = with(on, &[OlderPeer]).world().machines[0].paths.restoring();
+        std::fs::write(mark, "").unwrap();
+    });
+    let run = held.run(0, "copies restore COPY --both --yes", None);
+    let why = run.result.unwrap_err();
+    assert!(why.contains("API stays off"), "{why}");
 }
 
 #[test]

@@ -202,7 +202,8 @@ fn carry_out(on: &On, line: &str) -> Result<(), Failure> {
         Line::Replace(args) => replace::go(args, this),
         Line::Readdress(args) => readdress::go(args, this),
         Line::Copies(copies::Command::Restore { copy, no_copy, .. }) => {
-            copies::both::run(this, copy, None, !no_copy).map(drop)
+            let list_pods = || on.world().require_service().map(|()| [].into());
+            copies::both::run(this, copy, None, !no_copy, &list_pods).map(drop)
         }
         Line::Copies(_) => panic!("that changes only this node"),
     }

@@ -5,8 +5,8 @@ use std::net::IpAddr;
 
 use serde::Serialize;
 
-use crate::keys::Entry;
-use crate::objects;
+use crate::keys::{Cursor, Entry, KeyStore};
+use crate::{Error, objects};
 
 /// So many of the largest writes are remembered.
 const LARGEST: usize = 10;
@@ -33,6 +33,16 @@ pub struct Summary {
 }
 
 impl Summary {
+    /// Reads all keys of a running datastore.
+    pub fn read(store: &dyn KeyStore) -> Result<Self, Error> {
+        let mut cursor = Cursor::new(store, store.revision().map_err(Error::Datastore)?);
+        let mut summary = Self::default();
+        while let Some(entry) = cursor.next_if(|_| true)? {
+            summary.add(&entry);
+        }
+        Ok(summary)
+    }
+
     /// Takes note of one more key.
     pub fn add(&mut self, Entry { key, value, .. }: &Entry) {
         match &key[..] {

@@ -9,11 +9,13 @@ use std::time::{Duration, Instant};
 use two_node_ha_config::VolumeKind;
 use two_node_ha_drbd::{ConnectionState, Resource, query};
 use two_node_ha_host::store::Record;
+use two_node_ha_host::store::hold::mark;
 use two_node_ha_host::systemd::JOB;
 use two_node_ha_host::wait;
 use two_node_ha_planner::record::{Epoch, Journal, Phase};
 use two_node_ha_versioned::Versioned;
 
+use super::hold::{self, ListPods};
 use super::progress::Bar;
 use super::{copies, restore};
 use crate::commands::until_both::until_both;
@@ -99,6 +101,7 @@ pub fn run(
     name: &str,
     destination: Option<&str>,
     keep: bool,
+    list_pods: ListPods<'_>,
 ) -> Result<String, Failure> {
     let site = &this.site;
     let (here, there) = (&site.me, &site.peer);
@@ -140,7 +143,7 @@ pub fn run(
             RestoreStep::Connect => work.connect(),
             RestoreStep::Synchronise => work.synchronise(),
             RestoreStep::Epoch => work.epoch(),
-            RestoreStep::Start => work.start(),
+            RestoreStep::Start => work.start(list_pods),
         };
         taken.map_err(|why| match step {
             RestoreStep::Start => {
@@ -332,12 +335,42 @@ impl Work<'_> {
         Ok(noted?)
     }
 
-    fn start(&self) -> Result<(), Failure> {
-        let start = ["systemctl", "start", "pacemaker"];
-        self.here(&start, JOB)?;
-        self.there(&start, JOB)?;
-        until_both(self.site, STARTS, PairStatus::has_spare_for_datastore)?;
-        // Restart the control planes, whose caches may hold objects that are newer than the restored datastore.
+    fn start(&self, list_pods: ListPods<'_>) -> Result<(), Failure> {
+        let start = || {
+            for node in [HERE, THERE] {
+                self.nodes
+                    .run(node, &["systemctl", "start", "pacemaker"], JOB)?;
+            }
+            until_both(self.site, STARTS, PairStatus::has_spare_for_datastore)
+                .map_err(|why| why.to_string())
+        };
+        match self.nodes.look() {
+            Ok(seen) => {
+                let marks = seen.map(|node| node.restoring);
+                Ok(hold::start_without_api(
+                    &self.nodes,
+                    marks,
+                    start,
+                    list_pods,
+                )?)
+            }
+            // An interrupted run has stopped the API, and only tasks start it again.
+            Err(why) if mark(&self.site.paths)?.is_some_and(|text| text.is_empty()) => {
+                Err(hold::explain_hold(why).into())
+            }
+            // A node of another version only runs programs.
+            Err(why) => {
+                errln!(
+                    "warning: pods that have replaced those of the copy are not ended first: {why}"
+                );
+                start()?;
+                self.restart_control_planes()
+            }
+        }
+    }
+
+    /// Their caches may hold objects that are newer than the restored datastore.
+    fn restart_control_planes(&self) -> Result<(), Failure> {
         let k8s = &self.site.config.k8s;
         let units: Vec<_> = k8s
             .distribution

@@ -2,6 +2,7 @@
 
 pub(super) mod both;
 mod drop;
+mod hold;
 mod list;
 mod mount;
 pub(super) mod progress;
@@ -13,11 +14,11 @@ use std::process::ExitCode;
 use two_node_ha_copies::{Copies, CopyReason, Limits};
 use two_node_ha_loopdev::Host;
 
-use crate::config_file::VolumeSelection;
+use crate::config_file::{Selection, VolumeSelection, choose};
 use crate::failure::Failure;
 use crate::output::failed;
 use crate::pair::{self, ThisNode};
-use crate::site::VolumeSite;
+use crate::site::{Site, VolumeSite};
 use progress::Bar;
 
 /// What to do with copies.
@@ -122,6 +123,14 @@ pub fn run(command: &Command) -> ExitCode {
     }
 }
 
+/// Works also with the configuration that was accepted last.
+fn restore_both(site: Site, copy: &str, ssh: Option<&str>, keep: bool) -> Result<String, Failure> {
+    let chosen = choose(&Selection::default(), &site.paths).ok();
+    let toml = chosen.and_then(|chosen| String::from_utf8(chosen.bytes).ok());
+    let this = ThisNode::new(site, toml.unwrap_or_default());
+    both::run(&this, copy, ssh, keep, &|| hold::list_pods(&this.site))
+}
+
 /// Carries a command out and returns what is to be printed.
 fn go(command: &Command) -> Result<String, Failure> {
     match command {
@@ -143,7 +152,7 @@ fn go(command: &Command) -> Result<String, Failure> {
             let site = selection.site()?;
             match (both, yes) {
                 (false, _) => pair::lock(&site.paths).map_err(Failure::from).and_then(|_lock| restore::run(&site, copy, *yes, !*no_copy)),
-                (true, true) => both::run(&ThisNode::new(site.pair, String::new()), copy, ssh.as_deref(), !*no_copy),
+                (true, true) => restore_both(site.pair, copy, ssh.as_deref(), !*no_copy),
                 (true, false) => Err(format!(
                     "this would stop the cluster, put {copy} back on this node, and make the other one follow it: \
                      later writes are discarded, after a copy is made on each node. Add --yes to proceed"

@@ -19,6 +19,7 @@ use crate::failure::Failure;
 pub use args::Args;
 use args::Part;
 use work::Source;
+pub(super) use work::wait_for_datastore;
 
 pub fn run(args: &Args) -> Result<(), Failure> {
     let this = &pair::this_node()?;

@@ -25,6 +25,16 @@ const PROGRESS: Duration = Duration::from_secs(5);
 /// How long a spare may take to reach a datastore that has just started.
 const CONNECTING: Duration = Duration::from_secs(120);
 
+/// Waits until this node reaches a datastore that has just started. If it never does, the next request says why.
+pub fn wait_for_datastore(site: &Site) -> Result<(), String> {
+    let answers = || {
+        Ok(Keys::new(&site.paths, &site.config)
+            .get(backup::HEALTH)
+            .ok())
+    };
+    wait::until(wait::deadline(CONNECTING), Duration::from_secs(1), answers).map(drop)
+}
+
 /// The backup.
 pub struct Source<'a> {
     /// Stays open, so that the file that was checked is the one that is restored.
@@ -132,8 +142,7 @@ impl Data for Work<'_> {
             anew::restart_watchers(self.site, nodes)?;
         }
         if self.empties() {
-            let answers = || Ok::<_, String>(self.keys().get(backup::HEALTH).ok());
-            wait::until(wait::deadline(CONNECTING), Duration::from_secs(1), answers)?;
+            wait_for_datastore(self.site)?;
         }
         Ok(())
     }

@@ -7,7 +7,7 @@ use std::io::{Read as _, Write as _};
 use proptest::prelude::*;
 use proptest::test_runner::Config;
 use two_node_ha_backup::{
-    Change, Counts, Entry, Error, KeyStore, Origin, Page, plan, read, restore, write,
+    Change, Counts, Entry, Error, KeyStore, Origin, Page, Summary, plan, read, restore, write,
 };
 
 type Values = BTreeMap<Vec<u8>, Vec<u8>>;
@@ -203,6 +203,7 @@ fn a_backup_says_which_cluster_it_is_from_and_what_its_largest_value_is() {
     );
     assert_eq!(summary.weight.largest[0].1, b"/registry/secrets/shop/large");
     assert_eq!(summary.pods, [("shop/db-0".into(), "8".into())].into());
+    assert_eq!(Summary::read(&Store::of(&all)).unwrap(), summary);
 }
 
 #[test]

@@ -5,6 +5,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
+use std::time::Duration;
 use std::{fs, io};
 
 use two_node_ha_command::{Call, Runner, succeed};
@@ -37,9 +38,9 @@ pub fn end(
     runner: &dyn Runner,
     restored: &BTreeMap<String, String>,
 ) -> Result<(), Error> {
-    let proc = paths.at(Path::new("/proc"));
-    let found = find(&paths.at(Path::new(LOGS)), &proc, restored)?;
-    if found.is_empty() {
+    let [logs, proc] = [LOGS, "/proc"].map(|path| paths.at(Path::new(path)));
+    // A pod on the storage shows only while it has a process, so none may start after the search.
+    if config.storage.is_none() && find(&logs, &proc, restored)?.is_empty() {
         return Ok(());
     }
     // A kubelet would start their containers again. After a restart it knows no pod until the API is back. Kubelite is off.
@@ -47,12 +48,21 @@ pub fn end(
         let call = Call::new("systemctl", JOB).args(["try-restart", &config.k8s.unit("kubelet")]);
         repeat_if_canceled(|| succeed(runner, &call)).map_err(Error::Kubelet)?;
     }
+    let found = find(&logs, &proc, restored)?;
     let is_meant = |pid| read_uid(&proc, pid).is_some_and(|uid| found.contains(&uid));
     Ok(containers::end_some(
         &proc,
-        times::SHUTDOWN_CONTAINERS,
+        choose_grace(config),
         &is_meant,
     )?)
+}
+
+/// No less than at a shutdown, or before a move.
+fn choose_grace(config: &Config) -> Duration {
+    let of_claims = config.storage.as_ref().map(|storage| storage.stop_timeout);
+    of_claims
+        .unwrap_or_default()
+        .max(times::SHUTDOWN_CONTAINERS)
 }
 
 /// The uids of this node's pods that the backup lacks, and that have a name of the backup's or a mount of DRBD. Other pods
@@ -110,7 +120,7 @@ fn read_uid(proc: &Path, pid: i32) -> Option<String> {
 mod tests {
     use two_node_ha_command::scripted::Scripted;
     use two_node_ha_config::Distribution;
-    use two_node_ha_planner::world::config;
+    use two_node_ha_planner::world::{config, storage};
 
     use super::containers::tests::start;
     use super::*;
@@ -153,25 +163,34 @@ mod tests {
     }
 
     #[test]
-    fn the_kubelet_is_restarted_only_if_it_has_a_replacement_and_runs_by_itself() {
+    fn the_kubelet_is_restarted_only_if_it_may_have_a_replacement_and_runs_by_itself() {
         let root = tempfile::tempdir().unwrap();
         let paths = Paths::rooted(root.path().into());
         for directory in ["proc", "var/log/pods/a_db-0_1-2"] {
             fs::create_dir_all(root.path().join(directory)).unwrap();
         }
         let k8s = config().k8s.distribution;
-        let list_calls = |uid: &str, distribution| {
+        let list_calls = |uid: &str, distribution, storage| {
             let (runner, mut config) = (Scripted::new().answer("systemctl", 0, ""), config());
-            config.k8s.distribution = distribution;
+            (config.k8s.distribution, config.storage) = (distribution, storage);
             let restored = [("a/db-0".to_owned(), uid.to_owned())].into();
             end(&paths, &config, &runner, &restored).unwrap();
             runner.calls()
         };
         assert_eq!(
-            list_calls("1-1", k8s),
+            list_calls("1-1", k8s, None),
             ["systemctl try-restart snap.k8s.kubelet.service"]
         );
-        assert!(list_calls("1-2", k8s).is_empty());
-        assert!(list_calls("1-1", Distribution::MICROK8S).is_empty());
+        assert!(list_calls("1-2", k8s, None).is_empty());
+        assert_eq!(list_calls("1-2", k8s, storage()).len(), 1);
+        assert!(list_calls("1-1", Distribution::MICROK8S, None).is_empty());
+    }
+
+    #[test]
+    fn a_database_has_as_long_to_end_as_before_a_move() {
+        let mut config = config();
+        assert_eq!(choose_grace(&config), times::SHUTDOWN_CONTAINERS);
+        config.storage = storage();
+        assert_eq!(choose_grace(&config), Duration::from_secs(60));
     }
 }

@@ -168,7 +168,7 @@ impl Scenario {
 
 /// All of them, in the order in which they are taken: what the product is for comes first, and long
 /// ones before short ones, so that all lanes end at about the same time.
-pub static SCENARIOS: [Scenario; 152] = [
+pub static SCENARIOS: [Scenario; 153] = [
     first_start::SCENARIO,
     power_cut::SCENARIO,
     orderly_end::VOTER_OFF,
@@ -211,6 +211,7 @@ pub static SCENARIOS: [Scenario; 152] = [
     storage_backup_faults::SCENARIO,
     storage_backup::SITE,
     storage_restore::SCENARIO,
+    storage_restore::COPY,
     storage_stale::STALE,
     storage_stale::SPLIT,
     storage_upkeep::SCENARIO,

@@ -1,7 +1,7 @@
 //! The datastore is restored while pods run that have replaced those of the backup, and that are slow to end.
 
 use super::backed_up::{FILE, RESTORE};
-use super::{SETTLE, Scenario, Stage};
+use super::{COMMAND, SETTLE, Scenario, Stage};
 use crate::agent;
 use crate::application::api::{Api, PODS, until};
 use crate::application::pod_log::{self, Run};
@@ -15,6 +15,12 @@ pub const SCENARIO: Scenario = Scenario {
     name: "storage-restore",
     proves: "a restored pod starts only after its replacement has ended, on the other node or on its claim, and other pods run on",
     run,
+};
+
+pub const COPY: Scenario = Scenario {
+    name: "storage-copy",
+    proves: "a pod of a restored copy starts only after its replacement on the other node has ended, and the claims keep their rows",
+    run: restore_copy,
 };
 
 /// It logs its run under the name `role`, and takes longer to end than another pod takes to start.
@@ -54,7 +60,7 @@ fn wait_for(lab: &Lab, pods: &[Value], to_run: bool) -> Result<()> {
     })
 }
 
-fn start(lab: &Lab, api: Api, pods: [Value; 2]) -> Result<Vec<Value>> {
+fn start(lab: &Lab, api: Api, pods: &[Value]) -> Result<Vec<Value>> {
     let made = pods.iter().map(|pod| api.send("POST", PODS, pod));
     let made = made.collect::<Result<Vec<_>>>()?;
     wait_for(lab, &made, true).map(|()| made)
@@ -86,10 +92,10 @@ fn run(stage: &mut Stage) -> Result<()> {
             make_pod(writer, "writer", voter, Some("data-shop-0")),
         ]
     };
-    let saved = start(lab, api, make_pods(voter, "writer-old"))?;
+    let saved = start(lab, api, &make_pods(voter, "writer-old"))?;
     lab.run(voter, &["two-node-ha", "backup", FILE], SETTLE)?;
     delete(lab, api, &saved)?;
-    start(lab, api, make_pods(voter.peer(), "writer-new"))?;
+    start(lab, api, &make_pods(voter.peer(), "writer-new"))?;
     let rows = Clerk::start(lab)?.pause();
 
     shop::type_for_both(lab, voter, RESTORE)?;
@@ -103,4 +109,23 @@ fn run(stage: &mut Stage) -> Result<()> {
     rows.finish(lab)?;
     delete(lab, api, &saved)?;
     lab.run(voter, &["rm", FILE], SETTLE).map(drop)
+}
+
+fn restore_copy(stage: &mut Stage) -> Result<()> {
+    let (lab, voter) = (&stage.lab, agent::voter(&stage.lab, SETTLE)?);
+    let (api, spare) = (Api::of(lab, voter)?, voter.peer());
+    let saved = start(lab, api, &[make_pod("member-0", "member", voter, None)])?;
+    lab.sh(voter, "fsfreeze --freeze /mnt/drbd0", COMMAND)?;
+    let copy = lab.sh(spare, "two-node-ha copies make | cut -d' ' -f1", SETTLE);
+    lab.sh(voter, "fsfreeze --unfreeze /mnt/drbd0", COMMAND)?;
+    let restore = format!("two-node-ha copies restore --both --yes {}", copy?);
+    let rows = Clerk::start(lab)?.pause();
+    delete(lab, api, &saved)?;
+    start(lab, api, &[make_pod("member-0", "member", spare, None)])?;
+
+    shop::type_for_both(lab, spare, &restore)?;
+    wait_for(lab, &saved, true)?;
+    application::ran_once(lab)?;
+    rows.finish(lab)?;
+    delete(lab, api, &saved)
 }
