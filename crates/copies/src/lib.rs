@@ -20,6 +20,7 @@
 mod drop;
 mod error;
 pub mod extended;
+pub mod lead;
 mod limits;
 mod lvm;
 mod make;

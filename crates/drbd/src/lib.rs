@@ -13,6 +13,8 @@ mod copy_tracker;
 mod event;
 mod generation;
 mod handler;
+pub mod isolation;
+pub mod lead;
 mod model;
 mod proc;
 pub mod query;

@@ -113,6 +113,18 @@ impl Paths {
         self.run().join("storage-split-brain")
     }
 
+    /// Whether this node's copy of the volume may have writes that the peer's lacks.
+    #[must_use]
+    pub fn lead(&self) -> PathBuf {
+        self.record_of_volume("lead")
+    }
+
+    /// The mark of a DRBD resource that the agent has started without its disk.
+    #[must_use]
+    pub fn started_without_disk(&self) -> PathBuf {
+        self.run_of_volume().join("started-without-disk")
+    }
+
     /// A record that each volume has in [`Self::state`].
     fn record_of_volume(&self, name: &str) -> PathBuf {
         self.state()

@@ -11,6 +11,7 @@ pub mod connection;
 pub mod corosync;
 pub mod disk;
 pub mod floating;
+pub mod lead;
 pub mod quorum;
 pub mod resolution;
 pub mod resync;

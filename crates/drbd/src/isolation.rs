@@ -1,0 +1,63 @@
+//! Keeps a DRBD resource from reaching its peer, by two routing rules on this node.
+//!
+//! `drbdadm disconnect` would not do. A handler cannot run it, and Pacemaker's resource agent connects DRBD again whenever
+//! the peer starts. The rules answer "network is unreachable", at which DRBD keeps trying. They end with the boot.
+
+use std::net::SocketAddr;
+use std::time::Duration;
+
+use thiserror::Error;
+use two_node_ha_command::{Call, Runner};
+
+/// They precede all rules that route packets.
+const PRIORITY: &str = "4";
+/// Of DRBD's own connections, and of its answers to the peer's.
+const PORTS: [&str; 2] = ["dport", "sport"];
+const TIMEOUT: Duration = Duration::from_secs(4);
+
+/// A rule could not be changed.
+#[derive(Debug, Error)]
+#[error("changing the routing rule for DRBD's port: {0}")]
+pub struct Error(String);
+
+/// Cuts the connection to the peer's DRBD at this address, and prevents the next.
+///
+/// # Errors
+///
+/// If `ip` fails.
+pub fn begin(runner: &dyn Runner, peer: SocketAddr) -> Result<(), Error> {
+    PORTS.into_iter().try_for_each(|port| {
+        let to = ["to", &peer.ip().to_string(), "unreachable"];
+        run(runner, &select("add", peer, port).args(to), "File exists")
+    })
+}
+
+/// Removes the rules, also if the peer had another address when they were made.
+///
+/// # Errors
+///
+/// If `ip` fails.
+pub fn end(runner: &dyn Runner, peer: SocketAddr) -> Result<(), Error> {
+    PORTS
+        .into_iter()
+        .try_for_each(|port| run(runner, &select("del", peer, port), "No such file"))
+}
+
+/// systemd-networkd removes all rules that it does not know, except those of the protocol `kernel`.
+fn select(verb: &str, peer: SocketAddr, port: &str) -> Call {
+    let family = if peer.is_ipv4() { "-4" } else { "-6" };
+    Call::new("ip", TIMEOUT)
+        .env("LC_ALL", "C")
+        .args([family, "rule", verb, "priority", PRIORITY])
+        .args(["protocol", "kernel", "iif", "lo", "ipproto", "6"])
+        .args([port, &peer.port().to_string()])
+}
+
+/// `is_done` is the complaint by which `ip` says that there is nothing to do.
+fn run(runner: &dyn Runner, call: &Call, is_done: &str) -> Result<(), Error> {
+    let output = runner.run(call).map_err(|error| Error(error.to_string()))?;
+    if output.success() || output.first_error_line().contains(is_done) {
+        return Ok(());
+    }
+    Err(Error(output.failure(call)))
+}
