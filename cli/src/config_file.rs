@@ -35,13 +35,16 @@ pub struct VolumeSelection {
 }
 
 impl VolumeSelection {
-    pub fn site(&self) -> Result<VolumeSite, Failure> {
-        let kind = if self.storage {
+    pub fn kind(&self) -> VolumeKind {
+        if self.storage {
             VolumeKind::Storage
         } else {
             VolumeKind::Datastore
-        };
-        Ok(site(&self.selection)?.volume(kind)?)
+        }
+    }
+
+    pub fn site(&self) -> Result<VolumeSite, Failure> {
+        Ok(site(&self.selection)?.volume(self.kind())?)
     }
 }
 

@@ -1,12 +1,16 @@
 //! Carries out the peer's orders. None of them concerns the machine, so none waits for the loop.
 
 use two_node_ha_command::Runner;
+use two_node_ha_copies::lead;
 use two_node_ha_copies::unconfirmed::Unconfirmed;
-use two_node_ha_host::{pause, quorum};
+use two_node_ha_host::{pause, quorum, snap};
+use two_node_ha_node::Paths;
+use two_node_ha_planner::keepers::lead::{Holding, Lead};
 use two_node_ha_protocol::peer::{Order, Response};
 
 use super::shared::Shared;
 use crate::keepers::Name;
+use crate::keepers::lead::holding;
 
 impl Shared {
     /// An error is the reason of the refusal.
@@ -54,6 +58,10 @@ impl Shared {
                     id: id.trim().into(),
                 });
             }
+            Order::AskHolding { storage } => {
+                return Ok(Response::Holding(self.read_holding(storage, runner)?.0));
+            }
+            Order::GiveUpCopy { storage } => self.give_up_copy(storage, runner)?,
             Order::NoteHalt { ticket, boot } => {
                 self.workloads.set_ended_boot(boot);
                 if !self.workloads.note_halt(&ticket) {
@@ -63,5 +71,32 @@ impl Shared {
             }
         }
         Ok(Response::Taken)
+    }
+
+    /// Also returns the paths of that volume.
+    fn read_holding(&self, storage: bool, runner: &dyn Runner) -> Result<(Holding, Paths), String> {
+        let mut volumes = self.config.volumes();
+        let volume = volumes.find(|volume| volume.is_storage() == storage);
+        let volume = volume
+            .ok_or_else(|| format!("the agent on {} runs without [storage]", self.node.name))?;
+        let paths = self.paths.for_volume(volume);
+        Ok((holding::read(&paths, volume, &self.keepers, runner)?, paths))
+    }
+
+    fn give_up_copy(&self, storage: bool, runner: &dyn Runner) -> Result<(), String> {
+        let (own, paths) = self.read_holding(storage, runner)?;
+        if !own.copy.is_lacking() {
+            return Err(format!("{} has its disk again", self.node.name));
+        }
+        if !storage {
+            snap::empty_api_cache(runner, &self.config)?;
+        }
+        lead::write(&paths.lead(), Lead::Behind).map_err(|error| error.to_string())?;
+        tracing::warn!(
+            storage,
+            "a person has given up the writes on this node's lost disk"
+        );
+        self.keepers.wake_each(Name::Lead);
+        Ok(())
     }
 }

@@ -97,6 +97,7 @@ pub(super) fn lacks_configuration(answer: &Response, facts: &Facts) -> bool {
         | Response::Boot { .. }
         | Response::Woken
         | Response::Status(_)
+        | Response::Holding(_)
         | Response::Refused { .. } => false,
     }
 }

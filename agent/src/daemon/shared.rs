@@ -29,7 +29,7 @@ use super::Message;
 use super::last_read::LastRead;
 use super::sickness::Sickness;
 use super::standing::StandingMonitor;
-use crate::keepers::{Board, confirmation, resync};
+use crate::keepers::{Board, confirmation, lead, resync};
 use crate::observe::volume_access::VolumeAccess;
 use crate::storage::StorageState;
 use crate::thread::locked;
@@ -283,10 +283,14 @@ impl Shared {
     /// The same from the last time, but for what may be the reason why they cannot be read.
     pub fn recall(&self, status: Status) -> Box<Status> {
         let mut status = self.last_read.complete(status, Instant::now());
-        if let Some(hung) = two_node_ha_host::hung_drbd::check(&self.paths)
-            .filter(|hung| !status.conditions.contains(hung))
+        let disks = lead::conditions::find(&self.paths, &self.config, &self.keepers);
+        for hung in disks
+            .into_iter()
+            .chain(two_node_ha_host::hung_drbd::check(&self.paths))
         {
-            status.raise(hung);
+            if !status.conditions.iter().any(|known| known.id == hung.id) {
+                status.raise(hung);
+            }
         }
         status
     }
@@ -315,6 +319,11 @@ impl Shared {
                 storage.find_conditions(status.storage.insert(storage.status(&System::new()))),
             );
         }
+        all.extend(lead::conditions::find(
+            &self.paths,
+            &self.config,
+            &self.keepers,
+        ));
         all.extend(resync::check(&self.paths));
         all.extend(confirmation::check(&self.paths, &self.config, &status.drbd));
         if let Some((files, (observation, _))) = files.zip(self.last()) {

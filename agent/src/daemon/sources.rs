@@ -6,6 +6,7 @@ use std::os::fd::AsFd;
 use std::os::unix::process::CommandExt;
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
+use std::sync::atomic::Ordering;
 use std::sync::mpsc::Sender;
 use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::Duration;
@@ -190,11 +191,16 @@ pub fn watch_drbd(shared: Arc<Shared>, messages: Sender<Message>) -> Result<Drbd
                                 shared.keepers.wake_each(Name::Connection);
                                 shared.keepers.wake_each(Name::Resolution);
                             }
+                            if line.contains("helper:local-io-error") {
+                                shared.keepers.io_errors.fetch_add(1, Ordering::SeqCst);
+                                shared.keepers.wake_each(Name::Lead);
+                            }
                             if of_storage.as_mut().is_some_and(|take| take(&line)) {
                                 continue;
                             }
                             peer_copy.follow(&line);
                             shared.keepers.wake((VolumeKind::Datastore, Name::Disk));
+                            shared.keepers.wake((VolumeKind::Datastore, Name::Lead));
                             shared.keepers.wake((VolumeKind::Datastore, Name::Quorum));
                             for message in messages_for(&line, resource, &mut copies) {
                                 if messages.send(message).is_err() {

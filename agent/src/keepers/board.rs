@@ -8,7 +8,8 @@ use std::time::Duration;
 use two_node_ha_config::{Config, VolumeKind};
 use two_node_ha_node::Paths;
 use two_node_ha_pacemaker::lock;
-use two_node_ha_planner::keepers::Intent;
+use two_node_ha_planner::keepers::stall::Stall;
+use two_node_ha_planner::keepers::{Intent, lead};
 use two_node_ha_planner::record::Trust;
 
 use crate::thread::locked;
@@ -21,6 +22,8 @@ pub enum Name {
     Floating,
     Connection,
     Disk,
+    Lead,
+    Stall,
     Resync,
     Confirmation,
     Resolution,
@@ -47,6 +50,13 @@ struct Slot {
     intent: Option<Intent>,
 }
 
+/// What the keepers have last seen of a volume's disk.
+#[derive(Debug, Default)]
+struct Sighting {
+    lead: Option<lead::View>,
+    stall: Option<Stall>,
+}
+
 #[derive(Debug, Default)]
 pub struct Board {
     slots: Mutex<BTreeMap<Id, Slot>>,
@@ -60,6 +70,9 @@ pub struct Board {
     peer_visits: Mutex<usize>,
     /// At the last look of the storage's keeper.
     pub is_storage_excluded: AtomicBool,
+    /// How often DRBD has reported a call of local-io-error, for either volume.
+    pub io_errors: AtomicUsize,
+    disks: Mutex<BTreeMap<VolumeKind, Sighting>>,
 }
 
 impl Board {
@@ -121,6 +134,22 @@ impl Board {
             .values()
             .filter_map(|slot| slot.intent.clone())
             .collect()
+    }
+
+    pub(super) fn publish_lead_view(&self, volume: VolumeKind, view: Option<lead::View>) {
+        locked(&self.disks).entry(volume).or_default().lead = view;
+    }
+
+    pub(super) fn lead_view(&self, volume: VolumeKind) -> Option<lead::View> {
+        locked(&self.disks).get(&volume)?.lead
+    }
+
+    pub(super) fn publish_stall(&self, volume: VolumeKind, stall: Option<Stall>) {
+        locked(&self.disks).entry(volume).or_default().stall = stall;
+    }
+
+    pub(super) fn stall(&self, volume: VolumeKind) -> Option<Stall> {
+        locked(&self.disks).get(&volume)?.stall
     }
 
     /// When DRBD's address last went or returned, since the boot.

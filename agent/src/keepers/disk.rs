@@ -6,7 +6,9 @@ use std::time::Duration;
 
 use two_node_ha_command::{Call, describe_error, succeed};
 use two_node_ha_config::Volume;
-use two_node_ha_copies::generation_on;
+use two_node_ha_copies::unconfirmed::is_only_current_copy;
+use two_node_ha_copies::{generation_on, lead};
+use two_node_ha_drbd::lead::Lead;
 use two_node_ha_drbd::{DiskState, Generation, Resource, State, query};
 use two_node_ha_host::{backing_disk, lock};
 use two_node_ha_node::Paths;
@@ -69,7 +71,9 @@ impl Keeper for Disk {
             }
         }
         let can_be_filled = drbd.is_some_and(can_be_filled);
-        if !can_be_filled || !self.record.as_ref().is_some_and(Record::may_attach) {
+        let is_missed = drbd.is_some_and(|drbd| is_missed(drbd, cx));
+        let may_attach = self.record.as_ref().is_some_and(Record::may_attach);
+        if !(may_attach && (can_be_filled || is_missed)) {
             self.failures.clear();
         }
         Ok(View {
@@ -77,6 +81,8 @@ impl Keeper for Disk {
             record: self.record.clone(),
             is_saved: self.record == self.saved,
             can_be_filled,
+            is_missed,
+            claims_newest: may_attach && claims_newest(cx),
             is_pair_locked: lock::is_held(&cx.paths.pair_lock()).unwrap_or(true),
             failures: self.failures.clone(),
         })
@@ -94,12 +100,13 @@ impl Keeper for Disk {
                 backing_disk::write(record, paths, volume)
                     .map_err(Error::io("writing", &paths.backing_disk(volume)))?;
             }
-            Step::Attach => {
+            Step::Attach | Step::AttachAsItIs => {
                 let file = paths.pair_lock();
                 let lock = lock::take(paths, &file).map_err(Error::io("locking", &file))?;
                 let _lock =
                     lock.map_err(|other| Error::guard(format!("{other} is changing the pair")))?;
-                attach(record, cx).inspect_err(|error| self.failures.push(error.to_string()))?;
+                attach(record, *step == Step::Attach, cx)
+                    .inspect_err(|error| self.failures.push(error.to_string()))?;
                 // If DRBD drops it before the next look, that is an error of the disk.
                 record.place = Place::Dropped(cx.now.as_secs());
             }
@@ -113,9 +120,13 @@ fn ask_drbd(cx: &Context<'_>) -> Result<State, Error> {
     query::now(cx.outside.runner).map_err(|error| Error::local(describe_error(&error)))
 }
 
-fn attach(record: &Record, cx: &Context<'_>) -> Result<(), Error> {
+fn attach(record: &Record, invalidates: bool, cx: &Context<'_>) -> Result<(), Error> {
     let (volume, state) = (&cx.config.volume, ask_drbd(cx)?);
-    if !state.resource(&volume.resource).is_some_and(can_be_filled) {
+    let is_due = |drbd: &Resource| match invalidates {
+        true => can_be_filled(drbd) && !is_ahead(cx) && !claims_newest(cx),
+        false => is_missed(drbd, cx),
+    };
+    if !state.resource(&volume.resource).is_some_and(is_due) {
         return Err(Error::guard(
             "DRBD has a disk again, or has lost the good copy",
         ));
@@ -132,7 +143,8 @@ fn attach(record: &Record, cx: &Context<'_>) -> Result<(), Error> {
     let metadata =
         |verb| Call::new("drbdmeta", COMMAND).args([&minor, format, &disk, "internal", verb]);
     let attach = Call::new("drbdadm", COMMAND).args(["attach", &volume.resource]);
-    for call in [metadata("apply-al"), metadata("invalidate"), attach] {
+    let emptying = invalidates.then(|| [metadata("apply-al"), metadata("invalidate")]);
+    for call in emptying.into_iter().flatten().chain([attach]) {
         if (cx.outside.find_device)(cx.paths, volume).is_none_or(|found| found.disk != record.disk)
         {
             return Err(Error::guard(format!("{disk} has changed before `{call}`")));
@@ -149,12 +161,28 @@ fn has_disk(drbd: &Resource) -> bool {
         .any(|one| matches!(one.disk, Inconsistent | Outdated | Consistent | UpToDate))
 }
 
-fn can_be_filled(drbd: &Resource) -> bool {
+pub(super) fn is_diskless(drbd: &Resource) -> bool {
     drbd.volumes
         .iter()
         .all(|one| one.disk == DiskState::Diskless)
-        && drbd.peer_uptodate()
-        && !drbd.suspended
+}
+
+fn can_be_filled(drbd: &Resource) -> bool {
+    is_diskless(drbd) && drbd.peer_uptodate() && !drbd.suspended
+}
+
+/// A primary's file system has had errors, and must be unmounted first.
+fn is_missed(drbd: &Resource, cx: &Context<'_>) -> bool {
+    is_diskless(drbd) && !drbd.is_primary() && is_ahead(cx)
+}
+
+fn is_ahead(cx: &Context<'_>) -> bool {
+    lead::read(&cx.paths.lead()).is_some_and(Lead::is_ahead)
+}
+
+fn claims_newest(cx: &Context<'_>) -> bool {
+    let disk = cx.paths.at(cx.config.volume.backing.path());
+    (cx.config.peer_node()).is_some_and(|peer| is_only_current_copy(&disk, peer.id))
 }
 
 #[cfg(test)]

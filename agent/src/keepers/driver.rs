@@ -21,6 +21,8 @@ const LINES: usize = 64;
 pub trait Driven: Send {
     fn name(&self) -> String;
 
+    fn prepare(&mut self, outside: &Outside<'_>);
+
     /// Returns when the next turn is due without an event.
     fn turn(&mut self, outside: &Outside<'_>, now: Duration) -> Duration;
 
@@ -41,6 +43,16 @@ impl Scope {
             config: config.clone(),
             paths: paths.for_volume(&config.volume),
             board: Arc::clone(board),
+        }
+    }
+
+    fn context<'a>(&'a self, outside: &'a Outside<'a>, now: Duration) -> Context<'a> {
+        Context {
+            config: &self.config,
+            paths: &self.paths,
+            board: &self.board,
+            outside,
+            now,
         }
     }
 
@@ -107,16 +119,19 @@ impl<K: Keeper + Send + 'static> Driven for Driver<K> {
         format!("{:?}", K::NAME).to_lowercase()
     }
 
+    fn prepare(&mut self, outside: &Outside<'_>) {
+        if let Err(error) = self
+            .keeper
+            .prepare(&self.scope.context(outside, read_clock()))
+        {
+            self.report(None, &error.to_string(), true);
+        }
+    }
+
     fn turn(&mut self, outside: &Outside<'_>, now: Duration) -> Duration {
         let (scope, last) = (self.scope.clone(), self.last.take());
         let (paths, board, began) = (&scope.paths, &*scope.board, Instant::now());
-        let cx = &Context {
-            config: &scope.config,
-            paths,
-            board,
-            outside,
-            now,
-        };
+        let cx = &scope.context(outside, now);
         let next = self.keeper.observe(cx).map_or_else(
             |error| Next::Blocked(error.to_string(), K::PAUSE),
             |view| K::DECIDE(&view),
@@ -147,7 +162,11 @@ impl<K: Keeper + Send + 'static> Driven for Driver<K> {
             self.report(Some(&words), &format!("{why}; but {other}"), false);
             return BUSY;
         }
-        self.report(Some(&words), why, K::NAME == Name::Corosync);
+        self.report(
+            Some(&words),
+            why,
+            matches!(K::NAME, Name::Corosync | Name::Stall),
+        );
         if let Err(error) = self.keeper.take(step, cx) {
             self.report(
                 Some(&words),

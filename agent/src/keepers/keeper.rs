@@ -26,6 +26,11 @@ pub trait Keeper {
     /// The planner's function.
     const DECIDE: Decide<Self>;
 
+    /// What has to be done before the agent is ready, and so before Pacemaker starts at a boot.
+    fn prepare(&mut self, _: &Context<'_>) -> Result<(), Error> {
+        Ok(())
+    }
+
     /// Changes nothing on the node.
     fn observe(&mut self, cx: &Context<'_>) -> Result<Self::View, Error>;
 

@@ -11,15 +11,17 @@ mod disk;
 pub mod driver;
 mod floating;
 pub mod keeper;
+pub mod lead;
 mod netlink;
 pub mod quorum;
 mod resolution;
 pub mod resync;
+mod stall;
 pub mod storage;
 #[cfg(test)]
 pub mod tests;
 
-use std::sync::Arc;
+use std::sync::{Arc, mpsc};
 use std::time::Duration;
 
 use nix::errno::Errno;
@@ -39,6 +41,8 @@ use keeper::Outside;
 
 /// No event tells of a new connection to the witness.
 const WITNESS_LOOKS: Duration = Duration::from_secs(2);
+/// How long the agent's start waits for [`Keeper::prepare`](keeper::Keeper::prepare), whose disk may hang.
+const PREPARATION: Duration = Duration::from_secs(15);
 
 /// The keepers of this configuration. From now on the handlers leave their marks and requests, in every mode of fencing.
 pub fn create(
@@ -67,6 +71,10 @@ pub fn create(
         all.push(scope.drive(confirmation::Confirmation::default()));
         all.push(scope.drive(connection::Connection::default()));
         all.push(scope.drive(resolution::Resolution::default()));
+        all.push(scope.drive(lead::Lead::default()));
+        if stall::has_own_disk(paths, volume) {
+            all.push(scope.drive(stall::Stall::default()));
+        }
         if matches!(volume.backing, Backing::Device(_)) {
             all.push(scope.drive(disk::Disk::new(paths, volume)));
         }
@@ -89,14 +97,18 @@ pub fn start(
     watch_marks(config, paths, Arc::clone(board))?;
     netlink::watch_addresses(config, Arc::clone(board))?;
     for mut keeper in all {
-        let peer = peer.clone();
+        let (peer, (prepared, waiting)) = (peer.clone(), mpsc::channel::<()>());
         spawn(&keeper.name(), move || {
-            keeper.run(&Outside {
+            let outside = Outside {
                 runner: &System::new(),
                 peer: &peer,
                 find_device: &disk::device::find,
-            });
+            };
+            keeper.prepare(&outside);
+            drop(prepared);
+            keeper.run(&outside);
         })?;
+        let _ = waiting.recv_timeout(PREPARATION);
     }
     if config.witness.is_some() || has_witness(paths) {
         let (config, paths) = (Arc::clone(config), paths.clone());

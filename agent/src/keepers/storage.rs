@@ -152,7 +152,7 @@ pub fn lift_foreign_bans(
         .try_for_each(lift)
 }
 
-fn cibadmin(runner: &dyn Runner, words: &[&str]) -> Result<String, String> {
+pub(super) fn cibadmin(runner: &dyn Runner, words: &[&str]) -> Result<String, String> {
     let call = Call::new("cibadmin", DEADLINE)
         .args(words)
         .args(["--scope", "constraints"]);

@@ -60,6 +60,20 @@ pub fn play<K: Keeper>(keeper: &mut K, cx: &Context<'_>) -> bool {
     !matches!(next, Next::Rest(_))
 }
 
+/// DRBD's report of r0, from its role, its disk, its connection and the peer's disk.
+pub fn describe_drbd(words: &str) -> String {
+    let [role, disk, connection, peer] = words.split(' ').collect::<Vec<_>>()[..] else {
+        return "exists -\n".into();
+    };
+    format!(
+        "exists resource name:r0 role:{role} suspended:no\n\
+         exists connection name:r0 peer-node-id:0 conn-name:peer connection:{connection} role:Unknown\n\
+         exists device name:r0 volume:0 minor:0 disk:{disk}\n\
+         exists peer-device name:r0 peer-node-id:0 conn-name:peer volume:0 replication:Established peer-disk:{peer}\n\
+         exists -\n"
+    )
+}
+
 /// A node with a storage.
 fn node() -> (tempfile::TempDir, Place) {
     let (root, mut config) = (tempfile::tempdir().unwrap(), world::config());

@@ -195,6 +195,7 @@ impl StorageState {
             if is_ours {
                 self.wake_keeper();
                 self.keepers.wake((VolumeKind::Storage, Name::Disk));
+                self.keepers.wake((VolumeKind::Storage, Name::Lead));
             }
             is_ours
         }

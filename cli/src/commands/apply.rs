@@ -366,6 +366,9 @@ impl Work {
             }
             file::take_back(file)?;
             file::take_back(&paths.storage_added())?;
+            let lead = paths.lead_of_storage();
+            two_node_ha_disk::remove_file_if_there(&lead)
+                .map_err(|error| format!("removing {}: {error}", lead.display()))?;
             outln!("the storage is taken out, and its data stays");
         }
         if self.agent || self.forwarder {

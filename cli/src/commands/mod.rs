@@ -18,6 +18,7 @@ pub mod maintenance;
 pub mod metrics;
 pub mod r#move;
 pub mod notify;
+mod older_data;
 pub mod peer;
 pub mod plan;
 pub mod raft;

@@ -5,7 +5,7 @@ use std::time::{Duration, Instant};
 use two_node_ha_host::wait::{self, Lasting};
 
 use crate::failure::Failure;
-use crate::health::conditions::SPARE_UNFIT;
+use crate::health::conditions::{SPARE_UNFIT, is_failed_disk, is_lost_copy};
 use crate::health::picture::PairStatus;
 use crate::health::picture_of;
 use crate::site::Site;
@@ -14,6 +14,8 @@ use crate::workloads::followers::STARTING;
 
 /// Polling interval. Each poll queries both agents and Pacemaker.
 const BETWEEN: Duration = Duration::from_secs(2);
+/// How long Pacemaker may take to start DRBD with a disk that was repaired.
+const ATTACHING: Duration = Duration::from_secs(30);
 
 /// Waits until both nodes are as wanted. Prints an outlook that lasts, and the last one.
 pub fn until_both(
@@ -39,13 +41,25 @@ pub fn until_both(
     })
 }
 
-/// Waits until the voter has a spare, and for the witness's vote and the spare's kubelet if those are about to come.
+/// Waits until the voter has a spare, and for the witness's vote and the spare's kubelet if those are about to come. A
+/// failed disk ends the wait.
 pub fn until_spare(site: &Site, within: Duration) -> Result<(), Failure> {
     let (mut vote, mut since) = (VoteWait::default(), None);
+    let (mut failed_since, mut failed) = (None, None);
     until_both(site, within, |pair| {
-        pair.has_spare()
-            && vote.is_over(pair, Instant::now())
-            && (!pair.conditions().iter().any(|one| one.is(SPARE_UNFIT))
-                || since.get_or_insert_with(Instant::now).elapsed() > STARTING)
+        let disk =
+            (pair.conditions().into_iter()).find(|one| is_lost_copy(one) || is_failed_disk(one));
+        failed_since = disk
+            .as_ref()
+            .map(|_| failed_since.unwrap_or_else(Instant::now));
+        failed = disk.filter(|_| failed_since.is_some_and(|since| since.elapsed() > ATTACHING));
+        failed.is_some()
+            || pair.has_spare()
+                && vote.is_over(pair, Instant::now())
+                && (!pair.conditions().iter().any(|one| one.is(SPARE_UNFIT))
+                    || since.get_or_insert_with(Instant::now).elapsed() > STARTING)
+    })?;
+    failed.map_or(Ok(()), |disk| {
+        Err(format!("the pair gets no spare, because {disk}").into())
     })
 }

@@ -1,5 +1,6 @@
 //! Shows the list of conditions among the findings of the checks.
 
+use two_node_ha_host::backing_disk::{DISK_FAILED, NEWEST_COPY_LOST};
 use two_node_ha_planner::condition::{Condition, Severity};
 
 use super::Finding;
@@ -56,6 +57,17 @@ pub fn add_conditions(all: &mut Vec<Finding>, pair: &PairStatus) {
             .iter()
             .any(|one| one.check == own.check && is_covered(own, one))
     });
+    // Its check of DRBD would have a person wait for a resync, or look at the network.
+    let has_no_disk = |one: &Condition| one.is(DISK_FAILED) || one.is(NEWEST_COPY_LOST);
+    if let Some(cause) = found
+        .iter()
+        .filter_map(|one| one.condition.as_ref())
+        .find(|one| has_no_disk(one))
+    {
+        for own in all.iter_mut().filter(|own| own.check == "drbd") {
+            own.remedy = Some(format!("{}; {}", cause.headline(), cause.reference()));
+        }
+    }
     all.extend(found);
 }
 

@@ -2,6 +2,7 @@
 
 use two_node_ha_datastore::etcd::alarms::ALARM;
 use two_node_ha_datastore::failures::{DAMAGED, DOWN, NO_WRITES};
+use two_node_ha_host::backing_disk::NEWEST_COPY_LOST;
 use two_node_ha_host::conditions::HANDLERS_OFF;
 use two_node_ha_host::disk_health::DISK_FULL;
 use two_node_ha_planner::State;
@@ -10,6 +11,7 @@ use two_node_ha_planner::condition::{Condition, Kind, Severity};
 use super::conditions::{
     CANNOT_FENCE, ETCD_VERSION_UNKNOWN, FAILED_TOO_OFTEN, FENCING_OFF, OF_STORAGE, OLDER_ETCD,
     SPARE_UNFIT, UNFENCED, UNSCHEDULED, VOTER_LATE, WITNESS_AWAY, WITNESS_UNAPPLIED,
+    is_failed_disk, is_lost_copy,
 };
 use super::picture::{Node, PairStatus};
 
@@ -68,7 +70,10 @@ impl PairStatus {
                 voter.name
             ),
             Some(voter) => self.summarise(voter, &all),
-            None => match all.iter().find(|one| one.is(DAMAGED) || one.is(DOWN)) {
+            None => match [NEWEST_COPY_LOST, DAMAGED, DOWN]
+                .into_iter()
+                .find_map(|kind| all.iter().find(|one| one.is(kind)))
+            {
                 Some(sick) => format!("NO NODE IS THE VOTER: {}.", sick.headline()),
                 None => self.summarise_without_voter(&all),
             },
@@ -126,6 +131,16 @@ impl PairStatus {
         let (voter, spare) = (&voter.name, &self.other(&voter.name).name);
         let worst = all.first().map(|worst| (worst.severity, worst));
         match worst {
+            Some((_, worst)) if is_lost_copy(worst) => format!(
+                "{voter} is the voter, and NOT ALL DATA IS SERVED: {}.",
+                worst.headline()
+            ),
+            Some((_, worst)) if is_failed_disk(worst) && worst.node.as_ref() == Some(voter) => {
+                format!(
+                    "{voter} is the voter, and ONLY {spare} HAS A COPY: {}.",
+                    worst.headline()
+                )
+            }
             Some((severity, worst))
                 if worst.is(UNSCHEDULED)
                     || severity == Severity::Blocked && worst.node.as_ref() == Some(voter) =>

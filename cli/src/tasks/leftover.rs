@@ -2,6 +2,7 @@
 
 use std::fs::File;
 
+use two_node_ha_disk::remove_file_if_there;
 use two_node_ha_host::links;
 use two_node_ha_planner::observation::LinkTarget;
 
@@ -30,6 +31,9 @@ impl Node<'_> {
         if self.drbd()?.is_some() {
             self.run("drbdadm", &["down", resource])?;
         }
+        let lead = self.paths.lead();
+        remove_file_if_there(&lead)
+            .map_err(|error| format!("removing {}: {error}", lead.display()))?;
         self.run("drbdadm", &["create-md", "--force", resource])?;
         let path = self.backing_path();
         let file = File::options().read(true).write(true).open(&path);

@@ -13,7 +13,7 @@ pub mod testing;
 use std::path::Path;
 use std::time::Duration;
 
-use two_node_ha_command::Call;
+use two_node_ha_command::{Call, Runner, succeed};
 use two_node_ha_config::Config;
 use two_node_ha_node::Paths;
 
@@ -40,6 +40,16 @@ pub fn datastore_units(config: &Config) -> Vec<String> {
     let rest = k8s.datastore_services.iter().map(String::as_str);
     let all = std::iter::once(datastore).chain(rest.filter(|service| *service != datastore));
     all.map(|service| k8s.unit(service)).collect()
+}
+
+/// Has a running API server restart, whose cache may have objects that an older datastore lacks. It does not wait: the
+/// datastore may be down.
+pub fn empty_api_cache(runner: &dyn Runner, config: &Config) -> Result<(), String> {
+    let services = config.k8s.distribution.control_plane.iter();
+    let call = Call::new("systemctl", Duration::from_secs(30))
+        .args(["try-restart", "--no-block"])
+        .args(services.map(|service| config.k8s.unit(service)));
+    succeed(runner, &call).map(drop)
 }
 
 /// The unit of kube-proxy, if k8sd has switched it off because Cilium does its work. A person who has disabled all services

@@ -119,6 +119,16 @@ impl Paths {
         self.record_of_volume("lead")
     }
 
+    /// [`Self::lead`] of a storage that the configuration may no longer have.
+    #[must_use]
+    pub fn lead_of_storage(&self) -> PathBuf {
+        let storage = Self {
+            root: self.root.clone(),
+            storage: Some(0),
+        };
+        storage.lead()
+    }
+
     /// The mark of a DRBD resource that the agent has started without its disk.
     #[must_use]
     pub fn started_without_disk(&self) -> PathBuf {

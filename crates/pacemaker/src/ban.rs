@@ -1,4 +1,4 @@
-//! A constraint of this project that keeps one node from being promoted while a split brain is resolved.
+//! A constraint of this project that keeps one node from being promoted, because its copy may lack writes.
 
 use crate::parse::Error;
 use crate::patch::escaped;
@@ -14,6 +14,12 @@ pub fn ban(id: &str, promotable: &str, node: &str) -> String {
         escaped(promotable),
         escaped(node)
     )
+}
+
+/// The id of the ban by which a node keeps its peer's older copy of a DRBD resource from being promoted.
+#[must_use]
+pub fn lead_ban_id(resource: &str, by: &str) -> String {
+    format!("two-node-ha-{resource}-is-newer-on-{by}")
 }
 
 /// The XML for deleting the ban only if it still applies to `node`. Pacemaker matches every given attribute, so a ban

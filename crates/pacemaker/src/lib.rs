@@ -31,7 +31,7 @@ mod status;
 mod verdict;
 mod xml;
 
-pub use ban::{ban, ban_against, parse_ban};
+pub use ban::{ban, ban_against, lead_ban_id, parse_ban};
 pub use change::{Blocker, Change, change};
 pub use cib::{Cib, CibNode, DrbdClone, parse_cib};
 pub use constraint::{FencingConstraint, parse_fencing_constraints};

@@ -170,6 +170,7 @@ fn resource(
         failed: flag(element, "failed"),
         blocked: flag(element, "blocked"),
         changing: matches!(element.attribute("role"), Some("Starting" | "Stopping")),
+        promoted: matches!(element.attribute("role"), Some("Promoted" | "Master")),
         node: None,
         clone: clone.map(str::to_owned),
     };

@@ -70,6 +70,9 @@ pub struct ResourceInstance {
     /// Whether it is starting or stopping.
     #[serde(skip)]
     pub changing: bool,
+    /// Whether it has the promoted role.
+    #[serde(skip)]
+    pub promoted: bool,
     /// The node the instance runs on.
     pub node: Option<String>,
     /// Id of the clone that this resource is an instance of.

@@ -7,6 +7,7 @@ use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use two_node_ha_config::Facts;
 use two_node_ha_planner::Database;
 use two_node_ha_planner::claims::listing::Entry;
+use two_node_ha_planner::keepers::lead::Holding;
 use two_node_ha_planner::printable::Printable;
 use two_node_ha_planner::record::{Resolution, StrayEntries};
 use two_node_ha_planner::report::Report;
@@ -111,7 +112,8 @@ pub enum Request {
         /// [`VERSION`]
         version: u32,
     },
-    /// Has the peer do something about the votes, or about a node that leaves. An older agent refuses all of them.
+    /// Has the peer do something about the votes, a node that leaves, or a lost disk. An older agent refuses those
+    /// that it does not know.
     Order {
         /// [`VERSION`]
         version: u32,
@@ -154,6 +156,16 @@ pub enum Order {
     },
     /// The response is [`Response::Boot`].
     AskBoot,
+    /// The response is [`Response::Holding`].
+    AskHolding {
+        /// Whether the storage is meant, and not the datastore's volume.
+        storage: bool,
+    },
+    /// A person accepts the loss of the writes on the disk that the peer has lost. A peer that has its copy refuses.
+    GiveUpCopy {
+        /// Whether the storage is meant, and not the datastore's volume.
+        storage: bool,
+    },
 }
 
 /// Begins the reason for which an agent refuses a request that it does not know. Every version keeps these words.
@@ -245,6 +257,8 @@ pub enum Response {
         /// The kernel's identifier of the present boot, which a kubelet reports, too.
         id: String,
     },
+    /// The response to [`Order::AskHolding`].
+    Holding(Holding),
     /// The response to [`Request::Configuration`].
     Compared,
     /// The response to [`Request::Wake`].

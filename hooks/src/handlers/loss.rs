@@ -5,17 +5,20 @@
 //! handler cannot demote: the kernel thread that waits for the handler may be the one that the demotion would wait for.
 
 use two_node_ha_config::{LossAction, VolumeKind};
+use two_node_ha_drbd::lead::Lead;
 
 use two_node_ha_fence::answer::{Answer, Level};
 
 /// The backing device failed; DRBD's `on-io-error` decides whether it detaches.
-pub fn local_io_error(action: LossAction) -> Answer {
-    Answer::loss(
-        Level::Critical,
-        action,
-        "the backing device failed: DRBD continues with the peer's data if it can. Check the disk (`dmesg`), \
-         replace it, then `drbdadm create-md` and `drbdadm adjust`",
-    )
+pub fn local_io_error(action: LossAction, lead: Option<Lead>) -> Answer {
+    let follows = match lead.is_some_and(Lead::is_ahead) {
+        true => "it has writes that the peer's copy lacks, so that copy is not served",
+        false => "DRBD continues with the peer's data if it can",
+    };
+    let what = format!(
+        "the backing device failed: {follows}. `journalctl -k` has the cause, and `two-node-ha status` says what to type"
+    );
+    Answer::loss(Level::Critical, action, &what)
 }
 
 /// The handshake decided for the peer's data, and this node is primary.

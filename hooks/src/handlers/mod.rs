@@ -3,6 +3,7 @@
 //! The handlers of fencing ([`fence`]) and those of a resync ([`resync`]) act by themselves. None of them changes
 //! DRBD's state: the agent or Pacemaker does whatever else follows from an answer.
 
+mod lead;
 mod loss;
 mod resync;
 mod split_brain;
@@ -11,7 +12,7 @@ use crate::call::Call;
 use crate::fence;
 use crate::settings::Settings;
 use two_node_ha_drbd::Handler;
-use two_node_ha_fence::answer::{Answer, Level};
+use two_node_ha_fence::answer::{Answer, Code, FenceCode, Level};
 
 pub use resync::mark_target;
 
@@ -21,12 +22,24 @@ pub fn answer(call: &Call, settings: &Settings) -> Answer {
     match &request.handler {
         Handler::BeforeResyncTarget => resync::before_target(call, settings),
         Handler::BeforeResyncSource => resync::before_source(),
-        Handler::AfterResyncTarget => resync::after_target(call, settings),
-        Handler::FencePeer => fence::fence(call, settings),
-        Handler::UnfencePeer => fence::unfence(call, settings),
+        Handler::AfterResyncTarget => {
+            lead::record_resync(call, settings);
+            resync::after_target(call, settings)
+        }
+        Handler::FencePeer => {
+            let answer = fence::fence(call, settings);
+            if answer.code != Code::Fence(FenceCode::Broken) {
+                lead::record_claim(call, settings);
+            }
+            answer
+        }
+        Handler::UnfencePeer => {
+            lead::record_resync(call, settings);
+            fence::unfence(call, settings)
+        }
         Handler::SplitBrain => split_brain::unresolved(settings.volume()),
         Handler::InitialSplitBrain => split_brain::initial(),
-        Handler::LocalIoError => loss::local_io_error(action),
+        Handler::LocalIoError => loss::local_io_error(action, lead::record_failure(call, settings)),
         Handler::PriLost => loss::primary_lost(action),
         Handler::PriLostAfterSb => loss::primary_lost_after_split_brain(action),
         Handler::PriOnInconDegr => loss::primary_without_data(action),

@@ -6,9 +6,11 @@ use two_node_ha_config::{Config, NoCopyPolicy};
 use two_node_ha_copies::postponed::{Postponed, When};
 use two_node_ha_copies::unconfirmed::Unconfirmed;
 use two_node_ha_copies::{Cleanup, Copies, Limits, LocalDisk, Protection, Refused};
-use two_node_ha_drbd::{Decision, Handler, ReadOnly};
+use two_node_ha_drbd::lead::Lead;
+use two_node_ha_drbd::{Decision, DiskState, Handler, ReadOnly};
 use two_node_ha_node::Paths;
 
+use super::lead;
 use crate::call::Call;
 use crate::settings::Settings;
 use two_node_ha_fence::answer::{Answer, Code, Level, ResyncCode};
@@ -56,6 +58,16 @@ pub fn before_target(call: &Call, settings: &Settings) -> Answer {
     let until = until(call, settings);
     let refuse = policy == NoCopyPolicy::Refuse;
     let disk = local_disk(call, config, until);
+    let is_empty = disk.state == Some(DiskState::Inconsistent);
+    if is_empty && lead::read(call, settings).is_some_and(Lead::is_ahead) {
+        let reason = format!(
+            "{ABOUT}, which lacks writes of the disk that this node has lost. The resync is refused and the connection \
+             dropped: see `two-node-ha status`"
+        );
+        return Answer::new(Code::Resync(ResyncCode::Refuse), Decision::Refuse, reason)
+            .with_level(Level::Error);
+    }
+    lead::write(call, settings, Some(Lead::Behind));
     // The loser of a split brain gives its data up for one connection only.
     let when = postponed.take_turn(disk.may_postpone && !paths.resolution().exists());
     let protect = |when| copies.before_resync(&disk, Limits::until(until), refuse, when);
@@ -191,7 +203,10 @@ pub fn after_target(call: &Call, settings: &Settings) -> Answer {
 }
 
 /// The configuration, if the call is about its volume; else why not.
-fn config_of_volume<'a>(call: &Call, settings: &'a Settings) -> Result<&'a Config, String> {
+pub(super) fn config_of_volume<'a>(
+    call: &Call,
+    settings: &'a Settings,
+) -> Result<&'a Config, String> {
     let Some(config) = settings.config() else {
         let why = settings
             .problem

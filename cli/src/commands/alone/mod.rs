@@ -1,11 +1,12 @@
 //! `two-node-ha alone`: a person confirms that the peer is off, if no fence device can.
 //!
 //! This also serves a site whose power returns for one machine only: that machine has no quorum, and does not know
-//! whether its copy of the volume is the newest.
+//! whether its copy of the volume is the newest. And a pair whose newest copy is lost with its disk: see [`lost_disk`].
 
 mod carry_out;
 mod contact;
 mod life;
+mod lost_disk;
 mod pods;
 mod steps;
 mod storage;
@@ -14,7 +15,7 @@ mod witness;
 use std::time::{Duration, Instant};
 
 use two_node_ha_command::Runner;
-use two_node_ha_config::{Config, VolumeKind};
+use two_node_ha_config::Config;
 use two_node_ha_copies::unconfirmed::Unconfirmed;
 use two_node_ha_host::wait;
 use two_node_ha_pacemaker::consent;
@@ -33,6 +34,9 @@ use steps::{AloneStep, Seen};
 /// Use it if the other node is lost and its fence device cannot confirm that it is off: writes are then suspended, this
 /// node does not take over, or the pods do not move. Also use it if both nodes lost power and only this one is back. It
 /// refuses if anything shows that the other node is alive, and shows what it is about to do, and the risk of each step.
+///
+/// The other node may stay on if it has lost the disk with the newest data. With --give-up, this node's older copy is
+/// then served.
 #[derive(Debug, Clone, clap::Args)]
 pub struct Args {
     /// Do not ask whether the other node is off
@@ -61,6 +65,13 @@ pub(super) fn go(args: &Args, site: &Site) -> Result<(), Failure> {
         .into());
     }
     let picture = picture_of(site);
+    let volume = site.volume(args.selection.kind())?;
+    if let Some(loss) = lost_disk::find_loss(picture.me(), volume.kind) {
+        return Err(format!("nothing was done: {loss}").into());
+    }
+    if lost_disk::applies(&volume, &picture) {
+        return lost_disk::go(args, &volume, &picture);
+    }
     life::require_none(site, &picture)?;
     if args.selection.storage {
         return storage::go(args, site, &picture);
@@ -69,7 +80,7 @@ pub(super) fn go(args: &Args, site: &Site) -> Result<(), Failure> {
         return pods::only(site, args.yes, Duration::from_secs(args.timeout));
     }
     let Site { config, runner, .. } = site;
-    let own = site.volume(VolumeKind::Datastore)?;
+    let own = volume;
     let mut seen = Seen {
         volume: own.kind,
         here: here.clone(),
@@ -80,7 +91,9 @@ pub(super) fn go(args: &Args, site: &Site) -> Result<(), Failure> {
         contact: contact::last(runner),
     };
     let given_up = args.give_up.is_some();
-    let left = steps::left(&seen, given_up).map_err(|why| format!("nothing was done: {why}"))?;
+    let left = carry_out::check_ban(&own, given_up)
+        .and_then(|()| steps::left(&seen, given_up))
+        .map_err(|why| format!("nothing was done: {why}"))?;
     outln!(
         "{peer} does not respond. That does not prove that it is off: it may run behind a broken network.\n"
     );
@@ -178,6 +191,7 @@ fn go_on(
     if !left.contains(&AloneStep::TakeCopy) {
         carry_out::allow_promotion(runner, &config.volume, &seen.here, given_up)?;
     }
+    carry_out::choose_copy(site, given_up)?;
     if needs_consent {
         Unconfirmed::new(&site.paths.run_of_volume())
             .list()?
@@ -192,7 +206,7 @@ fn go_on(
     if left.contains(&AloneStep::TakeCopy) {
         let worth = seen.copy.map(|copy| copy.worth);
         let _consent = consent::give(&site.paths.run(), &config.volume.resource)?;
-        carry_out::take_copy(runner, config, &seen.here, worth, given_up)?;
+        carry_out::take_copy(runner, config, &seen.here, (worth, given_up), || Ok(()))?;
         carry_out::look_again(runner, config)?;
         outln!("  DRBD treats this copy as the newest; Pacemaker promotes it");
     }

@@ -12,17 +12,17 @@ use two_node_ha_host::store::Record;
 use two_node_ha_host::store::hold::mark;
 use two_node_ha_host::systemd::JOB;
 use two_node_ha_host::wait;
-use two_node_ha_planner::record::{Epoch, Journal, Phase};
+use two_node_ha_planner::record::Journal;
 use two_node_ha_versioned::Versioned;
 
 use super::hold::{self, ListPods};
 use super::progress::Bar;
 use super::{copies, restore};
+use crate::commands::older_data::renew_epoch;
 use crate::commands::until_both::until_both;
 use crate::failure::Failure;
 use crate::health::picture::PairStatus;
 use crate::pair::ThisNode;
-use crate::setup::offline_volume::HARMLESS;
 use crate::site::Site;
 use crate::tasks::{HERE, Nodes, THERE};
 
@@ -306,33 +306,19 @@ impl Work<'_> {
     /// Begins a new epoch on the volume. The restored epoch is older than the one in the nodes' journals, so the agents
     /// would otherwise refuse to start the databases.
     fn epoch(&self) -> Result<(), Failure> {
-        let Site { paths, config, .. } = self.site;
-        let own = Journal::read(&paths.journal()).map_err(|error| error.to_string())?;
+        let own = Journal::read(&self.site.paths.journal()).map_err(|error| error.to_string())?;
         let theirs = self.there(&["cat", two_node_ha_node::JOURNAL], QUICK)?;
         let theirs = Journal::from_json(theirs.as_bytes())
             .map_err(|why| format!("{} of the other node {why}", two_node_ha_node::JOURNAL))?;
         let highest = own
             .map_or(0, |own| own.highest_epoch)
             .max(theirs.highest_epoch);
-        let device = config.volume.device.display().to_string();
-        let point = paths.mount_point(config).display().to_string();
         self.here(&["drbdadm", "primary", self.resource()], QUICK)?;
-        if self
-            .here(&["findmnt", "--noheadings", &point], QUICK)
-            .is_err()
-        {
-            self.here(&mount(&device, &point), QUICK)?;
-        }
-        let noted = begin_epoch(&paths.epoch(config), highest);
-        // The agent may be reading on the volume for a moment.
-        let mut busy = Failure::from("");
-        let unmounted = wait::until(wait::deadline(QUICK), SOON, || {
-            let unmounted = self.here(&["umount", &point], QUICK);
-            Ok::<_, Failure>(unmounted.map_err(|why| busy = why).ok())
-        })?;
-        unmounted.ok_or(busy)?;
-        self.here(&["drbdadm", "secondary", self.resource()], QUICK)?;
-        Ok(noted?)
+        let noted = renew_epoch(self.site, highest, |words| {
+            self.here(words, QUICK).map(drop)
+        });
+        let demoted = self.here(&["drbdadm", "secondary", self.resource()], QUICK);
+        noted.and(demoted.map(drop))
     }
 
     fn start(&self, list_pods: ListPods<'_>) -> Result<(), Failure> {
@@ -386,11 +372,6 @@ impl Work<'_> {
     }
 }
 
-/// The command that mounts the volume so that the new epoch can be recorded on it.
-fn mount<'a>(device: &'a str, point: &'a str) -> [&'a str; 5] {
-    ["mount", "-o", HARMLESS, device, point]
-}
-
 /// The direction of a resync, seen from this node.
 #[derive(Debug, PartialEq, Eq)]
 enum Direction {
@@ -411,22 +392,6 @@ fn direction(resource: &Resource) -> Direction {
     } else {
         Direction::NotYet
     }
-}
-
-/// Sets the volume's epoch to `highest + 1`, and marks every database as awaiting a takeover.
-fn begin_epoch(record: &Path, highest: u64) -> Result<(), String> {
-    let epoch = Epoch::read(record).map_err(|error| error.to_string())?;
-    let mut epoch = epoch.ok_or_else(|| {
-        format!(
-            "there is no {}: the copy is from before the databases were on the volume",
-            record.display()
-        )
-    })?;
-    epoch.epoch = highest.saturating_add(1);
-    for phase in epoch.databases.values_mut() {
-        *phase = Phase::Pending;
-    }
-    epoch.write(record).map_err(|error| error.to_string())
 }
 
 #[cfg(test)]
@@ -464,12 +429,6 @@ mod tests {
             assert_eq!(rest, due, "{broken:?}");
             assert!(!note.exists());
         }
-    }
-
-    #[test]
-    fn nothing_on_a_volume_that_is_put_back_can_be_run_meanwhile() {
-        let line = mount("/dev/drbd0", "/mnt/drbd0").join(" ");
-        assert_eq!(line, "mount -o nosuid,nodev,noexec /dev/drbd0 /mnt/drbd0");
     }
 
     #[test]
@@ -522,21 +481,5 @@ mod tests {
         );
         assert_eq!(seen("StandAlone", "Off", "DUnknown"), Direction::Wrong);
         assert_eq!(seen("Connecting", "Off", "DUnknown"), Direction::NotYet);
-    }
-
-    #[test]
-    fn older_databases_get_an_epoch_that_no_node_has_seen() {
-        let dir = tempfile::tempdir().unwrap();
-        let record = dir.path().join("epoch.json");
-        assert!(
-            begin_epoch(&record, 7)
-                .unwrap_err()
-                .starts_with("there is no ")
-        );
-        first_epoch("hatwo").write(&record).unwrap();
-        begin_epoch(&record, 7).unwrap();
-        let epoch = Epoch::read(&record).unwrap().unwrap();
-        assert_eq!((epoch.epoch, epoch.owner.as_str()), (8, "hatwo"));
-        assert!(!epoch.is_complete());
     }
 }

@@ -10,11 +10,12 @@
 
 use two_node_ha_command::{Call, describe_error, succeed};
 use two_node_ha_copies::{
-    Copy, CopyReason, Limits, Record, Restored, Target, generation_on, holders,
+    Copy, CopyReason, Limits, Record, Restored, Target, generation_on, holders, lead,
 };
 use two_node_ha_drbd::{DiskState, query};
 use two_node_ha_host::systemd::JOB;
 use two_node_ha_host::volume_size::record_metadata;
+use two_node_ha_planner::keepers::lead::Lead;
 
 use super::progress::Bar;
 use super::{copies, loops};
@@ -117,6 +118,10 @@ pub fn put_back(site: &VolumeSite, copy: &Copy, yes: bool, keep: bool) -> Result
         move_metadata(site, copy).map_err(|why| {
             format!("{name} is restored, but {} has grown since, and DRBD's metadata was not moved to its end: {why}. Run the restore again", site.kind)
         })?;
+    }
+    // The peer keeps away from an older copy that nobody has chosen.
+    if let Err(error) = lead::write(&site.paths.lead(), Lead::Chosen) {
+        errln!("warning: {error}");
     }
     Ok(done(copy, kept.as_ref(), restored))
 }

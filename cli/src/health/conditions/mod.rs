@@ -3,6 +3,7 @@
 
 mod agents;
 mod cluster;
+mod disks;
 mod fencing;
 mod outage;
 mod roles;
@@ -17,6 +18,7 @@ use crate::witness::conditions as witness;
 pub use crate::witness::conditions::{WITNESS_AWAY, WITNESS_UNAPPLIED};
 pub use agents::{INIT, VOTER_LATE};
 pub use cluster::START;
+pub use disks::{is_failed_disk, is_lost_copy};
 pub use fencing::{CANNOT_FENCE, FENCING_OFF, UNFENCED};
 pub use roles::{ETCD_VERSION_UNKNOWN, FAILED_TOO_OFTEN, OLDER_ETCD};
 pub use storage::{OF_STORAGE, SPARE_UNFIT, UNSCHEDULED};
@@ -35,12 +37,13 @@ impl PairStatus {
         found.extend(roles::find(self));
         // Last, so that the verdict names it only if the datastore has nothing as bad.
         found.extend(storage::find(self));
+        disks::replace_guesses(&mut found);
         let mut all = merge_equal(found);
-        // The voter has nothing to take over.
+        // The voter has nothing to take over. Without its disk, the pair has only one copy all the same.
         let voter = self.acting_voter().map(|voter| &voter.name);
         for condition in &mut all {
             let is_voters = voter.is_some() && condition.node.as_ref() == voter;
-            if is_voters && condition.severity == Severity::Degraded {
+            if is_voters && condition.severity == Severity::Degraded && !is_failed_disk(condition) {
                 condition.severity = Severity::Warning;
             }
         }

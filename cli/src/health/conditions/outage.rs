@@ -8,13 +8,14 @@ use two_node_ha_planner::observation::Role;
 use crate::health::picture::{Node, PairStatus};
 
 /// The conditions that keep both nodes from becoming the voter.
-const OF_PAIR: [&str; 2] = ["started-alone", "maintenance"];
+const OF_PAIR: [&str; 3] = ["started-alone", "maintenance", "newest-copy-lost"];
 /// Those that keep one node from it, while the other is out of the cluster or has one of them, too.
-const OF_NODE: [&str; 6] = [
+const OF_NODE: [&str; 7] = [
     "failed-too-often",
     "copy-may-be-older",
     "copy-unconfirmed",
     "standby",
+    "disk-failed",
     "disk-gone",
     "disk-detached",
 ];

@@ -1,6 +1,7 @@
 //! Whether the voter serves the storage, and whether the spare could.
 
 use two_node_ha_config::Storage;
+use two_node_ha_host::backing_disk::{STORAGE_DISK_FAILED, STORAGE_NEWEST_COPY_LOST};
 use two_node_ha_planner::condition::{Condition, Kind};
 use two_node_ha_planner::newest::{Disk, Newest, Service, Side, locate};
 use two_node_ha_planner::observation::Mount;
@@ -22,7 +23,16 @@ pub const UNSCHEDULED: Kind =
     Kind::degraded("claim-pods-unscheduled", "Pods with claims have no node");
 
 /// What stops planned work, but says nothing against the datastore's takeover (V2).
-pub const OF_STORAGE: [Kind; 6] = [SPLIT, STALE, SUSPENDED, DOWN, NO_REPLICA, SILENT];
+pub const OF_STORAGE: [Kind; 8] = [
+    SPLIT,
+    STALE,
+    SUSPENDED,
+    DOWN,
+    NO_REPLICA,
+    SILENT,
+    STORAGE_DISK_FAILED,
+    STORAGE_NEWEST_COPY_LOST,
+];
 
 impl Node {
     pub fn storage(&self) -> Option<&StorageStatus> {

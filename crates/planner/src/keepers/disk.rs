@@ -22,6 +22,10 @@ pub struct View {
     pub is_saved: bool,
     /// Whether DRBD has let go of the old device, and reaches the good copy.
     pub can_be_filled: bool,
+    /// Whether this node's lost copy is ahead of the peer's, and DRBD is a secondary that has let go of it.
+    pub is_missed: bool,
+    /// Whether the disk's own metadata calls the peer's copy older.
+    pub claims_newest: bool,
     /// Whether a command such as `replace` or `copies restore` may be working on the disk.
     pub is_pair_locked: bool,
     /// Why the last tries to attach it have failed.
@@ -35,6 +39,8 @@ pub enum Step {
     /// The whole volume is copied: a disk that has lost its power has lost its cache too, and no bitmap has those
     /// writes. Invalid data also cannot pass for current if the peer is lost right now.
     Attach,
+    /// The disk has the newest data, which the peer then gets.
+    AttachAsItIs,
     GiveUp(String),
 }
 
@@ -43,13 +49,14 @@ impl super::Step for Step {
         match self {
             Self::Save => "record the state of the disk",
             Self::Attach => "attach the disk, which then gets the peer's whole copy",
+            Self::AttachAsItIs => "attach the disk, which has the newest data",
             Self::GiveUp(_) => "leave the disk to a person",
         }
         .into()
     }
 
     fn uses_drbd(&self) -> bool {
-        *self == Self::Attach
+        matches!(self, Self::Attach | Self::AttachAsItIs)
     }
 }
 
@@ -61,13 +68,22 @@ pub fn decide(view: &View) -> Next<Step> {
     if !view.is_saved {
         return Next::Take(Step::Save, "it has changed".into());
     }
-    if record.may_attach() && view.can_be_filled && !view.is_pair_locked {
+    if record.may_attach() && (view.can_be_filled || view.is_missed) && !view.is_pair_locked {
+        let back = format!("it is back ({})", record.disk);
         return match view.failures.get(TRIES - 1) {
             Some(why) => Next::Take(
                 Step::GiveUp(why.clone()),
                 format!("{TRIES} tries to attach it have failed"),
             ),
-            None => Next::Take(Step::Attach, format!("it is back ({})", record.disk)),
+            None if view.is_missed => Next::Take(Step::AttachAsItIs, back),
+            None if view.claims_newest => Next::Take(
+                Step::GiveUp(
+                    "it has writes that the other copy lacks, which only `two-node-ha replace` with --overwrite discards"
+                        .into(),
+                ),
+                back,
+            ),
+            None => Next::Take(Step::Attach, back),
         };
     }
     match (record.condition(&view.volume), record.is_waiting()) {

@@ -15,6 +15,7 @@ pub mod lead;
 pub mod quorum;
 pub mod resolution;
 pub mod resync;
+pub mod stall;
 pub mod storage;
 #[cfg(test)]
 mod tests;

@@ -1,0 +1,134 @@
+//! The conditions of a volume's failed disk, each with its ways out.
+
+use two_node_ha_config::{Config, VolumeKind, format_time};
+use two_node_ha_copies::lead as record;
+use two_node_ha_host::backing_disk::{
+    self, DISK_FAILED, NEWEST_COPY_LOST, STORAGE_DISK_FAILED, STORAGE_NEWEST_COPY_LOST,
+};
+use two_node_ha_node::Paths;
+use two_node_ha_planner::condition::Condition;
+use two_node_ha_planner::keepers::lead::{OwnCopy, View};
+use two_node_ha_planner::keepers::stall::Stall;
+
+use crate::keepers::Board;
+
+/// The conditions of all volumes, from the keepers' last looks. It reads no volume, since that may hang.
+pub fn find(paths: &Paths, config: &Config, board: &Board) -> Vec<Condition> {
+    let check = |config: std::borrow::Cow<'_, Config>| {
+        let (kind, paths) = (config.volume.kind(), paths.for_volume(&config.volume));
+        Subject {
+            here: &config.this_node()?.name,
+            peer: &config.peer_node()?.name,
+            config: &config,
+            paths: &paths,
+        }
+        .check(board.lead_view(kind), board.stall(kind))
+    };
+    config.per_volume().filter_map(check).collect()
+}
+
+struct Subject<'a> {
+    here: &'a str,
+    peer: &'a str,
+    config: &'a Config,
+    paths: &'a Paths,
+}
+
+impl Subject<'_> {
+    fn check(&self, view: Option<View>, stall: Option<Stall>) -> Option<Condition> {
+        if let Some(view) = view.filter(|view| view.has_lost_writes() && !view.has_peer_gone_on()) {
+            return Some(self.raise_loss(&view));
+        }
+        let Self { here, peer, .. } = self;
+        let replace =
+            format!("Once a new disk is in its place, on {peer}: `two-node-ha replace {here}`");
+        let (how, remedy) = match (stall, view.filter(|view| view.own.copy == OwnCopy::Failed)) {
+            (Some(stall), _) => (
+                format!(" {stall}"),
+                format!("`journalctl -k` on {here} may say why. If the disk does not recover, switch {here} off. {replace}"),
+            ),
+            (None, Some(view)) => (
+                " is not used by DRBD any more".to_owned(),
+                // The keeper of a device knows whether it has vanished, and attaches it again.
+                backing_disk::check(self.paths, &self.config.volume).and_then(|device| device.remedy).unwrap_or_else(|| {
+                    format!("`journalctl -k` on {here} says why. If the disk works again, {}. {replace}", self.advise_attach(&view))
+                }),
+            ),
+            (None, None) => return None,
+        };
+        let kind = match self.config.volume.kind() {
+            VolumeKind::Datastore => DISK_FAILED,
+            VolumeKind::Storage => STORAGE_DISK_FAILED,
+        };
+        let what = format!("{} has failed: {}{how}", self.name_disk(), self.path());
+        Some(kind.raise(what).with_remedy(remedy))
+    }
+
+    fn raise_loss(&self, view: &View) -> Condition {
+        let (Self { here, peer, .. }, volume) = (self, self.config.volume.kind());
+        let since = record::read_time(&self.paths.lead());
+        let since = since.map_or("since the nodes were last connected".into(), |time| {
+            format!("since about {}", format_time(time))
+        });
+        let (state, back) = match view.own.copy {
+            OwnCopy::Empty | OwnCopy::Partial => (
+                "has lost its data",
+                format!("If the old disk can be put back, do that and reboot {here}"),
+            ),
+            OwnCopy::Failed | OwnCopy::Idle | OwnCopy::Attached => (
+                "has failed",
+                format!(
+                    "If the disk can be made to work again (`journalctl -k`), {}",
+                    self.advise_attach(view)
+                ),
+            ),
+        };
+        let give_up = format!("`{} --give-up {here}`", volume.command("alone"));
+        let otherwise = match view.peer.map(|peer| peer.copy) {
+            Some(OwnCopy::Attached | OwnCopy::Idle) => {
+                format!("To go on without those writes, on {peer}: {give_up}")
+            }
+            None => format!(
+                "To go on without those writes, switch {peer} on, and type there: {give_up}"
+            ),
+            Some(OwnCopy::Partial) => format!(
+                "{peer}'s copy is in the middle of a resync, and of no use. `{}` on {peer} shows whether it has kept an earlier one; otherwise restore a backup",
+                volume.command("copies list")
+            ),
+            Some(OwnCopy::Empty | OwnCopy::Failed) => {
+                format!("{peer} has no copy either, so otherwise restore a backup")
+            }
+        };
+        let kind = match volume {
+            VolumeKind::Datastore => NEWEST_COPY_LOST,
+            VolumeKind::Storage => STORAGE_NEWEST_COPY_LOST,
+        };
+        kind.raise(format!(
+            "{} {state}, and it had the newest data: {peer}'s copy lacks what was written to {} {since}, and is not served",
+            self.name_disk(),
+            self.path()
+        ))
+        .with_remedy(format!("{back}: nothing is lost then. {otherwise}"))
+    }
+
+    /// It names the node, since it may be the first line of `status`.
+    fn name_disk(&self) -> String {
+        format!("{}'s disk for {}", self.here, self.config.volume.kind())
+    }
+
+    fn path(&self) -> std::path::Display<'_> {
+        self.config.volume.backing.path().display()
+    }
+
+    /// A disk that was missing at the boot may lack its mount or its loop device.
+    fn advise_attach(&self, view: &View) -> String {
+        let here = self.here;
+        match view.is_drbd_up && !self.paths.started_without_disk().exists() {
+            true => format!(
+                "type `drbdadm attach {}` on {here}",
+                self.config.volume.resource
+            ),
+            false => format!("reboot {here}"),
+        }
+    }
+}

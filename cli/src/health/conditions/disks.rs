@@ -1,0 +1,58 @@
+//! What follows for the pair from a failed disk, which the agent of its node reports.
+
+use two_node_ha_host::backing_disk::{
+    DISK_FAILED, NEWEST_COPY_LOST, STORAGE_DISK_FAILED, STORAGE_NEWEST_COPY_LOST,
+};
+use two_node_ha_planner::condition::{Condition, Kind};
+
+/// For each volume: the kinds of its failed disk, and the conditions whose advice supposes that both disks work.
+const GUESSES: [([Kind; 2], &[&str]); 2] = [
+    (
+        [NEWEST_COPY_LOST, DISK_FAILED],
+        &[
+            "no-replica",
+            "copy-behind",
+            "copy-disconnected",
+            "copy-may-be-older",
+        ],
+    ),
+    (
+        [STORAGE_NEWEST_COPY_LOST, STORAGE_DISK_FAILED],
+        &["storage-no-replica", "storage-stale"],
+    ),
+];
+
+/// Whether a volume has lost a copy, and the other one has every write.
+pub fn is_failed_disk(condition: &Condition) -> bool {
+    condition.is(DISK_FAILED) || condition.is(STORAGE_DISK_FAILED)
+}
+
+/// Whether a volume has lost the copy with the newest data.
+pub fn is_lost_copy(condition: &Condition) -> bool {
+    condition.is(NEWEST_COPY_LOST) || condition.is(STORAGE_NEWEST_COPY_LOST)
+}
+
+/// Has the conditions that follow from a failed disk name that as their cause, and not a resync or the network. They keep
+/// their ids, on which alerts depend.
+pub(super) fn replace_guesses(all: &mut [Condition]) {
+    for (kinds, guesses) in GUESSES {
+        let find = |kind| all.iter().find(|one| one.is(kind));
+        let Some(cause) = kinds.into_iter().find_map(find).cloned() else {
+            continue;
+        };
+        // A copy that may be older needs its own way out, unless the disk's condition has one.
+        let is_guess = |one: &&mut Condition| {
+            let has_way_out = ["copy-may-be-older", "storage-stale"].contains(&&*one.id);
+            guesses.contains(&&*one.id) && (is_lost_copy(&cause) || !has_way_out)
+        };
+        for guess in all.iter_mut().filter(is_guess) {
+            let state = match &*guess.id {
+                "copy-may-be-older" | "storage-stale" => guess.headline(),
+                "storage-no-replica" => "the storage has no replica",
+                _ => "the volume has no replica",
+            };
+            guess.what = format!("{state}: {}", cause.headline());
+            (guess.remedy, guess.runbook) = (None, cause.runbook.clone());
+        }
+    }
+}

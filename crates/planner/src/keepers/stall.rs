@@ -1,0 +1,191 @@
+//! When a backing device that hangs, or is very slow, counts as failed. Every write waits for both nodes' disks.
+//!
+//! DRBD's own `disk-timeout` would also drop the only current copy, and does not notice a disk that is merely slow.
+
+use std::fmt;
+use std::time::Duration;
+
+use super::{Next, take};
+
+/// The pause between two samples. Spans are counted in samples, so a machine that was paused has not waited.
+pub const INTERVAL: Duration = Duration::from_secs(5);
+/// So many intervals without an idle moment are judged.
+const JUDGED: usize = 6;
+/// After so many intervals a primary gives its requests up. DRBD drops a peer whose disk has not answered for 42 s, so a
+/// peer that is still connected by then has a disk that works.
+pub const ABANDONED: usize = 10;
+/// A slow disk takes at least this long for a request, on average.
+const SLOW: Duration = Duration::from_secs(1);
+/// A disk that completes so many requests in a second is only overloaded: their time is spent in its queue.
+const BUSY: u64 = 10;
+
+/// The kernel's counters of a block device. The arrays have the reads, and then the writes.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub struct Sample {
+    pub completed: [u64; 2],
+    pub in_flight: [u64; 2],
+    /// The sum of the times of all completed requests.
+    pub milliseconds: u64,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Stall {
+    Hangs,
+    Slow,
+}
+
+impl fmt::Display for Stall {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let seconds = INTERVAL.as_secs() * JUDGED as u64;
+        match self {
+            Self::Hangs => write!(
+                f,
+                "hangs, and has left a request unanswered for over {seconds} s"
+            ),
+            Self::Slow => write!(
+                f,
+                "has taken over {} s for each request, for {seconds} s",
+                SLOW.as_secs()
+            ),
+        }
+    }
+}
+
+/// The last `intervals` of the samples, if there are so many.
+fn last(samples: &[Sample], intervals: usize) -> Option<&[Sample]> {
+    samples.get(samples.len().checked_sub(intervals + 1)?..)
+}
+
+fn hangs(samples: &[Sample]) -> bool {
+    let is_stuck = |way: usize| {
+        let same = |pair: &[Sample]| pair[0].completed[way] == pair[1].completed[way];
+        samples.iter().all(|one| one.in_flight[way] > 0) && samples.windows(2).all(same)
+    };
+    is_stuck(0) || is_stuck(1)
+}
+
+/// Judges the samples, of which the newest is the last.
+#[must_use]
+pub fn judge(samples: &[Sample]) -> Option<Stall> {
+    let span @ [first, .., newest] = last(samples, JUDGED)? else {
+        return None;
+    };
+    if hangs(span) {
+        return Some(Stall::Hangs);
+    }
+    let count = |one: &Sample| one.completed[0].saturating_add(one.completed[1]);
+    let completed = count(newest).saturating_sub(count(first));
+    let took = Duration::from_millis(newest.milliseconds.saturating_sub(first.milliseconds));
+    let is_slow = span.iter().all(|one| one.in_flight != [0, 0])
+        && (1..BUSY * INTERVAL.as_secs() * JUDGED as u64).contains(&completed)
+        && took.as_millis() >= SLOW.as_millis() * u128::from(completed);
+    is_slow.then_some(Stall::Slow)
+}
+
+#[derive(Debug, Clone, Default)]
+pub struct View {
+    pub samples: Vec<Sample>,
+    /// DRBD is asked only about a disk that stalls.
+    pub drbd: Option<Drbd>,
+}
+
+#[derive(Debug, Clone, Copy)]
+pub struct Drbd {
+    /// Whether it has the disk, and is connected to a peer whose copy is UpToDate.
+    pub can_do_without: bool,
+    pub is_primary: bool,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Step {
+    /// DRBD asks the peer first, so two slow disks are not both dropped.
+    Detach,
+    /// The waiting requests count as done. The kernel panics if the disk completes one of them later.
+    ForceDetach,
+}
+
+impl super::Step for Step {
+    fn describe(&self) -> String {
+        match self {
+            Self::Detach => "detach the disk, and go on with the peer's copy",
+            Self::ForceDetach => "detach the disk by force, and go on with the peer's copy",
+        }
+        .into()
+    }
+
+    fn uses_drbd(&self) -> bool {
+        true
+    }
+}
+
+#[must_use]
+pub fn decide(view: &View) -> Next<Step> {
+    let wait = |why: &str| Next::Wait(why.into(), INTERVAL);
+    let Some(stall) = judge(&view.samples) else {
+        return wait("the disk answers");
+    };
+    let is_abandoned = last(&view.samples, ABANDONED).is_some_and(hangs);
+    match (stall, view.drbd.filter(|drbd| drbd.can_do_without)) {
+        (Stall::Slow, Some(_)) => take(Step::Detach, &format!("it {stall}")),
+        (Stall::Hangs, Some(drbd)) if drbd.is_primary && is_abandoned => {
+            take(Step::ForceDetach, &format!("it {stall}"))
+        }
+        // The primary drops the connection to a secondary that hangs.
+        _ => Next::Blocked(format!("the disk {stall}"), INTERVAL),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// A disk that is never idle, and completes so many writes in each interval, each in so many milliseconds.
+    fn disk(intervals: usize, writes: u64, each: u64) -> Vec<Sample> {
+        let sample = |number| Sample {
+            completed: [7, number * writes],
+            in_flight: [0, 2],
+            milliseconds: number * writes * each,
+        };
+        (0..=intervals as u64).map(sample).collect()
+    }
+
+    #[test]
+    fn a_disk_stalls_only_if_it_is_never_idle_and_completes_little_and_late() {
+        assert_eq!(judge(&disk(JUDGED, 0, 0)), Some(Stall::Hangs));
+        assert_eq!(judge(&disk(JUDGED, 3, 2_000)), Some(Stall::Slow));
+        assert_eq!(judge(&disk(JUDGED - 1, 0, 0)), None);
+        assert_eq!(judge(&disk(JUDGED, 20, 200)), None);
+        assert_eq!(judge(&disk(JUDGED, 500, 8_000)), None, "a long queue");
+        for writes in [0, 3] {
+            let mut rested = disk(JUDGED, writes, 2_000);
+            rested[3].in_flight = [0, 0];
+            assert_eq!(judge(&rested), None);
+        }
+        let mut reads_go_on = disk(JUDGED, 0, 0);
+        reads_go_on[JUDGED].completed[0] += 900;
+        assert_eq!(judge(&reads_go_on), Some(Stall::Hangs));
+    }
+
+    #[test]
+    fn a_disk_is_dropped_only_beside_a_current_copy_and_by_force_only_on_a_primary_that_has_waited()
+    {
+        for (samples, can_do_without, is_primary, step) in [
+            (disk(JUDGED, 3, 2_000), true, false, Some(Step::Detach)),
+            (disk(JUDGED, 3, 2_000), false, true, None),
+            (disk(ABANDONED, 0, 0), true, true, Some(Step::ForceDetach)),
+            (disk(ABANDONED - 1, 0, 0), true, true, None),
+            (disk(ABANDONED, 0, 0), true, false, None),
+            (disk(ABANDONED, 0, 0), false, true, None),
+        ] {
+            let drbd = Some(Drbd {
+                can_do_without,
+                is_primary,
+            });
+            let taken = match decide(&View { samples, drbd }) {
+                Next::Take(step, _) => Some(step),
+                _ => None,
+            };
+            assert_eq!(taken, step, "{drbd:?}");
+        }
+    }
+}
