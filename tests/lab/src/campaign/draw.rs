@@ -1,7 +1,7 @@
 //! Draws a round's faults. The draw depends only on the seed and the round's number, so a round can be replayed without
 //! its predecessors.
 
-use super::faults::{self, Fault};
+use super::faults::{self, Fault, lasting};
 use anyhow::{Context, Result, ensure};
 use fastrand::Rng;
 use std::time::Duration;
@@ -24,12 +24,8 @@ pub struct Blow {
 /// Draws the round of that number, from 1. Each of the faults comes once before any comes again.
 pub fn round(seed: u64, number: u32, names: &[String]) -> Result<Vec<Blow>> {
     let mut deck = faults::choose(names)?;
-    ensure!(number > 0, "rounds are counted from 1");
-    let count = u32::try_from(deck.len()).context("so many faults")?;
-    let (turn, place) = ((number - 1) / count, (number - 1) % count);
-    dice(seed, 0, turn).shuffle(&mut deck);
+    let first = deal(&mut deck, seed, number)?;
     let mut dice = dice(seed, 1, number);
-    let first = deck[place as usize];
     let mut blows = vec![Blow {
         fault: first,
         after: Duration::ZERO,
@@ -49,6 +45,32 @@ pub fn round(seed: u64, number: u32, names: &[String]) -> Result<Vec<Blow>> {
         });
     }
     Ok(blows)
+}
+
+/// Draws a round whose first fault is still unrepaired when the second strikes. One of the two is a disk's.
+pub fn overlap(seed: u64, number: u32) -> Result<Vec<Blow>> {
+    let first = deal(&mut lasting::ALL.each_ref(), seed, number)?;
+    let mut dice = dice(seed, 1, number);
+    let second = dice
+        .choice(lasting::list_followers(first))
+        .context("no second fault")?;
+    // Often the pair has settled by then, and sometimes it has not.
+    let after = Duration::from_secs_f64(dice.f64().mul_add(APART, 5.0));
+    let blows = [(first, Duration::ZERO), (second, after)].map(|(fault, after)| Blow {
+        fault,
+        after,
+        dice: dice.fork(),
+    });
+    Ok(blows.into())
+}
+
+/// Shuffles the deck for the round's turn through it, and returns the round's fault.
+fn deal(deck: &mut [&'static Fault], seed: u64, number: u32) -> Result<&'static Fault> {
+    ensure!(number > 0, "rounds are counted from 1");
+    let count = u32::try_from(deck.len()).context("so many faults")?;
+    let (turn, place) = ((number - 1) / count, (number - 1) % count);
+    dice(seed, 0, turn).shuffle(deck);
+    Ok(deck[place as usize])
 }
 
 /// A random generator for one purpose and number.
@@ -102,6 +124,23 @@ mod tests {
         assert!(two.clone().all(|round| round[0].0 != round[1].0));
         assert!(two.flatten().all(|(name, ..)| *name != "left-alone"));
         assert_eq!(round(1, 5, &["moved".to_owned()]).unwrap().len(), 1);
+    }
+
+    #[test]
+    fn each_round_of_an_overlap_has_a_lasting_fault_and_a_disk() {
+        let mut pairs = BTreeSet::new();
+        for number in 1..=300 {
+            let names: Vec<_> = overlap(1, number)
+                .unwrap()
+                .iter()
+                .map(|blow| blow.fault.name)
+                .collect();
+            assert!(lasting::ALL.iter().any(|fault| fault.name == names[0]));
+            assert!(names[0] != names[1] && names.iter().any(|name| name.ends_with("-diskless")));
+            pairs.insert(names);
+        }
+        assert!(pairs.contains(&vec!["spare-off", "voter-diskless"]));
+        assert!(pairs.contains(&vec!["spare-diskless", "both-cut"]));
     }
 
     #[test]

@@ -52,6 +52,9 @@ pub struct Wish {
     /// Only these faults
     #[arg(long = "fault", value_name = "NAME", value_delimiter = ',')]
     faults: Vec<String>,
+    /// Leave each round's first fault unrepaired while a second one strikes; one of the two is a disk's
+    #[arg(long, conflicts_with = "faults")]
+    overlap: bool,
     /// Only these rounds, even if they were played already
     #[arg(long, value_name = "ROUND", value_delimiter = ',')]
     only: Vec<u32>,
@@ -98,6 +101,7 @@ impl Wish {
         let rounds = match self.rounds {
             Some(rounds) => rounds,
             None if self.mixed => MIXED,
+            None if self.overlap => u32::try_from(faults::lasting::ALL.len())?,
             None => u32::try_from(self.deck(asked).len())?,
         };
         let rounds = match self.only.is_empty() {
@@ -116,6 +120,8 @@ impl Wish {
                 faults: self.deck(kind),
                 // The application has few rounds in the mix, and its outage is to have one cause.
                 second_fault: !(self.mixed && kind.workloads),
+                // A pair of a released version is upgraded in its round.
+                overlaps: self.overlap && kind.from.is_none(),
                 size: self.size,
                 dir: dir.to_owned(),
                 package: package.to_owned(),
@@ -226,6 +232,9 @@ fn directory(places: &Places, wish: &Wish, asked: Kind) -> PathBuf {
     };
     if asked.datastore != Datastore::K8sDqlite {
         faults += &format!("-{}", asked.datastore);
+    }
+    if wish.overlap {
+        faults += "-overlap";
     }
     if asked.storage {
         faults += "-storage";

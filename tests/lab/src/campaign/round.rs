@@ -42,6 +42,8 @@ pub struct Order {
     pub faults: Vec<String>,
     /// Whether a second fault may be drawn.
     pub second_fault: bool,
+    /// Whether the first fault stays unrepaired while a second one strikes.
+    pub overlaps: bool,
     /// MB in the datastore before the first round.
     pub size: u32,
     /// The directory for the round's record.
@@ -53,6 +55,9 @@ pub struct Order {
 impl Order {
     /// The round's faults.
     pub(super) fn blows(&self) -> Result<Vec<Blow>> {
+        if self.overlaps {
+            return draw::overlap(self.draw.0, self.draw.1);
+        }
         let mut blows = draw::round(self.draw.0, self.draw.1, &self.faults)?;
         if !self.second_fault {
             blows.truncate(1);
@@ -130,6 +135,9 @@ fn struck(blows: Vec<Blow>, stage: &mut Stage, story: &Story, record: &mut Recor
     let start = Instant::now();
     story.say(format!("{voter} is the voter"));
     let package = stage.plan.package.as_deref().context("no package")?;
+    story
+        .striking
+        .store(blows.len(), std::sync::atomic::Ordering::SeqCst);
     let struck: Vec<Result<()>> = std::thread::scope(|scope| {
         let begin = |blow: Blow| {
             let scene = Scene {
@@ -138,6 +146,7 @@ fn struck(blows: Vec<Blow>, stage: &mut Stage, story: &Story, record: &mut Recor
                 voter,
                 dice: blow.dice,
                 story,
+                repair: None,
             };
             scope.spawn(move || strike(blow.fault, blow.after, scene))
         };

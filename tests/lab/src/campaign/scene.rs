@@ -9,6 +9,7 @@ use anyhow::{Context, Result, ensure};
 use fastrand::Rng;
 use std::ops::Range;
 use std::path::Path;
+use std::sync::atomic::{AtomicUsize, Ordering::SeqCst};
 use std::sync::{Mutex, MutexGuard, OnceLock, PoisonError};
 use std::time::{Duration, Instant, SystemTime};
 
@@ -23,6 +24,16 @@ pub struct Story {
     standstills: Mutex<Vec<Range<SystemTime>>>,
     /// When etcd has discarded its earlier revisions. A client lists again then, and watches from there.
     pub compacted: OnceLock<SystemTime>,
+    /// How many faults have yet to do their harm, and how many of those with [`Repair::Early`] are not repaired.
+    pub striking: AtomicUsize,
+    unrepaired: AtomicUsize,
+}
+
+/// When a lasting fault is repaired. A disk comes last, so that the other node meets a node without a disk.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Repair {
+    Early,
+    Late,
 }
 
 impl Story {
@@ -34,6 +45,8 @@ impl Story {
             owed: Mutex::default(),
             standstills: Mutex::default(),
             compacted: OnceLock::new(),
+            striking: AtomicUsize::new(0),
+            unrepaired: AtomicUsize::new(0),
         }
     }
 
@@ -88,6 +101,8 @@ pub struct Scene<'a> {
     pub dice: Rng,
     /// The round's events.
     pub story: &'a Story,
+    /// Set once the fault has been left unrepaired.
+    pub repair: Option<Repair>,
 }
 
 impl Scene<'_> {
@@ -100,6 +115,30 @@ impl Scene<'_> {
     pub fn pause(&mut self, from: f64, to: f64) {
         let seconds = self.dice.f64().mul_add(to - from, from);
         std::thread::sleep(Duration::from_secs_f64(seconds));
+    }
+
+    /// Returns when the fault is to be repaired: a while after the round's other fault has done its harm.
+    pub fn leave_unrepaired(&mut self, repair: Repair) {
+        let story = self.story;
+        let wait_for_none = |left: &AtomicUsize| {
+            while left.load(SeqCst) > 0 {
+                std::thread::sleep(Duration::from_millis(200));
+            }
+        };
+        self.repair = Some(repair);
+        story
+            .unrepaired
+            .fetch_add((repair == Repair::Early).into(), SeqCst);
+        story.striking.fetch_sub(1, SeqCst);
+        wait_for_none(&story.striking);
+        match repair {
+            Repair::Early => self.pause(10.0, 40.0),
+            Repair::Late => {
+                wait_for_none(&story.unrepaired);
+                // A node takes most of that to boot and to start DRBD.
+                self.pause(50.0, 90.0);
+            }
+        }
     }
 
     /// A random node.
@@ -188,6 +227,18 @@ impl Scene<'_> {
         ensure!(died, error.context(format!("hurt {node}")));
         self.say(format!("{node} is not there any more"));
         Ok(false)
+    }
+}
+
+/// The other fault waits for this one, however it ends.
+impl Drop for Scene<'_> {
+    fn drop(&mut self) {
+        let left = match self.repair {
+            None => &self.story.striking,
+            Some(Repair::Early) => &self.story.unrepaired,
+            Some(Repair::Late) => return,
+        };
+        left.fetch_sub(1, SeqCst);
     }
 }
 

@@ -54,6 +54,7 @@ mod left_behind;
 pub mod link;
 mod link_flaps;
 mod lone_voter;
+mod lost_disk;
 mod lvm_copies;
 mod maintained;
 mod microk8s_typed;
@@ -98,6 +99,7 @@ mod snap_changes;
 mod spare_dies;
 mod split_brain;
 mod stage;
+mod stalled_disk;
 mod storage_apps;
 mod storage_backup;
 mod storage_backup_faults;
@@ -168,7 +170,7 @@ impl Scenario {
 
 /// All of them, in the order in which they are taken: what the product is for comes first, and long
 /// ones before short ones, so that all lanes end at about the same time.
-pub static SCENARIOS: [Scenario; 153] = [
+pub static SCENARIOS: [Scenario; 161] = [
     first_start::SCENARIO,
     power_cut::SCENARIO,
     orderly_end::VOTER_OFF,
@@ -214,6 +216,9 @@ pub static SCENARIOS: [Scenario; 153] = [
     storage_restore::COPY,
     storage_stale::STALE,
     storage_stale::SPLIT,
+    lost_disk::STORAGE_PLUG,
+    lost_disk::STORAGE_STANDBY,
+    lost_disk::STORAGE_OUTAGE,
     storage_upkeep::SCENARIO,
     storage_import::LARGE,
     dns_stays::SCENARIO,
@@ -235,6 +240,10 @@ pub static SCENARIOS: [Scenario; 153] = [
     full_spare::SCENARIO,
     typo::SCENARIO,
     disk_fails::SCENARIO,
+    lost_disk::PLUG,
+    lost_disk::STANDBY,
+    lost_disk::TAKEOVER,
+    lost_disk::OUTAGE,
     copy_restored::SCENARIO,
     link_flaps::SCENARIO,
     paused_agent::SCENARIO,
@@ -267,6 +276,7 @@ pub static SCENARIOS: [Scenario; 153] = [
     sick::ROOM,
     clock_set_back::SCENARIO,
     disk_returns::SCENARIO,
+    stalled_disk::SCENARIO,
     grown::FULL,
     grown::CUT,
     full_disk::VOLUME_ERROR,
@@ -330,13 +340,14 @@ pub static SCENARIOS: [Scenario; 153] = [
 
 /// After which nothing can be compared, or was before by the scenario itself. After every other one
 /// both copies of the volume are compared: whatever was cut, nothing may differ.
-const COMPARES_NOTHING: [&str; 9] = [
+const COMPARES_NOTHING: [&str; 10] = [
     sick::ROOM.name,
     nothing_left::SCENARIO.name,
     removed::SCENARIO.name,
     last_one::SCENARIO.name,
     lvm_copies::SCENARIO.name,
     disk_returns::SCENARIO.name,
+    stalled_disk::SCENARIO.name,
     grown::FULL.name,
     grown::CUT.name,
     copies_differ::SCENARIO.name,

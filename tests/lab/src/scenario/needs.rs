@@ -4,10 +4,10 @@ use super::{
     Scenario, Stage, address, cables, cannot_take_over, cilium_waits, corosync_ended, damaged_log,
     dead_watches, dns_stays, drained, drilled, expired, first_start, grown, handover,
     hard_shutdown, installed, joined_anew, k8sd_never_up, kubelite, last_node, left_alone,
-    left_behind, maintained, microk8s_typed, move_back, new_cluster, older_etcd, orderly_end,
-    pod_on_volume, pods_cut_again, pods_move, pods_stay, power_cut, readdressed, readme, refreshed,
-    removed, replaced, reverted, rotated, services_gated, sick, upgraded, witness_decides,
-    witness_shared, witness_stale, witness_unconfirmed,
+    left_behind, lost_disk, maintained, microk8s_typed, move_back, new_cluster, older_etcd,
+    orderly_end, pod_on_volume, pods_cut_again, pods_move, pods_stay, power_cut, readdressed,
+    readme, refreshed, removed, replaced, reverted, rotated, services_gated, sick, upgraded,
+    witness_decides, witness_shared, witness_stale, witness_unconfirmed,
 };
 use crate::snap::{Datastore, Snap, Snapd};
 
@@ -149,7 +149,11 @@ const NEED_WITNESS: [&str; 23] = [
 ];
 
 /// The other scenarios that run in a lab with a witness.
-const ALSO_WITH_WITNESS: [&str; 19] = [
+const ALSO_WITH_WITNESS: [&str; 23] = [
+    lost_disk::PLUG.name,
+    lost_disk::STANDBY.name,
+    lost_disk::TAKEOVER.name,
+    lost_disk::OUTAGE.name,
     hard_shutdown::BROKEN.name,
     orderly_end::VOTER_OFF.name,
     orderly_end::VOTER_REBOOTED.name,

@@ -1,6 +1,7 @@
 //! The faults. Each function injects one fault and removes it again, without checking the cluster's reaction.
 
 mod evidence;
+pub mod lasting;
 mod network;
 mod node;
 mod power;
@@ -158,6 +159,7 @@ pub fn known() -> impl Iterator<Item = &'static Fault> {
         .chain(&WITH_WITNESS)
         .chain(&ON_SERVER)
         .chain(&ON_ETCD)
+        .chain(&lasting::ALL)
 }
 
 /// The named faults, or the usual ones. The error for an unknown name lists the known ones.

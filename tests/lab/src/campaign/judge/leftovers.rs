@@ -57,7 +57,8 @@ const KEPT: [&str; 15] = [
 ];
 
 /// What every cluster of this version has, and one of a released version may lack.
-const ADDED_BY_UPGRADE: [&str; 10] = [
+const ADDED_BY_UPGRADE: [&str; 11] = [
+    "/var/lib/two-node-ha/lead",
     "/run/two-node-ha/resync",
     "/run/two-node-ha/resync/agent",
     "/run/two-node-ha/holder",

@@ -1,0 +1,112 @@
+//! Both nodes have a disk of their own beneath DRBD, which becomes very slow, or hangs.
+
+use super::sickness::wait_for_advice;
+use super::witness_decides::start_writer;
+use super::{COMMAND, SETTLE, Scenario, Stage, grown, runbook, switch_on};
+use crate::client::Lab;
+use crate::cluster::Node;
+use crate::demo::writer::outage;
+use crate::{agent, both, progress};
+use anyhow::{Context, Result, ensure};
+use std::time::{Duration, SystemTime};
+
+pub const SCENARIO: Scenario = Scenario {
+    name: "disk-hangs",
+    proves: "a backing device that is very slow or hangs, on either node, is called failed, and clients wait for at most two minutes",
+    run,
+};
+
+/// The longest wait that the manual promises.
+const PROMISED: Duration = Duration::from_secs(120);
+
+/// A device of the device mapper over the backing file, made at each boot.
+const TO_DEVICE: &str = r#"cat >/etc/systemd/system/lab-slot.service <<'END'
+[Unit]
+Before=pacemaker.service two-node-ha-k8s.service
+[Service]
+Type=oneshot
+RemainAfterExit=yes
+ExecStart=sh -ec 'modprobe -a loop dm-delay; loop=$$(losetup --find --show --direct-io=on /opt/drbd0-backstore); ln -sf $$loop /run/below; dmsetup create slot --table "0 $$(blockdev --getsz $$loop) delay $$loop 0 0"'
+[Install]
+WantedBy=multi-user.target
+END
+    systemctl stop 'two-node-ha-loop@*'
+    sed -i 's|^backing_.*|backing_device = "/dev/mapper/slot"|; /^size = /d' /etc/two-node-ha.toml
+    systemctl enable --now lab-slot
+    two-node-ha render drbd >/etc/drbd.d/r0.res
+    systemctl daemon-reload
+    systemctl restart two-node-ha-k8s; sync"#;
+
+fn run(stage: &mut Stage) -> Result<()> {
+    let lab = &stage.lab;
+    let voter = agent::voter(lab, SETTLE)?;
+    for node in [voter.peer(), voter] {
+        lab.sh(node, "systemctl stop pacemaker", SETTLE)?;
+        lab.sh(node, TO_DEVICE, SETTLE)?;
+    }
+    both(|node| lab.sh(node, "systemctl start pacemaker", SETTLE))?;
+    for (is_voter, hangs) in [(false, false), (false, true), (true, false), (true, true)] {
+        let voter = super::copies_are_trusted(&stage.lab)?;
+        let node = if is_voter { voter } else { voter.peer() };
+        let role = if is_voter { "voter" } else { "spare" };
+        let how = if hangs {
+            "hangs"
+        } else {
+            "takes 3 s for each request"
+        };
+        progress::step(&format!("the {role}'s disk {how}"), || {
+            stall(stage, node, hangs)
+        })?;
+    }
+    grown::finish(stage)
+}
+
+fn stall(stage: &mut Stage, node: Node, hangs: bool) -> Result<()> {
+    let (lab, writer) = (&stage.lab, start_writer(stage)?);
+    delay(lab, node, if hangs { 3_600_000 } else { 3_000 })?;
+    let words = if hangs {
+        "/dev/mapper/slot hangs"
+    } else {
+        "drbdadm attach"
+    };
+    let commands = wait_for_advice(lab, node.peer(), "disk-failed", words)?;
+    // The role has left a node without a disk before the repair.
+    agent::wait_for(
+        lab,
+        node.peer(),
+        "the voter",
+        SETTLE,
+        agent::Status::is_voter,
+    )?;
+    writer.wait_after(SystemTime::now(), SETTLE)?;
+    writer.wait_count(writer.count() + 20, SETTLE)?;
+    if hangs {
+        lab.cut(node)?;
+        switch_on(lab, node)?;
+    } else {
+        delay(lab, node, 0)?;
+        let attach = commands.iter().find(|command| command.contains("attach"));
+        runbook::typed(
+            lab,
+            node,
+            attach.context("the remedy attaches nothing")?,
+            SETTLE,
+        )?;
+    }
+    super::copies_are_trusted(lab)?;
+    let acks = writer.stop();
+    let waited = outage(&acks);
+    eprintln!("the clients have waited for {:.0} s", waited.as_secs_f64());
+    ensure!(waited <= PROMISED, "that is longer than {PROMISED:?}");
+    stage.acks.extend(acks);
+    stage.check_writes()
+}
+
+fn delay(lab: &Lab, node: Node, milliseconds: u32) -> Result<()> {
+    let script = format!(
+        "loop=$(realpath /run/below)
+        dmsetup reload slot --table \"0 $(blockdev --getsz $loop) delay $loop 0 {milliseconds}\"
+        dmsetup --noudevsync resume slot"
+    );
+    lab.sh(node, &script, COMMAND).map(drop)
+}
