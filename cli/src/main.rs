@@ -15,6 +15,7 @@ mod failure;
 mod health;
 mod help;
 mod init;
+mod internal;
 mod pair;
 mod setup;
 mod site;
@@ -31,7 +32,9 @@ use std::process::ExitCode;
 
 use clap::{CommandFactory, FromArgMatches, Parser, Subcommand};
 use config_file::Selection;
+use two_node_ha_node::Paths;
 
+use crate::internal::{Caller, offers};
 use crate::output::{failed, finished};
 
 /// High availability for Canonical Kubernetes and MicroK8s on two nodes.
@@ -96,7 +99,7 @@ enum Command {
     /// Run the agent (two-node-ha-k8s.service)
     #[command(hide = true)]
     Agent(Selection),
-    /// Hold the voter role for Pacemaker (two-node-ha-k8s-failover.service)
+    /// Hold the voter role for Pacemaker (two-node-ha-k8s-failover.service); to move the voter, type `two-node-ha move NODE`
     #[command(hide = true)]
     Failover(units::failover::Args),
     /// Do on this node what a command for both nodes asks, by standard input
@@ -127,7 +130,15 @@ fn main() -> ExitCode {
     if let Some(action) = units::voter::called("storage", std::env::args_os()) {
         return units::storage::run(action.as_ref());
     }
-    let matches = help::grouped(Cli::command()).get_matches_from(in_order(std::env::args_os()));
+    let line = in_order(std::env::args_os());
+    let words = line.get(1..).unwrap_or_default();
+    if let Some(refusal) = internal::find_refusal(words, || Caller::observe(&Paths::from_env())) {
+        errln!("error: {refusal}");
+        return exit::FAILURE.into();
+    }
+    let matches = help::grouped(Cli::command())
+        .try_get_matches_from(&line)
+        .unwrap_or_else(|error| offers::mend_suggestions(error, &Cli::command(), words).exit());
     let cli = Cli::from_arg_matches(&matches).unwrap_or_else(|error| error.exit());
     output::ended(run(&cli.command))
 }
@@ -203,7 +214,9 @@ fn run(command: &Command) -> ExitCode {
         Command::Shutdown(command) => finished(units::shutdown::run(command)),
         Command::Gate(args) => units::gate::run(args),
         Command::Witness(command) => units::witness::run(command),
-        Command::Completions(args) => commands::completions::run(args, &mut Cli::command()),
+        Command::Completions(args) => {
+            commands::completions::run(args, &mut offers::keep_shown(&Cli::command()))
+        }
     }
 }
 

@@ -1,4 +1,4 @@
-//! What systemd and Pacemaker call. People type none of it, except to look for a fault.
+//! What systemd and Pacemaker call. [`crate::internal`] refuses it to people.
 
 mod after_pods;
 pub mod agent;

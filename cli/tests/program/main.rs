@@ -6,6 +6,7 @@ mod configuration;
 mod copies;
 mod forwarder;
 mod give_up;
+mod internal;
 mod manual;
 mod output;
 mod raft;

@@ -22,7 +22,7 @@ fn output(arguments: &[&str]) -> String {
     String::from_utf8(output.stdout).expect("help is UTF-8")
 }
 
-/// Names in the list of commands of a `--help`, and hidden ones as the completions know them.
+/// Names in the list of commands of a `--help`.
 fn commands(path: &[&str]) -> Vec<String> {
     let mut arguments = path.to_vec();
     arguments.push("--help");
