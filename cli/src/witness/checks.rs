@@ -10,7 +10,7 @@ use two_node_ha_render::witness::{PATHS, WATCHDOG_LINK};
 use crate::doctor::setup::sbd_disk;
 use crate::doctor::{Finding, Node, WITNESS};
 use crate::setup::watchdog::{self, Flaw};
-use crate::witness::{Certificate, SBD};
+use crate::witness::{Certificate, SBD, fail_fast};
 
 const WATCHDOG: &str = "watchdog";
 
@@ -19,6 +19,7 @@ pub fn examine(node: &Node<'_>) -> Vec<Finding> {
     if !all.is_empty() {
         all.extend(check_certificate(node));
         all.push(check_watchdog(node));
+        all.extend(fail_fast::check(node.paths));
     }
     all
 }
@@ -194,6 +195,17 @@ mod tests {
         assert_eq!(all()[1].grade, Grade::Good);
         watchdog::tests::add(root.path(), 2, "iTCO_wdt", "inactive");
         assert_eq!(all()[1].grade, Grade::Warning);
+        write("/proc/7/comm", "pacemakerd\n");
+        for (environment, warns) in [
+            ("LANG=C\0", true),
+            ("LANG=C\0PCMK_fail_fast=no\0", true),
+            ("LANG=C\0PCMK_fail_fast=yes\0", false),
+            ("", false),
+        ] {
+            write("/proc/7/environ", environment);
+            let is_named = all().iter().any(|one| one.found.contains("PCMK_fail_fast"));
+            assert_eq!(is_named, warns, "{environment:?}");
+        }
     }
 
     #[test]

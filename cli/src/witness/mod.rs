@@ -2,6 +2,7 @@
 
 pub mod checks;
 pub mod conditions;
+mod fail_fast;
 pub mod host;
 pub mod pause;
 mod tasks;

@@ -1,4 +1,5 @@
-//! What the cluster's units need for a last node, a late network and a maintenance. It comes with the package, and so needs no `apply`.
+//! What the cluster's units need for a last node, a late network, a hung controller and a maintenance.
+//! It comes with the package, and so needs no `apply`.
 
 use two_node_ha_config::Config;
 use two_node_ha_node::{PAUSED, VOTE_UNIT};
@@ -51,6 +52,20 @@ pub fn write(tree: &mut Tree, config: &Config, origin: Origin<'_>) -> Result<(),
     sbd.set("Wants", "network-online.target");
     sbd.set("After", "network-online.target");
     tree.file(format!("sbd.service.d/{DROP_IN}"), sbd.finish());
+
+    let mut pacemaker = Unit::new(
+        origin.source,
+        "The node is reset if one of Pacemaker's daemons hangs or crashes.",
+    );
+    pacemaker.section("Service");
+    pacemaker.comment(
+        "A new controller would not know that the quorum was lost, and could promote an old copy.",
+    );
+    pacemaker.set("Environment", "PCMK_fail_fast=yes");
+    tree.file(
+        "pacemaker.service.d/50-two-node-ha-fail-fast.conf".to_owned(),
+        pacemaker.finish(),
+    );
 
     for unit in ["corosync", "pacemaker", "sbd"] {
         let mut paused = Unit::new(

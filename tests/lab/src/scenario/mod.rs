@@ -17,6 +17,7 @@ mod cilium_waits;
 mod clients;
 mod clock_set_back;
 mod constraint_only;
+mod controller_hangs;
 mod copies_differ;
 mod copy_refused;
 mod copy_restored;
@@ -170,7 +171,7 @@ impl Scenario {
 
 /// All of them, in the order in which they are taken: what the product is for comes first, and long
 /// ones before short ones, so that all lanes end at about the same time.
-pub static SCENARIOS: [Scenario; 161] = [
+pub static SCENARIOS: [Scenario; 162] = [
     first_start::SCENARIO,
     power_cut::SCENARIO,
     orderly_end::VOTER_OFF,
@@ -308,6 +309,7 @@ pub static SCENARIOS: [Scenario; 161] = [
     witness_decides::LINK,
     witness_decides::AWAY,
     witness_decides::FAR,
+    controller_hangs::SCENARIO,
     witness_stale::STALE,
     witness_stale::LAST,
     witness_unconfirmed::UNWATCHED,

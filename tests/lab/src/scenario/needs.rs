@@ -1,13 +1,13 @@
 //! Which kind of lab each scenario needs.
 
 use super::{
-    Scenario, Stage, address, cables, cannot_take_over, cilium_waits, corosync_ended, damaged_log,
-    dead_watches, dns_stays, drained, drilled, expired, first_start, grown, handover,
-    hard_shutdown, installed, joined_anew, k8sd_never_up, kubelite, last_node, left_alone,
-    left_behind, lost_disk, maintained, microk8s_typed, move_back, new_cluster, older_etcd,
-    orderly_end, pod_on_volume, pods_cut_again, pods_move, pods_stay, power_cut, readdressed,
-    readme, refreshed, removed, replaced, reverted, rotated, services_gated, sick, upgraded,
-    witness_decides, witness_shared, witness_stale, witness_unconfirmed,
+    Scenario, Stage, address, cables, cannot_take_over, cilium_waits, controller_hangs,
+    corosync_ended, damaged_log, dead_watches, dns_stays, drained, drilled, expired, first_start,
+    grown, handover, hard_shutdown, installed, joined_anew, k8sd_never_up, kubelite, last_node,
+    left_alone, left_behind, lost_disk, maintained, microk8s_typed, move_back, new_cluster,
+    older_etcd, orderly_end, pod_on_volume, pods_cut_again, pods_move, pods_stay, power_cut,
+    readdressed, readme, refreshed, removed, replaced, reverted, rotated, services_gated, sick,
+    upgraded, witness_decides, witness_shared, witness_stale, witness_unconfirmed,
 };
 use crate::snap::{Datastore, Snap, Snapd};
 
@@ -122,7 +122,8 @@ const WITHOUT_NETWORK: [&str; 3] = [
 ];
 
 /// Scenarios about the witness. They are skipped in a lab without one.
-const NEED_WITNESS: [&str; 23] = [
+const NEED_WITNESS: [&str; 24] = [
+    controller_hangs::SCENARIO.name,
     witness_unconfirmed::RECONNECTED.name,
     installed::WATCHDOG.name,
     last_node::STANDS.name,
