@@ -40,6 +40,11 @@ impl PeerCopy {
         }
     }
 
+    /// Whether no connected peer has told of its disk.
+    pub(super) fn is_apart(&self) -> bool {
+        self.is_good().is_none()
+    }
+
     /// Whether the peer's copy is up to date; `None` unless a connected peer has said so. Without a link, `Outdated` is
     /// only what fence-peer has answered.
     fn is_good(&self) -> Option<bool> {
@@ -101,6 +106,19 @@ mod tests {
         ] {
             copy.follow(&line);
             assert_eq!(paths.peer_without_copy().exists(), marked, "{line}");
+        }
+    }
+
+    #[test]
+    fn the_nodes_are_apart_from_the_first_line_of_a_loss() {
+        for loss in [link("r0", "NetworkFailure"), disk("r0", "DUnknown")] {
+            let (_root, paths) = root();
+            let mut copy = PeerCopy::new(&paths, "r0");
+            copy.follow(&link("r0", "Connected"));
+            copy.follow(&disk("r0", "UpToDate"));
+            assert!(!copy.is_apart());
+            copy.follow(&loss);
+            assert!(copy.is_apart(), "{loss}");
         }
     }
 

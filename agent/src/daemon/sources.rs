@@ -199,6 +199,8 @@ pub fn watch_drbd(shared: Arc<Shared>, messages: Sender<Message>) -> Result<Drbd
                                 continue;
                             }
                             peer_copy.follow(&line);
+                            let is_apart = &shared.keepers.is_drbd_apart;
+                            is_apart.store(peer_copy.is_apart(), Ordering::SeqCst);
                             shared.keepers.wake((VolumeKind::Datastore, Name::Disk));
                             shared.keepers.wake((VolumeKind::Datastore, Name::Lead));
                             shared.keepers.wake((VolumeKind::Datastore, Name::Quorum));

@@ -68,6 +68,8 @@ pub struct Board {
     /// How many of DRBD's reports about the storage are not in that record yet.
     pub storage_news: AtomicUsize,
     peer_visits: Mutex<usize>,
+    /// Whether the datastore's volume has no peer, by DRBD's last report.
+    pub is_drbd_apart: AtomicBool,
     /// At the last look of the storage's keeper.
     pub is_storage_excluded: AtomicBool,
     /// How often DRBD has reported a call of local-io-error, for either volume.

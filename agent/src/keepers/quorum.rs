@@ -1,5 +1,6 @@
 //! The keeper of the votes, in a pair with a witness.
 
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use two_node_ha_command::{Call, succeed};
@@ -97,6 +98,7 @@ impl Keeper for Quorum {
             is_witness_waived: votes.are_even()
                 && quorum::is_witness_waived(runner).map_err(Error::local)?,
             has_only_copy,
+            is_drbd_apart: cx.board.is_drbd_apart.load(Ordering::SeqCst),
             has_consent: consent::is_given(&cx.paths.run(), quorum::CONSENT),
             // The quorum device looks for the peer during one time-out, and for the witness during the next.
             has_waited: waited

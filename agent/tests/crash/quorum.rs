@@ -5,6 +5,7 @@ use std::cell::Cell;
 use std::fs;
 use std::path::Path;
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use two_node_ha_command::scripted::Scripted;
@@ -197,6 +198,24 @@ fn a_last_node_runs_no_program_until_the_members_change_or_five_seconds_are_over
     store_ring();
     turn(&pair.on(0), 7);
     assert!(read_votes(&pair.on(0), COMMAND).unwrap().are_even());
+}
+
+#[test]
+fn a_keeper_that_drbd_wakes_before_corosync_has_lost_the_peer_looks_again() {
+    let (root, pair) = (tempfile::tempdir().unwrap(), Pair::well());
+    let (config, paths) = lay_out(root.path(), 0);
+    let board = Arc::new(Board::new(&config));
+    let mut keeper = Scope::new(&config, &paths, &board).drive(Quorum::default());
+    let outside = Outside {
+        runner: &pair.on(0),
+        peer: &pair.on(1),
+        find_device: &|_, _| None,
+    };
+    let mut turn = || keeper.turn(&outside, Duration::ZERO);
+    turn();
+    assert_eq!(turn(), Duration::MAX);
+    board.is_drbd_apart.store(true, Ordering::SeqCst);
+    assert!(turn() <= Duration::from_secs(3));
 }
 
 /// A node whose CIB has this maintenance mode, with a peer that refuses its first order to pause.

@@ -103,6 +103,8 @@ pub struct View {
     pub is_witness_waived: bool,
     /// Whether DRBD's metadata says that this copy is current, and the peer's older.
     pub has_only_copy: bool,
+    /// Whether DRBD has no peer. It may notice a loss before Corosync does, and nothing wakes the keeper a second time.
+    pub is_drbd_apart: bool,
     /// Whether Pacemaker has lost the peer, and has yet to fence it.
     pub is_fencing: bool,
     /// Whether `two-node-ha alone` is asking the witness.
@@ -207,6 +209,7 @@ fn decide_together(view: &View) -> Next<Step> {
     } else if view.is_pause_deferred && view.peer_agent == PeerAgent::Helps {
         take(Step::PausePeer, "it was away at `maintenance on`")
     } else if view.has_only_copy
+        || view.is_drbd_apart
         || view.device == Device::Starting
         || view.peer_agent == PeerAgent::Unsure
     {

@@ -20,20 +20,25 @@ fn count(own: u32, peer: Option<u32>) -> Votes {
     }
 }
 
-fn step(votes: Votes, change: impl FnOnce(&mut View)) -> Option<Step> {
+fn next(votes: Votes, change: impl FnOnce(&mut View)) -> Next<Step> {
     let mut view = View {
         votes,
         device: Device::Runs,
         is_witness_waived: false,
         has_only_copy: false,
         has_consent: false,
+        is_drbd_apart: false,
         is_fencing: false,
         has_waited: false,
         peer_agent: PeerAgent::Helps,
         is_pause_deferred: false,
     };
     change(&mut view);
-    match decide(&Some(view)) {
+    decide(&Some(view))
+}
+
+fn step(votes: Votes, change: impl FnOnce(&mut View)) -> Option<Step> {
+    match next(votes, change) {
         Next::Take(step, _) => Some(step),
         Next::Rest(_) | Next::Wait(..) | Next::Blocked(..) => None,
     }
@@ -164,4 +169,11 @@ fn a_peer_that_has_missed_the_maintenance_is_paused_once_the_votes_are_even() {
     assert_eq!(step(count(2, None), deferred), None);
     assert_eq!(step(count(2, Some(1)), deferred), Some(Step::EvenVotes));
     assert_eq!(step(count(1, Some(1)), deferred), Some(Step::PausePeer));
+}
+
+#[test]
+fn the_keeper_does_not_rest_while_only_drbd_has_lost_the_peer() {
+    let together = |is_apart| next(count(1, Some(1)), |view| view.is_drbd_apart = is_apart);
+    assert!(matches!(together(false), Next::Rest(_)));
+    assert!(matches!(together(true), Next::Wait(..)));
 }

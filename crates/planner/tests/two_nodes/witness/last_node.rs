@@ -61,6 +61,7 @@ pub fn events(world: &World, mutant: Mutant, next: &mut Vec<Next>) {
             has_waited: mine.cut_off || !asks_witness(world, n, mutant),
             peer_agent: PeerAgent::Helps,
             is_pause_deferred: false,
+            is_drbd_apart: false,
         };
         if let crate::keepers::Next::Take(Step::TakeSecondVote, _) = decide(&Some(view)) {
             let mut then = world.with(|w| w.nodes[n].stands = true);
