@@ -8,13 +8,15 @@ use two_node_ha_host::pause;
 use two_node_ha_host::quorum::{self, COMMAND};
 use two_node_ha_pacemaker::{PeerMembership, consent, fence, query};
 use two_node_ha_planner::keepers::Next;
-use two_node_ha_planner::keepers::quorum::{DEVICE, Device, PeerAgent, Step, View, Votes, decide};
-use two_node_ha_protocol::peer::Order;
+use two_node_ha_planner::keepers::quorum::{
+    DEVICE, Device, PeerAgent, Resume, Step, View, Votes, decide,
+};
+use two_node_ha_protocol::peer::{Order, Refusal};
 
 use super::keeper::{Context, Decide, Keeper, Name};
 use crate::act::Error;
 
-/// How often an agent that has refused the question about its votes is asked again.
+/// How often an agent that has refused the question about its votes, or has missed an order to resume, is asked again.
 const ASK_AGAIN: Duration = Duration::from_secs(15);
 /// For so long, a node that is alone with a quorum goes by the votes that it has read, unless the members change. Reading
 /// them takes the processor from a takeover.
@@ -25,6 +27,7 @@ pub struct Quorum {
     /// Since when this node has been without a quorum, or the votes uneven.
     since: Option<Duration>,
     asked_peer: Option<Duration>,
+    ordered_resume: Option<Duration>,
     /// The peer's visits before its last answer. A later one may be by an older version.
     answered_after: Option<usize>,
     /// What was last read, and until when it holds.
@@ -44,6 +47,17 @@ impl Quorum {
         }
         (self.asked_peer, self.answered_after) = (None, Some(before));
         Ok(())
+    }
+
+    /// An agent that does not know the order has never been paused.
+    fn resume_peer(&mut self, cx: &Context<'_>) -> Result<(), Error> {
+        self.ordered_resume = Some(cx.now);
+        match quorum::order(cx.outside.peer, cx.config, Order::Resume) {
+            Ok(_) => {}
+            Err(quorum::Error::Peer(why)) if Refusal::read(&why) == Refusal::UnknownRequest => {}
+            Err(error) => return Err(Error::local(error)),
+        }
+        pause::forget_resume(cx.paths).map_err(Error::local)
     }
 
     /// `None` unless Corosync runs.
@@ -114,6 +128,11 @@ impl Keeper for Quorum {
                 false => PeerAgent::NotAsked,
             },
             is_pause_deferred: cx.paths.peer_to_pause().exists(),
+            resume: match self.ordered_resume {
+                _ if !cx.paths.peer_to_resume().exists() => Resume::Needless,
+                Some(at) if cx.now < at + ASK_AGAIN => Resume::Tried,
+                Some(_) | None => Resume::Due,
+            },
             votes,
             device,
         }))
@@ -137,6 +156,8 @@ impl Keeper for Quorum {
             Step::StopDevice => quorum::stop_device(runner),
             Step::AskPeer => return self.ask_peer(cx),
             Step::PausePeer => return pause_peer(cx),
+            Step::ResumePeer => return self.resume_peer(cx),
+            Step::ForgetResume => return pause::forget_resume(cx.paths).map_err(Error::local),
         }
         .map_err(Error::local)
     }

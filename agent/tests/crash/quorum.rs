@@ -290,3 +290,68 @@ fn a_deferred_pause_is_repeated_until_it_is_taken_and_dropped_after_the_maintena
         assert!(!paths.peer_to_pause().exists());
     }
 }
+
+/// A paused peer, which gives these refusals to the first orders.
+#[derive(Debug)]
+struct Paused {
+    refusals: Vec<String>,
+    resumes: Cell<usize>,
+}
+
+impl Peer for Paused {
+    fn ask(&self, request: &Request, within: Duration) -> Result<Response, client::Error> {
+        let is_resume = matches!(request, Request::Order { order, .. } if *order == Order::Resume);
+        assert!(is_resume, "{request:?}");
+        let before = self.resumes.replace(self.resumes.get() + 1);
+        match self.refusals.get(before) {
+            Some(reason) => Refusing(reason.clone()).ask(request, within),
+            None => Ok(Response::Taken),
+        }
+    }
+
+    fn fetch(&self, _: &Request, _: &Path, _: Duration) -> Result<Response, client::Error> {
+        panic!("nothing is fetched")
+    }
+}
+
+#[test]
+fn a_deferred_resume_is_repeated_at_intervals_until_the_peer_takes_it_or_does_not_know_it() {
+    let unknown = Request::read(r#"{"request": "unknown", "version": 1}"#).unwrap_err();
+    for (refusals, resumes, is_left) in [
+        (vec!["away".to_owned()], 2, false),
+        (vec!["away".to_owned(); 60], 4, true),
+        (vec![unknown], 1, false),
+    ] {
+        let (root, pair) = (tempfile::tempdir().unwrap(), Pair::well());
+        hand_over(&pair.on(1)).unwrap();
+        pair.leave();
+        let (config, paths) = lay_out(root.path(), 0);
+        two_node_ha_host::pause::defer_resume(&paths).unwrap();
+        let peer = Paused {
+            refusals,
+            resumes: Cell::new(0),
+        };
+        let outside = Outside {
+            runner: &pair.on(0),
+            peer: &peer,
+            find_device: &|_, _| None,
+        };
+        let mut keeper =
+            Scope::new(&config, &paths, &Arc::new(Board::new(&config))).drive(Quorum::default());
+        for now in (0..60).step_by(3) {
+            keeper.turn(&outside, Duration::from_secs(now));
+        }
+        assert_eq!(peer.resumes.get(), resumes);
+        assert_eq!(paths.peer_to_resume().exists(), is_left);
+    }
+}
+
+#[test]
+fn a_deferred_resume_is_dropped_once_the_peer_has_joined() {
+    let (root, pair) = (tempfile::tempdir().unwrap(), Pair::well());
+    let node = lay_out(root.path(), 0);
+    let mark = node.1.peer_to_resume();
+    two_node_ha_host::pause::defer_resume(&node.1).unwrap();
+    play(&pair, &[node]);
+    assert!(!mark.exists());
+}

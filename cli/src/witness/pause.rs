@@ -35,6 +35,7 @@ pub fn begin(site: &Site, within: Duration) -> Result<(), Failure> {
     };
     let mut is_away = false;
     let mut pause = || {
+        pause::forget_resume(&site.paths).map_err(|error| error.to_string())?;
         if leaves {
             // An agent that refuses this would be left without the vote.
             is_last()?;
@@ -73,7 +74,7 @@ pub fn begin(site: &Site, within: Duration) -> Result<(), Failure> {
     Ok(())
 }
 
-/// Has the spare join again. A peer that does not answer is left out, with a warning.
+/// Has the spare join again. A peer that does not answer is left to the agent, with a warning.
 pub fn end(site: &Site, within: Duration) -> Result<(), Failure> {
     let was_paused = site.paths.paused().exists();
     pause::end(&site.paths, &site.runner).map_err(|error| error.to_string())?;
@@ -82,6 +83,14 @@ pub fn end(site: &Site, within: Duration) -> Result<(), Failure> {
     }
     let peer = &site.peer.name;
     let resumed = order(site, Order::Resume);
+    // A peer that is a member is not paused.
+    let has_peer =
+        || quorum::read_votes(&site.runner, COMMAND).is_ok_and(|votes| votes.peer().is_some());
+    match resumed.is_err() && !has_peer() {
+        true => pause::defer_resume(&site.paths),
+        false => pause::forget_resume(&site.paths),
+    }
+    .map_err(|error| format!("noting whether {peer} has yet to be resumed: {error}"))?;
     let _waiting = waiting_for("Pacemaker to run on both nodes");
     wait::until_ok(within, || {
         let status = query::status(&site.runner).map_err(|error| error.to_string())?;
@@ -106,7 +115,8 @@ pub fn end(site: &Site, within: Duration) -> Result<(), Failure> {
             succeed(&site.runner, &call)?;
         }
         Err(why) => errln!(
-            "warning: {why}. If {peer} stays out of the cluster, type there: two-node-ha maintenance off"
+            "warning: {why}. If {peer} is paused, this node's agent starts its Corosync and Pacemaker as soon as it \
+             answers. If it stays out of the cluster, type there: two-node-ha maintenance off"
         ),
     }
     Ok(())

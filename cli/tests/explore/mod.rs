@@ -21,7 +21,7 @@ use clap::CommandFactory as _;
 
 use states::{STATES, new_machine, with};
 use typing::Scene;
-use world::Trouble::{OlderPeer, OlderWorker};
+use world::Trouble::{NoChannel, OlderPeer, OlderWorker};
 
 /// Each command line, with the states in which it has to succeed on at least one node. It is cut anywhere in the first.
 const LINES: &[(&str, &[&str])] = &[
@@ -243,6 +243,25 @@ fn a_copy_is_not_called_restored_while_an_interrupted_run_keeps_the_api_off() {
     let run = held.run(0, "copies restore COPY --both --yes", None);
     let why = run.result.unwrap_err();
     assert!(why.contains("API stays off"), "{why}");
+}
+
+#[test]
+fn a_peer_that_misses_the_end_of_a_maintenance_is_left_to_the_agent_until_the_next_one() {
+    let on = world::On::new(world::World::well(), typing::typed);
+    on.world().advance();
+    let mark = states::add_witness(&on).world().machines[0]
+        .paths
+        .peer_to_resume();
+    // Each command fails in the end, since the pair does not become well.
+    let is_deferred_by = |line| {
+        let _ = typing::typed(&on, line);
+        mark.exists()
+    };
+    with(&on, &[NoChannel]);
+    assert!(!is_deferred_by("maintenance off"), "a member is not paused");
+    on.world().switch_off(1);
+    assert!(is_deferred_by("maintenance off"));
+    assert!(!is_deferred_by("maintenance on"));
 }
 
 #[test]

@@ -219,7 +219,7 @@ fn configure_witness(on: &On, is_wanted: bool) -> &On {
     on
 }
 
-fn add_witness(on: &On) -> &On {
+pub fn add_witness(on: &On) -> &On {
     typed(configure_witness(on, true), "apply --yes").unwrap();
     on
 }

@@ -3,6 +3,7 @@
 //! Pacemaker resets a node that loses its quorum, also in its maintenance mode. Only one of two nodes can have a quorum of
 //! its own, so Pacemaker must not run on the other one. DRBD stays up there, and goes on replicating.
 
+use std::path::Path;
 use std::time::Duration;
 
 use two_node_ha_command::{Call, Runner, describe_error, succeed};
@@ -47,20 +48,29 @@ pub fn begin(paths: &Paths, runner: &dyn Runner) -> Result<(), Error> {
         Ok(_) | Err(query::Error::NotRunning(_)) => {}
         Err(error) => return Err(Error::Program(describe_error(&error))),
     }
-    atomic::replace(&mark, b"").map_err(|error| Error::Mark(mark.display().to_string(), error))?;
+    forget_resume(paths)?;
+    set_mark(&mark)?;
     systemctl(runner, "stop")
 }
 
 /// Has this node's agent pause the peer once that has joined.
 pub fn defer(paths: &Paths) -> Result<(), Error> {
-    let mark = paths.peer_to_pause();
-    atomic::replace(&mark, b"").map_err(|error| Error::Mark(mark.display().to_string(), error))
+    set_mark(&paths.peer_to_pause())
 }
 
 /// Takes [`defer`] back.
 pub fn forget_deferred(paths: &Paths) -> Result<(), Error> {
-    let mark = paths.peer_to_pause();
-    remove_file_if_there(&mark).map_err(|error| Error::Mark(mark.display().to_string(), error))
+    remove_mark(&paths.peer_to_pause())
+}
+
+/// Has this node's agent resume the peer once that answers.
+pub fn defer_resume(paths: &Paths) -> Result<(), Error> {
+    set_mark(&paths.peer_to_resume())
+}
+
+/// Takes [`defer_resume`] back.
+pub fn forget_resume(paths: &Paths) -> Result<(), Error> {
+    remove_mark(&paths.peer_to_resume())
 }
 
 /// Has them start again, if [`begin`] has stopped them.
@@ -70,8 +80,16 @@ pub fn end(paths: &Paths, runner: &dyn Runner) -> Result<(), Error> {
     if !mark.exists() {
         return Ok(());
     }
-    remove_file_if_there(&mark).map_err(|error| Error::Mark(mark.display().to_string(), error))?;
+    remove_mark(&mark)?;
     systemctl(runner, "start")
+}
+
+fn set_mark(mark: &Path) -> Result<(), Error> {
+    atomic::replace(mark, b"").map_err(|error| Error::Mark(mark.display().to_string(), error))
+}
+
+fn remove_mark(mark: &Path) -> Result<(), Error> {
+    remove_file_if_there(mark).map_err(|error| Error::Mark(mark.display().to_string(), error))
 }
 
 fn systemctl(runner: &dyn Runner, verb: &str) -> Result<(), Error> {
@@ -120,8 +138,9 @@ mod tests {
         assert!(!paths.peer_to_pause().exists());
 
         let runner = cluster(UNMANAGED);
+        defer_resume(&paths).unwrap();
         begin(&paths, &runner).unwrap();
-        assert!(paths.paused().exists());
+        assert!(paths.paused().exists() && !paths.peer_to_resume().exists());
         end(&paths, &runner).unwrap();
         assert!(!paths.paused().exists());
         let units = "--no-block corosync.service pacemaker.service";

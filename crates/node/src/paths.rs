@@ -175,6 +175,12 @@ impl Paths {
         self.state().join("peer-to-pause")
     }
 
+    /// An empty file that exists while a peer that was away at `maintenance off` has yet to be resumed.
+    #[must_use]
+    pub fn peer_to_resume(&self) -> PathBuf {
+        self.state().join("peer-to-resume")
+    }
+
     /// The interface that last had each of the node's addresses.
     #[must_use]
     pub fn last_interfaces(&self) -> PathBuf {

@@ -115,6 +115,16 @@ pub struct View {
     pub peer_agent: PeerAgent,
     /// Whether `maintenance on` could not pause the peer, because that was away.
     pub is_pause_deferred: bool,
+    pub resume: Resume,
+}
+
+/// Whether the peer has missed `maintenance off`, and may still be paused.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Resume {
+    Needless,
+    Due,
+    /// It has just been ordered in vain.
+    Tried,
 }
 
 /// What is known of the peer's agent. One of an older version does not help to give a vote back.
@@ -138,6 +148,8 @@ pub enum Step {
     StopDevice,
     AskPeer,
     PausePeer,
+    ResumePeer,
+    ForgetResume,
 }
 
 impl super::Step for Step {
@@ -151,6 +163,8 @@ impl super::Step for Step {
             Self::StopDevice => "stop corosync-qdevice",
             Self::AskPeer => "ask the peer's agent for its votes",
             Self::PausePeer => "stop the peer's Corosync and Pacemaker, if the maintenance goes on",
+            Self::ResumePeer => "start the peer's Corosync and Pacemaker, if they are paused",
+            Self::ForgetResume => "forget that the peer has missed `maintenance off`",
         }
         .into()
     }
@@ -171,7 +185,13 @@ pub fn decide(view: &Option<View>) -> Next<Step> {
     match view {
         None => Next::Rest("no Corosync with a witness runs here"),
         Some(view) if view.votes.peer().is_some() => decide_together(view),
-        Some(view) => decide_alone(view),
+        Some(view) => match decide_alone(view) {
+            // An order to a peer that is away takes long, so the votes go first.
+            Next::Wait(_, LATER) if view.resume == Resume::Due => {
+                take(Step::ResumePeer, "it was away at `maintenance off`")
+            }
+            next => next,
+        },
     }
 }
 
@@ -201,6 +221,8 @@ fn decide_together(view: &View) -> Next<Step> {
             Step::StartDevice,
             "without it, neither node outlives the other",
         )
+    } else if view.resume != Resume::Needless {
+        take(Step::ForgetResume, "it has joined")
     } else if view.peer_agent == PeerAgent::NotAsked {
         take(
             Step::AskPeer,

@@ -25,7 +25,7 @@ pub const REPAIR: Scenario = Scenario {
 
 pub const SWITCH: Scenario = Scenario {
     name: "switch-restart",
-    proves: "after `maintenance on`, a restart of the only switch resets no node",
+    proves: "after `maintenance on`, a restart of the only switch resets no node; a spare that has missed `maintenance off` joins by itself",
     run: |stage| {
         (0..stage.length.choose(2, 5)).try_for_each(|run| restart_switch(stage, run % 2 == 0))
     },
@@ -178,12 +178,22 @@ fn restart_switch(stage: &mut Stage, begins_on_voter: bool) -> Result<()> {
         .iter()
         .try_for_each(|node| lab.partition(Some(*node)))?;
     std::thread::sleep(FAULT);
-    lab.heal()?;
-    clients.wait_for(voter)?;
-    eprint!(
-        "{}",
-        lab.sh(first.peer(), "two-node-ha maintenance off", SETTLE)?
-    );
+    if begins_on_voter {
+        lab.heal()?;
+        clients.wait_for(voter)?;
+        eprint!(
+            "{}",
+            lab.sh(first.peer(), "two-node-ha maintenance off", SETTLE)?
+        );
+    } else {
+        // The command goes on to wait for the spare.
+        let end_early = "rm -f /run/off
+            systemd-run --collect --quiet sh -c 'two-node-ha maintenance off >/run/off 2>&1'
+            until grep -s 'manages the cluster again' /run/off; do sleep 1; done";
+        lab.sh(voter, end_early, SETTLE)?;
+        lab.heal()?;
+        clients.wait_for(voter)?;
+    }
     whole_again(lab, voter, &before, 0)?;
     wait_for_status(lab, voter, 0, "can take over")?;
     ensure!(boots(lab)? == started, "a node was reset");

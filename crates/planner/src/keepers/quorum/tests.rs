@@ -32,6 +32,7 @@ fn next(votes: Votes, change: impl FnOnce(&mut View)) -> Next<Step> {
         has_waited: false,
         peer_agent: PeerAgent::Helps,
         is_pause_deferred: false,
+        resume: Resume::Needless,
     };
     change(&mut view);
     decide(&Some(view))
@@ -176,4 +177,24 @@ fn the_keeper_does_not_rest_while_only_drbd_has_lost_the_peer() {
     let together = |is_apart| next(count(1, Some(1)), |view| view.is_drbd_apart = is_apart);
     assert!(matches!(together(false), Next::Rest(_)));
     assert!(matches!(together(true), Next::Wait(..)));
+}
+
+#[test]
+fn a_peer_that_has_missed_the_end_of_the_maintenance_is_resumed_until_it_has_joined() {
+    let due = |view: &mut View| view.resume = Resume::Due;
+    let tried = |view: &mut View| view.resume = Resume::Tried;
+    assert_eq!(step(count(2, None), due), Some(Step::ResumePeer));
+    assert!(matches!(next(count(2, None), tried), Next::Wait(..)));
+    let after_boot = |view: &mut View| (view.resume, view.device) = (Resume::Due, Device::Stopped);
+    assert_eq!(step(without_quorum(), after_boot), Some(Step::ResumePeer));
+    assert_eq!(step(count(1, Some(1)), due), Some(Step::ForgetResume));
+    assert_eq!(step(count(1, Some(1)), tried), Some(Step::ForgetResume));
+}
+
+#[test]
+fn the_votes_do_not_wait_for_a_resume() {
+    let due = |view: &mut View| view.resume = Resume::Due;
+    assert_eq!(step(without_quorum(), due), Some(Step::StopDevice));
+    assert_eq!(step(count(1, None), due), None);
+    assert_eq!(step(count(2, Some(1)), due), Some(Step::EvenVotes));
 }

@@ -62,6 +62,7 @@ pub fn events(world: &World, mutant: Mutant, next: &mut Vec<Next>) {
             peer_agent: PeerAgent::Helps,
             is_pause_deferred: false,
             is_drbd_apart: false,
+            resume: crate::keepers::quorum::Resume::Needless,
         };
         if let crate::keepers::Next::Take(Step::TakeSecondVote, _) = decide(&Some(view)) {
             let mut then = world.with(|w| w.nodes[n].stands = true);
