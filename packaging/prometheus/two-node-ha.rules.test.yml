@@ -218,6 +218,17 @@ tests:
           - { labels: '{alertname="TwoNodeHaWarnings", id="backup-failed", severity="warning"}', value: 1 }
           - { labels: '{alertname="TwoNodeHaNotSettled", id="busy", severity="warning"}', value: 1 }
 
+  - name: a failed disk is told with its node and its device
+    interval: 1m
+    input_series:
+      - { series: 'two_node_ha_disk_failed{instance="haone", node="haone", volume="storage", device="/dev/sdb"}', values: "0x30" }
+      - { series: 'two_node_ha_disk_failed{instance="haone", node="hatwo", volume="storage", device="/dev/sdb"}', values: "1x30" }
+    promql_expr_test:
+      - expr: count by (alertname, node, device) (ALERTS{alertstate="firing"})
+        eval_time: 2m
+        exp_samples:
+          - { labels: '{alertname="TwoNodeHaDiskFailed", node="hatwo", device="/dev/sdb"}', value: 1 }
+
   - name: a node that is switched off for maintenance is no surprise
     interval: 1m
     input_series:

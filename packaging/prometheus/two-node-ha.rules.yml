@@ -164,6 +164,18 @@ groups:
             Writes now reach only one node. If that one fails, the other has older data.
           action: two-node-ha status; drbdadm status
 
+      - alert: TwoNodeHaDiskFailed
+        expr: two_node_ha_disk_failed == 1
+        for: 1m
+        labels:
+          severity: critical
+        annotations:
+          summary: 'The disk of {{ $labels.node }} for the {{ $labels.volume }} has failed: {{ $labels.device }}.'
+          description: >-
+            At most one copy of the data is left. If the failed disk had the newest data, the other copy is not served.
+            See two-node-ha-runbook(7), "A disk has vanished or failed".
+          action: two-node-ha status
+
       - alert: TwoNodeHaCopyNotCurrent
         expr: >-
           two_node_ha_drbd_up_to_date == 0

@@ -47,7 +47,7 @@ impl Keeper for Stall {
         let volume = &cx.config.volume;
         if self.sampled.is_none_or(|at| cx.now >= at + INTERVAL) {
             self.sampled = Some(cx.now);
-            match read_sample(cx.paths, volume) {
+            match read_sample(cx) {
                 Some(sample) => self.samples.push(sample),
                 None => self.samples.clear(),
             }
@@ -87,7 +87,9 @@ impl Keeper for Stall {
 }
 
 /// The fields are those of the kernel's Documentation/block/stat.rst.
-fn read_sample(paths: &Paths, volume: &Volume) -> Option<Sample> {
+fn read_sample(cx: &Context<'_>) -> Option<Sample> {
+    let (paths, volume) = (cx.paths, &cx.config.volume);
+    let drbd = query::read_minor(cx.outside.runner, volume.minor);
     let device = paths.at(volume.backing.device()).metadata().ok()?.rdev();
     let read = |name: &str| {
         let file = format!("/sys/dev/block/{}:{}/{name}", major(device), minor(device));
@@ -102,6 +104,7 @@ fn read_sample(paths: &Paths, volume: &Volume) -> Option<Sample> {
     Some(Sample {
         completed: [reads, writes],
         in_flight: read("inflight")?.try_into().ok()?,
+        is_awaited: drbd.is_some_and(|drbd| drbd.local_requests > Some(0)),
         milliseconds: reading.saturating_add(writing),
     })
 }

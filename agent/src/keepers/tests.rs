@@ -20,7 +20,7 @@ use crate::act::tests::Nobody;
 pub struct Place {
     pub config: Config,
     pub paths: Paths,
-    board: Arc<Board>,
+    pub board: Arc<Board>,
 }
 
 impl Place {

@@ -14,11 +14,19 @@ use crate::site::Site;
 const UNMOUNT: Duration = Duration::from_secs(60);
 const SOON: Duration = Duration::from_millis(200);
 
+/// Whether a volume whose epoch is the highest gets a new one, too.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Renewal {
+    Always,
+    /// The takeover may add another epoch, and a peer without a disk trusts no epoch that is two ahead of its own.
+    IfOlder,
+}
+
 /// Begins an epoch after `highest` on the volume, whose DRBD is primary here. The agents refuse a volume whose epoch is
 /// older than one in their journals. `run` runs a program on this node.
 pub fn renew_epoch(
     site: &Site,
-    highest: u64,
+    (highest, renewal): (u64, Renewal),
     run: impl Fn(&[&str]) -> Result<(), Failure>,
 ) -> Result<(), Failure> {
     let Site { paths, config, .. } = site;
@@ -27,7 +35,7 @@ pub fn renew_epoch(
     if run(&["findmnt", "--noheadings", &point]).is_err() {
         run(&mount(&device, &point))?;
     }
-    let noted = begin_epoch(&paths.epoch(config), highest);
+    let noted = begin_epoch(&paths.epoch(config), highest, renewal);
     // The agent may be reading on the volume for a moment.
     let mut busy = Failure::from("");
     let unmounted = wait::until(wait::deadline(UNMOUNT), SOON, || {
@@ -43,7 +51,7 @@ fn mount<'a>(device: &'a str, point: &'a str) -> [&'a str; 5] {
 }
 
 /// Sets the volume's epoch to `highest + 1`, and marks every database as awaiting a takeover.
-fn begin_epoch(record: &Path, highest: u64) -> Result<(), String> {
+fn begin_epoch(record: &Path, highest: u64, renewal: Renewal) -> Result<(), String> {
     let epoch = Epoch::read(record).map_err(|error| error.to_string())?;
     let mut epoch = epoch.ok_or_else(|| {
         format!(
@@ -51,6 +59,9 @@ fn begin_epoch(record: &Path, highest: u64) -> Result<(), String> {
             record.display()
         )
     })?;
+    if renewal == Renewal::IfOlder && epoch.epoch >= highest {
+        return Ok(());
+    }
     epoch.epoch = highest.saturating_add(1);
     for phase in epoch.databases.values_mut() {
         *phase = Phase::Pending;
@@ -60,6 +71,8 @@ fn begin_epoch(record: &Path, highest: u64) -> Result<(), String> {
 
 #[cfg(test)]
 mod tests {
+    use two_node_ha_planner::world::first_epoch;
+
     use super::*;
 
     #[test]
@@ -73,14 +86,18 @@ mod tests {
         let dir = tempfile::tempdir().unwrap();
         let record = dir.path().join("epoch.json");
         assert!(
-            begin_epoch(&record, 7)
+            begin_epoch(&record, 7, Renewal::Always)
                 .unwrap_err()
                 .starts_with("there is no ")
         );
         first_epoch("hatwo").write(&record).unwrap();
-        begin_epoch(&record, 7).unwrap();
+        begin_epoch(&record, 7, Renewal::Always).unwrap();
         let epoch = Epoch::read(&record).unwrap().unwrap();
         assert_eq!((epoch.epoch, epoch.owner.as_str()), (8, "hatwo"));
         assert!(!epoch.is_complete());
+        for (highest, renewed) in [(8, 8), (9, 10)] {
+            begin_epoch(&record, highest, Renewal::IfOlder).unwrap();
+            assert_eq!(Epoch::read(&record).unwrap().unwrap().epoch, renewed);
+        }
     }
 }

@@ -91,6 +91,19 @@ fn every_condition_reaches_status_doctor_the_notification_the_metrics_and_an_ale
 }
 
 #[test]
+fn the_metric_of_a_failed_disk_names_its_node_and_its_device() {
+    let metrics = metrics_of(received(
+        &two_node_ha_host::backing_disk::DISK_FAILED.raise("it burns"),
+    ));
+    for (node, value) in [("haone", 0), ("hatwo", 1)] {
+        let labels =
+            format!("device=\"/opt/drbd0-backstore\",node=\"{node}\",volume=\"datastore\"");
+        let line = format!("two_node_ha_disk_failed{{{labels}}} {value}\n");
+        assert!(metrics.contains(&line), "{metrics}");
+    }
+}
+
+#[test]
 fn a_text_of_the_other_node_stays_within_its_label_and_no_series_stands_twice() {
     let hostile = |what: &str| Condition {
         id: "a\"} 1\nb\\".into(),

@@ -61,3 +61,29 @@ fn run(runner: &dyn Runner, call: &Call, is_done: &str) -> Result<(), Error> {
     }
     Err(Error(output.failure(call)))
 }
+
+#[cfg(test)]
+mod tests {
+    use two_node_ha_command::scripted::Scripted;
+    use two_node_ha_command::{Exit, Output};
+
+    use super::*;
+
+    #[test]
+    fn a_rule_that_is_as_wanted_already_is_no_failure_and_any_other_complaint_is() {
+        let complaining = |text: &'static str| {
+            Scripted::new().answer_with("ip -6 rule", move |_| {
+                Ok(Output {
+                    exit: Exit::Code(2),
+                    stdout: Vec::new(),
+                    stderr: format!("RTNETLINK answers: {text}").into(),
+                })
+            })
+        };
+        let peer = "[fd00::2]:7788".parse().unwrap();
+        begin(&complaining("File exists"), peer).unwrap();
+        end(&complaining("No such file or directory"), peer).unwrap();
+        begin(&complaining("No such file or directory"), peer).unwrap_err();
+        end(&complaining("Operation not permitted"), peer).unwrap_err();
+    }
+}

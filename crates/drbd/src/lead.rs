@@ -6,7 +6,7 @@
 
 use serde::{Deserialize, Serialize};
 
-use crate::{DiskState, Resource};
+use crate::{ConnectionState, DiskState, ProcMinor, Resource, Role};
 
 /// How this node's copy compares with the peer's, as far as this node has seen.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Serialize, Deserialize)]
@@ -54,6 +54,17 @@ impl Sides {
             peer: theirs.map_or(DiskState::DUnknown, |volume| volume.peer_disk.clone()),
             is_connected: resource.peer_connected(),
             is_writing: resource.is_primary() && !resource.suspended,
+        }
+    }
+
+    /// Reads them from `/proc/drbd` of 8.4.
+    #[must_use]
+    pub fn of_minor(minor: &ProcMinor) -> Self {
+        Self {
+            own: minor.disk.clone(),
+            peer: minor.peer_disk.clone(),
+            is_connected: minor.connection == ConnectionState::Connected,
+            is_writing: minor.role == Role::Primary && !minor.flags.starts_with('s'),
         }
     }
 

@@ -35,6 +35,9 @@ pub struct ProcMinor {
     pub peer_disk: DiskState,
     /// The column of flags, such as `r-----`: I/O suspension, resync suspensions.
     pub flags: String,
+    /// `lo:`, the requests that wait for this node's disk.
+    #[serde(skip)]
+    pub local_requests: Option<u64>,
     /// `oos:`, in KiB.
     pub out_of_sync_kib: Option<u64>,
     /// `sync'ed:` of a resync or `verified:` of an online verification, in percent; only while it runs.
@@ -102,6 +105,7 @@ fn parse_minor(minor: u32, rest: &str) -> Option<ProcMinor> {
         disk: DiskState::parse(disk),
         peer_disk: DiskState::parse(peer_disk),
         flags,
+        local_requests: None,
         out_of_sync_kib: None,
         resync_done: None,
     })
@@ -134,6 +138,10 @@ fn strip_progress_label(word: &str) -> Option<&str> {
 
 /// The counters (`ns:0 … oos:0`) and the progress bar of a resync.
 fn read_details(minor: &mut ProcMinor, line: &str) {
+    let local = line
+        .split_ascii_whitespace()
+        .find_map(|word| word.strip_prefix("lo:")?.parse().ok());
+    minor.local_requests = local.or(minor.local_requests);
     let mut words = line.split_ascii_whitespace();
     while let Some(word) = words.next() {
         if let Some(value) = word.strip_prefix("oos:") {

@@ -12,7 +12,7 @@ use thiserror::Error;
 use two_node_ha_command::{Call, Runner};
 
 use crate::{
-    ConnectionState, Generation, ParseError, ProcDrbd, ReplicationState, State, Version,
+    ConnectionState, Generation, ParseError, ProcDrbd, ProcMinor, ReplicationState, State, Version,
     parse_events2, parse_proc_drbd,
 };
 
@@ -146,6 +146,16 @@ fn stable_proc(runner: &dyn Runner) -> Option<ProcDrbd> {
             return None;
         }
         (minor.out_of_sync_kib, minor.resync_done) = (None, None);
+        minor.local_requests = None;
     }
     Some(proc)
+}
+
+/// A minor's lines of `/proc/drbd`, which needs no process. `None` with DRBD 9, and for a minor that is not up.
+#[must_use]
+pub fn read_minor(runner: &dyn Runner, minor: u32) -> Option<ProcMinor> {
+    let text = runner.read(Path::new(PROC_DRBD)).ok()?;
+    parse_proc_drbd(&String::from_utf8_lossy(&text))
+        .minor(minor)
+        .cloned()
 }

@@ -70,7 +70,11 @@ pub fn record_failure(call: &Call, settings: &Settings) -> Option<Lead> {
 
 fn read_sides(call: &Call, settings: &Settings) -> Option<Sides> {
     let config = super::resync::config_of_volume(call, settings).ok()?;
-    let state = query::now_within(&Programs::new(&call.root), QUERY).ok()?;
+    let programs = Programs::new(&call.root);
+    if let Some(minor) = query::read_minor(&programs, config.volume.minor) {
+        return Some(Sides::of_minor(&minor));
+    }
+    let state = query::now_within(&programs, QUERY).ok()?;
     state.resource(&config.volume.resource).map(Sides::of)
 }
 

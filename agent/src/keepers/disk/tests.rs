@@ -164,3 +164,26 @@ fn an_attach_that_keeps_failing_is_given_up() {
     assert_eq!(node.changes(&failing).len(), 3 * TRIES);
     assert!(node.changes(&diskless()).is_empty());
 }
+
+#[test]
+fn a_disk_with_the_newest_data_is_attached_as_it_is_and_never_emptied() {
+    let mut node = Node::new();
+    let paths = node.place.paths.clone();
+    fs::create_dir_all(paths.state()).unwrap();
+    lead::write(&paths.lead(), Lead::Ahead).unwrap();
+    // DRBD calls any peer UpToDate beside a node without a disk.
+    assert_eq!(node.changes(&diskless()), ["drbdadm attach r0"]);
+}
+
+#[test]
+fn a_disk_whose_metadata_calls_the_peer_outdated_is_left_to_a_person() {
+    let mut node = Node::new();
+    let disk = node.place.paths.root().join("disk");
+    let mut block = fs::read(&disk).unwrap();
+    block[59] = 0b11_0001;
+    fs::write(disk, block).unwrap();
+    assert!(node.changes(&diskless()).is_empty());
+    let record = node.keeper.record.as_ref().unwrap();
+    let left = record.condition(&node.place.config.volume).unwrap();
+    assert!(left.what.contains("--overwrite"), "{left}");
+}

@@ -36,7 +36,9 @@ struct Subject<'a> {
 
 impl Subject<'_> {
     fn check(&self, view: Option<View>, stall: Option<Stall>) -> Option<Condition> {
-        if let Some(view) = view.filter(|view| view.has_lost_writes() && !view.has_peer_gone_on()) {
+        // A peer that a person has chosen may still need this node's DRBD, which `alone` then lets connect.
+        let is_served = |view: &View| view.cluster.is_some_and(|cluster| cluster.is_peer_promoted);
+        if let Some(view) = view.filter(|view| view.has_lost_writes() && !is_served(view)) {
             return Some(self.raise_loss(&view));
         }
         let Self { here, peer, .. } = self;
@@ -88,15 +90,17 @@ impl Subject<'_> {
             Some(OwnCopy::Attached | OwnCopy::Idle) => {
                 format!("To go on without those writes, on {peer}: {give_up}")
             }
-            None => format!(
-                "To go on without those writes, switch {peer} on, and type there: {give_up}"
-            ),
+            None => {
+                format!("To go on without those writes, once {peer} is on, type there: {give_up}")
+            }
             Some(OwnCopy::Partial) => format!(
-                "{peer}'s copy is in the middle of a resync, and of no use. `{}` on {peer} shows whether it has kept an earlier one; otherwise restore a backup",
+                "{peer}'s copy is in the middle of a resync, and of no use. `{}` on {peer} shows whether it has kept an earlier one; otherwise restore a backup, as the runbook says",
                 volume.command("copies list")
             ),
             Some(OwnCopy::Empty | OwnCopy::Failed) => {
-                format!("{peer} has no copy either, so otherwise restore a backup")
+                format!(
+                    "{peer} has no copy either, so otherwise restore a backup, as the runbook says"
+                )
             }
         };
         let kind = match volume {

@@ -1,1 +1,308 @@
+use std::cell::Cell;
+use std::fs;
+use std::path::Path;
 
+use two_node_ha_command::scripted::Scripted;
+use two_node_ha_host::peer::client::{self, Peer};
+use two_node_ha_node::Paths;
+use two_node_ha_planner::condition::{Condition, expect_raised};
+use two_node_ha_planner::keepers::lead::Lead::{self as Is, Ahead, Behind, Chosen, Even};
+use two_node_ha_planner::world;
+use two_node_ha_protocol::peer::Request;
+
+use super::*;
+use crate::keepers::tests::{Place, describe_drbd, play};
+
+const BAN: &str = "two-node-ha-r0-is-newer-on-haone";
+const DOWN: &str = "down";
+const DISKLESS: &str = "Secondary Diskless Connecting Outdated";
+
+/// A peer with this answer, or none.
+#[derive(Debug)]
+struct Answering(Option<Holding>);
+
+impl Peer for Answering {
+    fn ask(&self, _: &Request, _: Duration) -> Result<Response, client::Error> {
+        let silent = client::Error::Interrupted {
+            host: "hatwo".into(),
+        };
+        self.0.map(Response::Holding).ok_or(silent)
+    }
+
+    fn fetch(&self, _: &Request, _: &Path, _: Duration) -> Result<Response, client::Error> {
+        panic!("nothing is fetched")
+    }
+}
+
+struct Node {
+    place: Place,
+    keeper: Lead,
+    peer: Answering,
+    /// What `crm_mon` has besides the nodes.
+    cluster: &'static str,
+    has_ban: std::rc::Rc<Cell<bool>>,
+    _root: tempfile::TempDir,
+}
+
+const FAILED_START: &str = r#"<node_history><node name="haone">
+    <resource_history id="drbd_res" migration-threshold="3" fail-count="3"/></node></node_history>
+    <failures><failure op_key="drbd_res_start_0" node="haone" exitreason="failed to attach"/></failures>"#;
+
+impl Node {
+    /// haone, whose disk has consistent data.
+    fn new(lead: Is) -> Self {
+        let (root, config) = (tempfile::tempdir().unwrap(), world::config());
+        let paths = Paths::rooted(root.path().into());
+        for directory in [paths.run(), paths.state(), root.path().join("opt")] {
+            fs::create_dir_all(directory).unwrap();
+        }
+        record::write(&paths.lead(), lead).unwrap();
+        let node = Self {
+            place: Place::new(&config, &paths),
+            keeper: Lead::default(),
+            peer: Answering(None),
+            cluster: "",
+            has_ban: std::rc::Rc::default(),
+            _root: root,
+        };
+        node.write_metadata(8, 0b1_0001);
+        node
+    }
+
+    fn disk(&self) -> std::path::PathBuf {
+        self.place.paths.at(self.place.config.volume.backing.path())
+    }
+
+    fn write_metadata(&self, current: u8, flags: u8) {
+        let mut block = [0; 4096];
+        (block[15], block[59]) = (current, flags);
+        block[60..64].copy_from_slice(&0x8374_026b_u32.to_be_bytes());
+        fs::write(self.disk(), block).unwrap();
+    }
+
+    fn with_peer(mut self, lead: Is, copy: OwnCopy) -> Self {
+        let lead = Some(lead);
+        self.peer = Answering(Some(Holding { copy, lead }));
+        self
+    }
+
+    fn script(&self, drbd: &str) -> Scripted {
+        let status = format!(
+            r#"<pacemaker-result><summary><current_dc present="true" name="haone" with_quorum="true"/></summary>
+            <nodes><node name="haone" id="1" online="true" unclean="false" expected_up="true"/><node name="hatwo" id="2" online="true" unclean="false" expected_up="true"/></nodes>
+            {}<status code="0" message="OK"/></pacemaker-result>"#,
+            self.cluster
+        );
+        let has_ban = self.has_ban.clone();
+        Scripted::new()
+            .file("/sys/module/drbd/version", "8.4.11\n")
+            .answer("drbdsetup", 0, describe_drbd(drbd))
+            .answer("crm_mon", 0, status)
+            .answer_with("cibadmin", move |call| {
+                if !call.to_string().contains("--query") {
+                    has_ban.set(call.to_string().contains("--create"));
+                }
+                let all = has_ban.get().then(|| ban(BAN, "ms", "hatwo"));
+                let xml = format!("<constraints>{}</constraints>", all.unwrap_or_default());
+                Scripted::new().answer("", 0, xml).run(call)
+            })
+            .answer("", 0, "")
+    }
+
+    /// The first words of what some turns change.
+    fn settle(&mut self, drbd: &str) -> Vec<String> {
+        let runner = self.script(drbd);
+        let outside = self.place.outside(&runner, &self.peer);
+        for _ in 0..6 {
+            play(&mut self.keeper, &self.place.context(&outside));
+        }
+        let mut all = list_changes(&runner);
+        // A step without an effect is repeated.
+        let mut seen = std::collections::BTreeSet::new();
+        all.retain(|call| seen.insert(call.clone()));
+        all
+    }
+
+    fn lead(&self) -> Option<Is> {
+        record::read(&self.place.paths.lead())
+    }
+
+    fn conditions(&self) -> Vec<Condition> {
+        conditions::find(&self.place.paths, &self.place.config, &self.place.board)
+    }
+}
+
+fn list_changes(runner: &Scripted) -> Vec<String> {
+    let is_change = |call: &String| {
+        !["drbdsetup", "crm_mon", "cibadmin --query"]
+            .iter()
+            .any(|query| call.starts_with(query))
+    };
+    let shorten = |call: String| {
+        let call = call.replace("ip -4 ", "");
+        call.split(' ').take(2).collect::<Vec<_>>().join(" ")
+    };
+    runner
+        .calls()
+        .into_iter()
+        .filter(is_change)
+        .map(shorten)
+        .collect()
+}
+
+#[test]
+fn a_node_that_has_lost_the_newest_copy_keeps_the_older_one_from_being_served_until_it_is_back() {
+    let mut node = Node::new(Ahead).with_peer(Behind, OwnCopy::Attached);
+    assert_eq!(node.settle(DISKLESS), ["rule add", "cibadmin --create"]);
+    let lost = expect_raised("newest-copy-lost", &node.conditions());
+    assert!(
+        lost.what
+            .starts_with("haone's disk for the volume has failed"),
+        "{lost}"
+    );
+    for words in [
+        "/opt/drbd0-backstore since about 20",
+        "`drbdadm attach r0` on haone",
+        "on hatwo: `two-node-ha alone --give-up haone`",
+    ] {
+        assert!(lost.to_string().contains(words), "{lost}");
+    }
+    assert_eq!(
+        node.settle("Secondary UpToDate Connecting Outdated"),
+        ["rule del"]
+    );
+    assert!(node.conditions().is_empty());
+    assert_eq!(
+        node.settle("Secondary UpToDate Connected UpToDate"),
+        ["cibadmin --delete"]
+    );
+    assert_eq!(node.lead(), Some(Even));
+}
+
+#[test]
+fn without_a_copy_on_the_peer_the_way_out_is_a_backup() {
+    for copy in [OwnCopy::Failed, OwnCopy::Partial] {
+        let mut node = Node::new(Ahead).with_peer(Behind, copy);
+        node.settle(DISKLESS);
+        let advice = expect_raised("newest-copy-lost", &node.conditions()).advice();
+        assert!(
+            advice.contains("restore a backup") && !advice.contains("--give-up"),
+            "{advice}"
+        );
+    }
+}
+
+#[test]
+fn the_storage_has_conditions_of_its_own() {
+    let mut config = world::config();
+    config.storage = world::storage();
+    let raise = |lead| {
+        let mut node = Node::new(lead);
+        node.settle(DISKLESS);
+        let board = &node.place.board;
+        let view = board.lead_view(two_node_ha_config::VolumeKind::Datastore);
+        board.publish_lead_view(two_node_ha_config::VolumeKind::Storage, view);
+        conditions::find(&node.place.paths, &config, board)
+    };
+    let lost = expect_raised("storage-newest-copy-lost", &raise(Ahead));
+    assert!(
+        lost.advice().contains("alone --storage --give-up haone"),
+        "{lost}"
+    );
+    let failed = expect_raised("storage-disk-failed", &raise(Behind));
+    assert!(failed.advice().contains("drbdadm attach r1"), "{failed}");
+}
+
+#[test]
+fn before_pacemaker_starts_a_node_is_isolated_if_it_is_ahead_or_cannot_read_its_disk() {
+    for (lead, has_disk, is_isolated) in [
+        (Ahead, true, true),
+        (Even, false, true),
+        (Even, true, false),
+        (Behind, false, false),
+    ] {
+        let mut node = Node::new(lead);
+        if !has_disk {
+            fs::remove_file(node.disk()).unwrap();
+        }
+        let runner = node.script(DOWN);
+        let outside = node.place.outside(&runner, &node.peer);
+        node.keeper.prepare(&node.place.context(&outside)).unwrap();
+        assert_eq!(!list_changes(&runner).is_empty(), is_isolated, "{lead:?}");
+    }
+}
+
+#[test]
+fn a_disk_that_has_died_during_an_outage_is_done_without_only_if_the_peer_has_missed_nothing() {
+    let mut node = Node::new(Even).with_peer(Even, OwnCopy::Attached);
+    node.cluster = FAILED_START;
+    let start = [
+        "drbdadm new-resource",
+        "drbdadm new-minor",
+        "drbdadm connect",
+        "crm_resource --cleanup",
+    ];
+    assert!(node.settle(DOWN).ends_with(&start.map(String::from)));
+    let failed = expect_raised("disk-failed", &node.conditions());
+    assert!(failed.advice().contains("reboot haone"), "{failed}");
+
+    for peer in [None, Some(Behind)] {
+        let mut node = Node::new(Even);
+        node.peer = Answering(peer.map(|lead| Holding {
+            copy: OwnCopy::Attached,
+            lead: Some(lead),
+        }));
+        node.cluster = FAILED_START;
+        let changes = node.settle(DOWN);
+        assert!(
+            !changes.iter().any(|call| call.starts_with("drbdadm")),
+            "{changes:?}"
+        );
+        assert_eq!(node.has_ban.get(), peer.is_some());
+    }
+}
+
+#[test]
+fn a_disk_that_is_late_at_the_boot_is_not_called_failed() {
+    let mut node = Node::new(Even).with_peer(Even, OwnCopy::Attached);
+    fs::remove_file(node.disk()).unwrap();
+    node.cluster = "<no Pacemaker";
+    assert_eq!(node.settle(DOWN), ["rule add"]);
+    assert_eq!((node.lead(), node.conditions()), (Some(Even), Vec::new()));
+    node.write_metadata(8, 0b1_0001);
+    assert_eq!(node.settle(DOWN), ["rule del"]);
+}
+
+#[test]
+fn an_empty_disk_ends_the_isolation_only_once_a_person_has_chosen_the_peers_copy() {
+    for (theirs, mine) in [(Behind, Ahead), (Chosen, Behind)] {
+        let mut node = Node::new(Ahead).with_peer(theirs, OwnCopy::Attached);
+        node.write_metadata(4, 0);
+        let changes = node.settle("Secondary Inconsistent Connecting DUnknown");
+        assert_eq!(
+            (node.lead(), node.has_ban.get()),
+            (Some(mine), mine == Ahead)
+        );
+        assert_eq!(changes.contains(&"rule del".into()), mine == Behind);
+    }
+}
+
+#[test]
+fn the_rules_that_a_handler_has_added_are_removed_too() {
+    let mut node = Node::new(Even);
+    let apart = "Secondary UpToDate Connecting DUnknown";
+    node.settle(apart);
+    assert!(node.settle(apart).is_empty());
+    node.place.board.io_errors.fetch_add(1, Ordering::SeqCst);
+    assert_eq!(node.settle(apart), ["rule del"]);
+}
+
+#[test]
+fn a_lead_that_a_handler_has_recorded_after_the_look_is_not_taken_back() {
+    let mut node = Node::new(Ahead);
+    let apart = node.script("Primary UpToDate Connecting Outdated");
+    let outside = node.place.outside(&apart, &node.peer);
+    let cx = node.place.context(&outside);
+    node.keeper.take(&Step::Record(Even), &cx).unwrap_err();
+    assert_eq!(node.lead(), Some(Ahead));
+}

@@ -13,7 +13,7 @@ use two_node_ha_planner::keepers::lead::Lead;
 use two_node_ha_protocol::peer::{Order, Response};
 
 use super::{Args, carry_out};
-use crate::commands::older_data::renew_epoch;
+use crate::commands::older_data::{Renewal, renew_epoch};
 use crate::commands::typed;
 use crate::commands::until_both::until_both;
 use crate::failure::Failure;
@@ -143,7 +143,7 @@ fn take_over(site: &VolumeSite, picture: &PairStatus, worth: Freshness) -> Resul
         let _consent = consent::give(&site.paths.run(), &config.volume.resource)?;
         carry_out::record(site, Lead::Ahead)?;
         carry_out::take_copy(runner, config, &site.me.name, (Some(worth), true), || {
-            renew_epoch(&site.pair, highest, run).map_err(|why| why.to_string())
+            renew_epoch(&site.pair, (highest, Renewal::IfOlder), run).map_err(|why| why.to_string())
         })?;
         snap::empty_api_cache(runner, config)?;
     }

@@ -18,7 +18,7 @@ use two_node_ha_versioned::Versioned;
 use super::hold::{self, ListPods};
 use super::progress::Bar;
 use super::{copies, restore};
-use crate::commands::older_data::renew_epoch;
+use crate::commands::older_data::{Renewal, renew_epoch};
 use crate::commands::until_both::until_both;
 use crate::failure::Failure;
 use crate::health::picture::PairStatus;
@@ -314,7 +314,7 @@ impl Work<'_> {
             .map_or(0, |own| own.highest_epoch)
             .max(theirs.highest_epoch);
         self.here(&["drbdadm", "primary", self.resource()], QUICK)?;
-        let noted = renew_epoch(self.site, highest, |words| {
+        let noted = renew_epoch(self.site, (highest, Renewal::Always), |words| {
             self.here(words, QUICK).map(drop)
         });
         let demoted = self.here(&["drbdadm", "secondary", self.resource()], QUICK);
@@ -397,7 +397,6 @@ fn direction(resource: &Resource) -> Direction {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use two_node_ha_planner::world::first_epoch;
 
     #[test]
     fn a_restore_that_was_cut_off_goes_on_with_that_step_and_not_beside_a_running_cluster() {

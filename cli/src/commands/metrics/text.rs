@@ -9,6 +9,9 @@ use std::fmt::Write as _;
 
 use two_node_ha_config::Config;
 use two_node_ha_drbd::Resource;
+use two_node_ha_host::backing_disk::{
+    DISK_FAILED, NEWEST_COPY_LOST, STORAGE_DISK_FAILED, STORAGE_NEWEST_COPY_LOST,
+};
 use two_node_ha_pacemaker::{FenceStatus, Status as Cluster};
 use two_node_ha_planner::State;
 use two_node_ha_planner::claims::listing::Entry;
@@ -131,6 +134,33 @@ fn conditions(out: &mut Text, pair: &PairStatus) {
     let series: BTreeSet<_> = all.iter().map(|one| labels(one, &pair.me().name)).collect();
     for labels in series {
         let _ = writeln!(out.0, "two_node_ha_condition{{{labels}}} 1");
+    }
+    out.head(
+        "disk_failed",
+        "Whether a node's disk for a volume has failed, or hangs.",
+    );
+    for volume in pair.config.volumes() {
+        let (name, kinds) = match volume.is_storage() {
+            false => ("datastore", [DISK_FAILED, NEWEST_COPY_LOST]),
+            true => ("storage", [STORAGE_DISK_FAILED, STORAGE_NEWEST_COPY_LOST]),
+        };
+        let device = make_plain(&volume.backing.path().to_string_lossy());
+        for (node, status) in pair
+            .nodes
+            .iter()
+            .filter_map(|node| Some((node, node.status.as_ref().ok()?)))
+        {
+            let has_failed = status
+                .conditions
+                .iter()
+                .any(|one| kinds.iter().any(|kind| one.is(*kind)));
+            let _ = writeln!(
+                out.0,
+                "two_node_ha_disk_failed{{device=\"{device}\",node=\"{}\",volume=\"{name}\"}} {}",
+                make_plain(&node.name),
+                u8::from(has_failed)
+            );
+        }
     }
 }
 
@@ -401,6 +431,7 @@ exists -
             ],
             resources: vec![ResourceInstance {
                 changing: false,
+                promoted: false,
                 id: config.pacemaker.failover_resource.clone(),
                 agent: String::new(),
                 active: true,

@@ -56,3 +56,45 @@ pub(super) fn replace_guesses(all: &mut [Condition]) {
         }
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use two_node_ha_planner::State;
+    use two_node_ha_planner::condition::expect_raised;
+
+    use super::*;
+    use crate::health::outlook::Outlook;
+    use crate::health::situations::{of, resyncing_agents};
+
+    #[test]
+    fn a_failed_disk_on_either_node_is_the_first_line_and_no_resync_is_promised() {
+        for (node, line) in [(0, "ONLY hatwo HAS A COPY"), (1, "hatwo CANNOT TAKE OVER")] {
+            let mut agents = resyncing_agents();
+            agents[node].raise(DISK_FAILED.raise("the disk has failed: /disk"));
+            let pair = of(agents);
+            let (outlook, words) = pair.outlook();
+            assert_eq!(outlook, Outlook::Unsettled);
+            assert!(
+                words.ends_with(&format!("{line}: the disk has failed.")),
+                "{words}"
+            );
+            let behind = expect_raised("copy-behind", &pair.conditions());
+            assert_eq!(
+                behind.what,
+                "the volume has no replica: the disk has failed"
+            );
+        }
+    }
+
+    #[test]
+    fn a_lost_copy_needs_a_person() {
+        let mut agents = resyncing_agents();
+        agents[0].state = State::SecondaryWait;
+        agents[0].raise(NEWEST_COPY_LOST.raise("the disk has failed: /disk"));
+        let verdict = (
+            Outlook::Blocked,
+            "NO NODE IS THE VOTER: the disk has failed.".into(),
+        );
+        assert_eq!(of(agents).outlook(), verdict);
+    }
+}

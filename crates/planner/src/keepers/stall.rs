@@ -9,7 +9,7 @@ use super::{Next, take};
 
 /// The pause between two samples. Spans are counted in samples, so a machine that was paused has not waited.
 pub const INTERVAL: Duration = Duration::from_secs(5);
-/// So many intervals without an idle moment are judged.
+/// So many intervals are judged.
 const JUDGED: usize = 6;
 /// After so many intervals a primary gives its requests up. DRBD drops a peer whose disk has not answered for 42 s, so a
 /// peer that is still connected by then has a disk that works.
@@ -24,6 +24,8 @@ const BUSY: u64 = 10;
 pub struct Sample {
     pub completed: [u64; 2],
     pub in_flight: [u64; 2],
+    /// Whether DRBD waits for the disk. The kernel does not count a flush as in flight.
+    pub is_awaited: bool,
     /// The sum of the times of all completed requests.
     pub milliseconds: u64,
 }
@@ -56,30 +58,60 @@ fn last(samples: &[Sample], intervals: usize) -> Option<&[Sample]> {
     samples.get(samples.len().checked_sub(intervals + 1)?..)
 }
 
+impl Sample {
+    fn is_busy(&self) -> bool {
+        self.is_awaited || self.in_flight != [0, 0]
+    }
+
+    /// The requests that were completed since an earlier sample.
+    fn count_since(&self, earlier: &Self) -> u64 {
+        let count = |one: &Self| one.completed[0].saturating_add(one.completed[1]);
+        count(self).saturating_sub(count(earlier))
+    }
+
+    /// Whether those were few, and slow.
+    fn was_slow_since(&self, earlier: &Self) -> bool {
+        let took = Duration::from_millis(self.milliseconds.saturating_sub(earlier.milliseconds));
+        let count = self.count_since(earlier);
+        (1..BUSY * INTERVAL.as_secs()).contains(&count)
+            && took.as_millis() >= SLOW.as_millis() * u128::from(count)
+    }
+
+    fn has_waited_since(&self, earlier: &Self) -> bool {
+        self.count_since(earlier) == 0 && self.is_busy() && earlier.is_busy()
+    }
+}
+
+/// Reads may go on while writes hang, and the other way round.
 fn hangs(samples: &[Sample]) -> bool {
     let is_stuck = |way: usize| {
         let same = |pair: &[Sample]| pair[0].completed[way] == pair[1].completed[way];
         samples.iter().all(|one| one.in_flight[way] > 0) && samples.windows(2).all(same)
     };
-    is_stuck(0) || is_stuck(1)
+    is_stuck(0)
+        || is_stuck(1)
+        || samples
+            .windows(2)
+            .all(|pair| pair[1].has_waited_since(&pair[0]))
 }
 
-/// Judges the samples, of which the newest is the last.
+/// Judges the samples, of which the newest is the last. A single long wait that has ended is no stall.
 #[must_use]
 pub fn judge(samples: &[Sample]) -> Option<Stall> {
-    let span @ [first, .., newest] = last(samples, JUDGED)? else {
-        return None;
-    };
+    let span = last(samples, JUDGED)?;
     if hangs(span) {
         return Some(Stall::Hangs);
     }
-    let count = |one: &Sample| one.completed[0].saturating_add(one.completed[1]);
-    let completed = count(newest).saturating_sub(count(first));
-    let took = Duration::from_millis(newest.milliseconds.saturating_sub(first.milliseconds));
-    let is_slow = span.iter().all(|one| one.in_flight != [0, 0])
-        && (1..BUSY * INTERVAL.as_secs() * JUDGED as u64).contains(&completed)
-        && took.as_millis() >= SLOW.as_millis() * u128::from(completed);
-    is_slow.then_some(Stall::Slow)
+    let count = |is: fn(&Sample, &Sample) -> bool| {
+        span.windows(2)
+            .filter(|pair| is(&pair[1], &pair[0]))
+            .count()
+    };
+    let (slow, waiting) = (
+        count(Sample::was_slow_since),
+        count(Sample::has_waited_since),
+    );
+    (slow >= 2 && slow + waiting >= JUDGED - 1).then_some(Stall::Slow)
 }
 
 #[derive(Debug, Clone, Default)]
@@ -144,23 +176,31 @@ mod tests {
         let sample = |number| Sample {
             completed: [7, number * writes],
             in_flight: [0, 2],
+            is_awaited: false,
             milliseconds: number * writes * each,
         };
         (0..=intervals as u64).map(sample).collect()
     }
 
     #[test]
-    fn a_disk_stalls_only_if_it_is_never_idle_and_completes_little_and_late() {
+    fn a_disk_stalls_only_if_it_keeps_its_requests_waiting_all_the_time() {
         assert_eq!(judge(&disk(JUDGED, 0, 0)), Some(Stall::Hangs));
         assert_eq!(judge(&disk(JUDGED, 3, 2_000)), Some(Stall::Slow));
         assert_eq!(judge(&disk(JUDGED - 1, 0, 0)), None);
         assert_eq!(judge(&disk(JUDGED, 20, 200)), None);
         assert_eq!(judge(&disk(JUDGED, 500, 8_000)), None, "a long queue");
-        for writes in [0, 3] {
-            let mut rested = disk(JUDGED, writes, 2_000);
-            rested[3].in_flight = [0, 0];
-            assert_eq!(judge(&rested), None);
-        }
+        let mut rested = disk(JUDGED, 0, 0);
+        rested[3].in_flight = [0, 0];
+        assert_eq!(judge(&rested), None);
+        rested[3].is_awaited = true;
+        assert_eq!(judge(&rested), Some(Stall::Hangs), "a flush");
+        let mut once = disk(JUDGED, 0, 0);
+        (once[JUDGED].completed[1], once[JUDGED].milliseconds) = (1, 28_000);
+        assert_eq!(judge(&once), None);
+        once[3..].iter_mut().for_each(|one| {
+            (one.completed[1], one.milliseconds) = (one.completed[1] + 1, one.milliseconds + 14_000)
+        });
+        assert_eq!(judge(&once), Some(Stall::Slow));
         let mut reads_go_on = disk(JUDGED, 0, 0);
         reads_go_on[JUDGED].completed[0] += 900;
         assert_eq!(judge(&reads_go_on), Some(Stall::Hangs));

@@ -192,6 +192,8 @@ fn a_disk_that_is_back_is_recorded_first_and_attached_only_beside_a_good_copy_an
         record: at(Place::Back, None),
         is_saved: true,
         can_be_filled: true,
+        is_missed: false,
+        claims_newest: false,
         is_pair_locked: false,
         failures: vec!["busy".into(); TRIES - 1],
     };

@@ -86,6 +86,7 @@ fn a_node_tells_its_whole_status_to_a_person_on_the_other() {
 #[test]
 fn the_orders_have_their_form() {
     use peer::Order::{AskBoot, AskLastNode, AskTicket, NoteHalt, Pause, Resume, WaiveWitness};
+    use two_node_ha_planner::keepers::lead::{Holding, Lead, OwnCopy};
     let ticket = || "noon".to_owned();
     let orders = [
         AskLastNode,
@@ -98,12 +99,18 @@ fn the_orders_have_their_form() {
             boot: Some("six".into()),
         },
         AskBoot,
+        peer::Order::AskHolding { storage: true },
+        peer::Order::GiveUpCopy { storage: false },
     ];
     let requests = orders.map(|order| peer::Request::Order { version: 1, order });
     let responses = [
         peer::Response::LastNode { is: true },
         peer::Response::Ticket { ticket: ticket() },
         peer::Response::Boot { id: "seven".into() },
+        peer::Response::Holding(Holding {
+            copy: OwnCopy::Failed,
+            lead: Some(Lead::Ahead),
+        }),
     ];
     let stored = here().read(1, "peer-orders.jsonl");
     assert_eq!(stored, lines(&requests) + &lines(&responses));

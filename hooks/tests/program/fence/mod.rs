@@ -4,6 +4,7 @@
 mod constraints;
 mod deadlines;
 mod evidence;
+mod lead;
 mod node;
 mod renamed;
 mod witness;

@@ -152,7 +152,8 @@ impl Volume {
         agent::wait_for(lab, voter, "the voter", SETTLE, agent::Status::is_voter)?;
         let commands = self.expect(lab, voter, ("disk-failed", node), "replace")?;
         form::log_in(lab, voter)?;
-        type_advice(lab, voter, &commands, "replace", " --yes")
+        type_advice(lab, voter, &commands, "replace", " --yes")?;
+        lab.sh(voter, "rm -r /root/.ssh", COMMAND).map(drop)
     }
 }
 
@@ -278,6 +279,11 @@ fn lose_for_good(stage: &mut Stage, volume: &Volume, absence: Absence) -> Result
     let after = Clients::start(stage)?;
     after.wait(lab)?;
     let after = after.stop();
+    // Otherwise the node without a disk would run no pods until its repair.
+    let epoch = agent::status(lab, stale)?.epoch;
+    agent::wait_for(lab, voter, "the epoch", SETTLE, |status| {
+        status.epoch == epoch
+    })?;
     volume.replace(lab, voter)?;
     // The scenario proves nothing unless the copy was older.
     let lost = match late_rows.filter(|_| !volume.prefix.is_empty()) {

@@ -19,19 +19,20 @@ pub const SCENARIO: Scenario = Scenario {
 /// The longest wait that the manual promises.
 const PROMISED: Duration = Duration::from_secs(120);
 
-/// A device of the device mapper over the backing file, made at each boot.
+/// Makes a device over the backing file at each boot. The device mapper delays its requests. The loop device on top counts
+/// them as in flight meanwhile, as a disk's driver does, which the device mapper does not.
 const TO_DEVICE: &str = r#"cat >/etc/systemd/system/lab-slot.service <<'END'
 [Unit]
 Before=pacemaker.service two-node-ha-k8s.service
 [Service]
 Type=oneshot
 RemainAfterExit=yes
-ExecStart=sh -ec 'modprobe -a loop dm-delay; loop=$$(losetup --find --show --direct-io=on /opt/drbd0-backstore); ln -sf $$loop /run/below; dmsetup create slot --table "0 $$(blockdev --getsz $$loop) delay $$loop 0 0"'
+ExecStart=sh -ec 'modprobe -a loop dm-delay; loop=$$(losetup --find --show --direct-io=on /opt/drbd0-backstore); ln -sf $$loop /run/below; dmsetup create slot --table "0 $$(blockdev --getsz $$loop) delay $$loop 0 0"; losetup --direct-io=on /dev/loop7 /dev/mapper/slot'
 [Install]
 WantedBy=multi-user.target
 END
     systemctl stop 'two-node-ha-loop@*'
-    sed -i 's|^backing_.*|backing_device = "/dev/mapper/slot"|; /^size = /d' /etc/two-node-ha.toml
+    sed -i 's|^backing_.*|backing_device = "/dev/loop7"|; /^size = /d' /etc/two-node-ha.toml
     systemctl enable --now lab-slot
     two-node-ha render drbd >/etc/drbd.d/r0.res
     systemctl daemon-reload
@@ -65,7 +66,7 @@ fn stall(stage: &mut Stage, node: Node, hangs: bool) -> Result<()> {
     let (lab, writer) = (&stage.lab, start_writer(stage)?);
     delay(lab, node, if hangs { 3_600_000 } else { 3_000 })?;
     let words = if hangs {
-        "/dev/mapper/slot hangs"
+        "/dev/loop7 hangs"
     } else {
         "drbdadm attach"
     };
