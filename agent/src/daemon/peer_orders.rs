@@ -100,3 +100,31 @@ impl Shared {
         Ok(())
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use std::sync::mpsc::channel;
+
+    use two_node_ha_command::scripted::Scripted;
+
+    use super::*;
+    use crate::daemon::peer_files::node_with_messages;
+    use crate::keepers::tests::describe_drbd;
+
+    #[test]
+    fn only_a_copy_that_is_still_lost_is_given_up() {
+        let (shared, _dir) = node_with_messages(channel().0, &[]);
+        std::fs::create_dir_all(shared.paths.state()).unwrap();
+        lead::write(&shared.paths.lead(), Lead::Ahead).unwrap();
+        for (disk, after) in [("UpToDate", Lead::Ahead), ("Diskless", Lead::Behind)] {
+            let state = describe_drbd(&format!("Secondary {disk} Connecting Outdated"));
+            let runner = Scripted::new()
+                .file("/sys/module/drbd/version", "8.4.11")
+                .answer("drbdsetup", 0, state)
+                .answer("systemctl try-restart", 0, "");
+            let answer = shared.carry_out(Order::GiveUpCopy { storage: false }, &runner);
+            assert_eq!(answer.is_ok(), after == Lead::Behind, "{answer:?}");
+            assert_eq!(lead::read(&shared.paths.lead()), Some(after));
+        }
+    }
+}

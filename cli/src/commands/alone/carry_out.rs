@@ -5,11 +5,9 @@ use std::time::{Duration, Instant};
 use two_node_ha_command::{Call, Runner, describe_error, succeed};
 use two_node_ha_config::{Config, Volume};
 use two_node_ha_host::wait;
-use two_node_ha_pacemaker::{FencingConstraint, ban_against, fence, lead_ban_id, parse_ban, query};
-use two_node_ha_planner::keepers::lead::Lead;
+use two_node_ha_pacemaker::{FencingConstraint, fence, query};
 
 use crate::health::copy::{Freshness, attached, worth};
-use crate::site::VolumeSite;
 use crate::waiting::waiting_for;
 
 const COMMAND: Duration = Duration::from_secs(60);
@@ -96,50 +94,6 @@ pub fn take_copy(
     let done = meanwhile();
     let demote = Call::new("drbdadm", COMMAND).args(["secondary", resource]);
     done.and(patiently(runner, &demote))
-}
-
-/// Writes the record of this node's lead.
-pub fn record(site: &VolumeSite, lead: Lead) -> Result<(), String> {
-    two_node_ha_copies::lead::write(&site.paths.lead(), lead).map_err(|error| error.to_string())
-}
-
-/// Fails if the peer has banned this node's copy because its own was newer, unless its writes are given up.
-pub fn check_ban(site: &VolumeSite, given_up: bool) -> Result<(), String> {
-    let (here, peer, volume) = (&site.me.name, &site.peer.name, site.kind);
-    if given_up || !is_banned(site)? {
-        return Ok(());
-    }
-    Err(format!(
-        "{here}'s copy of {volume} is known to be older than {peer}'s, which has placed the constraint {}. Switch \
-         {peer} on, and `two-node-ha status` says which writes are missing. To lose them: `{} --give-up {peer}`",
-        lead_ban_id(&site.config.volume.resource, peer),
-        volume.command("alone")
-    ))
-}
-
-/// Removes that ban, and records that a person has chosen this node's copy.
-pub fn choose_copy(site: &VolumeSite, given_up: bool) -> Result<(), String> {
-    check_ban(site, given_up)?;
-    if is_banned(site)? {
-        let id = lead_ban_id(&site.config.volume.resource, &site.peer.name);
-        let call = Call::new("cibadmin", COMMAND)
-            .args(["--delete", "--xml-text", &ban_against(&id, &site.me.name)])
-            .args(["--scope", "constraints"]);
-        succeed(&site.runner, &call)?;
-    }
-    // A system's disk that takes no writes must not keep the pair down.
-    if let Err(why) = record(site, Lead::Chosen) {
-        errln!("warning: {why}");
-    }
-    Ok(())
-}
-
-fn is_banned(site: &VolumeSite) -> Result<bool, String> {
-    let call = Call::new("cibadmin", COMMAND).args(["--query", "--scope", "constraints"]);
-    let xml = succeed(&site.runner, &call)?.stdout;
-    let id = lead_ban_id(&site.config.volume.resource, &site.peer.name);
-    let banned = parse_ban(&String::from_utf8_lossy(&xml), &id);
-    Ok(banned.map_err(|error| describe_error(&error))?.is_some())
 }
 
 /// Places the constraint that lets this node alone be promoted. It is removed once both copies are the same.

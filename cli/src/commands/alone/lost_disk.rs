@@ -12,7 +12,7 @@ use two_node_ha_planner::condition::Condition;
 use two_node_ha_planner::keepers::lead::Lead;
 use two_node_ha_protocol::peer::{Order, Response};
 
-use super::{Args, carry_out};
+use super::{Args, Choice, carry_out};
 use crate::commands::older_data::{Renewal, renew_epoch};
 use crate::commands::typed;
 use crate::commands::until_both::until_both;
@@ -141,13 +141,14 @@ fn take_over(site: &VolumeSite, picture: &PairStatus, worth: Freshness) -> Resul
             Ok(succeed(runner, &call).map(drop)?)
         };
         let _consent = consent::give(&site.paths.run(), &config.volume.resource)?;
-        carry_out::record(site, Lead::Ahead)?;
+        // The agent outdates a promotable copy that it knows to be behind.
+        Choice::new(site).record(Lead::Ahead);
         carry_out::take_copy(runner, config, &site.me.name, (Some(worth), true), || {
             renew_epoch(&site.pair, (highest, Renewal::IfOlder), run).map_err(|why| why.to_string())
         })?;
         snap::empty_api_cache(runner, config)?;
     }
-    carry_out::record(site, Lead::Chosen)?;
+    Choice::new(site).record(Lead::Chosen);
     order(site, Order::GiveUpCopy { storage })?;
     if !storage {
         carry_out::look_again(runner, config)?;

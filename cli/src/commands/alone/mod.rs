@@ -4,6 +4,7 @@
 //! whether its copy of the volume is the newest. And a pair whose newest copy is lost with its disk: see [`lost_disk`].
 
 mod carry_out;
+mod choice;
 mod contact;
 mod life;
 mod lost_disk;
@@ -27,6 +28,7 @@ use crate::failure::Failure;
 use crate::health::picture::PairStatus;
 use crate::health::{copy, picture_of, quorum};
 use crate::site::{Site, VolumeSite};
+use choice::Choice;
 use steps::{AloneStep, Seen};
 
 /// Continue without the other node, after you have made sure that it is off
@@ -91,7 +93,8 @@ pub(super) fn go(args: &Args, site: &Site) -> Result<(), Failure> {
         contact: contact::last(runner),
     };
     let given_up = args.give_up.is_some();
-    let left = carry_out::check_ban(&own, given_up)
+    let left = Choice::new(&own)
+        .check(given_up)
         .and_then(|()| steps::left(&seen, given_up))
         .map_err(|why| format!("nothing was done: {why}"))?;
     outln!(
@@ -191,7 +194,7 @@ fn go_on(
     if !left.contains(&AloneStep::TakeCopy) {
         carry_out::allow_promotion(runner, &config.volume, &seen.here, given_up)?;
     }
-    carry_out::choose_copy(site, given_up)?;
+    Choice::new(site).make(given_up)?;
     if needs_consent {
         Unconfirmed::new(&site.paths.run_of_volume())
             .list()?

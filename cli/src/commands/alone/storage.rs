@@ -7,7 +7,7 @@ use two_node_ha_copies::unconfirmed::Unconfirmed;
 use two_node_ha_host::wait;
 
 use super::steps::{self, Seen};
-use super::{Args, carry_out, go_on, life};
+use super::{Args, Choice, go_on, life};
 use crate::commands::typed;
 use crate::commands::until_both::until_both;
 use crate::failure::Failure;
@@ -41,7 +41,7 @@ pub(super) fn go(args: &Args, site: &Site, picture: &PairStatus) -> Result<(), F
         contact: None,
     };
     let refused = |why: String| format!("nothing was done: {why}");
-    carry_out::check_ban(&own, given_up).map_err(refused)?;
+    Choice::new(&own).check(given_up).map_err(refused)?;
     let left = steps::left(&seen, given_up).map_err(refused)?;
     for (number, step) in left.iter().enumerate() {
         outln!("  {}. {}", number + 1, steps::explained(*step, &seen));

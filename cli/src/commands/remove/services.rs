@@ -1,8 +1,9 @@
 //! Stops all that two-node-ha has run on this node, and starts the snap by itself.
 
+use std::net::SocketAddr;
 use std::time::Duration;
 
-use two_node_ha_drbd::query;
+use two_node_ha_drbd::{isolation, query};
 use two_node_ha_host::snap::{datastore_units, find_replaced_proxy, gated_units};
 use two_node_ha_host::systemd::{JOB, repeat_if_canceled};
 use two_node_ha_node::{DRAIN_UNIT, FORWARDER_UNIT, HALT_UNIT};
@@ -36,6 +37,13 @@ impl Services<'_> {
         }
         outln!("stopping the agent and the snap's services");
         self.systemctl(&["stop", "two-node-ha-k8s.service"], &[])?;
+        // The agent isolates a DRBD that is down with the only current copy.
+        for config in self.site.config.per_volume() {
+            let peer = SocketAddr::new(self.site.peer.drbd_address, config.drbd.port);
+            if let Err(error) = isolation::end(&self.site.runner, peer) {
+                errln!("warning: {error}. A reboot removes that rule");
+            }
+        }
         self.systemctl(
             &[
                 "stop",

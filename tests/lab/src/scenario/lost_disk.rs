@@ -8,6 +8,7 @@ use crate::application::Clerk;
 use crate::client::Lab;
 use crate::cluster::{NODES, Node};
 use crate::demo::writer::{Ack, Writer, missing};
+use crate::wait::{self, Seen};
 use crate::{agent, form, up};
 use anyhow::{Context, Result, ensure};
 use std::time::SystemTime;
@@ -101,25 +102,32 @@ impl Volume {
         words: &str,
     ) -> Result<Vec<String>> {
         let commands = wait_for_advice(lab, on, &format!("{}{id}", self.prefix), words)?;
-        for command in ["status", "doctor"] {
-            let said = lab.try_run(on, &["two-node-ha", command], SETTLE)?;
-            if command == "status" {
-                eprint!("{}", said.out);
-            }
-            let text = said.out.split_whitespace().collect::<Vec<_>>().join(" ");
-            ensure!(
-                text.contains(&format!("{of}'s disk for")) && text.contains(self.file),
-                "`{command}` on {on} does not name the disk: {said:?}"
-            );
+        for command in ["status --within 20", "doctor"] {
+            // A peer that starts its pods may be too busy to answer at once.
+            let script = format!("two-node-ha {command}");
+            let said = wait::until(&format!("`{command}` to name the disk"), SETTLE, || {
+                let said = lab.try_run(on, &["sh", "-c", &script], SETTLE)?;
+                let text = said.out.split_whitespace().collect::<Vec<_>>().join(" ");
+                let is_named = text.contains(&format!("{of}'s disk for"));
+                Ok(if is_named && text.contains(self.file) {
+                    Seen::Ready((said, text))
+                } else {
+                    Seen::NotYet(text)
+                })
+            });
+            let (said, text) = said?;
             ensure!(
                 !text.contains("end of the resync"),
-                "`{command}` promises a resync: {said:?}"
+                "`{command}` promises a resync: {text}"
             );
-            ensure!(
-                command != "status" || id != "newest-copy-lost" || said.code == 3,
-                "`status` has ended with {}",
-                said.code
-            );
+            if command != "doctor" {
+                eprint!("{}", said.out);
+                ensure!(
+                    id != "newest-copy-lost" || said.code == 3,
+                    "`status` has ended with {}",
+                    said.code
+                );
+            }
         }
         Ok(commands)
     }

@@ -83,6 +83,8 @@ fn stall(stage: &mut Stage, node: Node, hangs: bool) -> Result<()> {
     writer.wait_count(writer.count() + 20, SETTLE)?;
     if hangs {
         lab.cut(node)?;
+        let fenced = format!("until crm_mon -1 | grep -q 'OFFLINE:.*{node}'; do sleep 1; done");
+        lab.sh(node.peer(), &fenced, SETTLE)?;
         switch_on(lab, node)?;
     } else {
         delay(lab, node, 0)?;
