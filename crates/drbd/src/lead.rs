@@ -72,13 +72,17 @@ impl Sides {
         self.is_connected && self.peer == DiskState::UpToDate
     }
 
-    /// Whether a write reaches this node's disk alone, or DRBD knows that one has.
-    fn leaves_peer_behind(&self) -> bool {
+    fn calls_peer_worse(&self) -> bool {
         use DiskState::{Consistent, Diskless, Failed, Inconsistent, Outdated};
         matches!(
             self.peer,
             Outdated | Inconsistent | Consistent | Diskless | Failed
-        ) || self.is_writing && !self.is_connected
+        )
+    }
+
+    /// Whether a write reaches this node's disk alone, or DRBD knows that one has.
+    fn leaves_peer_behind(&self) -> bool {
+        self.calls_peer_worse() || self.is_writing && !self.is_connected
     }
 }
 
@@ -92,7 +96,11 @@ pub fn follow(last: Option<Lead>, sides: &Sides) -> Option<Lead> {
         Some(Lead::Ahead | Lead::Chosen) => last,
         _ if sides.reaches_current_peer() || sides.own == DiskState::Outdated => Some(Lead::Behind),
         // The metadata of a disk that was given up still calls the peer outdated.
-        Some(Lead::Behind) if !sides.is_connected && !sides.is_writing => last,
+        Some(Lead::Behind)
+            if sides.peer == DiskState::Outdated && !sides.is_connected && !sides.is_writing =>
+        {
+            last
+        }
         _ if is_current && sides.leaves_peer_behind() => Some(Lead::Ahead),
         _ => last,
     }
@@ -103,6 +111,8 @@ pub fn follow(last: Option<Lead>, sides: &Sides) -> Option<Lead> {
 #[must_use]
 pub fn follow_failure(last: Option<Lead>, sides: &Sides) -> Option<Lead> {
     match last {
+        // The agent may not have recorded yet that this copy had become current.
+        Some(Lead::Behind) if sides.calls_peer_worse() => Some(Lead::Ahead),
         Some(Lead::Ahead | Lead::Chosen | Lead::Behind) => last,
         Some(Lead::Even) | None if sides.reaches_current_peer() => Some(Lead::Behind),
         Some(Lead::Even) | None if sides.leaves_peer_behind() => Some(Lead::Ahead),
@@ -158,6 +168,7 @@ mod tests {
             (Some(Chosen), sides(UpToDate, UpToDate, "cw"), Some(Even)),
             (Some(Behind), sides(UpToDate, Outdated, ""), Some(Behind)),
             (Some(Behind), sides(UpToDate, Outdated, "w"), Some(Ahead)),
+            (Some(Behind), sides(UpToDate, Inconsistent, ""), Some(Ahead)),
         ] {
             assert_eq!(follow(last, &seen), next, "{last:?} {seen:?}");
         }
@@ -171,7 +182,10 @@ mod tests {
             (Some(Even), sides(Failed, Outdated, ""), Some(Ahead)),
             (None, sides(Failed, Diskless, "cw"), Some(Ahead)),
             (Some(Even), sides(Failed, DUnknown, ""), Some(Even)),
-            (Some(Behind), sides(Failed, Diskless, "c"), Some(Behind)),
+            (Some(Behind), sides(Failed, Diskless, "c"), Some(Ahead)),
+            (Some(Behind), sides(Failed, UpToDate, "c"), Some(Behind)),
+            (Some(Behind), sides(Failed, Outdated, ""), Some(Ahead)),
+            (Some(Behind), sides(Failed, DUnknown, "w"), Some(Behind)),
         ] {
             assert_eq!(follow_failure(last, &seen), next, "{last:?} {seen:?}");
         }

@@ -138,11 +138,14 @@ impl View {
         let theirs = self.peer.and_then(|peer| peer.lead);
         match (self.own.lead, theirs) {
             _ if !self.needs_peer() => None,
-            (Some(Lead::Ahead | Lead::Chosen), _) => (self.own.copy == OwnCopy::Empty
-                && self.has_peer_gone_on())
-            .then_some((Lead::Behind, "it has a new disk, and the peer has gone on")),
+            // A promoted peer proves nothing: it may have been primary on this node's disk.
+            (Some(Lead::Ahead | Lead::Chosen), _) => {
+                (self.own.copy == OwnCopy::Empty && theirs == Some(Lead::Chosen)).then_some((
+                    Lead::Behind,
+                    "it has a new disk, and a person has chosen the peer's copy",
+                ))
+            }
             (_, Some(Lead::Ahead | Lead::Chosen)) => Some((Lead::Behind, "the peer is ahead")),
-            (Some(_), _) if self.has_peer_gone_on() => Some((Lead::Behind, "the peer has gone on")),
             (Some(_), Some(Lead::Even)) => Some((Lead::Behind, "neither node has gone on alone")),
             (Some(_), _) if self.peer.is_some() => {
                 Some((Lead::Ahead, "the peer may have missed writes"))
@@ -258,3 +261,6 @@ pub fn decide(view: &View) -> Next<Step> {
         }
     }
 }
+
+#[cfg(test)]
+mod tests;
