@@ -188,6 +188,22 @@ fn a_voter_that_loses_its_disk_and_then_its_peer_lets_the_peer_in_which_becomes_
     holds("without a copy", &agents, start, &explored);
 }
 
+#[test]
+fn a_voter_that_loses_its_disk_is_replaced_whatever_happens_to_an_agent() {
+    let agents = Agents::new(crate::world::config(), Mutant::None);
+    let start = World {
+        faults: 2,
+        writes: 1,
+        ..settled(&agents, true)
+    };
+    let mut faults = vec![Did::DiskFails(0)];
+    for n in [0, 1] {
+        faults.extend([Did::AgentKilled(n), Did::Paused(n), Did::Full(n)]);
+    }
+    let explored = explore(&agents, start, &faults, 16);
+    holds("a disk and an agent", &agents, start, &explored);
+}
+
 /// The configuration without a fence device, with the operator's consent to the risk.
 fn unfenced() -> String {
     let (common, _) = TOML.split_once("[[fencing.device]]").unwrap();

@@ -16,7 +16,7 @@ use crate::world::witness_config;
 
 const POWER: [Did; 2] = [Did::PowerCut(0), Did::PowerCut(1)];
 
-const FAULTS: [Did; 11] = [
+const FAULTS: [Did; 12] = [
     Did::PowerCut(0),
     Did::PowerCut(1),
     Did::LinkLost,
@@ -27,6 +27,7 @@ const FAULTS: [Did; 11] = [
     Did::CutOff(1),
     Did::WitnessFails,
     Did::WitnessRestarts,
+    Did::Move(0),
     Did::Move(1),
 ];
 
@@ -184,6 +185,14 @@ fn the_same_holds_if_the_last_node_needs_no_vote() {
             .spare_is_behind()
             .holds("from a last node", count, &FAULTS);
     }
+}
+
+#[test]
+fn an_agent_that_is_killed_beside_a_power_cut_does_no_harm() {
+    let agents = agents(Mutant::None);
+    let faults = [POWER, [Did::AgentKilled(0), Did::AgentKilled(1)]].concat();
+    let story = Story::new(&agents).with_last_node(false);
+    story.holds("with a killed agent", 2, &faults);
 }
 
 /// hatwo stands still, and haone has written on before the wait for its watchdog has begun.
