@@ -75,8 +75,8 @@ impl Driver<'_> {
                 let epoch = peer.volume_seen.0;
                 self.deliver(&mut then, n, ModelInput::StopSpare(NOBODY, epoch));
             }
-            // DRBD goes on with the other copy, and a handler reports the failure. Writes that are only on this disk,
-            // or still on their way to the other copy, are lost with the disk. No order of events can prevent that.
+            // DRBD goes on with the other copy, and a handler reports the failure. This model has no rules for a disk
+            // that fails while the copies differ: `failed_disks` explores that.
             Did::DiskFails(n) => {
                 let p = &world.nodes[other(n)];
                 let node = &mut then.nodes[n];

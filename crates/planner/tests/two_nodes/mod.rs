@@ -11,6 +11,7 @@ mod cluster;
 mod effect;
 mod executor;
 mod explore;
+mod failed_disks;
 mod faults;
 mod handler;
 mod model;

@@ -1,0 +1,215 @@
+//! The explorations, the sequences that lost writes up to version 0.4.0, and each safeguard and assumption taken out once.
+//!
+//! `TWO_NODE_HA_TEST_ALL` adds a fourth fault without fencing, and for the assumption that matters only then.
+
+use std::time::Instant;
+
+use super::super::model::N;
+use super::assumptions::{ALL, Assumption};
+use super::events::Event::{
+    Boots, CableFails, DiskFails, DiskIsReplaced, DiskReturns, EndsStandby, GivesUpPeer, GoesAlone,
+    GoesOnStandby, LosesPower, Writes,
+};
+use super::events::{CERTAIN, Event, FAULTS};
+use super::promises::Broken;
+use super::search::Search;
+use super::world::{Fencing, Mutant, World};
+
+fn prepare(fencing: Fencing, mutant: Mutant) -> Search<'static> {
+    Search {
+        start: World::new(fencing, mutant),
+        mutant,
+        faults: &FAULTS,
+        most_faults: 3,
+        assumptions: &ALL,
+        checks_debts: true,
+    }
+}
+
+/// The first violation.
+fn explore(search: &Search<'_>) -> Option<Broken> {
+    let began = Instant::now();
+    let explored = search.run();
+    println!(
+        "{:?}, mutant {:?}, {} faults: {} distinct worlds, {:.1} s",
+        search.start.fencing,
+        search.mutant,
+        search.most_faults,
+        explored.worlds,
+        began.elapsed().as_secs_f64()
+    );
+    let (broken, story) = explored.found?;
+    println!("{broken:?}\n{story}");
+    Some(broken)
+}
+
+fn is_loss(broken: Option<Broken>) -> bool {
+    matches!(
+        broken,
+        Some(Broken::ServesOlderCopy(_) | Broken::Overwrites)
+    )
+}
+
+/// Begins the search after these events. After each, all happens that can, but no node returns by itself.
+fn play(mut search: Search<'static>, events: &[(Event, N)]) -> Search<'static> {
+    let mut prompt = CERTAIN.to_vec();
+    prompt.retain(|event| !matches!(event, Boots | EndsStandby));
+    for (event, n) in events {
+        let then = search.start.apply(*event, *n, search.mutant);
+        let then = then.unwrap_or_else(|| panic!("{event:?} cannot happen"));
+        search.start = search.settle(then, &prompt).0;
+    }
+    Search {
+        most_faults: 0,
+        ..search
+    }
+}
+
+fn is_thorough() -> bool {
+    std::env::var_os("TWO_NODE_HA_TEST_ALL").is_some()
+}
+
+fn check(fencing: Fencing, most_faults: usize) {
+    let search = Search {
+        most_faults,
+        ..prepare(fencing, Mutant::None)
+    };
+    assert_eq!(explore(&search), None);
+}
+
+#[test]
+fn with_fence_devices_no_failed_disk_rolls_the_data_back_or_keeps_a_known_copy_down() {
+    check(Fencing::Devices, 3);
+}
+
+#[test]
+fn the_same_holds_with_a_witness() {
+    check(Fencing::Witness, 3);
+}
+
+#[test]
+fn the_same_holds_with_a_constraint_alone() {
+    check(Fencing::Constraint, 3);
+}
+
+#[test]
+fn the_same_holds_without_fencing() {
+    check(Fencing::None, if is_thorough() { 4 } else { 3 });
+}
+
+/// The spare is away, and the voter writes on until its disk fails.
+fn lose_only_copy(fencing: Fencing, mutant: Mutant, absence: Event) -> Search<'static> {
+    play(
+        prepare(fencing, mutant),
+        &[(absence, 1), (Writes, 0), (DiskFails, 0)],
+    )
+}
+
+#[test]
+fn only_the_lead_keeps_a_spare_that_returns_from_maintenance_from_serving_its_outdated_copy() {
+    let find = |mutant| explore(&lose_only_copy(Fencing::Devices, mutant, GoesOnStandby));
+    assert!(matches!(
+        find(Mutant::KeepsNoLead),
+        Some(Broken::ServesOlderCopy(_))
+    ));
+    assert_eq!(find(Mutant::None), None);
+}
+
+#[test]
+fn only_the_lead_keeps_the_diskless_voter_from_serving_the_copy_of_a_spare_that_boots() {
+    let find = |mutant| explore(&lose_only_copy(Fencing::Witness, mutant, LosesPower));
+    assert_eq!(find(Mutant::KeepsNoLead), Some(Broken::ServesOlderCopy(0)));
+    assert_eq!(find(Mutant::None), None);
+}
+
+#[test]
+fn only_with_the_lead_a_voter_returns_after_a_power_cut_beside_a_spare_without_a_disk() {
+    let events = [(DiskFails, 1), (Writes, 0)];
+    for (mutant, broken) in [
+        (Mutant::KeepsNoLead, Some(Broken::NoVoter)),
+        (Mutant::NeverStartsWithoutDisk, Some(Broken::NoVoter)),
+        (Mutant::None, None),
+    ] {
+        let mut search = play(prepare(Fencing::Witness, mutant), &events);
+        for n in [0, 1] {
+            search.start = search.start.apply(LosesPower, n, mutant).unwrap();
+        }
+        let (world, story) = search.settle(search.start, &CERTAIN);
+        assert_eq!(world.find_debt(), broken, "{story}");
+        if mutant == Mutant::None {
+            assert_eq!((world.find_voter(), explore(&search)), (Some(0), None));
+        }
+    }
+}
+
+#[test]
+fn a_lost_copy_is_waited_for_until_it_returns_or_a_person_gives_it_up() {
+    let lost = lose_only_copy(Fencing::Devices, Mutant::None, LosesPower);
+    let ways: [(&[(Event, N)], _); 5] = [
+        (&[], None),
+        (&[(DiskIsReplaced, 0)], None),
+        (&[(DiskReturns, 0)], Some(0)),
+        (&[(GivesUpPeer, 1)], Some(1)),
+        (&[(LosesPower, 0), (GoesAlone, 1)], Some(1)),
+    ];
+    for (events, voter) in ways {
+        let search = play(play(lost, &[(Boots, 1)]), events);
+        assert_eq!(search.start.find_voter(), voter, "{events:?}");
+        assert_eq!(explore(&search), None, "{events:?}");
+    }
+}
+
+#[test]
+fn without_any_one_safeguard_a_write_is_lost() {
+    let needs: [(_, _, &[Event]); 7] = [
+        (Mutant::NeverIsolates, Fencing::Devices, &FAULTS),
+        (Mutant::IsolatesLate, Fencing::Devices, &FAULTS),
+        (
+            Mutant::StartsUnisolated,
+            Fencing::Devices,
+            &[DiskFails, LosesPower],
+        ),
+        (Mutant::NeverBans, Fencing::None, &FAULTS),
+        (Mutant::FencePeerRecordsNothing, Fencing::Devices, &FAULTS),
+        (Mutant::FailureRecordsNothing, Fencing::Devices, &FAULTS),
+        (
+            Mutant::NeverAsksPeer,
+            Fencing::Devices,
+            &[DiskFails, CableFails],
+        ),
+    ];
+    for (mutant, fencing, faults) in needs {
+        let search = Search {
+            faults,
+            checks_debts: false,
+            ..prepare(fencing, mutant)
+        };
+        assert!(is_loss(explore(&search)), "{mutant:?}");
+    }
+}
+
+#[test]
+fn without_any_one_assumption_a_write_is_lost() {
+    for dropped in ALL {
+        let fencing = match dropped {
+            Assumption::UnfencedIsUndisturbed => Fencing::Constraint,
+            _ => Fencing::Devices,
+        };
+        let mut assumptions = ALL.to_vec();
+        assumptions.retain(|it| *it != dropped);
+        let (faults, most_faults): (&[Event], _) = match dropped {
+            Assumption::NoLoneWriteWhileBehind if !is_thorough() => continue,
+            Assumption::NoLoneWriteWhileBehind => (&[DiskFails, GoesOnStandby], 4),
+            _ => (&FAULTS, 3),
+        };
+        let search = Search {
+            faults,
+            most_faults,
+            assumptions: &assumptions,
+            checks_debts: false,
+            ..prepare(fencing, Mutant::None)
+        };
+        println!("without {dropped:?}:");
+        assert!(is_loss(explore(&search)), "{dropped:?}");
+    }
+}
