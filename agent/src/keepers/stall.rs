@@ -77,13 +77,23 @@ impl Keeper for Stall {
         if !matches!(decide(&self.observe(cx)?), Next::Take(due, _) if due == *step) {
             return Err(Error::guard("DRBD has lost the peer's copy"));
         }
-        let call = Call::new("drbdsetup", COMMAND)
-            .args(["detach", &cx.config.volume.minor.to_string()])
-            .args((*step == Step::ForceDetach).then_some("--force"));
+        if *step == Step::Reset {
+            return reset(cx);
+        }
+        let call =
+            Call::new("drbdsetup", COMMAND).args(["detach", &cx.config.volume.minor.to_string()]);
         succeed(cx.outside.runner, &call)
             .map(drop)
             .map_err(Error::local)
     }
+}
+
+/// Acts like a power cut, since a shutdown would wait for the disk. Only the journal is flushed, which has the reason.
+fn reset(cx: &Context<'_>) -> Result<(), Error> {
+    let flush = Call::new("journalctl", INTERVAL).args(["--sync"]);
+    let _ = succeed(cx.outside.runner, &flush);
+    let trigger = cx.paths.at(Path::new("/proc/sysrq-trigger"));
+    fs::write(&trigger, "b").map_err(Error::io("writing", &trigger))
 }
 
 /// The fields are those of the kernel's Documentation/block/stat.rst.
@@ -121,7 +131,7 @@ mod tests {
     use crate::keepers::tests::{Place, play};
 
     #[test]
-    fn a_primarys_disk_that_hangs_is_called_failed_and_then_detached_by_force() {
+    fn a_primarys_disk_that_hangs_is_called_failed_and_then_its_node_is_reset() {
         let (root, mut config) = (tempfile::tempdir().unwrap(), world::config());
         let paths = Paths::rooted(root.path().into());
         fs::create_dir_all(root.path().join("opt")).unwrap();
@@ -136,7 +146,7 @@ mod tests {
         fs::write(counters.join("inflight"), "       0        2\n").unwrap();
         let runner = Scripted::new()
             .file("/sys/module/drbd/version", "8.4.11\n")
-            .answer("drbdsetup detach", 0, "")
+            .answer("journalctl --sync", 0, "")
             .answer(
                 "drbdsetup events2",
                 0,
@@ -144,13 +154,10 @@ mod tests {
             );
         let (place, mut keeper) = (Place::new(&config, &paths), Stall::default());
         let outside = place.outside(&runner, &Nobody);
-        let detaches = || {
-            runner
-                .calls()
-                .contains(&"drbdsetup detach 0 --force".into())
-        };
+        fs::create_dir_all(root.path().join("proc")).unwrap();
+        let trigger = root.path().join("proc/sysrq-trigger");
         for turn in 0..=ABANDONED {
-            assert!(!detaches(), "{turn}");
+            assert!(!trigger.exists(), "{turn}");
             let now = INTERVAL * u32::try_from(turn).unwrap();
             play(
                 &mut keeper,
@@ -160,7 +167,7 @@ mod tests {
                 },
             );
         }
-        assert!(detaches());
+        assert_eq!(fs::read_to_string(trigger).unwrap(), "b");
         let all = conditions::find(&paths, &config, place.context(&outside).board);
         let found = expect_raised("disk-failed", &all);
         assert!(found.what.contains("/disk hangs"), "{found}");

@@ -11,7 +11,7 @@ use super::{Next, take};
 pub const INTERVAL: Duration = Duration::from_secs(5);
 /// So many intervals are judged.
 const JUDGED: usize = 6;
-/// After so many intervals a primary gives its requests up. DRBD drops a peer whose disk has not answered for 42 s, so a
+/// After so many intervals a primary resets its node. DRBD drops a peer whose disk has not answered for 42 s, so a
 /// peer that is still connected by then has a disk that works.
 pub const ABANDONED: usize = 10;
 /// A slow disk takes at least this long for a request, on average.
@@ -132,21 +132,21 @@ pub struct Drbd {
 pub enum Step {
     /// DRBD asks the peer first, so two slow disks are not both dropped.
     Detach,
-    /// The waiting requests count as done. The kernel panics if the disk completes one of them later.
-    ForceDetach,
+    /// A detach by force does not free a primary: DRBD 8.4 keeps waiting for the writes of its own metadata.
+    Reset,
 }
 
 impl super::Step for Step {
     fn describe(&self) -> String {
         match self {
             Self::Detach => "detach the disk, and go on with the peer's copy",
-            Self::ForceDetach => "detach the disk by force, and go on with the peer's copy",
+            Self::Reset => "reset this node, so that the peer takes over with its copy",
         }
         .into()
     }
 
     fn uses_drbd(&self) -> bool {
-        true
+        *self == Self::Detach
     }
 }
 
@@ -160,7 +160,7 @@ pub fn decide(view: &View) -> Next<Step> {
     match (stall, view.drbd.filter(|drbd| drbd.can_do_without)) {
         (Stall::Slow, Some(_)) => take(Step::Detach, &format!("it {stall}")),
         (Stall::Hangs, Some(drbd)) if drbd.is_primary && is_abandoned => {
-            take(Step::ForceDetach, &format!("it {stall}"))
+            take(Step::Reset, &format!("it {stall}"))
         }
         // The primary drops the connection to a secondary that hangs.
         _ => Next::Blocked(format!("the disk {stall}"), INTERVAL),
@@ -207,12 +207,11 @@ mod tests {
     }
 
     #[test]
-    fn a_disk_is_dropped_only_beside_a_current_copy_and_by_force_only_on_a_primary_that_has_waited()
-    {
+    fn a_disk_is_dropped_only_beside_a_current_copy_and_only_a_primary_that_has_waited_is_reset() {
         for (samples, can_do_without, is_primary, step) in [
             (disk(JUDGED, 3, 2_000), true, false, Some(Step::Detach)),
             (disk(JUDGED, 3, 2_000), false, true, None),
-            (disk(ABANDONED, 0, 0), true, true, Some(Step::ForceDetach)),
+            (disk(ABANDONED, 0, 0), true, true, Some(Step::Reset)),
             (disk(ABANDONED - 1, 0, 0), true, true, None),
             (disk(ABANDONED, 0, 0), true, false, None),
             (disk(ABANDONED, 0, 0), false, true, None),

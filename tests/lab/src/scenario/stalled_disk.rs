@@ -6,6 +6,7 @@ use super::{COMMAND, SETTLE, Scenario, Stage, grown, runbook, switch_on};
 use crate::client::Lab;
 use crate::cluster::Node;
 use crate::demo::writer::outage;
+use crate::wait::{self, Seen};
 use crate::{agent, both, progress};
 use anyhow::{Context, Result, ensure};
 use std::time::{Duration, SystemTime};
@@ -64,6 +65,7 @@ fn run(stage: &mut Stage) -> Result<()> {
 
 fn stall(stage: &mut Stage, node: Node, hangs: bool) -> Result<()> {
     let (lab, writer) = (&stage.lab, start_writer(stage)?);
+    let is_voter = agent::voter(lab, SETTLE)? == node;
     delay(lab, node, if hangs { 3_600_000 } else { 3_000 })?;
     let words = if hangs {
         "/dev/loop7 hangs"
@@ -81,7 +83,16 @@ fn stall(stage: &mut Stage, node: Node, hangs: bool) -> Result<()> {
     )?;
     writer.wait_after(SystemTime::now(), SETTLE)?;
     writer.wait_count(writer.count() + 20, SETTLE)?;
-    if hangs {
+    if hangs && is_voter {
+        switch_on(lab, node)?;
+        let reason = "journalctl -b -1 -t two-node-ha | grep 'reset this node'";
+        wait::until("the reason for the reset", SETTLE, || {
+            Ok(match lab.sh(node, reason, COMMAND) {
+                Ok(_) => Seen::Ready(()),
+                Err(error) => Seen::NotYet(error.to_string()),
+            })
+        })?;
+    } else if hangs {
         lab.cut(node)?;
         let fenced = format!("until crm_mon -1 | grep -q 'OFFLINE:.*{node}'; do sleep 1; done");
         lab.sh(node.peer(), &fenced, SETTLE)?;
