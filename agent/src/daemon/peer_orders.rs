@@ -75,12 +75,15 @@ impl Shared {
 
     /// Also returns the paths of that volume.
     fn read_holding(&self, storage: bool, runner: &dyn Runner) -> Result<(Holding, Paths), String> {
-        let mut volumes = self.config.volumes();
-        let volume = volumes.find(|volume| volume.is_storage() == storage);
-        let volume = volume
+        let mut all = self.config.per_volume();
+        let config = all
+            .find(|config| config.volume.is_storage() == storage)
             .ok_or_else(|| format!("the agent on {} runs without [storage]", self.node.name))?;
-        let paths = self.paths.for_volume(volume);
-        Ok((holding::read(&paths, volume, &self.keepers, runner)?, paths))
+        let paths = self.paths.for_volume(&config.volume);
+        Ok((
+            holding::read(&paths, &config, &self.keepers, runner)?,
+            paths,
+        ))
     }
 
     fn give_up_copy(&self, storage: bool, runner: &dyn Runner) -> Result<(), String> {

@@ -8,7 +8,7 @@ use two_node_ha_command::{Call, describe_error, succeed};
 use two_node_ha_config::Volume;
 use two_node_ha_copies::unconfirmed::is_only_current_copy;
 use two_node_ha_copies::{generation_on, lead};
-use two_node_ha_drbd::lead::Lead;
+use two_node_ha_drbd::lead::{Lead, Sides};
 use two_node_ha_drbd::{DiskState, Generation, Resource, State, query};
 use two_node_ha_host::{backing_disk, lock};
 use two_node_ha_node::Paths;
@@ -173,7 +173,10 @@ fn can_be_filled(drbd: &Resource) -> bool {
 
 /// A primary's file system has had errors, and must be unmounted first.
 fn is_missed(drbd: &Resource, cx: &Context<'_>) -> bool {
-    is_diskless(drbd) && !drbd.is_primary() && is_ahead(cx)
+    let sides = Sides::of(drbd);
+    let is_only_copy =
+        sides.is_connected && matches!(sides.peer, DiskState::Diskless | DiskState::Inconsistent);
+    is_diskless(drbd) && !drbd.is_primary() && (is_only_copy || is_ahead(cx))
 }
 
 fn is_ahead(cx: &Context<'_>) -> bool {

@@ -50,7 +50,7 @@ impl Lead {
         let state = query::now(cx.outside.runner);
         let state = state.map_err(|error| Error::local(describe_error(&error)))?;
         let drbd = state.resource(&volume.resource);
-        let own = holding::find(paths, volume, (recorded, drbd), self.has_failed);
+        let own = holding::find(paths, cx.config, (recorded, drbd), self.has_failed);
         if drbd.is_some() && own.copy != OwnCopy::Idle {
             self.has_failed = own.copy == OwnCopy::Failed;
         }

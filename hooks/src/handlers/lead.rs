@@ -49,8 +49,8 @@ pub fn record_resync(call: &Call, settings: &Settings) {
 pub fn record_failure(call: &Call, settings: &Settings) -> Option<Lead> {
     let last = read(call, settings);
     let sides = match last {
-        Some(Lead::Even) | None => read_sides(call, settings),
-        Some(Lead::Ahead | Lead::Chosen | Lead::Behind) => None,
+        Some(Lead::Even | Lead::Behind) | None => read_sides(call, settings),
+        Some(Lead::Ahead | Lead::Chosen) => None,
     };
     let now = sides.map_or(last, |sides| lead::follow_failure(last, &sides));
     let peer = settings.config().and_then(|config| {

@@ -92,11 +92,7 @@ impl Node {
 #[test]
 fn a_disk_that_is_back_is_filled_anew_once_and_only_from_a_good_copy() {
     let mut node = Node::new();
-    for (disk, peer) in [
-        ("UpToDate", "UpToDate"),
-        ("Diskless", "DUnknown"),
-        ("Diskless", "Inconsistent"),
-    ] {
+    for (disk, peer) in [("UpToDate", "UpToDate"), ("Diskless", "DUnknown")] {
         assert!(
             node.changes(&drbd(disk, peer, 0)).is_empty(),
             "{disk}/{peer}"
@@ -173,6 +169,14 @@ fn a_disk_with_the_newest_data_is_attached_as_it_is_and_never_emptied() {
     lead::write(&paths.lead(), Lead::Ahead).unwrap();
     // DRBD calls any peer UpToDate beside a node without a disk.
     assert_eq!(node.changes(&diskless()), ["drbdadm attach r0"]);
+}
+
+#[test]
+fn so_is_a_disk_beside_a_peer_that_has_lost_its_copy_too() {
+    for peer in ["Diskless", "Inconsistent"] {
+        let changes = Node::new().changes(&drbd("Diskless", peer, 0));
+        assert_eq!(changes, ["drbdadm attach r0"], "{peer}");
+    }
 }
 
 #[test]

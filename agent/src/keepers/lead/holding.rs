@@ -1,9 +1,10 @@
 //! What this node has of a volume, by DRBD's state and the metadata on the disk.
 
 use two_node_ha_command::{Runner, describe_error};
-use two_node_ha_config::Volume;
+use two_node_ha_config::Config;
+use two_node_ha_copies::unconfirmed::is_only_current_copy;
 use two_node_ha_copies::{generation_on, lead as record};
-use two_node_ha_drbd::lead::{Lead, Sides, follow};
+use two_node_ha_drbd::lead::{Lead, Sides, follow, follow_failure};
 use two_node_ha_drbd::{ConnectionState, DiskState, Resource, query};
 use two_node_ha_node::Paths;
 use two_node_ha_planner::keepers::lead::{Holding, OwnCopy};
@@ -13,11 +14,12 @@ use crate::keepers::Board;
 /// `has_failed` says whether DRBD has dropped the disk, or failed to attach it, and has not had it since.
 pub(super) fn find(
     paths: &Paths,
-    volume: &Volume,
+    config: &Config,
     (recorded, drbd): (Option<Lead>, Option<&Resource>),
     has_failed: bool,
 ) -> Holding {
-    let read_metadata = || generation_on(&paths.at(volume.backing.path()));
+    let disk = paths.at(config.volume.backing.path());
+    let read_metadata = || generation_on(&disk);
     let unattached = if has_failed {
         OwnCopy::Failed
     } else {
@@ -36,12 +38,21 @@ pub(super) fn find(
             Some(own) if !own.consistent && !has_failed => OwnCopy::Partial,
             Some(_) => unattached,
         };
-        let is_behind = is_outdated && !recorded.is_some_and(Lead::is_ahead);
-        let lead = is_behind.then_some(Lead::Behind).or(recorded);
+        let is_newer = || (config.peer_node()).is_some_and(|it| is_only_current_copy(&disk, it.id));
+        let lead = match recorded {
+            Some(Lead::Even | Lead::Behind) | None if is_outdated => Some(Lead::Behind),
+            // A power cut has come before the record.
+            Some(Lead::Even) if is_newer() => Some(Lead::Ahead),
+            _ => recorded,
+        };
         return Holding { copy, lead };
     };
     let sides = Sides::of(drbd);
-    let lead = follow(recorded, &sides);
+    let lead = match sides.own {
+        // local-io-error is running. An isolation erases what that handler reads, so the keeper draws the same conclusion.
+        DiskState::Failed => follow_failure(recorded, &sides),
+        _ => follow(recorded, &sides),
+    };
     // `drbdadm up` attaches before it connects, and `down` disconnects before it detaches.
     let is_running = drbd.is_primary()
         || (drbd.peers.iter()).any(|peer| peer.connection != ConnectionState::StandAlone);
@@ -70,14 +81,14 @@ pub(super) fn find(
 /// Reads it anew, for the peer or a command.
 pub fn read(
     paths: &Paths,
-    volume: &Volume,
+    config: &Config,
     board: &Board,
     runner: &dyn Runner,
 ) -> Result<Holding, String> {
-    let recorded = record::read(&paths.lead());
+    let (recorded, volume) = (record::read(&paths.lead()), &config.volume);
     let state = query::now(runner).map_err(|error| describe_error(&error))?;
     let last = board.lead_view(volume.kind());
     let has_failed = last.is_some_and(|view| view.own.copy == OwnCopy::Failed);
     let drbd = state.resource(&volume.resource);
-    Ok(find(paths, volume, (recorded, drbd), has_failed))
+    Ok(find(paths, config, (recorded, drbd), has_failed))
 }

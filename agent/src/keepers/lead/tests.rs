@@ -288,6 +288,18 @@ fn an_empty_disk_ends_the_isolation_only_once_a_person_has_chosen_the_peers_copy
 }
 
 #[test]
+fn a_lead_that_was_not_recorded_in_time_is_taken_from_the_metadata_or_from_the_failure() {
+    let mut node = Node::new(Even);
+    node.write_metadata(8, 0b11_0001);
+    node.settle(DOWN);
+    assert_eq!(node.lead(), Some(Ahead));
+
+    let mut node = Node::new(Even);
+    node.settle("Primary Failed Connected Diskless");
+    assert_eq!(node.lead(), Some(Ahead));
+}
+
+#[test]
 fn the_rules_that_a_handler_has_added_are_removed_too() {
     let mut node = Node::new(Even);
     let apart = "Secondary UpToDate Connecting DUnknown";

@@ -46,6 +46,8 @@ fn a_node_whose_disk_fails_is_isolated_unless_the_peer_has_every_write() {
         ("even", "WFConnection", "Failed/Outdated", "ahead", true),
         ("even", "WFConnection", "Failed/DUnknown", "even", true),
         ("ahead", "Connected", "Failed/UpToDate", "ahead", true),
+        ("behind", "Connected", "Failed/UpToDate", "behind", false),
+        ("behind", "Connected", "Failed/Diskless", "ahead", true),
     ] {
         let node = node(before);
         node.drbd(connection, disks);

@@ -17,7 +17,7 @@ impl World {
                 None if !disk.works || node.has_given_up => OwnCopy::Failed,
                 None if disk.is_empty => OwnCopy::Empty,
                 None => OwnCopy::Idle,
-                // An isolation would change what local-io-error is about to read.
+                // The agent does the same as local-io-error then, so the handler's event stands for both.
                 Some(State::Failed) => OwnCopy::Idle,
                 Some(State::Diskless) => OwnCopy::Failed,
                 Some(State::Inconsistent) if disk.is_empty => OwnCopy::Empty,
