@@ -5,7 +5,7 @@ use std::io;
 use std::path::{Path, PathBuf};
 use std::time::SystemTime;
 
-use two_node_ha_disk::{atomic, effects};
+use two_node_ha_disk::{atomic, effects, private_directory};
 use two_node_ha_drbd::lead::Lead;
 
 /// All have the same length, so that one can be written over another.
@@ -57,7 +57,8 @@ pub fn write(path: &Path, lead: Lead) -> Result<(), Error> {
             .write(true)
             .open(path)
             .and_then(|file| effects::write_at(&file, word, 0).and_then(|()| effects::sync(&file))),
-        Ok(_) | Err(_) => atomic::replace(path, word),
+        Ok(_) | Err(_) => (path.parent().map_or(Ok(()), private_directory))
+            .and_then(|()| atomic::replace(path, word)),
     };
     written.map_err(|cause| Error {
         path: path.into(),

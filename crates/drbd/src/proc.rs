@@ -36,7 +36,6 @@ pub struct ProcMinor {
     /// The column of flags, such as `r-----`: I/O suspension, resync suspensions.
     pub flags: String,
     /// `lo:`, the requests that wait for this node's disk.
-    #[serde(skip)]
     pub local_requests: Option<u64>,
     /// `oos:`, in KiB.
     pub out_of_sync_kib: Option<u64>,

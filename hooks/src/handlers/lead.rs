@@ -8,6 +8,7 @@ use two_node_ha_drbd::lead::{self, Lead, Sides};
 use two_node_ha_drbd::{isolation, query};
 use two_node_ha_fence::answer::Level;
 
+use super::volume::config_of_volume;
 use crate::call::Call;
 use crate::journal::Record;
 use crate::programs::Programs;
@@ -17,13 +18,13 @@ const QUERY: Duration = Duration::from_secs(3);
 
 /// The recorded lead; `None` also if the call is about no configured volume.
 pub fn read(call: &Call, settings: &Settings) -> Option<Lead> {
-    super::resync::config_of_volume(call, settings).ok()?;
+    config_of_volume(call, settings).ok()?;
     record::read(&settings.paths(&call.root).lead())
 }
 
 /// A record that cannot be written changes no answer. The agent tries again.
 pub fn write(call: &Call, settings: &Settings, lead: Option<Lead>) {
-    let is_ours = super::resync::config_of_volume(call, settings).is_ok();
+    let is_ours = config_of_volume(call, settings).is_ok();
     let Some(lead) = lead.filter(|_| is_ours) else {
         return;
     };
@@ -69,7 +70,7 @@ pub fn record_failure(call: &Call, settings: &Settings) -> Option<Lead> {
 }
 
 fn read_sides(call: &Call, settings: &Settings) -> Option<Sides> {
-    let config = super::resync::config_of_volume(call, settings).ok()?;
+    let config = config_of_volume(call, settings).ok()?;
     let programs = Programs::new(&call.root);
     if let Some(minor) = query::read_minor(&programs, config.volume.minor) {
         return Some(Sides::of_minor(&minor));

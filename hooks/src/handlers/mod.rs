@@ -7,6 +7,7 @@ mod lead;
 mod loss;
 mod resync;
 mod split_brain;
+mod volume;
 
 use crate::call::Call;
 use crate::fence;

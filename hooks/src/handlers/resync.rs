@@ -11,6 +11,7 @@ use two_node_ha_drbd::{Decision, DiskState, Handler, ReadOnly};
 use two_node_ha_node::Paths;
 
 use super::lead;
+use super::volume::config_of_volume;
 use crate::call::Call;
 use crate::settings::Settings;
 use two_node_ha_fence::answer::{Answer, Code, Level, ResyncCode};
@@ -200,34 +201,6 @@ pub fn after_target(call: &Call, settings: &Settings) -> Answer {
             format!("{ENDED}; the data is {state}; its copies could not be cleaned up: {error}"),
         ),
     }
-}
-
-/// The configuration, if the call is about its volume; else why not.
-pub(super) fn config_of_volume<'a>(
-    call: &Call,
-    settings: &'a Settings,
-) -> Result<&'a Config, String> {
-    let Some(config) = settings.config() else {
-        let why = settings
-            .problem
-            .as_deref()
-            .unwrap_or("there is no configuration");
-        return Err(format!("DRBD's backing device is not known: {why}"));
-    };
-    let volume = &config.volume;
-    let minors = call.request.minors();
-    let resource = call.request.resource.as_ref();
-    if resource.is_some_and(|resource| *resource != volume.resource)
-        || (!minors.is_empty() && !minors.contains(&volume.minor))
-    {
-        return Err(format!(
-            "{} is not the configured volume ({} of {})",
-            call.request.subject(),
-            volume.device.display(),
-            volume.resource
-        ));
-    }
-    Ok(config)
 }
 
 /// Opens the store of protected copies, with a runner for LVM commands that is safe inside a handler.

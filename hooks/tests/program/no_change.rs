@@ -9,13 +9,14 @@ use std::path::{Path, PathBuf};
 use crate::machine::{CONFIG, DRBDADM_84, Machine};
 
 /// The programs that handlers run. None changes DRBD, and none runs a program that it is given.
-const PROGRAMS: [&str; 11] = [
+const PROGRAMS: [&str; 12] = [
     "attrd_updater",
     "cibadmin",
     "corosync-quorumtool",
     "crm_mon",
     "crmadmin",
     "drbdsetup",
+    "ip",
     "lvcreate",
     "lvremove",
     "lvs",

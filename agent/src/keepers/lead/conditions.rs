@@ -7,7 +7,7 @@ use two_node_ha_host::backing_disk::{
 };
 use two_node_ha_node::Paths;
 use two_node_ha_planner::condition::Condition;
-use two_node_ha_planner::keepers::lead::{OwnCopy, View};
+use two_node_ha_planner::keepers::lead::{Lead, OwnCopy, View};
 use two_node_ha_planner::keepers::stall::Stall;
 
 use crate::keepers::Board;
@@ -44,7 +44,18 @@ impl Subject<'_> {
         let Self { here, peer, .. } = self;
         let replace =
             format!("Once a new disk is in its place, on {peer}: `two-node-ha replace {here}`");
+        // The peer was promoted without a person, as `fencing.promote_without_fencing` allows.
+        let is_undecided = |view: &View| {
+            view.has_lost_writes() && view.peer.is_some_and(|peer| peer.lead == Some(Lead::Ahead))
+        };
         let (how, remedy) = match (stall, view.filter(|view| view.own.copy == OwnCopy::Failed)) {
+            _ if view.as_ref().is_some_and(is_undecided) => (
+                format!(" had writes that {peer} has gone on without, so DRBD stays disconnected"),
+                format!(
+                    "If the disk can be brought back, do that and reboot {here}. To give those writes up, on {peer}: `{} --give-up {here}`. {replace}",
+                    self.config.volume.kind().command("alone")
+                ),
+            ),
             (Some(stall), _) => (
                 format!(" {stall}"),
                 format!("`journalctl -k` on {here} may say why. If the disk does not recover, switch {here} off. {replace}"),

@@ -193,6 +193,17 @@ fn without_a_copy_on_the_peer_the_way_out_is_a_backup() {
 }
 
 #[test]
+fn writes_that_a_promoted_peer_lacks_are_given_up_by_a_person_too() {
+    for (theirs, is_asked) in [(Ahead, true), (Chosen, false)] {
+        let mut node = Node::new(Ahead).with_peer(theirs, OwnCopy::Attached);
+        node.cluster = r#"<resources><resource id="drbd_res" role="Promoted" active="true"><node name="hatwo" id="2"/></resource></resources>"#;
+        node.settle(DISKLESS);
+        let advice = expect_raised("disk-failed", &node.conditions()).advice();
+        assert_eq!(advice.contains("--give-up haone"), is_asked, "{advice}");
+    }
+}
+
+#[test]
 fn the_storage_has_conditions_of_its_own() {
     let mut config = world::config();
     config.storage = world::storage();

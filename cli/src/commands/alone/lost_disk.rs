@@ -9,7 +9,7 @@ use two_node_ha_host::backing_disk::{NEWEST_COPY_LOST, STORAGE_NEWEST_COPY_LOST}
 use two_node_ha_host::{quorum, snap, wait};
 use two_node_ha_pacemaker::consent;
 use two_node_ha_planner::condition::Condition;
-use two_node_ha_planner::keepers::lead::Lead;
+use two_node_ha_planner::keepers::lead::{Holding, Lead};
 use two_node_ha_protocol::peer::{Order, Response};
 
 use super::{Args, Choice, carry_out};
@@ -33,9 +33,19 @@ pub fn find_loss(node: &Node, volume: VolumeKind) -> Option<&Condition> {
     all.iter().find(|condition| condition.is(kind))
 }
 
-/// Whether no node serves the volume, and the peer says that it lacks its copy.
+/// Whether the peer says that it lacks its copy, and either no node serves the volume, or this node does although that
+/// copy was ahead.
 pub fn applies(site: &VolumeSite, picture: &PairStatus) -> bool {
-    picture.peer().status.is_ok() && !is_served(site.kind, picture) && does_peer_lack_copy(site)
+    let is_in_the_way = |theirs: Holding| {
+        !is_served(site.kind, picture)
+            || theirs.lead.is_some_and(Lead::is_ahead) && is_primary(site)
+    };
+    picture.peer().status.is_ok() && find_lacking_copy(site).is_some_and(is_in_the_way)
+}
+
+fn is_primary(site: &VolumeSite) -> bool {
+    let own = copy::attached(&site.runner, &site.config.volume.resource);
+    own.is_ok_and(|own| own.is_some_and(|own| own.is_primary()))
 }
 
 fn is_served(volume: VolumeKind, picture: &PairStatus) -> bool {
@@ -51,10 +61,12 @@ fn order(site: &VolumeSite, order: Order) -> Result<Response, String> {
     Ok(quorum::order(&*peer, &pair.config, order)?)
 }
 
-fn does_peer_lack_copy(site: &VolumeSite) -> bool {
+fn find_lacking_copy(site: &VolumeSite) -> Option<Holding> {
     let storage = site.kind == VolumeKind::Storage;
-    let answer = order(site, Order::AskHolding { storage });
-    matches!(answer, Ok(Response::Holding(theirs)) if theirs.copy.is_lacking())
+    match order(site, Order::AskHolding { storage }) {
+        Ok(Response::Holding(theirs)) if theirs.copy.is_lacking() => Some(theirs),
+        Ok(_) | Err(_) => None,
+    }
 }
 
 pub fn go(args: &Args, site: &VolumeSite, picture: &PairStatus) -> Result<(), Failure> {
@@ -72,7 +84,7 @@ pub fn go(args: &Args, site: &VolumeSite, picture: &PairStatus) -> Result<(), Fa
          again later.\n"
     );
     agree(args, site).map_err(refused)?;
-    if !does_peer_lack_copy(site) {
+    if find_lacking_copy(site).is_none() {
         let why =
             format!("{peer} has its disk again, or no longer answers: see `two-node-ha status`");
         return Err(refused(why).into());
@@ -124,6 +136,10 @@ fn agree(args: &Args, site: &VolumeSite) -> Result<(), String> {
 fn take_over(site: &VolumeSite, picture: &PairStatus, worth: Freshness) -> Result<(), Failure> {
     let VolumeSite { config, runner, .. } = site;
     let storage = site.kind == VolumeKind::Storage;
+    if is_served(site.kind, picture) {
+        Choice::new(site).record(Lead::Chosen);
+        return Ok(order(site, Order::GiveUpCopy { storage }).map(drop)?);
+    }
     Unconfirmed::new(&site.paths.run_of_volume())
         .list()?
         .remove()?;
