@@ -196,7 +196,7 @@ fn without_a_copy_on_the_peer_the_way_out_is_a_backup() {
 fn writes_that_a_promoted_peer_lacks_are_given_up_by_a_person_too() {
     for (theirs, is_asked) in [(Ahead, true), (Chosen, false)] {
         let mut node = Node::new(Ahead).with_peer(theirs, OwnCopy::Attached);
-        node.cluster = r#"<resources><resource id="drbd_res" role="Promoted" active="true"><node name="hatwo" id="2"/></resource></resources>"#;
+        node.cluster = r#"<resources><resource id="drbd_res" resource_agent="ocf:linbit:drbd" role="Promoted" active="true"><node name="hatwo" id="2"/></resource></resources>"#;
         node.settle(DISKLESS);
         let advice = expect_raised("disk-failed", &node.conditions()).advice();
         assert_eq!(advice.contains("--give-up haone"), is_asked, "{advice}");
