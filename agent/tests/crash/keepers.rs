@@ -2,6 +2,7 @@
 //! effects. The next agent finishes their work, and the programs below fail the test for any harm on the way.
 
 use std::cell::{Cell, RefCell};
+use std::collections::BTreeSet;
 use std::path::Path;
 use std::rc::Rc;
 use std::sync::Arc;
@@ -49,6 +50,8 @@ struct State {
     /// How often the disk has returned.
     appearance: u32,
     is_invalidated: bool,
+    /// The routing rules that keep DRBD from its peer.
+    rules: BTreeSet<String>,
     is_storage_suspended: bool,
     is_storage_alone: bool,
     is_storage_lost: bool,
@@ -278,6 +281,12 @@ impl Site {
                 state.is_storage_alone = false;
             }
             ["ip", "address", verb, _, "dev", "lo", ..] => state.is_address_held = *verb == "add",
+            ["ip", _, "rule", "add", .., way, port, "to", _, _] => {
+                state.rules.insert(format!("{way} {port}"));
+            }
+            ["ip", _, "rule", "del", .., way, port] => {
+                state.rules.remove(&format!("{way} {port}"));
+            }
             ["cibadmin", "--create", "--xml-text", xml @ .., "--scope", _] => {
                 state.constraints.push(xml.join(" "))
             }
@@ -420,7 +429,7 @@ fn cut_before_each_effect(
             }
             site.play(&|| false);
             assert!(
-                is_over(&site),
+                is_over(&site) && site.state.borrow().rules.is_empty(),
                 "{cut:?} before effect {nth}: {site:#?} {:#?}",
                 site.board.borrow().list_intents()
             );

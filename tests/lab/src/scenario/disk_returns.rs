@@ -47,6 +47,8 @@ fn run(stage: &mut Stage) -> Result<()> {
                 offer_a_clone(lab, node)?;
             }
             lab.sh(node, "sh /run/disk plug A111", COMMAND)?;
+            // Pacemaker may move the role away from the node during its resync.
+            super::return_as_spare::in_sync(lab, node.peer())?;
             super::copies_are_the_same(lab)?;
             check_calls(lab, node)
         })?;
