@@ -274,6 +274,27 @@ fn a_disk_that_has_died_during_an_outage_is_done_without_only_if_the_peer_has_mi
 }
 
 #[test]
+fn a_readable_disk_is_attached_once_and_only_if_drbd_was_started_without_it() {
+    let mut node = Node::new(Behind);
+    let attaches = |node: &mut Node| {
+        let changes = node.settle("Secondary Diskless Connected UpToDate");
+        changes.contains(&"drbdadm attach".into())
+    };
+    // DRBD attaches the loop device, not the backing file.
+    let paths = node.place.paths.clone();
+    let device = paths.at(node.place.config.volume.backing.device());
+    fs::create_dir_all(device.parent().unwrap()).unwrap();
+    fs::copy(node.disk(), &device).unwrap();
+    assert!(!attaches(&mut node), "DRBD has dropped it after errors");
+    fs::write(paths.started_without_disk(), "").unwrap();
+    fs::remove_file(&device).unwrap();
+    assert!(!attaches(&mut node), "it cannot be read");
+    fs::copy(node.disk(), &device).unwrap();
+    assert!(attaches(&mut node));
+    assert!(!attaches(&mut node), "the pause has not passed");
+}
+
+#[test]
 fn a_disk_that_is_late_at_the_boot_is_not_called_failed() {
     let mut node = Node::new(Even).with_peer(Even, OwnCopy::Attached);
     fs::remove_file(node.disk()).unwrap();

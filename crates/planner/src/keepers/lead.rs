@@ -79,7 +79,8 @@ pub struct View {
     pub may_have_ban: bool,
     /// The peer's last answer, asked while [`Self::needs_peer`].
     pub peer: Option<Holding>,
-    /// Whether this agent has started DRBD without its disk, and the disk can be read now, and was not tried just before.
+    /// Whether an attach is due: DRBD was started without its disk, which can be read again. A failed attach is repeated
+    /// only after a pause.
     pub may_attach: bool,
 }
 
