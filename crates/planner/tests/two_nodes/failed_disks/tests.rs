@@ -188,28 +188,38 @@ fn without_any_one_safeguard_a_write_is_lost() {
     }
 }
 
+fn expect_loss_without(dropped: Assumption, faults: &'static [Event], most_faults: usize) {
+    let fencing = match dropped {
+        Assumption::UnfencedIsUndisturbed => Fencing::Constraint,
+        _ => Fencing::Devices,
+    };
+    let mut assumptions = ALL.to_vec();
+    assumptions.retain(|it| *it != dropped);
+    let search = Search {
+        faults,
+        most_faults,
+        assumptions: &assumptions,
+        checks_debts: false,
+        ..prepare(fencing, Mutant::None)
+    };
+    println!("without {dropped:?}:");
+    assert!(is_loss(explore(&search)), "{dropped:?}");
+}
+
+const OF_FOURTH_FAULT: Assumption = Assumption::NoLoneWriteWhileBehind;
+
 #[test]
-fn without_any_one_assumption_a_write_is_lost() {
-    for dropped in ALL {
-        let fencing = match dropped {
-            Assumption::UnfencedIsUndisturbed => Fencing::Constraint,
-            _ => Fencing::Devices,
-        };
-        let mut assumptions = ALL.to_vec();
-        assumptions.retain(|it| *it != dropped);
-        let (faults, most_faults): (&[Event], _) = match dropped {
-            Assumption::NoLoneWriteWhileBehind if !is_thorough() => continue,
-            Assumption::NoLoneWriteWhileBehind => (&[DiskFails, GoesOnStandby], 4),
-            _ => (&FAULTS, 3),
-        };
-        let search = Search {
-            faults,
-            most_faults,
-            assumptions: &assumptions,
-            checks_debts: false,
-            ..prepare(fencing, Mutant::None)
-        };
-        println!("without {dropped:?}:");
-        assert!(is_loss(explore(&search)), "{dropped:?}");
+fn without_any_one_assumption_about_three_faults_a_write_is_lost() {
+    for dropped in ALL.into_iter().filter(|it| *it != OF_FOURTH_FAULT) {
+        expect_loss_without(dropped, &FAULTS, 3);
+    }
+}
+
+#[test]
+fn without_the_assumption_about_a_fourth_fault_a_write_is_lost() {
+    if is_thorough() {
+        expect_loss_without(OF_FOURTH_FAULT, &[DiskFails, GoesOnStandby], 4);
+    } else {
+        two_node_ha_sample::skip::report("`make test-all` runs it");
     }
 }
