@@ -22,6 +22,8 @@
 //! - With a witness, a node that boots alone has a quorum, and its CIB may be of any age. That CIB may also replace
 //!   the peer's when they meet. So a constraint, or the lack of one, says nothing about a copy that is only Consistent,
 //!   and nothing is claimed for such a copy without a person's consent.
+//! - Without a witness, a copy that is only Consistent needs the constraint from before, or that consent. A live peer
+//!   that Pacemaker has not promoted may have lost the newer copy with its disk.
 //! - Nothing is claimed for a copy that is UpToDate, but [unconfirmed](crate::Subject::unconfirmed). Without a witness
 //!   a primary is exempt: it has every write, and its constraint holds against a peer that cannot start alone.
 //! - A primary that has the witness's vote for itself does not wait for the fencing. The witness has either refused the
@@ -231,7 +233,7 @@ fn decide_by_cluster(s: &Situation<'_>, disks: &Disks) -> Next {
         }
     }
     match view.peer {
-        PeerMembership::Online if !is_current && !trusts_cib => broken(
+        PeerMembership::Online if !has_newest_data && !subject.consent => broken(
             Decision::Stale,
             level(s, disks),
             reasons::not_compared(subject, disks),
@@ -257,8 +259,6 @@ fn decide_by_cluster(s: &Situation<'_>, disks: &Disks) -> Next {
 }
 
 /// Decides for an online peer: only the replication link is down, or the cluster has not yet detected a larger failure.
-/// Without a witness, data that is only Consistent is sufficient: if the peer had better data, Pacemaker would have
-/// promoted the peer.
 fn online(s: &Situation<'_>, view: &View, mine: bool) -> Next {
     if !mine {
         return place(s);

@@ -124,6 +124,18 @@ fn an_unknown_clone_or_node_is_named_and_nothing_is_placed() {
 }
 
 #[test]
+fn beside_a_live_peer_a_copy_that_is_only_consistent_needs_a_persons_consent() {
+    let secondary = |consent| {
+        let mut case = case(view());
+        case.subject.consent = consent;
+        (case.disks.local, case.disks.primary) = (vec![DiskState::Consistent], false);
+        case
+    };
+    assert_eq!(secondary(false).answers().0, Decision::Stale);
+    assert_eq!(secondary(true).decide(), Next::Place);
+}
+
+#[test]
 fn data_that_may_be_old_needs_a_constraint_that_stood_before_and_stands_now() {
     let down = |standing, found| {
         let mut case = case(View {

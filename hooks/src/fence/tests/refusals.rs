@@ -255,20 +255,6 @@ fn a_peer_that_dies_after_the_constraint_was_placed_is_judged_anew() {
             "fenced",
             ALPHA,
         ),
-        (
-            "fenced, while this node's data may be old: its own constraint makes it no newer, and goes",
-            World {
-                local: "Consistent",
-                fenced: true,
-                then: Some(Peer::Down),
-                alive: false,
-                ..cut()
-            },
-            &["place", "remove"],
-            1,
-            "stale",
-            None,
-        ),
     ]);
 }
 

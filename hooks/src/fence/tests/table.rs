@@ -59,10 +59,10 @@ fn a_peer_that_is_alive_is_excluded_by_the_constraint_and_by_nothing_less() {
                 local: "Consistent",
                 ..cut()
             },
-            &["place", "ask peer"],
-            4,
-            "excluded",
-            ALPHA,
+            &[],
+            1,
+            "stale",
+            None,
         ),
         (
             "constraint there already",

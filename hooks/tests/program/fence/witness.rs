@@ -45,7 +45,7 @@ fn an_old_constraint_has_no_consistent_copy_promoted_unless_a_person_consents() 
 fn a_peer_in_the_cluster_does_not_make_a_consistent_copy_the_newest() {
     two_node_ha_sample::skip_without!(PACEMAKER);
     for (node, disk, decided) in [
-        (Node::new("stonith", "20s"), "Consistent", "excluded"),
+        (Node::new("stonith", "20s"), "Consistent", "stale"),
         (Node::with_witness(), "Consistent", "stale"),
         (Node::with_witness(), "UpToDate", "excluded"),
     ] {
