@@ -176,7 +176,9 @@ fn is_missed(drbd: &Resource, cx: &Context<'_>) -> bool {
     let sides = Sides::of(drbd);
     let is_only_copy =
         sides.is_connected && matches!(sides.peer, DiskState::Diskless | DiskState::Inconsistent);
-    is_diskless(drbd) && !drbd.is_primary() && (is_only_copy || is_ahead(cx))
+    let lead = cx.board.lead_view(cx.config.volume.kind());
+    let may_be_newest = is_ahead(cx) || lead.is_some_and(|lead| lead.is_undecided());
+    is_diskless(drbd) && !drbd.is_primary() && (is_only_copy || may_be_newest)
 }
 
 fn is_ahead(cx: &Context<'_>) -> bool {

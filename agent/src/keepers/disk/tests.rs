@@ -180,6 +180,34 @@ fn so_is_a_disk_beside_a_peer_that_has_lost_its_copy_too() {
 }
 
 #[test]
+fn so_is_a_disk_of_which_no_record_says_that_it_is_the_older_one() {
+    use two_node_ha_planner::keepers::lead::{Holding, OwnCopy, View};
+    let failed = Holding {
+        copy: OwnCopy::Failed,
+        lead: Some(Lead::Even),
+    };
+    let mut node = Node::new();
+    let isolated = || drbd("Diskless", "DUnknown", 0);
+    assert!(node.changes(&isolated()).is_empty());
+    let view = View {
+        own: failed,
+        recorded: failed.lead,
+        has_record_failed: false,
+        is_drbd_up: true,
+        is_promotable_alone: false,
+        is_isolated: Some(true),
+        is_unfenced: false,
+        cluster: None,
+        may_have_ban: false,
+        peer: Some(failed),
+        may_attach: false,
+    };
+    let kind = node.place.config.volume.kind();
+    node.place.board.publish_lead_view(kind, Some(view));
+    assert_eq!(node.changes(&isolated()), ["drbdadm attach r0"]);
+}
+
+#[test]
 fn a_disk_whose_metadata_calls_the_peer_outdated_is_left_to_a_person() {
     let mut node = Node::new();
     let disk = node.place.paths.root().join("disk");

@@ -22,7 +22,8 @@ pub struct View {
     pub is_saved: bool,
     /// Whether DRBD has let go of the old device, and reaches the good copy.
     pub can_be_filled: bool,
-    /// Whether this node's lost copy is ahead of the peer's or the only one, and DRBD is a secondary that has let go of it.
+    /// Whether this node's lost copy may be ahead of the peer's or is the only one, and DRBD is a secondary that has let
+    /// go of it.
     pub is_missed: bool,
     /// Whether the disk's own metadata calls the peer's copy older.
     pub claims_newest: bool,

@@ -115,6 +115,12 @@ impl View {
         }
     }
 
+    /// The record that is due before Pacemaker starts. Only the disk may know it, and the disk may fail at any time.
+    #[must_use]
+    pub fn find_first_record(&self) -> Option<Lead> {
+        (self.own.lead).filter(|lead| *lead != Lead::Even && Some(*lead) != self.recorded)
+    }
+
     fn wants_ban(&self) -> bool {
         (self.has_lost_writes() || self.is_ahead() && self.is_unfenced) && !self.has_peer_gone_on()
     }
@@ -134,11 +140,20 @@ impl View {
         self.own.copy.is_lacking() && self.own.lead != Some(Lead::Behind)
     }
 
+    /// Whether the peer's disk has failed too, and neither node has a record of a lead. The metadata on either disk may
+    /// still have one.
+    #[must_use]
+    pub fn is_undecided(&self) -> bool {
+        let is_silent =
+            |peer: Holding| peer.copy == OwnCopy::Failed && peer.lead == Some(Lead::Even);
+        self.own.lead == Some(Lead::Even) && self.peer.is_some_and(is_silent)
+    }
+
     /// What follows from the peer's state for a node that lacks its copy.
     fn conclude(&self) -> Option<(Lead, &'static str)> {
         let theirs = self.peer.and_then(|peer| peer.lead);
         match (self.own.lead, theirs) {
-            _ if !self.needs_peer() => None,
+            _ if !self.needs_peer() || self.is_undecided() => None,
             // A promoted peer proves nothing: it may have been primary on this node's disk.
             (Some(Lead::Ahead | Lead::Chosen), _) => {
                 (self.own.copy == OwnCopy::Empty && theirs == Some(Lead::Chosen)).then_some((

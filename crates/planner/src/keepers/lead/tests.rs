@@ -139,6 +139,21 @@ fn a_node_that_was_even_when_it_lost_its_copy_goes_by_the_peers_answer() {
 }
 
 #[test]
+fn a_peer_whose_disk_has_failed_too_is_an_answer_only_if_it_has_recorded_a_lead() {
+    for (theirs, step) in [(Even, None), (Ahead, Some(Step::Record(Behind)))] {
+        let peer = Some(view(Failed, theirs, true).own);
+        let asked = View {
+            peer,
+            ..view(Failed, Even, true)
+        };
+        assert_eq!(
+            (find_step(asked), asked.is_undecided()),
+            (step, step.is_none())
+        );
+    }
+}
+
+#[test]
 fn a_promoted_peer_is_no_answer_because_it_may_have_written_to_this_disk_alone() {
     let promote = |view| {
         change(view, |_, cluster| {

@@ -22,21 +22,18 @@ pub enum Assumption {
     /// The agent records a write, or the end of a person's choice, before Pacemaker stops DRBD. It isolates
     /// before Pacemaker starts DRBD again.
     AgentOutrunsPacemaker,
-    /// The resource agent gives no score to a copy that is only Consistent, as in drbd-utils 9.22.
-    ConsistentHasNoScore,
     /// Without stonith, a node writes alone before its constraint or its ban is there. Nothing else fails meanwhile,
     /// and no node is promoted before the keepers have acted.
     UnfencedIsUndisturbed,
 }
 
-pub const ALL: [Assumption; 8] = [
+pub const ALL: [Assumption; 7] = [
     Assumption::NoConnectionDuringHandler,
     Assumption::NoFaultDuringHandler,
     Assumption::NoFailureAtResyncEnd,
     Assumption::NoFailureBeforeRecord,
     Assumption::NoLoneWriteWhileBehind,
     Assumption::AgentOutrunsPacemaker,
-    Assumption::ConsistentHasNoScore,
     Assumption::UnfencedIsUndisturbed,
 ];
 
@@ -84,7 +81,6 @@ impl Assumption {
             (Self::AgentOutrunsPacemaker, Event::EndsStandby | Event::ForgetsFailure) => {
                 world.find_step(n, mutant) == Some(Step::Isolate)
             }
-            (Self::ConsistentHasNoScore, Event::Promotes) => node.own() == Some(State::Consistent),
             (Self::UnfencedIsUndisturbed, _) => {
                 (is_disturbance(event) || event == Event::Promotes) && is_unguarded(world, mutant)
             }

@@ -113,11 +113,12 @@ impl World {
     /// The answer may be used much later.
     pub fn ask_peer(mut self, n: N, mutant: Mutant) -> Option<Self> {
         let is_asked = self.nodes.iter().all(|node| node.is_on) && mutant != Mutant::KeepsNoLead;
-        self.nodes[n].answer = Some(Holding {
-            // No decision reads it, and worlds that differ only in that are explored once.
-            copy: OwnCopy::Idle,
-            ..self.observe_holding(other(n))
-        });
+        let mut answer = self.observe_holding(other(n));
+        // No decision tells the others apart, and worlds that differ only in that are explored once.
+        if (answer.copy, answer.lead) != (OwnCopy::Failed, Some(Lead::Even)) {
+            answer.copy = OwnCopy::Idle;
+        }
+        self.nodes[n].answer = Some(answer);
         (is_asked && self.observe(n).needs_peer()).then_some(self)
     }
 
@@ -125,6 +126,9 @@ impl World {
     pub fn start_agent(&mut self, n: N, mutant: Mutant) {
         if mutant != Mutant::StartsUnisolated && self.find_step(n, mutant) == Some(Step::Isolate) {
             self.isolate(n, mutant);
+        }
+        if let Some(lead) = self.observe(n).find_first_record() {
+            self.record(n, Some(lead), mutant);
         }
     }
 
@@ -143,7 +147,9 @@ impl World {
             .drbd
             .filter(|drbd| drbd.own == State::Diskless && node.disk.works)?;
         if node.disk.is_empty
-            || (node.is_ahead() || self.is_connected() && drbd.peer != State::UpToDate)
+            || (node.is_ahead()
+                || self.observe(n).is_undecided()
+                || self.is_connected() && drbd.peer != State::UpToDate)
                 && !drbd.is_primary
         {
             return self.attach_as_it_is(n);

@@ -14,9 +14,6 @@
 //! - A disk that returns has all that was written to it.
 //! - No node serves a disk whose writes a person has given up. The epoch sees to that, on a node that has seen it.
 //!
-//! A fourth fault can lose writes if DRBD calls fence-peer: a power cut prevents the record of a lead, and both disks
-//! fail and return. The one whose metadata still calls the peer outdated is then promoted before the keeper outdates it.
-//!
 //! A person is needed after a split brain, and while the missing disk is that of a node that may have written alone.
 //! If both disks have failed, both may have to return.
 

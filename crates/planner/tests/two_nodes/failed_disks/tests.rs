@@ -1,6 +1,6 @@
 //! The explorations, the sequences that lost writes up to version 0.4.0, and each safeguard and assumption taken out once.
 //!
-//! `TWO_NODE_HA_TEST_ALL` adds a fourth fault without fencing, and for the assumption that matters only then.
+//! `TWO_NODE_HA_TEST_ALL` adds a fourth fault.
 
 use std::time::Instant;
 
@@ -69,32 +69,37 @@ fn is_thorough() -> bool {
     std::env::var_os("TWO_NODE_HA_TEST_ALL").is_some()
 }
 
-fn check(fencing: Fencing, most_faults: usize) {
-    let search = Search {
-        most_faults,
-        ..prepare(fencing, Mutant::None)
-    };
+fn check(fencing: Fencing) {
+    let search = prepare(fencing, Mutant::None);
     assert_eq!(explore(&search), None);
+    if is_thorough() {
+        let further = Search {
+            most_faults: 4,
+            checks_debts: false,
+            ..search
+        };
+        assert_eq!(explore(&further), None);
+    }
 }
 
 #[test]
 fn with_fence_devices_no_failed_disk_rolls_the_data_back_or_keeps_a_known_copy_down() {
-    check(Fencing::Devices, 3);
+    check(Fencing::Devices);
 }
 
 #[test]
 fn the_same_holds_with_a_witness() {
-    check(Fencing::Witness, 3);
+    check(Fencing::Witness);
 }
 
 #[test]
 fn the_same_holds_with_a_constraint_alone() {
-    check(Fencing::Constraint, 3);
+    check(Fencing::Constraint);
 }
 
 #[test]
 fn the_same_holds_without_fencing() {
-    check(Fencing::None, if is_thorough() { 4 } else { 3 });
+    check(Fencing::None);
 }
 
 /// The spare is away, and the voter writes on until its disk fails.
