@@ -95,6 +95,8 @@ impl Shared {
             snap::empty_api_cache(runner, &self.config)?;
         }
         lead::write(&paths.lead(), Lead::Behind).map_err(|error| error.to_string())?;
+        // Only an advice depends on it.
+        let _ = two_node_ha_disk::atomic::replace(&paths.given_up(), b"");
         tracing::warn!(
             storage,
             "a person has given up the writes on this node's lost disk"
@@ -128,6 +130,7 @@ mod tests {
             let answer = shared.carry_out(Order::GiveUpCopy { storage: false }, &runner);
             assert_eq!(answer.is_ok(), after == Lead::Behind, "{answer:?}");
             assert_eq!(lead::read(&shared.paths.lead()), Some(after));
+            assert_eq!(shared.paths.given_up().exists(), answer.is_ok());
         }
     }
 }

@@ -123,9 +123,13 @@ impl Keeper for Lead {
     const DECIDE: Decide<Self> = decide;
 
     fn prepare(&mut self, cx: &Context<'_>) -> Result<(), Error> {
-        match self.look(cx)?.wants_isolation() {
-            true => self.set_isolation(cx, true),
-            false => Ok(()),
+        let view = self.look(cx)?;
+        if view.wants_isolation() {
+            self.set_isolation(cx, true)?;
+        }
+        match view.find_first_record() {
+            Some(lead) => record::write(&cx.paths.lead(), lead).map_err(Error::local),
+            None => Ok(()),
         }
     }
 
@@ -133,6 +137,11 @@ impl Keeper for Lead {
         let mut view = self.look(cx)?;
         if view.own.copy == OwnCopy::Attached {
             let _ = remove_file_if_there(&cx.paths.started_without_disk());
+        }
+        if view.own.copy == OwnCopy::Empty
+            || view.own.lead == Some(two_node_ha_drbd::lead::Lead::Even)
+        {
+            let _ = remove_file_if_there(&cx.paths.given_up());
         }
         if !view.needs_peer() {
             (self.peer, view.peer) = (None, None);

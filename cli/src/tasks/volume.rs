@@ -143,6 +143,13 @@ impl Node<'_> {
 
     /// Gives the backing device new metadata, unless DRBD uses it.
     pub(super) fn forget_copy(&self) -> Result<(), String> {
+        // DRBD 8.4 never ends an attach that has met a split brain.
+        let is_stuck = |resource: &drbd::Resource| {
+            (resource.volumes.iter()).any(|volume| volume.disk == drbd::DiskState::Negotiating)
+        };
+        if self.drbd()?.as_ref().is_some_and(is_stuck) {
+            self.run("drbdadm", &["detach", &self.config.volume.resource])?;
+        }
         match self.drbd()?.as_ref().is_some_and(has_disk) {
             true => Ok(()),
             false => self.run(

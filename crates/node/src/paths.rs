@@ -129,6 +129,12 @@ impl Paths {
         storage.lead()
     }
 
+    /// The mark of a failed disk whose writes a person has given up. Its metadata still calls it the newer copy.
+    #[must_use]
+    pub fn given_up(&self) -> PathBuf {
+        self.record_of_volume("given-up")
+    }
+
     /// The mark of a DRBD resource that the agent has started without its disk.
     #[must_use]
     pub fn started_without_disk(&self) -> PathBuf {

@@ -60,6 +60,14 @@ impl Subject<'_> {
                 format!(" {stall}"),
                 format!("`journalctl -k` on {here} may say why. If the disk does not recover, switch {here} off. {replace}"),
             ),
+            // DRBD would find a split brain, and never finish an attach.
+            (None, Some(_)) if self.paths.given_up().exists() => (
+                " has writes that were given up".to_owned(),
+                format!(
+                    "If the disk works again, on {peer}: `two-node-ha replace {here} --overwrite {here}:{}`. {replace}",
+                    self.path()
+                ),
+            ),
             (None, Some(view)) => (
                 " is not used by DRBD any more".to_owned(),
                 // The keeper of a device knows whether it has vanished, and attaches it again.

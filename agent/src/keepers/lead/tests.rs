@@ -204,6 +204,20 @@ fn writes_that_a_promoted_peer_lacks_are_given_up_by_a_person_too() {
 }
 
 #[test]
+fn a_disk_whose_writes_were_given_up_is_to_be_overwritten_and_not_attached() {
+    let mut node = Node::new(Behind);
+    fs::write(node.place.paths.given_up(), "").unwrap();
+    node.settle(DISKLESS);
+    let advice = expect_raised("disk-failed", &node.conditions()).advice();
+    assert!(
+        advice.contains("--overwrite haone:/opt/") && !advice.contains("attach"),
+        "{advice}"
+    );
+    node.settle("Secondary UpToDate Connected UpToDate");
+    assert!(!node.place.paths.given_up().exists());
+}
+
+#[test]
 fn the_storage_has_conditions_of_its_own() {
     let mut config = world::config();
     config.storage = world::storage();
@@ -241,6 +255,16 @@ fn before_pacemaker_starts_a_node_is_isolated_if_it_is_ahead_or_cannot_read_its_
         node.keeper.prepare(&node.place.context(&outside)).unwrap();
         assert_eq!(!list_changes(&runner).is_empty(), is_isolated, "{lead:?}");
     }
+}
+
+#[test]
+fn before_pacemaker_starts_a_lead_that_only_the_metadata_has_is_recorded() {
+    let mut node = Node::new(Even);
+    node.write_metadata(8, 0b11_0001);
+    let runner = node.script(DOWN);
+    let outside = node.place.outside(&runner, &node.peer);
+    node.keeper.prepare(&node.place.context(&outside)).unwrap();
+    assert_eq!(record::read(&node.place.paths.lead()), Some(Ahead));
 }
 
 #[test]

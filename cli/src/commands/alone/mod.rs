@@ -7,7 +7,7 @@ mod carry_out;
 mod choice;
 mod contact;
 mod life;
-mod lost_disk;
+pub(super) mod lost_disk;
 mod pods;
 mod steps;
 mod storage;

@@ -19,7 +19,9 @@ use two_node_ha_planner::keepers::lead::Lead;
 
 use super::progress::Bar;
 use super::{copies, loops};
+use crate::commands::alone::lost_disk::find_loss;
 use crate::failure::Failure;
+use crate::health::picture_of;
 use crate::site::VolumeSite;
 
 /// The state of the resource on this node.
@@ -47,6 +49,9 @@ pub fn state(site: &VolumeSite) -> Result<Option<Drbd>, String> {
 pub fn run(site: &VolumeSite, name: &str, yes: bool, keep: bool) -> Result<String, Failure> {
     let copy = copies(site).get(name).map_err(Failure::of)?;
     let said = put_back(site, &copy, yes, keep)?;
+    if find_loss(picture_of(&site.pair).peer(), site.kind).is_some() {
+        return Ok(said + &advise_beside_lost_disk(site));
+    }
     Ok(said + &next(site, &copy))
 }
 
@@ -155,6 +160,18 @@ fn done(copy: &Copy, kept: Option<&Copy>, restored: Restored) -> String {
     format!(
         "{} is restored: {} of {} bytes differed, all were compared.\n{kept}",
         copy.name, restored.written, restored.size,
+    )
+}
+
+/// The other node's disk stays as it is, since it may come back with the newest data.
+fn advise_beside_lost_disk(site: &VolumeSite) -> String {
+    let start = match site.config.volume.is_storage() {
+        true => format!("crm resource start {}", site.config.pacemaker.drbd_clone),
+        false => format!("crm node online {}", site.me.name),
+    };
+    let (alone, peer) = (site.kind.command("alone"), &site.peer.name);
+    format!(
+        "\n{peer} has lost the disk with the newer data. To serve what was restored:\n\n{start}\n{alone} --give-up {peer}\n"
     )
 }
 

@@ -37,6 +37,18 @@ pub const OUTAGE: Scenario = Scenario {
     run: |stage| start_beside_dead_disk(stage, &DATASTORE),
 };
 
+pub const REGRET: Scenario = Scenario {
+    name: "disk-given-up",
+    proves: "a disk returns after its writes were given up; it is not served, and no later write is lost",
+    run: |stage| give_up_and_return(stage, &DATASTORE),
+};
+
+pub const RESYNC: Scenario = Scenario {
+    name: "disk-and-resync",
+    proves: "the voter's disk dies in the middle of a resync; the runbook's commands serve the spare's copy from before",
+    run: |stage| lose_during_resync(stage, &DATASTORE),
+};
+
 pub const STORAGE_PLUG: Scenario = Scenario {
     name: "storage-plug",
     proves: "the storage's disk fails while the spare is off; the older copy is not mounted, and the disk returns with every row",
@@ -159,10 +171,15 @@ impl Volume {
         let voter = node.peer();
         agent::wait_for(lab, voter, "the voter", SETTLE, agent::Status::is_voter)?;
         let commands = self.expect(lab, voter, ("disk-failed", node), "replace")?;
-        form::log_in(lab, voter)?;
-        type_advice(lab, voter, &commands, "replace", " --yes")?;
-        lab.sh(voter, "rm -r /root/.ssh", COMMAND).map(drop)
+        type_with_login(lab, voter, &commands)
     }
+}
+
+/// Types the first `replace` of a remedy.
+fn type_with_login(lab: &Lab, voter: Node, commands: &[String]) -> Result<()> {
+    form::log_in(lab, voter)?;
+    type_advice(lab, voter, commands, "replace", " --yes")?;
+    lab.sh(voter, "rm -r /root/.ssh", COMMAND).map(drop)
 }
 
 fn type_advice(lab: &Lab, on: Node, commands: &[String], word: &str, more: &str) -> Result<()> {
@@ -300,6 +317,82 @@ fn lose_for_good(stage: &mut Stage, volume: &Volume, absence: Absence) -> Result
     };
     ensure!(!lost.is_empty(), "no write was given up");
     eprintln!("{} writes were given up", lost.len());
+    check_all(stage, kept)?;
+    check_all(stage, after)
+}
+
+/// The spare goes on standby, and the voter writes on alone. Returns the voter, and the writes that both copies have.
+fn leave_spare_behind(stage: &Stage) -> Result<(Node, (Vec<Ack>, Option<Clerk>))> {
+    let (lab, early) = (&stage.lab, Clients::start(stage)?);
+    let (voter, kept) = (agent::voter(lab, SETTLE)?, early.stop());
+    let on = format!("two-node-ha maintenance on {}", voter.peer());
+    runbook::typed(lab, voter, &on, SETTLE)?;
+    let late = Clients::start(stage)?;
+    late.wait(lab)?;
+    late.stop();
+    Ok((voter, kept))
+}
+
+fn give_up_and_return(stage: &mut Stage, volume: &Volume) -> Result<()> {
+    let (lab, (lost, kept)) = (&stage.lab, leave_spare_behind(stage)?);
+    let chosen = lost.peer();
+    let clients = Clients::start(stage)?;
+    lab.sh(lost, &format!("chattr +i {}", volume.file), COMMAND)?;
+    wait_for_advice(lab, lost, "newest-copy-lost", "")?;
+    clients.stop();
+    let off = format!("two-node-ha maintenance off {chosen}");
+    expect_refusal(lab, lost, &off, "it had the newest data")?;
+    let commands = volume.expect(lab, chosen, ("newest-copy-lost", lost), "writes, on")?;
+    type_advice(lab, chosen, &commands, "--give-up", " --yes")?;
+    let after = Clients::start(stage)?;
+    after.wait(lab)?;
+    // The attach is what an administrator tries first.
+    let back = format!(
+        "chattr -i {}; drbdadm attach {}",
+        volume.file, volume.resource
+    );
+    lab.sh(lost, &back, COMMAND)?;
+    let commands = volume.expect(lab, chosen, ("disk-failed", lost), "--overwrite")?;
+    type_with_login(lab, chosen, &commands)?;
+    after.wait(lab)?;
+    let after = after.stop();
+    check_all(stage, kept)?;
+    check_all(stage, after)
+}
+
+fn lose_during_resync(stage: &mut Stage, volume: &Volume) -> Result<()> {
+    let (lab, (lost, kept)) = (&stage.lab, leave_spare_behind(stage)?);
+    let (partial, resource) = (lost.peer(), volume.resource);
+    let pause = format!("drbdadm pause-sync {resource}; crm node online {partial}");
+    lab.sh(lost, &pause, COMMAND)?;
+    let begun =
+        format!("until drbdadm dstate {resource} | grep ^Inconsistent; do sleep 1; done 2>&1");
+    lab.sh(partial, &begun, SETTLE)?;
+    let clients = Clients::start(stage)?;
+    volume.destroy(lab, lost)?;
+    volume.expect(lab, partial, ("newest-copy-lost", lost), "copies list")?;
+    clients.stop();
+    let give_up = format!("two-node-ha alone --give-up {lost} --yes");
+    expect_refusal(lab, partial, &give_up, "no usable copy")?;
+    let list = format!("two-node-ha copies list | grep -o '{resource}-[0-9][0-9A-Z]*' | head -1");
+    let name = lab.sh(partial, &list, COMMAND)?;
+    let entry = runbook::commands("The disk with the newest data has failed");
+    let way = entry
+        .iter()
+        .skip_while(|line| !line.contains("copies list"));
+    let mut said = String::new();
+    for line in way.take(3) {
+        let line = line.replace("hatwo", partial.name());
+        said = runbook::typed(lab, partial, &line.replace("NAME", name.trim()), SETTLE)?;
+    }
+    let commands: Vec<_> = said.lines().map(str::to_owned).collect();
+    type_advice(lab, partial, &commands, "crm node", "")?;
+    volume.expect_unserved(lab, partial)?;
+    type_advice(lab, partial, &commands, "--give-up", " --yes")?;
+    let after = Clients::start(stage)?;
+    after.wait(lab)?;
+    let after = after.stop();
+    volume.replace(lab, lost)?;
     check_all(stage, kept)?;
     check_all(stage, after)
 }

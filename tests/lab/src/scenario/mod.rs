@@ -171,7 +171,7 @@ impl Scenario {
 
 /// All of them, in the order in which they are taken: what the product is for comes first, and long
 /// ones before short ones, so that all lanes end at about the same time.
-pub static SCENARIOS: [Scenario; 162] = [
+pub static SCENARIOS: [Scenario; 164] = [
     first_start::SCENARIO,
     power_cut::SCENARIO,
     orderly_end::VOTER_OFF,
@@ -245,6 +245,8 @@ pub static SCENARIOS: [Scenario; 162] = [
     lost_disk::STANDBY,
     lost_disk::TAKEOVER,
     lost_disk::OUTAGE,
+    lost_disk::REGRET,
+    lost_disk::RESYNC,
     copy_restored::SCENARIO,
     link_flaps::SCENARIO,
     paused_agent::SCENARIO,
