@@ -1,6 +1,7 @@
 //! What the next update of the system, and the next boot, would do to the pair.
 
 use std::fs;
+use std::os::unix::fs::PermissionsExt as _;
 use std::path::Path;
 use std::time::Duration;
 
@@ -12,6 +13,13 @@ use crate::setup::watchdog;
 
 const QUICK: Duration = Duration::from_secs(30);
 const POLICY: &str = "/usr/share/two-node-ha/policy-rc.d";
+const POLICY_IN_FORCE: &str = "/usr/sbin/policy-rc.d";
+const APT_CONF: &str = "/usr/share/two-node-ha/apt.conf";
+// The system reaches both files by links, and whoever writes to a link overwrites the package's file. So what lies on the
+// disk is no measure of what they have to say.
+const POLICY_TEXT: &str = include_str!("../../../packaging/apt/policy-rc.d");
+const APT_CONF_TEXT: &str = include_str!("../../../packaging/apt/apt.conf");
+const REINSTALL: &str = "apt-get install --reinstall ./two-node-ha_*.deb, or with the name two-node-ha if apt has a source for it";
 
 pub(super) fn examine(node: &Node<'_>) -> Vec<Finding> {
     [
@@ -24,29 +32,58 @@ pub(super) fn examine(node: &Node<'_>) -> Vec<Finding> {
     .collect()
 }
 
+fn read(node: &Node<'_>, path: &str) -> Option<String> {
+    let bytes = fs::read(node.paths.at(Path::new(path))).ok()?;
+    Some(String::from_utf8_lossy(&bytes).into_owned())
+}
+
 fn check_policy(node: &Node<'_>) -> Option<Finding> {
     const CHECK: &str = "policy-rc.d";
-    let read = |path| fs::read(node.paths.at(Path::new(path))).ok();
-    let ours = read(POLICY).filter(|_| node.paths.at(Path::new("/usr/bin/dpkg")).exists())?;
-    let remedy = match read("/usr/sbin/policy-rc.d") {
-        Some(text) if text == ours || String::from_utf8_lossy(&text).contains(POLICY) => {
+    const RISK: &str = "an update of Corosync or Pacemaker may stop the voter";
+    let at = |path| node.paths.at(Path::new(path));
+    if !at("/usr/bin/dpkg").exists() || !at(POLICY).parent()?.exists() {
+        return None;
+    }
+    // The packages' scripts pass over a policy that is not executable.
+    let is_executable =
+        |path| fs::metadata(at(path)).is_ok_and(|file| file.permissions().mode() & 0o111 != 0);
+    if read(node, POLICY).as_deref() != Some(POLICY_TEXT) || !is_executable(POLICY) {
+        return Some(Finding::warning(
+            CHECK,
+            format!(
+                "{POLICY} is not as the package has brought it, as after a write to the link {POLICY_IN_FORCE}: \
+                 {RISK}, or updates may restart no service at all"
+            ),
+            REINSTALL,
+        ));
+    }
+    let calls_ours = |line: &str| {
+        line.split('#')
+            .next()
+            .is_some_and(|code| code.contains(POLICY))
+    };
+    let (fault, remedy) = match read(node, POLICY_IN_FORCE) {
+        None => (
+            "is missing",
+            format!("update-alternatives --install {POLICY_IN_FORCE} policy-rc.d {POLICY} 0"),
+        ),
+        Some(text) if text != POLICY_TEXT && !text.lines().any(calls_ours) => (
+            "is not that of two-node-ha",
+            format!(
+                "have {POLICY_IN_FORCE} begin with: [ ! -x {POLICY} ] || {POLICY} \"$@\" || exit"
+            ),
+        ),
+        Some(_) if !is_executable(POLICY_IN_FORCE) => {
+            ("is not executable", format!("chmod +x {POLICY_IN_FORCE}"))
+        }
+        Some(_) => {
             return Some(Finding::good(
                 CHECK,
                 "keeps updates from restarting Corosync and Pacemaker",
             ));
         }
-        Some(_) => format!(
-            "have /usr/sbin/policy-rc.d begin with: [ ! -x {POLICY} ] || {POLICY} \"$@\" || exit"
-        ),
-        None => {
-            format!("update-alternatives --install /usr/sbin/policy-rc.d policy-rc.d {POLICY} 0")
-        }
     };
-    Some(Finding::warning(
-        CHECK,
-        "is not that of two-node-ha: an update of Corosync or Pacemaker may stop the voter",
-        remedy,
-    ))
+    Some(Finding::warning(CHECK, format!("{fault}: {RISK}"), remedy))
 }
 
 fn check_unattended(node: &Node<'_>) -> Option<Finding> {
@@ -69,7 +106,12 @@ fn check_unattended(node: &Node<'_>) -> Option<Finding> {
         Finding::warning(
             CHECK,
             "of Corosync and Pacemaker are installed unattended",
-            "ln -sf /usr/share/two-node-ha/apt.conf /etc/apt/apt.conf.d/52two-node-ha, and have no later file there clear its list",
+            match read(node, APT_CONF).as_deref() {
+                Some(APT_CONF_TEXT) => format!(
+                    "ln -sf {APT_CONF} /etc/apt/apt.conf.d/52two-node-ha, and have no later file there clear its list"
+                ),
+                _ => format!("{APT_CONF} is not as the package has brought it: {REINSTALL}"),
+            },
         )
     } else if reboots {
         Finding::warning(
@@ -171,26 +213,83 @@ mod tests {
         }
     }
 
+    fn set_mode(file: &Path, mode: u32) {
+        fs::set_permissions(file, fs::Permissions::from_mode(mode)).unwrap();
+    }
+
+    /// The files and the link that the package leaves.
+    fn install(root: &Path) {
+        write(root, "usr/bin/dpkg", "");
+        write(root, &APT_CONF[1..], APT_CONF_TEXT);
+        write(root, &POLICY[1..], POLICY_TEXT);
+        set_mode(&root.join(&POLICY[1..]), 0o755);
+        fs::create_dir_all(root.join("usr/sbin")).unwrap();
+        std::os::unix::fs::symlink(root.join(&POLICY[1..]), root.join(&POLICY_IN_FORCE[1..]))
+            .unwrap();
+    }
+
     #[test]
-    fn a_foreign_policy_a_cleared_list_and_an_unattended_reboot_are_warnings() {
+    fn a_policy_that_was_overwritten_through_its_link_is_brought_back_by_the_package() {
+        for text in ["#!/bin/sh\nexit 0\n", "#!/bin/sh\nexit 101\n"] {
+            with_node(&Scripted::new(), |root, node| {
+                let remedy = || check_policy(node).unwrap().remedy;
+                let link = root.join(&POLICY_IN_FORCE[1..]);
+                install(root);
+                assert_eq!(remedy(), None);
+                fs::write(&link, text).unwrap();
+                assert_eq!(remedy().as_deref(), Some(REINSTALL));
+                fs::remove_file(&link).unwrap();
+                assert_eq!(remedy().as_deref(), Some(REINSTALL));
+                write(root, &POLICY[1..], POLICY_TEXT);
+                assert!(remedy().unwrap().starts_with("update-alternatives"));
+                set_mode(&root.join(&POLICY[1..]), 0o644);
+                assert_eq!(remedy().as_deref(), Some(REINSTALL));
+            });
+        }
+    }
+
+    #[test]
+    fn an_administrators_policy_counts_if_it_runs_that_of_the_package() {
+        for (text, mode, advice) in [
+            (format!("{POLICY} \"$@\" || exit"), 0o755, None),
+            (format!("{POLICY} \"$@\" || exit"), 0o644, Some("chmod")),
+            (format!("# {POLICY} \"$@\" || exit"), 0o755, Some("have")),
+            ("exit 0".into(), 0o755, Some("have")),
+        ] {
+            with_node(&Scripted::new(), |root, node| {
+                install(root);
+                let own = root.join(&POLICY_IN_FORCE[1..]);
+                fs::remove_file(&own).unwrap();
+                fs::write(&own, &text).unwrap();
+                set_mode(&own, mode);
+                let remedy = check_policy(node).unwrap().remedy;
+                let first_word = remedy.as_deref().and_then(|it| it.split(' ').next());
+                assert_eq!(first_word, advice, "{text}");
+            });
+        }
+    }
+
+    #[test]
+    fn a_cleared_or_overwritten_list_and_an_unattended_reboot_are_warnings() {
         let held = "Unattended-Upgrade::Package-Blacklist:: \"pacemaker\";\n";
         let reboots = format!("{held}Unattended-Upgrade::Automatic-Reboot \"True\";\n");
-        for (policy, settings, warns) in [
-            ("ours", held, [false, false]),
-            ("exit 0", "", [true, true]),
-            (POLICY, &reboots, [false, true]),
+        for (file, settings, advice) in [
+            (APT_CONF_TEXT, held, None),
+            (APT_CONF_TEXT, "", Some("ln -sf")),
+            ("", "", Some(REINSTALL)),
+            (APT_CONF_TEXT, &reboots, Some("Automatic-Reboot")),
         ] {
             with_node(
                 &Scripted::new().answer("apt-config", 0, settings),
                 |root, node| {
-                    for file in [&POLICY[1..], "usr/bin/dpkg", "usr/bin/unattended-upgrade"] {
-                        write(root, file, "ours");
+                    write(root, "usr/bin/unattended-upgrade", "");
+                    write(root, &APT_CONF[1..], file);
+                    match (check_unattended(node).unwrap().remedy, advice) {
+                        (Some(remedy), Some(advice)) => {
+                            assert!(remedy.contains(advice), "{remedy}")
+                        }
+                        (remedy, advice) => assert_eq!(remedy.as_deref(), advice),
                     }
-                    write(root, "usr/sbin/policy-rc.d", policy);
-                    assert_eq!(
-                        Vec::from_iter(examine(node).iter().map(|one| one.remedy.is_some())),
-                        warns
-                    );
                 },
             );
         }
@@ -200,10 +299,7 @@ mod tests {
     fn the_policy_forbids_only_to_stop_what_runs_for_a_pair() {
         let root = tempfile::tempdir().unwrap();
         let ask = |words: &str, state| {
-            let script = format!(
-                "systemctl() {{ echo {state}; }}\n{}",
-                include_str!("../../../packaging/apt/policy-rc.d")
-            );
+            let script = format!("systemctl() {{ echo {state}; }}\n{POLICY_TEXT}");
             let mut sh = Command::new("sh");
             sh.args(["-c", &script, "sh"])
                 .args(words.split(' '))
