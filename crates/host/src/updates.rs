@@ -37,26 +37,37 @@ pub fn find_conditions(paths: &Paths) -> Vec<Condition> {
 /// The packages that had an update when apt last ran.
 fn list_held(paths: &Paths) -> Vec<&'static str> {
     let policy = fs::read_to_string(paths.apt_policy()).unwrap_or_default();
-    let is_held = |name: &str| {
-        let mut lines = policy
-            .split_inclusive('\n')
-            .skip_while(|line| line.strip_suffix(":\n") != Some(name))
-            .skip(1);
-        // apt may be writing the file, so only a whole line counts.
-        let mut read = |field| {
-            lines
-                .next()?
-                .trim_start()
-                .strip_prefix(field)?
-                .strip_suffix('\n')
-                .filter(|version| *version != "(none)")
-        };
-        Some(read("Installed: ")? != read("Candidate: ")?)
-    };
     PACKAGES
         .into_iter()
-        .filter(|name| is_held(name) == Some(true))
+        .filter(|name| has_update(&policy, name) == Some(true))
         .collect()
+}
+
+/// Whether `apt-get dist-upgrade` would update the package, by the output of `apt-cache policy`.
+fn has_update(policy: &str, name: &str) -> Option<bool> {
+    // apt may be writing the file, so only a whole line counts.
+    let mut lines = policy
+        .split_inclusive('\n')
+        .filter_map(|line| line.strip_suffix('\n'))
+        .skip_while(|line| line.strip_suffix(':') != Some(name))
+        .skip(1)
+        .take_while(|line| line.starts_with(' '))
+        .map(|line| line.trim_start_matches([' ', '*']));
+    let mut read = |field| {
+        lines
+            .next()?
+            .strip_prefix(field)
+            .filter(|version| *version != "(none)")
+    };
+    let (installed, candidate) = (read("Installed: ")?, read("Candidate: ")?);
+    // The table has the newest version first, and below each its sources.
+    let is_row = |line: &str, version| line.split(' ').next() == Some(version);
+    let mut newer = lines
+        .skip_while(|line| !is_row(line, candidate))
+        .take_while(|line| !is_row(line, installed));
+    // apt keeps back an update that Ubuntu is still phasing, unless it includes one for security. It does not show whether
+    // this machine's turn has come, so such an update counts once it is for all.
+    Some(!newer.next()?.contains("(phased ") || newer.any(|source| source.contains("-security/")))
 }
 
 /// The packages of which a program runs whose file is gone. Corosync may have left its unit's cgroup, so all processes count.
@@ -98,8 +109,9 @@ mod tests {
             fs::write(paths.apt_policy(), policy).unwrap();
             find_conditions(&paths)
         };
-        let current = "corosync:\n  Installed: 3.1\n  Candidate: 3.1\ncorosync-qdevice:\n  Installed: (none)\n  Candidate: 3\n\
-                       pacemaker:\n  Installed: 2.1\n  Candidate: 2.1\n";
+        let current = "corosync:\n  Installed: 3.1\n  Candidate: 3.1\n  Version table:\n *** 3.1 500\n\
+                       corosync-qdevice:\n  Installed: (none)\n  Candidate: 3\n  Version table:\n     3 500\n\
+                       pacemaker:\n  Installed: 2.1\n  Candidate: 2.1\n  Version table:\n     2.1 500\n";
         for cut in 0..=current.len() {
             assert_eq!(find(&current[..cut]), []);
         }
@@ -115,5 +127,45 @@ mod tests {
                 .what
                 .ends_with(": pacemaker")
         );
+    }
+
+    /// apt 2.6 has printed this, and its `dist-upgrade` has kept corosync back and installed pacemaker.
+    const PHASED: &str = "corosync:
+  Installed: 3.1
+  Candidate: 3.2
+  Version table:
+     3.2 500 (phased 0%)
+        500 file:/mirror noble-updates/main amd64 Packages
+ *** 3.1 500
+        500 file:/mirror noble-security/main amd64 Packages
+        100 /var/lib/dpkg/status
+pacemaker:
+  Installed: 2.1
+  Candidate: 2.3
+  Version table:
+     2.3 500 (phased 0%)
+        500 file:/mirror noble-updates/main amd64 Packages
+     2.2 500
+        500 file:/mirror noble-security/main amd64 Packages
+ *** 2.1 100
+        100 /var/lib/dpkg/status
+";
+
+    #[test]
+    fn an_update_that_is_being_phased_counts_only_if_it_includes_one_for_security() {
+        let root = tempfile::tempdir().unwrap();
+        let paths = Paths::rooted(root.path().into());
+        fs::create_dir_all(paths.state()).unwrap();
+        let held = |policy: &str| {
+            fs::write(paths.apt_policy(), policy).unwrap();
+            list_held(&paths)
+        };
+        assert_eq!(held(PHASED), ["pacemaker"]);
+        assert!(held(&PHASED.replace("-security", "")).is_empty());
+        let for_all = PHASED.replace(" (phased 0%)", "");
+        assert_eq!(held(&for_all), ["corosync", "pacemaker"]);
+        for cut in 0..PHASED.len() {
+            assert!(!held(&PHASED[..cut]).contains(&"corosync"), "{cut}");
+        }
     }
 }
