@@ -330,9 +330,12 @@ impl Peer for Outside {
         here.write_all(b"\n").unwrap();
         server::serve(there, &*shared).unwrap();
         let host = NAMES[index];
-        let answer = read_answer(host, BufReader::new(here), |response, stream| {
-            receive_all(host, response, stream, directory)
-        })?;
+        let answer = read_answer(
+            host,
+            "two-node-ha",
+            BufReader::new(here),
+            |response, stream| receive_all(host, response, stream, directory),
+        )?;
         Ok(answer.unwrap())
     }
 }

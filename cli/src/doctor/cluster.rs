@@ -124,7 +124,7 @@ fn peer(node: &Node<'_>) -> Finding {
         Err(why) => Finding::bad(
             CHECK,
             why.clone(),
-            "if the key is unknown there, `two-node-ha peer setup` says what to type; and `systemctl start two-node-ha-k8s` on the other; \
+            "if the login works and its agent does not run, `systemctl start two-node-ha-k8s` there; \
              see two-node-ha-runbook(7), \"The other node does not answer\"",
         ),
     }
@@ -242,6 +242,7 @@ mod tests {
             assert_eq!(of(&well, check), (Good, String::new()));
         }
         assert_eq!(of(&well, "peer").0, Bad);
+        assert!(!of(&well, "peer").1.contains("peer setup"));
         let away = examined("online=\"true\"", "online=\"false\"", "");
         assert_eq!(of(&away, "resources").0, Warning);
         let moved = examined("", "", "<rsc_location id=\"cli-ban-fs_res-on-haone\"/>");

@@ -11,6 +11,7 @@ use two_node_ha_command::{Call, succeed};
 use two_node_ha_config::PEER_HOME;
 use two_node_ha_host::peer::keys::KEY;
 use two_node_ha_node::Paths;
+use two_node_ha_planner::printable::printable;
 
 use super::transport::Remote;
 use crate::setup::rendered::secret;
@@ -40,7 +41,7 @@ pub(super) fn prove(site: &Site, host: &dyn Remote) -> Result<(), String> {
         &key.to_string_lossy(),
     ];
     let signed = succeed(&site.runner, &host.call(&sign, QUICK).input(&*challenge))
-        .map_err(|_| format!("it cannot sign with {}", key.display()))?;
+        .map_err(|why| format!("it cannot sign with {}: {}", key.display(), printable(&why)))?;
     // A login script may have printed something first.
     let signed = String::from_utf8_lossy(&signed.stdout);
     let signed = &signed[signed.find("-----BEGIN").unwrap_or(0)..];
@@ -145,6 +146,10 @@ mod tests {
         next_key::put_to_use(&peer.0).unwrap();
         assert_eq!(prove(&site, &peer), Ok(()));
         assert!(prove(&site, &twin).unwrap_err().contains("another key"));
-        assert!(prove(&site, &empty).unwrap_err().contains("cannot sign"));
+        let why = prove(&site, &empty).unwrap_err();
+        assert!(
+            why.contains("cannot sign") && why.contains("No such file"),
+            "{why}"
+        );
     }
 }

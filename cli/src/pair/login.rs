@@ -11,6 +11,7 @@ use two_node_ha_command::{Call, Runner, System, describe_error};
 use two_node_ha_disk::private_directory;
 use two_node_ha_host::shell::quoted;
 use two_node_ha_node::Paths;
+use two_node_ha_planner::printable::excerpt;
 
 use super::caller::{Caller, has_root_keys};
 use super::refusal;
@@ -149,10 +150,10 @@ impl Login {
             last.into_inner()
         });
         let (output, (say, greeting)) = (master.stdout.take(), std::sync::mpsc::channel());
-        std::thread::spawn(move || say.send(output.and_then(greeted)));
+        std::thread::spawn(move || say.send(output.map_or(Err(None), greeted)));
         let what = format!("`ssh {destination}` to log in");
         let _waiting = (!std::io::stdin().is_terminal()).then(|| waiting_for(what));
-        let greeted = greeting.recv_timeout(LOGIN).ok().flatten();
+        let greeted = greeting.recv_timeout(LOGIN).unwrap_or(Err(None));
         // From here on, dropping `Login` closes the connection on any failure.
         let (id, host) = greeted.clone().unwrap_or_default();
         let login = Self {
@@ -168,11 +169,16 @@ impl Login {
             host,
             master,
         };
-        if greeted.is_none() {
+        if let Err(answer) = greeted {
             drop(login);
             // Let ssh's own error, which has the reason, be printed before ours.
             let cause = refusal::explain(&complaining.join().unwrap_or_default(), destination);
-            return Err(format!("`ssh {destination}` does not log in. {cause}"));
+            let answer = answer
+                .map(|line| format!(": it answers \"{line}\""))
+                .unwrap_or_default();
+            return Err(format!(
+                "`ssh {destination}` does not log in{answer}. {cause}"
+            ));
         }
         Ok(login)
     }
@@ -224,14 +230,21 @@ impl Drop for Login {
 }
 
 /// Reads the line of `id` and the host name, which follow the greeting. The output of a login script comes before it, and is
-/// skipped.
-fn greeted(from: impl Read) -> Option<(String, String)> {
-    let lines = BufReader::new(from.take(LONGEST)).lines();
+/// skipped. Without a greeting, the error has the last line of that output: a shell such as nologin says there why it refuses.
+fn greeted(from: impl Read) -> Result<(String, String), Option<String>> {
+    let lines = BufReader::new(from.take(LONGEST)).split(b'\n');
     let mut lines = lines
         .map_while(Result::ok)
-        .map(|line| line.trim().to_owned());
-    lines.find(|line| line == GREETING)?;
-    Some((lines.next()?, lines.next()?))
+        .map(|line| String::from_utf8_lossy(&line).trim().to_owned());
+    let mut last = None;
+    for line in lines.by_ref() {
+        if line == GREETING {
+            return lines.next().zip(lines.next()).ok_or(None);
+        } else if !line.is_empty() {
+            last = Some(line);
+        }
+    }
+    Err(last.map(|line| excerpt(line.as_bytes())))
 }
 
 /// Ends the connection behind this socket.
@@ -268,14 +281,14 @@ mod tests {
     #[test]
     fn a_login_scripts_output_is_not_taken_for_an_answer() {
         let said = |text: &str| greeted(text.as_bytes());
-        let answer = Some(("0".to_owned(), "hatwo".to_owned()));
+        let answer = Ok(("0".to_owned(), "hatwo".to_owned()));
         assert_eq!(said("two-node-ha-login\n0\nhatwo\n"), answer);
         assert_eq!(
             said("Welcome!\n1000\ntwo-node-ha-login\n0\nhatwo\nmore"),
             answer
         );
-        for silent in ["", "0\nhatwo\n", "two-node-ha-login\n0\n"] {
-            assert_eq!(said(silent), None, "{silent}");
+        for silent in ["", "\n", "two-node-ha-login\n0\n"] {
+            assert_eq!(said(silent), Err(None), "{silent}");
         }
     }
 

@@ -48,6 +48,18 @@ fn init(root: &Path, ssh: &str) -> Output {
 }
 
 #[test]
+fn a_shell_that_refuses_the_login_is_quoted() {
+    let root = tempfile::tempdir().unwrap();
+    let ssh = "#!/bin/sh\nprintf 'Please login as the user ubuntu.\\033[2J\\n\\n'\nexit 142\n";
+    let ended = init(root.path(), ssh);
+    let said = String::from_utf8_lossy(&ended.stderr);
+    assert!(
+        said.contains(r#"it answers "Please login as the user ubuntu.\u{1b}[2J""#),
+        "{said}"
+    );
+}
+
+#[test]
 fn the_configuration_is_sent_to_nobody_but_the_other_node() {
     let root = tempfile::tempdir().unwrap();
     let heard = root.path().join("heard");

@@ -78,6 +78,17 @@ pub fn printable(text: &str) -> Cow<'_, str> {
     Cow::Owned(out)
 }
 
+/// The beginning of what another program has printed, [`printable`], and short enough to be quoted within a sentence.
+#[must_use]
+pub fn excerpt(printed: &[u8]) -> String {
+    const MAX_CHARS: usize = 200;
+    let text = String::from_utf8_lossy(printed);
+    let mut chars = text.trim().chars();
+    let mut beginning: String = chars.by_ref().take(MAX_CHARS).collect();
+    beginning.extend(chars.next().map(|_| CUT));
+    printable(&beginning).into_owned()
+}
+
 /// Whether a character is a control character (C0 or C1), ends a line in Unicode, changes the direction of the text, or
 /// is invisible. With such characters a text can be displayed misleadingly.
 fn is_hidden(c: char) -> bool {

@@ -14,7 +14,7 @@ use two_node_ha_command::Interrupt;
 use two_node_ha_config::{Config, Node};
 use two_node_ha_disk::{self as disk, effects, space};
 use two_node_ha_node::Paths;
-use two_node_ha_planner::printable::printable;
+use two_node_ha_planner::printable::{excerpt, printable};
 use two_node_ha_planner::report::hex;
 use two_node_ha_protocol::peer::{BundleFile, LONGEST_LINE, Request, Response};
 
@@ -45,13 +45,25 @@ pub enum Error {
     Store { path: PathBuf, source: io::Error },
 }
 
+/// What to do about a complaint of ssh.
 fn explain(complaint: &str) -> &'static str {
-    match complaint.contains("Permission denied (") {
-        true => {
-            " If its sshd_config has AllowUsers or AllowGroups, add two-node-ha; `journalctl -u ssh` there has the reason"
-        }
-        false => "",
+    if complaint.contains("Permission denied (") {
+        " If its sshd_config has AllowUsers or AllowGroups, add two-node-ha; if the key is unknown there, \
+         `two-node-ha peer setup` says what to type; `journalctl -u ssh` there has the reason"
+    } else if complaint.contains("Host key verification failed") {
+        " If that node has a new host key, `two-node-ha peer setup` says what to type"
+    } else {
+        ""
     }
+}
+
+/// What to do if the login succeeds, and what answers is not two-node-ha. sshd runs even a forced command through the
+/// account's shell.
+fn advise_on_shell(user: &str) -> String {
+    format!(
+        "The account {user} there needs a shell that runs commands and prints nothing itself, so neither nologin nor \
+         false: `usermod --shell /bin/sh {user}` there"
+    )
 }
 
 /// The interface to the peer that the executor's steps need. It is narrow, so that the steps can be run without ssh.
@@ -74,6 +86,8 @@ pub trait Peer: std::fmt::Debug {
 #[derive(Debug, Clone)]
 pub struct Client {
     host: String,
+    /// The account on the peer.
+    user: String,
     /// `ssh`, or what a test has put in its place.
     program: OsString,
     arguments: Vec<String>,
@@ -149,6 +163,7 @@ impl Client {
         arguments.extend(["-T".into(), "--".into(), peer.address.to_string()]);
         Self {
             host: peer.name.clone(),
+            user: config.peer.ssh_user.clone(),
             program: "ssh".into(),
             arguments,
             key,
@@ -188,10 +203,10 @@ impl Client {
             let _ = stdin.write_all(line.as_bytes());
         }
         let (send, received) = channel();
-        let host = self.host.clone();
+        let (host, user) = (self.host.clone(), self.user.clone());
         let (stdout, stderr) = (child.0.stdout.take(), child.0.stderr.take());
         std::thread::spawn(move || {
-            let answer = stdout.map_or(Ok(None), |stdout| read_answer(&host, stdout, rest));
+            let answer = stdout.map_or(Ok(None), |stdout| read_answer(&host, &user, stdout, rest));
             // Read standard error on this thread too: ssh may keep it open indefinitely, and the caller must be able to
             // time out.
             let _ = send.send(answer.map(|answer| answer.ok_or_else(|| complaint(stderr))));
@@ -216,6 +231,11 @@ impl Client {
                     ended
                 })?;
                 Err(ssh(match status {
+                    // ssh's own failures have 255, and two-node-ha says why it fails.
+                    Ok(status) if status.code() == Some(1) => format!(
+                        "it exited without a message ({status}). {}",
+                        advise_on_shell(&self.user)
+                    ),
                     Ok(status) => format!("it exited without a message ({status})"),
                     Err(error) => error.to_string(),
                 }))
@@ -266,9 +286,10 @@ impl Peer for Client {
     }
 }
 
-/// Reads an answer. `None` if the stream ended before one began.
+/// Reads the answer to a login as `user`. `None` if the stream ended before one began.
 pub fn read_answer(
     host: &str,
+    user: &str,
     stdout: impl Read,
     rest: impl FnOnce(&Response, &mut dyn BufRead) -> Result<(), Error>,
 ) -> Result<Option<Response>, Error> {
@@ -277,13 +298,20 @@ pub fn read_answer(
         detail,
     };
     let mut stream = BufReader::new(stdout);
-    let mut line = String::new();
-    let read = (&mut stream).take(LONGEST_LINE).read_line(&mut line);
+    let mut line = Vec::new();
+    let read = (&mut stream)
+        .take(LONGEST_LINE)
+        .read_until(b'\n', &mut line);
     if read.map_err(|error| garbled(error.to_string()))? == 0 {
         return Ok(None);
     }
-    let response: Response =
-        serde_json::from_str(&line).map_err(|error| garbled(error.to_string()))?;
+    let response: Response = serde_json::from_slice(&line).map_err(|error| {
+        garbled(match line.starts_with(b"{") {
+            // A broken answer of two-node-ha, of which the parser's error says more than its beginning.
+            true => error.to_string(),
+            false => format!("\"{}\". {}", excerpt(&line), advise_on_shell(user)),
+        })
+    })?;
     rest(&response, &mut stream)?;
     Ok(Some(response))
 }
@@ -387,8 +415,9 @@ impl<R: Read> Read for Digested<R> {
 
 /// The last line that ssh printed, which names the cause. `None` if it printed none.
 fn complaint(stderr: Option<impl Read>) -> Option<String> {
-    let mut text = String::new();
-    let _ = stderr?.take(LONGEST_LINE).read_to_string(&mut text);
+    let mut bytes = Vec::new();
+    let _ = stderr?.take(LONGEST_LINE).read_to_end(&mut bytes);
+    let text = String::from_utf8_lossy(&bytes);
     let line = text.lines().rfind(|line| !line.trim().is_empty());
     // Escape the line, because it may be untrusted output from the peer.
     line.map(|line| printable(line.trim()).into_owned())

@@ -255,13 +255,50 @@ fn the_last_error_of_ssh_explains_a_missing_answer() {
             "hatwo answered with something else: EOF while parsing a string",
         ),
         (
-            "echo Welcome",
-            "hatwo answered with something else: expected value",
+            r"printf 'Zugang gesperrt f\374r alle\n' >&2; exit 254",
+            "ssh to hatwo: Zugang gesperrt f\u{fffd}r alle",
         ),
     ] {
         let (_dir, client) = client(script);
         let why = client.ask(&WAKE, LONG).unwrap_err().to_string();
         assert!(why.starts_with(expected), "{script}: {why}");
+    }
+}
+
+#[test]
+fn what_a_shell_answers_in_place_of_the_agent_is_shown_with_advice_on_the_shell() {
+    for (script, shown) in [
+        (
+            "echo This account is currently not available.; exit 1",
+            "hatwo answered with something else: \"This account is currently not available.\"",
+        ),
+        (
+            r"printf '\033[2Jhello \377\n'",
+            "\"\\u{1b}[2Jhello \u{fffd}\"",
+        ),
+        ("printf 'a%05000d' 0", "000…\""),
+        ("exit 1", "it exited without a message (exit status: 1)"),
+    ] {
+        let (_dir, client) = client(script);
+        let why = client.ask(&WAKE, LONG).unwrap_err().to_string();
+        assert!(why.contains(shown) && why.len() < 500, "{script}: {why}");
+        assert!(
+            why.contains("`usermod --shell /bin/sh two-node-ha`"),
+            "{why}"
+        );
+    }
+}
+
+#[test]
+fn an_exchange_of_keys_is_advised_only_where_a_key_may_be_the_cause() {
+    for (complaint, is_advised) in [
+        ("two-node-ha@hatwo: Permission denied (publickey).", true),
+        ("Host key verification failed.", true),
+        ("ssh: connect to host hatwo: Connection refused", false),
+    ] {
+        let (_dir, client) = client(&format!("echo '{complaint}' >&2; exit 255"));
+        let why = client.ask(&WAKE, LONG).unwrap_err().to_string();
+        assert_eq!(why.contains("peer setup"), is_advised, "{why}");
     }
 }
 
