@@ -10,6 +10,11 @@ use two_node_ha_command::{Call, Runner, succeed};
 use two_node_ha_node::Paths;
 use two_node_ha_render::witness::WATCHDOG_LINK;
 
+/// The device from before the kernel's class `watchdog`.
+const LEGACY: &str = "/dev/watchdog";
+/// The driver of a management controller's watchdog, which is outside that class.
+const IPMI: &str = "ipmi_watchdog";
+
 /// Why sbd is not to have a device.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum Flaw {
@@ -28,7 +33,7 @@ pub enum Flaw {
     Unstoppable,
 }
 
-/// A device of the kernel's class `watchdog`.
+/// A device of the kernel's class `watchdog`, or that of IPMI.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Watchdog {
     pub device: PathBuf,
@@ -42,20 +47,63 @@ pub struct Watchdog {
     pub flaw: Option<Flaw>,
 }
 
-/// The name in that class. /dev/watchdog is its number 0, unless a driver outside the class has it, such as IPMI's.
-fn resolve(paths: &Paths, device: &Path) -> Option<PathBuf> {
+/// /dev/watchdog is the class's number 0, unless a driver outside the class has it. The class then begins with 1.
+fn has_driver_outside_class(paths: &Paths) -> bool {
+    let exists = |path| paths.at(Path::new(path)).exists();
+    exists(LEGACY) && !exists("/sys/class/watchdog/watchdog0")
+}
+
+/// The name that [`list`] has for a device.
+fn resolve(paths: &Paths, device: &Path) -> PathBuf {
     let real = fs::canonicalize(paths.at(device)).unwrap_or_else(|_| device.into());
     match real.file_name().unwrap_or_default() {
-        name if name != "watchdog" => Some(Path::new("/dev").join(name)),
-        _ if paths.at(device).exists()
-            && !paths
-                .at(Path::new("/sys/class/watchdog/watchdog0"))
-                .exists() =>
-        {
-            None
-        }
-        _ => Some("/dev/watchdog0".into()),
+        name if name != "watchdog" => Path::new("/dev").join(name),
+        _ if has_driver_outside_class(paths) => LEGACY.into(),
+        _ => "/dev/watchdog0".into(),
     }
+}
+
+/// IPMI's watchdog, judged by its module: to open the device would arm it.
+fn find_ipmi(paths: &Paths, timeout: Option<Duration>, is_linked: bool) -> Option<Watchdog> {
+    let module = paths.at(&Path::new("/sys/module").join(IPMI));
+    let value = |name| {
+        Some(
+            fs::read_to_string(module.join(name))
+                .ok()?
+                .trim()
+                .to_owned(),
+        )
+    };
+    let is = |name, text| value(name).is_some_and(|value| value == text);
+    // Whoever has the device open holds the module. A driver that is built into the kernel does not tell.
+    let users = value("refcnt").filter(|_| has_driver_outside_class(paths))?;
+    let early = value("parameters/pretimeout").and_then(|seconds| seconds.parse().ok());
+    // Without an action a pretimeout does nothing, but it still has to be shorter than the time-out.
+    let is_in_the_way = |early: &u64| {
+        timeout.is_some_and(|timeout| {
+            *early >= timeout.as_secs() || *early > 0 && !is("parameters/preaction", "pre_none")
+        })
+    };
+    let flaws = [
+        (users != "0" && !is_held_by_sbd(paths, is_linked)).then_some(Flaw::Busy),
+        is("parameters/action", "none").then_some(Flaw::ResetsNothing),
+        early
+            .filter(is_in_the_way)
+            .map(|early| Flaw::Limit("pretimeout", early)),
+        is("parameters/nowayout", "Y").then_some(Flaw::Unstoppable),
+    ];
+    Some(Watchdog {
+        device: LEGACY.into(),
+        identity: "IPMI".into(),
+        is_hardware: true,
+        module: Some(IPMI.into()),
+        is_linked,
+        flaw: flaws.into_iter().flatten().next(),
+    })
+}
+
+fn is_held_by_sbd(paths: &Paths, is_linked: bool) -> bool {
+    is_linked && paths.at(Path::new("/run/sbd.pid")).exists()
 }
 
 /// All of them, those of hardware first. Their limits are held against the time-out, if that is known.
@@ -63,7 +111,7 @@ pub fn list(paths: &Paths, timeout: Option<Duration>) -> Vec<Watchdog> {
     let at = |path| paths.at(Path::new(path));
     let linked = fs::read_link(at(WATCHDOG_LINK))
         .ok()
-        .and_then(|device| resolve(paths, &device));
+        .map(|device| resolve(paths, &device));
     let is_virtual =
         fs::read_to_string(at("/proc/cpuinfo")).is_ok_and(|text| text.contains(" hypervisor"));
     let read = |entry: fs::DirEntry| {
@@ -83,8 +131,7 @@ pub fn list(paths: &Paths, timeout: Option<Duration>) -> Vec<Watchdog> {
             entry.path().join("device").exists(),
         );
         let flaws = [
-            (value("state") == "active" && !(is_linked && at("/run/sbd.pid").exists()))
-                .then_some(Flaw::Busy),
+            (value("state") == "active" && !is_held_by_sbd(paths, is_linked)).then_some(Flaw::Busy),
             (identity == "iamt_wdt").then_some(Flaw::ResetsNothing),
             (identity == "iTCO_wdt" && is_virtual).then_some(Flaw::Emulated),
             limit("min_timeout", u64::lt),
@@ -109,8 +156,16 @@ pub fn list(paths: &Paths, timeout: Option<Duration>) -> Vec<Watchdog> {
         .flatten()
         .flatten()
         .map(read)
+        .chain(find_ipmi(paths, timeout, linked == Some(LEGACY.into())))
         .collect();
-    all.sort_by_key(|one| (!one.is_hardware, one.device.clone()));
+    // IPMI's comes last among the hardware: it depends on a controller that may restart or be slow.
+    all.sort_by_key(|one| {
+        (
+            !one.is_hardware,
+            one.device == Path::new(LEGACY),
+            one.device.clone(),
+        )
+    });
     all
 }
 
@@ -123,11 +178,13 @@ pub fn find_best(paths: &Paths, timeout: Option<Duration>) -> Option<Watchdog> {
 
 /// What is wrong with the device of `witness.watchdog`.
 pub fn find_flaw(paths: &Paths, device: &Path, timeout: Option<Duration>) -> Option<Flaw> {
-    let device = resolve(paths, device)?;
+    let device = resolve(paths, device);
+    // Of any other driver outside the class nothing is known.
+    let unlisted = (device != Path::new(LEGACY)).then_some(Flaw::Missing);
     list(paths, timeout)
         .into_iter()
         .find(|one| one.device == device)
-        .map_or(Some(Flaw::Missing), |one| one.flaw)
+        .map_or(unlisted, |one| one.flaw)
 }
 
 /// Loads the machine's drivers, and returns the device for sbd: the named one, else the best one, else softdog. Without
@@ -199,6 +256,78 @@ pub mod tests {
         write(root.path(), "sys/class/watchdog/watchdog3/nowayout", "1\n");
         assert_eq!(choose(), Ok("/dev/watchdog2".into()));
         assert_eq!(runner.calls(), ["modprobe softdog nowayout=0"]);
+    }
+
+    /// What a loaded `ipmi_watchdog` shows with its defaults, and softdog after it.
+    fn add_ipmi(root: &Path) {
+        write(root, "dev/watchdog", "");
+        for (file, text) in [
+            ("refcnt", "0\n"),
+            ("parameters/action", "reset\n"),
+            ("parameters/nowayout", "N\n"),
+            ("parameters/preaction", "pre_none\n"),
+            ("parameters/pretimeout", "0\n"),
+        ] {
+            write(&root.join("sys/module").join(IPMI), file, text);
+        }
+        add(root, 1, "Software Watchdog", "inactive");
+    }
+
+    #[test]
+    fn the_watchdog_of_ipmi_comes_before_softdog_if_it_fits() {
+        let cases: [(&[(&str, &str)], bool); 8] = [
+            (&[], true),
+            (&[("refcnt", "1")], false),
+            (&[("parameters/action", "none")], false),
+            (&[("parameters/action", "power_cycle")], true),
+            (&[("parameters/nowayout", "Y")], false),
+            (&[("parameters/pretimeout", "9")], true),
+            (&[("parameters/pretimeout", "10")], false),
+            (
+                &[
+                    ("parameters/pretimeout", "1"),
+                    ("parameters/preaction", "pre_nmi"),
+                ],
+                false,
+            ),
+        ];
+        for (changes, is_fit) in cases {
+            let root = tempfile::tempdir().unwrap();
+            let (paths, timeout) = (
+                Paths::rooted(root.path().into()),
+                Some(Duration::from_secs(10)),
+            );
+            add_ipmi(root.path());
+            for (file, text) in changes {
+                write(&root.path().join("sys/module").join(IPMI), file, text);
+            }
+            let chosen = provide(&paths, &Scripted::new(), None, timeout).unwrap();
+            assert_eq!(chosen == Path::new(LEGACY), is_fit, "{changes:?}");
+            let flaw = find_flaw(&paths, Path::new(LEGACY), timeout);
+            assert_eq!(flaw.is_none(), is_fit, "{changes:?}");
+        }
+    }
+
+    #[test]
+    fn the_legacy_device_is_that_of_ipmi_only_while_the_class_does_not_have_it() {
+        let root = tempfile::tempdir().unwrap();
+        let (root, paths) = (root.path(), Paths::rooted(root.path().into()));
+        let best = || find_best(&paths, None).unwrap().device;
+        write(root, "dev/watchdog", "");
+        assert_eq!(find_flaw(&paths, Path::new(LEGACY), None), None);
+        add_ipmi(root);
+        write(root, "sys/module/ipmi_watchdog/refcnt", "1\n");
+        write(root, "run/sbd.pid", "");
+        std::os::unix::fs::symlink(
+            root.join("dev/watchdog"),
+            paths.at(Path::new(WATCHDOG_LINK)),
+        )
+        .unwrap();
+        assert_eq!(best(), Path::new(LEGACY));
+        add(root, 2, "iTCO_wdt", "inactive");
+        assert_eq!(best(), Path::new("/dev/watchdog2"));
+        add(root, 0, "iamt_wdt", "inactive");
+        assert!(list(&paths, None).iter().all(|one| one.identity != "IPMI"));
     }
 
     #[test]

@@ -66,7 +66,11 @@ pub fn list_unloaded(paths: &Paths, runner: &dyn Runner) -> Vec<String> {
     };
     let modules = read(at(&format!("/lib/modules/{release}/modules.dep")));
     let names = modules.lines().filter_map(|line| {
-        line.strip_prefix("kernel/drivers/watchdog/")?
+        let ipmi = line
+            .strip_prefix("kernel/drivers/char/ipmi/")
+            .filter(|file| file.starts_with(super::IPMI));
+        line.strip_prefix("kernel/drivers/watchdog/")
+            .or(ipmi)?
             .split('.')
             .next()
     });
@@ -93,14 +97,18 @@ mod tests {
             ("proc/sys/kernel/osrelease", "6.8\n"),
             (
                 "lib/modules/6.8/modules.dep",
-                &(modules.concat() + "kernel/drivers/net/igb.ko:\n"),
+                &(modules.concat()
+                    + "kernel/drivers/net/igb.ko:\nkernel/drivers/char/ipmi/ipmi_si.ko:\nkernel/drivers/char/ipmi/ipmi_watchdog.ko:\n"),
             ),
             ("lib/modprobe.d/blacklist_linux.conf", "blacklist iTCO_wdt"),
             (
                 "etc/modprobe.d/own.conf",
                 "blacklist\thpwdt # panics\n#blacklist iTCO_wdt",
             ),
-            ("etc/modules-load.d/own.conf", "it87-wdt\r\n"),
+            (
+                "etc/modules-load.d/own.conf",
+                "it87-wdt\r\nipmi_si\nipmi_watchdog\n",
+            ),
             (
                 "sys/bus/platform/devices/iTCO_wdt/modalias",
                 "platform:iTCO_wdt\n",
@@ -110,6 +118,9 @@ mod tests {
             write(root.path(), file, text);
         }
         let runner = Scripted::new().answer("modprobe", 1, "iTCO_wdt\nigb\nhpwdt\nwdat_wdt\n");
-        assert_eq!(list_unloaded(&paths, &runner), ["iTCO_wdt", "it87_wdt"]);
+        assert_eq!(
+            list_unloaded(&paths, &runner),
+            ["iTCO_wdt", "it87_wdt", "ipmi_watchdog"]
+        );
     }
 }
