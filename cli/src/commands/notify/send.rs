@@ -11,7 +11,7 @@ use tokio_rustls::rustls::pki_types::pem::PemObject as _;
 use two_node_ha_command as command;
 use two_node_ha_command::{Call, Runner};
 use two_node_ha_config::{Notify, Webhook};
-use two_node_ha_host::shell::WITH_PIPEFAIL;
+use two_node_ha_host::shell;
 use two_node_ha_kube::Credentials;
 use two_node_ha_node::Paths;
 use two_node_ha_planner::printable::printable;
@@ -40,8 +40,8 @@ pub fn send(
 
 /// The message is never part of the line, so the shell does not interpret it.
 fn run(line: &str, message: &Message, runner: &dyn Runner) -> Result<(), String> {
-    let call = Call::new(WITH_PIPEFAIL.0, WITHIN)
-        .args(WITH_PIPEFAIL.1)
+    let call = Call::new(shell::PLAIN.0, WITHIN)
+        .args(shell::PLAIN.1)
         .args(["eval \"$NOTIFY_COMMAND\""])
         .env("NOTIFY_COMMAND", line)
         .env("HOME", "/root")
@@ -170,6 +170,19 @@ mod tests {
             why.contains("no route") && !why.contains("hunter2"),
             "{why}"
         );
+    }
+
+    #[test]
+    fn only_the_last_stage_of_a_pipeline_decides_whether_a_command_has_failed() {
+        for (line, succeeds) in [
+            ("grep blocked | sort", true),
+            ("yes | head -n 1", true),
+            ("[[ $SEVERITY == warn* ]]", true),
+            ("sort | grep blocked", false),
+        ] {
+            let ended = run(line, &message(), &System::new());
+            assert_eq!(ended.is_ok(), succeeds, "{line}: {ended:?}");
+        }
     }
 
     #[test]
