@@ -12,6 +12,7 @@ use two_node_ha_node::Paths;
 
 use crate::failure::Failure;
 use crate::site::{Site, VolumeSite};
+use crate::unit_variables;
 
 /// Which configuration, and which of its nodes this host is.
 #[derive(Debug, Clone, Default, clap::Args)]
@@ -108,7 +109,10 @@ pub fn read(file: &Path, host: Host<'_>) -> Result<Parsed, Refused> {
         }
     };
     let text = decode(&bytes, &name).map_err(Refused::Invalid)?;
-    parse_with_warnings(text, &name, host).map_err(Refused::Invalid)
+    let parsed = parse_with_warnings(text, &name, host).map_err(Refused::Invalid)?;
+    Ok(parsed.with_backup_variables(|variable| {
+        unit_variables::is_set(&Paths::from_env(), "two-node-ha-backup", variable)
+    }))
 }
 
 /// Loads the configuration with [`load`], and identifies this node and its peer in it.

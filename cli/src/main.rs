@@ -22,6 +22,7 @@ mod site;
 mod table;
 mod tasks;
 mod token_keys;
+mod unit_variables;
 mod units;
 mod waiting;
 mod witness;

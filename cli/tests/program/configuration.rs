@@ -94,6 +94,37 @@ fn a_command_of_the_running_system_goes_on_with_the_accepted_configuration_and_s
 }
 
 #[test]
+fn a_variable_is_called_unset_only_if_the_command_does_not_get_it_from_its_unit() {
+    for (table, line, warns) in [
+        ("backup", "up $BUCKET $CREDENTIALS_DIRECTORY/key", false),
+        ("backup", "up $BUCKET $TOKEN", true),
+        // This command gets a clean environment.
+        ("notify", "up $BUCKET", true),
+    ] {
+        let text = format!("{CONFIG}[{table}]\ncommand = '{line}'\n");
+        let node = Node::new(Some(&text), None);
+        let drop_ins = node
+            .0
+            .path()
+            .join(format!("etc/systemd/system/two-node-ha-{table}.service.d"));
+        fs::create_dir_all(&drop_ins).unwrap();
+        fs::write(
+            drop_ins.join("override.conf"),
+            "[Service]\nEnvironment=BUCKET=k8s\n",
+        )
+        .unwrap();
+        let (code, _, said) = node.run(&["check"]);
+        assert_eq!(code, Some(0), "{said}");
+        assert_eq!(said.contains("that nothing sets"), warns, "{line}: {said}");
+        assert_eq!(
+            said.contains("there is no `schedule`"),
+            table == "backup",
+            "{said}"
+        );
+    }
+}
+
+#[test]
 fn with_nothing_accepted_or_a_damaged_one_it_says_what_is_wrong_with_both() {
     let half = &CONFIG[..CONFIG.len() / 2];
     for accepted in [None, Some(half)] {

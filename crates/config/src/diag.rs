@@ -212,6 +212,12 @@ impl Diagnostics {
         self
     }
 
+    /// Removes the diagnostic of this key that has these public words.
+    pub(crate) fn withdraw(&mut self, key: &str, public: &str) {
+        self.diagnostics
+            .retain(|d| d.key.as_deref() != Some(key) || d.public != public);
+    }
+
     /// Removes the warnings.
     pub(crate) fn without_warnings(mut self) -> Self {
         self.diagnostics.retain(|d| d.severity == Severity::Error);

@@ -35,6 +35,16 @@ pub struct Parsed {
     pub warnings: Diagnostics,
 }
 
+impl Parsed {
+    /// `backup.command` inherits the variables of its unit, which the file does not show. This drops the warning about
+    /// those that `is_set` knows.
+    #[must_use]
+    pub fn with_backup_variables(mut self, is_set: impl Fn(&str) -> bool) -> Self {
+        rules::futile::allow_backup_variables(&mut self.warnings, &self.config, is_set);
+        self
+    }
+}
+
 /// Reads the text of a configuration. `name` is the file's name, for diagnostics.
 ///
 /// # Errors

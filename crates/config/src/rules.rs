@@ -3,7 +3,7 @@
 
 pub(crate) mod devices;
 pub(crate) mod floors;
-mod futile;
+pub(crate) mod futile;
 pub(crate) mod host;
 mod lasting;
 pub(crate) mod network;

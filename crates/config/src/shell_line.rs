@@ -44,9 +44,9 @@ pub(crate) fn find_unfinished(line: &str) -> Option<&'static str> {
     }
 }
 
-/// Whether the line reads a variable that is neither `given`, nor usual, nor named elsewhere in it. A line that reads
-/// a file of variables may have any.
-pub(crate) fn reads_unset(line: &str, given: &[&str]) -> bool {
+/// The variables that the line reads, and that are neither `given`, nor usual, nor named elsewhere in it. A line that
+/// reads a file of variables may have any.
+pub(crate) fn list_unset<'a>(line: &'a str, given: &[&str]) -> Vec<&'a str> {
     let is_break = |c: char| !c.is_ascii_alphanumeric() && c != '_';
     let mut unread = BTreeMap::<&str, usize>::new();
     line.split(is_break)
@@ -83,10 +83,11 @@ pub(crate) fn reads_unset(line: &str, given: &[&str]) -> bool {
             Some("." | "source" | "eval")
         )
     });
-    !sources
-        && unread
-            .iter()
-            .any(|(name, count)| *count == 0 && !is_set(name))
+    unread
+        .into_iter()
+        .filter(|(name, count)| !sources && *count == 0 && !is_set(name))
+        .map(|(name, _)| name)
+        .collect()
 }
 
 fn closing(c: char) -> char {
@@ -138,7 +139,7 @@ mod tests {
     #[test]
     fn only_a_variable_that_nothing_sets_is_found() {
         for line in ["cp $FILE .", "cp \"it's ${FILE}\" $FILE", "cat >$NAME_old"] {
-            assert!(reads_unset(line, &["NAME"]), "{line}");
+            assert_eq!(list_unset(line, &["NAME"]).len(), 1, "{line}");
         }
         for line in [
             "cat >$HOME/${NAME}_$$.$1",
@@ -147,7 +148,7 @@ mod tests {
             ". /etc/keys; up $KEY",
             "$é${",
         ] {
-            assert!(!reads_unset(line, &["NAME"]), "{line}");
+            assert!(list_unset(line, &["NAME"]).is_empty(), "{line}");
         }
     }
 
@@ -156,7 +157,7 @@ mod tests {
 
         #[test]
         fn no_line_is_said_to_lack_a_variable_that_it_sets(line in r#"(a |[ "'${}\\é]){0,12}"#) {
-            prop_assert!(!reads_unset(&["a=1; ", &line].concat(), &[]));
+            prop_assert!(list_unset(&["a=1; ", &line].concat(), &[]).is_empty());
         }
 
         #[test]

@@ -5,12 +5,16 @@ use std::net::IpAddr;
 use std::path::Path;
 
 use crate::application::FloatingAddress;
+use crate::diag::Diagnostics;
 use crate::names::{NOT_KEPT, within};
 use crate::reader::{Fault, Reader};
 use crate::schema::Config;
-use crate::shell_line::{find_unfinished, reads_unset};
+use crate::shell_line::{find_unfinished, list_unset};
 use crate::webhook::Webhook;
 use crate::{keys, units};
+
+const READS_UNSET: &str = "it reads a variable that nothing sets";
+const BACKUP_VARIABLES: [&str; 1] = ["BACKUP_NAME"];
 
 pub(super) fn warn(r: &mut Reader<'_>, c: &Config) {
     warn_of_foreign_addresses(r, c);
@@ -21,13 +25,15 @@ pub(super) fn warn(r: &mut Reader<'_>, c: &Config) {
         r,
         "backup.command",
         c.backup.command.as_deref(),
-        &["BACKUP_NAME"],
+        &BACKUP_VARIABLES,
+        "what its unit sets (`systemctl edit two-node-ha-backup`)",
     );
     warn_of_slips(
         r,
         "notify.command",
         c.notify.command.as_deref(),
         &["SUBJECT", "SEVERITY"],
+        "no variable of its unit",
     );
     warn_of_forgotten_level(r, c);
     if let Some(Err(why)) = c.notify.webhook.as_deref().map(Webhook::parse) {
@@ -116,20 +122,38 @@ fn warn_of_fleeting_directory(r: &mut Reader<'_>, key: &'static str, directory: 
     }
 }
 
-fn warn_of_slips(r: &mut Reader<'_>, key: &'static str, line: Option<&str>, given: &[&str]) {
+fn warn_of_slips(
+    r: &mut Reader<'_>,
+    key: &'static str,
+    line: Option<&str>,
+    given: &[&str],
+    of_unit: &str,
+) {
     if let Some(why) = line.and_then(find_unfinished) {
         let fault = Fault::from(format!("the shell cannot parse this command: {why}"))
             .public("the shell cannot parse it")
             .help("try it as `sh -n -c '…'`");
         r.warning_at(key, 0, fault);
-    } else if line.is_some_and(|line| reads_unset(line, given)) {
+    } else if line.is_some_and(|line| !list_unset(line, given).is_empty()) {
         let fault = Fault::from("this command reads a variable that nothing sets")
-            .public("it reads a variable that nothing sets")
+            .public(READS_UNSET)
             .help(format!(
-                "it gets ${}, and the content on its standard input",
+                "it gets ${}, the content on its standard input, and {of_unit}",
                 given.join(", $")
             ));
         r.warning_at(key, 0, fault);
+    }
+}
+
+/// Withdraws the warning about an unset variable of `backup.command` if `is_set` knows all that it concerns.
+pub(crate) fn allow_backup_variables(
+    warnings: &mut Diagnostics,
+    c: &Config,
+    is_set: impl Fn(&str) -> bool,
+) {
+    let line = c.backup.command.as_deref().unwrap_or_default();
+    if list_unset(line, &BACKUP_VARIABLES).into_iter().all(is_set) {
+        warnings.withdraw("backup.command", READS_UNSET);
     }
 }
 
