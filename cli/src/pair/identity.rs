@@ -83,7 +83,7 @@ pub(super) fn describe(site: &Site, host: &dyn Remote) -> String {
                 .to_owned(),
         )
     };
-    let [addresses, id] = [["hostname", "-I"], ["cat", "/etc/machine-id"]]
+    let [addresses, id] = [["hostname", "-I"], ["systemd-id128", "machine-id"]]
         .map(|words| ask(&words).unwrap_or_else(|| "unknown".into()));
     format!("{} (addresses {addresses}; machine-id {id})", host.host())
 }

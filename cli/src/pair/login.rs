@@ -133,7 +133,7 @@ impl Login {
             .arg("-S")
             .arg(&socket)
             .args(["--", destination])
-            .arg(format!("echo {GREETING}; id; uname -n; exec cat"))
+            .arg(greet_and_wait())
             .stdin(Stdio::piped())
             .stdout(Stdio::piped())
             .stderr(Stdio::piped())
@@ -229,6 +229,11 @@ impl Drop for Login {
     }
 }
 
+/// The master's line for the user's shell, which need not be a POSIX one. It ends with its input.
+fn greet_and_wait() -> String {
+    format!("echo {GREETING}; id; uname -n; exec sh -c 'while read -r line; do :; done'")
+}
+
 /// Reads the line of `id` and the host name, which follow the greeting. The output of a login script comes before it, and is
 /// skipped. Without a greeting, the error has the last line of that output: a shell such as nologin says there why it refuses.
 fn greeted(from: impl Read) -> Result<(String, String), Option<String>> {
@@ -290,6 +295,24 @@ mod tests {
         for silent in ["", "\n", "two-node-ha-login\n0\n"] {
             assert_eq!(said(silent), Err(None), "{silent}");
         }
+    }
+
+    #[test]
+    fn the_master_waits_for_the_end_of_its_input_without_cat() {
+        let programs = tempfile::tempdir().unwrap();
+        for name in ["id", "uname", "sh"] {
+            std::os::unix::fs::symlink(Path::new("/bin").join(name), programs.path().join(name))
+                .unwrap();
+        }
+        let call = Call::new("/bin/sh", LOGIN)
+            .args(["-c", &format!("({}) && ! read -r rest", greet_and_wait())])
+            .env("PATH", programs.path())
+            .input("one\ntwo\n");
+        let output = System::new().run(&call).unwrap();
+        assert!(
+            output.success() && greeted(&*output.stdout).is_ok(),
+            "{output:?}"
+        );
     }
 
     #[test]

@@ -9,7 +9,9 @@ signed=$authority/cluster-$cluster.crt
 look() {
     corosync-qnetd-tool -s || true
     if [ -e "$signed" ]; then
-        echo "Owner: $(cat "$signed.owner" 2>/dev/null)"
+        theirs=
+        read -r theirs 2>/dev/null <"$signed.owner" || true
+        echo "Owner: $theirs"
     fi
 }
 

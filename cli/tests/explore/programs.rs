@@ -140,7 +140,7 @@ impl World {
                 let _ = fs::remove_dir_all(point);
                 String::new()
             }
-            ["losetup" | "hostname", ..] => "it".into(),
+            ["losetup" | "hostname" | "systemd-id128", ..] => "it".into(),
             [agent, ..] if agent.ends_with("fence_lab") => String::new(),
             ["corosync-cmapctl", "-g", _] if m.pacemaker => "it = 0".into(),
             ["findmnt" | "journalctl" | "corosync-cmapctl", ..] => {

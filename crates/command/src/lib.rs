@@ -41,6 +41,8 @@ pub struct Call {
     pub args: Vec<OsString>,
     /// Variables added to the otherwise clean environment.
     pub env: Vec<(OsString, OsString)>,
+    /// The program's working directory; by default `/`.
+    pub directory: PathBuf,
     /// Time limit for the whole call.
     pub deadline: Duration,
     /// Maximum size of standard output and of standard error, in bytes each.
@@ -94,6 +96,7 @@ impl Call {
             program: program.into(),
             args: Vec::new(),
             env: Vec::new(),
+            directory: "/".into(),
             deadline,
             output_limit: OUTPUT_LIMIT,
             interrupt: None,
@@ -108,6 +111,13 @@ impl Call {
             .get_or_insert(Input(Vec::new()))
             .0
             .extend(bytes.into());
+        self
+    }
+
+    /// Runs the program in this directory, which has to exist.
+    #[must_use]
+    pub fn in_directory(mut self, directory: impl Into<PathBuf>) -> Self {
+        self.directory = directory.into();
         self
     }
 

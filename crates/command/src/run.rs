@@ -53,7 +53,7 @@ impl Runner for System {
             .env("PATH", SEARCH_PATH)
             .env("LC_ALL", "C")
             .envs(call.env.iter().map(|(key, value)| (key, value)))
-            .current_dir("/")
+            .current_dir(&call.directory)
             .stdin(stdin)
             .stdout(Stdio::piped())
             .stderr(Stdio::piped())
@@ -336,6 +336,13 @@ mod tests {
             .unwrap_err();
         assert!(matches!(error, Error::NotInstalled { .. }), "{error:?}");
         assert!(error.to_string().contains("no-such-program-here"));
+    }
+
+    #[test]
+    fn a_program_runs_in_the_root_directory_or_in_that_of_its_call() {
+        let printed = |call| System::new().run(&call).unwrap().stdout;
+        assert_eq!(printed(sh("pwd", AMPLE)), b"/\n");
+        assert_eq!(printed(sh("pwd", AMPLE).in_directory("/usr")), b"/usr\n");
     }
 
     #[test]

@@ -24,8 +24,8 @@ pub(super) fn create(context: StepContext<'_>, to: &Path, revision: i64) -> Resu
     let members: Vec<_> = urls.iter().map(|url| format!("{name}={url}")).collect();
     let [clients, peers] = ["clients", PEERS].map(|name| to.join(name));
     let enough = Interrupt::default();
-    let call = Call::new("env", START)
-        .args([Path::new("--chdir"), to, &snap::program(paths, config)])
+    let call = Call::new(snap::program(paths, config), START)
+        .in_directory(to)
         .interrupted_by(&enough)
         .args([
             format!("--name={name}"),
