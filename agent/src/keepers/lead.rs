@@ -190,6 +190,10 @@ impl Keeper for Lead {
                 .map(drop)
                 .map_err(Error::local)
         };
+        // A handler has been quicker.
+        if matches!(step, Step::Record(lead) if record::read(&paths.lead()) == Some(*lead)) {
+            return Ok(());
+        }
         if !matches!(step, Step::Isolate | Step::Ban) {
             self.require_same(*step, cx)?;
         }

@@ -192,6 +192,9 @@ fn type_advice(lab: &Lab, on: Node, commands: &[String], word: &str, more: &str)
     Ok(())
 }
 
+/// The writes that were acknowledged, and the client that knows its rows.
+type Written = (Vec<Ack>, Option<Clerk>);
+
 /// The clients of the API, and of PostgreSQL if the lab has that.
 struct Clients(Writer, Option<Clerk>);
 
@@ -210,13 +213,13 @@ impl Clients {
             .map(drop)
     }
 
-    fn stop(self) -> (Vec<Ack>, Option<Clerk>) {
+    fn stop(self) -> Written {
         (self.0.stop(), self.1.map(Clerk::pause))
     }
 }
 
 /// Every write and every row of these clients has to be there.
-fn check_all(stage: &mut Stage, (acks, clerk): (Vec<Ack>, Option<Clerk>)) -> Result<()> {
+fn check_all(stage: &mut Stage, (acks, clerk): Written) -> Result<()> {
     super::copies_are_trusted(&stage.lab)?;
     stage.acks.extend(acks);
     stage.check_writes()?;
@@ -322,7 +325,7 @@ fn lose_for_good(stage: &mut Stage, volume: &Volume, absence: Absence) -> Result
 }
 
 /// The spare goes on standby, and the voter writes on alone. Returns the voter, and the writes that both copies have.
-fn leave_spare_behind(stage: &Stage) -> Result<(Node, (Vec<Ack>, Option<Clerk>))> {
+fn leave_spare_behind(stage: &Stage) -> Result<(Node, Written)> {
     let (lab, early) = (&stage.lab, Clients::start(stage)?);
     let (voter, kept) = (agent::voter(lab, SETTLE)?, early.stop());
     let on = format!("two-node-ha maintenance on {}", voter.peer());

@@ -46,6 +46,14 @@ fn strand(lab: &Lab, clerk: &Clerk, harm: fn(&Lab, Node) -> Result<()>) -> Resul
     let survivor = voter.peer();
     harm(lab, voter)?;
     wait_for_condition(lab, voter, "storage-no-replica", "")?;
+    // After a resync of the datastore, Pacemaker scores the spare only at its next monitor.
+    until("the storage to be the only obstacle", || {
+        lab.sh(
+            voter,
+            "two-node-ha status | grep 'NOT THE STORAGE'",
+            COMMAND,
+        )
+    })?;
     clerk.wait_for_row(voter, SystemTime::now())?;
     expect_refusal(
         lab,
