@@ -27,7 +27,7 @@ pub mod tree;
 
 pub use compare::Error;
 pub use effects::sync_directory;
-pub use file_error::{FileError, io_error};
+pub use file_error::{FileError, io_error, show_path};
 pub use sparse::{SparseReader, find_data};
 
 use std::io;

@@ -1,0 +1,6 @@
+//! Descriptions of real trees.
+
+#![allow(clippy::unwrap_used)]
+
+mod comparison;
+mod stream;
