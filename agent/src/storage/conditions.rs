@@ -40,7 +40,7 @@ pub fn check(entries: &[Entry], root: &str) -> Vec<Condition> {
             Kind::warning("claim-restore-unfinished", "A restore has not finished"),
             "claims are being restored, or that was interrupted",
             &Vec::from_iter(restoring.iter().map(|one| one.claim.clone())),
-            "run the same `two-node-ha restore` again, on the voter",
+            "run the same `two-node-ha restore` again, on the voter; with --cancel it gives up",
         ),
         raise_for(
             Kind::warning("claim-full", "A claim is refused, full or lost"),

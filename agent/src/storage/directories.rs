@@ -16,7 +16,7 @@ use two_node_ha_disk::{effects, private_directory, rename_new, tree};
 use two_node_ha_host::claims_clone;
 use two_node_ha_host::store::Record;
 pub use two_node_ha_node::{claim_data as data, claims_root as root};
-use two_node_ha_planner::claims::listing::Content;
+use two_node_ha_planner::claims::listing::{Content, RESTORING};
 use two_node_ha_planner::claims::{Access, Directory};
 use two_node_ha_versioned::Versioned;
 
@@ -200,9 +200,9 @@ impl<'a> Directories<'a> {
         self.update(name, |record| record.importing = false)
     }
 
-    /// Gives an import up.
+    /// Gives an import or a restore up. The repository still has what a restore has fetched.
     pub fn abandon(&mut self, name: &str) -> Result<(), String> {
-        match self.require(name)?.importing {
+        match self.require(name)?.importing || name.starts_with(RESTORING) {
             true => self.discard(name),
             false => Err(format!("{name} is no unfinished copy, and is kept")),
         }

@@ -94,7 +94,14 @@ impl Provisioner<'_> {
                 directories.provide(volume, claim, *size, true)?;
             }
             ClaimsOrder::Complete(volume) => directories.complete(volume)?,
-            ClaimsOrder::Abandon(volume) => directories.abandon(volume)?,
+            ClaimsOrder::Abandon(volume) => {
+                let is_importing =
+                    |one: &Entry| one.volume == *volume && one.state == State::Importing;
+                if !entries.iter().any(is_importing) {
+                    require_unused(&entries, volume)?;
+                }
+                directories.abandon(volume)?;
+            }
             ClaimsOrder::Resize { volume, size } => {
                 let own = require_unused(&entries, volume)?;
                 directories.resize(

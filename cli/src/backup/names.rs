@@ -1,5 +1,7 @@
 //! The names of a node's own backups, and which of them are deleted.
 
+use std::collections::BTreeSet;
+use std::fs::File;
 use std::io;
 use std::path::{Path, PathBuf};
 
@@ -39,7 +41,7 @@ fn named(site: &Site, middle: &str) -> PathBuf {
 }
 
 /// Deletes the oldest regular backups beyond `backup.keep`, and returns them. The one that was just made stays, whatever
-/// the clock says. So do those of a cluster with another `uid`: it may have burnt down, and this one be its empty successor.
+/// the clock says, and so do the newest by the datastore's revision. So do those of a cluster with another `uid`: it may have burnt down, and this one be its empty successor.
 pub fn prune(site: &Site, made: &Path, uid: Option<&str>) -> io::Result<Vec<PathBuf>> {
     let prefix = prefix(site);
     let is_regular = |name: &str| {
@@ -55,9 +57,19 @@ pub fn prune(site: &Site, made: &Path, uid: Option<&str>) -> io::Result<Vec<Path
     }
     others.sort();
     let keep = usize::try_from(site.config.backup.keep).unwrap_or(usize::MAX);
-    others.truncate((others.len() + 1).saturating_sub(keep));
+    let expired = (others.len() + 1).saturating_sub(keep);
+    let mut by_revision = others.clone();
+    by_revision.sort_by_cached_key(|path| {
+        let manifest = File::open(path)
+            .ok()
+            .and_then(|file| two_node_ha_backup::read_manifest(file).ok());
+        manifest.map(|own| own.revision)
+    });
+    let old_by_revision: BTreeSet<_> = by_revision.into_iter().take(expired).collect();
+    others.truncate(expired);
+    others.retain(|path| old_by_revision.contains(path));
     others.retain(|path| {
-        let read = std::fs::File::open(path)
+        let read = File::open(path)
             .ok()
             .and_then(|file| two_node_ha_backup::read(file, |_| Ok(())).ok());
         let is_foreign = read

@@ -11,10 +11,14 @@ use two_node_ha_node::Paths;
 use two_node_ha_planner::observation::Mount;
 use two_node_ha_protocol::storage::ClaimsOrder;
 use two_node_ha_repository::Restic;
+use two_node_ha_repository::catalog::Catalog;
 use two_node_ha_repository::send::{Job, Sent};
 
 use super::{Made, place};
 use crate::site::Site;
+
+/// How long a scheduled backup waits for locks in all. That is half of its unit's time.
+const PATIENCE: Duration = Duration::from_secs(3 * 3600);
 
 #[derive(Debug, thiserror::Error)]
 pub enum Error {
@@ -39,14 +43,26 @@ pub fn open<'a>(paths: &'a Paths, config: &'a Config) -> Result<Restic<'a>, Erro
     repository
         .directory()
         .map_or(Ok(()), |own| place::require_mounted(paths, &paths.at(own)))?;
-    Ok(Restic::new(paths, repository, &|line| errln!("{line}"))?)
+    let restic = Restic::new(paths, repository, &|line| errln!("{line}"))?;
+    for name in &restic.passed_over {
+        errln!(
+            "warning: {name} in backup.environment_file is passed over: restic gets backup.repository and backup.password_file"
+        );
+    }
+    Ok(restic)
+}
+
+pub fn warn_of_gaps(catalog: &Catalog) {
+    if let Some(said) = &catalog.warning {
+        errln!("warning: the list of backups may lack some: {said}");
+    }
 }
 
 pub fn is_mounted(site: &Site, volume: &Volume) -> bool {
     mounts::of(&site.paths, volume).is_ok_and(|mount| mount == Mount::ReadWrite)
 }
 
-/// On the voter, with the lock for backups. If `is_patient`, it outwaits the lock of a node that died while it deleted.
+/// On the voter, with the lock for backups. If `is_patient`, it outwaits another's lock.
 pub fn send(
     site: &Site,
     datastore: impl Fn() -> Result<Made, String>,
@@ -56,20 +72,21 @@ pub fn send(
         last.note_interruption();
         last.begun_by = Some(site.me.name.clone());
     });
-    let deadline = wait::deadline(Restic::STALE);
-    let sent = loop {
-        let may_wait = is_patient && !wait::left(deadline).is_zero();
-        match datastore()
-            .map_err(Error::Datastore)
-            .and_then(|made| send_once(site, &made))
-        {
-            Err(why @ Error::Repository(two_node_ha_repository::Error::Locked(_))) if may_wait => {
-                errln!("trying again in ten minutes: {why}")
+    let deadline = wait::deadline(if is_patient { PATIENCE } else { Duration::ZERO });
+    let sent = open(&site.paths, &site.config).and_then(|restic| {
+        loop {
+            let made = datastore().map_err(Error::Datastore)?;
+            match send_once(site, &restic, &made, wait::left(deadline)) {
+                // No pod is frozen again until the lock is gone.
+                Err(Error::Repository(two_node_ha_repository::Error::Locked(_)))
+                    if !wait::left(deadline).is_zero() =>
+                {
+                    restic.wait_until_open(wait::left(deadline))?;
+                }
+                sent => break sent,
             }
-            sent => break sent,
         }
-        std::thread::sleep(Duration::from_secs(600));
-    };
+    });
     update_record(site, |last| {
         (last.begun_by, last.failure) = (None, sent.as_ref().err().map(Error::to_string));
         if let Ok(Sent {
@@ -92,8 +109,12 @@ pub fn send(
     sent
 }
 
-fn send_once(site: &Site, Made { file, contents, .. }: &Made) -> Result<Sent, Error> {
-    let restic = &open(&site.paths, &site.config)?;
+fn send_once(
+    site: &Site,
+    restic: &Restic<'_>,
+    Made { file, contents, .. }: &Made,
+    patience: Duration,
+) -> Result<Sent, Error> {
     let look = |_| {
         let entries = site
             .agent()
@@ -113,6 +134,7 @@ fn send_once(site: &Site, Made { file, contents, .. }: &Made) -> Result<Sent, Er
         config: &site.config,
         datastore: (file, contents),
         claims: claims.as_ref().map(|(api, entries)| (&**api, &entries[..])),
+        patience,
     }
     .run()?)
 }

@@ -60,11 +60,10 @@ pub fn run(args: &Args) -> Result<(), Failure> {
     if !args.restic.is_empty() {
         let site = site(&args.selection)?;
         let restic = repository::open(&site.paths, &site.config).map_err(Failure::of)?;
-        return Err(format!(
-            "running restic: {}",
-            restic.prepare_interactive().args(&args.restic).exec()
-        )
-        .into());
+        let mut command = restic
+            .prepare_interactive(&args.restic)
+            .map_err(Failure::of)?;
+        return Err(format!("running restic: {}", command.exec()).into());
     }
     match &args.file {
         Some(file) if args.check => report(args, file, &check(file)?, None),
@@ -335,12 +334,12 @@ mod tests {
 
     use super::*;
 
-    /// A datastore that has at most kube-system, with a uid of one character.
-    struct Cluster(Option<u8>);
+    /// A datastore that has at most kube-system, with a uid of one character, at a revision.
+    struct Cluster(Option<u8>, i64);
 
     impl KeyStore for Cluster {
         fn revision(&self) -> Result<i64, String> {
-            Ok(1)
+            Ok(self.1)
         }
 
         fn page(&self, _: &[u8], _: i64) -> Result<Page, String> {
@@ -375,10 +374,29 @@ mod tests {
             .unwrap();
             site.config.backup.keep = 1;
             let good = names::regular(&site, 7);
-            std::fs::rename(regular(&site, &Cluster(Some(b'1'))).unwrap().0, &good).unwrap();
-            assert_eq!(regular(&site, &Cluster(uid)).is_ok(), uid.is_some());
+            std::fs::rename(regular(&site, &Cluster(Some(b'1'), 1)).unwrap().0, &good).unwrap();
+            assert_eq!(regular(&site, &Cluster(uid, 2)).is_ok(), uid.is_some());
             assert_eq!(good.exists(), stays, "{uid:?}");
         }
+    }
+
+    #[test]
+    fn a_file_is_not_deleted_for_the_date_that_a_wrong_clock_has_given_it() {
+        let root = tempfile::tempdir().unwrap();
+        let paths = Paths::rooted(root.path().into());
+        let mut site = Site::new(paths, two_node_ha_planner::world::config()).unwrap();
+        site.config.backup.keep = 2;
+        let [ahead, newer] = [(1, 4_000_000_000), (2, 7)].map(|(revision, time)| {
+            let file = names::regular(&site, time);
+            std::fs::rename(
+                regular(&site, &Cluster(Some(b'1'), revision)).unwrap().0,
+                &file,
+            )
+            .unwrap();
+            file
+        });
+        regular(&site, &Cluster(Some(b'1'), 3)).unwrap();
+        assert!(ahead.exists() && newer.exists());
     }
 
     #[test]

@@ -81,7 +81,7 @@ pub fn run(args: &Args) -> ExitCode {
         c.this = c.this.or_else(|| c.nodes.iter().position(here));
         parsed
     });
-    let result = result.and_then(|parsed| private(parsed, &file));
+    let result = result.and_then(|parsed| judge_strictly(parsed, &file));
     let (found, config) = match &result {
         Ok(parsed) => (Some(&parsed.warnings), Some(&parsed.config)),
         Err(Refused::Invalid(d)) => (Some(d), None),
@@ -169,10 +169,12 @@ fn lacking(config: &Config, paths: &Paths) -> Vec<String> {
     }
 }
 
-/// Rejects the file if other users can read the passwords in it.
-fn private(parsed: Parsed, file: &Path) -> Result<Parsed, Refused> {
+/// Rejects what the agent would only warn of: passwords that other users can read, and mistakes that released versions took.
+fn judge_strictly(mut parsed: Parsed, file: &Path) -> Result<Parsed, Refused> {
+    let has_objections = parsed.warnings.raise_objections();
     match readable_passwords(file, &file.display().to_string()) {
         Some(exposed) => Err(Refused::Invalid(parsed.warnings.and(exposed))),
+        None if has_objections => Err(Refused::Invalid(parsed.warnings)),
         None => Ok(parsed),
     }
 }

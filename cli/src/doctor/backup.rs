@@ -9,6 +9,9 @@ use two_node_ha_kube::{Api, claim};
 use two_node_ha_node::claims_root;
 use two_node_ha_planner::claims::backup::Mode;
 use two_node_ha_planner::printable::printable;
+use two_node_ha_repository::catalog::Catalog;
+use two_node_ha_repository::sender::Sender;
+use two_node_ha_repository::shorten;
 
 use super::{Finding, Node};
 use crate::backup::repository;
@@ -20,13 +23,18 @@ pub(super) fn check_repository(node: &Node<'_>) -> Option<Finding> {
         match repository::open(node.paths, node.config)
             .and_then(|restic| Ok(restic.list(Duration::from_secs(60))?))
         {
-            Ok(all) => Finding::good(
+            Ok(Catalog {
+                warning: Some(said),
+                ..
+            }) => Finding::warning(
                 CHECK,
-                format!(
-                    "opens, and has {} backups",
-                    all.0.iter().filter(|one| one.is_finished()).count()
-                ),
+                format!("has snapshots that restic cannot list, so no backup is deleted: {said}"),
+                "see two-node-ha-backup(7), \"If the repository is damaged\"",
             ),
+            Ok(all) => {
+                let sender = has_volume(node).then(|| Sender::of(node.paths, node.config));
+                Finding::good(CHECK, describe(&all, sender.as_ref()))
+            }
             Err(why) => Finding::warning(
                 CHECK,
                 format!("cannot be used from this node: {why}"),
@@ -36,15 +44,39 @@ pub(super) fn check_repository(node: &Node<'_>) -> Option<Finding> {
     )
 }
 
-pub(super) fn check_claims(node: &Node<'_>, api: &dyn Api) -> Option<Finding> {
-    let has_volume = node
-        .agent
+/// Only the voter knows which backups are this pair's.
+fn describe(catalog: &Catalog, sender: Option<&Sender>) -> String {
+    let all = catalog.backups.iter().filter(|one| one.is_finished());
+    let foreign = Vec::from_iter(
+        all.clone()
+            .filter(|one| sender.is_some_and(|it| !it.has_made(one))),
+    );
+    let others = foreign.last().map(|newest| {
+        format!(
+            ". {} are of other sites, or of this one before it was set up anew, such as {} of {}; no backup deletes those",
+            foreign.len(),
+            newest.name,
+            shorten(&newest.cluster)
+        )
+    });
+    format!(
+        "opens, and has {} backups{}",
+        all.count(),
+        others.unwrap_or_default()
+    )
+}
+
+fn has_volume(node: &Node<'_>) -> bool {
+    node.agent
         .as_ref()
-        .is_ok_and(|status| status.room.is_some());
+        .is_ok_and(|status| status.room.is_some())
+}
+
+pub(super) fn check_claims(node: &Node<'_>, api: &dyn Api) -> Option<Finding> {
     judge(
         node.config,
         api,
-        has_volume.then(|| LastBackup::read_sent(node.paths, node.config).volumes),
+        has_volume(node).then(|| LastBackup::read_sent(node.paths, node.config).volumes),
     )
 }
 
@@ -108,6 +140,14 @@ mod tests {
     use two_node_ha_planner::world;
 
     use super::*;
+
+    #[test]
+    fn the_backups_of_other_sites_are_named_on_the_voter() {
+        let listed = json!([{"id": "a1", "hostname": "shop", "tags": ["datastore", "uid=1", "site=b2", "backup=20270101T000000Z"]}]);
+        let catalog = Catalog::parse(listed.to_string().as_bytes()).unwrap();
+        assert_eq!(describe(&catalog, None), "opens, and has 1 backups");
+        assert!(describe(&catalog, Some(&Sender::default())).contains("20270101T000000Z of shop"));
+    }
 
     #[test]
     fn a_claim_that_no_backup_has_is_named_unless_it_has_opted_out() {

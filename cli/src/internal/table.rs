@@ -120,6 +120,18 @@ pub const COMMANDS: &[Internal] = &[
         instead: "To set both nodes up: `two-node-ha init`",
     },
     Internal {
+        words: "claims describe",
+        place: Pipe,
+        job: "describes the files of a volume for an import, in a binary form",
+        instead: "To see the claims: `two-node-ha claims list`",
+    },
+    Internal {
+        words: "claims relay",
+        place: Pipe,
+        job: "is rsync's remote shell during an import",
+        instead: "To move a claim onto the storage: `two-node-ha claims import NAME`",
+    },
+    Internal {
         words: "peer serve",
         place: Pipe,
         job: "passes the requests of the other node's agent on, which arrive by ssh",

@@ -78,6 +78,15 @@ impl ClaimPods<'_> {
         )?)
     }
 
+    /// The same for the claim's pods in this survey. Those that are ending count only if there are no others.
+    pub fn start_successors(self, claim: &Claim, before: &Survey) -> Result<(), Error> {
+        let (ending, others): (Vec<_>, Vec<_>) = before
+            .list_users([claim])
+            .into_iter()
+            .partition(|pod| pod.is_terminating());
+        self.start(claim, if others.is_empty() { ending } else { others })
+    }
+
     fn wait(
         self,
         what: &'static str,

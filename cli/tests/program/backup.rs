@@ -200,3 +200,111 @@ fn a_repository_is_made_only_on_request_and_is_listed() {
     );
     node.expect("$0 restore --yes", 2, "<BACKUP>");
 }
+
+const PASSWORD: &str = "password_file = '/etc/password'";
+
+#[test]
+fn check_refuses_a_mistake_of_the_repository_with_which_a_running_pair_goes_on() {
+    for (table, words) in [
+        (
+            format!("repository = '/srv/r'\n{PASSWORD}\nenvironment_file = '/etc/password'"),
+            "whole file for the password",
+        ),
+        (
+            format!("repository = 'sftp:backup@nas:2222:/srv'\n{PASSWORD}"),
+            "sftp://USER@HOST:2222//PATH",
+        ),
+        (
+            format!("repository = 'rest:http://backup:Sesame/1@127.0.0.1:9/'\n{PASSWORD}"),
+            "percent-encode",
+        ),
+    ] {
+        let node = Node::new(&table);
+        node.expect("chmod 600 etc/*.toml; $0 check", 1, words);
+        node.expect("$0 check --agent", 0, "");
+    }
+}
+
+#[test]
+fn check_warns_of_each_path_that_does_not_last_and_names_a_url_without_quotes() {
+    for (table, code, words) in [
+        (
+            format!("repository = '/tmp/restic'\n{PASSWORD}"),
+            0,
+            "files in /tmp do not last",
+        ),
+        (
+            "repository = '/srv/r'\npassword_file = '/run/password'".into(),
+            0,
+            "files in /run do not last",
+        ),
+        (
+            format!("repository = '/srv/r'\n{PASSWORD}\nenvironment_file = '/dev/shm/keys'"),
+            0,
+            "files in /dev do not last",
+        ),
+        (
+            format!("repository = s3:https://nas/k8s\n{PASSWORD}"),
+            1,
+            "strings need quotes",
+        ),
+        (
+            "[notify]\nwebhook = https://[::1]/hook".into(),
+            1,
+            "strings need quotes",
+        ),
+    ] {
+        Node::new(&table).expect("$0 check", code, words);
+    }
+}
+
+#[test]
+fn a_password_in_a_url_needs_a_private_file_and_is_never_printed() {
+    skip_without!(RESTIC);
+    let node = Node::new(&format!(
+        "repository = 'rest:http://backup:Sesame/1@127.0.0.1:9/'\n{PASSWORD}"
+    ));
+    node.expect("chmod 644 etc/*.toml; $0 check", 1, "chmod 600");
+    node.run("umask 077; echo secret >etc/password");
+    for command in [
+        "check",
+        "check --json",
+        "restore",
+        "backup --restic snapshots",
+    ] {
+        let (code, said) = node.run(&format!("$0 {command}"));
+        assert!(
+            code == Some(1) && said.contains("percent-encode") && !said.contains("Sesame"),
+            "{said}"
+        );
+    }
+    let hook = Node::new("[notify]\nwebhook = 'https://me:Sesame@chat.example.org/'");
+    hook.expect("chmod 644 etc/*.toml; $0 check", 1, "chmod 600");
+}
+
+#[test]
+fn no_repository_is_made_with_a_file_of_variables_for_its_password_or_in_a_misread_place() {
+    skip_without!(RESTIC);
+    let node = Node::new(&format!(
+        "repository = '/repo'\n{PASSWORD}\nenvironment_file = '/etc/keys'"
+    ));
+    node.run("umask 077; echo RESTIC_PASSWORD=secret | tee etc/password >etc/keys");
+    node.expect("$0 backup --restic init", 1, "NAME=VALUE");
+    node.expect(
+        "echo secret >etc/password; $0 backup --restic init",
+        0,
+        "RESTIC_PASSWORD in backup.environment_file is passed over",
+    );
+    node.expect(
+        "sed -i s,/repo,b2:bucket/k8s, etc/*.toml; $0 backup --restic init",
+        1,
+        "b2:BUCKET:PATH",
+    );
+}
+
+#[test]
+fn the_room_for_claims_is_given_only_to_a_restore() {
+    let node = Node::new("");
+    node.expect("$0 restore --size 1GiB", 2, "required");
+    node.expect("$0 restore --cancel --size 1GiB", 2, "cannot be used with");
+}

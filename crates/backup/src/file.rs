@@ -217,32 +217,13 @@ pub fn write_plain(from: impl Read, to: impl Write) -> io::Result<()> {
 
 /// Reads a backup, and passes its keys to `each`. Damage may show only at the end: read a file once before acting on it.
 pub fn read(
-    mut from: impl Read,
+    from: impl Read,
     mut each: impl FnMut(Entry) -> Result<(), Error>,
 ) -> Result<Contents, Error> {
-    let mut start = Vec::new();
-    from.by_ref()
-        .take(MANIFEST.len() as u64)
-        .read_to_end(&mut start)
-        .map_err(|error| Error::Foreign(error.to_string()))?;
-    let whole = start.chain(from);
-    let unpacked: Box<dyn Read> = if start == MANIFEST.as_bytes() {
-        Box::new(whole)
-    } else {
-        Box::new(GzDecoder::new(whole))
-    };
-    let mut archive = tar::Archive::new(unpacked);
+    let mut archive = open(from)?;
     // Raw, because tar would read a long name of any size into memory.
     let mut members = archive.entries().map_err(damaged)?.raw(true).map(member);
-    let first = match members.next() {
-        Some(Ok((name, content))) if name == MANIFEST.as_bytes() => content,
-        Some(Err(error)) => return Err(Error::Foreign(error.to_string())),
-        _ => return Err(Error::Foreign(format!("it does not begin with {MANIFEST}"))),
-    };
-    let manifest = Manifest::from_json(&first).map_err(|why| match why {
-        Unreadable::Malformed(why) => damaged(format!("{MANIFEST}: {why}")),
-        newer => Error::Newer(newer),
-    })?;
+    let (manifest, first) = parse_first(members.next())?;
     let mut digest = Sha256::new_with_prefix(first);
     let (mut keys, mut last, mut summary) = (0, Vec::new(), Summary::default());
     let trailer = loop {
@@ -280,6 +261,45 @@ pub fn read(
         keys,
         summary,
     })
+}
+
+/// Reads only the first member, which shows no damage of the others.
+pub fn read_manifest(from: impl Read) -> Result<Manifest, Error> {
+    let mut archive = open(from)?;
+    let first = archive.entries().map_err(damaged)?.raw(true).next();
+    Ok(parse_first(first.map(member))?.0)
+}
+
+fn open<'a>(mut from: impl Read + 'a) -> Result<tar::Archive<Box<dyn Read + 'a>>, Error> {
+    let mut start = Vec::new();
+    from.by_ref()
+        .take(MANIFEST.len() as u64)
+        .read_to_end(&mut start)
+        .map_err(|error| Error::Foreign(error.to_string()))?;
+    let is_plain = start == MANIFEST.as_bytes();
+    let whole = io::Cursor::new(start).chain(from);
+    let unpacked: Box<dyn Read> = if is_plain {
+        Box::new(whole)
+    } else {
+        Box::new(GzDecoder::new(whole))
+    };
+    Ok(tar::Archive::new(unpacked))
+}
+
+/// Also returns its bytes.
+fn parse_first(
+    member: Option<io::Result<(Vec<u8>, Vec<u8>)>>,
+) -> Result<(Manifest, Vec<u8>), Error> {
+    let first = match member {
+        Some(Ok((name, content))) if name == MANIFEST.as_bytes() => content,
+        Some(Err(error)) => return Err(Error::Foreign(error.to_string())),
+        _ => return Err(Error::Foreign(format!("it does not begin with {MANIFEST}"))),
+    };
+    let manifest = Manifest::from_json(&first).map_err(|why| match why {
+        Unreadable::Malformed(why) => damaged(format!("{MANIFEST}: {why}")),
+        newer => Error::Newer(newer),
+    })?;
+    Ok((manifest, first))
 }
 
 /// The name and the content of a member.

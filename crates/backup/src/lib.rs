@@ -17,7 +17,7 @@ mod snapshot;
 mod summary;
 
 pub use error::Error;
-pub use file::{Contents, Manifest, Origin, read, write, write_plain};
+pub use file::{Contents, Manifest, Origin, read, read_manifest, write, write_plain};
 pub use keys::{Change, END, Entry, FIRST, HEALTH, KeyStore, Page};
 pub use restore::{Counts, Plan, plan, restore};
 pub use snapshot::Snapshot;

@@ -61,6 +61,9 @@ pub struct Diagnostic {
     /// Whether the line could be parsed.
     #[serde(skip)]
     understood: bool,
+    /// Whether this warning is an error for `check`.
+    #[serde(skip)]
+    is_objection: bool,
 }
 
 impl Diagnostic {
@@ -84,6 +87,7 @@ impl Diagnostic {
             public,
             span,
             understood: true,
+            is_objection: false,
         }
     }
 
@@ -97,6 +101,10 @@ impl Diagnostic {
     pub(crate) fn not_understood(mut self) -> Self {
         self.understood = false;
         self
+    }
+
+    pub(crate) fn mark_as_objection(&mut self) {
+        self.is_objection = true;
     }
 
     /// Whether the offending text begins within these bytes.
@@ -167,6 +175,12 @@ impl Diagnostics {
     #[must_use]
     pub fn file(&self) -> &str {
         &self.file
+    }
+
+    /// Makes errors of the mistakes with which a running pair goes on. Returns whether there are any.
+    pub fn raise_objections(&mut self) -> bool {
+        let objections = self.diagnostics.iter_mut().filter(|one| one.is_objection);
+        objections.map(|one| one.severity = Severity::Error).count() > 0
     }
 
     /// All diagnostics, in the order of the file.

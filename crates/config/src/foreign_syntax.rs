@@ -50,7 +50,23 @@ pub(crate) fn of(line: &str) -> Option<ForeignSyntax> {
         let help = format!("write {key} = …, and a string in quotes: {key} = \"…\"");
         return Some(slip("a colon in the place of the equals sign", help));
     }
-    in_strings(line)
+    in_strings(line).filter(|_| !has_bare_text(text))
+}
+
+/// Whether the value is a text without its quotes, in which `//`, `;` and quotes are no mistakes of their own.
+pub(crate) fn has_bare_text(line: &str) -> bool {
+    let Some((_, value)) = line.split_once('=').filter(|_| key_of(line).is_some()) else {
+        return false;
+    };
+    let word = value
+        .trim_start()
+        .split([' ', '\t', ';'])
+        .next()
+        .unwrap_or_default();
+    word.starts_with(|c: char| c.is_ascii_alphabetic() || c == '/')
+        && !word.starts_with("//")
+        && !["true", "false"].contains(&word.split('/').next().unwrap_or(word))
+        && !word.contains(['"', '\''])
 }
 
 /// The key of `name: value` and `"name": value`.
@@ -140,6 +156,8 @@ mod tests {
         for line in [
             "",
             "name = haone",
+            "repository = s3:https://nas.example.org/k8s",
+            "command = logger hello; true",
             "name = \"a//b;c\" # x",
             "# it's a comment; \"and\\no more",
         ] {

@@ -6,13 +6,16 @@ use toml::de::{DeTable, DeValue};
 
 use crate::diag::{Diagnostic, Diagnostics, Severity};
 use crate::file::{self, FileContent};
+use crate::keys::KEYS;
+use crate::location::find_password;
 use crate::source::Source;
 
 /// The password in the example file.
 const PLACEHOLDER: &str = "change me";
 
-/// Reports the fence device passwords in the file at `path` if its group or other users can read it. `name` is the
-/// file's name in messages. Returns `None` for an unreadable file or invalid TOML, which are reported elsewhere (see
+/// Reports the passwords of fence devices, and those in the URLs of any key, if the group or other users can read the
+/// file at `path`. `name` is the file's name in messages.
+/// Returns `None` for an unreadable file or invalid TOML, which are reported elsewhere (see
 /// [`parse`](crate::parse)).
 #[must_use]
 pub fn readable_passwords(path: &Path, name: &str) -> Option<Diagnostics> {
@@ -27,11 +30,39 @@ pub fn readable_passwords(path: &Path, name: &str) -> Option<Diagnostics> {
     if !errors.is_empty() {
         return None;
     }
-    let fencing = root.get_ref().get("fencing")?.get_ref().as_table()?;
-    let devices = fencing.get("device")?.get_ref().as_array()?;
     let mut source = Source::new(text);
     let mut found = Vec::new();
-    for device in devices.iter() {
+    let mut report = |span, key: &str| {
+        let what = "others may read this file, and it contains a password";
+        let help = format!(
+            "`chmod 600 {name}`; if others have been on this machine, change the password, too"
+        );
+        let d = Diagnostic::new(Severity::Error, span, what.to_owned(), what);
+        found.push(d.with(Some(key.to_owned()), Some(help)));
+    };
+    for key in KEYS.iter().filter(|key| !key.is_public()) {
+        let table = root.get_ref().get(key.table());
+        let given = table.and_then(|table| table.get_ref().as_table()?.get_key_value(key.name()));
+        let Some((name, value)) = given else { continue };
+        let words = value.get_ref().as_str().unwrap_or_default();
+        // A command may have several URLs, and may take a password from elsewhere.
+        let has_password = match key.name() {
+            "command" => words
+                .split_whitespace()
+                .filter_map(find_password)
+                .any(|it| !it.contains('$')),
+            _ => find_password(words).is_some(),
+        };
+        if has_password {
+            source.show(name.span());
+            source.hide_value(value);
+            report(name.span(), key.path);
+        }
+    }
+    let fencing = root.get_ref().get("fencing");
+    let devices =
+        fencing.and_then(|it| it.get_ref().as_table()?.get("device")?.get_ref().as_array());
+    for device in devices.iter().flat_map(|all| all.iter()) {
         let Some(device) = device.get_ref().as_table() else {
             continue;
         };
@@ -48,12 +79,7 @@ pub fn readable_passwords(path: &Path, name: &str) -> Option<Diagnostics> {
             is_password(key.get_ref()) && value.get_ref().as_str() != Some(PLACEHOLDER)
         });
         if let Some((key, _)) = secret {
-            let what = "others may read this file, and it contains a password";
-            let help = format!(
-                "`chmod 600 {name}`; if others have been on this machine, change the password, too"
-            );
-            let d = Diagnostic::new(Severity::Error, key.span(), what.to_owned(), what);
-            found.push(d.with(Some("fencing.device.params".to_owned()), Some(help)));
+            report(key.span(), "fencing.device.params");
         }
     }
     (!found.is_empty()).then(|| Diagnostics::new(name, &source, found))

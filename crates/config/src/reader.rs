@@ -91,6 +91,8 @@ struct Place {
 pub(crate) struct Reader<'s> {
     pub(crate) source: Source<'s>,
     pub(crate) found: Vec<Diagnostic>,
+    /// The value of each key that has a path.
+    pub(crate) paths: Vec<(&'static str, String)>,
     places: Vec<Place>,
     headers: Vec<(&'static str, usize, Range<usize>)>,
     /// The lines with syntax errors. Further errors about these lines, or about keys that they may contain, are
@@ -105,6 +107,7 @@ impl<'s> Reader<'s> {
         Self {
             source,
             found,
+            paths: Vec::new(),
             places: Vec::new(),
             headers: Vec::new(),
             broken,
@@ -160,6 +163,15 @@ impl<'s> Reader<'s> {
     pub(crate) fn warning_at(&mut self, path: &'static str, index: usize, fault: impl Into<Fault>) {
         let span = self.span(path, index);
         self.report(Severity::Warning, span, Some(path.to_owned()), fault.into());
+    }
+
+    /// Reports a mistake that released versions have taken. It is an error for `check`, and stops no running pair.
+    pub(crate) fn object_at(&mut self, path: &'static str, fault: Fault) {
+        let before = self.found.len();
+        self.warning_at(path, 0, fault);
+        self.found[before..]
+            .iter_mut()
+            .for_each(Diagnostic::mark_as_objection);
     }
 
     /// Whether all of these values are free of errors, which is the precondition for cross-key rules.

@@ -8,6 +8,7 @@ pub(crate) mod host;
 mod lasting;
 pub(crate) mod network;
 mod paths;
+mod places;
 pub(crate) mod storage;
 mod times;
 mod witness;
@@ -36,6 +37,7 @@ pub(crate) fn check(r: &mut Reader<'_>, c: &Config) {
     copies(r, c);
     warnings(r, c);
     futile::warn(r, c);
+    places::warn(r, c);
 }
 
 /// Reports a node count other than two, at the first surplus node or at the end of the file.

@@ -146,7 +146,8 @@ fn help(source: &Source<'_>, span: &Range<usize>) -> Option<String> {
     if let (Some((_, truth)), true) = (truth, is_boolean(key)) {
         return Some(format!("write {key} = {truth}"));
     }
-    let bare = !value.contains(['"', '\'', '[', ']', '{', '}']);
+    let bare =
+        !value.contains(['"', '\'', '[', ']', '{', '}']) || foreign_syntax::has_bare_text(line);
     bare.then(|| format!("strings need quotes: {key} = \"…\""))
 }
 

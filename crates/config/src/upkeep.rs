@@ -5,8 +5,8 @@ use std::time::Duration;
 
 use toml::de::DeTable;
 
-use crate::names;
 use crate::reader::{Fault, Reader};
+use crate::{location, names};
 
 const MINUTE: Duration = Duration::from_secs(60);
 const HOUR: Duration = Duration::from_secs(3600);
@@ -71,6 +71,8 @@ pub struct Backup {
     pub repository: Option<Repository>,
     /// How often a part of that is read back.
     pub verify: Schedule,
+    /// Whether deletions in it are left to its server.
+    pub append_only: bool,
     /// How long a pod may be frozen while its claims are cloned.
     pub freeze_timeout: Duration,
 }
@@ -96,6 +98,19 @@ impl Repository {
                 .unwrap_or(&self.location),
         ))
         .filter(|path| path.is_absolute())
+    }
+
+    /// What is wrong with its location, and what to write. The text has no part of the location.
+    #[must_use]
+    pub fn find_mistake(&self) -> Option<String> {
+        let Fault { message, help, .. } = location::find_mistake(&self.location)?;
+        Some(format!("{message}: {}", help.unwrap_or_default()))
+    }
+
+    /// Whether restic would print a part of the password in its location.
+    #[must_use]
+    pub fn exposes_password(&self) -> bool {
+        location::find_password(&self.location).is_some() && self.find_mistake().is_some()
     }
 }
 
@@ -124,9 +139,19 @@ impl Notify {
 
 pub(crate) fn backup<'t>(r: &mut Reader<'_>, root: &'t DeTable<'t>) -> Backup {
     let s = r.section(Some(root), "backup");
-    let location = r.text(&s, "repository", check_location);
+    let location = r.text(&s, "repository", location::check_kind);
+    if let Some(mistake) = location.as_deref().and_then(location::find_mistake) {
+        r.object_at("backup.repository", mistake);
+    }
     let [password_file, environment_file] =
         ["password_file", "environment_file"].map(|name| r.path(&s, name, names::anything));
+    if password_file.is_some() && password_file == environment_file {
+        let fault = Fault::from("restic would take this whole file for the password").help(
+            "put the password alone into a file of its own. A repository that was made with this file opens only with \
+             an unchanged copy of it as `password_file`; `two-node-ha backup --restic key add` gives it another password",
+        );
+        r.object_at("backup.password_file", fault);
+    }
     for (given, needed) in [
         ("backup.repository", "backup.password_file"),
         ("backup.password_file", "backup.repository"),
@@ -151,6 +176,7 @@ pub(crate) fn backup<'t>(r: &mut Reader<'_>, root: &'t DeTable<'t>) -> Backup {
                 environment_file,
             }),
         verify: Schedule::named(r.choice(&s, "verify")),
+        append_only: r.boolean(&s, "append_only").unwrap_or_default(),
         freeze_timeout: r
             .duration(&s, "freeze_timeout", Duration::from_secs(1), 5 * MINUTE)
             .unwrap_or_default(),
@@ -174,22 +200,6 @@ pub(crate) fn notify<'t>(r: &mut Reader<'_>, root: &'t DeTable<'t>) -> Notify {
         after: time("after", Duration::ZERO, DAY),
         interval: time("interval", MINUTE, DAY),
         repeat: time("repeat", Duration::ZERO, 31 * DAY),
-    }
-}
-
-/// restic takes whatever else for a directory below the current one.
-fn check_location(text: &str) -> Result<(), Fault> {
-    let kinds = [
-        "/", "local:/", "sftp:", "s3:", "rest:", "rclone:", "b2:", "azure:", "gs:", "swift:",
-    ];
-    match kinds
-        .iter()
-        .any(|kind| text.starts_with(kind) && text != *kind)
-        && text.trim() == text
-    {
-        true => Ok(()),
-        false => Err(Fault::from("this is no repository of restic")
-            .help("write an absolute path, sftp:USER@HOST:/PATH, or s3:https://HOST/BUCKET")),
     }
 }
 

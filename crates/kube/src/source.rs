@@ -12,6 +12,7 @@ use super::metadata::{each, text};
 const RAWFILE: &str = "rawfile.csi.openebs.io";
 const RAWFILE_DIRECTORY: &str = "/var/snap/k8s/common/rawfile-storage";
 const NODE: &str = "two-node-ha/import-node";
+/// Version 0.4.0 needs it to go on with an import. With 0 it compares all files.
 const COMPARED: &str = "two-node-ha/import-compared";
 
 /// Where the files are on their node.
@@ -67,32 +68,22 @@ impl Source {
         ))))
     }
 
-    /// What [`Self::save`] was given.
-    pub fn read_progress(&self) -> Option<(&str, u64)> {
-        let notes = &self.0["metadata"]["annotations"];
-        notes[NODE]
-            .as_str()
-            .zip(notes[COMPARED].as_str()?.parse().ok())
+    /// The node that [`Self::save`] was given.
+    pub fn read_node(&self) -> Option<&str> {
+        self.0["metadata"]["annotations"][NODE].as_str()
     }
 
     pub fn is_terminating(&self) -> bool {
         !self.0["metadata"]["deletionTimestamp"].is_null()
     }
 
-    /// Saves it as a released volume, with the node that has its files, and the second of that node's clock from which on
-    /// their changes are not compared.
-    pub fn save(
-        &self,
-        api: &dyn Api,
-        claim: &Claim,
-        node: &str,
-        compared: u64,
-    ) -> Result<(), ApiError> {
+    /// Saves it as a released volume, with the node that has its files.
+    pub fn save(&self, api: &dyn Api, claim: &Claim, node: &str) -> Result<(), ApiError> {
         remove(api, &name_saved(claim))?;
         let mut saved = self.copy(&name_saved(claim), claim);
         saved["spec"]["claimRef"]["uid"] = "imported".into();
         saved["metadata"]["annotations"][NODE] = node.into();
-        saved["metadata"]["annotations"][COMPARED] = compared.to_string().into();
+        saved["metadata"]["annotations"][COMPARED] = "0".into();
         api.change(Method::POST, VOLUMES, &saved)
     }
 

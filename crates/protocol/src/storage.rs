@@ -62,7 +62,7 @@ pub enum ClaimsOrder {
     },
     /// Record that the copy in this directory is complete.
     Complete(String),
-    /// Delete this directory, if its copy is not complete.
+    /// Delete this directory, if its copy is not complete, or if a restore has fetched it and no volume has it.
     Abandon(String),
     /// Set the size of a directory without a volume, but not below what it has. The caller has reserved the room.
     Resize {

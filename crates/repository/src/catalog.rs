@@ -37,6 +37,11 @@ pub struct Backup {
     pub cluster: String,
     /// The cluster's own. A new cluster of the same name has another.
     pub uid: String,
+    /// The id of the pair that has made it. It is empty for one of version 0.4.0.
+    pub site: String,
+    /// Its place among that pair's backups.
+    #[serde(skip)]
+    pub number: u64,
     /// How many claims it has.
     pub claims: u64,
     /// How many more it should have.
@@ -70,7 +75,14 @@ pub fn is_name(text: &str) -> bool {
 impl Backup {
     /// The tags that select its snapshot of the `claims`, or of the `datastore`.
     pub(crate) fn spell_tags(&self, part: &str) -> String {
-        format!("two-node-ha,{part},backup={},uid={}", self.name, self.uid)
+        let Self {
+            name,
+            uid,
+            site,
+            number,
+            ..
+        } = self;
+        format!("two-node-ha,{part},backup={name},uid={uid},site={site},number={number}")
     }
 
     pub(crate) fn spell_summary(&self) -> String {
@@ -94,9 +106,13 @@ impl Backup {
     }
 }
 
-/// The oldest first.
 #[derive(Debug, Default)]
-pub struct Catalog(pub Vec<Backup>);
+pub struct Catalog {
+    /// The oldest first: those of one site in the order in which they were made, whatever its clock has said.
+    pub backups: Vec<Backup>,
+    /// What restic has said of snapshots that it has left out.
+    pub warning: Option<String>,
+}
 
 impl Catalog {
     /// Reads what `restic snapshots --json` prints.
@@ -109,6 +125,7 @@ impl Catalog {
             let is_id = |text: &str| {
                 text.chars().all(|c| c.is_ascii_alphanumeric() || c == '-')
                     && !text.starts_with('-')
+                    && text.len() <= 64
             };
             let (Some(name), Some(uid), true) = (
                 one.find("backup=").find(|name| is_name(name)),
@@ -117,12 +134,18 @@ impl Catalog {
             ) else {
                 continue;
             };
-            let key = [name, &one.hostname, uid].map(String::from);
-            let [name, cluster, uid] = key.clone();
+            let site = one
+                .find("site=")
+                .find(|site| is_id(site))
+                .unwrap_or_default();
+            let key = [name, &one.hostname, uid, site].map(String::from);
+            let [name, cluster, uid, site] = key.clone();
             let own = all.entry(key).or_insert(Backup {
                 name,
                 cluster,
                 uid,
+                site,
+                number: one.count("number="),
                 ..Backup::default()
             });
             if one.find("datastore").any(str::is_empty) {
@@ -133,7 +156,8 @@ impl Catalog {
                     .find("verified=")
                     .filter_map(|tag| tag.split_once(':'))
                     .filter_map(|(count, at)| count.parse().ok().zip(at.parse().ok()));
-                (own.verified.count, own.verified.at) = times.max().unwrap_or_default();
+                let known = (own.verified.count, own.verified.at);
+                (own.verified.count, own.verified.at) = times.fold(known, Ord::max);
             } else if one.find("claims").any(str::is_empty) {
                 own.claims_snapshot = Some(one.id.clone());
             }
@@ -142,27 +166,43 @@ impl Catalog {
                 .missing
                 .max(one.find("repaired").any(str::is_empty).into());
         }
-        Ok(Self(all.into_values().collect()))
+        Ok(Self {
+            backups: order_by_numbers(all.into_values().collect()),
+            warning: None,
+        })
     }
+}
 
-    /// Those of the same cluster as this one, the newest first.
-    pub(crate) fn list_beside<'a>(&'a self, new: &'a Backup) -> impl Iterator<Item = &'a Backup> {
-        self.0
-            .iter()
-            .rev()
-            .filter(|one| one.cluster == new.cluster && one.uid == new.uid)
+/// They come by their names. The backups of each site exchange their places among themselves.
+fn order_by_numbers(mut all: Vec<Backup>) -> Vec<Backup> {
+    let mut sites = BTreeMap::<_, Vec<_>>::new();
+    for one in all.iter().filter(|one| !one.site.is_empty()) {
+        sites.entry(one.site.clone()).or_default().push(one.clone());
     }
+    for own in sites.values_mut() {
+        own.sort_by_key(|one| std::cmp::Reverse(one.number));
+    }
+    for place in &mut all {
+        if let Some(next) = sites.get_mut(&place.site).and_then(Vec::pop) {
+            *place = next;
+        }
+    }
+    all
+}
 
-    /// What `new`, which is not listed yet, makes needless. Only a whole backup pushes out a whole one, or one with
-    /// more claims.
-    pub fn list_expired<'a>(&'a self, new: &'a Backup, keep: u32) -> Vec<&'a Backup> {
-        let (mut newer, mut newer_whole) = (1, u32::from(new.missing == 0));
-        let is_expired = |one: &&Backup| {
-            let is = !one.is_finished() || keep <= if one.is_whole() { newer_whole } else { newer };
-            newer += u32::from(one.is_finished());
-            newer_whole += u32::from(one.is_whole());
-            is && (new.missing == 0 || one.claims <= new.claims)
-        };
-        self.list_beside(new).filter(is_expired).collect()
-    }
+/// What `new` makes needless of the earlier backups, which come the newest first. Only a whole backup pushes out a whole
+/// one, or one with more claims.
+pub fn list_expired<'a>(
+    earlier: impl Iterator<Item = &'a Backup>,
+    new: &Backup,
+    keep: u32,
+) -> Vec<&'a Backup> {
+    let (mut newer, mut newer_whole) = (1, u32::from(new.missing == 0));
+    let is_expired = |one: &&Backup| {
+        let is = !one.is_finished() || keep <= if one.is_whole() { newer_whole } else { newer };
+        newer += u32::from(one.is_finished());
+        newer_whole += u32::from(one.is_whole());
+        is && (new.missing == 0 || one.claims <= new.claims)
+    };
+    earlier.filter(is_expired).collect()
 }

@@ -1,6 +1,7 @@
 //! Clones the claims by reflinks, while their pods are frozen. A frozen file system would make no reflink.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::fs::File;
 use std::io::{BufRead as _, BufReader};
 use std::path::Path;
 use std::time::{Duration, Instant};
@@ -12,10 +13,12 @@ use two_node_ha_kube::{Api, claim_user};
 use two_node_ha_node::{Paths, claim_data};
 use two_node_ha_planner::claims::backup::group;
 
+use crate::cause;
 use crate::error::Error;
-use crate::inventory::{Inventory, measure};
-use crate::manifest::{Manifest, Saved, choose_size};
-use crate::program::{self, Watch};
+use crate::inventory::Inventory;
+use crate::judging::{Judge, Judged, describe};
+use crate::manifest::{Manifest, Saved};
+use crate::program::{self, Output, Watch};
 
 /// How often a group is tried whose pods start or end just then.
 const ATTEMPTS: u32 = 3;
@@ -25,12 +28,18 @@ pub struct Cloning<'a> {
     pub api: &'a dyn Api,
     pub clone: ClaimsClone<'a>,
     pub freeze_timeout: Duration,
+    /// For the descriptions.
+    pub spool: &'a File,
+    pub last: &'a Inventory,
     pub watch: Watch<'a>,
 }
 
 #[derive(Default)]
 pub struct Cloned {
-    pub inventory: Inventory,
+    /// Whether a file has changed, and has kept its length and its time.
+    pub hides_changes: bool,
+    /// What no backup has, for each claim with such a thing.
+    pub unkept: Vec<String>,
     pub longest_freeze: Duration,
 }
 
@@ -68,16 +77,18 @@ impl Cloning<'_> {
             .chain(live)
         {
             match self.clone_group(&claims, &mut pods, &mut cloned) {
-                Ok(()) => {
-                    for one in claims {
-                        let (files, bytes, taken) =
-                            measure(&one.locate(&self.clone.path()), self.watch)?;
-                        manifest.claims.push(Saved {
-                            files,
-                            bytes,
-                            needs: one.needs.max(choose_size(files, taken)),
-                            ..one.clone()
-                        });
+                Ok(all) => {
+                    for Judged {
+                        saved,
+                        hides_changes,
+                        unkept,
+                    } in all
+                    {
+                        cloned.hides_changes |= hides_changes;
+                        cloned
+                            .unkept
+                            .extend(unkept.map(|what| format!("{what} in {}", saved.claim)));
+                        manifest.claims.push(saved);
                     }
                 }
                 Err(why) => {
@@ -117,12 +128,15 @@ impl Cloning<'_> {
         claims: &[&Saved],
         pods: &mut Pods,
         cloned: &mut Cloned,
-    ) -> Result<(), Error> {
+    ) -> Result<Vec<Judged>, Error> {
         let mut attempt = 1;
         loop {
-            let Err(why) = self.clone_once(claims, pods, cloned) else {
-                return Ok(());
-            };
+            let described = self.clone_once(claims, pods, cloned);
+            let why =
+                match described.and_then(|all| all.iter().map(|one| self.judge(one)).collect()) {
+                    Ok(judged) => return Ok(judged),
+                    Err(why) => why,
+                };
             claims.iter().try_for_each(|one| {
                 self.call(
                     "rm",
@@ -139,15 +153,31 @@ impl Cloning<'_> {
         }
     }
 
+    fn judge(&self, saved: &Saved) -> Result<Judged, Error> {
+        Judge {
+            source: &claim_data(self.clone.0, &saved.volume),
+            clone: &saved.locate(&self.clone.path()),
+            spool: self.spool,
+            last: self.last,
+            watch: self.watch,
+        }
+        .run(saved)
+    }
+
+    /// Returns the claims with the descriptions of their own files.
     fn clone_once(
         &self,
         claims: &[&Saved],
         pods: &mut Pods,
         cloned: &mut Cloned,
-    ) -> Result<(), Error> {
+    ) -> Result<Vec<Saved>, Error> {
         // The disk is waited for before the freeze.
         for one in claims {
-            measure(&claim_data(self.clone.0, &one.volume), self.watch)?;
+            describe(
+                &claim_data(self.clone.0, &one.volume),
+                self.spool,
+                self.watch,
+            )?;
             let target = one.locate(&self.clone.path());
             target
                 .parent()
@@ -177,14 +207,14 @@ impl Cloning<'_> {
             return Err(Error::NotFreezable(pod.name.clone()));
         }
         let began = Instant::now();
-        let inventory = self.copy_frozen(
+        let described = self.copy_frozen(
             claims,
             &Vec::from_iter(groups.values().map(|group| &**group)),
         );
         if !groups.is_empty() {
             cloned.longest_freeze = cloned.longest_freeze.max(began.elapsed());
         }
-        let (inventory, now) = (inventory?, freezer::list_pods(self.paths));
+        let (described, now) = (described?, freezer::list_pods(self.paths));
         if now.keys().any(|uid| !pods.contains_key(uid)) {
             pods.extend(self.list_pods()?);
         }
@@ -194,12 +224,11 @@ impl Cloning<'_> {
         {
             return Err(Error::Disturbed);
         }
-        cloned.inventory.append(inventory);
-        Ok(())
+        Ok(described)
     }
 
-    fn copy_frozen(&self, claims: &[&Saved], groups: &[&Path]) -> Result<Inventory, Error> {
-        let (began, mut inventory) = (Instant::now(), Inventory::default());
+    fn copy_frozen(&self, claims: &[&Saved], groups: &[&Path]) -> Result<Vec<Saved>, Error> {
+        let (began, mut described) = (Instant::now(), Vec::new());
         let watch = &|| {
             if !groups.is_empty() && began.elapsed() > self.freeze_timeout {
                 Err(Error::FrozenTooLong)
@@ -215,7 +244,10 @@ impl Cloning<'_> {
         }
         for one in claims {
             let source = claim_data(self.clone.0, &one.volume);
-            inventory.add(&one.claim, &source, watch)?;
+            described.push(Saved {
+                description: Some(describe(&source, self.spool, watch)?),
+                ..Saved::clone(one)
+            });
             let has_vanished = |line: &str| {
                 !one.frozen && source.exists() && line.ends_with("No such file or directory")
             };
@@ -227,7 +259,7 @@ impl Cloning<'_> {
                 has_vanished,
             )?;
         }
-        freeze.holds().then_some(inventory).ok_or(Error::Disturbed)
+        freeze.holds().then_some(described).ok_or(Error::Disturbed)
     }
 
     fn call(
@@ -242,23 +274,28 @@ impl Cloning<'_> {
             program::prepare(name).args(options).args(files),
             &self.paths.repository_cache(),
             watch,
-            None,
+            Output::Kept,
         )?;
+        let (lines, status) = (ended.list_complaints(), ended.status?);
         let mut errors = BufReader::new(&ended.err).lines().peekable();
-        if ended.status.success()
-            || ended.status.code() == Some(1)
+        if status.success()
+            || status.code() == Some(1)
                 && errors.peek().is_some()
                 && errors.all(|line| line.is_ok_and(|line| is_harmless(&line)))
         {
             return Ok(());
         }
-        if ended.explain().contains("replaced while being copied") {
+        if lines
+            .iter()
+            .any(|line| line.contains("replaced while being copied"))
+        {
             return Err(Error::Disturbed);
         }
+        let said = cause::list_last(&lines).into_iter().map(cause::shorten);
         Err(Error::Program {
             command: name.into(),
-            said: ended.explain(),
-            advice: "",
+            said: Vec::from_iter(said.chain([status.to_string()])).join("; "),
+            advice: None,
         })
     }
 }

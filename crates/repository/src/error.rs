@@ -10,18 +10,24 @@ pub enum Error {
     File(#[from] two_node_ha_disk::FileError),
     #[error(transparent)]
     Api(#[from] two_node_ha_kube::ApiError),
+    #[error(transparent)]
+    Tree(#[from] two_node_ha_trees::Error),
+    #[error(transparent)]
+    Record(#[from] two_node_ha_host::store::Error),
+    #[error("backup.repository cannot be used: {0}")]
+    Location(String),
     #[error("restic is not installed: `apt install restic`, on both nodes")]
     NotInstalled,
     #[error("the file of {0} {1}")]
     Secret(&'static str, String),
-    #[error("`{command}` has failed: {said}{advice}")]
+    #[error("`{command}` has failed: {said}{}", .advice.map(|advice| format!(". {advice}")).unwrap_or_default())]
     Program {
         command: String,
         said: String,
-        advice: &'static str,
+        advice: Option<&'static str>,
     },
     #[error(
-        "the repository is locked: {0}. If that process is dead, a backup removes its lock once that is 30 minutes old, and this node has been up as long"
+        "the repository is locked: {0}. If that process is dead, a backup removes its lock once that is 30 minutes old, and an earlier try has seen it 10 minutes before. `two-node-ha backup --restic unlock` does not need that try"
     )]
     Locked(String),
     #[error(
@@ -34,6 +40,14 @@ pub enum Error {
         "the check of the repository has not passed, so no backup is deleted: {0}. See two-node-ha-backup(7), \"If the repository is damaged\""
     )]
     Unverified(Box<Error>),
+    #[error(
+        "restic has not listed all snapshots, so no backup is deleted: {0}. See two-node-ha-backup(7), \"If the repository is damaged\""
+    )]
+    Unlisted(String),
+    #[error("the backup's {0} has {size}, and {place} lacks the room for it. Make room there", size = rounded_size(*.1), place = .2.display())]
+    NoScratch(&'static str, u64, PathBuf),
+    #[error("cp has not cloned it as it is: in the clone, {0}")]
+    BadClone(String),
     #[error("the storage has left this node. The next backup goes on from the voter")]
     StorageLeft,
     #[error("the storage has too little room for what the pods may overwrite meanwhile. Free {} there, or grow it: two-node-ha-storage(7)", rounded_size(*.0))]

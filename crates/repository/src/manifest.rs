@@ -10,6 +10,7 @@ use two_node_ha_versioned::Versioned;
 
 pub(crate) const MANIFEST: &str = "claims.json";
 pub(crate) const DATASTORE: &str = "datastore.tar";
+pub(crate) const DESCRIPTIONS: &str = "descriptions";
 pub(crate) const CLAIMS: &str = "claims";
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -67,6 +68,9 @@ pub struct Saved {
     pub frozen: bool,
     /// Labels, annotations and access modes of its object.
     pub template: Value,
+    /// Where the description of its files begins in `descriptions`. Version 0.4.0 has made none.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub description: Option<u64>,
 }
 
 impl Saved {
@@ -89,7 +93,9 @@ pub(crate) fn choose_size(files: u64, bytes: u64) -> u64 {
 pub fn is_claim_name(text: &str) -> bool {
     let is_plain = |c: char| c.is_ascii_lowercase() || c.is_ascii_digit();
     let is_name = |part: &str| {
-        part.starts_with(is_plain) && part.chars().all(|c| is_plain(c) || "-.".contains(c))
+        part.len() <= 253
+            && part.starts_with(is_plain)
+            && part.chars().all(|c| is_plain(c) || "-.".contains(c))
     };
     text.split_once('/')
         .is_some_and(|(namespace, name)| is_name(namespace) && is_name(name))

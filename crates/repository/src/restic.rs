@@ -1,9 +1,8 @@
 //! Calls restic for the configured repository.
 
-use std::ffi::OsString;
-use std::fs::{self, File};
-use std::io::Read as _;
-use std::os::unix::fs::MetadataExt as _;
+use std::ffi::{OsStr, OsString};
+use std::fs;
+use std::io::BufReader;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::time::{Duration, Instant};
@@ -14,45 +13,33 @@ use two_node_ha_disk::{io_error, private_directory};
 use two_node_ha_node::Paths;
 
 use crate::catalog::Catalog;
-use crate::environment;
 use crate::error::Error;
-use crate::program::{self, Say, Watch};
+use crate::program::{self, Ended, Isolation, Output, Say, Watch};
+use crate::secrets::{self, Censor};
+use crate::{cause, environment, locks};
 
-/// restic's words, and what to do about them. Only its newer versions have exit codes for some.
-const ADVICE: [(&str, &str); 5] = [
-    (
-        "wrong password",
-        ". Put the repository's password into backup.password_file",
-    ),
-    (
-        "no space left",
-        ". Make room in the repository: two-node-ha-backup(7), \"If the repository is full\"",
-    ),
-    (
-        "Host key verification",
-        ". Log in there once by ssh, as root, from each node",
-    ),
-    (
-        "unable to start the sftp",
-        ". Root has to get in there without a question, from each node",
-    ),
-    (
-        "Is there a repository",
-        ". If it is new: `two-node-ha backup --restic init`",
-    ),
+/// What restic prints although a listing is complete: the words of ssh and rclone, and its own retries.
+const HARMLESS: [&str; 4] = [
+    "subprocess ",
+    "rclone: ",
+    ", retrying after",
+    "operation successful after",
 ];
 
 pub struct Restic<'a> {
     pub(crate) paths: &'a Paths,
     pub(crate) say: Say<'a>,
+    repository: &'a Repository,
     variables: Vec<(OsString, OsString)>,
-    /// The user and the password in the repository's URL.
-    login: Option<&'a str>,
+    censor: Censor,
+    /// Whether the password file looks like one of variables.
+    is_password_odd: bool,
+    /// The variables of the environment file that the configuration overrides.
+    pub passed_over: Vec<String>,
+    pub(crate) boot: String,
 }
 
 impl<'a> Restic<'a> {
-    /// The age at which restic takes any lock for a dead process's.
-    pub const STALE: Duration = Duration::from_secs(30 * 60);
     /// How long a small question may take.
     pub const PATIENCE: Duration = Duration::from_secs(300);
 
@@ -64,25 +51,38 @@ impl<'a> Restic<'a> {
         {
             return Err(Error::NotInstalled);
         }
+        if let Some(mistake) = repository
+            .find_mistake()
+            .filter(|_| repository.exposes_password())
+        {
+            return Err(Error::Location(mistake));
+        }
         let (password, cache) = (
             paths.at(&repository.password_file),
             paths.repository_cache(),
         );
-        read_secret("backup.password_file", &password)?;
+        let is_password_odd =
+            secrets::has_variables(&secrets::read("backup.password_file", &password)?);
         private_directory(&cache).map_err(io_error("create", &cache))?;
         let mut variables: Vec<(OsString, OsString)> = vec![
             ("HOME".into(), paths.at(Path::new("/root")).into()),
             ("RESTIC_CACHE_DIR".into(), cache.join("cache").into()),
             ("TMPDIR".into(), cache.into()),
         ];
+        let (mut censor, mut passed_over) = (Censor::default(), Vec::new());
+        censor.add_url(&repository.location);
         if let Some(file) = &repository.environment_file {
             const KEY: &str = "backup.environment_file";
-            let own = environment::parse(&read_secret(KEY, &paths.at(file))?)
+            let own = environment::parse(&secrets::read(KEY, &paths.at(file))?)
                 .map_err(|why| Error::Secret(KEY, why.to_string()))?;
-            let others = own.into_iter().filter(|(name, _)| {
-                !name.starts_with("RESTIC_PASSWORD") && !name.starts_with("RESTIC_REPOSITORY")
-            });
-            variables.extend(others.map(|(name, value)| (name.into(), value.into())));
+            for (name, value) in own {
+                if name.starts_with("RESTIC_PASSWORD") || name.starts_with("RESTIC_REPOSITORY") {
+                    passed_over.push(name);
+                } else {
+                    censor.add_variable(&name, &value);
+                    variables.push((name.into(), value.into()));
+                }
+            }
         }
         let location = repository.directory().map_or_else(
             || repository.location.clone().into(),
@@ -92,28 +92,59 @@ impl<'a> Restic<'a> {
             ("RESTIC_REPOSITORY".into(), location),
             ("RESTIC_PASSWORD_FILE".into(), password.into()),
         ]);
-        let login = repository
-            .location
-            .split_once("://")
-            .and_then(|(_, rest)| Some(rest.rsplit_once('@')?.0))
-            .filter(|login| login.contains(':'));
+        let boot = fs::read_to_string(paths.boot_id()).unwrap_or_default();
         Ok(Self {
             paths,
             say,
+            repository,
             variables,
-            login,
+            censor,
+            is_password_odd,
+            passed_over,
+            boot: boot
+                .chars()
+                .filter(char::is_ascii_hexdigit)
+                .take(16)
+                .collect(),
         })
     }
 
-    /// For a person's own arguments, on their terminal.
-    pub fn prepare_interactive(&self) -> Command {
+    /// The name in this node's locks. restic takes a lock for dead if that has its host's name and no process here, and
+    /// other sites have machines of the same name.
+    pub(crate) fn name_host(&self) -> String {
+        let machine = rustix::system::uname();
+        let machine: String = machine
+            .nodename()
+            .to_string_lossy()
+            .chars()
+            .take(40)
+            .collect();
+        format!("{machine}-{}", self.boot)
+    }
+
+    /// For a person's own arguments, on their terminal. A repository is not made by a configuration with a mistake.
+    pub fn prepare_interactive(&self, words: &[OsString]) -> Result<Command, Error> {
+        let has_word = |word: &str| words.iter().any(|one| one == word);
+        match self.repository.find_mistake() {
+            Some(mistake) if has_word("init") => return Err(Error::Location(mistake)),
+            None if has_word("init") && self.is_password_odd => {
+                let why = "has lines of NAME=VALUE, and restic would take the whole file for the password. Put only the password there";
+                return Err(Error::Secret("backup.password_file", why.into()));
+            }
+            _ => {}
+        }
         let mut command = Command::new("restic");
         command
+            .args(words)
             .env_clear()
             .env("PATH", SEARCH_PATH)
             .envs(std::env::var_os("TERM").map(|kind| ("TERM", kind)))
             .envs(self.variables.clone());
-        command
+        // A person's snapshot is to have the machine's name.
+        if !has_word("backup") {
+            program::isolate(&mut command, Isolation::HostName(self.name_host()));
+        }
+        Ok(command)
     }
 
     pub(crate) fn scratch(&self) -> PathBuf {
@@ -125,13 +156,17 @@ impl<'a> Restic<'a> {
             &["snapshots", "--no-lock", "--json", "--tag", "two-node-ha"],
             within,
         )?;
-        let mut catalog = Catalog::parse(std::io::BufReader::new(answer))
-            .map_err(|why| Error::Unsound("list of snapshots".into(), why.to_string()))?;
-        for one in &mut catalog.0 {
+        let mut catalog = Catalog::parse(BufReader::new(&answer.out)).map_err(|why| {
+            Error::Unsound("list of snapshots".into(), cause::shorten(&why.to_string()))
+        })?;
+        for one in &mut catalog.backups {
             one.missing = one
                 .missing
                 .max(self.locate_unread(&one.name).exists().into());
         }
+        let mut complaints = answer.list_complaints().into_iter();
+        let warning = complaints.find(|line| !HARMLESS.iter().any(|words| line.contains(words)));
+        catalog.warning = warning.map(|line| self.show(&line));
         Ok(catalog)
     }
 
@@ -140,126 +175,88 @@ impl<'a> Restic<'a> {
         self.scratch().join(format!("unread-{name}"))
     }
 
-    /// Returns what it prints.
-    pub(crate) fn ask(&self, words: &[&str], within: Duration) -> Result<File, Error> {
+    /// A small question.
+    pub(crate) fn ask(&self, words: &[&str], within: Duration) -> Result<Ended, Error> {
         let began = Instant::now();
-        self.call(
-            words,
-            Path::new("/"),
-            &|| {
-                if began.elapsed() < within {
-                    Ok(())
-                } else {
-                    Err(Error::Silent(within.as_secs()))
-                }
-            },
-            None,
-        )
+        let watch = &|| match began.elapsed() < within {
+            true => Ok(()),
+            false => Err(Error::Silent(within.as_secs())),
+        };
+        self.call(words, Path::new("/"), watch, Output::Kept)
     }
 
     /// Shows what it prints.
     pub(crate) fn run(
         &self,
-        words: &[&str],
+        words: &[impl AsRef<OsStr>],
         directory: &Path,
         watch: Watch<'_>,
-    ) -> Result<(), Error> {
-        self.call_unlocking(words, directory, watch, Some(self.say))
-            .map(drop)
+    ) -> Result<Ended, Error> {
+        let say = &|line: &str| (self.say)(&format!("  {}", self.show(line)));
+        locks::retry_unlocked(self, || {
+            self.call(words, directory, watch, Output::Shown(say))
+        })
     }
 
-    /// Returns what it prints, however long that takes.
-    pub(crate) fn read(
+    /// Fails unless restic has succeeded.
+    pub(crate) fn call(
         &self,
-        words: &[&str],
+        words: &[impl AsRef<OsStr>],
         directory: &Path,
         watch: Watch<'_>,
-    ) -> Result<File, Error> {
-        self.call_unlocking(words, directory, watch, None)
-    }
-
-    fn call_unlocking(
-        &self,
-        words: &[&str],
-        directory: &Path,
-        watch: Watch<'_>,
-        say: Option<Say<'_>>,
-    ) -> Result<File, Error> {
-        let call = || self.call(words, directory, watch, say);
-        match call() {
-            Err(Error::Locked(_)) if self.remove_stale_locks(watch)? => call(),
-            done => done,
-        }
-    }
-
-    /// Returns whether it has tried. restic sends SIGHUP to the process id in each young lock of this host, and after a
-    /// reboot that may be any daemon's.
-    fn remove_stale_locks(&self, watch: Watch<'_>) -> Result<bool, Error> {
-        let uptime =
-            fs::read_to_string(self.paths.at(Path::new("/proc/uptime"))).unwrap_or_default();
-        match uptime
-            .split('.')
-            .next()
-            .and_then(|seconds| seconds.parse().ok())
-            .map(Duration::from_secs)
-        {
-            Some(up) if up > Self::STALE => self
-                .call(&["unlock"], Path::new("/"), watch, None)
-                .map(|_| true),
-            _ => Ok(false),
-        }
-    }
-
-    fn call(
-        &self,
-        words: &[&str],
-        directory: &Path,
-        watch: Watch<'_>,
-        say: Option<Say<'_>>,
-    ) -> Result<File, Error> {
+        output: Output<'_>,
+    ) -> Result<Ended, Error> {
         let mut command = program::prepare("restic");
         command
             .args(words)
             .envs(self.variables.clone())
             .current_dir(directory)
             .env_remove("RESTIC_PROGRESS_FPS");
-        command.envs(say.map(|_| ("RESTIC_PROGRESS_FPS", "0.05")));
-        let ended = program::run(&mut command, &self.scratch(), watch, say)?;
-        if ended.status.success() {
-            return Ok(ended.out);
+        if matches!(output, Output::Shown(_)) {
+            command.env("RESTIC_PROGRESS_FPS", "0.05");
         }
-        let said = self
-            .login
+        program::isolate(&mut command, Isolation::HostName(self.name_host()));
+        let ended = program::run(&mut command, &self.scratch(), watch, output)?;
+        let name = words
+            .first()
+            .map(|word| word.as_ref().to_string_lossy())
+            .unwrap_or_default();
+        let lines = ended.list_complaints();
+        let lock = lines
             .iter()
-            .fold(ended.explain(), |said, login| said.replace(login, "…"));
-        Err(match said.split_once("is already locked ") {
-            Some((_, by)) => Error::Locked(by.split(';').next().unwrap_or(by).into()),
-            None => Error::Program {
-                command: format!("restic {}", words[0]),
-                advice: ADVICE
-                    .iter()
-                    .find(|(sign, _)| said.contains(sign))
-                    .map_or("", |(_, advice)| advice),
-                said,
-            },
-        })
+            .find_map(|line| line.split_once("is already locked "));
+        match (ended.status, lock) {
+            (Ok(status), _) if status.success() => Ok(Ended {
+                status: Ok(status),
+                ..ended
+            }),
+            (Ok(_), Some((_, by))) => {
+                Err(Error::Locked(self.show(by.split(';').next().unwrap_or(by))))
+            }
+            (Ok(status), None) if lines.is_empty() => {
+                Err(self.explain(&name, &[status.to_string()]))
+            }
+            (Ok(_), None) => Err(self.explain(&name, &lines)),
+            // Newer versions try again for a quarter of an hour.
+            (Err(Error::Silent(_)), _) if cause::find(&name, &lines).1.is_some() => {
+                Err(self.explain(&name, &lines))
+            }
+            (Err(why), _) => Err(why),
+        }
     }
-}
 
-/// No message has the path, in whose place somebody may have written the secret.
-fn read_secret(key: &'static str, path: &Path) -> Result<Vec<u8>, Error> {
-    let refuse = |why: &str| Error::Secret(key, why.into());
-    let unreadable = |error| refuse(&format!("cannot be read: {error}. Both nodes need it"));
-    let (file, mut bytes) = (path.metadata().map_err(unreadable)?, Vec::new());
-    if !file.is_file() || file.len() == 0 || file.len() > 64 << 10 {
-        return Err(refuse(
-            "is empty, is no regular file, or has more than 64 KiB",
-        ));
-    } else if file.mode() & 0o077 != 0 {
-        return Err(refuse("is open to other users: `chmod 600` it"));
+    /// The error of a command that has said these lines.
+    pub(crate) fn explain(&self, command: &str, lines: &[String]) -> Error {
+        let (said, advice) = cause::find(command, lines);
+        Error::Program {
+            command: format!("restic {command}"),
+            said: Vec::from_iter(said.into_iter().map(|line| self.show(line))).join("; "),
+            advice,
+        }
     }
-    File::open(path)
-        .and_then(|mut file| file.read_to_end(&mut bytes))
-        .map_err(unreadable)?;
-    Ok(bytes)
+
+    /// Every line of restic's passes here.
+    fn show(&self, line: &str) -> String {
+        cause::shorten(&self.censor.apply(line))
+    }
 }

@@ -4,6 +4,7 @@ use std::fs::{self, File};
 use std::io::{BufRead as _, BufReader, BufWriter, Seek as _};
 use std::os::unix::fs::MetadataExt as _;
 use std::path::Path;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use two_node_ha_backup::{Contents, write_plain};
@@ -22,14 +23,22 @@ use crate::catalog::{Backup, Catalog};
 use crate::cloning::Cloning;
 use crate::error::Error;
 use crate::inventory::Inventory;
-use crate::manifest::{CLAIMS, DATASTORE, MANIFEST, Manifest};
+use crate::manifest::{CLAIMS, DATASTORE, DESCRIPTIONS, MANIFEST, Manifest};
+use crate::program::Output;
 use crate::restic::Restic;
 use crate::selection::select;
-use crate::{fetch, upkeep};
+use crate::sender::Sender;
+use crate::upkeep::Upkeep;
+use crate::{descriptions, fetch, judging, locks};
 
 /// The storage keeps so much room for the pods, or the size of the clone if that is less. It is what they may write until a
 /// clone is gone that was given up.
 const MARGIN: u64 = 2 << 30;
+
+/// What stays free of a node's own disk of this size.
+pub(crate) fn measure_reserve(total: u64) -> u64 {
+    (total / 20).min(1 << 30)
+}
 
 /// The caller has the lock for backups, and the agent watches.
 pub struct Job<'a> {
@@ -39,6 +48,8 @@ pub struct Job<'a> {
     pub datastore: (&'a File, &'a Contents),
     /// With a storage: Kubernetes, and what the agent lists.
     pub claims: Option<(&'a dyn Api, &'a [Entry])>,
+    /// How long it waits for another's lock, where that costs no second freeze.
+    pub patience: Duration,
 }
 
 /// A backup that can be restored.
@@ -53,12 +64,27 @@ pub struct Sent {
 
 impl Job<'_> {
     pub fn run(&self) -> Result<Sent, Error> {
-        let catalog = self.restic.list(Restic::PATIENCE)?;
+        let outbox = self.restic.scratch().join("outbox");
+        tree::remove_if_there(&outbox)
+            .and_then(|()| private_directory(&outbox))
+            .map_err(io_error("create", &outbox))?;
+        let sent = self.send(&outbox);
+        let _ = tree::remove_if_there(&outbox);
+        sent
+    }
+
+    fn send(&self, outbox: &Path) -> Result<Sent, Error> {
+        let (paths, catalog) = (self.restic.paths, self.restic.list(Restic::PATIENCE)?);
         let (mut backup, mut manifest, mut longest_freeze) = (
             self.choose_name(&catalog),
             Manifest::default(),
             Duration::ZERO,
         );
+        let mut sender = Sender::of(paths, self.config);
+        sender.begin(&catalog, &mut backup)?;
+        sender.save(paths, self.config)?;
+        let file = outbox.join(DESCRIPTIONS);
+        let described = effects::create_private(&file).map_err(io_error("create", &file))?;
         if let Some((storage, (api, entries))) = self.config.storage.as_ref().zip(self.claims) {
             manifest = select(
                 api,
@@ -67,7 +93,14 @@ impl Job<'_> {
             )?;
             let wanted = manifest.clone();
             let point = self.restic.paths.at(&storage.volume.mount_point);
-            let sent = self.send_claims(api, ClaimsClone(&point), &catalog, &backup, &mut manifest);
+            let earlier = Vec::from_iter(sender.list_own(&catalog, &backup));
+            let sent = self.send_claims(
+                api,
+                ClaimsClone(&point),
+                (&earlier, &backup),
+                &mut manifest,
+                &described,
+            );
             // The agent deletes it, also if this fails.
             let _ = ClaimsClone(&point).discard();
             match sent {
@@ -81,10 +114,7 @@ impl Job<'_> {
             .claims
             .iter()
             .fold(0, |sum, one| sum.saturating_add(one.bytes));
-        let outbox = self.restic.scratch().join("outbox");
-        let sent = self.send_datastore(&outbox, &backup, &manifest);
-        let _ = tree::remove_if_there(&outbox);
-        sent?;
+        self.send_datastore(outbox, &backup, &manifest)?;
         let lack = manifest.missing.first_key_value().map(|(claim, why)| {
             let more = if backup.missing > 1 {
                 format!("{} claims, such as ", backup.missing)
@@ -93,15 +123,18 @@ impl Job<'_> {
             };
             Error::Partial(backup.name.clone(), format!("{more}{claim}: {why}"))
         });
-        let failure = upkeep::run(
-            self.restic,
-            &self.config.backup,
-            &catalog,
-            &mut backup,
-            &|| self.require_storage(),
-        )
-        .err()
-        .or(lack);
+        let upkeep = Upkeep {
+            restic: self.restic,
+            settings: &self.config.backup,
+            patience: self.patience,
+            watch: &|| self.require_storage(),
+        };
+        let kept_up = upkeep.verify(&mut backup).and_then(|()| {
+            sender.note_check(&backup);
+            sender.save(paths, self.config)?;
+            upkeep.delete_expired(&sender, &catalog, &backup)
+        });
+        let failure = kept_up.err().or(lack);
         Ok(Sent {
             backup,
             manifest,
@@ -113,20 +146,14 @@ impl Job<'_> {
     fn choose_name(&self, catalog: &Catalog) -> Backup {
         let contents = self.datastore.1;
         let mut names = (contents.manifest.origin.time..).map(time::compact);
-        let new = Backup {
+        Backup {
             name: names
-                .find(|name| catalog.0.iter().all(|one| one.name != *name))
+                .find(|name| catalog.backups.iter().all(|one| one.name != *name))
                 .unwrap_or_default(),
             cluster: self.config.cluster.name.clone(),
             uid: contents.summary.uid.clone().unwrap_or_default(),
             ..Backup::default()
-        };
-        let verified = catalog
-            .list_beside(&new)
-            .map(|one| one.verified)
-            .max_by_key(|one| one.count)
-            .unwrap_or_default();
-        Backup { verified, ..new }
+        }
     }
 
     /// Returns the longest freeze.
@@ -134,9 +161,9 @@ impl Job<'_> {
         &self,
         api: &dyn Api,
         clone: ClaimsClone<'_>,
-        catalog: &Catalog,
-        backup: &Backup,
+        (earlier, backup): (&[&Backup], &Backup),
         manifest: &mut Manifest,
+        described: &File,
     ) -> Result<Duration, Error> {
         let (paths, top) = (self.restic.paths, clone.path());
         while top.exists() || clone.discarded().exists() {
@@ -164,44 +191,68 @@ impl Job<'_> {
                 _ => self.require_own_room(),
             }
         };
-        (self.restic.say)("cloning the claims");
+        let (scratch, say) = (self.restic.scratch(), self.restic.say);
+        let spool =
+            &tempfile::tempfile_in(&scratch).map_err(io_error("create a file in", &scratch))?;
+        let file = scratch.join("inventory");
+        let last = &Inventory::load(&file).unwrap_or_default();
+        say("cloning the claims");
         let cloned = Cloning {
             paths,
             api,
             clone,
             freeze_timeout: self.config.backup.freeze_timeout,
+            spool,
+            last,
             watch,
         }
         .run(manifest)?;
-        if !manifest.claims.is_empty() {
-            let file = self.restic.scratch().join("inventory");
-            let last =
-                Inventory::load(&file).filter(|last| !cloned.inventory.hides_changes_since(last));
-            let parent = last.and_then(|last| {
-                catalog
-                    .list_beside(backup)
-                    .find(|one| one.name == last.backup)?
-                    .claims_snapshot
-                    .as_ref()
-            });
-            let base = parent.map_or("--force".into(), |id| format!("--parent={id}"));
-            (self.restic.say)("sending the claims");
-            self.restic.run(
-                &[
-                    "backup",
-                    "--host",
-                    &backup.cluster,
-                    "--tag",
-                    &backup.spell_tags(CLAIMS),
-                    "--ignore-inode",
-                    &base,
-                    CLAIMS,
-                ],
-                &top,
-                watch,
-            )?;
-            cloned.inventory.store(&file, &backup.name);
+        for what in &cloned.unkept {
+            say(&format!("warning: no backup has {what}"));
         }
+        if manifest.claims.is_empty() {
+            return Ok(cloned.longest_freeze);
+        }
+        let parent = earlier
+            .iter()
+            .find(|one| one.name == last.backup && !cloned.hides_changes);
+        let parent = parent.and_then(|one| one.claims_snapshot.as_ref());
+        let base = parent.map_or("--force".into(), |id| format!("--parent={id}"));
+        let tags = backup.spell_tags(CLAIMS);
+        let words = [
+            "backup",
+            "--host",
+            &backup.cluster,
+            "--tag",
+            &tags,
+            "--ignore-inode",
+            &base,
+            CLAIMS,
+        ];
+        say("sending the claims");
+        let (is_wanted, top) = (&AtomicBool::new(true), &top);
+        // Side by side, so that the disk is read once.
+        let inventory = std::thread::scope(|scope| {
+            let digests = std::thread::Builder::new().spawn_scoped(scope, || {
+                let go_on = &|| is_wanted.load(Ordering::SeqCst);
+                judging::complete((top, spool), &mut manifest.claims, (last, described), go_on)
+            });
+            let digests = digests.map_err(io_error("start a thread to read", top))?;
+            let sent = self.restic.run(&words, top, watch).and_then(|_| {
+                while !digests.is_finished() {
+                    watch()?;
+                    std::thread::sleep(Duration::from_millis(20));
+                }
+                Ok(())
+            });
+            is_wanted.store(sent.is_ok(), Ordering::SeqCst);
+            sent.and(
+                digests
+                    .join()
+                    .unwrap_or_else(|panic| std::panic::resume_unwind(panic)),
+            )
+        })?;
+        inventory.store(&file, &backup.name);
         Ok(cloned.longest_freeze)
     }
 
@@ -219,11 +270,11 @@ impl Job<'_> {
             .ok_or(Error::StorageLeft)
     }
 
-    /// A repository beside the node's own files leaves a twentieth of that disk free, or 1 GiB.
+    /// A repository may be beside the node's own files.
     fn require_own_room(&self) -> Result<(), Error> {
         let own = self.restic.scratch();
         let is_short =
-            free_and_total(&own).is_ok_and(|(free, total)| free < (total / 20).min(1 << 30));
+            free_and_total(&own).is_ok_and(|(free, total)| free < measure_reserve(total));
         let find_device = |path: &Path| fs::metadata(path).ok().map(|found| found.dev());
         match self
             .config
@@ -249,14 +300,9 @@ impl Job<'_> {
         manifest: &Manifest,
     ) -> Result<(), Error> {
         let (restic, mut file) = (self.restic, self.datastore.0);
-        tree::remove_if_there(outbox)
-            .and_then(|()| private_directory(outbox))
-            .and_then(|()| {
-                atomic::replace(
-                    &outbox.join(MANIFEST),
-                    &serde_json::to_vec_pretty(manifest)?,
-                )
-            })
+        serde_json::to_vec_pretty(manifest)
+            .map_err(std::io::Error::from)
+            .and_then(|text| atomic::replace(&outbox.join(MANIFEST), &text))
             .and_then(|()| file.rewind())
             .and_then(|()| {
                 write_plain(
@@ -282,8 +328,14 @@ impl Job<'_> {
             &tags,
             DATASTORE,
             MANIFEST,
+            DESCRIPTIONS,
         ];
-        let said = BufReader::new(restic.read(&words, outbox, &|| self.require_own_room())?);
+        let send = || restic.call(&words, outbox, &|| self.require_own_room(), Output::Kept);
+        // The claims have arrived by now, so another's lock is waited for.
+        let sent = locks::outwait(restic, (self.patience, &|| Ok(())), || {
+            locks::retry_unlocked(restic, send)
+        })?;
+        let said = BufReader::new(sent.out);
         let id = said.lines().map_while(Result::ok).find_map(|line| {
             Some(
                 serde_json::from_str::<serde_json::Value>(&line).ok()?["snapshot_id"]
@@ -304,14 +356,22 @@ impl Job<'_> {
             },
             manifest,
         )
-        .inspect_err(|_| drop(restic.ask(&["forget", &id], Restic::PATIENCE)))?;
+        .inspect_err(|_| {
+            if !self.config.backup.append_only {
+                let _ = restic.ask(&["forget", &id], Restic::PATIENCE);
+            }
+        })?;
         Ok(remove_file_if_there(&unread).map_err(io_error("delete", &unread))?)
     }
 
     fn read_back(&self, backup: &Backup, manifest: &Manifest) -> Result<(), Error> {
-        let ((file, same), contents) = (fetch::open(self.restic, backup)?, self.datastore.1);
-        match two_node_ha_backup::read(file, |_| Ok(())) {
-            Ok(found) if found == *contents && same == *manifest => Ok(()),
+        let (opened, contents) = (fetch::open(self.restic, backup)?, self.datastore.1);
+        for saved in &manifest.claims {
+            descriptions::read(opened.descriptions.as_ref(), saved)?
+                .try_for_each(|entry| entry.map(drop))?;
+        }
+        match two_node_ha_backup::read(opened.datastore, |_| Ok(())) {
+            Ok(found) if found == *contents && opened.manifest == *manifest => Ok(()),
             found => Err(Error::Unsound(
                 format!("backup {}", backup.name),
                 found

@@ -58,6 +58,8 @@ pub const XFS: Need = Need::Program("mkfs.xfs", "xfsprogs");
 pub const RSYNC: Need = Need::Program("rsync", "rsync");
 /// For backups to a repository.
 pub const RESTIC: Need = Need::Program("restic", "restic");
+/// A server for restic.
+pub const RCLONE: Need = Need::Program("rclone", "rclone");
 /// For a packed snapshot.
 pub const XZ: Need = Need::Program("xz", "xz-utils");
 /// For a packed snapshot.

@@ -189,6 +189,11 @@ enum Command {
         #[arg(value_parser = ["trixie", "bookworm"])]
         suite: String,
     },
+    /// Download the package of restic for tests/against-restic, unless it is cached, and print its directory
+    Restic {
+        /// Debian suite that it is of
+        suite: crate::image::Suite,
+    },
     #[command(hide = true)]
     InternalLane {
         plan: String,
@@ -384,6 +389,11 @@ pub fn main() -> Result<i32> {
         Command::Status { json } => command_status(&places, json),
         Command::Dqlite { suite } => {
             println!("{}", image::real_dqlite(&places, &suite)?.display());
+            Ok(0)
+        }
+        Command::Restic { suite } => {
+            let base = image::base(&places, suite)?;
+            println!("{}", image::debs(&places, &base, &["restic"])?.display());
             Ok(0)
         }
         Command::InternalSupervisor { .. }

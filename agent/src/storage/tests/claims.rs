@@ -195,6 +195,9 @@ fn no_order_of_an_import_touches_data_that_pods_may_have_written() {
         "claim-restore-unfinished",
         &check(&order(&reserve("restoring-1", 5)).unwrap(), ""),
     );
+    order(&ClaimsOrder::Complete("restoring-1".into())).unwrap();
+    let left = order(&abandon("restoring-1")).unwrap();
+    assert!(left.iter().all(|one| one.volume != "restoring-1"));
     order(&reserve("whole", 5)).unwrap();
     order(&ClaimsOrder::Complete("whole".into())).unwrap();
     for refused in [

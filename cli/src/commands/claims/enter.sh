@@ -5,13 +5,15 @@
 set -eu
 kind=$1 place=$2 pods=$3
 shift 3
+# The mount must not hide the program.
+case $1 in /tmp/*) top=/var/tmp ;; *) top=/tmp ;; esac
 fail() { echo "$1" >&2; exit "${2:-1}"; }
 [ -e "$place" ] || fail "$place does not exist"
 command -v rsync >/dev/null || fail "rsync is not installed: apt-get install rsync"
 
 attach() {
     if [ -d "$place" ]; then
-        mount --rbind "$place" /tmp
+        mount --rbind "$place" "$top"
         return
     fi
     device=$place
@@ -20,16 +22,16 @@ attach() {
     # The first mount is the whole volume; that of a subPath comes later.
     if [ -n "$device" ] && point=$(findmnt --noheadings --first-only --output TARGET --source "$device"); then
         # Once it is open, the kubelet cannot unmount it and leave an empty directory.
-        cd "$point" && mountpoint -q . && mount --bind . /tmp
+        cd "$point" && mountpoint -q . && mount --bind . "$top"
     elif [ "$pods" = live ]; then
         # A pod that started now would share this read-only mount.
         fail "$place is not mounted by a pod" 75
     else
-        mount -o ro "$place" /tmp
+        mount -o ro "$place" "$top"
     fi
 }
 attach || { sleep 1; attach; }
-cd /tmp
-mount -o remount,bind,ro /tmp
+cd "$top"
+mount -o remount,bind,ro "$top"
 [ -n "$(find . -mindepth 1 -print -quit)" ] || fail "$place is empty. Mount its disk, or create a new claim in place of an import"
 exec "$@"

@@ -15,8 +15,14 @@ pub enum Error {
     Agent(String),
     #[error("{doing}: {why}")]
     Program { doing: String, why: String },
+    #[error(transparent)]
+    Tree(#[from] two_node_ha_trees::Error),
+    #[error("the copy has filled its room on the storage. Give it more with --size")]
+    Full,
+    #[error("no pod has the source mounted any more")]
+    Unmounted,
     #[error(
-        "the copy keeps differing from its source, as in `{0}`: something that is no pod of the claim may write there"
+        "the copy keeps differing from its source: {0}. Something that is no pod of the claim may write there"
     )]
     Differs(String),
     #[error(transparent)]

@@ -10,12 +10,26 @@ use two_node_ha_planner::claims::listing::{Entry, State};
 use two_node_ha_planner::claims::{BYTES_PER_FILE, Claim};
 use two_node_ha_protocol::storage::ClaimsOrder;
 
+use super::copy::{Copy, Measure};
 use super::error::Error;
-use super::rsync::{Remote, Rsync};
 use super::situation::{Import, Situation};
+use super::source::Remote;
 use crate::commands::confirmed;
 use crate::workloads::claim_pods::ClaimPods;
 use crate::workloads::drain::retried;
+
+/// Returns the bytes and the files that the copy will have, and says what it will lack.
+fn measure(copy: &mut Copy<'_>) -> Result<Option<(u64, u64)>, Error> {
+    let Some(Measure { room, unkept }) = copy.measure()? else {
+        return Ok(None);
+    };
+    if let Some((what, files)) = unkept {
+        errln!(
+            "warning: the copy will LACK {what}. Files with such a thing, which only the old data keeps: {files}"
+        );
+    }
+    Ok(Some((room.bytes, room.inodes)))
+}
 
 impl Import<'_> {
     /// Both nodes are locked. `peer` is needed for files on the other one.
@@ -51,7 +65,7 @@ impl Import<'_> {
                     let now = self.recheck(claim, &way)?;
                     let entries = adopt(from, &claim.volume)?;
                     let replaced = self
-                        .stop(&now, "", 0)
+                        .stop(&now, "")
                         .and_then(|()| self.create_volume(claim, &entries));
                     replaced
                         .map(|()| now)
@@ -93,17 +107,20 @@ impl Import<'_> {
     ) -> Result<Option<Situation>, Error> {
         let (claim, (node, place)) = (&first.claim, self.locate(first)?);
         let moved = || Error::Refused("the files have moved meanwhile. Run this again".into());
-        let mut rsync = Rsync {
+        let source = super::source::Source {
             runner: &System::new(),
+            program: self.program.clone(),
             remote: (*node != self.site.me)
                 .then(|| peer.ok_or_else(moved))
                 .transpose()?,
             node: &node.name,
             place: &place,
-            target: claim_data(&self.storage.volume.mount_point, &claim.volume),
             is_live: first.volume.is_some(),
-            is_sparse: false,
         };
+        let mut copy = Copy::new(
+            source,
+            claim_data(&self.storage.volume.mount_point, &claim.volume),
+        );
         let warn = |why: Error| {
             if first.volume.is_some() {
                 why
@@ -111,46 +128,39 @@ impl Import<'_> {
                 Error::Stopped(why.into())
             }
         };
-        let used = rsync.measure().map_err(warn)?;
+        let used = measure(&mut copy).map_err(warn)?;
         let amount =
             used.map(|(bytes, files)| format!(", {} in {files} files,", rounded_size(bytes)));
         if !self.approve(&format!(
             "{}{} is copied onto the storage, where {} gets {}.\nIts pods restart once, on {}, whatever their disruption budgets say. The old data is kept.",
-            rsync.describe_source(), amount.unwrap_or_default(), claim.full_name(), rounded_size(self.choose_size(claim, used)), self.site.me.name,
+            copy.source.show(), amount.unwrap_or_default(), claim.full_name(), rounded_size(self.choose_size(claim, used)), self.site.me.name,
         ))? {
             return Ok(None);
         }
         self.reserve(claim, used).map_err(warn)?;
-        let prepare = || {
-            let mut compared = 0;
-            if !rsync.is_live {
-                compared = first
-                    .saved
-                    .as_ref()
-                    .and_then(Source::read_progress)
-                    .map_or(0, |(_, second)| second);
-            } else if used.is_some() {
+        let mut prepare = || {
+            if copy.source.is_live && used.is_some() {
                 outln!(
                     "copying while the pods run; `two-node-ha claims list` shows how far that is"
                 );
-                rsync.copy()?;
+                copy.transfer()?;
                 outln!("comparing all files");
-                compared = rsync.compare_all()?;
+                copy.catch_up()?;
             }
             let now = self.recheck(claim, &Way::Copy)?;
             (self.locate(&now)? == (node, place.clone()))
-                .then_some((now, compared))
+                .then_some(now)
                 .ok_or_else(moved)
         };
-        let (now, compared) = prepare().map_err(|why| self.undo(claim, why))?;
-        rsync.is_live = false;
+        let now = prepare().map_err(|why| self.undo(claim, why))?;
+        copy.source.is_live = false;
         let mut finish = || {
-            self.stop(&now, &node.name, compared)?;
+            self.stop(&now, &node.name)?;
             outln!("copying and comparing what has changed");
             if used.is_none() {
-                self.reserve(claim, rsync.measure()?)?;
+                self.reserve(claim, measure(&mut copy)?)?;
             }
-            rsync.finish(compared)?;
+            copy.finish()?;
             self.require_no_volume(claim)
         };
         finish().map_err(|why| self.undo(claim, why))?;
@@ -185,11 +195,11 @@ impl Import<'_> {
     }
 
     /// Takes the volume away, and then ends the pods that may have it.
-    fn stop(&self, now: &Situation, node: &str, compared: u64) -> Result<(), Error> {
+    fn stop(&self, now: &Situation, node: &str) -> Result<(), Error> {
         let (api, claim) = (self.api, &now.claim);
         if let Some(volume) = &now.volume {
             outln!("saving the old volume as {}", name_saved(claim));
-            retried(|| volume.save(api, claim, node, compared))?;
+            retried(|| volume.save(api, claim, node))?;
             retried(|| source::remove(api, &claim.volume))?;
         }
         self.require_no_volume(claim)?;

@@ -1,10 +1,13 @@
 //! `two-node-ha claims`: the claims on the storage.
 
+mod copy;
+mod describe;
 mod error;
 mod import;
 mod list;
 mod rsync;
 mod situation;
+mod source;
 #[cfg(test)]
 mod tests;
 
@@ -36,6 +39,20 @@ pub enum Command {
     /// for the rest, and compares. The claim keeps its name, and the old data is not deleted. Run it on the voter, and
     /// again if it is interrupted.
     Import(ImportArgs),
+    /// Describe the files below the current directory, for an import
+    #[command(hide = true)]
+    Describe {
+        /// Also read the files, except those whose stamps are on standard input
+        #[arg(long)]
+        digests: bool,
+    },
+    /// Be rsync's remote shell, for an import
+    #[command(hide = true)]
+    Relay {
+        /// The host, and the program with its arguments
+        #[arg(last = true)]
+        words: Vec<std::ffi::OsString>,
+    },
 }
 
 #[derive(Debug, Clone, clap::Args)]
@@ -46,7 +63,7 @@ pub struct ImportArgs {
     /// The node that has the files, if neither the volume nor a pod says that
     #[arg(long, value_name = "NODE")]
     from: Option<String>,
-    /// Give the copy at least this size, such as 20GiB, as for a source that is compressed
+    /// Give the copy at least this size, such as 20GiB
     #[arg(long, value_name = "SIZE", value_parser = two_node_ha_config::parse_size, conflicts_with_all = ["adopt", "cancel"])]
     size: Option<u64>,
     /// Copy nothing, and give the claim this data, which `claims list` has as no-volume
@@ -68,6 +85,8 @@ pub fn run(command: &Command) -> Result<(), Failure> {
     match command {
         Command::List { json, selection } => list::run(&site(selection)?, *json),
         Command::Import(args) => import(args),
+        Command::Describe { digests } => describe::run(*digests).map_err(Failure::of),
+        Command::Relay { words } => rsync::relay(words),
     }
 }
 
@@ -97,6 +116,7 @@ fn import(args: &ImportArgs) -> Result<(), Failure> {
         site,
         storage,
         args,
+        program: std::env::current_exe().map_err(Failure::of)?,
         api: &*site.kube()?,
         order: &|order| {
             site.agent()

@@ -22,6 +22,8 @@ pub struct Import<'a> {
     pub site: &'a Site,
     pub storage: &'a Storage,
     pub args: &'a ImportArgs,
+    /// The path of two-node-ha on this node.
+    pub program: std::path::PathBuf,
     pub api: &'a dyn Api,
     /// Asks this node's agent.
     pub order: &'a dyn Fn(ClaimsOrder) -> Result<Vec<Entry>, Error>,
@@ -191,12 +193,7 @@ impl Import<'_> {
                     .filter(|name| !name.is_empty()),
             );
         } else {
-            hosts.extend(
-                now.saved
-                    .as_ref()
-                    .and_then(Source::read_progress)
-                    .map(|(node, _)| node),
-            );
+            hosts.extend(now.saved.as_ref().and_then(Source::read_node));
         }
         let is_named = |one: &Node, host: &str| {
             one.name == host

@@ -19,7 +19,10 @@ use crate::commands::{pair, typed};
 /// two-node-ha-backup(7).
 #[derive(Debug, Clone, clap::Args)]
 // A script whose variable is empty must not take the list for a restore.
-#[command(group = clap::ArgGroup::new("work").multiple(true).requires("backup").args(["claim", "only", "yes", "dry_run", "ssh", "here", "new_tokens", "replace"]))]
+#[command(
+    group = clap::ArgGroup::new("what").multiple(true).args(["backup", "cancel"]),
+    group = clap::ArgGroup::new("work").multiple(true).requires("what").args(["claim", "only", "size", "yes", "dry_run", "ssh", "here", "new_tokens", "replace"])
+)]
 pub struct Args {
     /// A file of `two-node-ha backup` or of `etcdctl snapshot save`, or the name of a backup in the repository
     pub backup: Option<PathBuf>,
@@ -32,6 +35,12 @@ pub struct Args {
     /// Restore only this part of a backup in the repository
     #[arg(long, value_name = "PART")]
     pub only: Option<Part>,
+    /// Give each claim at least this much room while its files are fetched, such as 20GiB
+    #[arg(long, value_name = "SIZE", value_parser = two_node_ha_config::parse_size)]
+    pub size: Option<u64>,
+    /// Give the unfinished restore of the claims up, or of those named by --claim: they get their data from before back
+    #[arg(long, conflicts_with_all = ["new_name", "only", "size", "json", "here", "new_tokens", "replace", "ssh"])]
+    pub cancel: bool,
     /// How long the pods of a claim may take to end, and to run again
     #[arg(long, value_name = "SECONDS", default_value_t = 600)]
     pub timeout: u64,

@@ -35,7 +35,9 @@ pub fn run(site: &Site, json: bool) -> Result<(), Failure> {
     let list = |_| {
         let _waiting = waiting_for("the repository");
         repository::open(&site.paths, &site.config)
-            .and_then(|restic| Ok(restic.list(Restic::PATIENCE)?.0))
+            .and_then(|restic| Ok(restic.list(Restic::PATIENCE)?))
+            .inspect(repository::warn_of_gaps)
+            .map(|catalog| catalog.backups)
     };
     let mut all = site
         .config
@@ -57,7 +59,7 @@ pub fn run(site: &Site, json: bool) -> Result<(), Failure> {
         out!(
             "{}",
             table(
-                ["NAME", "CLUSTER", "UID", "CLAIMS", "SIZE", ""],
+                ["NAME", "CLUSTER", "UID", "SITE", "CLAIMS", "SIZE", ""],
                 all.iter().map(describe)
             )
         );
@@ -68,11 +70,12 @@ pub fn run(site: &Site, json: bool) -> Result<(), Failure> {
     Ok(())
 }
 
-fn describe(one: &Backup) -> [String; 6] {
+fn describe(one: &Backup) -> [String; 7] {
     [
         one.name.clone(),
-        printable(&one.cluster).into(),
+        two_node_ha_repository::shorten(&one.cluster),
         one.uid.chars().take(8).collect(),
+        one.site.clone(),
         one.claims.to_string(),
         size(one.bytes),
         if one.is_whole() { "" } else { "NOT WHOLE" }.into(),

@@ -5,8 +5,11 @@ use std::time::Duration;
 
 use two_node_ha_planner::printable::printable;
 use two_node_ha_repository::catalog::Backup;
+use two_node_ha_repository::fetch::Opened;
+use two_node_ha_repository::fill::Filling;
 use two_node_ha_repository::manifest::Manifest;
-use two_node_ha_repository::{Restic, fetch};
+use two_node_ha_repository::sender::Sender;
+use two_node_ha_repository::{Restic, fetch, shorten};
 
 use super::args::{Args, Part};
 use super::claims::{Error, Restore, Wanted};
@@ -17,6 +20,7 @@ use crate::commands::backup::lock_backups;
 use crate::commands::confirmed;
 use crate::failure::Failure;
 use crate::pair::{ThisNode, lock_and_ask_peer};
+use crate::site::Site;
 use crate::table::{size, table};
 use crate::waiting::waiting_for;
 use crate::workloads::claim_pods::ClaimPods;
@@ -29,9 +33,12 @@ pub fn run(args: &Args, this: &ThisNode, name: &str) -> Result<(), Failure> {
     let (site, waiting) = (&this.site, waiting_for("the repository"));
     let _no_backup = lock_backups(site)?;
     let restic = &repository::open(&site.paths, &site.config).map_err(refuse)?;
-    let backup = &find(restic, name, &site.config.cluster.name).map_err(refuse)?;
-    let (file, mut manifest) = fetch::open(restic, backup).map_err(refuse)?;
-    fetch::allow_for_holes(restic, &mut manifest.claims).map_err(refuse)?;
+    let backup = &find(restic, name, site).map_err(refuse)?;
+    let Opened {
+        datastore: file,
+        manifest,
+        descriptions,
+    } = fetch::open(restic, backup).map_err(refuse)?;
     drop(waiting);
     let (source, is_all) = (
         Source {
@@ -48,7 +55,19 @@ pub fn run(args: &Args, this: &ThisNode, name: &str) -> Result<(), Failure> {
     {
         return datastore::run(args, this, source, None).map(drop);
     }
-    let wanted = choose(args, backup, &manifest).map_err(refuse)?;
+    let filling = Filling {
+        restic,
+        backup,
+        descriptions: descriptions.as_ref(),
+    };
+    let mut wanted = choose(args, backup, &manifest).map_err(refuse)?;
+    for one in &mut wanted {
+        let (quota, given) = (
+            filling.measure(one.saved).map_err(refuse)?,
+            args.size.unwrap_or(0),
+        );
+        (one.quota.ample, one.quota.least) = (quota.ample.max(given), quota.least.max(given));
+    }
     show(&wanted, &manifest);
     let storage = site
         .config
@@ -67,7 +86,7 @@ pub fn run(args: &Args, this: &ThisNode, name: &str) -> Result<(), Failure> {
                 .list_claims(order)
                 .map_err(|why| Error::Refused(why.to_string()))
         },
-        fill: &|saved, data| fetch::fill(restic, backup, saved, data),
+        fill: &|saved, data| filling.fill(saved, data),
         wanted: &wanted,
         is_all,
     };
@@ -75,7 +94,7 @@ pub fn run(args: &Args, this: &ThisNode, name: &str) -> Result<(), Failure> {
     if is_all && args.only.is_none() {
         let first = || {
             restore.fetch().map_err(|why| {
-                format!("{why}\nIf Kubernetes' API does not work, or a claim is damaged: first `--only datastore`, then `--only claims` or --claim")
+                format!("{why}\nIf Kubernetes' API does not work, or a claim is damaged: first `--only datastore`, then `--only claims` or --claim. `two-node-ha restore --cancel` deletes what was fetched")
             })
         };
         is_asked = datastore::run(args, this, source, Some(&first))?;
@@ -95,7 +114,7 @@ pub fn run(args: &Args, this: &ThisNode, name: &str) -> Result<(), Failure> {
     };
     let unfinished = |why: String| {
         format!(
-            "{why}\nThe claims are not restored yet, and their pods may be waiting. No data is lost: run {again} on the voter"
+            "{why}\nThe claims are not restored yet, and their pods may be waiting. No data is lost: run {again} on the voter, or give up by `two-node-ha restore --cancel`"
         )
     };
     let _lock = lock_and_ask_peer(site).map_err(unfinished)?;
@@ -115,14 +134,23 @@ pub fn run(args: &Args, this: &ThisNode, name: &str) -> Result<(), Failure> {
 }
 
 /// Of two sites that share the repository and the second, this one is meant.
-fn find(restic: &Restic<'_>, name: &str, cluster: &str) -> Result<Backup, Error> {
-    let named = restic
-        .list(Restic::PATIENCE)?
-        .0
+fn find(restic: &Restic<'_>, name: &str, site: &Site) -> Result<Backup, Error> {
+    let (sender, catalog) = (
+        Sender::of(&site.paths, &site.config),
+        restic.list(Restic::PATIENCE)?,
+    );
+    repository::warn_of_gaps(&catalog);
+    let named = catalog
+        .backups
         .into_iter()
         .filter(|one| one.name == name && one.is_finished());
     named
-        .max_by_key(|one| one.cluster == cluster)
+        .max_by_key(|one| {
+            (
+                one.cluster == site.config.cluster.name,
+                sender.has_made(one),
+            )
+        })
         .ok_or_else(|| {
             Error::Refused(format!(
                 "the repository has no backup {name}. `two-node-ha restore` lists them"
@@ -172,8 +200,13 @@ fn show(wanted: &[Wanted<'_>], manifest: &Manifest) {
         ]
     });
     out!("{}", table(["CLAIM", "FILES", "USED", "SIZE"], rows));
+    if wanted.iter().any(|one| one.saved.description.is_none()) {
+        errln!(
+            "warning: this backup is of version 0.4.0, and has no description of the files. Only their content, number and length can be compared"
+        );
+    }
     for (claim, why) in &manifest.missing {
-        errln!("warning: the backup LACKS {claim}: {}", printable(why));
+        errln!("warning: the backup LACKS {claim}: {}", shorten(why));
     }
     outln!(
         "These claims get the backup's files, and their pods restart, whatever their disruption budgets say. What they have now is kept."

@@ -93,20 +93,39 @@ impl Key {
     }
 
     /// Whether a diagnostic may show the key's value. A fence device's parameters are passwords, a command, a URL or
-    /// an ssh option can contain secrets, and users may write the secret itself in place of its file's name.
+    /// an ssh option can contain secrets, and users may write the secret itself in place of its file's name. So
+    /// a new key with a text, or with the name of a file, is secret unless it is listed here.
     #[must_use]
     pub fn is_public(&self) -> bool {
-        let secret = [
-            "peer.ssh_options",
-            "drbd.shared_secret_file",
-            "backup.command",
-            "backup.repository",
-            "backup.password_file",
-            "backup.environment_file",
-            "notify.command",
-            "notify.webhook",
+        let plain_texts = [
+            "cluster.name",
+            "node.name",
+            "node.hostname",
+            "volume.resource",
+            "volume.mount_options",
+            "pacemaker.drbd_resource",
+            "pacemaker.drbd_clone",
+            "pacemaker.fs_resource",
+            "pacemaker.failover_resource",
+            "fencing.device.name",
+            "fencing.device.agent",
+            "fencing.device.node",
+            "k8s.snap",
+            "k8s.snap_channel",
+            "k8s.services",
+            "k8s.datastore_services",
+            "peer.ssh_user",
+            "hooks.alert_attribute",
+            "address.ip",
+            "address.nic",
+            "storage.resource",
+            "storage.class",
         ];
-        self.kind != Kind::Params && !secret.contains(&self.path)
+        match self.kind {
+            Kind::Text | Kind::Texts => plain_texts.contains(&self.path),
+            Kind::Path => !self.path.ends_with("_file") || self.name() == "backing_file",
+            kind => kind != Kind::Params,
+        }
     }
 
     const fn new(path: &'static str, kind: Kind, doc: &'static str) -> Self {

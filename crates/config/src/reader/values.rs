@@ -167,11 +167,13 @@ impl Reader<'_> {
     }
 
     pub(crate) fn path(&mut self, s: &Section<'_>, name: &str, check: Check) -> Option<PathBuf> {
-        self.converted(s, name, |text| {
+        let text = self.converted(s, name, |text| {
             names::path(text)?;
-            check(text)?;
-            Ok(PathBuf::from(text))
-        })
+            check(text).map(|()| text.to_owned())
+        })?;
+        let key = s.keys.iter().find(|k| k.name() == name)?;
+        self.paths.push((key.path, text.clone()));
+        Some(text.into())
     }
 
     pub(crate) fn address(&mut self, s: &Section<'_>, name: &str) -> Option<IpAddr> {

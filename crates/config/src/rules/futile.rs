@@ -2,11 +2,9 @@
 
 use std::collections::BTreeSet;
 use std::net::IpAddr;
-use std::path::Path;
 
 use crate::application::FloatingAddress;
 use crate::diag::Diagnostics;
-use crate::names::{NOT_KEPT, within};
 use crate::reader::{Fault, Reader};
 use crate::schema::Config;
 use crate::shell_line::{find_unfinished, list_unset};
@@ -19,8 +17,6 @@ const BACKUP_VARIABLES: [&str; 1] = ["BACKUP_NAME"];
 pub(super) fn warn(r: &mut Reader<'_>, c: &Config) {
     warn_of_foreign_addresses(r, c);
     warn_of_idle_tables(r, c);
-    warn_of_fleeting_directory(r, "backup.directory", &c.backup.directory);
-    warn_of_fleeting_directory(r, "hooks.copy_dir", &c.hooks.copy_dir);
     warn_of_slips(
         r,
         "backup.command",
@@ -105,19 +101,6 @@ fn warn_of_idle_tables(r: &mut Reader<'_>, c: &Config) {
         let fault =
             Fault::from("there is neither a `command` nor a `webhook`, so nobody is notified")
                 .help("add one of them, or remove the table");
-        r.warning_at(key, 0, fault);
-    }
-}
-
-fn warn_of_fleeting_directory(r: &mut Reader<'_>, key: &'static str, directory: &Path) {
-    let directory = directory.to_str().unwrap_or_default();
-    let mut fleeting = NOT_KEPT.into_iter().chain(["/dev"]);
-    if let Some(top) = fleeting.find(|top| within(directory, top) && r.given(key, 0)) {
-        let fault = Fault::from(format!(
-            "files in {top} do not last: a reboot, or the system's clean-up, removes them"
-        ))
-        .public("its files do not last")
-        .help("name a directory on a disk, or leave the key out");
         r.warning_at(key, 0, fault);
     }
 }

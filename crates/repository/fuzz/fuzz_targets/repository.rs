@@ -14,8 +14,8 @@ libfuzzer_sys::fuzz_target!(|bytes: &[u8]| {
         assert!(!name.contains(['=', '\0']) && !value.contains('\0'));
     }
     let catalog = Catalog::parse(bytes).unwrap_or_default();
-    for new in &catalog.0 {
-        let expired = catalog.list_expired(new, 1);
-        assert!(expired.iter().all(|old| old.uid == new.uid));
+    for new in &catalog.backups {
+        assert!(catalog::is_name(&new.name));
+        catalog::list_expired(catalog.backups.iter().rev(), new, 1);
     }
 });

@@ -1,6 +1,5 @@
 use std::cell::RefCell;
 use std::env::temp_dir;
-use std::process::Stdio;
 use std::time::Duration;
 
 use serde_json::json;
@@ -13,7 +12,7 @@ use two_node_ha_sample::skip_without;
 use super::site::{POD, Site};
 
 /// With one good backup, whose name it returns, and room for no second.
-fn begin(claims: &[&str]) -> (Site, String) {
+pub fn begin(claims: &[&str]) -> (Site, String) {
     let mut site = Site::new(&temp_dir(), "400M", claims);
     site.config.backup.keep = 1;
     site.run("head -c 99999 /dev/urandom >db/file");
@@ -21,12 +20,12 @@ fn begin(claims: &[&str]) -> (Site, String) {
     (site, good)
 }
 
-fn list_whole(site: &Site) -> Vec<String> {
+pub fn list_whole(site: &Site) -> Vec<String> {
     site.open(&|_| ())
         .unwrap()
         .list(Restic::PATIENCE)
         .unwrap()
-        .0
+        .backups
         .into_iter()
         .filter(|one| one.is_whole())
         .map(|one| one.name)
@@ -34,7 +33,7 @@ fn list_whole(site: &Site) -> Vec<String> {
 }
 
 /// Asks restic, since its directories also hold files that are half written.
-fn count_files(site: &Site, kind: &str) -> usize {
+pub fn count_files(site: &Site, kind: &str) -> usize {
     let ids = site.run(&format!("restic list --quiet --no-lock {kind}"));
     ids.matches("\\n").count()
 }
@@ -168,30 +167,6 @@ fn a_clone_is_not_used_if_its_pod_was_thawed_or_another_has_started() {
 }
 
 #[test]
-fn a_lock_holds_up_no_backup_and_goes_when_its_process_is_known_to_be_dead() {
-    skip_without!(ROOT, XFS, RESTIC);
-    let (site, _) = begin(&["db"]);
-    let mut other = site
-        .prepare("exec restic backup --quiet --stdin")
-        .stdin(Stdio::piped())
-        .spawn()
-        .unwrap();
-    site.run("until restic list --quiet --no-lock locks | grep .; do sleep 0.1; done");
-    site.back_up();
-    other.kill().and_then(|()| other.wait()).unwrap();
-    site.run("echo 60.0 >proc/uptime");
-    site.back_up();
-    site.back_up();
-    assert!(matches!(
-        site.send(&|_| ()).unwrap().failure,
-        Some(Error::Locked(_))
-    ));
-    site.run("ls repo/locks/*; echo 1801.0 >proc/uptime");
-    assert_eq!([site.back_up().backup.name], list_whole(&site)[..]);
-    site.run("! ls repo/locks/*");
-}
-
-#[test]
 fn damage_is_found_on_schedule_and_no_backup_is_deleted_until_it_is_mended() {
     skip_without!(ROOT, XFS, RESTIC);
     let (mut site, good) = begin(&["db"]);
@@ -216,11 +191,14 @@ fn damage_is_found_on_schedule_and_no_backup_is_deleted_until_it_is_mended() {
 fn a_backup_that_cannot_be_read_back_is_not_whole_and_a_damaged_snapshot_hides_no_other() {
     skip_without!(ROOT, XFS, RESTIC);
     let (site, good) = begin(&["db"]);
-    site.run(r#"cp /usr/bin/restic real; printf '#!/bin/sh\ncase $1 in restore | forget) exit 1; esac; exec %s/real "$@"' $PWD >deaf; chmod +x deaf; mount --bind deaf /usr/bin/restic"#);
+    site.wrap_restic("case $1 in dump | forget) exit 1; esac");
     assert!(site.send(&|_| ()).is_err());
     site.run("umount /usr/bin/restic; printf %0200d 0 >repo/snapshots/$(printf %064d 1)");
     assert_eq!(list_whole(&site), [good]);
     let restic = site.open(&|_| ()).unwrap();
-    two_node_ha_repository::fetch::open(&restic, &restic.list(Restic::PATIENCE).unwrap().0[0])
-        .unwrap();
+    two_node_ha_repository::fetch::open(
+        &restic,
+        &restic.list(Restic::PATIENCE).unwrap().backups[0],
+    )
+    .unwrap();
 }

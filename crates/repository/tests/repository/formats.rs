@@ -1,8 +1,9 @@
 use proptest::prelude::*;
 use serde_json::json;
-use two_node_ha_repository::catalog::{Backup, Catalog};
+use two_node_ha_repository::catalog::{Backup, Catalog, list_expired};
 use two_node_ha_repository::environment::{BadLine, parse};
 use two_node_ha_repository::manifest::{Manifest, Saved, is_claim_name};
+use two_node_ha_repository::sender::Sender;
 use two_node_ha_sample::contract::fixtures;
 use two_node_ha_versioned::Versioned as _;
 
@@ -18,14 +19,17 @@ fn the_manifest_keeps_its_form() {
         bytes: 7,
         frozen: true,
         template: json!({"accessModes": ["ReadWriteOnce"]}),
+        description: None,
     });
     manifest
         .missing
         .insert("shop/lost".into(), "it has no data".into());
+    let mut described = manifest.clone();
+    described.claims[0].description = Some(0);
     fixtures.assert_current(
         Manifest::VERSION,
-        "claims.json",
-        &serde_json::to_string_pretty(&manifest).unwrap(),
+        "claims-described.json",
+        &serde_json::to_string_pretty(&described).unwrap(),
     );
     assert_eq!(
         Manifest::from_json(fixtures.read(1, "claims.json").as_bytes()).unwrap(),
@@ -38,7 +42,7 @@ fn the_manifest_keeps_its_form() {
 }
 
 #[test]
-fn only_a_whole_backup_of_the_same_cluster_pushes_a_whole_one_out() {
+fn only_a_whole_backup_pushes_a_whole_one_out() {
     let all = [
         "datastore uid=burnt",
         "datastore",
@@ -57,8 +61,8 @@ fn only_a_whole_backup_of_the_same_cluster_pushes_a_whole_one_out() {
             missing,
             ..Backup::default()
         };
-        catalog
-            .list_expired(&new, keep)
+        let is_own = |one: &&Backup| one.cluster == new.cluster && one.uid == new.uid;
+        list_expired(catalog.backups.iter().rev().filter(is_own), &new, keep)
             .iter()
             .map(|one| &one.name[7..8])
             .collect::<String>()
@@ -68,9 +72,8 @@ fn only_a_whole_backup_of_the_same_cluster_pushes_a_whole_one_out() {
             list_days("ha", 0, 2),
             list_days("ha", 1, 2),
             list_days("ha", 0, 1),
-            list_days("other", 0, 1)
         ],
-        ["6532", "53", "765432", ""]
+        ["6532", "53", "765432"]
     );
 }
 
@@ -79,7 +82,13 @@ fn a_bad_line_of_the_environment_is_named_and_not_shown() {
     for bad in [
         &b"secret"[..],
         b"A=\"secret",
-        b"A='a'b",
+        b"A=$(cat /etc/token)",
+        b"A=\"${B}\"",
+        b"A=`b`",
+        b"A=two words",
+        b"A=a&b",
+        b"A=~/key",
+        b"export A",
         b"A\0=\0",
         "A=“a”".as_bytes(),
     ] {
@@ -93,11 +102,28 @@ fn a_bad_line_of_the_environment_is_named_and_not_shown() {
     }
 }
 
+#[test]
+fn the_record_of_the_sender_keeps_its_form() {
+    let text = fixtures(env!("CARGO_MANIFEST_DIR")).read(1, "backup-site.json");
+    let sender = Sender::from_json(text.as_bytes()).unwrap();
+    assert_eq!(serde_json::to_string(&sender).unwrap(), text.trim());
+}
+
 proptest! {
     #![proptest_config(ProptestConfig { rng_seed: proptest::test_runner::RngSeed::Fixed(1), failure_persistence: None, ..ProptestConfig::default() })]
 
     #[test]
-    fn a_variable_is_read_however_it_is_saved(start in "\u{feff}?(# keys\r\n)?(export )?", sign in " ?= ?", quote in "['\"]?", value in "[a-z/+=$ä][a-z/+=$#]{0,9}", end in "( # old)? ?\r?\n?") {
+    fn a_variable_is_read_however_it_is_saved(start in "\u{feff}?(# keys\r\n)?(export )?", sign in " ?= ?", quote in "['\"]?", value in "[a-z/+=ä][a-z/+=#]{0,9}", end in "([ \t]# old)? ?\r?\n?") {
         prop_assert_eq!(parse(format!("{start}KEY{sign}{quote}{value}{quote}{end}").as_bytes()), Ok(vec![("KEY".into(), value)]));
+    }
+
+    #[test]
+    fn a_value_that_is_taken_is_what_bash_and_dash_make_of_it(pieces in prop::collection::vec(r#"[a:=#*~$!{}]|\\[a$"'\\ \n]|'[a$"\\ \n]{0,2}'|"([a$' #\n]|\\[a$"\\\n]){0,2}"|[ \t]#"#, 0..5)) {
+        let text = format!("KEY={}\n", pieces.concat());
+        for shell in ["bash", "dash"] {
+            let Ok(read) = parse(text.as_bytes()) else { break };
+            let said = std::process::Command::new(shell).args(["-c", &format!("{text}printf %s \"$KEY\"")]).output().unwrap();
+            prop_assert_eq!(&read[0].1, &String::from_utf8(said.stdout).unwrap(), "{:?}", text);
+        }
     }
 }

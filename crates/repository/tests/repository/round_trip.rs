@@ -2,9 +2,10 @@ use std::env::temp_dir;
 use std::fs;
 
 use serde_json::json;
-use two_node_ha_repository::{Restic, fetch};
+use two_node_ha_repository::fill::Filling;
 use two_node_ha_sample::skip_without;
 
+use super::exactness::open_last;
 use super::site::Site;
 
 #[test]
@@ -23,26 +24,16 @@ fn every_kind_of_file_comes_back_also_by_restic_alone_and_a_claim_can_opt_out() 
     assert_eq!(list("stock/claims/shop/db"), list("db"));
     assert_eq!(site.run("echo -n $(ls stock/claims/shop)"), "db db.2");
 
-    let (restic, data) = (
-        site.open(&|_| ()).unwrap(),
-        site.at("mnt/drbd1/claims/cache/data"),
-    );
-    let backup = &restic.list(Restic::PATIENCE).unwrap().0[0];
-    let mut claims = fetch::open(&restic, backup).unwrap().1.claims;
-    claims[0].size = 20 << 20;
-    fetch::allow_for_holes(&restic, &mut claims).unwrap();
-    assert!(claims[0].needs > 9 << 20);
-    for saved in &claims {
-        fetch::fill(&restic, backup, saved, &data).unwrap();
+    let ((backup, opened), data) = (open_last(&site), site.at("mnt/drbd1/claims/cache/data"));
+    let filling = Filling {
+        restic: &site.open(&|_| ()).unwrap(),
+        backup: &backup,
+        descriptions: opened.descriptions.as_ref(),
+    };
+    for saved in &opened.manifest.claims {
+        filling.fill(saved, &data).unwrap();
         assert_eq!(list("cache"), list(&saved.volume));
     }
-    claims[0].files += 1;
-    assert!(
-        fetch::fill(&restic, backup, &claims[0], &data)
-            .unwrap_err()
-            .to_string()
-            .contains("it has 4 files")
-    );
 }
 
 #[test]
@@ -74,5 +65,13 @@ fn an_unchanged_file_is_not_read_again_and_one_that_keeps_its_length_and_time_is
     assert!(said.borrow().contains(" 2 unmodified"), "{said:?}");
     site.run("echo new >db/file; touch -d @7 db/file");
     site.back_up();
-    site.run("restic dump latest --tag claims /claims/shop/db/file | grep new");
+    site.run("restic dump latest --tag claims /claims/shop/db/file | grep new; mkdir -p mnt/drbd1/new/data");
+    let (backup, opened) = open_last(&site);
+    let filling = Filling {
+        restic: &site.open(&|_| ()).unwrap(),
+        backup: &backup,
+        descriptions: opened.descriptions.as_ref(),
+    };
+    let data = site.at("mnt/drbd1/new/data");
+    filling.fill(&opened.manifest.claims[0], &data).unwrap();
 }

@@ -4,6 +4,7 @@ use std::cell::RefCell;
 use std::fs::{self, File};
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command};
+use std::time::Duration;
 
 use nix::sched::{CloneFlags, unshare};
 use serde_json::json;
@@ -24,6 +25,9 @@ pub struct Site {
     pub config: Config,
     pub api: ScriptedApi<'static>,
     pub entries: Vec<Entry>,
+    pub patience: Duration,
+    /// What the clock says, if that is wrong.
+    pub time: Option<u64>,
     pods: RefCell<Vec<Child>>,
 }
 
@@ -45,10 +49,14 @@ impl Site {
             config,
             api: ScriptedApi::default(),
             entries: Vec::new(),
+            patience: Duration::ZERO,
+            time: None,
             pods: RefCell::default(),
         };
         site.run(&format!(
-            "mount --make-rprivate /; mkdir -p mnt/drbd1 sys/fs proc run/two-node-ha repo; echo 9999.0 >proc/uptime
+            "mount --make-rprivate /; mkdir -p mnt/drbd0 mnt/drbd1 sys/fs proc/sys/kernel/random run/two-node-ha repo
+            echo 9999.0 >proc/uptime; cat /proc/sys/kernel/random/uuid >proc/sys/kernel/random/boot_id
+            [ -z \"$TWO_NODE_HA_TEST_RESTIC\" ] || mount --bind \"$TWO_NODE_HA_TEST_RESTIC\" /usr/bin/restic
             truncate -s {size} image; mkfs.xfs -q image; mount -o loop image mnt/drbd1; mkdir mnt/drbd1/claims
             groups=$(findmnt -fnt cgroup2 -o TARGET); own=$(mktemp -d $groups/two-node-ha-test.XXXXXX); ln -s $own sys/fs/cgroup
             umask 077; echo secret >password; restic init"));
@@ -93,6 +101,32 @@ impl Site {
         output.stdout.escape_ascii().to_string()
     }
 
+    /// Has this script run before each restic. `$top` is the site's directory, and `$top/real` is restic.
+    #[allow(dead_code, reason = "the benchmark has no use for it")]
+    pub fn wrap_restic(&self, script: &str) {
+        let top = self.root.path().display();
+        fs::write(
+            self.at("wrapper"),
+            format!("#!/bin/sh\ntop={top}\n{script}\nexec $top/real \"$@\""),
+        )
+        .unwrap();
+        self.run("cp /usr/bin/restic real; chmod +x wrapper; mount --bind wrapper /usr/bin/restic");
+    }
+
+    /// Puts the repository behind rclone's server.
+    #[allow(dead_code, reason = "the benchmark has no use for it")]
+    pub fn serve(&mut self, options: &str, login: &str) {
+        let server = format!(
+            "ip link set lo up; exec rclone serve restic --addr 127.0.0.1:8000 --cache-objects=false {options} repo 2>server"
+        );
+        self.pods
+            .borrow_mut()
+            .push(self.prepare(&server).spawn().unwrap());
+        self.run("until (: </dev/tcp/127.0.0.1/8000) 2>/dev/null; do sleep 0.1; done");
+        self.config.backup.repository.as_mut().unwrap().location =
+            format!("rest:http://{login}@127.0.0.1:8000/");
+    }
+
     /// Kubernetes gets a pod that has these claims, and calls it running.
     pub fn add_pod(&mut self, claims: &[&str]) {
         let mut own = pod("writer", "haone", "StatefulSet");
@@ -127,7 +161,7 @@ impl Site {
         let contents = two_node_ha_backup::write(
             &OneKey,
             Origin {
-                time: two_node_ha_copies::time::now(),
+                time: self.time.unwrap_or_else(two_node_ha_copies::time::now),
                 ..Origin::default()
             },
             b"# as it was",
@@ -139,6 +173,7 @@ impl Site {
             config: &self.config,
             datastore: (&file, &contents),
             claims: Some((&self.api, &self.entries)),
+            patience: self.patience,
         }
         .run()
     }
@@ -156,7 +191,7 @@ impl Drop for Site {
         for mut pod in self.pods.take() {
             pod.kill().and_then(|()| pod.wait()).unwrap();
         }
-        let _ = self.prepare("set +e; find $(realpath -e sys/fs/cgroup || echo none) -depth -type d -delete; umount -ql mnt/drbd1 repo").output();
+        let _ = self.prepare("set +e; find $(realpath -e sys/fs/cgroup || echo none) -depth -type d -delete; umount -ql mnt/drbd1 repo room").output();
     }
 }
 

@@ -105,6 +105,7 @@ mod storage_apps;
 mod storage_backup;
 mod storage_backup_faults;
 mod storage_claims;
+mod storage_exact;
 mod storage_import;
 mod storage_moves;
 mod storage_pods;
@@ -171,7 +172,7 @@ impl Scenario {
 
 /// All of them, in the order in which they are taken: what the product is for comes first, and long
 /// ones before short ones, so that all lanes end at about the same time.
-pub static SCENARIOS: [Scenario; 164] = [
+pub static SCENARIOS: [Scenario; 165] = [
     first_start::SCENARIO,
     power_cut::SCENARIO,
     orderly_end::VOTER_OFF,
@@ -207,6 +208,7 @@ pub static SCENARIOS: [Scenario; 164] = [
     storage_moves::RELEASE,
     storage_pods::SCENARIO,
     storage_import::KILLED,
+    storage_exact::SCENARIO,
     storage_apps::SCENARIO,
     storage_repair::SCENARIO,
     storage_claims::SCENARIO,

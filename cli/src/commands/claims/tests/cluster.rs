@@ -59,6 +59,19 @@ impl Cluster {
         cluster
     }
 
+    /// Puts the storage on an XFS of this size, which only this thread sees.
+    pub fn mount_storage(&self, size: &str) {
+        nix::sched::unshare(nix::sched::CloneFlags::CLONE_NEWNS).unwrap();
+        let script = format!(
+            "mount --make-rprivate /; truncate -s {size} image; mkfs.xfs -q image; mkdir mnt; mount -o loop image mnt"
+        );
+        super::run_in(self.dir.path(), &script);
+    }
+
+    pub fn unmount_storage(&self) {
+        super::run_in(self.dir.path(), "umount mnt");
+    }
+
     pub fn source(&self) -> PathBuf {
         self.dir.path().join("it's $old")
     }
@@ -77,17 +90,30 @@ impl Cluster {
         let mut storage = world::storage().unwrap();
         storage.volume.mount_point = self.dir.path().join("mnt");
         let site = &Site::new(Paths::rooted(self.dir.path().into()), world::config()).unwrap();
+        // cargo builds it for the tests of the program, and puts those in a directory below.
+        let program = std::env::current_exe()
+            .unwrap()
+            .parent()
+            .unwrap()
+            .with_file_name("two-node-ha");
         let import = Import {
             site,
             storage: &storage,
             args,
+            program: program.clone(),
             api: self,
             order: &|order| self.obey(order),
             within: Duration::from_secs(args.timeout),
         };
         // As ssh joins its words, and as sudo reads its password.
         let login = |words: &[&str]| {
-            let line: Vec<_> = words.iter().map(|word| quoted(word)).collect();
+            let line: Vec<_> = words
+                .iter()
+                .map(|word| match *word {
+                    "two-node-ha" => quoted(&program.to_string_lossy()),
+                    _ => quoted(word),
+                })
+                .collect();
             Ok(Call::new("sh", Duration::MAX)
                 .args([
                     "-ec",

@@ -8,6 +8,7 @@ use std::path::Path;
 use serde_json::json;
 use two_node_ha_kube::scripted::{ScriptedApi, pod};
 use two_node_ha_sample::skip_without;
+use two_node_ha_trees::random::{expect_same, grow, make_acl, set_attribute, write_small_holes};
 
 use cluster::Cluster;
 
@@ -73,6 +74,89 @@ fn last_changes_arrive_also_those_that_keep_size_and_time_or_part_a_link() {
         .map(|one| run_in(&one, list).escape_ascii().to_string());
     assert_eq!(old, new);
     run_in(&cluster.target(), "[ $(stat -c %b holes) -lt 99 ]");
+}
+
+/// The application writes a row at each request, so it is taken away.
+fn import_at_rest(cluster: &Cluster, host: &str) -> Result<(), String> {
+    cluster.objects.borrow_mut().pods.clear();
+    cluster.mounted.take();
+    cluster.import(&format!("--from {host}"))
+}
+
+#[test]
+fn random_trees_arrive_on_xfs_with_all_that_they_had() {
+    skip_without!(ROOT, RSYNC, XFS);
+    for (seed, host) in (0..6).zip(["haone", "hatwo"].into_iter().cycle()) {
+        let cluster = Cluster::new(host);
+        cluster.mount_storage("900M");
+        grow(&cluster.source(), seed, 60);
+        import_at_rest(&cluster, host).unwrap();
+        expect_same(&cluster.source(), &cluster.target());
+        cluster.unmount_storage();
+    }
+}
+
+#[test]
+fn acls_outlast_every_pass_of_rsync_onto_xfs() {
+    skip_without!(ROOT, RSYNC, XFS);
+    let mut cluster = Cluster::new("hatwo");
+    cluster.mount_storage("400M");
+    run_in(&cluster.source(), "mkdir uploads; touch uploads/a");
+    for (path, which) in [
+        ("uploads/a", "access"),
+        ("uploads", "access"),
+        ("uploads", "default"),
+    ] {
+        let name = format!("system.posix_acl_{which}");
+        set_attribute(&cluster.source().join(path), name.as_bytes(), &make_acl(33));
+    }
+    cluster.after_stop = |cluster| drop(run_in(&cluster.source(), "echo late >uploads/a"));
+    cluster.import("").unwrap();
+    expect_same(
+        &cluster.source().join("uploads"),
+        &cluster.target().join("uploads"),
+    );
+    cluster.unmount_storage();
+}
+
+#[test]
+fn small_holes_are_never_filled_and_a_copy_without_room_says_what_to_type() {
+    skip_without!(ROOT, RSYNC, XFS);
+    let cluster = Cluster::new("haone");
+    // The file is longer than the file system is large.
+    cluster.mount_storage("310M");
+    write_small_holes(&cluster.source().join("table"), 6000);
+    run_in(
+        &cluster.source(),
+        "ln table link; head -c 9M /dev/urandom >large",
+    );
+    let storage = cluster.target().ancestors().nth(3).unwrap().to_owned();
+    run_in(
+        &storage,
+        "fallocate -l $(($(df -B1 --output=avail . | tail -1) - 5000000)) other",
+    );
+    let why = import_at_rest(&cluster, "haone").unwrap_err();
+    assert!(
+        why.contains("--size") && why.contains("has its old volume"),
+        "{why}"
+    );
+    run_in(&storage, "truncate -s 150M other");
+    import_at_rest(&cluster, "haone").unwrap();
+    expect_same(&cluster.source(), &cluster.target());
+    cluster.unmount_storage();
+}
+
+#[test]
+fn directories_that_change_places_at_the_last_moment_are_noticed() {
+    skip_without!(ROOT, RSYNC);
+    let mut cluster = Cluster::new("haone");
+    run_in(
+        &cluster.source(),
+        "mkdir a b; echo a >a/file; echo b >b/file; touch -d @7 a/file b/file",
+    );
+    cluster.after_stop = |cluster| drop(run_in(&cluster.source(), "mv a c; mv b a; mv c b"));
+    cluster.import("").unwrap();
+    assert_eq!(run_in(&cluster.target(), "cat a/file b/file"), b"b\na\n");
 }
 
 #[test]

@@ -4,12 +4,14 @@
 //! away, so that no pod starts; the pods are ended; and the directories are renamed. The new directory gets its name last,
 //! so the storage and Kubernetes always show what is left to do.
 
+mod cancel;
 mod error;
 mod steps;
 #[cfg(test)]
 mod tests;
 mod wanted;
 
+pub use cancel::Cancel;
 pub use error::Error;
 pub use steps::Restore;
 pub use wanted::Wanted;

@@ -12,10 +12,11 @@ use two_node_ha_planner::claims::Claim;
 use two_node_ha_planner::claims::backup::Mode;
 use two_node_ha_planner::claims::listing::{Entry, State};
 use two_node_ha_protocol::storage::ClaimsOrder;
+use two_node_ha_repository::fill::Quota;
 use two_node_ha_repository::manifest::Saved;
 
 use super::error::Error;
-use super::wanted::{Place, Wanted};
+use super::wanted::{Place, Wanted, name_keeper};
 use crate::workloads::claim_pods::ClaimPods;
 use crate::workloads::drain::retried;
 
@@ -93,8 +94,8 @@ impl Restore<'_> {
             .collect())
     }
 
-    /// All room is reserved before the first file. Data that is replaced shrinks to what it has, and leaves the rest of its size
-    /// to the new.
+    /// The room that the claims keep is reserved before the first file. Data that is replaced shrinks to what it has, and leaves
+    /// the rest of its size to the new. What a claim needs only while it is fetched, it gives back for the next.
     pub fn fetch(&self) -> Result<(), Error> {
         let entries = (self.order)(ClaimsOrder::Look)?;
         let is_fetched = |one: &Wanted<'_>| {
@@ -108,6 +109,18 @@ impl Restore<'_> {
         } else {
             ""
         };
+        let reserve = |one: &Wanted<'_>, size| {
+            let (volume, claim) = (one.name_fetched(), one.name.clone());
+            let reserved = (self.order)(ClaimsOrder::Reserve {
+                volume,
+                claim,
+                size,
+            });
+            reserved.map_err(|why| {
+                Error::Refused(format!("making room for {}: {why}{advice}", one.name))
+            })
+        };
+        let mut sizes = Vec::new();
         for one in &left {
             let old = entries.iter().find(|own| {
                 own.claim == one.name
@@ -122,22 +135,25 @@ impl Restore<'_> {
                         .saturating_add(one.saved.size.saturating_sub(old.size)),
                 )
             });
-            (self.order)(ClaimsOrder::Reserve {
-                volume: one.name_fetched(),
-                claim: one.name.clone(),
-                size: more.unwrap_or(one.saved.size).max(one.saved.needs),
-            })
-            .map_err(|why| {
-                Error::Refused(format!("making room for {}: {why}{advice}", one.name))
-            })?;
+            let size = more.unwrap_or(one.saved.size).max(one.saved.needs);
+            reserve(one, size)?;
+            sizes.push(size);
         }
-        for one in left {
+        for (one, size) in left.into_iter().zip(sizes) {
+            let Quota { ample, least } = one.quota;
+            if ample > size {
+                reserve(one, ample).or_else(|_| reserve(one, least))?;
+            }
             outln!("fetching and comparing the files of {}", one.saved.claim);
+            let volume = one.name_fetched();
             (self.fill)(
                 one.saved,
-                &claim_data(&self.storage.volume.mount_point, &one.name_fetched()),
+                &claim_data(&self.storage.volume.mount_point, &volume),
             )?;
-            (self.order)(ClaimsOrder::Complete(one.name_fetched()))?;
+            (self.order)(ClaimsOrder::Complete(volume.clone()))?;
+            if ample > size {
+                (self.order)(ClaimsOrder::Resize { volume, size })?;
+            }
         }
         Ok(())
     }
@@ -228,7 +244,7 @@ impl Restore<'_> {
             (self.order)(ClaimsOrder::Adopt {
                 from: kept.clone(),
                 to: kept.clone(),
-                claim: format!("{}-before-restore", one.name),
+                claim: name_keeper(&one.name),
             })?;
             outln!(
                 "what {} had is kept. Once it is not needed: rm -r {}",
@@ -298,12 +314,7 @@ impl Restore<'_> {
             .filter(|claim| self.wanted.iter().any(|one| one.name == claim.full_name()))
         {
             outln!("waiting for {} and its pods", claim.full_name());
-            let (ending, others): (Vec<_>, Vec<_>) = before
-                .list_users([claim])
-                .into_iter()
-                .partition(|pod| pod.is_terminating());
-            self.pods
-                .start(claim, if others.is_empty() { ending } else { others })?;
+            self.pods.start_successors(claim, before)?;
         }
         Ok(())
     }

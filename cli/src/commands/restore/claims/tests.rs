@@ -12,6 +12,7 @@ use two_node_ha_planner::claims::{Directory, View};
 use two_node_ha_planner::world;
 use two_node_ha_protocol::storage::ClaimsOrder;
 use two_node_ha_repository::catalog::Backup;
+use two_node_ha_repository::fill::Quota;
 use two_node_ha_repository::manifest::Saved;
 
 use super::*;
@@ -29,6 +30,11 @@ struct Cluster {
     /// After so many more changes nothing has an effect, as if the command were killed.
     changes_left: Cell<usize>,
     is_all: bool,
+    quota: Quota,
+    /// The largest directory that it has room for.
+    room: Option<u64>,
+    /// Each size that a directory has got.
+    sizes: RefCell<Vec<u64>>,
 }
 
 fn refuse(status: u16) -> ApiError {
@@ -97,17 +103,29 @@ impl Cluster {
                 }
                 Ok(())
             },
-            wanted: &Vec::from_iter(
-                saved
-                    .iter()
-                    .map(|one| Wanted::new(&Backup::default(), one, new_name)),
-            ),
+            wanted: &Vec::from_iter(saved.iter().map(|one| {
+                let mut wanted = Wanted::new(&Backup::default(), one, new_name);
+                wanted.quota = self.quota;
+                wanted
+            })),
             is_all: self.is_all,
         };
         restore.check()?;
         restore.fetch()?;
         restore.replace()?;
         restore.list_unrestored().map(Vec::from_iter)
+    }
+
+    fn cancel(&self) -> Result<(), Error> {
+        let cancel = Cancel {
+            storage: &world::storage().unwrap(),
+            pods: ClaimPods {
+                api: self,
+                within: Duration::ZERO,
+            },
+            order: &|order| self.obey(order),
+        };
+        cancel.carry_out(&cancel.plan(&[])?)
     }
 
     /// The pod starts as soon as it can.
@@ -161,6 +179,12 @@ impl Cluster {
     fn obey(&self, order: ClaimsOrder) -> Result<Vec<Entry>, Error> {
         self.admit((order != ClaimsOrder::Look).into())?;
         let (before, mut all) = (self.list(), self.directories.borrow_mut());
+        if let ClaimsOrder::Reserve { size, .. } | ClaimsOrder::Resize { size, .. } = order {
+            if self.room.is_some_and(|room| size > room) {
+                return Err(Error::Refused("no room".into()));
+            }
+            self.sizes.borrow_mut().push(size);
+        }
         match order {
             ClaimsOrder::Reserve { volume, claim, .. } => assert!(
                 all.entry(volume)
@@ -192,6 +216,7 @@ impl Cluster {
                         .is_none()
                 );
             }
+            ClaimsOrder::Abandon(volume) => assert_ne!(all.remove(&volume).unwrap().1, "old"),
             _ => {}
         }
         drop(all);
@@ -237,7 +262,10 @@ impl Api for Cluster {
                     ("shop".into(), "new".into());
                 objects.claims.push(body);
             }
-            (Method::PATCH, _) if body["spec"].is_null() => {
+            (Method::DELETE, _) if path.contains("persistentvolumes/") => {
+                objects.volumes[volume.unwrap()]["metadata"]["deletionTimestamp"] = "now".into();
+            }
+            (Method::PATCH, _) if body["spec"].is_null() && path.contains("persistentvolumes/") => {
                 drop(objects.volumes.remove(volume.unwrap()))
             }
             _ => {}
@@ -265,6 +293,77 @@ fn a_restore_that_is_killed_after_any_change_goes_on_keeps_the_old_data_and_star
                 "{changes}"
             );
         }
+    }
+}
+
+#[test]
+fn a_restore_that_is_killed_after_any_change_can_be_given_up_also_if_that_is_killed() {
+    for changes in 1.. {
+        for more in 1.. {
+            let cluster = Cluster::new(true);
+            cluster.changes_left.set(changes);
+            if cluster.restore(&BOTH, None).is_ok() {
+                assert!(changes > 10);
+                assert!(cluster.cancel().is_err());
+                return;
+            }
+            cluster.changes_left.set(more);
+            if cluster
+                .directories
+                .borrow()
+                .get("db")
+                .is_some_and(|own| own.1 == "saved")
+            {
+                let why = cluster.cancel().unwrap_err().to_string();
+                let is_whole = cluster.directories.borrow().contains_key("log");
+                assert!(is_whole || why.contains("two different days"), "{why}");
+                break;
+            }
+            let has_ended = cluster.cancel().is_ok();
+            cluster.changes_left.set(usize::MAX);
+            let _ = cluster.cancel();
+            cluster.admit(0).unwrap();
+            assert_eq!(cluster.running.get(), Some("old"), "{changes} {more}");
+            assert!(
+                cluster.list().iter().all(|one| one.state == State::Bound),
+                "{changes} {more}: {:?}",
+                cluster.list()
+            );
+            let volumes = json!(cluster.objects.borrow().volumes).to_string();
+            assert!(!volumes.contains("deletionTimestamp"), "{changes} {more}");
+            if has_ended {
+                break;
+            }
+        }
+    }
+}
+
+#[test]
+fn a_claim_has_the_ample_room_while_it_is_fetched_or_else_the_least() {
+    let own = Content::default().choose_size();
+    for (room, during) in [
+        (90 << 20, Some(90 << 20)),
+        (89 << 20, Some(9 << 20)),
+        (8 << 20, None),
+    ] {
+        let cluster = Cluster {
+            quota: Quota {
+                ample: 90 << 20,
+                least: 9 << 20,
+            },
+            room: Some(room),
+            ..Cluster::new(true)
+        };
+        let restored = cluster.restore(&BOTH, None);
+        assert_eq!(restored.is_ok(), during.is_some());
+        let expected = during.map_or(vec![own, own], |during| {
+            vec![own, own, during, own, during, own]
+        });
+        assert!(
+            cluster.sizes.borrow().starts_with(&expected),
+            "{:?}",
+            cluster.sizes
+        );
     }
 }
 

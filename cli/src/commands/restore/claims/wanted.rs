@@ -13,12 +13,23 @@ use two_node_ha_node::{claim_data, claims_root};
 use two_node_ha_planner::claims::listing::{Entry, RESTORING, State};
 use two_node_ha_planner::claims::{Claim, Volume, volume_name};
 use two_node_ha_repository::catalog::Backup;
+use two_node_ha_repository::fill::Quota;
 use two_node_ha_repository::manifest::Saved;
 
 use super::error::Error;
 
+/// How the name of a directory begins that has what a claim had before a restore.
+pub const KEPT: &str = "before-";
+
+/// The claim that such a directory is recorded for.
+pub fn name_keeper(claim: &str) -> String {
+    format!("{claim}-before-restore")
+}
+
 pub struct Wanted<'a> {
     pub saved: &'a Saved,
+    /// While its files are fetched.
+    pub quota: Quota,
     /// The claim that gets the files.
     pub name: String,
     must_be_new: bool,
@@ -45,6 +56,7 @@ impl<'a> Wanted<'a> {
         );
         Self {
             saved,
+            quota: Quota::default(),
             name: name.into(),
             must_be_new: new_name.is_some(),
             digest,
@@ -58,18 +70,14 @@ impl<'a> Wanted<'a> {
 
     /// The directory for what the claim has now.
     pub fn name_kept(&self, entries: &[Entry]) -> String {
-        let mut names = (time::now()..).map(|at| self.name_dated("before", at));
+        let mut names = (time::now()..).map(|at| self.name_dated(KEPT, at));
         names
             .find(|name| entries.iter().all(|one| one.volume != *name))
             .unwrap_or_default()
     }
 
     fn name_dated(&self, kind: &str, at: u64) -> String {
-        format!(
-            "{kind}-{}-{}",
-            time::compact(at).to_lowercase(),
-            self.digest
-        )
+        format!("{kind}{}-{}", time::compact(at).to_lowercase(), self.digest)
     }
 
     /// A copy under another name gets no labels, by which a controller would take it for its own.
@@ -89,7 +97,7 @@ impl<'a> Wanted<'a> {
             name: &self.name,
             template,
             class: &storage.class,
-            volume: &self.name_dated("restored", time::now()),
+            volume: &self.name_dated("restored-", time::now()),
             size: self.saved.size,
         }
         .create(api, dry_run)

@@ -2,7 +2,7 @@
 
 use super::key;
 use crate::keys::Key;
-use crate::keys::Kind::{Choice, Duration, Integer, Path, Text};
+use crate::keys::Kind::{Boolean, Choice, Duration, Integer, Path, Text};
 
 /// The tables `backup` and `notify`.
 pub(super) const KEYS: &[Key] = &[
@@ -45,13 +45,18 @@ pub(super) const KEYS: &[Key] = &[
     )
     .optional("'rclone rcat remote:k8s/$BACKUP_NAME'"),
     key("backup.repository", Text, "A repository of restic, to which the voter sends the datastore and all claims on the storage.")
-    .more("It is a directory that both nodes mount, `sftp:USER@HOST:/PATH`, or `s3:https://HOST/BUCKET`. \
+    .more("It is a directory that both nodes mount, `sftp:USER@HOST:/PATH`, with a port `sftp://USER@HOST:2222//PATH`, \
+         `s3:https://HOST/BUCKET`, or any other location of restic. \
          `two-node-ha backup --restic init` creates it.")
     .optional("\"sftp:backup@nas.example.org:/srv/k8s\""),
     key("backup.password_file", Path, "The file with the repository's password, on both nodes. Keep a copy elsewhere: nothing can be restored without it.")
     .optional("\"/etc/two-node-ha.restic\""),
     key("backup.environment_file", Path, "A file with lines of `NAME=VALUE` for restic, such as `AWS_ACCESS_KEY_ID` and `AWS_SECRET_ACCESS_KEY`.")
+    .more("It is read as by a shell, but a line that a shell would expand or run is refused.")
     .optional("\"/etc/two-node-ha.restic-env\""),
+    key("backup.append_only", Boolean, "Delete no backup in the repository, and leave that to its server.")
+    .more("This is for a server that refuses deletions, such as rest-server with `--append-only`.")
+    .default("false"),
     key("backup.verify", Choice(&["off", "daily", "weekly", "monthly"]), "How often a backup also checks the repository, and reads the next twelfth of its data back.")
     .default("\"weekly\""),
     key("backup.freeze_timeout", Duration, "How long a pod may be frozen while its claims are cloned. A claim that takes longer is left out, which is a failure.")
