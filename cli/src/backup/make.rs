@@ -18,8 +18,6 @@ use crate::token_keys;
 
 /// A failover, or a compaction of the revision that is being read, ends an attempt.
 const ATTEMPTS: u32 = 3;
-/// What stays free of a file system, so that a backup does not make the node fail: a twentieth, up to this many bytes.
-const RESERVE: u64 = 1 << 30;
 
 /// A checked backup without a name yet.
 #[derive(Debug)]
@@ -127,10 +125,9 @@ pub(super) struct Limited<W> {
 impl<W> Limited<W> {
     /// For a file in this directory.
     pub(super) fn new(to: W, directory: &Path) -> io::Result<Self> {
-        let (free, total) = space::free_and_total(directory)?;
         Ok(Self {
             to,
-            left: free.saturating_sub(RESERVE.min(total / 20)),
+            left: space::measure_spare(directory)?,
         })
     }
 }

@@ -198,7 +198,7 @@ fn a_repository_is_made_only_on_request_and_is_listed() {
         2,
         "no claim can have this name",
     );
-    node.expect("$0 restore --yes", 2, "<BACKUP>");
+    node.expect("$0 restore --yes", 2, "<BACKUP");
 }
 
 const PASSWORD: &str = "password_file = '/etc/password'";

@@ -66,7 +66,7 @@ pub use file::{ConfigFile, FileContent, read};
 pub use identity::Identity;
 pub use k8s::K8s;
 pub use keys::{KEYS, Key, Kind, TABLES, Table, key};
-pub use location::find_password;
+pub use location::find_possible_password;
 pub use masked::without_secrets;
 pub use node_addresses::{with_addresses, without_addresses};
 pub use parse::{Parsed, parse, parse_with_warnings, readable};

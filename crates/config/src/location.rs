@@ -2,21 +2,33 @@
 
 use crate::reader::Fault;
 
-const ENCODE: &str = "percent-encode it: %2F for /, %3F for ?, %23 for #, %25 for %, %20 for a space. An @ in the path is %40";
+const ENCODE: &str =
+    "percent-encode it: %2F for /, %3F for ?, %23 for #, %25 for %, %20 for a space";
 const WITH_PORT: &str = "write sftp:USER@HOST:/PATH, or with a port sftp://USER@HOST:2222//PATH";
 
 /// What may be the password of a URL in this text: from the colon behind the user to the last `@`.
 #[must_use]
-pub fn find_password(text: &str) -> Option<&str> {
-    let (_, rest) = text
-        .split_once("://")
-        .or_else(|| text.split_once("sftp:"))?;
-    let (login, _) = rest.rsplit_once('@')?;
+pub fn find_possible_password(text: &str) -> Option<&str> {
+    let url = text.split_once("://").map(|(_, rest)| rest);
+    let bare = ["sftp:", "rest:", "s3:"]
+        .iter()
+        .find_map(|kind| text.strip_prefix(kind));
+    let (login, _) = url.or(bare)?.rsplit_once('@')?;
     let (user, password) = login.split_once(':')?;
-    // `sftp:host:/a@b` and `https://host/a:b@c` have only paths.
-    let is_path =
-        user.contains(['/', '@', '[', ' ']) || !text.contains("://") && password.starts_with('/');
-    (!is_path && !password.is_empty()).then_some(password)
+    // `sftp:host:/a@b`, `sftp:me@host:a@b` and `https://host/a:b@c` have only paths.
+    let is_remote_path = url.is_none()
+        && text.starts_with("sftp:")
+        && (password.starts_with('/') || user.contains('@'));
+    (!is_remote_path && !user.contains(['/', '[', ' ']) && !password.is_empty()).then_some(password)
+}
+
+/// The same, unless it can be read as a port and a path with an `@`, as restic then does.
+pub(crate) fn find_password(text: &str) -> Option<&str> {
+    let is_port = |password: &&str| {
+        let parts = password.split_once(['/', '?']);
+        parts.is_some_and(|(port, _)| port.parse::<u16>().is_ok())
+    };
+    find_possible_password(text).filter(|password| !is_port(password))
 }
 
 /// Whether restic would take a part of the password for the host, and print it.
@@ -163,6 +175,9 @@ mod tests {
     fn every_spelling_of_restics_manual_is_taken() {
         for text in [
             "/srv/restic-repo",
+            "sftp://nas:2222//home/me@example.org/k8s",
+            "rest:https://nas:8000/me@example.org/",
+            "rest:https://me@example.org:pass@nas/",
             "/srv/a:b@c",
             "local:/srv/repo",
             "sftp:user@host:/srv/restic-repo",
@@ -220,6 +235,11 @@ mod tests {
             ),
             ("rest:http://backup:1234#x@host/", "percent-encode"),
             ("rest:http://backup:100%@host/", "percent-encode"),
+            (
+                "rest:http://me@example.org:Sesame/1@host/",
+                "percent-encode",
+            ),
+            ("s3:key:Sesame@host:9000/bucket", "environment_file"),
             ("rest:host:8000/k8s", "rest:https://"),
             ("rest:https://host:port/", "rest:https://"),
             ("s3://bucket/k8s", "amazonaws"),
@@ -245,8 +265,8 @@ mod tests {
         #[test]
         fn a_password_is_found_whole_whatever_it_has(password in "[ -~äß]{1,12}") {
             let text = format!("rest:https://backup:{password}@host:8000/k8s");
-            prop_assert_eq!(find_password(&text), Some(&*password));
-            prop_assert!(find_mistake(&text).is_some() || !password.contains(['/', '?', '#', ' ']));
+            prop_assert_eq!(find_possible_password(&text), Some(&*password));
+            prop_assert!(find_mistake(&text).is_some() || !password.contains(['/', '?', '#', ' ']) || password.starts_with(|c: char| c.is_ascii_digit() || c == '+'));
         }
     }
 }

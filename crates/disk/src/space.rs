@@ -57,6 +57,12 @@ pub fn free_for_received_data(directory: &Path) -> io::Result<u64> {
     Ok(free.saturating_sub(RAFT_START).max(RAFT_START))
 }
 
+/// The bytes that a backup may write there. It leaves a twentieth of the file system free, or 1 GiB.
+pub fn measure_spare(path: &Path) -> io::Result<u64> {
+    let (free, total) = free_and_total(path)?;
+    Ok(free.saturating_sub((total / 20).min(1 << 30)))
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

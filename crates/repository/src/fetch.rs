@@ -8,7 +8,7 @@ use std::path::Path;
 
 use two_node_ha_config::rounded_size;
 use two_node_ha_disk::io_error;
-use two_node_ha_disk::space::free_and_total;
+use two_node_ha_disk::space::measure_spare;
 use two_node_ha_versioned::Versioned as _;
 
 use crate::catalog::Backup;
@@ -104,11 +104,11 @@ fn take_files(
             }
             continue;
         };
-        let (free, total) = free_and_total(scratch).map_err(io_error("measure", scratch))?;
+        let spare = measure_spare(scratch).map_err(io_error("measure", scratch))?;
         if !member.header().entry_type().is_file() || member.size() > limit {
             let why = format!("it is no regular file of at most {}", rounded_size(limit));
             return Err(unsound(name, &why));
-        } else if member.size() > free.saturating_sub(crate::send::measure_reserve(total)) {
+        } else if member.size() > spare {
             return Err(Error::NoScratch(name, member.size(), scratch.into()));
         }
         let copied = tempfile::tempfile_in(scratch).and_then(|mut file| {

@@ -1,5 +1,6 @@
 //! Fetches the files of one claim, and compares them with their description. It takes no lock either.
 
+use std::collections::BTreeSet;
 use std::ffi::OsString;
 use std::fs::{self, File};
 use std::io::{self, Read};
@@ -42,23 +43,18 @@ pub struct Quota {
 
 impl Filling<'_> {
     pub fn measure(&self, saved: &Saved) -> Result<Quota, Error> {
-        if saved.description.is_none() {
-            let ample = measure_filled(saved).max(saved.needs);
-            let least = match ample > saved.needs && self.makes_holes()? {
-                true => ample.min(saved.size).max(saved.needs),
-                false => ample,
-            };
-            return Ok(Quota { ample, least });
-        }
-        let filled = self.choose_sparse(saved)?.1;
-        let ample = saved
-            .needs
-            .saturating_add(filled)
-            .saturating_add(filled / 16);
-        Ok(Quota {
-            ample,
-            least: ample,
-        })
+        let ample = self.choose_sparse(saved)?.1;
+        let least = match self.asks_for_holes(saved, ample)? {
+            true => ample.min(saved.size).max(saved.needs),
+            false => ample,
+        };
+        Ok(Quota { ample, least })
+    }
+
+    /// Only where that saves much room, since what a database has preallocated would become a hole, too.
+    fn asks_for_holes(&self, saved: &Saved, ample: u64) -> Result<bool, Error> {
+        let bearable = saved.description.map_or(0, |_| LARGE_HOLES);
+        Ok(ample > saved.needs.saturating_add(bearable) && self.makes_holes()?)
     }
 
     /// Since restic 0.15.
@@ -67,23 +63,36 @@ impl Filling<'_> {
         Ok(io::read_to_string(help.out).is_ok_and(|help| help.contains("--sparse")))
     }
 
-    /// All names of the files that are written here, and the holes of the other files.
+    /// All names of the files that are written here, and the quota in which restic may fill the holes of the others.
     fn choose_sparse(&self, saved: &Saved) -> Result<(Vec<Entry>, u64), Error> {
-        let (mut chosen, mut room) = (Vec::new(), Room::default());
+        if saved.description.is_none() {
+            return Ok((Vec::new(), measure_filled(saved).max(saved.needs)));
+        }
+        let (mut large, mut room) = (Vec::new(), Room::default());
         for entry in descriptions::read(self.descriptions, saved)? {
             let entry = entry?;
             room.add(&entry);
-            chosen.extend(Some(entry).filter(|one| one.is_file() && one.holes >= LARGE_HOLES));
+            large.extend(Some(entry).filter(|one| one.is_file() && one.holes >= LARGE_HOLES));
         }
-        // Stable, so that a file's first name stays before its others.
+        let (mut chosen, links): (Vec<_>, Vec<_>) = large.into_iter().partition(Entry::has_content);
         chosen.sort_by_key(|one| std::cmp::Reverse(one.holes));
-        if let Some(first_left) = chosen.get(CALLS) {
-            let holes = first_left.holes;
-            chosen.retain(|one| one.holes > holes);
-        }
-        let first_names = chosen.iter().filter(|one| one.has_content());
-        let filled = first_names.fold(room.holes, |left, one| left.saturating_sub(one.holes));
-        Ok((chosen, filled))
+        chosen.truncate(CALLS);
+        let filled = chosen
+            .iter()
+            .fold(room.holes, |left, one| left.saturating_sub(one.holes));
+        let paths = BTreeSet::from_iter(chosen.iter().map(|one| one.path.clone()));
+        chosen.extend(
+            links
+                .into_iter()
+                .filter(|link| paths.contains(&link.first_name)),
+        );
+        Ok((
+            chosen,
+            saved
+                .needs
+                .saturating_add(filled)
+                .saturating_add(filled / 16),
+        ))
     }
 
     fn watch(&self) -> Result<(), Error> {
@@ -121,17 +130,14 @@ impl Filling<'_> {
         ];
         let mut words = Vec::from(restore.map(OsString::from));
         words.push(inside.clone().into());
-        let mut sparse = Vec::new();
-        if saved.description.is_some() {
-            sparse = self.choose_sparse(saved)?.0;
-            let exclude = |one: &Entry| ["--include".into(), spell_exception(&one.locate(&inside))];
-            words.extend(sparse.iter().flat_map(exclude));
-        } else {
-            words.push("--verify".into());
-            // Otherwise what a database has preallocated stays so.
-            let has_holes = measure_filled(saved) > saved.needs && self.makes_holes()?;
-            words.extend(has_holes.then(|| "--sparse".into()));
-        }
+        let (sparse, ample) = self.choose_sparse(saved)?;
+        let exclude = |one: &Entry| ["--include".into(), spell_exception(&one.locate(&inside))];
+        words.extend(sparse.iter().flat_map(exclude));
+        words.extend(saved.description.is_none().then(|| "--verify".into()));
+        words.extend(
+            self.asks_for_holes(saved, ample)?
+                .then(|| "--sparse".into()),
+        );
         self.restic.run(&words, data, watch)?;
         if !top.canonicalize().is_ok_and(|real| {
             real.is_dir()

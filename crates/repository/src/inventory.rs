@@ -1,7 +1,7 @@
 //! Finds the changes that restic cannot see, and spares the files that rest from being read for their digests.
 //!
 //! A clone has new inodes, so restic has only a file's length and mtime to go by, and programs may keep both. The inodes of
-//! the claims themselves tell: if such a file has changed, restic reads all again.
+//! the claims themselves tell which files may have changed, and their digests whether they have. If one has, restic reads all again.
 
 use std::collections::HashMap;
 use std::hash::{BuildHasher as _, BuildHasherDefault, DefaultHasher, Hash};
@@ -55,13 +55,13 @@ impl Inventory {
             .insert(hash_seen(claim, file), (hash(&file.stamp), digest));
     }
 
-    pub fn hides_change(&self, claim: &str, file: &Entry) -> bool {
-        let known = self.digests.get(&hash_seen(claim, file));
-        known.is_some_and(|(stamp, _)| file.stamp.is_empty() || *stamp != hash(&file.stamp))
-    }
-
-    pub fn find_digest(&self, claim: &str, file: &Entry) -> Option<Vec<u8>> {
-        let (_, digest) = self.digests.get(&hash_seen(claim, file))?;
-        (*digest != 0 && !self.hides_change(claim, file)).then(|| digest.to_le_bytes().into())
+    /// For a file that restic would take for unchanged: its last digest if that is known, and whether its inode is untouched.
+    pub fn recall(&self, claim: &str, file: &Entry) -> Option<(Option<Vec<u8>>, bool)> {
+        let (stamp, digest) = self.digests.get(&hash_seen(claim, file))?;
+        let is_untouched = !file.stamp.is_empty() && *stamp == hash(&file.stamp);
+        Some((
+            (*digest != 0).then(|| digest.to_le_bytes().into()),
+            is_untouched,
+        ))
     }
 }

@@ -102,7 +102,10 @@ impl Judge<'_> {
             if entry.is_file() {
                 judged.saved.files += 1;
                 judged.saved.bytes = judged.saved.bytes.saturating_add(entry.length);
-                judged.hides_changes |= self.last.hides_change(&saved.claim, &entry);
+                if let Some((last, false)) = self.last.recall(&saved.claim, &entry) {
+                    judged.hides_changes =
+                        judged.hides_changes || last != Some(digest(self.clone, &entry, go_on)?);
+                }
             }
             room.add(&entry);
             writer.add(&entry)?;
@@ -126,7 +129,9 @@ pub fn complete(
         for entry in descriptions::read(Some(spool), saved)? {
             let mut entry = require(go_on).and(entry.map_err(Error::from))?;
             if entry.has_content() {
-                let known = last.find_digest(&saved.claim, &entry);
+                let known = last.recall(&saved.claim, &entry);
+                let known =
+                    known.and_then(|(digest, is_untouched)| digest.filter(|_| is_untouched));
                 entry.digest = known.map_or_else(|| digest(&top, &entry, go_on), Ok)?;
                 if entry.digest.is_empty() {
                     return Err(Error::Discarded);

@@ -5,6 +5,7 @@
 //! five minutes, so one that this node has seen for longer is dead by any clock.
 
 use std::collections::BTreeMap;
+use std::ffi::OsStr;
 use std::fs;
 use std::io::{BufRead as _, BufReader, Read as _};
 use std::path::Path;
@@ -14,7 +15,7 @@ use serde::Deserialize;
 use two_node_ha_disk::atomic;
 
 use crate::error::Error;
-use crate::program::Watch;
+use crate::program::{Ended, Output, Watch};
 use crate::restic::Restic;
 
 /// In seconds.
@@ -111,6 +112,19 @@ pub fn outwait<T>(
 }
 
 impl Restic<'_> {
+    /// Runs a command that may take a lock, and shows what it prints.
+    pub(crate) fn run(
+        &self,
+        words: &[impl AsRef<OsStr>],
+        directory: &Path,
+        watch: Watch<'_>,
+    ) -> Result<Ended, Error> {
+        let say = &|line: &str| (self.say)(&format!("  {}", self.show(line)));
+        retry_unlocked(self, || {
+            self.call(words, directory, watch, Output::Shown(say))
+        })
+    }
+
     /// Waits until the repository would take a backup.
     pub fn wait_until_open(&self, patience: Duration) -> Result<(), Error> {
         let probe = || self.ask(&["cat", "config"], Self::PATIENCE).map(drop);

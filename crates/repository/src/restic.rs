@@ -16,7 +16,7 @@ use crate::catalog::Catalog;
 use crate::error::Error;
 use crate::program::{self, Ended, Isolation, Output, Say, Watch};
 use crate::secrets::{self, Censor};
-use crate::{cause, environment, locks};
+use crate::{cause, environment};
 
 /// What restic prints although a listing is complete: the words of ssh and rclone, and its own retries.
 const HARMLESS: [&str; 4] = [
@@ -185,19 +185,6 @@ impl<'a> Restic<'a> {
         self.call(words, Path::new("/"), watch, Output::Kept)
     }
 
-    /// Shows what it prints.
-    pub(crate) fn run(
-        &self,
-        words: &[impl AsRef<OsStr>],
-        directory: &Path,
-        watch: Watch<'_>,
-    ) -> Result<Ended, Error> {
-        let say = &|line: &str| (self.say)(&format!("  {}", self.show(line)));
-        locks::retry_unlocked(self, || {
-            self.call(words, directory, watch, Output::Shown(say))
-        })
-    }
-
     /// Fails unless restic has succeeded.
     pub(crate) fn call(
         &self,
@@ -256,7 +243,7 @@ impl<'a> Restic<'a> {
     }
 
     /// Every line of restic's passes here.
-    fn show(&self, line: &str) -> String {
+    pub(crate) fn show(&self, line: &str) -> String {
         cause::shorten(&self.censor.apply(line))
     }
 }

@@ -5,7 +5,7 @@ use std::io::Read as _;
 use std::os::unix::fs::MetadataExt as _;
 use std::path::Path;
 
-use two_node_ha_config::find_password;
+use two_node_ha_config::find_possible_password;
 
 use crate::error::Error;
 
@@ -53,7 +53,7 @@ pub struct Censor {
 
 impl Censor {
     pub fn add_url(&mut self, url: &str) {
-        let Some(password) = find_password(url) else {
+        let Some(password) = find_possible_password(url) else {
             return;
         };
         for spelling in [password.to_owned(), decode(password)] {

@@ -11,7 +11,7 @@ use two_node_ha_backup::{Contents, write_plain};
 use two_node_ha_command::System;
 use two_node_ha_config::Config;
 use two_node_ha_copies::time;
-use two_node_ha_disk::space::free_and_total;
+use two_node_ha_disk::space::measure_spare;
 use two_node_ha_disk::{atomic, effects, io_error, private_directory, remove_file_if_there, tree};
 use two_node_ha_host::claims_clone::ClaimsClone;
 use two_node_ha_host::lock;
@@ -34,11 +34,6 @@ use crate::{descriptions, fetch, judging, locks};
 /// The storage keeps so much room for the pods, or the size of the clone if that is less. It is what they may write until a
 /// clone is gone that was given up.
 const MARGIN: u64 = 2 << 30;
-
-/// What stays free of a node's own disk of this size.
-pub(crate) fn measure_reserve(total: u64) -> u64 {
-    (total / 20).min(1 << 30)
-}
 
 /// The caller has the lock for backups, and the agent watches.
 pub struct Job<'a> {
@@ -273,8 +268,7 @@ impl Job<'_> {
     /// A repository may be beside the node's own files.
     fn require_own_room(&self) -> Result<(), Error> {
         let own = self.restic.scratch();
-        let is_short =
-            free_and_total(&own).is_ok_and(|(free, total)| free < measure_reserve(total));
+        let is_short = measure_spare(&own).is_ok_and(|spare| spare == 0);
         let find_device = |path: &Path| fs::metadata(path).ok().map(|found| found.dev());
         match self
             .config

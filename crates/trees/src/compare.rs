@@ -38,6 +38,10 @@ impl Pair {
             (Some(_), None) => return Some(Aspect::Missing),
             (None, _) => return Some(Aspect::Extra),
         };
+        // All else belongs to the inode, and is judged at its first name.
+        if !original.first_name.is_empty() && original.first_name == copy.first_name {
+            return None;
+        }
         let is_time_same = self.is_time_same();
         let is_content_same = match original.digest.is_empty() || copy.digest.is_empty() {
             true => is_time_same || !original.has_content(),

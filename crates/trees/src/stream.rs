@@ -9,7 +9,7 @@ use crate::entry::Entry;
 use crate::error::Error;
 
 const FORMAT: &str = "two-node-ha files ";
-const VERSION: &str = "1";
+const VERSION: u32 = 1;
 /// The largest entry, and the most text before the format.
 const LARGEST: u32 = 16 << 20;
 
@@ -58,7 +58,7 @@ impl<R: BufRead> Reader<R> {
                 break version.to_vec();
             }
         };
-        if version != VERSION.as_bytes() {
+        if version != VERSION.to_string().as_bytes() {
             return Err(refuse("a newer two-node-ha has written it: install that one").into());
         }
         Ok(Self {

@@ -3,6 +3,7 @@
 //! Every file is read while the pods run. Once they have ended, all files are compared again, but only those are read
 //! that have changed since, so the pause does not grow with the data that rests.
 
+use std::collections::BTreeSet;
 use std::path::PathBuf;
 
 use two_node_ha_trees::{
@@ -147,9 +148,18 @@ impl<'a> Copy<'a> {
             self.of_source.exchange(&mut entry);
             Ok(entry)
         });
-        let mut found = Findings::default();
+        let (mut found, mut discarded) = (Findings::default(), BTreeSet::new());
         for pair in pair(originals, Reader::new(&copies[..])?) {
             let pair = pair?;
+            // rsync would link the new file to such a name, and get the old content back.
+            if pair
+                .copy
+                .as_ref()
+                .is_some_and(|copy| discarded.contains(&copy.first_name))
+            {
+                pair.discard(top)?;
+                continue;
+            }
             let is_unread = |entry: &Entry| entry.has_content() && entry.digest.is_empty();
             let aspect = pair.find_difference();
             if aspect.is_none() && !pair.original.iter().chain(&pair.copy).any(is_unread) {
@@ -167,6 +177,11 @@ impl<'a> Copy<'a> {
                 found.needs_rsync = true;
                 if aspect == Some(Aspect::Links) || pair.looks_same() {
                     pair.discard(top)?;
+                    discarded.extend(
+                        pair.copy
+                            .map(|copy| copy.path)
+                            .filter(|path| !path.is_empty()),
+                    );
                 }
             }
         }

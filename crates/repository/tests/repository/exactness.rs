@@ -105,6 +105,37 @@ fn a_file_with_small_holes_comes_back_in_the_room_that_was_measured_also_from_a_
 }
 
 #[test]
+fn many_files_with_holes_need_the_room_that_this_restic_takes() {
+    skip_without!(ROOT, XFS, RESTIC);
+    let site = Site::new(&temp_dir(), "400M", &["db"]);
+    site.run("for n in {1..20}; do echo $n >db/$n; truncate -s 10M db/$n; done");
+    site.back_up();
+    let (backup, opened) = open_last(&site);
+    let saved = Saved {
+        size: 48 << 20,
+        ..opened.manifest.claims[0].clone()
+    };
+    let filling = Filling {
+        restic: &site.open(&|_| ()).unwrap(),
+        backup: &backup,
+        descriptions: opened.descriptions.as_ref(),
+    };
+    let least = filling.measure(&saved).unwrap().least;
+    assert_eq!(
+        least == saved.size,
+        site.run("restic restore --help").contains("--sparse")
+    );
+    site.run(&format!(
+        "mkdir room; mount -t tmpfs -o size={least} room room; mkdir room/data"
+    ));
+    filling.fill(&saved, &site.at("room/data")).unwrap();
+    expect_same(
+        &site.at("db").canonicalize().unwrap(),
+        &site.at("room/data"),
+    );
+}
+
+#[test]
 fn a_restore_that_restic_calls_good_is_refused_if_a_byte_or_a_file_differs() {
     skip_without!(ROOT, XFS, RESTIC);
     let site = Site::new(&temp_dir(), "400M", &["db"]);

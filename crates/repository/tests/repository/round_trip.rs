@@ -60,6 +60,7 @@ fn an_unchanged_file_is_not_read_again_and_one_that_keeps_its_length_and_time_is
     let site = Site::new(&temp_dir(), "400M", &["db"]);
     site.run("echo old >db/file; touch -d @7 db/file; head -c 5M /dev/zero >db/grown");
     assert!(site.back_up().manifest.claims[0].needs > 5 << 20);
+    site.run("chmod $(stat -c %a db/file) db/file");
     let said = std::cell::RefCell::new(String::new());
     site.send(&|line| said.borrow_mut().push_str(line)).unwrap();
     assert!(said.borrow().contains(" 2 unmodified"), "{said:?}");

@@ -147,6 +147,16 @@ fn small_holes_are_never_filled_and_a_copy_without_room_says_what_to_type() {
 }
 
 #[test]
+fn a_file_with_two_names_that_is_rewritten_in_place_arrives() {
+    skip_without!(ROOT, RSYNC);
+    let mut cluster = Cluster::new("haone");
+    run_in(&cluster.source(), "echo old >a; ln a b; touch -d @7 a");
+    cluster.after_stop = |cluster| drop(run_in(&cluster.source(), "echo new >a; touch -d @7 a"));
+    cluster.import("").unwrap();
+    assert_eq!(run_in(&cluster.target(), "[ a -ef b ]; cat b"), b"new\n");
+}
+
+#[test]
 fn directories_that_change_places_at_the_last_moment_are_noticed() {
     skip_without!(ROOT, RSYNC);
     let mut cluster = Cluster::new("haone");

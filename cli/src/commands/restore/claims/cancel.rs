@@ -183,21 +183,26 @@ impl Cancel<'_> {
 
 /// The last step of a restore gives one claim after the other its files. A pod must not start on claims of two different days.
 fn require_unmixed(all: &[Undoing], survey: &Survey, entries: &[Entry]) -> Result<(), Error> {
-    let is_ahead = |name: &String| {
-        let is_kept = |one: &Entry| one.claim == name_keeper(name);
+    let is_ahead = |name: &String, has_left: bool| {
+        // No claim gets the backup's files before each has left its own.
+        let is_kept = |one: &Entry| has_left && one.claim == name_keeper(name);
         let is_fetched = |one: &Entry| one.claim == *name && one.volume.starts_with(RESTORING);
         all.iter().all(|one| one.name != *name)
             && entries.iter().any(|one| is_kept(one) || is_fetched(one))
     };
-    for Back { claim, .. } in all.iter().filter_map(|one| one.back.as_ref()) {
+    for Back {
+        claim, from, to, ..
+    } in all.iter().filter_map(|one| one.back.as_ref())
+    {
         let mut others = survey
             .list_users([claim])
             .into_iter()
             .flat_map(|pod| pod.list_claims());
-        if let Some(other) = others.find(is_ahead) {
+        if let Some(other) = others.find(|name| is_ahead(name, from.volume != *to)) {
             return Err(Error::Refused(format!(
                 "a pod has both {} and {other}, which is restored or being restored, and would start on data of two \
-                 different days. Finish the restore by running it again, or give both up if `two-node-ha status` has both as unfinished",
+                 different days. Finish the restore by running it again, or give up without --claim. If \
+                 {other}-before-restore in `two-node-ha claims list` is from an earlier restore, delete its directory first",
                 claim.full_name()
             )));
         }
