@@ -88,13 +88,13 @@ pub(crate) fn find_mistake(text: &str) -> Option<Fault> {
             "a colon has to follow the bucket",
             "write gs:BUCKET:/PATH, or azure:CONTAINER:/PATH",
         ))?,
-        "swift" => (!rest
+        "swift" => rest
             .split_once(":/")
-            .is_some_and(|(name, _)| !name.is_empty()))
-        .then_some((
-            "a colon and a slash have to follow the container",
-            "write swift:CONTAINER:/PATH",
-        ))?,
+            .is_none_or(|(name, _)| name.is_empty())
+            .then_some((
+                "a colon and a slash have to follow the container",
+                "write swift:CONTAINER:/PATH",
+            ))?,
         _ => return None,
     };
     Some(Fault::from(what).help(help))

@@ -16,7 +16,7 @@ use two_node_ha_planner::claims::backup::group;
 use crate::cause;
 use crate::error::Error;
 use crate::inventory::Inventory;
-use crate::judging::{Judge, Judged, describe};
+use crate::judging::{Judge, Judged, describe, visit};
 use crate::manifest::{Manifest, Saved};
 use crate::program::{self, Output, Watch};
 
@@ -173,11 +173,9 @@ impl Cloning<'_> {
     ) -> Result<Vec<Saved>, Error> {
         // The disk is waited for before the freeze.
         for one in claims {
-            describe(
-                &claim_data(self.clone.0, &one.volume),
-                self.spool,
-                self.watch,
-            )?;
+            visit(&claim_data(self.clone.0, &one.volume), self.watch, |_| {
+                Ok(())
+            })?;
             let target = one.locate(&self.clone.path());
             target
                 .parent()

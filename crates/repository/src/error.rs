@@ -46,6 +46,8 @@ pub enum Error {
     Unlisted(String),
     #[error("the backup's {0} has {size}, and {place} lacks the room for it. Make room there", size = rounded_size(*.1), place = .2.display())]
     NoScratch(&'static str, u64, PathBuf),
+    #[error("the backup would fill this node's own disk at {0}. Make room there")]
+    ScratchFull(PathBuf),
     #[error("cp has not cloned it as it is: in the clone, {0}")]
     BadClone(String),
     #[error("the storage has left this node. The next backup goes on from the voter")]

@@ -265,7 +265,7 @@ impl Job<'_> {
             .ok_or(Error::StorageLeft)
     }
 
-    /// A repository may be beside the node's own files.
+    /// The descriptions and restic's cache are beside the node's own files, and a repository may be.
     fn require_own_room(&self) -> Result<(), Error> {
         let own = self.restic.scratch();
         let is_short = measure_spare(&own).is_ok_and(|spare| spare == 0);
@@ -283,6 +283,7 @@ impl Job<'_> {
             {
                 Err(Error::OwnDiskFull(directory.into()))
             }
+            _ if is_short => Err(Error::ScratchFull(own)),
             _ => Ok(()),
         }
     }

@@ -48,6 +48,11 @@ fn no_fault_during_a_backup_passes_for_success_or_costs_the_good_one() {
             "wrong password",
             "echo secret >password",
         ),
+        (
+            "mount -t tmpfs -o size=1M full var/lib/two-node-ha/restic; head -c 1000K /dev/zero >var/lib/two-node-ha/restic/other",
+            "own disk",
+            "umount var/lib/two-node-ha/restic",
+        ),
         ("mv repo away", "--restic init", "mv away repo"),
         (
             "fallocate -l $(($(df -B1 --output=avail db/ | tail -1) - 5000000)) db/large",

@@ -94,6 +94,28 @@ fn a_deletion_that_is_overdue_waits_for_a_lock_or_else_is_a_failure() {
 }
 
 #[test]
+fn a_backup_is_kept_out_by_an_exclusive_lock_and_can_wait_for_its_end() {
+    skip_without!(ROOT, XFS, RESTIC);
+    let site = Site::new(&temp_dir(), "400M", &["db"]);
+    // It has its lock while it asks for the new password.
+    let mut other = site.prepare("exec restic key passwd --quiet 2>/dev/null");
+    let other = std::cell::RefCell::new(other.stdin(Stdio::piped()).spawn().unwrap());
+    wait_for_lock(&site);
+    assert!(matches!(site.send(&|_| ()), Err(Error::Locked(_))));
+    let finish = |_: &str| {
+        let mut other = other.borrow_mut();
+        drop(other.stdin.take());
+        other.wait().unwrap();
+    };
+    let restic = site.open(&finish).unwrap();
+    assert!(matches!(
+        restic.wait_until_open(Duration::ZERO),
+        Err(Error::Locked(_))
+    ));
+    restic.wait_until_open(Duration::from_secs(200)).unwrap();
+}
+
+#[test]
 fn neither_a_rehearsal_nor_a_clone_of_the_pair_deletes_the_backups_of_the_other() {
     skip_without!(ROOT, XFS, RESTIC);
     let (mut site, good) = begin(&["db"]);
