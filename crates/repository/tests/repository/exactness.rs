@@ -230,3 +230,19 @@ fn a_file_of_a_backup_that_is_too_large_or_no_regular_one_is_refused() {
         assert!(why.contains(words), "{why}");
     }
 }
+
+#[test]
+fn a_backup_in_the_layout_of_version_0_4_0_is_listed_and_restored() {
+    skip_without!(ROOT, XFS, RESTIC);
+    let site = Site::new(&temp_dir(), "400M", &[]);
+    let manifest = two_node_ha_sample::contract::fixtures(env!("CARGO_MANIFEST_DIR"));
+    fs::write(site.at("claims.json"), manifest.read(1, "claims.json")).unwrap();
+    site.run(
+        "mkdir -p claims/shop/db; echo abc >claims/shop/db/a; echo de >claims/shop/db/b; touch datastore.tar
+        tags=two-node-ha,backup=20270101T000000Z,uid=1
+        restic backup --tag $tags,claims claims; restic backup --tag $tags,datastore,has=1 datastore.tar claims.json",
+    );
+    let last = open_last(&site);
+    restore(&site, &last, &last.1.manifest.claims[0]).unwrap();
+    expect_same(&site.at("claims/shop/db"), &site.at("room/data"));
+}
