@@ -88,14 +88,16 @@ impl Judge<'_> {
         for pair in pair(originals, Walk::new(self.clone)) {
             let pair = require(go_on).and(pair.map_err(Error::from))?;
             let difference = pair.find_difference();
-            // A writer that was not frozen explains any difference. It may have changed another name of the file.
+            // A writer that was not frozen explains any difference. It need not have changed the stamp to move a directory
+            // and back, to change another name of the file, or to finish a write into a hole.
             let is_resting = |original: &Entry| is_unchanged(self.source, original);
             if let (Some(aspect), Some(original)) = (difference, &pair.original) {
                 let is_resting = is_resting(original);
                 if may_mend && (saved.frozen || is_resting) && pair.mend(self.clone, go_on)? {
                     has_mended = true;
                 } else if is_resting
-                    && (saved.frozen || !matches!(aspect, Aspect::Missing | Aspect::Links))
+                    && (saved.frozen
+                        || !matches!(aspect, Aspect::Missing | Aspect::Links | Aspect::Holes))
                 {
                     return Err(Error::BadClone(pair.to_string()));
                 }

@@ -198,7 +198,8 @@ fn measure(stage: &mut Stage) -> Result<()> {
         let restart = clerk.pause().find_longest_gap().as_secs_f64();
         let clerk = Clerk::start_in(lab, STORE, host, 2)?;
         form::log_in(lab, voter)?;
-        let stamped = format!("{IMPORT} | while read -r line; do echo \"$SECONDS s: $line\"; done");
+        let stamped =
+            format!("{IMPORT} | while read -r line; do echo \"$(date +%T.%1N): $line\"; done");
         eprint!(
             "{}",
             lab.run(
