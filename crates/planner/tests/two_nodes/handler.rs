@@ -189,10 +189,7 @@ impl Case {
         let Self { n, call, .. } = *self;
         let own = |mark: u8| marked(Constraint { allows: n, mark });
         let seen = call.seen.expect("it has looked");
-        let trusting = match seen.peer_status {
-            PeerStatus::Online => Mutant::TrustsOnlinePeer,
-            PeerStatus::Lost | PeerStatus::Down | PeerStatus::Back => Mutant::TrustsOldConstraint,
-        };
+        let is_online = seen.peer_status == PeerStatus::Online;
         let subject = Subject {
             volume: two_node_ha_config::VolumeKind::Datastore,
             resource: "r0".into(),
@@ -202,8 +199,8 @@ impl Case {
                 true => FencingMode::Stonith,
                 false => FencingMode::Constraint,
             },
-            witness: self.witness && mutant != trusting,
-            consent: false,
+            witness: self.witness && (is_online || mutant != Mutant::TrustsOldConstraint),
+            consent: is_online && mutant == Mutant::TrustsOnlinePeer,
             unconfirmed: self.unconfirmed,
             peer_doubts: self.peer_doubts,
         };
