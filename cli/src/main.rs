@@ -118,6 +118,9 @@ enum Command {
     /// What this node does when it shuts down (two-node-ha-drain.service, two-node-ha-halt.service)
     #[command(hide = true, subcommand)]
     Shutdown(units::shutdown::Command),
+    /// Move the voter here, because it cannot serve (the agent)
+    #[command(hide = true)]
+    Relieve(units::relieve::Args),
     /// Print completions for a shell
     #[command(hide = true)]
     Completions(commands::completions::Args),
@@ -212,6 +215,7 @@ fn run(command: &Command) -> ExitCode {
         Command::Agent(selection) => units::agent::run(selection),
         Command::Failover(args) => units::failover::run(args),
         Command::Forwarder(command) => units::forwarder::run(command),
+        Command::Relieve(args) => finished(units::relieve::run(args)),
         Command::Shutdown(command) => finished(units::shutdown::run(command)),
         Command::Gate(args) => units::gate::run(args),
         Command::Witness(command) => units::witness::run(command),

@@ -5,11 +5,13 @@ use two_node_ha_copies::lead;
 use two_node_ha_copies::unconfirmed::Unconfirmed;
 use two_node_ha_host::{pause, quorum, snap};
 use two_node_ha_node::Paths;
+use two_node_ha_planner::keepers::fitness::AskForRelief;
 use two_node_ha_planner::keepers::lead::{Holding, Lead};
 use two_node_ha_protocol::peer::{Order, Response};
 
 use super::shared::Shared;
 use crate::keepers::Name;
+use crate::keepers::driver::read_clock;
 use crate::keepers::lead::holding;
 
 impl Shared {
@@ -57,6 +59,14 @@ impl Shared {
                 return Ok(Response::Boot {
                     id: id.trim().into(),
                 });
+            }
+            Order::Relieve { reason, drain } => {
+                let request = AskForRelief {
+                    reason,
+                    is_drain: drain,
+                };
+                self.keepers.health().request = Some((request, read_clock()));
+                self.keepers.wake_each(Name::Relief);
             }
             Order::AskHolding { storage } => {
                 return Ok(Response::Holding(self.read_holding(storage, runner)?.0));

@@ -29,6 +29,7 @@ use super::Message;
 use super::last_read::LastRead;
 use super::sickness::Sickness;
 use super::standing::StandingMonitor;
+use crate::keepers::health::Duty;
 use crate::keepers::{Board, confirmation, lead, resync};
 use crate::observe::volume_access::VolumeAccess;
 use crate::storage::StorageState;
@@ -240,6 +241,7 @@ impl Shared {
             voter,
             connected: status.drbd.connected,
         });
+        self.keepers.health().duty = Duty::of(&last.0, &last.1);
         self.sickness.note(&last.0, status.state, &self.config);
         let mut inner = locked(&self.inner);
         if inner.status.as_ref() != Some(&status) {
@@ -324,6 +326,7 @@ impl Shared {
             &self.config,
             &self.keepers,
         ));
+        all.extend(self.keepers.health().find_conditions());
         all.extend(resync::check(&self.paths));
         all.extend(confirmation::check(&self.paths, &self.config, &status.drbd));
         if let Some((files, (observation, _))) = files.zip(self.last()) {

@@ -56,6 +56,7 @@ pub(super) fn record(runner: &dyn Runner, paths: &Paths, epoch: u64) -> Result<(
         epoch,
         began: last.began as u64,
         took_ms: (last.seconds * 1e3) as u64,
+        reason: None,
     };
     LastTakeover::new(takeover)
         .write(&paths.takeover())

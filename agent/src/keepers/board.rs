@@ -12,7 +12,9 @@ use two_node_ha_planner::keepers::stall::Stall;
 use two_node_ha_planner::keepers::{Intent, lead};
 use two_node_ha_planner::record::Trust;
 
+use super::health::Health;
 use crate::thread::locked;
+use crate::workloads::cached_client::CachedClient;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Name {
@@ -20,6 +22,9 @@ pub enum Name {
     Quorum,
     Address,
     Floating,
+    Detour,
+    Fitness,
+    Relief,
     Connection,
     Disk,
     Lead,
@@ -36,7 +41,13 @@ impl Name {
     pub(super) fn is_of_cluster(self) -> bool {
         matches!(
             self,
-            Self::Corosync | Self::Quorum | Self::Address | Self::Floating
+            Self::Corosync
+                | Self::Quorum
+                | Self::Address
+                | Self::Floating
+                | Self::Detour
+                | Self::Fitness
+                | Self::Relief
         )
     }
 }
@@ -75,6 +86,8 @@ pub struct Board {
     /// How often DRBD has reported a call of local-io-error, for either volume.
     pub io_errors: AtomicUsize,
     disks: Mutex<BTreeMap<VolumeKind, Sighting>>,
+    health: Mutex<Health>,
+    pub(super) api: CachedClient,
 }
 
 impl Board {
@@ -152,6 +165,10 @@ impl Board {
 
     pub(super) fn stall(&self, volume: VolumeKind) -> Option<Stall> {
         locked(&self.disks).get(&volume)?.stall
+    }
+
+    pub fn health(&self) -> MutexGuard<'_, Health> {
+        locked(&self.health)
     }
 
     /// When DRBD's address last went or returned, since the boot.

@@ -191,6 +191,6 @@ impl<K: Keeper + Send + 'static> Driven for Driver<K> {
 }
 
 /// The time since the boot. A change of the clock does not move it.
-pub(super) fn read_clock() -> Duration {
+pub fn read_clock() -> Duration {
     clock_gettime(ClockId::CLOCK_BOOTTIME).map_or(Duration::ZERO, Duration::from)
 }

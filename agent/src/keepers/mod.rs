@@ -7,13 +7,17 @@ mod board;
 pub mod confirmation;
 mod connection;
 mod corosync;
+mod detour;
 mod disk;
 pub mod driver;
+mod fitness;
 mod floating;
+pub mod health;
 pub mod keeper;
 pub mod lead;
 mod netlink;
 pub mod quorum;
+mod relief;
 mod resolution;
 pub mod resync;
 mod stall;
@@ -55,6 +59,9 @@ pub fn create(
         node.drive(corosync::Corosync::default()),
         node.drive(resync::Resync::new(paths)?),
         node.drive(address::Addresses::new(paths)),
+        node.drive(detour::Detour),
+        node.drive(fitness::Fitness::default()),
+        node.drive(relief::Relief::default()),
     ];
     if !config.addresses.is_empty() {
         all.push(node.drive(floating::Floating::default()));

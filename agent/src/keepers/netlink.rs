@@ -1,11 +1,11 @@
-//! Wakes the keepers when the kernel reports that one of the pair's addresses has come or gone.
+//! Wakes the keepers when the kernel reports that one of the pair's addresses has come or gone, or a link has changed.
 
 use std::net::IpAddr;
 use std::os::fd::AsRawFd as _;
 use std::sync::Arc;
 use std::time::Duration;
 
-use nix::libc::{RTM_DELADDR, RTMGRP_IPV4_IFADDR, RTMGRP_IPV6_IFADDR};
+use nix::libc::{RTM_DELADDR, RTM_NEWLINK, RTMGRP_IPV4_IFADDR, RTMGRP_IPV6_IFADDR, RTMGRP_LINK};
 use nix::sys::socket::{
     self, AddressFamily, MsgFlags, NetlinkAddr, SockFlag, SockProtocol, SockType,
 };
@@ -27,12 +27,17 @@ pub fn watch_addresses(config: &Config, board: Arc<Board>) -> Result<(), String>
         SockProtocol::NetlinkRoute,
     )
     .map_err(failed)?;
-    let groups = (RTMGRP_IPV4_IFADDR | RTMGRP_IPV6_IFADDR).unsigned_abs();
+    let carriers = node.cable_address.map_or(0, |_| RTMGRP_LINK);
+    let groups = (RTMGRP_IPV4_IFADDR | RTMGRP_IPV6_IFADDR | carriers).unsigned_abs();
     socket::bind(news.as_raw_fd(), &NetlinkAddr::new(0, groups)).map_err(failed)?;
     spawn("netlink", move || {
         let (mut message, mut was_deleted) = ([0; 4096], !can_bind(of_drbd));
         loop {
             match socket::recv(news.as_raw_fd(), &mut message, MsgFlags::empty()) {
+                Ok(_) if message[4..6] == RTM_NEWLINK.to_ne_bytes() => {
+                    board.wake_each(Name::Detour);
+                    continue;
+                }
                 // Each pod's interface gets an address, too.
                 Ok(length) if !ours.iter().any(|ip| mentions(&message[..length], *ip)) => continue,
                 Ok(length) if is_loss_or_return(&message[..length], of_drbd, &mut was_deleted) => {
@@ -44,6 +49,7 @@ pub fn watch_addresses(config: &Config, board: Arc<Board>) -> Result<(), String>
             }
             board.wake_each(Name::Address);
             board.wake_each(Name::Floating);
+            board.wake_each(Name::Detour);
         }
     })
 }

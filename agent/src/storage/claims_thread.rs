@@ -65,7 +65,12 @@ impl StorageState {
             } else {
                 seen
             };
-            let turn = has_api.then(|| self.api().and_then(|api| self.take_turn(&api, presence)));
+            let is_left_behind =
+                presence == Presence::Leaving || presence == Presence::Absent && !has_api;
+            let turn = match is_left_behind && self.keepers.health().lacks_kubelet {
+                true => Some(self.end_pods_without_kubelet(has_api)),
+                false => has_api.then(|| self.api().and_then(|api| self.take_turn(&api, presence))),
+            };
             has_arrived &= !(presence.is_served() && matches!(turn, Some(Ok(_))));
             let mut report = turn.transpose().map_or_else(
                 |why| Report {
@@ -95,8 +100,11 @@ impl StorageState {
                 SHORTEST
             } else if is_waiting || !report.unscheduled.is_empty() {
                 last_event.elapsed().clamp(SHORTEST, LONGEST)
-            } else {
+            } else if has_api {
                 LONGEST
+            } else {
+                // The new voter has yet to delete the pods that this node may have to end.
+                (last_event.elapsed() / 4).clamp(4 * SHORTEST, LONGEST)
             };
             *locked(&self.report) = report;
             if self.sleep(messages, pause, seen, &mut stop) {
@@ -159,9 +167,14 @@ impl StorageState {
             report.unscheduled =
                 locked(&self.unscheduled).update(survey, &report.entries, Instant::now());
             report.unscheduled.truncate(NAMED);
-            let obstacle = self.config.peer_node().and_then(|spare| {
-                survey.find_obstacle(&survey.list_on_storage(&self.storage), spare, None)
-            });
+            let pods = survey.list_on_storage(&self.storage);
+            report
+                .conditions
+                .extend(locked(&self.unready).update(&pods, Instant::now()));
+            let obstacle = self
+                .config
+                .peer_node()
+                .and_then(|spare| survey.find_obstacle(&pods, spare, None));
             report.spare_unfit = obstacle.map(|why| (why.to_string(), why.advise(&self.peer)));
             report.conditions.extend(raise_for(
                 Kind::warning("claim-pods-behind", "Pods do not move"),

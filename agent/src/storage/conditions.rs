@@ -3,14 +3,19 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
 
+use two_node_ha_kube::claim_user::ClaimUser;
 use two_node_ha_kube::survey::Survey;
 use two_node_ha_planner::claims::listing::{Entry, RESTORING, State};
 use two_node_ha_planner::condition::{Condition, Kind};
+use two_node_ha_planner::fitness::CLAIM_PODS_DOWN;
 
 use super::raise_for;
 
 /// How long the scheduler has for a pod. After a takeover it may first wait for its lease.
 const SCHEDULING: Duration = Duration::from_secs(45);
+
+/// How long a pod may take until one of its containers is ready.
+const STARTING: Duration = Duration::from_secs(180);
 
 pub fn check(entries: &[Entry], root: &str) -> Vec<Condition> {
     let (restoring, entries): (Vec<_>, Vec<_>) = entries
@@ -77,6 +82,30 @@ pub fn check(entries: &[Entry], root: &str) -> Vec<Condition> {
         ),
     ];
     found.into_iter().flatten().collect()
+}
+
+/// Since when each pod with a claim has had a node and no ready container, by its uid.
+#[derive(Debug, Default)]
+pub struct Unready(BTreeMap<String, Instant>);
+
+impl Unready {
+    pub fn update(&mut self, pods: &[&ClaimUser], now: Instant) -> Option<Condition> {
+        let (before, mut late) = (std::mem::take(&mut self.0), Vec::new());
+        for pod in pods
+            .iter()
+            .filter(|pod| !pod.has_ready_container() && !pod.is_terminating())
+        {
+            let since = before.get(pod.uid()).copied().unwrap_or(now);
+            self.0.insert(pod.uid().into(), since);
+            late.extend((now >= since + STARTING).then(|| pod.explain()));
+        }
+        raise_for(
+            CLAIM_PODS_DOWN,
+            "pods with claims have had no ready container for minutes",
+            &late,
+            "`kubectl describe pod` and `kubectl logs` say why",
+        )
+    }
 }
 
 /// Since when each pod with a claim has had no node, by its uid.

@@ -11,6 +11,7 @@ mod split_brain;
 mod status;
 #[cfg(test)]
 mod tests;
+mod without_kubelet;
 
 use std::sync::atomic::Ordering;
 use std::sync::mpsc::{Receiver, RecvTimeoutError, Sender, channel};
@@ -76,6 +77,7 @@ pub struct StorageState {
     became_voter: Condvar,
     report: Mutex<Report>,
     unscheduled: Mutex<conditions::Unscheduled>,
+    unready: Mutex<conditions::Unready>,
     /// Held while the directories are read or changed.
     provisioning: Mutex<()>,
     /// Held during a step of a split brain's resolution.
@@ -156,6 +158,7 @@ impl StorageState {
             became_voter: Condvar::new(),
             report: Mutex::default(),
             unscheduled: Mutex::default(),
+            unready: Mutex::default(),
             provisioning: Mutex::default(),
             resolving: Mutex::default(),
         };

@@ -447,3 +447,88 @@ fn a_report_of_drbd_counts_as_news_until_it_is_recorded() {
     state.keep_trust(CopyTrust::read_or_doubt(&state.paths), &messages);
     assert_eq!(news(), 0);
 }
+
+/// A cluster in which the pod `db` has a claim on the storage.
+fn with_database<'a>(site: &Site) -> ScriptedApi<'a> {
+    let mut api = ScriptedApi {
+        nodes: vec![node("haone"), node("hatwo")],
+        ..ScriptedApi::default()
+    };
+    api.add_with_volume(
+        pod("db", "haone", "StatefulSet"),
+        json!({"hostPath": {"path": data(site.point(), "pvc-grows")}}),
+    );
+    api
+}
+
+#[test]
+fn without_a_kubelet_a_name_is_freed_only_for_a_terminating_pod_of_this_node_whose_processes_are_gone()
+ {
+    let (site, uid) = (Site::new(), "1b2c3d4e-0000-4000-8000-00000000abcd");
+    let (mut api, proc) = (with_database(&site), site.dir.path().join("proc"));
+    fs::create_dir_all(&proc).unwrap();
+    let kubelet = "Id=snap.k8s.kubelet.service\nActiveState=failed\n";
+    let frees = |api: &ScriptedApi<'_>, kubelet: &str| {
+        let turn = site.state.take_turn_without_kubelet(
+            api,
+            &Scripted::new().answer("systemctl", 0, kubelet),
+            false,
+        );
+        let graces = Vec::from_iter(
+            api.changes
+                .take()
+                .into_iter()
+                .map(|(_, body)| body["gracePeriodSeconds"].clone()),
+        );
+        (turn.is_ok(), graces == [0])
+    };
+    assert_eq!(frees(&api, kubelet), (true, false));
+    api.pods[0]["metadata"]["deletionGracePeriodSeconds"] = 30.into();
+    api.pods[0]["metadata"]["uid"] = uid.into();
+    assert_eq!(frees(&api, kubelet), (true, true));
+    assert_eq!(
+        frees(&api, &kubelet.replace("failed", "active")),
+        (false, false),
+        "a kubelet that survives"
+    );
+    // Below another root, a process is never signalled.
+    let process = proc.join(std::process::id().to_string());
+    fs::create_dir_all(&process).unwrap();
+    fs::copy("/proc/self/stat", process.join("stat")).unwrap();
+    fs::write(
+        process.join("cgroup"),
+        format!("0::/other/kubepods/pod{uid}/one\n"),
+    )
+    .unwrap();
+    assert_eq!(frees(&api, kubelet), (false, false));
+    api.pods[0]["spec"]["nodeName"] = "hatwo".into();
+    assert_eq!(frees(&api, kubelet), (true, false));
+}
+
+#[test]
+fn a_pod_without_a_ready_container_is_reported_after_minutes() {
+    let (site, mut unready, began) = (Site::new(), conditions::Unready::default(), Instant::now());
+    let mut api = with_database(&site);
+    let mut look = |ready: bool, second| {
+        api.pods[0]["status"]["containerStatuses"] = json!([{"ready": false}, {"ready": ready}]);
+        let survey = Survey::read(&api).unwrap();
+        unready.update(
+            &survey.list_on_storage(&site.state.storage),
+            began + Duration::from_secs(second),
+        )
+    };
+    assert_eq!(
+        [
+            look(false, 0),
+            look(true, 100),
+            look(false, 200),
+            look(false, 379)
+        ],
+        [None, None, None, None]
+    );
+    assert!(
+        expect_raised("claim-pods-down", look(false, 380).as_slice())
+            .what
+            .contains("shop/db")
+    );
+}

@@ -4,6 +4,9 @@ use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
 use two_node_ha_command::System;
 use two_node_ha_config::Config;
+use two_node_ha_host::store::Record as _;
+use two_node_ha_host::store::last_move::LastMove;
+use two_node_ha_planner::record::Journal;
 
 use super::state::{Situation, WorkloadState};
 use super::{ended_leaders, voter_label};
@@ -43,7 +46,10 @@ pub fn run(config: &Config, state: &WorkloadState) {
                 .this_node()
                 .filter(|_| quiet + 1 == QUIET && state.situation().voter)
             {
-                voter_label::show(&api, here, change, is_move)?;
+                let journal = Journal::read(&paths.journal()).ok().flatten();
+                let flaw =
+                    journal.and_then(|journal| LastMove::find_reason(paths, journal.highest_epoch));
+                voter_label::show(&api, here, change, is_move, flaw.as_deref())?;
             }
             Ok(is_busy)
         };

@@ -5,11 +5,13 @@ use two_node_ha_kube::event::Event;
 use two_node_ha_kube::{Api, ApiError, node};
 
 /// `change` is the same in each attempt for one change of the voter. `is_move`: the former voter has stayed connected.
+/// `flaw` is the reason of an automatic move.
 pub(super) fn show(
     api: &dyn Api,
     here: &Node,
     change: u128,
     is_move: bool,
+    flaw: Option<&str>,
 ) -> Result<(), ApiError> {
     let nodes = node::list(api)?;
     let Some(own) = node::find(&nodes, here) else {
@@ -20,12 +22,19 @@ pub(super) fn show(
         .iter()
         .filter(|one| one.is_voter() && one.name() != name)
     {
-        let (reason, what) = match is_move {
-            true => (
+        let (reason, what) = match (is_move, flaw) {
+            (_, Some(flaw)) => (
+                "VoterRelieved",
+                format!(
+                    "The voter has moved to {name} by itself, because {} could not serve: {flaw}",
+                    former.name()
+                ),
+            ),
+            (true, None) => (
                 "VoterMoved",
                 format!("The voter has moved from {} to {name}", former.name()),
             ),
-            false => (
+            (false, None) => (
                 "TookOver",
                 format!(
                     "{name} has taken over from {}, which is off or lost",
@@ -36,7 +45,7 @@ pub(super) fn show(
         let message = &format!("{what}. `two-node-ha timeline` on {name} shows the steps.");
         Event {
             name: format!("{name}.{change:x}"),
-            is_warning: !is_move,
+            is_warning: !is_move || flaw.is_some(),
             reason,
             message,
         }
@@ -67,7 +76,7 @@ mod tests {
         if let Some(index) = labelled {
             api.nodes[index]["metadata"]["labels"] = json!({LABEL: ""});
         }
-        show(&api, &world::config().nodes[0], 1, is_move).unwrap();
+        show(&api, &world::config().nodes[0], 1, is_move, None).unwrap();
         let gist = |(_, body): (_, Value)| {
             body.get("reason")
                 .unwrap_or(&body["metadata"]["labels"])

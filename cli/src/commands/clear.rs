@@ -13,7 +13,7 @@ use crate::site::Site;
 ///
 /// After too many failures Pacemaker does not try a node any more, and after a `crm_resource --move` no other one.
 /// Once the cause is gone, this lets it choose again. Constraints that protect the volume stay: a fencing constraint,
-/// and that of a split brain.
+/// and that of a split brain. This node also forgets the automatic moves to it, so the next one does not wait.
 #[derive(Debug, Clone, clap::Args)]
 pub struct Args {
     #[command(flatten)]
@@ -30,6 +30,9 @@ pub fn run(args: &Args) -> Result<(), Failure> {
 
 pub(super) fn go(site: &Site) -> Result<(), Failure> {
     forget(&site.config, &site.runner)?;
+    let last = site.paths.last_move();
+    two_node_ha_disk::remove_file_if_there(&last)
+        .map_err(|error| format!("removing {}: {error}", last.display()))?;
     outln!("Pacemaker places the resources again: see `two-node-ha status`");
     Ok(())
 }

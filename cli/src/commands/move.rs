@@ -8,6 +8,8 @@ use two_node_ha_host::live;
 use two_node_ha_host::snap::membership::{self, Here};
 use two_node_ha_host::wait::{self, Lasting};
 use two_node_ha_planner::State;
+use two_node_ha_planner::condition::Condition;
+use two_node_ha_planner::fitness::{SPARE_CANNOT_SERVE, VOTER_UNFIT};
 use two_node_ha_planner::observation::{Asked, Drbd, Promotion, Role};
 use two_node_ha_planner::plan::configuration;
 use two_node_ha_planner::record::Trust;
@@ -95,6 +97,24 @@ pub(super) fn hand_over(
     target: &str,
     deadline: Option<Instant>,
 ) -> Result<Followers, Failure> {
+    hand_over_with(site, target, deadline, &mut |_| Ok(()))
+}
+
+/// What a move tells its caller.
+pub enum Progress {
+    /// All checks have passed, and nothing has changed yet. An error prevents the move.
+    Begins,
+    /// The target is the voter. The storage may have yet to follow.
+    Arrived,
+}
+
+/// As [`hand_over`].
+pub fn hand_over_with(
+    site: &Site,
+    target: &str,
+    deadline: Option<Instant>,
+    report: &mut dyn FnMut(Progress) -> Result<(), Failure>,
+) -> Result<Followers, Failure> {
     let other = site.other(target)?;
     let now = there(site, target)?;
     if now.arrived {
@@ -104,8 +124,10 @@ pub(super) fn hand_over(
     if let Some(refused) = now.configured_apart.or(now.doubted) {
         return Err(refused.into());
     }
+    let pair = picture_of(site);
+    require_no_worse(&pair.conditions()).map_err(|why| format!("nothing was moved: {why}"))?;
     let has_storage = site.config.storage.is_some()
-        && picture_of(site)
+        && pair
             .may_move_storage(target)
             .map_err(|why| format!("nothing was moved: {why}"))?;
     match site.etcd_skew() {
@@ -128,6 +150,7 @@ pub(super) fn hand_over(
         target,
     )?;
     let resource = &config.pacemaker.fs_resource;
+    report(Progress::Begins)?;
     outln!("telling Pacemaker to move {resource} to {target}");
     crm(
         runner,
@@ -145,6 +168,7 @@ pub(super) fn hand_over(
     // The constraint must not decide the next failover, whether the move has succeeded or not.
     let cleared = clear(site);
     waited?;
+    report(Progress::Arrived)?;
     cleared?;
     outln!("{target} is the voter");
     if has_storage {
@@ -154,6 +178,16 @@ pub(super) fn hand_over(
         outln!("{target} has the storage mounted");
     }
     Ok(followers)
+}
+
+/// Refuses to give the role of a voter that serves to a node that could not.
+fn require_no_worse(all: &[Condition]) -> Result<(), String> {
+    match all.iter().find(|one| one.is(SPARE_CANNOT_SERVE)) {
+        Some(flaw) if !all.iter().any(|one| one.is(VOTER_UNFIT)) => {
+            Err(format!("{}; {}", flaw.describe(), flaw.advice()))
+        }
+        _ => Ok(()),
+    }
 }
 
 /// Refuses a move that cannot succeed. This check runs before Pacemaker stops the current voter.
@@ -314,6 +348,25 @@ mod tests {
         difference.matters = true;
         let error = configured_apart(&[difference], "hatwo").unwrap();
         assert!(error.contains("/mnt/b on hatwo"), "{error}");
+    }
+
+    #[test]
+    fn a_move_to_an_unfit_node_is_refused_unless_the_voter_is_unfit_too() {
+        let all = [
+            SPARE_CANNOT_SERVE
+                .raise("its kubelet does not run")
+                .on("hatwo"),
+            VOTER_UNFIT.raise("it is cordoned"),
+        ];
+        assert!(
+            require_no_worse(&all[..1])
+                .unwrap_err()
+                .starts_with("hatwo: its kubelet")
+        );
+        assert_eq!(
+            [require_no_worse(&all), require_no_worse(&[])],
+            [Ok(()), Ok(())]
+        );
     }
 
     #[test]

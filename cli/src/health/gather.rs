@@ -50,13 +50,16 @@ fn ask_until_conclusive(within: Duration, ask: impl Fn(Duration) -> PairStatus) 
 /// Gathers the status of both nodes from the answers that arrive in time.
 pub fn picture(site: &Site, within: Duration) -> PairStatus {
     let Site { paths, config, .. } = site;
+    let mut is_late = false;
     let (own, theirs, cluster, resync) = thread::scope(|scope| {
         let theirs = scope.spawn(|| ask_peer(site, within));
         let cluster = scope.spawn(|| {
             let status = pacemaker::status_within(&site.runner, within);
             status.map_err(NoCluster::from)
         });
+        let began = Instant::now();
         let own = ask_agent(site, within);
+        is_late = within < DECISION && began.elapsed() >= within;
         let syncs = own
             .as_ref()
             .map_or(true, |own| own.drbd.connected && !own.drbd.equal);
@@ -80,6 +83,7 @@ pub fn picture(site: &Site, within: Duration) -> PairStatus {
             here: true,
             status: own.map_err(|why| match never_set_up(paths) {
                 true => Silence::NotSetUp,
+                false if is_late => Silence::NotYet(describe_late(within)),
                 false => why.to_string().into(),
             }),
             seen,
@@ -134,6 +138,13 @@ pub fn never_set_up(paths: &Paths) -> bool {
 
 const PANICKED: &str = "the question ended without an answer";
 
+fn describe_late(within: Duration) -> String {
+    format!(
+        "its agent has not answered within {:.1} s",
+        within.as_secs_f32()
+    )
+}
+
 fn ask_peer(site: &Site, within: Duration) -> Result<Status, Silence> {
     let began = Instant::now();
     let peer = site.peer_agent();
@@ -151,10 +162,9 @@ fn ask_peer(site: &Site, within: Duration) -> Result<Status, Silence> {
             format!("its agent answered with {response}").into()
         }
         // After a short timeout the agent may just be busy. After the full `DECISION` timeout it counts as unreachable.
-        NoAnswer::Failed(Error::Slow { .. }) if within < DECISION => Silence::NotYet(format!(
-            "its agent has not answered within {:.1} s",
-            within.as_secs_f32()
-        )),
+        NoAnswer::Failed(Error::Slow { .. }) if within < DECISION => {
+            Silence::NotYet(describe_late(within))
+        }
         NoAnswer::Failed(error) => format!("its agent does not answer: {error}").into(),
     })
 }

@@ -7,6 +7,7 @@ use two_node_ha_host::conditions::HANDLERS_OFF;
 use two_node_ha_host::disk_health::DISK_FULL;
 use two_node_ha_planner::State;
 use two_node_ha_planner::condition::{Condition, Kind, Severity};
+use two_node_ha_planner::fitness::{CLAIM_PODS_DOWN, SPARE_CANNOT_SERVE, VOTER_UNFIT};
 
 use super::conditions::{
     CANNOT_FENCE, ETCD_VERSION_UNKNOWN, FAILED_TOO_OFTEN, FENCING_OFF, OF_STORAGE, OLDER_ETCD,
@@ -16,7 +17,10 @@ use super::conditions::{
 use super::picture::{Node, PairStatus};
 
 /// The conditions that do not stop planned work, which may be how they are mended.
-const ALLOW_PLANNED_WORK: [Kind; 11] = [
+const ALLOW_PLANNED_WORK: [Kind; 14] = [
+    VOTER_UNFIT,
+    SPARE_CANNOT_SERVE,
+    CLAIM_PODS_DOWN,
     SPARE_UNFIT,
     UNSCHEDULED,
     FAILED_TOO_OFTEN,
@@ -143,11 +147,18 @@ impl PairStatus {
             }
             Some((severity, worst))
                 if worst.is(UNSCHEDULED)
+                    || worst.is(CLAIM_PODS_DOWN)
                     || severity == Severity::Blocked && worst.node.as_ref() == Some(voter) =>
             {
                 format!(
                     "{voter} is the voter, and {}.",
                     worst.headline().to_uppercase()
+                )
+            }
+            Some((_, worst)) if worst.is(SPARE_CANNOT_SERVE) => {
+                format!(
+                    "{voter} is the voter. {spare} COULD NOT SERVE after a takeover: {}.",
+                    worst.headline()
                 )
             }
             Some((Severity::Blocked, _)) => {

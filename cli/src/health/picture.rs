@@ -115,11 +115,14 @@ impl PairStatus {
     }
 
     /// Infers the state of a peer whose agent timed out from its DRBD role. Returns `None` unless the peer is merely
-    /// busy: DRBD is connected to it, and Pacemaker does not list it as offline.
+    /// busy: DRBD is connected to it, and Pacemaker does not list it as offline. This node counts only if it has the volume.
     pub(super) fn busy_as(&self, node: &Node) -> Option<State> {
         let Err(Silence::NotYet(_)) = &node.status else {
             return None;
         };
+        if let Some(seen) = &node.seen {
+            return (seen.drbd.role == Role::Primary).then_some(State::PrimaryRunning);
+        }
         let drbd = &self.here()?.drbd;
         match drbd.peer_role {
             _ if self.is_away(node) || !drbd.connected => None,

@@ -67,6 +67,7 @@ pub fn agents() -> [Status; 2] {
             epoch: 4,
             began: NOW - 90_000,
             took_ms: 32_140,
+            reason: None,
         }),
         drills: vec![Drill {
             kind: Kind::Fencing,

@@ -59,6 +59,12 @@ pub const COMMANDS: &[Internal] = &[
         instead: "To start the agent: `systemctl start two-node-ha-k8s`. To see what it does: `two-node-ha plan`",
     },
     Internal {
+        words: "relieve",
+        place: Units(&["two-node-ha-k8s.service"]),
+        job: "is how the agent moves the voter away from a node that cannot serve",
+        instead: TO_MOVE,
+    },
+    Internal {
         words: "loop",
         place: Units(&["two-node-ha-loop@*.service"]),
         job: "attaches and detaches the volume's backing file, in two-node-ha-loop@.service",

@@ -9,6 +9,19 @@ use two_node_ha_config::LogLevel;
 
 /// Starts logging. Fields are named `TWO_NODE_HA_…` in the journal.
 pub fn start(identifier: &str, level: LogLevel) {
+    start_for(
+        identifier,
+        level,
+        stderr_is_journal() || is_resource_agent(),
+    );
+}
+
+/// The same for a child of the agent, which reads its standard error.
+pub fn start_in_journal(identifier: &str, level: LogLevel) {
+    start_for(identifier, level, true);
+}
+
+fn start_for(identifier: &str, level: LogLevel, wants_journal: bool) {
     let filter = match level {
         LogLevel::Error => LevelFilter::ERROR,
         LogLevel::Warn => LevelFilter::WARN,
@@ -16,7 +29,7 @@ pub fn start(identifier: &str, level: LogLevel) {
         LogLevel::Debug => LevelFilter::DEBUG,
     };
     let registry = tracing_subscriber::registry().with(filter);
-    if stderr_is_journal() || is_resource_agent() {
+    if wants_journal {
         if let Ok(journal) = tracing_journald::layer() {
             registry
                 .with(

@@ -6,6 +6,7 @@ pub mod failover;
 pub mod forwarder;
 pub mod gate;
 pub mod loopdev;
+pub mod relieve;
 pub mod shutdown;
 pub mod storage;
 pub mod voter;

@@ -10,6 +10,7 @@ use two_node_ha_host::live;
 use two_node_ha_host::peer::client::{Error, Peer};
 use two_node_ha_kube::{Api, ApiError};
 use two_node_ha_node::Paths;
+use two_node_ha_planner::fitness::VOTER_UNFIT;
 use two_node_ha_planner::observation::Asked;
 use two_node_ha_planner::{State, world};
 use two_node_ha_protocol::control::{Request, Response, Status};
@@ -39,7 +40,12 @@ impl World {
             _ => State::SecondaryWait,
         };
         let drbd = two_node_ha_drbd::parse_events2(&self.events(node)).unwrap();
+        let is_unfit =
+            state == State::PrimaryRunning && self.troubles.contains(&Trouble::UnfitVoter);
         Some(Status {
+            conditions: Vec::from_iter(
+                is_unfit.then(|| VOTER_UNFIT.raise("its kubelet does not run")),
+            ),
             node: m.name.into(),
             state,
             epoch: journal.highest_epoch,

@@ -67,6 +67,7 @@ const LINES: &[(&str, &[&str])] = &[
     ("clear", &["well"]),
     ("maintenance off hatwo", &["well"]),
     ("move hatwo", &["well"]),
+    ("relieve --drain", &[]),
     ("maintenance on haone", &["well", "with a witness"]),
     (
         "maintenance on hatwo",
@@ -215,6 +216,26 @@ fn no_node_is_taken_out_of_service_beside_a_command_on_the_other_one() {
         let why = scene.run(0, line, None).result.unwrap_err();
         assert!(why.contains("another command"), "{line}: {why}");
     }
+}
+
+#[test]
+fn an_automatic_move_changes_nothing_beside_another_command_and_is_recorded_otherwise() {
+    let locked = STATES
+        .iter()
+        .find(|state| state.0 == "another command runs on hatwo");
+    let run = Scene::new(locked.unwrap().1).run(1, "relieve", None);
+    assert!(run.result.unwrap_err().contains("another command") && run.changes == 0);
+    let on = world::On::new(world::World::well(), typing::typed);
+    on.world().advance();
+    let mut spare = on.clone();
+    spare.node = 1;
+    typing::typed(&spare, "relieve").unwrap();
+    let last =
+        two_node_ha_host::store::last_move::LastMove::load(&on.world().machines[1].paths).unwrap();
+    assert!(
+        on.world().voter == Some(1) && last.count == 1 && last.epoch.is_some(),
+        "{last:?}"
+    );
 }
 
 #[test]

@@ -31,6 +31,7 @@ enum Line {
     Purge(purge::Args),
     Clean(clean::Args),
     Move(r#move::Args),
+    Relieve(crate::units::relieve::Args),
     #[command(subcommand)]
     Maintenance(maintenance::Command),
     #[command(subcommand)]
@@ -193,6 +194,12 @@ fn carry_out(on: &On, line: &str) -> Result<(), Failure> {
         Line::Remove(args) => remove::go(args, this),
         Line::Purge(args) => purge::go(args, site),
         Line::Clean(args) => clean::go(args, site),
+        Line::Relieve(args) => {
+            on.world()
+                .troubles
+                .extend([super::world::Trouble::UnfitVoter]);
+            crate::units::relieve::go(args, site)
+        }
         Line::Move(args) => r#move::go(args, site),
         Line::Maintenance(command) => maintenance::go(command, site),
         Line::Drill(command) => drill::go(command, site),

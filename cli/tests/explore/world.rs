@@ -37,6 +37,8 @@ pub enum Trouble {
     /// This program runs into its time limit.
     Hangs(&'static str),
     NoApi,
+    /// Whichever node is the voter says that it cannot serve.
+    UnfitVoter,
     NoWitness,
     OlderPeer,
     OlderWorker,

@@ -135,7 +135,7 @@ pub fn facts(c: &Config) -> Facts {
         sort(c.nodes.iter().map(|node| &*node.name)).to_text(),
     );
     for node in &c.nodes {
-        put!(format!("node.{}", node.name), node; name hostname address drbd_address corosync_addresses id);
+        put!(format!("node.{}", node.name), node; name hostname address cable_address drbd_address corosync_addresses id);
     }
 
     let (file, device, symlink, direct_io) = match &c.volume.backing {
@@ -205,7 +205,7 @@ pub fn facts(c: &Config) -> Facts {
         .iter()
         .filter_map(|option| option.split(['=', ' ', '\t']).next());
     put!("peer", c.peer; ssh_user ssh_port connect_timeout silent_timeout;; ssh_options = Vec::from_iter(options));
-    put!("agent", c.agent; watchdog health_interval keep_backups; log_level repair);
+    put!("agent", c.agent; watchdog health_interval move_after keep_backups; log_level repair);
     put!("hooks", c.hooks; fence_peer_deadline resync_deadline copies copy_dir alert_command alert_attribute;
         no_copy on_local_io_error on_pri_lost on_pri_lost_after_sb on_pri_on_incon_degr on_out_of_sync on_quorum_lost);
     put!("metrics", c.metrics; textfile);

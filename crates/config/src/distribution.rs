@@ -222,6 +222,15 @@ impl Distribution {
         }
     }
 
+    /// The services of the kubelet and of its container runtime.
+    #[must_use]
+    pub fn name_node_services(&self) -> [&'static str; 2] {
+        match self.has_kubelite {
+            true => ["daemon-kubelite", "daemon-containerd"],
+            false => ["kubelet", "containerd"],
+        }
+    }
+
     /// Whether this is MicroK8s.
     #[must_use]
     pub fn is_microk8s(&self) -> bool {

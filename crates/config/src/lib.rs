@@ -82,3 +82,6 @@ pub use units::{
 pub use upkeep::{Backup, Notify, Repository, Schedule};
 pub use webhook::Webhook;
 pub use witness::Witness;
+
+/// The meta attribute of the voter's resource by which `apply` allows automatic moves. Pacemaker ignores it.
+pub const MOVES_WHEN_UNFIT: &str = "moves-when-unfit";

@@ -43,7 +43,12 @@ fn addresses(text: &str) -> Vec<(Range<usize>, IpAddr)> {
         .and_then(|nodes| nodes.get_ref().as_array());
     let mut all = Vec::new();
     for node in nodes.into_iter().flatten() {
-        for key in ["address", "drbd_address", "corosync_addresses"] {
+        for key in [
+            "address",
+            "cable_address",
+            "drbd_address",
+            "corosync_addresses",
+        ] {
             let Some(value) = node.get_ref().get(key) else {
                 continue;
             };

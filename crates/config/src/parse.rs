@@ -186,13 +186,19 @@ fn nodes<'t>(r: &mut Reader<'_>, root: &'t DeTable<'t>) -> Option<[Node; 2]> {
         }
         let name = r.text(s, "name", names::node).unwrap_or_default();
         let address = r.address(s, "address").unwrap_or(UNSPECIFIED);
+        let cable_address = r.address(s, "cable_address");
         nodes.push(Node {
             hostname: r
                 .text(s, "hostname", names::hostname)
                 .unwrap_or_else(|| name.clone()),
             name,
-            drbd_address: r.address(s, "drbd_address").unwrap_or(address),
-            corosync_addresses: links.unwrap_or_else(|| vec![address]),
+            drbd_address: r
+                .address(s, "drbd_address")
+                .or(cable_address)
+                .unwrap_or(address),
+            corosync_addresses: links
+                .unwrap_or_else(|| [&[address], cable_address.as_slice()].concat()),
+            cable_address,
             address,
             id: r.integer(s, "id").unwrap_or(id),
         });
@@ -414,6 +420,9 @@ fn agent(r: &mut Reader<'_>, s: &Section<'_>) -> Agent {
             .unwrap_or_default(),
         health_interval: r
             .duration(s, "health_interval", Duration::ZERO, HOUR)
+            .unwrap_or_default(),
+        move_after: r
+            .duration(s, "move_after", Duration::ZERO, HOUR)
             .unwrap_or_default(),
         keep_backups: r.integer(s, "keep_backups").unwrap_or_default(),
         repair: match r.choice(s, "repair") {

@@ -184,6 +184,7 @@ fn corosync(r: &mut Reader<'_>, c: &Config) {
     }
     for (i, node) in c.nodes.iter().enumerate() {
         if c.corosync.transport == Transport::Udpu
+            && node.cable_address.is_none()
             && node.corosync_addresses.len() > 1
             && r.usable(&["corosync.transport", "node.corosync_addresses"])
         {

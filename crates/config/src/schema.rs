@@ -92,9 +92,11 @@ pub struct Node {
     pub hostname: String,
     /// Address of Kubernetes, dqlite, ssh, and of DRBD and Corosync unless given below. Required.
     pub address: IpAddr,
-    /// Address of DRBD's replication link. Default: `address`.
+    /// Address on a second cable between the nodes, if there is one.
+    pub cable_address: Option<IpAddr>,
+    /// Address of DRBD's replication link. Default: `cable_address`, or else `address`.
     pub drbd_address: IpAddr,
-    /// Addresses of Corosync's links, one or two. Default: `[address]`.
+    /// Addresses of Corosync's links, one or two. Default: `address` and `cable_address`.
     pub corosync_addresses: Vec<IpAddr>,
     /// Corosync's and DRBD 9's node id. Default: 1 for the first node, 2 for the second.
     pub id: u32,
@@ -106,6 +108,7 @@ impl Node {
     pub fn addresses(&self) -> Vec<IpAddr> {
         let mut all = [
             &[self.address, self.drbd_address][..],
+            self.cable_address.as_slice(),
             &self.corosync_addresses,
         ]
         .concat();
@@ -390,6 +393,8 @@ pub struct Agent {
     pub watchdog: Duration,
     /// How often the datastore of a running voter is read, to check that it answers. Default 10 s, 0 turns it off.
     pub health_interval: Duration,
+    /// How long the voter may be unfit before its role moves. Default 20 s, 0 turns those moves off.
+    pub move_after: Duration,
     /// How many backups to keep of each database. Applies both to the quarantine and to the pre-takeover backups on the
     /// volume. Default 3.
     pub keep_backups: u32,

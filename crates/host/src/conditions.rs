@@ -12,6 +12,7 @@ use two_node_ha_planner::printable::printable;
 use crate::release::SecondMount;
 use crate::store::hold;
 use crate::store::last_backup::LastBackup;
+use crate::store::last_move::LastMove;
 use crate::store::notified::Memory;
 use crate::{certificates, disk_health, network, updates};
 
@@ -40,6 +41,7 @@ pub fn find(paths: &Paths, config: &Config, has_volume: bool, now: u64) -> Vec<C
     all.extend(crate::volume_size::check(paths, &config.volume, has_volume));
     all.extend(check_certificates(paths, config, now));
     all.extend(network::LastInterfaces::load(paths).find_conditions(paths, network::can_bind));
+    all.extend(LastMove::load(paths).and_then(|last| last.raise(now)));
     all.extend(updates::find_conditions(paths));
     let configured = paths
         .accepted()

@@ -123,6 +123,30 @@ pub fn promotes_secondaries(runner: &dyn Runner, link: &str) -> bool {
     })
 }
 
+pub fn has_carrier(paths: &Paths, link: &str) -> bool {
+    let carrier = paths.at(&Path::new("/sys/class/net").join(link).join("carrier"));
+    std::fs::read_to_string(carrier).is_ok_and(|text| text.trim() == "1")
+}
+
+/// The routers of the default routes in the family of this address. A link-local one is left out.
+pub fn list_gateways(runner: &dyn Runner, own: IpAddr) -> Result<Vec<IpAddr>, Error> {
+    #[derive(Deserialize)]
+    struct Route {
+        gateway: Option<IpAddr>,
+    }
+    let family = if own.is_ipv4() { "-4" } else { "-6" };
+    let all: Vec<Route> = serde_json::from_slice(&run(
+        runner,
+        &["-json", family, "route", "show", "default"],
+    )?)?;
+    let is_local = |ip: &IpAddr| matches!(ip, IpAddr::V6(ip) if ip.is_unicast_link_local());
+    Ok(all
+        .into_iter()
+        .filter_map(|route| route.gateway)
+        .filter(|ip| !is_local(ip))
+        .collect())
+}
+
 pub fn can_bind(ip: IpAddr) -> bool {
     UdpSocket::bind((ip, 0)).is_ok()
 }
@@ -221,8 +245,7 @@ impl LastInterfaces {
     ) -> Option<Condition> {
         let kind = Kind::warning("link-down", "A link has lost its address");
         self.interfaces.iter().find_map(|(ip, link)| {
-            let carrier = paths.at(&Path::new("/sys/class/net").join(link).join("carrier"));
-            let has_carrier = std::fs::read_to_string(carrier).is_ok_and(|text| text.trim() == "1");
+            let has_carrier = has_carrier(paths, link);
             let link = printable(link);
             let (what, remedy) = match has_carrier {
                 false => (

@@ -6,6 +6,7 @@ pub mod join;
 pub mod members;
 pub mod membership;
 pub mod revision;
+pub mod runs;
 pub mod snapd;
 #[cfg(any(test, feature = "testing"))]
 pub mod testing;

@@ -72,6 +72,7 @@ struct Status {
 #[derive(Default, Deserialize)]
 #[serde(default)]
 struct Container {
+    ready: bool,
     state: Value,
 }
 
@@ -80,6 +81,14 @@ pub fn list(api: &dyn Api) -> Result<Vec<ClaimUser>, ApiError> {
     let mut pods: Vec<ClaimUser> = api::list(api, "/api/v1/pods")?;
     pods.retain(|pod| !pod.has_finished() || pod.is_terminating());
     Ok(pods)
+}
+
+/// Whether a pod with a claim waits for a node. The answer is short unless many pods wait.
+pub fn is_any_waiting(api: &dyn Api) -> Result<bool, ApiError> {
+    let pods: Vec<ClaimUser> = api::select(api, "/api/v1/pods", "spec.nodeName=")?;
+    Ok(pods
+        .iter()
+        .any(|pod| pod.waits_for_node() && pod.list_claims().next().is_some()))
 }
 
 impl ClaimUser {
@@ -119,6 +128,10 @@ impl ClaimUser {
 
     pub fn is_ready(&self) -> bool {
         is_ready(&self.status.conditions) && !self.is_terminating()
+    }
+
+    pub fn has_ready_container(&self) -> bool {
+        self.status.container_statuses.iter().any(|one| one.ready)
     }
 
     /// Its name, and why it is not ready.
@@ -188,13 +201,21 @@ impl ClaimUser {
 
     /// Deletes the pod with its grace. A grace of 0 would free its name while it may run (I13).
     pub fn end(&self, api: &dyn Api) -> Result<(), ApiError> {
+        self.delete(api, self.grace().max(1))
+    }
+
+    /// Frees the name of a pod whose containers are known to be dead for good.
+    pub fn remove(&self, api: &dyn Api) -> Result<(), ApiError> {
+        self.delete(api, 0)
+    }
+
+    fn delete(&self, api: &dyn Api, grace: u64) -> Result<(), ApiError> {
         let Metadata {
             namespace,
             name,
             uid,
             ..
         } = &self.metadata;
-        let grace = self.grace().max(1);
         let options = json!({"gracePeriodSeconds": grace, "preconditions": {"uid": uid}});
         api.change(
             Method::DELETE,

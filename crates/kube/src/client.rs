@@ -30,6 +30,8 @@ const LARGEST: u64 = 64 << 20;
 pub struct KubeClient {
     agent: ureq::Agent,
     server: String,
+    /// For a read.
+    timeout: Duration,
 }
 
 impl KubeClient {
@@ -52,6 +54,11 @@ impl KubeClient {
         let theirs = SocketAddr::new(address, own.port_u16().unwrap_or(443));
         let server = format!("{}://{theirs}", own.scheme_str().unwrap_or("https"));
         Ok(Self { server, ..self })
+    }
+
+    /// The same with another limit for a read.
+    pub fn within(self, timeout: Duration) -> Self {
+        Self { timeout, ..self }
     }
 
     /// Waits for a change in a collection, or for some minutes. No change after the call of `watching` is missed.
@@ -98,6 +105,7 @@ impl KubeClient {
         Some(Self {
             agent: config.build().into(),
             server: credentials.server,
+            timeout: TIMEOUT,
         })
     }
 }
@@ -139,7 +147,12 @@ impl Api for KubeClient {
         body(
             &Method::GET,
             path,
-            request.query_pairs(query.iter().copied()).call(),
+            request
+                .query_pairs(query.iter().copied())
+                .config()
+                .timeout_global(Some(self.timeout))
+                .build()
+                .call(),
         )
     }
 

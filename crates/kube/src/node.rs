@@ -6,6 +6,7 @@ use http::Method;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 use two_node_ha_config::Node;
+use two_node_ha_planner::printable::printable;
 use two_node_ha_planner::workloads::{KubeNode, Taint};
 
 use super::api::{self, Api, ApiError};
@@ -62,6 +63,24 @@ pub struct Labelling {
 
 pub fn list(api: &dyn Api) -> Result<Vec<NodeObject>, ApiError> {
     api::list(api, NODES)
+}
+
+/// The same as [`find`] in the whole list, without reading that.
+pub fn read(api: &dyn Api, node: &Node) -> Result<Option<NodeObject>, ApiError> {
+    for name in [&node.name, &node.hostname] {
+        let all: Vec<NodeObject> = api::select(
+            api,
+            NODES,
+            &format!("metadata.name={}", name.to_lowercase()),
+        )?;
+        if let Some(found) = all
+            .into_iter()
+            .find(|one| one.name().eq_ignore_ascii_case(name))
+        {
+            return Ok(Some(found));
+        }
+    }
+    Ok(None)
 }
 
 /// The object of a configured node. A kubelet registers its name in lower case.
@@ -135,6 +154,32 @@ impl NodeObject {
     /// Whether its kubelet has last reported an attached volume as mounted. Kubernetes detaches none of those.
     pub fn uses_volumes(&self) -> bool {
         !self.status.volumes_in_use.is_empty()
+    }
+
+    /// Why it is not ready, in the words of its kubelet or of the node controller.
+    pub fn explain_unready(&self) -> Option<String> {
+        let ready = self
+            .status
+            .conditions
+            .iter()
+            .find(|one| one.kind == "Ready")?;
+        (ready.status != "True").then(|| {
+            printable(ready.message.as_deref().unwrap_or("no reason is given"))
+                .chars()
+                .take(200)
+                .collect()
+        })
+    }
+
+    /// Whether a taint, or a cordon that is not ours, may keep a pod off it.
+    pub fn may_repel(&self) -> bool {
+        self.metadata.annotations.cordoned.is_none()
+            && (self.spec.unschedulable
+                || self
+                    .spec
+                    .taints
+                    .iter()
+                    .any(|taint| taint["effect"] != "PreferNoSchedule"))
     }
 
     pub fn takes_pods(&self) -> bool {

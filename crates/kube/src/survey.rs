@@ -88,6 +88,29 @@ impl Survey {
         self.list_placed(|volume| volume.directory(&root.to_string_lossy()).is_some())
     }
 
+    /// The pods with a volume on the storage that a cordon or a taint keeps off the voter, and that are not tied to it.
+    pub fn list_displaced(
+        &self,
+        storage: &Storage,
+        voter: &Node,
+        spare: &Node,
+    ) -> Vec<(&ClaimUser, Obstacle)> {
+        let displace = |pod| {
+            let why = self.find_obstacle(&[pod], voter, None)?;
+            let is_tied = matches!(
+                self.find_obstacle(&[pod], spare, None),
+                Some(Obstacle::Selector(_) | Obstacle::LocalVolume(_))
+            );
+            (matches!(why, Obstacle::Cordoned | Obstacle::Taint { .. }) && !is_tied)
+                .then_some((pod, why))
+        };
+        let unready = self.list_unready_on_storage(storage).into_iter();
+        unready
+            .filter(|pod| pod.waits_for_node())
+            .filter_map(displace)
+            .collect()
+    }
+
     /// Why the successors of these pods would not be scheduled on `target`. `moved` is a volume that goes with them.
     pub fn find_obstacle(
         &self,

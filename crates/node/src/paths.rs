@@ -407,6 +407,12 @@ impl Paths {
         self.record_of_volume("trust.json")
     }
 
+    /// The record of the last automatic move to this node.
+    #[must_use]
+    pub fn last_move(&self) -> PathBuf {
+        self.state().join("last-move.json")
+    }
+
     /// The record of this node's last takeover.
     #[must_use]
     pub fn takeover(&self) -> PathBuf {

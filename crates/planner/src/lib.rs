@@ -6,6 +6,7 @@
 pub mod claims;
 pub mod condition;
 mod decision;
+pub mod fitness;
 pub mod keepers;
 mod log;
 pub mod machine;

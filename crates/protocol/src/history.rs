@@ -15,6 +15,9 @@ pub struct Takeover {
     pub began: u64,
     /// The time from `began` until the voter ran, in milliseconds.
     pub took_ms: u64,
+    /// For an automatic move: what did not work on the previous voter.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub reason: Option<String>,
 }
 
 /// The kind of a drill.

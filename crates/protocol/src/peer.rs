@@ -156,6 +156,13 @@ pub enum Order {
     },
     /// The response is [`Response::Boot`].
     AskBoot,
+    /// The node that asks is the voter, and cannot serve. The peer decides by itself whether it takes over.
+    Relieve {
+        /// What does not work.
+        reason: String,
+        /// Whether pods with claims were evicted.
+        drain: bool,
+    },
     /// The response is [`Response::Holding`].
     AskHolding {
         /// Whether the storage is meant, and not the datastore's volume.

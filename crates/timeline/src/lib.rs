@@ -14,6 +14,6 @@ mod text;
 pub use picture::picture;
 pub use record::{FIELDS, Record};
 pub use senders::senders;
-pub use signs::{Component, Milestone};
+pub use signs::{AUTOMATIC_MOVE, Component, Milestone};
 pub use takeover::{ANCHOR, Takeover, rebuild};
 pub use text::text;

@@ -4,6 +4,9 @@ use serde::Serialize;
 
 use crate::Record;
 
+/// Begins the line with which a node says why it moves the voter to itself.
+pub const AUTOMATIC_MOVE: &str = "the voter moves here by itself";
+
 /// A component that takes part in a takeover.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "kebab-case")]
@@ -170,6 +173,13 @@ impl Milestone {
                 Meaning::Within
             };
             return Some(moment(Component::TwoNodeHa, &record.message, meaning));
+        }
+        if record.by == "two-node-ha" && record.message.starts_with(AUTOMATIC_MOVE) {
+            return Some(moment(
+                Component::TwoNodeHa,
+                &record.message,
+                Meaning::Begins,
+            ));
         }
         let fits = |sign: &&Sign| {
             record.by == sign.by

@@ -1,6 +1,7 @@
 //! What a valid configuration means, in a few lines. No command and no webhook is shown: they may contain secrets.
 
 use std::fmt::Write as _;
+use std::time::Duration;
 
 use two_node_ha_config::{
     Backing, Config, Distribution, FenceDevice, FencingMode, Transport, Volume, format_duration,
@@ -68,10 +69,18 @@ pub fn describe(c: &Config, hostname: Option<&str>) -> String {
     for words in c.describe_pulled_plugs() {
         let _ = write!(out, "\n    pulled plug: {words}");
     }
-    if c.witness.is_some() && links == 1 {
-        out += "\n    switch: a restart of the only one resets both nodes, except after `two-node-ha maintenance on`. A second \
-                cable between the nodes prevents that: node.corosync_addresses";
-    }
+    out += &describe_links(c);
+    let _ = match c.agent.move_after {
+        Duration::ZERO => write!(
+            out,
+            "\n    unfit voter: keeps its role, since agent.move_after is 0"
+        ),
+        delay => write!(
+            out,
+            "\n    unfit voter: hands over after {}",
+            format_duration(delay)
+        ),
+    };
     let _ = write!(
         out,
         "\n    addresses: {}\n    backups: {}\n    notifications: {}",
@@ -80,6 +89,29 @@ pub fn describe(c: &Config, hostname: Option<&str>) -> String {
         notifications(c)
     );
     out
+}
+
+/// What the loss of the switch or of a port does, unless there is nothing to say.
+fn describe_links(c: &Config) -> String {
+    let seconds = c.nodes.each_ref().map(|node| {
+        let mut links = node.corosync_addresses.iter();
+        links
+            .find(|one| **one != node.address)
+            .filter(|_| node.corosync_addresses.len() > 1)
+    });
+    match seconds {
+        _ if c.nodes[0].cable_address.is_some() => "\n    second cable: DRBD, Corosync and the agents outlast the loss of the switch, of a port or of the cable".into(),
+        [Some(one), Some(two)] => format!(
+            "\n    second cable: Corosync has it, but {} one link. A voter whose port on the switch is dead keeps its role, and no \
+             client is served. In place of corosync_addresses, write cable_address = \"{one}\" for {} and cable_address = \"{two}\" for {}; \
+             see two-node-ha(8), section SECOND CABLE",
+            if c.nodes[0].drbd_address == *one { "the agents depend on the switch, and DRBD on" } else { "DRBD and the agents depend on" },
+            c.nodes[0].name, c.nodes[1].name
+        ),
+        _ if c.witness.is_some() => "\n    switch: a restart of the only one resets both nodes, except after `two-node-ha maintenance on`. A second \
+                cable between the nodes prevents that: node.cable_address".into(),
+        _ => String::new(),
+    }
 }
 
 fn describe_volume(v: &Volume) -> String {

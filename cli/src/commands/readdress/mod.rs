@@ -31,7 +31,7 @@ use plan::{Step, Turn};
 /// joins again. If it is interrupted, run it again. With NEW=OLD it goes back, also from half-way.
 #[derive(Debug, Clone, clap::Args)]
 pub struct Args {
-    /// An address, drbd_address or one of the corosync_addresses of a node, and what it becomes
+    /// An address, cable_address, drbd_address or one of the corosync_addresses of a node, and what it becomes
     #[arg(value_name = "OLD=NEW", required = true)]
     changes: Vec<Change>,
     #[command(flatten)]

@@ -72,7 +72,7 @@ pub fn plan(
         if !membership::of(&config).takes_options() && state.member_address != Some(target.address)
         {
             return Err(
-                "on MicroK8s this command changes only drbd_address and corosync_addresses; see two-node-ha-microk8s(7), \
+                "on MicroK8s this command changes only drbd_address, cable_address and corosync_addresses; see two-node-ha-microk8s(7), \
                  section LIMITS"
                     .into(),
             );

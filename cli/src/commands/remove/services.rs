@@ -37,6 +37,11 @@ impl Services<'_> {
         }
         outln!("stopping the agent and the snap's services");
         self.systemctl(&["stop", "two-node-ha-k8s.service"], &[])?;
+        if self.site.me.cable_address.is_some() {
+            if let Err(error) = two_node_ha_host::detour::end(&self.site.runner) {
+                errln!("warning: {error}. A reboot removes that route");
+            }
+        }
         // The agent isolates a DRBD that is down with the only current copy.
         for config in self.site.config.per_volume() {
             let peer = SocketAddr::new(self.site.peer.drbd_address, config.drbd.port);

@@ -265,12 +265,17 @@ fn cluster(picture: &PairStatus, now: SystemTime) -> Vec<(&'static str, String)>
         lines.push((
             "takeover",
             format!(
-                "by {}{} in {}.{} s, {} (`two-node-ha timeline`, there)",
+                "by {}{} in {}.{} s, {}{} (`two-node-ha timeline`, there)",
                 status.node,
                 from.unwrap_or_default(),
                 takeover.took_ms / 1000,
                 takeover.took_ms % 1000 / 100,
-                format_ago(takeover.began, now)
+                format_ago(takeover.began, now),
+                takeover
+                    .reason
+                    .as_ref()
+                    .map(|why| format!(", by itself: {why}"))
+                    .unwrap_or_default()
             ),
         ));
     }

@@ -117,7 +117,12 @@ fn describe_late(pair: &PairStatus, silence: &Silence, state: State) -> Conditio
         })
         .map(|words| format!("; it last reported that it was {words}"));
     kind.raise(format!(
-        "{silence}, and is busy: DRBD is connected to it, and it {role}{}",
+        "{silence}, and is busy: {}it {role}{}",
+        if pair.here().is_some() {
+            "DRBD is connected to it, and "
+        } else {
+            ""
+        },
         heard.unwrap_or_default()
     ))
     .with_remedy("two-node-ha status --within 20")

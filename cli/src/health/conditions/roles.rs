@@ -37,10 +37,16 @@ pub(super) fn find(pair: &PairStatus) -> Vec<Condition> {
         None => {
             let failed = |node: &Node| Some(check_failures(pair, node)?.on(&node.name));
             all.extend(pair.nodes.iter().filter_map(failed));
-            all.push(
+            // The databases run on without their agent, whose silence has its own condition.
+            let has_role = |node: &Node| {
+                pair.node_with_role() == Some(&node.name)
+                    && !pair.is_away(node)
+                    && node.status.as_ref().is_err_and(|why| !why.answers())
+            };
+            all.extend((!pair.nodes.iter().any(has_role)).then(|| {
                 Kind::degraded("no-voter", "There is no voter")
-                    .raise("no node is known to be the voter"),
-            );
+                    .raise("no node is known to be the voter")
+            }));
         }
     }
     all.extend(compare_etcd(pair));

@@ -280,6 +280,39 @@ fn a_block_is_listed_once_whether_or_not_the_agent_names_it() {
 }
 
 #[test]
+fn a_voter_whose_own_agent_is_busy_is_asked_again_and_never_called_missing() {
+    let mut pair = on("haone", healthy());
+    let drbd = pair.nodes[0].status.as_ref().unwrap().drbd.clone();
+    pair.nodes[0].seen = Some(crate::health::picture::Seen {
+        drbd,
+        mount: None,
+        conditions: Vec::new(),
+    });
+    for (silence, is_asked_again) in [
+        (Silence::NotYet("late".into()), true),
+        ("still late".into(), false),
+    ] {
+        pair.nodes[0].status = Err(silence);
+        assert_eq!(pair.lacks_an_answer(), is_asked_again);
+        assert!(pair.conditions().iter().all(|one| one.id != "no-voter") && !pair.is_well());
+    }
+}
+
+#[test]
+fn a_pod_that_is_down_counts_against_the_pair_and_a_withheld_move_ends_with_its_cause() {
+    use two_node_ha_planner::fitness::{CLAIM_PODS_DOWN, MOVE_WITHHELD};
+    let down = with_agent(0, |voter| {
+        voter.raise(CLAIM_PODS_DOWN.raise("pods are down: shop/db"))
+    });
+    assert!(!down.is_well() && down.has_spare());
+    assert_eq!(down.outlook().1, "haone is the voter, and PODS ARE DOWN.");
+    assert_eq!(
+        with_agent(1, |spare| spare.raise(MOVE_WITHHELD.raise("it stays"))).conditions(),
+        []
+    );
+}
+
+#[test]
 fn each_silence_of_an_agent_is_a_condition() {
     let mute = |name| changed(|pair| silent(pair, name)).conditions();
     expect_raised("agent-silent", &mute("hatwo"));

@@ -46,6 +46,13 @@ fn a_second_cable_is_advised_where_a_witness_has_only_one_switch() {
     assert!(advises(two_node_ha_sample::FENCED, witness));
     assert!(!advises(two_node_ha_sample::FENCED, ""));
     assert!(!advises(&two_links, witness));
+    let file = tempfile::NamedTempFile::new().unwrap();
+    fs::write(&file, two_links).unwrap();
+    let said = text(&two_node_ha(&["check", file.path().to_str().unwrap()]).stdout);
+    assert!(
+        said.contains("keeps its role") && said.contains("write cable_address = \"fd00:1::1\""),
+        "{said}"
+    );
 }
 
 #[test]

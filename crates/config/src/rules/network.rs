@@ -4,11 +4,15 @@ use std::collections::BTreeSet;
 use std::net::IpAddr;
 
 use crate::reader::{Fault, Reader};
-use crate::schema::{Config, FencingMode, Node};
+use crate::schema::{Config, FencingMode, Node, Transport};
+
+const CABLE: &str = "node.cable_address";
 
 pub(crate) fn check(r: &mut Reader<'_>, c: &Config) {
+    cable(r, c);
     if r.usable(&[
         "node.address",
+        CABLE,
         "node.drbd_address",
         "node.corosync_addresses",
     ]) {
@@ -27,7 +31,7 @@ pub(crate) fn warnings(r: &mut Reader<'_>, c: &Config) {
     let path = "node.drbd_address";
     // A `drbd_address` that repeats the address is treated as unset.
     let given = [0, 1].map(|i| c.nodes[i].drbd_address != c.nodes[i].address);
-    if given[0] != given[1] && r.usable(&[path]) {
+    if given[0] != given[1] && r.usable(&[path, CABLE]) {
         let at = usize::from(given[1]);
         let (with, without) = (&c.nodes[at], &c.nodes[1 - at]);
         let fault = Fault::from(format!(
@@ -47,6 +51,7 @@ pub(crate) fn warnings(r: &mut Reader<'_>, c: &Config) {
 fn all(r: &Reader<'_>, c: &Config, i: usize) -> Vec<(&'static str, IpAddr)> {
     let node = &c.nodes[i];
     let mut all = vec![("node.address", node.address)];
+    all.extend(node.cable_address.map(|address| (CABLE, address)));
     if r.given("node.drbd_address", i) {
         all.push(("node.drbd_address", node.drbd_address));
     }
@@ -55,6 +60,56 @@ fn all(r: &Reader<'_>, c: &Config, i: usize) -> Vec<(&'static str, IpAddr)> {
         all.extend(links.map(|a| ("node.corosync_addresses", *a)));
     }
     all
+}
+
+/// Checks that both nodes are on the second cable, that it can stand in for the first link, and that Corosync watches both.
+fn cable(r: &mut Reader<'_>, c: &Config) {
+    if !r.usable(&[
+        "node.address",
+        CABLE,
+        "node.corosync_addresses",
+        "corosync.transport",
+    ]) {
+        return;
+    }
+    for (i, node) in c.nodes.iter().enumerate() {
+        let (Some(own), other) = (node.cable_address, &c.nodes[1 - i]) else {
+            continue;
+        };
+        let (what, help) = if other.cable_address.is_none() {
+            (
+                "only one of the two nodes has a `cable_address`",
+                "give the other node the address of its end of the cable",
+            )
+        } else if own == node.address {
+            (
+                "`cable_address` is the node's `address`",
+                "the cable needs a subnet of its own",
+            )
+        } else if own.is_ipv4() != node.address.is_ipv4() {
+            (
+                "`cable_address` and `address` are of different families",
+                "each link carries the other's traffic when that fails, so use one family for both",
+            )
+        } else if c.corosync.transport == Transport::Udpu {
+            (
+                "udpu cannot use a second cable",
+                "use transport = \"knet\" in [corosync]",
+            )
+        } else if ![node.address, own]
+            .iter()
+            .all(|one| node.corosync_addresses.contains(one))
+        {
+            (
+                "`corosync_addresses` lacks the node's `address` or its `cable_address`",
+                "remove `corosync_addresses`: Corosync then uses both",
+            )
+        } else {
+            continue;
+        };
+        r.error_at(CABLE, i, Fault::from(what).help(help));
+        r.mark_unusable(CABLE, i);
+    }
 }
 
 /// Checks that the nodes have no address in common.
@@ -73,9 +128,7 @@ fn floating(r: &mut Reader<'_>, c: &Config) {
     let mut seen = BTreeSet::new();
     for (index, address) in c.addresses.iter().enumerate() {
         let ip = address.ip;
-        let has_it = |n: &&Node| {
-            [n.address, n.drbd_address].contains(&ip) || n.corosync_addresses.contains(&ip)
-        };
+        let has_it = |n: &&Node| n.addresses().contains(&ip);
         if let Some(node) = c.nodes.iter().find(has_it) {
             let fault = Fault::from(format!(
                 "{ip} is an address of `{}`, which would lose it",
@@ -148,7 +201,7 @@ pub(crate) fn link_count(r: &mut Reader<'_>, node: usize, count: usize) {
 
 fn links(r: &mut Reader<'_>, c: &Config) {
     let counts = c.nodes.each_ref().map(|n| n.corosync_addresses.len());
-    if counts[0] != counts[1] && r.usable(&["node.corosync_addresses"]) {
+    if counts[0] != counts[1] && r.usable(&["node.corosync_addresses", CABLE]) {
         let at = usize::from(r.given("node.corosync_addresses", 1));
         let fault = Fault::from(format!(
             "the first node has {} of Corosync's links, the second {}",

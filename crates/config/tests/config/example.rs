@@ -188,8 +188,13 @@ fn a_key_that_is_off_by_default_is_valid_when_it_is_set() {
         .replace("backing_file = ", "#backing_file = ")
         .replace("## size = ", "#size = ")
         .replace("#schedule = ", "schedule = ")
-        .replace("\n## ", "\n");
+        .replace("\n## ", "\n")
+        .replace(
+            "\naddress = \"192.0.2.2\"",
+            "\naddress = \"192.0.2.2\"\ncable_address = \"203.0.113.2\"",
+        );
     let c = config(&text);
+    assert!(c.nodes[0].cable_address.is_some());
     assert!(c.storage.is_some());
     assert!(matches!(c.volume.backing, Backing::Device(_)));
     assert!(c.drbd.shared_secret_file.is_some());

@@ -97,3 +97,40 @@ fn the_two_ends_of_a_link_are_of_one_family() {
     let counts = errors(with(["10.0.0.1", more], ["10.0.0.2", ""]));
     assert_eq!(counts.len(), 1, "{counts:?}");
 }
+
+#[test]
+fn a_second_cable_is_one_key_and_refused_by_its_line_where_it_could_not_help() {
+    let cable = |last: u8| format!("cable_address = \"10.1.0.{last}\"");
+    let parse = |one: &str, two: &str| with(["10.0.0.1", one], ["10.0.0.2", two]);
+    let parsed = parse(&cable(1), &cable(2)).unwrap();
+    let [address, own] = ["10.0.0.2", "10.1.0.2"].map(|ip| ip.parse::<std::net::IpAddr>().unwrap());
+    assert_eq!(parsed.config.nodes[1].drbd_address, own);
+    assert_eq!(parsed.config.nodes[1].corosync_addresses, [address, own]);
+    for (one, two, error) in [
+        (cable(1), String::new(), "4: only one of the two nodes"),
+        (cable(1), cable(1), "8: both nodes have the address"),
+        (
+            "cable_address = \"10.0.0.1\"".into(),
+            cable(2),
+            "4: `cable_address` is the node's",
+        ),
+        (
+            "cable_address = \"2001:db8::1\"".into(),
+            cable(2),
+            "4: `cable_address` and `address`",
+        ),
+        (
+            cable(1) + "\ncorosync_addresses = [\"10.0.0.1\"]",
+            cable(2),
+            "4: `corosync_addresses` lacks",
+        ),
+        (
+            cable(1),
+            cable(2) + "\n[corosync]\ntransport = \"udpu\"",
+            "4: udpu cannot",
+        ),
+    ] {
+        let found = errors(parse(&one, &two));
+        assert!(found[0].starts_with(error), "{found:?}");
+    }
+}

@@ -79,7 +79,9 @@ fn with(key: &Key, value: String) -> String {
 /// A valid value that is not the default.
 fn other(key: &Key) -> String {
     match key.path {
-        "node.address" | "node.drbd_address" | "witness.address" => return "\"10.0.0.9\"".into(),
+        "node.address" | "node.cable_address" | "node.drbd_address" | "witness.address" => {
+            return "\"10.0.0.9\"".into();
+        }
         "witness.watchdog" => return "\"/dev/watchdog1\"".into(),
         "witness.timeout" => return "\"12s\"".into(),
         "node.corosync_addresses" => return "[\"10.0.0.9\"]".into(),
@@ -159,6 +161,9 @@ fn every_key_is_read_and_changes_the_configuration() {
             }
             Err(d) if ["fencing.mode", "pacemaker.no_quorum_policy"].contains(&key.path) => {
                 assert!(d.to_string().contains("a witness"), "{d}");
+            }
+            Err(d) if key.path == "node.cable_address" => {
+                assert!(d.to_string().contains("only one of the two nodes"), "{d}");
             }
             // The only other value needs a second key.
             Err(d) if key.path == "drbd.after_sb_2pri" => {

@@ -55,6 +55,14 @@ pub fn end(proc: &Path, grace: Duration) -> Result<(), Error> {
     end_some(proc, grace, &|_| true)
 }
 
+/// As [`end`], for the pods with these uids.
+pub fn end_pods(proc: &Path, grace: Duration, uids: &[&str]) -> Result<(), Error> {
+    end_some(proc, grace, &|pid| {
+        let groups = fs::read_to_string(proc.join(format!("{pid}/cgroup"))).unwrap_or_default();
+        super::find_pod(&groups).is_some_and(|uid| uids.contains(&&*uid))
+    })
+}
+
 /// As [`end`], for those processes of pods that `is_meant` chooses.
 pub(super) fn end_some(
     proc: &Path,

@@ -7,6 +7,7 @@ use two_node_ha_protocol::control::Status;
 use two_node_ha_protocol::history::{Drill, Takeover};
 use two_node_ha_versioned::Versioned;
 
+use super::last_move::LastMove;
 use super::{Error, Record};
 
 /// How this node became the voter the last time.
@@ -71,6 +72,9 @@ pub fn with_past(mut status: Status, paths: &Paths) -> Status {
         status.owner.as_ref() == Some(&status.node) && status.epoch == last.takeover.epoch
     };
     status.takeover = last.filter(is_of_now).map(|last| last.takeover);
+    if let Some(takeover) = &mut status.takeover {
+        takeover.reason = LastMove::find_reason(paths, takeover.epoch);
+    }
     status.drills = drills(paths);
     status
 }
@@ -115,6 +119,7 @@ mod tests {
             epoch: 7,
             began: 1_795_552_215,
             took_ms: 32_100,
+            reason: None,
         });
         let drills = Drills {
             format: Drills::VERSION,

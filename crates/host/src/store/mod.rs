@@ -9,6 +9,7 @@ pub mod copies_give_way;
 pub mod history;
 pub mod hold;
 pub mod last_backup;
+pub mod last_move;
 pub mod notified;
 pub mod takeover_copy;
 

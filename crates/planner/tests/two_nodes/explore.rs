@@ -126,7 +126,12 @@ fn turn(did: Did) -> (u8, u64) {
         | Did::WitnessRestarts
         | Did::Leaves(_) => 7,
         Did::PowerCut(_) | Did::AgentKilled(_) | Did::AgentGone(_) | Did::Paused(_) => 7,
-        Did::LinkLost | Did::Partition | Did::Sigterm(_) | Did::Full(_) | Did::Move(_) => 7,
+        Did::LinkLost
+        | Did::Partition
+        | Did::Sigterm(_)
+        | Did::Full(_)
+        | Did::Move(_)
+        | Did::Relieves(_) => 7,
         Did::HandlerReportsLoss(_) | Did::AnswerIsLost(_) | Did::RequestRepeated(_) => 7,
         Did::SnapshotDamaged(_) | Did::DiskFails(_) => 7,
     };

@@ -5,6 +5,8 @@ use super::cluster::may_go_up;
 use super::model::*;
 use super::step::{Did, Next};
 use super::witness;
+use crate::State;
+use crate::keepers::relief::tests::would_take_over;
 
 /// The ticket of a request whose sender does not wait.
 const NOBODY: u8 = 9;
@@ -103,6 +105,18 @@ impl Driver<'_> {
             Did::Move(n) => {
                 let from = &world.nodes[other(n)];
                 if !(from.wanted && world.linked && world.syncing.is_none() && may_go_up(world, n))
+                {
+                    return None;
+                }
+                then.nodes[n].wanted = true;
+                then.nodes[other(n)].wanted = false;
+            }
+            // Only Pacemaker's own rules stand between a stale decision and the promotion.
+            Did::Relieves(n) => {
+                let is_spare = self.agents.state(world, n) == Some(State::SecondaryRunning);
+                if !(would_take_over(is_spare)
+                    && world.nodes[other(n)].wanted
+                    && may_go_up(world, n))
                 {
                     return None;
                 }

@@ -49,6 +49,8 @@ const FAULTS: &[Did] = &[
     Did::Full(1),
     Did::Move(0),
     Did::Move(1),
+    Did::Relieves(0),
+    Did::Relieves(1),
     Did::HandlerReportsLoss(0),
     Did::HandlerReportsLoss(1),
     Did::AnswerIsLost(0),

@@ -87,6 +87,8 @@ pub enum Did {
     Sigterm(N),
     Full(N),
     Move(N),
+    /// The voter is unfit, and this node moves it here. What the node has checked may no longer hold.
+    Relieves(N),
     HandlerReportsLoss(N),
     AnswerIsLost(N),
     RequestRepeated(N),
@@ -128,6 +130,7 @@ impl Did {
                 | Self::Sigterm(_)
                 | Self::Full(_)
                 | Self::Move(_)
+                | Self::Relieves(_)
                 | Self::HandlerReportsLoss(_)
                 | Self::AnswerIsLost(_)
                 | Self::RequestRepeated(_)

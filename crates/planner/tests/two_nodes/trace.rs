@@ -238,6 +238,7 @@ fn words(did: Did) -> (Option<N>, Option<String>) {
         Did::Paused(n) => (n, "THE AGENT IS PAUSED".into()),
         Did::Sigterm(n) => (n, "k8s-dqlite IS ASKED TO STOP (SIGTERM)".into()),
         Did::Full(n) => (n, "THE DISK IS FULL".into()),
+        Did::Relieves(n) => (n, "THE VOTER IS UNFIT, AND IS MOVED HERE".into()),
         Did::Move(n) => (n, "THE OPERATOR MOVES THE VOTER HERE".into()),
         Did::HandlerReportsLoss(n) => (n, "DRBD's handler: THE DISK HAS FAILED, demote".into()),
         Did::AnswerIsLost(n) => (n, format!("agent: THE ANSWER OF {} IS LOST", peer(n))),

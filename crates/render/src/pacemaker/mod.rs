@@ -416,6 +416,9 @@ fn failover(c: &Config) -> Resource {
     if voter_has_a_head_start(c) {
         meta.push(pair("priority", fencing::PRIORITY));
     }
+    if !c.agent.move_after.is_zero() {
+        meta.push(pair(two_node_ha_config::MOVES_WHEN_UNFIT, "true"));
+    }
     Resource {
         id: p.failover_resource.clone(),
         class: "ocf",

@@ -11,7 +11,7 @@ use std::time::Duration;
 
 pub const SCENARIO: Scenario = Scenario {
     name: "idle-agent",
-    proves: "a settled agent is woken in 60 s for nothing but a read of its voter's datastore, once per interval",
+    proves: "a settled agent is woken in 60 s for nothing but the samples of its fitness, and a read of its voter's datastore once per interval",
     run,
 };
 
@@ -120,6 +120,13 @@ fn is_reader(thread: &str) -> bool {
 /// Voluntary context switches of each thread of the agent: each wake-up ends in one more
 /// (proc_pid_status(5)). Threads are named by id and name.
 fn threads(lab: &Lab, node: Node) -> Result<BTreeMap<String, u64>> {
+    let mut all = count_waits(lab, node)?;
+    // It samples the node every few seconds.
+    all.retain(|thread, _| !thread.ends_with("(fitness)"));
+    Ok(all)
+}
+
+fn count_waits(lab: &Lab, node: Node) -> Result<BTreeMap<String, u64>> {
     let script = "pid=$(systemctl show -P MainPID two-node-ha-k8s.service)
         test \"$pid\" -gt 0
         grep -H -E '^(Name|voluntary_ctxt_switches):' /proc/$pid/task/*/status";

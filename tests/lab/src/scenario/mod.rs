@@ -117,6 +117,8 @@ mod stranger;
 mod stubborn;
 pub mod two_outlets;
 mod typo;
+mod unfit_stays;
+mod unfit_voter;
 pub mod unplugged;
 mod updates;
 pub mod upgraded;
@@ -172,7 +174,7 @@ impl Scenario {
 
 /// All of them, in the order in which they are taken: what the product is for comes first, and long
 /// ones before short ones, so that all lanes end at about the same time.
-pub static SCENARIOS: [Scenario; 165] = [
+pub static SCENARIOS: [Scenario; 175] = [
     first_start::SCENARIO,
     power_cut::SCENARIO,
     orderly_end::VOTER_OFF,
@@ -206,6 +208,16 @@ pub static SCENARIOS: [Scenario; 165] = [
     pod_on_volume::SCENARIO,
     storage_moves::MOVES,
     storage_moves::RELEASE,
+    unfit_voter::DRAIN,
+    unfit_voter::KUBELET,
+    unfit_voter::API_SERVER,
+    unfit_voter::EVICTED,
+    unfit_voter::UPLINK,
+    unfit_voter::READ_ONLY,
+    unfit_stays::SHARED,
+    unfit_stays::STALE,
+    unfit_stays::CABLE,
+    unfit_stays::FLAP,
     storage_pods::SCENARIO,
     storage_import::KILLED,
     storage_exact::SCENARIO,

@@ -47,12 +47,25 @@ pub(super) const KEYS: &[Key] = &[
     .required("\"192.0.2.1\"")
     .script("HAONE_ADDR, HATWO_ADDR"),
     key(
+        "node.cable_address",
+        Address,
+        "The node's address on a second cable, which goes straight to the other node. The pair then \
+         outlasts the loss of the switch, of one port or of that cable.",
+    )
+    .more(
+        "It is of the family of node.address, and in a subnet of its own. DRBD replicates over the \
+         cable, and Corosync uses both links. While one link is dead, the agents route all traffic \
+         between the nodes over the other one, and a voter that clients cannot reach hands over. \
+         See two-node-ha(8), section SECOND CABLE.",
+    )
+    .optional("\"203.0.113.1\""),
+    key(
         "node.drbd_address",
         Address,
         "The address that DRBD replicates over, if there is a network of its own for that. Both \
          nodes use the same family, which may differ from that of node.address.",
     )
-    .derived("the node's address", "\"192.0.2.1\""),
+    .derived("the node's cable_address, or else its address", "\"192.0.2.1\""),
     key(
         "node.corosync_addresses",
         Addresses,
@@ -60,7 +73,7 @@ pub(super) const KEYS: &[Key] = &[
          does not look like a dead node. Both ends of a link use the same family; the two links \
          may differ.",
     )
-    .derived("only the node's address", "[\"192.0.2.1\"]"),
+    .derived("the node's address, and its cable_address", "[\"192.0.2.1\"]"),
     key(
         "node.id",
         Integer(1, 31),

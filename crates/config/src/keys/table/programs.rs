@@ -164,6 +164,16 @@ pub(super) const KEYS: &[Key] = &[
     )
     .default("\"10s\""),
     key(
+        "agent.move_after",
+        Duration,
+        "How long the voter may be unable to serve before its role moves to a spare that can. 0 never.",
+    )
+    .more(
+        "A drain that displaces a pod with a claim is not waited for. A pair from before this key \
+         moves by itself only after `two-node-ha apply`. See two-node-ha(8), section FITNESS.",
+    )
+    .default("\"20s\""),
+    key(
         "agent.keep_backups",
         Integer(1, 1000),
         "How many replaced databases are kept of each, and how many copies from before a takeover.",

@@ -16,7 +16,7 @@ use crate::world::witness_config;
 
 const POWER: [Did; 2] = [Did::PowerCut(0), Did::PowerCut(1)];
 
-const FAULTS: [Did; 12] = [
+const FAULTS: [Did; 14] = [
     Did::PowerCut(0),
     Did::PowerCut(1),
     Did::LinkLost,
@@ -29,6 +29,8 @@ const FAULTS: [Did; 12] = [
     Did::WitnessRestarts,
     Did::Move(0),
     Did::Move(1),
+    Did::Relieves(0),
+    Did::Relieves(1),
 ];
 
 /// One way through the model, to the world in which a search begins.

@@ -257,6 +257,7 @@ pub fn status_with_a_past() -> control::Status {
             epoch: 7,
             began: 1_795_552_215,
             took_ms: 32_100,
+            reason: None,
         }),
         drills: vec![Drill {
             kind: Kind::Fencing,

@@ -10,6 +10,7 @@ mod server;
 mod sickness;
 mod system;
 mod typed;
+mod unfit;
 mod upkeep;
 mod witness;
 
@@ -40,7 +41,8 @@ impl Fault {
 }
 
 /// Faults in which an administrator acts on what was seen. A second one would make that untrue.
-const ALONE: [Fault; 11] = [
+const ALONE: [Fault; 12] = [
+    unfit::PORT,
     server::UPDATE,
     witness::SITE_OFF,
     witness::LAST_NODE,
@@ -101,6 +103,9 @@ pub static FAULTS: [Fault; 41] = [
 /// Faults that need the real control plane.
 static WITH_WORKLOADS: [Fault; 3] = [evidence::LEFT, evidence::FROZEN, upkeep::EXPIRED];
 
+/// Faults that need PostgreSQL on the storage.
+static WITH_STORAGE: [Fault; 5] = unfit::ALL;
+
 /// Faults of etcd. Each comes alone.
 static ON_ETCD: [Fault; 3] = [sickness::QUOTA, sickness::FULL, sickness::DAMAGED];
 
@@ -144,6 +149,7 @@ pub fn usual(kind: Kind) -> Vec<String> {
         .iter()
         .filter(|fault| !kind.witness || WITH_DEVICES.iter().all(|one| one.name != fault.name))
         .chain(more)
+        .chain(WITH_STORAGE.iter().filter(|_| kind.storage))
         .chain(ON_ETCD.iter().filter(|_| kind.datastore == Datastore::Etcd))
         .chain(WITH_WITNESS.iter().filter(|_| kind.witness))
         .chain(ON_SERVER.iter().filter(|_| kind.server))
@@ -156,6 +162,7 @@ pub fn known() -> impl Iterator<Item = &'static Fault> {
     FAULTS
         .iter()
         .chain(&WITH_WORKLOADS)
+        .chain(&WITH_STORAGE)
         .chain(&WITH_WITNESS)
         .chain(&ON_SERVER)
         .chain(&ON_ETCD)

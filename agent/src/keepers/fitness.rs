@@ -1,0 +1,166 @@
+//! The keeper of this node's fitness. It samples the parts, and on the voter asks the spare to take over.
+
+mod kubernetes;
+#[cfg(test)]
+mod tests;
+mod uplink;
+
+use std::time::Duration;
+
+use two_node_ha_disk::space::Fault;
+use two_node_ha_host::disk_health;
+use two_node_ha_host::snap::runs;
+use two_node_ha_planner::fitness::{self, Flaw, INTERVAL, Part, Sample, Tracker};
+use two_node_ha_planner::keepers::fitness::{AskForRelief, View, decide};
+use two_node_ha_protocol::peer::{Order, Refusal, Request, Response, VERSION};
+
+use super::health::Duty;
+use super::keeper::{Context, Decide, Keeper, Name};
+use crate::act::Error;
+
+/// How long the API server may take for an answer.
+const ANSWER: Duration = Duration::from_secs(5);
+/// The pause after a kubeconfig could not be read. Each attempt starts kubectl.
+const UNREADABLE: Duration = Duration::from_secs(60);
+
+#[derive(Debug, Default)]
+pub struct Fitness {
+    duty: Option<Duty>,
+    tracker: Tracker,
+    uplink: uplink::Uplink,
+    sampled: Option<Duration>,
+    asked: Option<Duration>,
+    client_due: Duration,
+}
+
+impl Fitness {
+    /// A part that cannot be looked at has no flaw.
+    fn sample(&mut self, duty: Duty, cx: &Context<'_>) -> Sample {
+        let (k8s, runner) = (&cx.config.k8s, cx.outside.runner);
+        let [kubelet, runtime] = k8s.distribution.name_node_services();
+        let units = [
+            (Part::ApiServer, k8s.distribution.api_server),
+            (Part::Kubelet, kubelet),
+            (Part::Runtime, runtime),
+        ];
+        let units = units
+            .into_iter()
+            .filter(|(_, name)| k8s.services.iter().any(|one| one == name));
+        let units = Vec::from_iter(units.map(|(part, name)| (part, k8s.unit(name))));
+        let mut flaws = Vec::from_iter(
+            self.uplink
+                .find_flaw(cx)
+                .into_iter()
+                .chain(check_system_disk(cx)),
+        );
+        if cx.now >= self.client_due {
+            match cx.board.api.get(runner, cx.config, cx.paths) {
+                Ok(api) => {
+                    flaws.extend(kubernetes::find_flaw(&api.within(ANSWER), cx.config, duty))
+                }
+                Err(why) => {
+                    tracing::debug!(why, "the API server is not asked whether this node is fit");
+                    self.client_due = cx.now + UNREADABLE;
+                }
+            }
+        }
+        Sample {
+            services: runs::read(runner, &units).unwrap_or_default(),
+            flaws,
+        }
+    }
+}
+
+/// A full disk is left to the kubelet, which frees room, and evicts pods if that does not help.
+fn check_system_disk(cx: &Context<'_>) -> Option<Flaw> {
+    let all = disk_health::find_troubles(cx.paths, cx.config, false);
+    let trouble = all.iter().find(|one| one.fault == Fault::ReadOnly)?;
+    Some(Flaw {
+        part: Part::SystemDisk,
+        what: format!(
+            "its file system of {} is read-only",
+            trouble.directory.display()
+        ),
+        remedy: "`journalctl -k` shows why; then repair it, and reboot the node".into(),
+    })
+}
+
+impl Keeper for Fitness {
+    type View = View;
+    type Step = AskForRelief;
+    const NAME: Name = Name::Fitness;
+    const PAUSE: Duration = INTERVAL;
+    const DECIDE: Decide<Self> = decide;
+
+    fn observe(&mut self, cx: &Context<'_>) -> Result<View, Error> {
+        // A restore keeps the control plane off.
+        let duty = cx
+            .board
+            .health()
+            .duty
+            .filter(|_| !cx.paths.restoring().exists());
+        if std::mem::replace(&mut self.duty, duty) != duty {
+            (self.tracker, self.sampled) = (Tracker::default(), None);
+            let mut health = cx.board.health();
+            (health.verdict, health.lacks_kubelet) = (None, false);
+        }
+        let move_after = cx.config.agent.move_after;
+        if let Some(duty) = duty.filter(|_| self.sampled.is_none_or(|at| cx.now >= at + INTERVAL)) {
+            self.sampled = Some(cx.now);
+            let sample = self.sample(duty, cx);
+            let (verdict, mut health) = (
+                self.tracker.add(&sample, cx.now, move_after),
+                cx.board.health(),
+            );
+            (health.verdict, health.lacks_kubelet) =
+                (Some((duty, verdict)), self.tracker.lacks_kubelet());
+        }
+        if duty.is_none() {
+            // A read-only disk may have cost the node its role, too.
+            let is_read_only = check_system_disk(cx).is_some();
+            cx.board.health().lacks_kubelet = is_read_only;
+        }
+        let (mut health, is_voter) = (cx.board.health(), duty == Some(Duty::Voter));
+        let verdict = health.read_fitness();
+        if !(is_voter && matches!(verdict, fitness::Fitness::Unfit(_)))
+            && self.asked.take().is_some()
+        {
+            health.hindrance = None;
+        }
+        Ok(View {
+            fitness: verdict,
+            is_voter,
+            may_move: !move_after.is_zero(),
+            asked: self.asked.map(|at| cx.now.saturating_sub(at)),
+        })
+    }
+
+    /// The spare checks for itself that this node is still unfit.
+    fn take(&mut self, step: &AskForRelief, cx: &Context<'_>) -> Result<(), Error> {
+        self.asked = Some(cx.now);
+        let order = Order::Relieve {
+            reason: step.reason.clone(),
+            drain: step.is_drain,
+        };
+        let request = Request::Order {
+            version: VERSION,
+            order,
+        };
+        let failure = match cx
+            .outside
+            .peer
+            .ask(&request, cx.config.peer.connect_timeout + ANSWER)
+        {
+            Ok(Response::Refused { reason })
+                if Refusal::read(&reason) == Refusal::UnknownRequest =>
+            {
+                Some(format!("{} has an older two-node-ha", cx.peer_name()))
+            }
+            Ok(Response::Refused { reason }) => Some(reason),
+            Ok(_) => None,
+            Err(error) => Some(format!("the spare cannot be asked: {error}")),
+        };
+        cx.board.health().hindrance.clone_from(&failure);
+        failure.map_or(Ok(()), |why| Err(Error::peer(why)))
+    }
+}

@@ -1,0 +1,272 @@
+//! From what a node's programs say to its request, and from that request to the spare's command.
+
+use std::fs;
+use std::sync::Mutex;
+
+use serde_json::json;
+use two_node_ha_command::scripted::Scripted;
+use two_node_ha_host::network::LastInterfaces;
+use two_node_ha_host::peer::client::{self, Peer};
+use two_node_ha_host::store::Record as _;
+use two_node_ha_kube::scripted::{ScriptedApi, node, pod};
+use two_node_ha_node::Paths;
+use two_node_ha_planner::condition::expect_raised;
+use two_node_ha_planner::keepers::detour::State;
+use two_node_ha_planner::world;
+
+use super::*;
+use crate::act::tests::{Nobody, drbd};
+use crate::keepers::relief::{Relief, find_obstacle};
+use crate::keepers::tests::{Place, play};
+
+/// A spare that gives this answer, and keeps the requests.
+#[derive(Debug)]
+struct Spare(Response, Mutex<Vec<Request>>);
+
+impl Peer for Spare {
+    fn ask(&self, request: &Request, _: Duration) -> Result<Response, client::Error> {
+        self.1.lock().unwrap().push(request.clone());
+        Ok(self.0.clone())
+    }
+
+    fn fetch(
+        &self,
+        _: &Request,
+        _: &std::path::Path,
+        _: Duration,
+    ) -> Result<Response, client::Error> {
+        unreachable!()
+    }
+}
+
+/// A node whose address is on eno1.
+fn create_node(duty: Duty, carrier: &str) -> (tempfile::TempDir, Place) {
+    let root = tempfile::tempdir().unwrap();
+    let place = Place::new(&world::config(), &Paths::rooted(root.path().into()));
+    let link = root.path().join("sys/class/net/eno1");
+    for directory in [&link, &place.paths.state(), &place.paths.run()] {
+        fs::create_dir_all(directory).unwrap();
+    }
+    fs::write(link.join("carrier"), carrier).unwrap();
+    let mut known = LastInterfaces::load(&place.paths);
+    known
+        .interfaces
+        .insert(place.config.nodes[0].address, "eno1".into());
+    known.write(&place.paths.last_interfaces()).unwrap();
+    place.board.health().duty = Some(duty);
+    (root, place)
+}
+
+/// Plays 40 s, and returns how often the peer was asked.
+fn count_requests(place: &Place, answer: Response) -> usize {
+    let (runner, spare) = (
+        Scripted::new().answer("", 1, ""),
+        Spare(answer, Mutex::default()),
+    );
+    let (outside, mut keeper) = (place.outside(&runner, &spare), Fitness::default());
+    for second in 0..40 {
+        play(
+            &mut keeper,
+            &Context {
+                now: Duration::from_secs(second),
+                ..place.context(&outside)
+            },
+        );
+    }
+    spare.1.lock().unwrap().len()
+}
+
+#[test]
+fn only_a_voter_that_is_unfit_and_may_move_asks_its_spare() {
+    for (duty, carrier, move_after, requests) in [
+        (Duty::Voter, "0", 20, 2),
+        (Duty::Voter, "1", 20, 0),
+        (Duty::Spare, "0", 20, 0),
+        (Duty::Voter, "0", 0, 0),
+    ] {
+        let (_root, mut place) = create_node(duty, carrier);
+        place.config.agent.move_after = Duration::from_secs(move_after);
+        assert_eq!(count_requests(&place, Response::Taken), requests);
+        assert_eq!(
+            place.board.health().find_conditions().len(),
+            usize::from(carrier == "0")
+        );
+    }
+    let (_root, restoring) = create_node(Duty::Voter, "0");
+    fs::write(restoring.paths.restoring(), "").unwrap();
+    assert_eq!(count_requests(&restoring, Response::Taken), 0);
+}
+
+#[test]
+fn a_voter_says_that_its_spare_is_too_old_to_relieve_it() {
+    let (_root, place) = create_node(Duty::Voter, "0");
+    count_requests(
+        &place,
+        Response::Refused {
+            reason: Request::read("{}").unwrap_err(),
+        },
+    );
+    let all = place.board.health().find_conditions();
+    assert!(
+        expect_raised("move-withheld", &all)
+            .what
+            .ends_with("hatwo has an older two-node-ha")
+    );
+}
+
+#[test]
+fn a_port_with_a_carrier_is_dead_only_if_a_machine_that_has_answered_no_longer_does() {
+    let (_root, mut place) = create_node(Duty::Voter, "1");
+    let witness = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
+    place.config.witness = world::witness_config().witness;
+    let at = place.config.witness.as_mut().unwrap();
+    (at.address, at.port) = ([127, 0, 0, 1].into(), witness.local_addr().unwrap().port());
+    let runner = Scripted::new().answer("ip", 0, "[]");
+    let outside = place.outside(&runner, &Nobody);
+    let look = |uplink: &mut uplink::Uplink, is_connected| {
+        let cable = State {
+            has_carrier: true,
+            is_connected: true,
+            is_bypassed: false,
+        };
+        place.board.health().links = Some([
+            State {
+                is_connected,
+                is_bypassed: !is_connected,
+                ..cable
+            },
+            cable,
+        ]);
+        uplink
+            .find_flaw(&place.context(&outside))
+            .map(|flaw| flaw.part)
+    };
+    let mut uplink = uplink::Uplink::default();
+    assert_eq!(
+        [
+            look(&mut uplink, false),
+            look(&mut uplink, true),
+            look(&mut uplink, false)
+        ],
+        [None; 3]
+    );
+    // A listener whose queue is full is as silent as a machine behind a dead port.
+    socket2::SockRef::from(&witness).listen(0).unwrap();
+    assert_eq!(look(&mut uplink, false), Some(Part::Uplink));
+    expect_raised("link-bypassed", &place.board.health().find_conditions());
+}
+
+#[test]
+fn a_cordon_or_a_taint_counts_only_if_it_displaces_a_pod_that_could_run_on_the_spare() {
+    let mut config = world::config();
+    config.storage = world::storage();
+    let mut api = ScriptedApi {
+        nodes: vec![node("haone"), node("hatwo")],
+        ..ScriptedApi::default()
+    };
+    api.add_with_volume(
+        pod("db", "haone", "StatefulSet"),
+        json!({"hostPath": {"path": "/mnt/drbd1/claims/one/data"}}),
+    );
+    let look = |api: &ScriptedApi<'_>| {
+        kubernetes::find_flaw(api, &config, Duty::Voter).map(|flaw| flaw.part)
+    };
+    api.nodes[0]["spec"]["unschedulable"] = true.into();
+    assert_eq!(look(&api), None);
+    api.pods[0]["status"] =
+        json!({"containerStatuses": [{"state": {"waiting": {"reason": "CrashLoopBackOff"}}}]});
+    assert_eq!(look(&api), None);
+    api.pods[0]["spec"]["nodeName"] = "".into();
+    assert_eq!(look(&api), Some(Part::Drain));
+    assert_eq!(kubernetes::find_flaw(&api, &config, Duty::Spare), None);
+    api.nodes[0]["metadata"]["annotations"] = json!({"two-node-ha/cordoned": "maintenance"});
+    assert_eq!(look(&api), None);
+    for (key, part) in [
+        ("node.kubernetes.io/disk-pressure", Part::Drain),
+        ("theirs", Part::Taint),
+    ] {
+        api.nodes[0] = node("haone");
+        assert_eq!(look(&api), None);
+        api.nodes[0]["spec"]["taints"] = json!([{"key": key, "effect": "NoSchedule"}]);
+        assert_eq!(look(&api), Some(part));
+    }
+    let mut of_spare = config.clone();
+    of_spare.nodes.reverse();
+    assert_eq!(find_obstacle(&api, &of_spare).unwrap(), None);
+    api.nodes[1]["spec"]["unschedulable"] = true.into();
+    assert!(
+        find_obstacle(&api, &of_spare)
+            .unwrap()
+            .unwrap()
+            .starts_with("it is cordoned")
+    );
+    api.nodes[1] = node("hatwo");
+    api.pods[0]["spec"]["nodeSelector"] = json!({"usb": "yes"});
+    assert_eq!(look(&api), None);
+    api.nodes[0]["status"]["conditions"][0]["status"] = "Unknown".into();
+    assert_eq!(look(&api), Some(Part::Kubelet));
+    for (refusal, part) in [
+        (
+            &(|_: &str| Some(500_u16)) as &dyn Fn(&str) -> Option<u16>,
+            Some(Part::ApiServer),
+        ),
+        (&|_: &str| Some(401_u16), None),
+    ] {
+        let api = ScriptedApi {
+            on_request: Some(refusal),
+            ..ScriptedApi::default()
+        };
+        assert_eq!(look(&api), part);
+    }
+}
+
+#[test]
+fn a_spare_runs_the_command_only_for_a_recent_request_and_if_pacemaker_has_nothing_against_it() {
+    let ban = r#"<rsc_location id="cli-ban-fs_res-on-haone" node="haone"/>"#;
+    for (second, peer_disk, applied, constraint, hindrance) in [
+        (44, "UpToDate", "true\n", "", Some("")),
+        (45, "UpToDate", "true\n", "", None),
+        (0, "Inconsistent", "true\n", "", Some("current copies")),
+        (0, "UpToDate", "", "", Some("two-node-ha apply")),
+        (0, "UpToDate", "true\n", ban, Some("cli-ban")),
+    ] {
+        let (_root, place) = create_node(Duty::Spare, "1");
+        place.board.health().verdict = Some((Duty::Spare, fitness::Fitness::Fit));
+        place.board.health().request = Some((
+            AskForRelief {
+                reason: "it is cordoned".into(),
+                is_drain: true,
+            },
+            Duration::ZERO,
+        ));
+        let runner = drbd("Secondary", "no", "Connected", "Established", peer_disk)
+            .answer(
+                "crm_resource",
+                if applied.is_empty() { 105 } else { 0 },
+                applied,
+            )
+            .answer(
+                "cibadmin",
+                0,
+                format!("<constraints>{constraint}</constraints>"),
+            )
+            .answer("/proc/self/exe", 0, "");
+        let outside = place.outside(&runner, &Nobody);
+        let acts = play(
+            &mut Relief::default(),
+            &Context {
+                now: Duration::from_secs(second),
+                ..place.context(&outside)
+            },
+        );
+        assert_eq!(acts, hindrance.is_some());
+        assert_eq!(
+            runner
+                .calls()
+                .contains(&"/proc/self/exe relieve --drain".into()),
+            hindrance == Some("")
+        );
+        let said = place.board.health().hindrance.clone().unwrap_or_default();
+        assert!(said.contains(hindrance.unwrap_or_default()), "{said}");
+    }
+}

@@ -1,0 +1,175 @@
+//! A route to one of the peer's addresses by way of its other one, and what Corosync knows of the two links.
+//!
+//! The route is in a table of its own, which one rule consults for all packets but Corosync's. Both end with the boot.
+
+use std::net::IpAddr;
+use std::time::Duration;
+
+use two_node_ha_command::{Call, Runner, describe_error};
+use two_node_ha_config::Config;
+use two_node_ha_planner::keepers::detour::Link;
+
+const TABLE: &str = "5405";
+/// After the rules that refuse connections to the peer.
+const PRIORITY: &str = "6";
+const TIMEOUT: Duration = Duration::from_secs(10);
+
+#[derive(Debug, thiserror::Error)]
+#[error("{0}")]
+pub struct Error(String);
+
+/// The addresses of both nodes, in the order of [`Link::BOTH`].
+#[derive(Debug, Clone, Copy)]
+pub struct Links {
+    pub own: [IpAddr; 2],
+    pub peer: [IpAddr; 2],
+    peer_id: u32,
+    /// Of Corosync's first link. The second has the next.
+    port: u16,
+}
+
+impl Links {
+    /// `None` without a second cable.
+    pub fn of(config: &Config) -> Option<Self> {
+        let (own, peer) = config.this_node().zip(config.peer_node())?;
+        Some(Self {
+            own: [own.address, own.cable_address?],
+            peer: [peer.address, peer.cable_address?],
+            peer_id: peer.id,
+            port: config.corosync.port,
+        })
+    }
+
+    fn family(&self) -> &'static str {
+        if self.own[0].is_ipv4() { "-4" } else { "-6" }
+    }
+
+    /// On which links Corosync reaches the peer; on none if it does not run.
+    pub fn find_connected(&self, runner: &dyn Runner) -> [bool; 2] {
+        // Its exit code is not 0 while a link is down.
+        let said = runner.run(&Call::new("corosync-cfgtool", TIMEOUT).args(["-s"]));
+        let said = said.map(|output| output.stdout).unwrap_or_default();
+        let (mut address, mut found, peer) = (None, [false; 2], format!("{}:", self.peer_id));
+        for line in String::from_utf8_lossy(&said).lines() {
+            match line.split_whitespace().collect::<Vec<_>>()[..] {
+                ["addr", "=", own] => address = own.parse().ok(),
+                ["nodeid:", id, "connected"] if id == peer => {
+                    for (own, found) in self.own.iter().zip(&mut found) {
+                        *found |= Some(*own) == address;
+                    }
+                }
+                _ => {}
+            }
+        }
+        found
+    }
+
+    pub fn find_bypassed(&self, runner: &dyn Runner) -> Result<[bool; 2], Error> {
+        let said = ip(
+            runner,
+            &[self.family(), "route", "show", "table", TABLE],
+            "does not exist",
+        )?;
+        let routed: Vec<IpAddr> = said
+            .lines()
+            .filter_map(|line| line.split(' ').next()?.parse().ok())
+            .collect();
+        Ok(self.peer.map(|address| routed.contains(&address)))
+    }
+
+    /// systemd-networkd removes all rules and routes that it does not know, except those of the protocol `kernel`.
+    pub fn bypass(&self, runner: &dyn Runner, link: Link) -> Result<(), Error> {
+        let ports = format!("{}-{}", self.port, self.port.saturating_add(1));
+        let rule = [
+            "rule", "add", "priority", PRIORITY, "protocol", "kernel", "not", "ipproto", "17",
+            "dport", &ports, "table", TABLE,
+        ];
+        ip(
+            runner,
+            &[&[self.family()][..], &rule].concat(),
+            "File exists",
+        )?;
+        let [to, via, from] = [
+            self.peer[link as usize],
+            self.peer[link.other() as usize],
+            self.own[link as usize],
+        ]
+        .map(|one| one.to_string());
+        let route = [
+            "route", "replace", &to, "via", &via, "src", &from, "proto", "kernel", "table", TABLE,
+        ];
+        ip(
+            runner,
+            &[&[self.family()][..], &route].concat(),
+            "File exists",
+        )
+        .map(drop)
+    }
+}
+
+/// Ends every detour, also one of an earlier configuration.
+pub fn end(runner: &dyn Runner) -> Result<(), Error> {
+    let [four, six] = ["-4", "-6"].map(|family| {
+        ip(
+            runner,
+            &[family, "rule", "del", "priority", PRIORITY, "table", TABLE],
+            "No such file",
+        )
+        .and_then(|_| {
+            ip(
+                runner,
+                &[family, "route", "flush", "table", TABLE],
+                "does not exist",
+            )
+        })
+    });
+    // A kernel may lack IPv6.
+    four.or(six).map(drop)
+}
+
+/// `is_done` is the complaint by which `ip` says that there is nothing to do.
+fn ip(runner: &dyn Runner, words: &[&str], is_done: &str) -> Result<String, Error> {
+    let call = Call::new("ip", TIMEOUT).env("LC_ALL", "C").args(words);
+    let output = runner
+        .run(&call)
+        .map_err(|error| Error(describe_error(&error)))?;
+    match output.success() || output.first_error_line().contains(is_done) {
+        true => Ok(String::from_utf8_lossy(&output.stdout).into()),
+        false => Err(Error(output.failure(&call))),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use two_node_ha_command::scripted::Scripted;
+
+    use super::*;
+
+    #[test]
+    fn a_link_is_known_by_its_address_and_not_by_its_number() {
+        let pair = |first: u8, last| IpAddr::from([10, first, 0, last]);
+        let links = Links {
+            own: [pair(77, 1), pair(78, 1)],
+            peer: [pair(77, 2), pair(78, 2)],
+            peer_id: 2,
+            port: 5405,
+        };
+        let describe = |number, net, state| {
+            format!(
+                "LINK ID {number} udp\n\taddr\t= 10.{net}.0.1\n\tstatus:\n\t\tnodeid:          1:\tlocalhost\n\t\tnodeid:          2:\t{state}\n"
+            )
+        };
+        let said = describe(0, 78, "connected") + &describe(1, 77, "disconnected");
+        let runner = Scripted::new().answer("corosync-cfgtool", 1, said).answer(
+            "ip -4 route show",
+            0,
+            "10.77.0.2 via 10.78.0.2 dev eno2\n",
+        );
+        assert_eq!(links.find_connected(&runner), [false, true]);
+        assert_eq!(links.find_bypassed(&runner).unwrap(), [true, false]);
+        assert_eq!(
+            links.find_connected(&Scripted::new().absent("corosync-cfgtool")),
+            [false; 2]
+        );
+    }
+}

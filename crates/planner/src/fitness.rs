@@ -1,0 +1,246 @@
+//! Whether a node is fit to be the voter, by samples of its parts.
+//!
+//! A part's time of failure adds up, and wears off at half the speed while the part works. So a part that fails again and
+//! again makes its node unfit, and a rare miss never does.
+
+// An item whose name says all has no comment.
+#![allow(missing_docs)]
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use crate::condition::{Condition, Kind};
+
+/// The pause between two samples.
+pub const INTERVAL: Duration = Duration::from_secs(3);
+/// The delay after which a node is called unfit while the automatic moves are off.
+const USUAL_DELAY: Duration = Duration::from_secs(20);
+/// No more is counted between two samples, so a machine that was paused has not failed meanwhile.
+const LONGEST_GAP: Duration = Duration::from_secs(10);
+/// How long a service may take after its start until it works.
+const STARTING: Duration = Duration::from_secs(120);
+/// So many restarts within that time are a crash loop.
+const LOOP: usize = 3;
+/// A service has left its crash loop when it has run for so long.
+const STEADY: Duration = Duration::from_secs(15);
+
+pub const VOTER_UNFIT: Kind = Kind::blocked("voter-cannot-serve", "A node cannot serve");
+pub const SPARE_CANNOT_SERVE: Kind = Kind::degraded("spare-cannot-serve", "A node cannot serve");
+/// It is shown only beside [`VOTER_UNFIT`]: the spare does not hear of a recovery at once.
+pub const MOVE_WITHHELD: Kind = Kind::warning("move-withheld", "A node cannot serve");
+/// It counts against the pair although it is the voter's, and is no reason for a move.
+pub const CLAIM_PODS_DOWN: Kind =
+    Kind::degraded("claim-pods-down", "Pods with claims are not ready");
+
+/// What a voter needs, each before the parts that depend on it.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
+pub enum Part {
+    Uplink,
+    SystemDisk,
+    Runtime,
+    ApiServer,
+    Kubelet,
+    /// A taint keeps a pod with a claim off the node.
+    Taint,
+    /// A cordon or the kubelet's eviction does that. Somebody has decided it, so it is not waited for.
+    Drain,
+}
+
+impl Part {
+    /// Whether the kubelet cannot be relied on to end a pod without this part.
+    fn ends_pods(self) -> bool {
+        matches!(
+            self,
+            Self::SystemDisk | Self::Runtime | Self::ApiServer | Self::Kubelet
+        )
+    }
+}
+
+/// A part that does not work.
+#[derive(Debug, Clone, PartialEq, Eq, Hash)]
+pub struct Flaw {
+    pub part: Part,
+    /// "Its" is the node's.
+    pub what: String,
+    pub remedy: String,
+}
+
+/// The systemd unit of a part.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Service {
+    pub part: Part,
+    pub unit: String,
+    /// systemd's identifier of the present run; `None` if the unit does not run.
+    pub run: Option<String>,
+    pub is_stopping: bool,
+}
+
+#[derive(Debug, Clone, Default)]
+pub struct Sample {
+    pub services: Vec<Service>,
+    pub flaws: Vec<Flaw>,
+}
+
+#[derive(Debug, Clone, PartialEq, Eq, Hash)]
+pub enum Fitness {
+    /// No part has failed for the whole delay.
+    Fit,
+    /// Neither fit nor unfit yet. Contains the reason.
+    Doubtful(String),
+    Unfit(Flaw),
+}
+
+impl Default for Fitness {
+    fn default() -> Self {
+        Self::Doubtful("it has not been watched for long enough".into())
+    }
+}
+
+impl Fitness {
+    #[must_use]
+    pub fn raise(&self, is_voter: bool) -> Option<Condition> {
+        let Self::Unfit(flaw) = self else {
+            return None;
+        };
+        let kind = if is_voter {
+            VOTER_UNFIT
+        } else {
+            SPARE_CANNOT_SERVE
+        };
+        Some(kind.raise(&flaw.what).with_remedy(&flaw.remedy))
+    }
+}
+
+#[derive(Debug, Clone, Default, PartialEq, Eq, Hash)]
+struct History {
+    failed_for: Duration,
+    has_failed_last: bool,
+    run: Option<String>,
+    /// When the service was first seen to run.
+    first_seen: Option<Duration>,
+    restarts: Vec<Duration>,
+}
+
+impl History {
+    /// Returns what is wrong with the service, and whether it is given time to start or stop.
+    fn follow(&mut self, service: &Service, now: Duration) -> (Option<&'static str>, bool) {
+        let is_recent = |at: &Duration| now < *at + STARTING;
+        self.restarts.retain(is_recent);
+        let has_restarted = service.run.is_some() && self.run.is_some() && service.run != self.run;
+        self.restarts.extend(has_restarted.then_some(now));
+        if service.run.is_some() {
+            self.first_seen.get_or_insert(now);
+            self.run.clone_from(&service.run);
+        }
+        let loops = self.restarts.len() >= LOOP;
+        let what = if loops && self.restarts.last().is_some_and(|at| now < *at + STEADY) {
+            Some("ends again and again")
+        } else if service.run.is_none() {
+            Some("does not run")
+        } else {
+            has_restarted.then_some("has restarted")
+        };
+        let is_starting =
+            service.run.is_some() && self.first_seen.iter().chain(&self.restarts).any(is_recent);
+        (what, !loops && (is_starting || service.is_stopping))
+    }
+}
+
+/// The samples of one node since it has got its role. Its services may be starting at the first one.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Hash)]
+pub struct Tracker {
+    parts: BTreeMap<Part, History>,
+    sampled: Option<Duration>,
+    /// Since the last flaw.
+    worked_for: Duration,
+    last_flaw: Option<String>,
+}
+
+impl Tracker {
+    /// Whether the kubelet cannot be relied on to end a pod. That begins sooner than a node is unfit: a drain or a person may
+    /// move the role before.
+    #[must_use]
+    pub fn lacks_kubelet(&self) -> bool {
+        self.parts.iter().any(|(part, history)| {
+            part.ends_pods() && history.has_failed_last && history.failed_for >= 2 * INTERVAL
+        })
+    }
+
+    /// `move_after` is the key of that name.
+    pub fn add(&mut self, sample: &Sample, now: Duration, move_after: Duration) -> Fitness {
+        let delay = if move_after.is_zero() {
+            USUAL_DELAY
+        } else {
+            move_after
+        };
+        let gap = (self.sampled.replace(now))
+            .map_or(Duration::ZERO, |at| now.saturating_sub(at).min(LONGEST_GAP));
+        let mut flaws: BTreeMap<_, _> = sample
+            .flaws
+            .iter()
+            .map(|one| (one.part, one.clone()))
+            .collect();
+        let mut excused = Vec::new();
+        for service @ Service { part, unit, .. } in &sample.services {
+            let (what, is_excused) = self.parts.entry(*part).or_default().follow(service, now);
+            excused.extend(is_excused.then_some(*part));
+            let name = match part {
+                Part::ApiServer => "API server",
+                Part::Runtime => "container runtime",
+                _ => "kubelet",
+            };
+            flaws.extend(what.map(|what| {
+                let (what, remedy) = (
+                    format!("its {name} {what}"),
+                    format!("`journalctl -eu {unit}`"),
+                );
+                (
+                    *part,
+                    Flaw {
+                        part: *part,
+                        what,
+                        remedy,
+                    },
+                )
+            }));
+        }
+        for part in flaws.keys() {
+            self.parts.entry(*part).or_default();
+        }
+        for (part, history) in &mut self.parts {
+            let fails = flaws.contains_key(part);
+            history.failed_for = match (
+                std::mem::replace(&mut history.has_failed_last, fails),
+                fails,
+            ) {
+                (true, true) => (history.failed_for + gap).min(delay),
+                (false, true) => history.failed_for,
+                (_, false) => history.failed_for.saturating_sub(gap / 2),
+            };
+        }
+        let is_due = |flaw: &&Flaw| {
+            let has_lasted = self
+                .parts
+                .get(&flaw.part)
+                .is_some_and(|one| one.failed_for >= delay);
+            flaw.part == Part::Drain || has_lasted && !excused.contains(&flaw.part)
+        };
+        let due = flaws.values().find(is_due).cloned();
+        self.worked_for = (self.worked_for + gap).min(delay);
+        if let Some(flaw) = flaws.into_values().next() {
+            (self.worked_for, self.last_flaw) = (Duration::ZERO, Some(flaw.what));
+        }
+        match (due, &self.last_flaw) {
+            (Some(flaw), _) => Fitness::Unfit(flaw),
+            _ if self.worked_for >= delay => {
+                self.last_flaw = None;
+                Fitness::Fit
+            }
+            (None, Some(what)) => Fitness::Doubtful(format!("seconds ago, {what}")),
+            (None, None) => Fitness::default(),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests;

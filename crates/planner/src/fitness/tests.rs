@@ -1,0 +1,107 @@
+use super::*;
+use crate::condition::expect_raised;
+
+fn flaw(part: Part) -> Flaw {
+    Flaw {
+        part,
+        what: format!("{part:?} fails"),
+        remedy: "look".into(),
+    }
+}
+
+/// Plays ten minutes, of which the first three are uneventful. `at` gets the seconds since those, and returns the
+/// kubelet's run and whether the part works. Returns the first second at which the node is unfit, and the last verdict.
+fn play(part: Part, at: impl Fn(u64) -> (Option<u64>, bool)) -> (Option<u64>, Fitness) {
+    let (mut tracker, mut first, mut last) = (Tracker::default(), None, Fitness::default());
+    for second in (0..600_u64).step_by(3) {
+        let since = second.checked_sub(180);
+        let (run, works) = since.map_or((Some(0), true), &at);
+        let sample = Sample {
+            services: vec![Service {
+                part: Part::Kubelet,
+                unit: "kubelet".into(),
+                run: run.map(|run| run.to_string()),
+                is_stopping: false,
+            }],
+            flaws: Vec::from_iter((!works).then(|| flaw(part))),
+        };
+        last = tracker.add(&sample, Duration::from_secs(second), USUAL_DELAY);
+        first = first.or(since.filter(|_| matches!(last, Fitness::Unfit(_))));
+    }
+    (first, last)
+}
+
+#[test]
+fn a_part_that_stays_broken_makes_the_node_unfit_after_the_delay_and_a_drain_at_once() {
+    for part in [Part::Uplink, Part::SystemDisk, Part::Kubelet, Part::Taint] {
+        assert_eq!(
+            play(part, |_| (Some(0), false)),
+            (Some(21), Fitness::Unfit(flaw(part)))
+        );
+    }
+    assert_eq!(play(Part::Drain, |_| (Some(0), false)).0, Some(0));
+    let (first, dead) = play(Part::Kubelet, |_| (None, true));
+    assert_eq!(first, Some(21));
+    let of_voter = expect_raised("voter-cannot-serve", dead.raise(true).as_slice());
+    assert_eq!(of_voter.what, "its kubelet does not run");
+    expect_raised("spare-cannot-serve", dead.raise(false).as_slice());
+}
+
+#[test]
+fn a_restart_may_take_two_minutes_and_be_repeated_once() {
+    assert_eq!(
+        play(Part::Kubelet, |second| (Some(1), second > 100)),
+        (None, Fitness::Fit)
+    );
+    assert_eq!(
+        play(Part::Kubelet, |second| (
+            Some(1 + u64::from(second > 15)),
+            second > 60
+        )),
+        (None, Fitness::Fit)
+    );
+    assert_eq!(play(Part::Kubelet, |_| (Some(1), false)).0, Some(120));
+}
+
+#[test]
+fn a_crash_loop_counts_although_the_service_runs_whenever_it_is_sampled() {
+    assert_eq!(
+        play(Part::Kubelet, |second| (Some(1 + second), true)).0,
+        Some(21)
+    );
+    assert!(
+        play(Part::Kubelet, |second| (Some(1 + second / 10), true))
+            .0
+            .is_some_and(|at| at < 45)
+    );
+}
+
+#[test]
+fn rare_misses_wear_off_and_keep_the_node_from_counting_as_fit() {
+    let (first, last) = play(Part::Uplink, |second| (Some(0), second % 18 > 3));
+    assert!(
+        first.is_none() && matches!(last, Fitness::Doubtful(_)),
+        "{last:?}"
+    );
+    assert!(
+        play(Part::Uplink, |second| (Some(0), second % 18 > 12))
+            .0
+            .is_some()
+    );
+}
+
+#[test]
+fn a_machine_that_was_paused_has_neither_failed_nor_worked_meanwhile() {
+    for flaws in [vec![flaw(Part::Uplink)], Vec::new()] {
+        let (mut tracker, sample) = (
+            Tracker::default(),
+            Sample {
+                flaws,
+                ..Sample::default()
+            },
+        );
+        tracker.add(&sample, Duration::ZERO, USUAL_DELAY);
+        let verdict = tracker.add(&sample, Duration::from_secs(900), USUAL_DELAY);
+        assert!(matches!(verdict, Fitness::Doubtful(_)), "{verdict:?}");
+    }
+}
