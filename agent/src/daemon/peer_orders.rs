@@ -60,13 +60,22 @@ impl Shared {
                     id: id.trim().into(),
                 });
             }
-            Order::Relieve { reason, drain } => {
+            Order::Relieve {
+                reason,
+                drain,
+                cut_off,
+            } => {
                 let request = AskForRelief {
                     reason,
                     is_drain: drain,
+                    is_cut_off: cut_off,
                 };
                 self.keepers.health().request = Some((request, read_clock()));
                 self.keepers.wake_each(Name::Relief);
+                // That is the decision on the request before, and this one counts all the same.
+                if let Some(why) = self.keepers.health().hindrance.clone() {
+                    return Err(why);
+                }
             }
             Order::AskHolding { storage } => {
                 return Ok(Response::Holding(self.read_holding(storage, runner)?.0));

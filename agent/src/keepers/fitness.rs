@@ -125,7 +125,7 @@ impl Keeper for Fitness {
         if !(is_voter && matches!(verdict, fitness::Fitness::Unfit(_)))
             && self.asked.take().is_some()
         {
-            health.hindrance = None;
+            health.refusal = None;
         }
         Ok(View {
             fitness: verdict,
@@ -141,6 +141,7 @@ impl Keeper for Fitness {
         let order = Order::Relieve {
             reason: step.reason.clone(),
             drain: step.is_drain,
+            cut_off: step.is_cut_off,
         };
         let request = Request::Order {
             version: VERSION,
@@ -160,7 +161,7 @@ impl Keeper for Fitness {
             Ok(_) => None,
             Err(error) => Some(format!("the spare cannot be asked: {error}")),
         };
-        cx.board.health().hindrance.clone_from(&failure);
+        cx.board.health().refusal.clone_from(&failure);
         failure.map_or(Ok(()), |why| Err(Error::peer(why)))
     }
 }

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use two_node_ha_planner::condition::{Condition, Kind};
-use two_node_ha_planner::fitness::{Fitness, MOVE_WITHHELD};
+use two_node_ha_planner::fitness::Fitness;
 use two_node_ha_planner::keepers::detour::{self, Link};
 use two_node_ha_planner::keepers::fitness::AskForRelief;
 use two_node_ha_planner::observation::Observation;
@@ -38,12 +38,16 @@ pub struct Health {
     pub verdict: Option<(Duty, Fitness)>,
     /// Whether a part has failed without which the kubelet does not end pods.
     pub lacks_kubelet: bool,
+    /// Whether the router or the witness has answered, while the uplink does not reach the peer.
+    pub reaches_others: bool,
     /// With a second cable.
     pub links: Option<detour::View>,
     /// The voter's last request to take over, and when it came.
     pub request: Option<(AskForRelief, Duration)>,
-    /// Why this node does not follow that request, or has not got its own one through.
+    /// Why this node does not follow that request.
     pub hindrance: Option<String>,
+    /// On a voter that is unfit: why the spare has not followed its last request.
+    pub refusal: Option<String>,
 }
 
 impl Health {
@@ -58,8 +62,8 @@ impl Health {
     }
 
     pub fn find_conditions(&self) -> Vec<Condition> {
-        let withheld = self.hindrance.as_ref().map(|why| {
-            MOVE_WITHHELD
+        let withheld = self.refusal.as_ref().map(|why| {
+            Kind::warning("move-withheld", "A node cannot serve")
                 .raise(format!("the role does not move by itself: {why}"))
                 .with_remedy("remove that cause, or repair the voter")
         });

@@ -76,6 +76,7 @@ impl Relief {
             return Ok(None);
         };
         let (fitness, is_spare) = (health.read_fitness(), health.duty == Some(Duty::Spare));
+        let reaches_others = health.reaches_others;
         drop(health);
         let is_current = is_spare
             && cx
@@ -86,6 +87,7 @@ impl Relief {
             request,
             fitness,
             is_current,
+            reaches_others,
             is_held: lock::is_held(&cx.paths.pair_lock()).unwrap_or(true),
             is_enabled: !cx.config.agent.move_after.is_zero(),
             pinned_by: None,

@@ -75,6 +75,14 @@ impl StorageState {
             let mut report = turn.transpose().map_or_else(
                 |why| Report {
                     failure: Some(why),
+                    // An unfinished import or restore has not ended with the API.
+                    conditions: Vec::from_iter(
+                        locked(&self.report)
+                            .conditions
+                            .iter()
+                            .filter(|_| has_api)
+                            .cloned(),
+                    ),
                     ..Report::default()
                 },
                 Option::unwrap_or_default,

@@ -13,6 +13,7 @@ mod status;
 mod tests;
 mod without_kubelet;
 
+use std::collections::BTreeSet;
 use std::sync::atomic::Ordering;
 use std::sync::mpsc::{Receiver, RecvTimeoutError, Sender, channel};
 use std::sync::{Arc, Condvar, Mutex};
@@ -78,6 +79,8 @@ pub struct StorageState {
     report: Mutex<Report>,
     unscheduled: Mutex<conditions::Unscheduled>,
     unready: Mutex<conditions::Unready>,
+    /// The uids of the pods whose processes this agent has ended.
+    ended_pods: Mutex<BTreeSet<String>>,
     /// Held while the directories are read or changed.
     provisioning: Mutex<()>,
     /// Held during a step of a split brain's resolution.
@@ -159,6 +162,7 @@ impl StorageState {
             report: Mutex::default(),
             unscheduled: Mutex::default(),
             unready: Mutex::default(),
+            ended_pods: Mutex::default(),
             provisioning: Mutex::default(),
             resolving: Mutex::default(),
         };

@@ -488,6 +488,12 @@ fn without_a_kubelet_a_name_is_freed_only_for_a_terminating_pod_of_this_node_who
     assert_eq!(frees(&api, kubelet), (true, true));
     assert_eq!(
         frees(&api, &kubelet.replace("failed", "active")),
+        (true, true),
+        "the kubelet is ended once"
+    );
+    locked(&site.state.ended_pods).clear();
+    assert_eq!(
+        frees(&api, &kubelet.replace("failed", "active")),
         (false, false),
         "a kubelet that survives"
     );

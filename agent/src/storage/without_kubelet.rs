@@ -13,7 +13,7 @@ use two_node_ha_kube::survey::Survey;
 use two_node_ha_kube::{Api, ApiError, node};
 
 use super::placement::{Presence, place};
-use super::{Report, StorageState};
+use super::{Report, StorageState, locked};
 
 #[derive(Debug, thiserror::Error)]
 pub enum Error {
@@ -56,7 +56,11 @@ impl StorageState {
         let own = node::find(&survey.nodes, &self.node).map(|own| own.name());
         let mut pods = survey.list_on_storage(&self.storage);
         pods.retain(|pod| Some(pod.node()) == own && pod.is_terminating());
-        if let Some(grace) = pods.iter().map(|pod| pod.grace()).max() {
+        // A finalizer keeps a pod beyond its removal, and the kubelet is not killed for that again.
+        let mut ended = locked(&self.ended_pods);
+        ended.retain(|uid| pods.iter().any(|pod| pod.uid() == uid));
+        let new = pods.iter().filter(|pod| !ended.contains(pod.uid()));
+        if let Some(grace) = new.map(|pod| pod.grace()).max() {
             // One that runs without its API server would start the containers again.
             let k8s = &self.config.k8s;
             runs::end_kubelet(runner, &k8s.unit(k8s.distribution.name_node_services()[0]))?;
@@ -64,6 +68,7 @@ impl StorageState {
             let grace = Duration::from_secs(grace).min(self.storage.stop_timeout / 2);
             let uids = Vec::from_iter(pods.iter().map(|pod| pod.uid()));
             containers::end_pods(&self.paths.at(Path::new("/proc")), grace, &uids)?;
+            ended.extend(uids.into_iter().map(String::from));
         }
         for pod in pods {
             pod.remove(api).or_else(|error| {

@@ -328,6 +328,8 @@ impl Runner for Site {
                 "ActiveState=failed\n\nActiveState=activating\n".into()
             }
             ["systemctl", "show", ..] => "ActiveState=active\n\nActiveState=active\n".into(),
+            // There is no second cable, and so no detour to end.
+            ["ip", .., "table", "5405"] => String::new(),
             ["ip", "-json", ..] => self.show_addresses(),
             ["crm_mon", ..] => rename(CLUSTER),
             ["cibadmin", "--query", ..] if line.contains("constraints") => format!(

@@ -1,6 +1,6 @@
 //! `two-node-ha relieve`: the move that the spare's agent has decided on, with the guards of both nodes' state.
 
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use two_node_ha_config::LogLevel;
 use two_node_ha_copies::time;
@@ -23,6 +23,8 @@ use crate::pair;
 use crate::site::Site;
 
 const WITHIN: Duration = Duration::from_secs(600);
+/// The checks of a move may wait for Kubernetes. After so long, both nodes are asked again.
+const STALE: Duration = Duration::from_secs(5);
 /// The conditions of a command that is to go on where the voter is.
 const UNFINISHED: [&str; 5] = [
     "restoring",
@@ -69,6 +71,7 @@ pub fn run(args: &Args) -> Result<(), Failure> {
 pub fn go(args: &Args, site: &Site) -> Result<(), Failure> {
     let _lock = pair::lock_and_ask_peer(site)?;
     let reason = find_reason(&picture_of(site)).map_err(Failure::of)?;
+    let checked = Instant::now();
     let mut record = LastMove::begin(&site.paths, &site.peer.name, &reason, time::now());
     let keep = |record: &LastMove| {
         record
@@ -77,6 +80,9 @@ pub fn go(args: &Args, site: &Site) -> Result<(), Failure> {
     };
     let mut report = |progress| match progress {
         Progress::Begins => {
+            if checked.elapsed() > STALE {
+                find_reason(&picture_of(site)).map_err(Failure::of)?;
+            }
             // Without the record, a move that fails would be repeated at once.
             keep(&record)?;
             tracing::warn!(

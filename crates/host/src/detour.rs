@@ -109,22 +109,27 @@ impl Links {
 
 /// Ends every detour, also one of an earlier configuration.
 pub fn end(runner: &dyn Runner) -> Result<(), Error> {
-    let [four, six] = ["-4", "-6"].map(|family| {
+    let end = |family| {
         ip(
             runner,
             &[family, "rule", "del", "priority", PRIORITY, "table", TABLE],
             "No such file",
+        )?;
+        ip(
+            runner,
+            &[family, "route", "flush", "table", TABLE],
+            "does not exist",
         )
-        .and_then(|_| {
-            ip(
-                runner,
-                &[family, "route", "flush", "table", TABLE],
-                "does not exist",
-            )
-        })
-    });
+        .map(drop)
+    };
     // A kernel may lack IPv6.
-    four.or(six).map(drop)
+    end("-4").and(end("-6").or_else(|error: Error| {
+        if error.0.contains("not supported") {
+            Ok(())
+        } else {
+            Err(error)
+        }
+    }))
 }
 
 /// `is_done` is the complaint by which `ip` says that there is nothing to do.

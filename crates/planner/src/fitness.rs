@@ -26,8 +26,6 @@ const STEADY: Duration = Duration::from_secs(15);
 
 pub const VOTER_UNFIT: Kind = Kind::blocked("voter-cannot-serve", "A node cannot serve");
 pub const SPARE_CANNOT_SERVE: Kind = Kind::degraded("spare-cannot-serve", "A node cannot serve");
-/// It is shown only beside [`VOTER_UNFIT`]: the spare does not hear of a recovery at once.
-pub const MOVE_WITHHELD: Kind = Kind::warning("move-withheld", "A node cannot serve");
 /// It counts against the pair although it is the voter's, and is no reason for a move.
 pub const CLAIM_PODS_DOWN: Kind =
     Kind::degraded("claim-pods-down", "Pods with claims are not ready");
@@ -36,13 +34,17 @@ pub const CLAIM_PODS_DOWN: Kind =
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Part {
     Uplink,
+    /// The uplink has a carrier, and reaches nobody.
+    Port,
     SystemDisk,
     Runtime,
     ApiServer,
     Kubelet,
     /// A taint keeps a pod with a claim off the node.
     Taint,
-    /// A cordon or the kubelet's eviction does that. Somebody has decided it, so it is not waited for.
+    /// The kubelet has evicted such a pod. It has waited already, so this is not waited for.
+    Pressure,
+    /// A cordon keeps such a pod off the node. Somebody has decided that, so it is not waited for either.
     Drain,
 }
 
@@ -114,7 +116,9 @@ impl Fitness {
 #[derive(Debug, Clone, Default, PartialEq, Eq, Hash)]
 struct History {
     failed_for: Duration,
-    has_failed_last: bool,
+    /// Without an interruption.
+    failing_since: Option<Duration>,
+    is_excused: bool,
     run: Option<String>,
     /// When the service was first seen to run.
     first_seen: Option<Duration>,
@@ -162,7 +166,10 @@ impl Tracker {
     #[must_use]
     pub fn lacks_kubelet(&self) -> bool {
         self.parts.iter().any(|(part, history)| {
-            part.ends_pods() && history.has_failed_last && history.failed_for >= 2 * INTERVAL
+            part.ends_pods()
+                && history.failing_since.is_some()
+                && !history.is_excused
+                && history.failed_for >= 2 * INTERVAL
         })
     }
 
@@ -180,10 +187,12 @@ impl Tracker {
             .iter()
             .map(|one| (one.part, one.clone()))
             .collect();
-        let mut excused = Vec::new();
+        let (mut excused, mut is_kubelet_up) = (Vec::new(), true);
         for service @ Service { part, unit, .. } in &sample.services {
             let (what, is_excused) = self.parts.entry(*part).or_default().follow(service, now);
             excused.extend(is_excused.then_some(*part));
+            // A Node is not ready while the runtime or the API server starts.
+            is_kubelet_up &= *part != Part::Kubelet || what.is_none();
             let name = match part {
                 Part::ApiServer => "API server",
                 Part::Runtime => "container runtime",
@@ -204,26 +213,30 @@ impl Tracker {
                 )
             }));
         }
+        if is_kubelet_up && !excused.is_empty() {
+            excused.push(Part::Kubelet);
+        }
         for part in flaws.keys() {
             self.parts.entry(*part).or_default();
         }
         for (part, history) in &mut self.parts {
             let fails = flaws.contains_key(part);
-            history.failed_for = match (
-                std::mem::replace(&mut history.has_failed_last, fails),
-                fails,
-            ) {
-                (true, true) => (history.failed_for + gap).min(delay),
-                (false, true) => history.failed_for,
+            history.failed_for = match (history.failing_since, fails) {
+                (Some(_), true) => (history.failed_for + gap).min(delay),
+                (None, true) => history.failed_for,
                 (_, false) => history.failed_for.saturating_sub(gap / 2),
             };
+            history.failing_since = fails.then(|| history.failing_since.unwrap_or(now));
+            // Restarts that never lead anywhere do not renew the excuse.
+            history.is_excused = excused.contains(part)
+                && history
+                    .failing_since
+                    .is_some_and(|since| now < since + STARTING);
         }
         let is_due = |flaw: &&Flaw| {
-            let has_lasted = self
-                .parts
-                .get(&flaw.part)
-                .is_some_and(|one| one.failed_for >= delay);
-            flaw.part == Part::Drain || has_lasted && !excused.contains(&flaw.part)
+            let has_lasted = |one: &History| one.failed_for >= delay && !one.is_excused;
+            matches!(flaw.part, Part::Drain | Part::Pressure)
+                || self.parts.get(&flaw.part).is_some_and(has_lasted)
         };
         let due = flaws.values().find(is_due).cloned();
         self.worked_for = (self.worked_for + gap).min(delay);

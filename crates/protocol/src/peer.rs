@@ -156,12 +156,15 @@ pub enum Order {
     },
     /// The response is [`Response::Boot`].
     AskBoot,
-    /// The node that asks is the voter, and cannot serve. The peer decides by itself whether it takes over.
+    /// The node that asks is the voter, and cannot serve. The peer decides by itself whether it takes over. A refusal says
+    /// why it has not so far.
     Relieve {
         /// What does not work.
         reason: String,
-        /// Whether pods with claims were evicted.
+        /// Whether the voter was drained.
         drain: bool,
+        /// Whether its uplink has a carrier, and reaches nobody.
+        cut_off: bool,
     },
     /// The response is [`Response::Holding`].
     AskHolding {

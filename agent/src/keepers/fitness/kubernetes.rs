@@ -48,7 +48,7 @@ pub fn find_flaw(api: &dyn Api, config: &Config, duty: Duty) -> Option<Flaw> {
             .strip_prefix("node.kubernetes.io/")
             .and_then(|key| key.strip_suffix("-pressure"))
         {
-            Some(resource) => (Part::Drain, format!("it is under {resource} pressure")),
+            Some(resource) => (Part::Pressure, format!("it is under {resource} pressure")),
             None => (Part::Taint, format!("it has the taint {key}")),
         },
         _ => (Part::Drain, "it is cordoned".into()),

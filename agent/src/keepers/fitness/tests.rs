@@ -150,9 +150,16 @@ fn a_port_with_a_carrier_is_dead_only_if_a_machine_that_has_answered_no_longer_d
         ],
         [None; 3]
     );
+    assert!(place.board.health().reaches_others);
     // A listener whose queue is full is as silent as a machine behind a dead port.
     socket2::SockRef::from(&witness).listen(0).unwrap();
-    assert_eq!(look(&mut uplink, false), Some(Part::Uplink));
+    assert_eq!(look(&mut uplink, false), Some(Part::Port));
+    assert!(!place.board.health().reaches_others);
+    assert_eq!(
+        look(&mut uplink::Uplink::default(), false),
+        None,
+        "it has never answered this agent"
+    );
     expect_raised("link-bypassed", &place.board.health().find_conditions());
 }
 
@@ -182,7 +189,7 @@ fn a_cordon_or_a_taint_counts_only_if_it_displaces_a_pod_that_could_run_on_the_s
     api.nodes[0]["metadata"]["annotations"] = json!({"two-node-ha/cordoned": "maintenance"});
     assert_eq!(look(&api), None);
     for (key, part) in [
-        ("node.kubernetes.io/disk-pressure", Part::Drain),
+        ("node.kubernetes.io/disk-pressure", Part::Pressure),
         ("theirs", Part::Taint),
     ] {
         api.nodes[0] = node("haone");
@@ -226,7 +233,7 @@ fn a_spare_runs_the_command_only_for_a_recent_request_and_if_pacemaker_has_nothi
     for (second, peer_disk, applied, constraint, hindrance) in [
         (44, "UpToDate", "true\n", "", Some("")),
         (45, "UpToDate", "true\n", "", None),
-        (0, "Inconsistent", "true\n", "", Some("current copies")),
+        (0, "Inconsistent", "true\n", "", Some("is not current")),
         (0, "UpToDate", "", "", Some("two-node-ha apply")),
         (0, "UpToDate", "true\n", ban, Some("cli-ban")),
     ] {
@@ -236,6 +243,7 @@ fn a_spare_runs_the_command_only_for_a_recent_request_and_if_pacemaker_has_nothi
             AskForRelief {
                 reason: "it is cordoned".into(),
                 is_drain: true,
+                is_cut_off: false,
             },
             Duration::ZERO,
         ));

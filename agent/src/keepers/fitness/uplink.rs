@@ -3,6 +3,7 @@
 //! A port can be dead although it has a carrier. With a second cable, both nodes then see that the link between them is down,
 //! and a third machine tells whose port it is. Only one that has answered before counts, since a router may ignore all requests.
 
+use std::collections::BTreeSet;
 use std::io::ErrorKind;
 use std::net::{SocketAddr, TcpStream};
 use std::time::Duration;
@@ -21,7 +22,7 @@ const ROUTER_PORT: u16 = 53;
 
 #[derive(Debug, Default)]
 pub struct Uplink {
-    references: Vec<SocketAddr>,
+    references: BTreeSet<SocketAddr>,
     search_due: Duration,
 }
 
@@ -36,8 +37,8 @@ impl Uplink {
     pub fn find_flaw(&mut self, cx: &Context<'_>) -> Option<Flaw> {
         let address = cx.config.this_node()?.address;
         let own = LastInterfaces::load(cx.paths).interfaces.remove(&address)?;
-        let flaw = |link: &str, what: &str| Flaw {
-            part: Part::Uplink,
+        let flaw = |part, link: &str, what: &str| Flaw {
+            part,
             what: format!("clients cannot reach it: {} {what}", printable(link)),
             remedy: "look at that cable, and at its port on the switch".into(),
         };
@@ -48,10 +49,11 @@ impl Uplink {
             .filter_map(|one| one.nic.as_ref())
             .chain([&own]);
         if let Some(link) = links.find(|link| !network::has_carrier(cx.paths, link)) {
-            return Some(flaw(link, "has no carrier"));
+            return Some(flaw(Part::Uplink, link, "has no carrier"));
         }
         let [uplink, cable] = cx.board.health().links?;
-        if uplink.is_connected && cx.now >= self.search_due {
+        let is_apart = !uplink.is_connected && cable.is_connected;
+        if cx.now >= self.search_due || is_apart && self.references.is_empty() {
             self.search_due = cx.now + SEARCHES;
             let routers = network::list_gateways(cx.outside.runner, address).unwrap_or_default();
             let routers = routers
@@ -62,14 +64,15 @@ impl Uplink {
                 .witness
                 .as_ref()
                 .map(|witness| SocketAddr::new(witness.address, witness.port));
-            self.references = routers.chain(witness).filter(answers).collect();
+            for machine in routers.chain(witness).filter(answers) {
+                self.references.insert(machine);
+            }
         }
-        let is_cut_off = !uplink.is_connected
-            && cable.is_connected
-            && !self.references.is_empty()
-            && !self.references.iter().any(answers);
-        is_cut_off.then(|| {
+        let reaches_others = is_apart && self.references.iter().any(answers);
+        cx.board.health().reaches_others = reaches_others;
+        (is_apart && !reaches_others && !self.references.is_empty()).then(|| {
             flaw(
+                Part::Port,
                 &own,
                 "has a carrier, but reaches neither the other node nor the router or the witness",
             )

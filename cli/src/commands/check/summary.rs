@@ -103,10 +103,12 @@ fn describe_links(c: &Config) -> String {
         _ if c.nodes[0].cable_address.is_some() => "\n    second cable: DRBD, Corosync and the agents outlast the loss of the switch, of a port or of the cable".into(),
         [Some(one), Some(two)] => format!(
             "\n    second cable: Corosync has it, but {} one link. A voter whose port on the switch is dead keeps its role, and no \
-             client is served. In place of corosync_addresses, write cable_address = \"{one}\" for {} and cable_address = \"{two}\" for {}; \
-             see two-node-ha(8), section SECOND CABLE",
+             client is served. To mend that, {}; see two-node-ha(8), section SECOND CABLE",
             if c.nodes[0].drbd_address == *one { "the agents depend on the switch, and DRBD on" } else { "DRBD and the agents depend on" },
-            c.nodes[0].name, c.nodes[1].name
+            match one.is_ipv4() == c.nodes[0].address.is_ipv4() && c.nodes[0].corosync_addresses.contains(&c.nodes[0].address) {
+                true => format!("also write cable_address = \"{one}\" for {} and cable_address = \"{two}\" for {}", c.nodes[0].name, c.nodes[1].name),
+                false => "give each node a cable_address of the family of its address, in place of corosync_addresses".into(),
+            }
         ),
         _ if c.witness.is_some() => "\n    switch: a restart of the only one resets both nodes, except after `two-node-ha maintenance on`. A second \
                 cable between the nodes prevents that: node.cable_address".into(),

@@ -12,7 +12,7 @@ mod storage;
 mod tests;
 
 use two_node_ha_planner::condition::{Condition, Severity};
-use two_node_ha_planner::fitness::{CLAIM_PODS_DOWN, MOVE_WITHHELD, VOTER_UNFIT};
+use two_node_ha_planner::fitness::CLAIM_PODS_DOWN;
 
 use super::picture::PairStatus;
 use crate::witness::conditions as witness;
@@ -39,8 +39,6 @@ impl PairStatus {
         // Last, so that the verdict names it only if the datastore has nothing as bad.
         found.extend(storage::find(self));
         disks::replace_guesses(&mut found);
-        let is_voter_unfit = found.iter().any(|one| one.is(VOTER_UNFIT));
-        found.retain(|one| is_voter_unfit || !one.is(MOVE_WITHHELD));
         let mut all = merge_equal(found);
         // The voter has nothing to take over. Without its disk, the pair has only one copy all the same.
         let voter = self.acting_voter().map(|voter| &voter.name);

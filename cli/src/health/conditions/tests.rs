@@ -299,17 +299,13 @@ fn a_voter_whose_own_agent_is_busy_is_asked_again_and_never_called_missing() {
 }
 
 #[test]
-fn a_pod_that_is_down_counts_against_the_pair_and_a_withheld_move_ends_with_its_cause() {
-    use two_node_ha_planner::fitness::{CLAIM_PODS_DOWN, MOVE_WITHHELD};
+fn a_pod_that_is_down_counts_against_the_pair() {
+    use two_node_ha_planner::fitness::CLAIM_PODS_DOWN;
     let down = with_agent(0, |voter| {
         voter.raise(CLAIM_PODS_DOWN.raise("pods are down: shop/db"))
     });
     assert!(!down.is_well() && down.has_spare());
     assert_eq!(down.outlook().1, "haone is the voter, and PODS ARE DOWN.");
-    assert_eq!(
-        with_agent(1, |spare| spare.raise(MOVE_WITHHELD.raise("it stays"))).conditions(),
-        []
-    );
 }
 
 #[test]

@@ -105,3 +105,40 @@ fn a_machine_that_was_paused_has_neither_failed_nor_worked_meanwhile() {
         assert!(matches!(verdict, Fitness::Doubtful(_)), "{verdict:?}");
     }
 }
+
+#[test]
+fn a_service_that_never_works_is_not_excused_by_each_of_its_slow_restarts() {
+    assert_eq!(
+        play(Part::Kubelet, |second| (Some(1 + second / 70), false)).0,
+        Some(120)
+    );
+}
+
+#[test]
+fn a_node_may_be_unready_while_its_runtime_starts_and_its_kubelet_is_left_alone_meanwhile() {
+    let mut tracker = Tracker::default();
+    for second in (0..450).step_by(3) {
+        let service = |part, run: bool| Service {
+            part,
+            unit: String::new(),
+            run: Some(run.to_string()),
+            is_stopping: false,
+        };
+        let sample = Sample {
+            services: vec![
+                service(Part::Kubelet, true),
+                service(Part::Runtime, second >= 300),
+            ],
+            flaws: Vec::from_iter((second >= 300).then(|| flaw(Part::Kubelet))),
+        };
+        let verdict = tracker.add(&sample, Duration::from_secs(second), USUAL_DELAY);
+        assert_eq!(
+            [
+                matches!(verdict, Fitness::Unfit(_)),
+                tracker.lacks_kubelet()
+            ],
+            [second >= 420; 2],
+            "{second}"
+        );
+    }
+}

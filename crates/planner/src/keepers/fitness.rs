@@ -23,6 +23,8 @@ pub struct View {
 pub struct AskForRelief {
     pub reason: String,
     pub is_drain: bool,
+    /// Whether the voter has a carrier and reaches nobody, as both nodes do behind a switch that hangs.
+    pub is_cut_off: bool,
 }
 
 impl super::Step for AskForRelief {
@@ -58,6 +60,7 @@ pub fn decide(view: &View) -> Next<AskForRelief> {
             AskForRelief {
                 reason: flaw.what.clone(),
                 is_drain: flaw.part == Part::Drain,
+                is_cut_off: flaw.part == Part::Port,
             },
             &why,
         )

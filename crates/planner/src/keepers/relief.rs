@@ -50,6 +50,8 @@ pub struct View {
     pub fitness: Fitness,
     /// Whether this node is a running spare, and its copies are the same as the voter's.
     pub is_current: bool,
+    /// Whether the router or the witness answers this node, while its uplink does not reach the voter.
+    pub reaches_others: bool,
     /// Whether a command that changes the pair is running, or a restore or an import has not finished.
     pub is_held: bool,
     /// Whether both this node's configuration and Pacemaker's allow automatic moves.
@@ -81,15 +83,16 @@ impl View {
             .moves
             .and_then(|moves| Some((moves.count, moves.find_pause(self.request.is_drain)?)));
         Some(match (&self.fitness, &self.pinned_by, &self.obstacle, pause) {
-            _ if !self.is_current => "this node is no spare with current copies".into(),
+            _ if !self.is_current => "the spare does not run, or a copy there is not current".into(),
             _ if !self.is_enabled => "automatic moves are off; `two-node-ha apply` turns them on, unless agent.move_after is 0".into(),
             _ if self.is_held => "a command is changing the pair, or has not finished".into(),
-            (Fitness::Unfit(flaw), ..) => format!("this node cannot serve either: {}", flaw.what),
-            (Fitness::Doubtful(why), ..) => format!("this node does not count as fit yet: {why}"),
+            _ if self.request.is_cut_off && !self.reaches_others => "the spare reaches neither the router nor the witness either".into(),
+(Fitness::Unfit(flaw), ..) => format!("the spare cannot serve either: {}", flaw.what),
+            (Fitness::Doubtful(why), ..) => format!("the spare does not count as fit yet: {why}"),
             (_, Some(id), ..) => format!("the constraint {id} places a resource; `two-node-ha clear` removes it"),
-            (_, _, Some(why), _) => format!("the pods with claims could not run here: {why}"),
+            (_, _, Some(why), _) => format!("the pods with claims could not run on the spare: {why}"),
             (.., Some((count, pause))) => format!(
-                "automatic moves back off: after number {count} to this node, the next waits {} minutes; `two-node-ha clear` here ends that wait",
+                "automatic moves back off: after number {count} to the spare, the next waits {} minutes; `two-node-ha clear` on the spare ends that wait",
                 pause.as_secs() / 60
             ),
             (Fitness::Fit, None, None, None) => return None,
@@ -105,10 +108,7 @@ pub fn decide(view: &Option<View>) -> Next<TakeOver> {
     };
     let why = format!("the voter cannot serve: {}", view.request.reason);
     match view.find_hindrance() {
-        Some(hindrance) => Next::Blocked(
-            format!("{why}. It is not moved here: {hindrance}"),
-            INTERVAL,
-        ),
+        Some(hindrance) => Next::Blocked(format!("{why}. It stays: {hindrance}"), INTERVAL),
         None => take(
             TakeOver {
                 is_drain: view.request.is_drain,

@@ -22,9 +22,11 @@ fn create_view(fitness: Fitness, is_current: bool) -> View {
         request: AskForRelief {
             reason: "it is sick".into(),
             is_drain: false,
+            is_cut_off: false,
         },
         fitness,
         is_current,
+        reaches_others: false,
         is_held: false,
         is_enabled: true,
         pinned_by: None,
@@ -49,18 +51,24 @@ enum Switch {
     Shared,
     /// Whichever node is the voter is sick.
     FollowsRole,
+    /// Whichever node is the voter evicts its pods.
+    Evicts,
+    /// The switch hangs, and only the voter can tell.
+    Silent,
     Stale,
     Held,
     MovesFail,
 }
 
-const SWITCHES: [Switch; 9] = [
+const SWITCHES: [Switch; 11] = [
     Switch::Sick(0),
     Switch::Sick(1),
     Switch::Drained(0),
     Switch::Drained(1),
     Switch::Shared,
     Switch::FollowsRole,
+    Switch::Evicts,
+    Switch::Silent,
     Switch::Stale,
     Switch::Held,
     Switch::MovesFail,
@@ -86,7 +94,11 @@ impl World {
     }
 
     fn can_serve(&self, node: usize) -> bool {
-        !self.is_sick(node) && !self.has(Switch::Drained(node))
+        let evicts = self.has(Switch::Evicts) && node == self.voter;
+        !(self.is_sick(node)
+            || self.has(Switch::Drained(node))
+            || self.has(Switch::Silent)
+            || evicts)
     }
 
     fn flip(&self, switch: Switch) -> Self {
@@ -105,6 +117,8 @@ impl World {
         let [of_voter, of_spare] = [voter, spare].map(|node| {
             let parts = [
                 (Part::ApiServer, self.is_sick(node)),
+                (Part::Port, node == voter && self.has(Switch::Silent)),
+                (Part::Pressure, node == voter && self.has(Switch::Evicts)),
                 (
                     Part::Drain,
                     node == voter && self.has(Switch::Drained(node)),
@@ -149,7 +163,12 @@ impl World {
         let Next::Take(step, _) = decide(&Some(view)) else {
             return false;
         };
-        assert!(!self.can_serve(voter) && self.can_serve(spare), "{self:?}");
+        // A voter names only one flaw, and may have another that is due sooner.
+        assert!(
+            !self.can_serve(voter)
+                && (self.can_serve(spare) || self.has(Switch::Silent) && self.on.len() > 1),
+            "{self:?}"
+        );
         assert!(
             !self.has(Switch::Stale) && !self.has(Switch::Held),
             "{self:?}"
@@ -172,7 +191,9 @@ impl World {
             now += TICK;
             moves += u32::from(self.tick(now));
         }
-        let bounces = self.has(Switch::FollowsRole) || self.has(Switch::MovesFail);
+        let bounces = self.has(Switch::FollowsRole)
+            || self.has(Switch::Evicts)
+            || self.has(Switch::MovesFail);
         // The pauses of 5 to 160 minutes, and then of 4 hours, for each node.
         let most = 2 * (7 + span.as_secs() / (4 * 3600));
         assert!(
@@ -218,6 +239,7 @@ fn in_every_order_of_faults_the_role_goes_only_to_a_node_that_can_serve_and_come
 fn a_fault_that_follows_the_role_or_a_move_that_fails_is_answered_ever_more_slowly() {
     for on in [
         vec![Switch::FollowsRole],
+        vec![Switch::Evicts],
         vec![Switch::Sick(0), Switch::MovesFail],
         vec![Switch::Drained(0), Switch::MovesFail],
     ] {

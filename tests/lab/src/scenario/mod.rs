@@ -174,7 +174,7 @@ impl Scenario {
 
 /// All of them, in the order in which they are taken: what the product is for comes first, and long
 /// ones before short ones, so that all lanes end at about the same time.
-pub static SCENARIOS: [Scenario; 175] = [
+pub static SCENARIOS: [Scenario; 176] = [
     first_start::SCENARIO,
     power_cut::SCENARIO,
     orderly_end::VOTER_OFF,
@@ -216,6 +216,7 @@ pub static SCENARIOS: [Scenario; 175] = [
     unfit_voter::READ_ONLY,
     unfit_stays::SHARED,
     unfit_stays::STALE,
+    unfit_stays::UNAPPLIED,
     unfit_stays::CABLE,
     unfit_stays::FLAP,
     storage_pods::SCENARIO,

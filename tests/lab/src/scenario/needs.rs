@@ -94,6 +94,7 @@ const ONLY_ON: &[(&str, &[Datastore])] = &[
     (super::unfit_voter::READ_ONLY.name, K8S_SNAP),
     (super::unfit_stays::SHARED.name, K8S_SNAP),
     (super::unfit_stays::STALE.name, K8S_SNAP),
+    (super::unfit_stays::UNAPPLIED.name, K8S_SNAP),
     (k8sd_never_up::SCENARIO.name, K8S_SNAP),
     (services_gated::SCENARIO.name, K8S_SNAP),
     (joined_anew::SCENARIO.name, K8S_SNAP),

@@ -44,7 +44,7 @@ pub const STALE: Scenario = Scenario {
         stay(stage, |lab, voter| {
             lab.sh(voter.peer(), "ip rule add priority 3 ipproto tcp dport 7789 unreachable; ip rule add priority 3 ipproto tcp sport 7789 unreachable", COMMAND)?;
             lab.sh(voter, unfit::KUBELET.cause, SETTLE)?;
-            wait_for_refusal(lab, voter, "no spare with current copies")?;
+            wait_for_refusal(lab, voter, "is not current")?;
             lab.sh(voter, unfit::KUBELET.cure, SETTLE)?;
             until("a fit voter", || {
                 lab.sh(voter, "two-node-ha plan | grep 'is fit to be'", COMMAND)
@@ -53,6 +53,33 @@ pub const STALE: Scenario = Scenario {
                 voter.peer(),
                 "ip rule del priority 3; ip rule del priority 3",
                 COMMAND,
+            )
+            .map(drop)
+        })
+    },
+};
+
+pub const UNAPPLIED: Scenario = Scenario {
+    name: "storage-opt-in",
+    proves: "a pair whose resources are from before the automatic moves keeps an unfit voter, until `apply` turns them on",
+    run: |stage| {
+        stay(stage, |lab, voter| {
+            let attribute = |verb| {
+                format!(
+                    "crm_resource --resource $(crm_resource --list-raw | grep failover) --meta --{verb}-parameter moves-when-unfit"
+                )
+            };
+            lab.sh(voter, &attribute("delete"), COMMAND)?;
+            lab.sh(voter, unfit::KUBELET.cause, SETTLE)?;
+            wait_for_refusal(lab, voter, "automatic moves are off")?;
+            lab.sh(voter, unfit::KUBELET.cure, SETTLE)?;
+            until("a fit voter", || {
+                lab.sh(voter, "two-node-ha plan | grep 'is fit to be'", COMMAND)
+            })?;
+            lab.sh(
+                voter,
+                &format!("two-node-ha apply --yes; {}", attribute("get")),
+                SETTLE,
             )
             .map(drop)
         })
