@@ -30,7 +30,7 @@ use super::last_read::LastRead;
 use super::sickness::Sickness;
 use super::standing::StandingMonitor;
 use crate::keepers::health::Duty;
-use crate::keepers::{Board, confirmation, lead, resync};
+use crate::keepers::{Board, Name, confirmation, lead, resync};
 use crate::observe::volume_access::VolumeAccess;
 use crate::storage::StorageState;
 use crate::thread::locked;
@@ -241,7 +241,10 @@ impl Shared {
             voter,
             connected: status.drbd.connected,
         });
-        self.keepers.health().duty = Duty::of(&last.0, &last.1);
+        let duty = Duty::of(&last.0, &last.1);
+        if std::mem::replace(&mut self.keepers.health().duty, duty) != duty {
+            self.keepers.wake_each(Name::Floating);
+        }
         self.sickness.note(&last.0, status.state, &self.config);
         let mut inner = locked(&self.inner);
         if inner.status.as_ref() != Some(&status) {

@@ -1,5 +1,6 @@
 //! The keeper of the floating addresses.
 
+use std::cell::LazyCell;
 use std::collections::BTreeMap;
 use std::net::IpAddr;
 use std::time::Duration;
@@ -78,6 +79,7 @@ fn find_resource(status: &Status, address: &FloatingAddress, node: &str) -> Reso
     {
         Some(one) if one.failed || one.changing => Resource::Changing,
         Some(one) if one.active => Resource::Started,
+        _ if status.active_on(&id).is_some_and(|other| other != node) => Resource::Elsewhere,
         Some(_) | None => Resource::Stopped,
     }
 }
@@ -95,13 +97,26 @@ impl Keeper for Floating {
             network::list(runner).map_err(Error::local)?,
             cx.config.addresses.iter(),
         );
+        let is_primary = LazyCell::new(|| live::drbd(runner, cx.config).role == Role::Primary);
+        // Without promote_secondaries, the addresses behind it would go with it.
+        let may_go = |link: &Interface, ip| {
+            link.list_behind(ip).next().is_none()
+                || network::promotes_secondaries(runner, &link.name)
+        };
+        let mut find_presence = |ip| match self.find_presence(ip, &all, cx) {
+            None | Some(Presence::First)
+                if network::find(&all, ip).is_some_and(|link| !*is_primary && may_go(link, ip)) =>
+            {
+                Some(Presence::Left)
+            }
+            presence => presence,
+        };
         let open: Vec<_> = addresses
-            .filter_map(|one| Some((one, self.find_presence(one.ip, &all, cx)?)))
+            .filter_map(|one| Some((one, find_presence(one.ip)?)))
             .collect();
         if open.is_empty() {
             return Ok(Vec::new());
         }
-        let is_primary = live::drbd(runner, cx.config).role == Role::Primary;
         let status = match query::status(runner) {
             Err(query::Error::NotRunning(_)) => None,
             status => Some(status.map_err(Error::local)?),
@@ -112,7 +127,7 @@ impl Keeper for Floating {
             resource: status.as_ref().map_or(Resource::Stopped, |all| {
                 find_resource(all, address, cx.node_name())
             }),
-            is_primary,
+            is_primary: *is_primary,
         };
         Ok(open.into_iter().map(look).collect())
     }
@@ -175,6 +190,7 @@ mod tests {
     struct Voter {
         keeper: Floating,
         promote_secondaries: &'static str,
+        role: &'static str,
     }
 
     impl Voter {
@@ -182,6 +198,7 @@ mod tests {
             Self {
                 keeper: Floating::default(),
                 promote_secondaries: "1\n",
+                role: "Primary",
             }
         }
 
@@ -207,7 +224,7 @@ mod tests {
                 config.addresses[0].resource()
             );
             let setting = "/proc/sys/net/ipv4/conf/eno1/promote_secondaries";
-            let runner: Scripted = drbd("Primary", "no", "Connected", "Established", "UpToDate")
+            let runner: Scripted = drbd(self.role, "no", "Connected", "Established", "UpToDate")
                 .file(setting, self.promote_secondaries)
                 .answer("ip -json", 0, links.to_string())
                 .answer("ip address", 0, "")
@@ -234,6 +251,18 @@ mod tests {
         assert_eq!(voter.turn(&[], "Started", "haone"), "");
         assert_eq!(voter.turn(&["2.1"], "Started", "haone"), ADD);
         assert_eq!(voter.turn(&["2.1", "2.100"], "Started", "hatwo"), REMOVE);
+    }
+
+    #[test]
+    fn an_address_that_a_stop_has_left_goes_once_the_peer_has_it_and_the_volume() {
+        let mut former = Voter::new();
+        assert_eq!(former.turn(&["2.1", "2.100"], "Started", "hatwo"), "");
+        former.role = "Secondary";
+        assert_eq!(former.turn(&["2.1", "2.100"], "Started", "haone"), "");
+        assert_eq!(former.turn(&["2.1", "2.100"], "Started", "hatwo"), REMOVE);
+        assert_eq!(former.turn(&["2.100", "2.1"], "Started", "hatwo"), REMOVE);
+        former.promote_secondaries = "0\n";
+        assert_eq!(former.turn(&["2.100", "2.1"], "Started", "hatwo"), "");
     }
 
     #[test]

@@ -3,6 +3,8 @@
 //!
 //! Pacemaker would notice that only at its next check, count it as a failure, and do nothing during a maintenance. It still
 //! decides where the address is: one is put back only where it was, and only while Pacemaker has it started there.
+//!
+//! IPaddr2 calls its stop a success, and leaves the address, if the link is down. Such an address is removed once the peer has it.
 
 use core::net::IpAddr;
 use std::time::Duration;
@@ -19,6 +21,8 @@ pub enum Resource {
     Started,
     Changing,
     Stopped,
+    /// It is stopped here, and started on the peer.
+    Elsewhere,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -32,6 +36,8 @@ pub enum Presence {
     Missing,
     /// It has outlasted the link's own address, which has come back behind it. The node's connections would leave with it.
     First,
+    /// It is on its link, and DRBD is not primary here.
+    Left,
 }
 
 /// An address that this node has had, and that needs a look.
@@ -58,7 +64,7 @@ impl super::Step for Step {
     fn describe(&self) -> String {
         match self {
             Self::PutBack(ip) => format!("put {ip} back"),
-            Self::Remove(ip) => format!("remove {ip} again"),
+            Self::Remove(ip) => format!("remove {ip}"),
             Self::Retry(ip) => format!("have Pacemaker try {ip} again"),
             Self::PutBehind(ip) => format!("put {ip} behind the link's own address"),
         }
@@ -76,7 +82,16 @@ pub fn decide(view: &View) -> Next<Step> {
     } in view
     {
         match (presence, resource) {
-            (Presence::PutBack, Resource::Stopped) => {
+            (Presence::Left, Resource::Elsewhere) => {
+                return take(
+                    Step::Remove(ip),
+                    "Pacemaker's stop has left it, and the peer has it now",
+                );
+            }
+            (Presence::Left, _) => {
+                next = Next::Wait(format!("{ip} is here without the volume"), 5 * SOON)
+            }
+            (Presence::PutBack, Resource::Stopped | Resource::Elsewhere) => {
                 return take(Step::Remove(ip), "Pacemaker has stopped it meanwhile");
             }
             (Presence::PutBack, _) => next = Next::Wait(format!("{ip} is back"), 2 * SOON),
@@ -96,13 +111,13 @@ pub fn decide(view: &View) -> Next<Step> {
                     "something has removed it, such as systemd-networkd",
                 );
             }
-            (Presence::LinkBack, Resource::Stopped) => {
+            (Presence::LinkBack, Resource::Stopped | Resource::Elsewhere) => {
                 return take(Step::Retry(ip), "its link is back");
             }
             (_, Resource::Changing) => {
                 next = Next::Wait(format!("Pacemaker is working on {ip}"), 5 * SOON)
             }
-            (Presence::Missing | Presence::First, Resource::Stopped) => {}
+            (Presence::Missing | Presence::First, Resource::Stopped | Resource::Elsewhere) => {}
         }
     }
     next

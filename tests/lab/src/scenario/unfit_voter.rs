@@ -108,6 +108,10 @@ fn wait_until_served(lab: &Lab, clerk: &Clerk, by: Node, since: SystemTime) -> R
             application::has_address(lab, by, ADDRESS)?,
             "{by} does not have it"
         );
+        ensure!(
+            !application::has_address(lab, by.peer(), ADDRESS).unwrap_or(false),
+            "both nodes have it"
+        );
         let connect = || {
             Ok(std::net::TcpStream::connect_timeout(
                 &(ADDRESS, 6443).into(),
