@@ -26,7 +26,7 @@ grep -E ' /mnt| /opt| /var/snap' /proc/mounts | cut -d' ' -f1,2 | sed 's/^/mount
 "##;
 
 /// Files that appear with the first fault and are kept on purpose, each within its own limit.
-const KEPT: [&str; 15] = [
+const KEPT: [&str; 16] = [
     // From the first run of the notify timer on a voter.
     "/run/two-node-ha/recorded-well",
     // Removed for a moment whenever the peer is asked for its version again.
@@ -49,6 +49,7 @@ const KEPT: [&str; 15] = [
     "/var/lib/two-node-ha/quarantine",
     // How this node became the voter, for `status`.
     "/var/lib/two-node-ha/takeover.json",
+    "/var/lib/two-node-ha/last-move.json",
     // Copies made before a resync, up to the configured number.
     "/opt/.two-node-ha-copies",
     "/opt/.two-node-ha-storage-copies",
