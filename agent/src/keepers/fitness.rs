@@ -10,7 +10,7 @@ use std::time::Duration;
 use two_node_ha_disk::space::Fault;
 use two_node_ha_host::disk_health;
 use two_node_ha_host::snap::runs;
-use two_node_ha_planner::fitness::{self, Flaw, INTERVAL, Part, Sample, Tracker};
+use two_node_ha_planner::fitness::{self, Flaw, INTERVAL, Part, Sample, Service, Tracker};
 use two_node_ha_planner::keepers::fitness::{AskForRelief, View, decide};
 use two_node_ha_protocol::peer::{Order, Refusal, Request, Response, VERSION};
 
@@ -20,8 +20,8 @@ use crate::act::Error;
 
 /// How long the API server may take for an answer.
 const ANSWER: Duration = Duration::from_secs(5);
-/// The pause after a kubeconfig could not be read. Each attempt starts kubectl.
-const UNREADABLE: Duration = Duration::from_secs(60);
+/// The pause before the kubeconfig is read again after a failure. Each attempt starts kubectl.
+const REREADING: Duration = Duration::from_secs(60);
 
 #[derive(Debug, Default)]
 pub struct Fitness {
@@ -31,6 +31,9 @@ pub struct Fitness {
     sampled: Option<Duration>,
     asked: Option<Duration>,
     client_due: Duration,
+    renewal_due: Duration,
+    /// As systemd has last reported them.
+    services: Vec<Service>,
 }
 
 impl Fitness {
@@ -60,12 +63,21 @@ impl Fitness {
                 }
                 Err(why) => {
                     tracing::debug!(why, "the API server is not asked whether this node is fit");
-                    self.client_due = cx.now + UNREADABLE;
+                    self.client_due = cx.now + REREADING;
                 }
             }
         }
+        // A kubeconfig may refer to certificates in other files, which may have been replaced.
+        if flaws.iter().any(|flaw| flaw.part == Part::ApiServer) && cx.now >= self.renewal_due {
+            self.renewal_due = cx.now + REREADING;
+            cx.board.api.forget();
+        }
+        // Without them, a service that is starting would lose its excuse.
+        if let Ok(services) = runs::read(runner, &units) {
+            self.services = services;
+        }
         Sample {
-            services: runs::read(runner, &units).unwrap_or_default(),
+            services: self.services.clone(),
             flaws,
         }
     }
