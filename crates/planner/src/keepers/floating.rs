@@ -89,7 +89,7 @@ pub fn decide(view: &View) -> Next<Step> {
                 );
             }
             (Presence::Left, _) => {
-                next = Next::Wait(format!("{ip} is here without the volume"), 5 * SOON)
+                next = Next::Wait(format!("{ip} is on a node that is not the voter"), 5 * SOON)
             }
             (Presence::PutBack, Resource::Stopped | Resource::Elsewhere) => {
                 return take(Step::Remove(ip), "Pacemaker has stopped it meanwhile");
