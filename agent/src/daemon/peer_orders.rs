@@ -3,8 +3,10 @@
 use two_node_ha_command::Runner;
 use two_node_ha_copies::lead;
 use two_node_ha_copies::unconfirmed::Unconfirmed;
+use two_node_ha_host::containerd::{self, Containerd};
 use two_node_ha_host::{pause, quorum, snap};
 use two_node_ha_node::Paths;
+use two_node_ha_planner::images::Digest;
 use two_node_ha_planner::keepers::fitness::AskForRelief;
 use two_node_ha_planner::keepers::lead::{Holding, Lead};
 use two_node_ha_protocol::peer::{Order, Response};
@@ -81,6 +83,22 @@ impl Shared {
                 return Ok(Response::Holding(self.read_holding(storage, runner)?.0));
             }
             Order::GiveUpCopy { storage } => self.give_up_copy(storage, runner)?,
+            Order::ExchangeImages { images } => {
+                let images = self.keepers.images().exchange(images, &self.config);
+                self.keepers.wake_each(Name::Images);
+                return Ok(Response::Images { images });
+            }
+            Order::DescribeImage { image } => {
+                let described =
+                    self.read_offered(&image, runner, |containerd| containerd.describe(&image));
+                return described.map(Response::Description);
+            }
+            Order::AskDigests { names } => {
+                let digests = Containerd::find(runner, &self.config, &self.paths)
+                    .and_then(|containerd| containerd.find_digests(&names))
+                    .map_err(|error| error.to_string())?;
+                return Ok(Response::Digests { digests });
+            }
             Order::NoteHalt { ticket, boot } => {
                 self.workloads.set_ended_boot(boot);
                 if !self.workloads.note_halt(&ticket) {
@@ -90,6 +108,24 @@ impl Shared {
             }
         }
         Ok(Response::Taken)
+    }
+
+    /// Lets the peer read an image, if a pod that would move there has it.
+    pub(super) fn read_offered<T>(
+        &self,
+        image: &Digest,
+        runner: &dyn Runner,
+        read: impl FnOnce(&Containerd<'_>) -> Result<T, containerd::Error>,
+    ) -> Result<T, String> {
+        let node = &self.node.name;
+        if !self.keepers.images().offers(image) {
+            return Err(format!(
+                "no pod that would move from {node} has the image {image}"
+            ));
+        }
+        let read = Containerd::find(runner, &self.config, &self.paths)
+            .and_then(|containerd| read(&containerd));
+        read.map_err(|error| format!("on {node}, {error}"))
     }
 
     /// Also returns the paths of that volume.
@@ -134,6 +170,19 @@ mod tests {
     use super::*;
     use crate::daemon::peer_files::node_with_messages;
     use crate::keepers::tests::describe_drbd;
+
+    #[test]
+    fn the_peer_reads_only_an_image_of_a_pod_that_would_move_to_it() {
+        use crate::keepers::images::tests::{digest, need};
+        let (shared, _dir) = node_with_messages(channel().0, &[]);
+        shared.keepers.images().own = Some(vec![need('a')]);
+        let may_read = |digit| {
+            shared
+                .read_offered(&digest(digit), &Scripted::new(), |_| Ok(()))
+                .is_ok()
+        };
+        assert!(may_read('a') && !may_read('b'));
+    }
 
     #[test]
     fn only_a_copy_that_is_still_lost_is_given_up() {

@@ -98,6 +98,9 @@ pub(super) fn lacks_configuration(answer: &Response, facts: &Facts) -> bool {
         | Response::Woken
         | Response::Status(_)
         | Response::Holding(_)
+        | Response::Images { .. }
+        | Response::Description(_)
+        | Response::Digests { .. }
         | Response::Refused { .. } => false,
     }
 }

@@ -15,6 +15,7 @@ use two_node_ha_command::System;
 use two_node_ha_host::peer::server;
 use two_node_ha_host::store::Record;
 use two_node_ha_planner::Database;
+use two_node_ha_planner::images::Digest;
 use two_node_ha_planner::machine::{Input, may_stop_for};
 use two_node_ha_planner::record::{Epoch, StrayEntries};
 use two_node_ha_protocol::control::{Request, Response};
@@ -339,7 +340,7 @@ impl server::Agent for Shared {
                 Err(reason) => refused(reason),
             },
             // `server::serve` answers these itself.
-            PeerRequest::Bundle { .. } | PeerRequest::Log { .. } => {
+            PeerRequest::Bundle { .. } | PeerRequest::Log { .. } | PeerRequest::Blobs { .. } => {
                 refused("a bundle is not an answer".into())
             }
         }
@@ -359,6 +360,12 @@ impl server::Agent for Shared {
 
     fn log(&self, database: Database) -> Result<Vec<server::OfferedFile>, String> {
         Shared::log(self, database)
+    }
+
+    fn open_blobs(&self, image: &Digest, blobs: &[Digest]) -> Result<Vec<(fs::File, u64)>, String> {
+        self.read_offered(image, &System::new(), |containerd| {
+            containerd.open_blobs(image, blobs)
+        })
     }
 }
 

@@ -30,7 +30,7 @@ use super::last_read::LastRead;
 use super::sickness::Sickness;
 use super::standing::StandingMonitor;
 use crate::keepers::health::Duty;
-use crate::keepers::{Board, Name, confirmation, lead, resync};
+use crate::keepers::{Board, Name, confirmation, images, lead, resync};
 use crate::observe::volume_access::VolumeAccess;
 use crate::storage::StorageState;
 use crate::thread::locked;
@@ -236,6 +236,7 @@ impl Shared {
             .is_some_and(|last| !last.drbd.connected);
         if was_apart && status.drbd.connected {
             self.keepers.note_peer_visit(&self.paths);
+            self.keepers.images().forget_peer();
         }
         self.workloads.set_situation(Situation {
             voter,
@@ -244,6 +245,7 @@ impl Shared {
         let duty = Duty::of(&last.0, &last.1);
         if std::mem::replace(&mut self.keepers.health().duty, duty) != duty {
             self.keepers.wake_each(Name::Floating);
+            self.keepers.wake_each(Name::Images);
         }
         self.sickness.note(&last.0, status.state, &self.config);
         let mut inner = locked(&self.inner);
@@ -330,6 +332,7 @@ impl Shared {
             &self.keepers,
         ));
         all.extend(self.keepers.health().find_conditions());
+        all.extend(images::find_conditions(&self.keepers, &self.config));
         all.extend(resync::check(&self.paths));
         all.extend(confirmation::check(&self.paths, &self.config, &status.drbd));
         if let Some((files, (observation, _))) = files.zip(self.last()) {

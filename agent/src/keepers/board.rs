@@ -13,6 +13,7 @@ use two_node_ha_planner::keepers::{Intent, lead};
 use two_node_ha_planner::record::Trust;
 
 use super::health::Health;
+use super::images::Lists;
 use crate::thread::locked;
 use crate::workloads::cached_client::CachedClient;
 
@@ -25,6 +26,7 @@ pub enum Name {
     Detour,
     Fitness,
     Relief,
+    Images,
     Connection,
     Disk,
     Lead,
@@ -48,6 +50,7 @@ impl Name {
                 | Self::Detour
                 | Self::Fitness
                 | Self::Relief
+                | Self::Images
         )
     }
 }
@@ -87,6 +90,7 @@ pub struct Board {
     pub io_errors: AtomicUsize,
     disks: Mutex<BTreeMap<VolumeKind, Sighting>>,
     health: Mutex<Health>,
+    images: Mutex<Lists>,
     pub(super) api: CachedClient,
 }
 
@@ -169,6 +173,10 @@ impl Board {
 
     pub fn health(&self) -> MutexGuard<'_, Health> {
         locked(&self.health)
+    }
+
+    pub fn images(&self) -> MutexGuard<'_, Lists> {
+        locked(&self.images)
     }
 
     /// When DRBD's address last went or returned, since the boot.

@@ -13,6 +13,7 @@ pub mod driver;
 mod fitness;
 mod floating;
 pub mod health;
+pub mod images;
 pub mod keeper;
 pub mod lead;
 mod netlink;
@@ -62,6 +63,7 @@ pub fn create(
         node.drive(detour::Detour),
         node.drive(fitness::Fitness::default()),
         node.drive(relief::Relief::default()),
+        node.drive(images::Images::default()),
     ];
     if !config.addresses.is_empty() {
         all.push(node.drive(floating::Floating::default()));

@@ -22,6 +22,7 @@ use crate::pair;
 use crate::site::{Site, changes};
 use crate::waiting::waiting_for;
 use crate::workloads::followers::Followers;
+use crate::workloads::images;
 
 /// Arguments of `move`.
 #[derive(Debug, Clone, clap::Args)]
@@ -141,7 +142,11 @@ pub fn hand_over_with(
     let followers = match has_storage {
         true => Followers::check(site, site.node(target)?)
             .map_err(|why| format!("nothing was moved: {why}"))?,
-        false => Followers::default(),
+        false => {
+            images::refuse_missing(&pair.conditions(), target)
+                .map_err(|why| format!("nothing was moved: {why}"))?;
+            Followers::default()
+        }
     };
     let Site { config, runner, .. } = site;
     promotable(

@@ -22,6 +22,7 @@ mod secrets;
 pub mod setup;
 mod software;
 mod storage;
+mod survivor;
 mod updates;
 mod workloads;
 

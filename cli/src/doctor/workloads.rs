@@ -12,8 +12,13 @@ const CHECK: &str = "workloads";
 
 pub(super) fn examine(node: &Node<'_>) -> Vec<Finding> {
     let config = node.config;
-    let all = KubeClient::new(node.runner, config, node.paths)
-        .and_then(|api| Ok(kube::node::list(&api)?));
+    let api = KubeClient::new(node.runner, config, node.paths);
+    let all = api.clone().and_then(|api| Ok(kube::node::list(&api)?));
+    let has_nodes = all.as_ref().is_ok_and(|all| !all.is_empty());
+    let starts = api
+        .ok()
+        .filter(|_| has_nodes)
+        .map(|api| super::survivor::examine(node, &api));
     let moves = (config.workloads.failover != PodFailover::Never).then(|| match &all {
         Ok(all) => judge(all, config),
         Err(why) => {
@@ -23,6 +28,7 @@ pub(super) fn examine(node: &Node<'_>) -> Vec<Finding> {
     });
     moves
         .into_iter()
+        .chain(starts.into_iter().flatten())
         .chain(judge_workers(&Workers::among(
             &all.unwrap_or_default(),
             config,

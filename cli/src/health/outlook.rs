@@ -8,6 +8,7 @@ use two_node_ha_host::disk_health::DISK_FULL;
 use two_node_ha_planner::State;
 use two_node_ha_planner::condition::{Condition, Kind, Severity};
 use two_node_ha_planner::fitness::{CLAIM_PODS_DOWN, SPARE_CANNOT_SERVE, VOTER_UNFIT};
+use two_node_ha_planner::images::{IMAGE_MISSING, IMAGES_UNCHECKED};
 
 use super::conditions::{
     CANNOT_FENCE, ETCD_VERSION_UNKNOWN, FAILED_TOO_OFTEN, FENCING_OFF, OF_STORAGE, OLDER_ETCD,
@@ -17,7 +18,9 @@ use super::conditions::{
 use super::picture::{Node, PairStatus};
 
 /// The conditions that do not stop planned work, which may be how they are mended.
-const ALLOW_PLANNED_WORK: [Kind; 14] = [
+const ALLOW_PLANNED_WORK: [Kind; 16] = [
+    IMAGE_MISSING,
+    IMAGES_UNCHECKED,
     VOTER_UNFIT,
     SPARE_CANNOT_SERVE,
     CLAIM_PODS_DOWN,
@@ -161,6 +164,10 @@ impl PairStatus {
                     worst.headline()
                 )
             }
+            Some((Severity::Degraded, worst)) if self.is_well_but_for(&[IMAGE_MISSING]) => format!(
+                "{voter} is the voter. {spare} COULD NOT START ALL PODS WITHOUT A REGISTRY: {}.",
+                worst.headline()
+            ),
             Some((Severity::Blocked, _)) => {
                 format!("{voter} is the voter. {spare} CANNOT TAKE OVER: it is blocked.")
             }
@@ -239,6 +246,19 @@ mod tests {
             );
         }
         assert!(!healthy().lacks_an_answer());
+    }
+
+    #[test]
+    fn a_spare_that_lacks_an_image_promises_no_takeover_and_leaves_the_refusal_to_the_move() {
+        for (kind, words) in [
+            (IMAGE_MISSING, "WITHOUT A REGISTRY: why."),
+            (IMAGES_UNCHECKED, "NOT KNOWN"),
+        ] {
+            let mut agents = agents();
+            agents[1].raise(kind.raise("why"));
+            let pair = of(agents);
+            assert!(pair.outlook().1.contains(words) && !pair.is_well() && pair.has_spare());
+        }
     }
 
     fn with_etcd(mut agents: [Status; 2], voter: &str, spare: &str) -> PairStatus {

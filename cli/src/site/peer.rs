@@ -1,17 +1,19 @@
 //! The client for the peer's agent.
 
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 use two_node_ha_config::{Config, Node, VolumeKind};
 use two_node_ha_host::peer::client::{Client, Error, Peer};
 use two_node_ha_node::Paths;
 use two_node_ha_planner::claims::listing::Entry;
+use two_node_ha_planner::images::{Digest, Name};
 use two_node_ha_planner::record::Resolution;
 use two_node_ha_planner::report::Report;
 use two_node_ha_planner::split_brain::Side;
 use two_node_ha_planner::split_brain::plan::Step;
 use two_node_ha_protocol::control::Status;
-use two_node_ha_protocol::peer::{Refusal, Request, Response, VERSION};
+use two_node_ha_protocol::peer::{Order, Refusal, Request, Response, VERSION};
 
 use crate::waiting::waiting_for;
 
@@ -100,6 +102,27 @@ impl PeerAgent {
     pub fn list_claims(&self, within: Duration) -> Result<Vec<Entry>, NoAnswer> {
         match self.ask(&Request::Claims { version: VERSION }, within)? {
             Response::Claims { entries } => Ok(entries),
+            other => Err(self.unexpected(&other)),
+        }
+    }
+
+    /// What these names of images mean there.
+    pub fn find_digests(
+        &self,
+        names: &[Name],
+        within: Duration,
+    ) -> Result<BTreeMap<Name, Digest>, NoAnswer> {
+        let order = Order::AskDigests {
+            names: names.into(),
+        };
+        match self.ask(
+            &Request::Order {
+                version: VERSION,
+                order,
+            },
+            within,
+        )? {
+            Response::Digests { digests } => Ok(digests),
             other => Err(self.unexpected(&other)),
         }
     }

@@ -9,6 +9,7 @@ use two_node_ha_host::store::{self, Record as _};
 use two_node_ha_host::wait;
 use two_node_ha_planner::condition::{Condition, Kind, Severity};
 use two_node_ha_planner::fitness::{CLAIM_PODS_DOWN, VOTER_UNFIT};
+use two_node_ha_planner::images::IMAGES_UNCHECKED;
 
 use super::logging;
 use crate::commands::r#move::{Progress, hand_over_with};
@@ -35,7 +36,8 @@ const UNFINISHED: [&str; 5] = [
 ];
 
 /// What is wrong because the voter is unfit, or is no worse after a move. The agent has asked Kubernetes about the pods itself.
-const HARMLESS: [Kind; 8] = [
+const HARMLESS: [Kind; 9] = [
+    IMAGES_UNCHECKED,
     VOTER_UNFIT,
     CLAIM_PODS_DOWN,
     UNSCHEDULED,

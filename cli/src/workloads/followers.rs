@@ -12,6 +12,7 @@ use two_node_ha_kube::survey::Survey;
 use two_node_ha_planner::claims::Claim;
 
 use super::drain::retried;
+use super::images::{Images, Missing};
 use crate::site::Site;
 use crate::waiting::waiting_for;
 
@@ -25,6 +26,8 @@ pub enum Error {
     Unfit(String, Obstacle),
     #[error("pods with claims do NOT run: {0}. `kubectl describe pod` says more")]
     Down(String),
+    #[error(transparent)]
+    Image(#[from] Missing),
 }
 
 impl From<Error> for crate::failure::Failure {
@@ -41,6 +44,7 @@ pub struct Followers {
     old: BTreeSet<String>,
     /// The claim that a successor has, if other pods of its controller run on.
     claim: Option<String>,
+    images: Images,
 }
 
 impl Followers {
@@ -64,7 +68,9 @@ impl Followers {
         let read = site
             .kube()
             .and_then(|api| Self::read(&*api, storage, target, STARTING));
-        read.unwrap_or_else(|why| Ok(Self::warn_of_unknown(&why)))
+        let followers = read.unwrap_or_else(|why| Ok(Self::warn_of_unknown(&why)))?;
+        followers.images.wait_until_on(site, target)?;
+        Ok(followers)
     }
 
     /// Those that an earlier move has left on the former voter.
@@ -156,6 +162,7 @@ impl Followers {
                         .collect();
                     return Ok(Ok(Self {
                         old,
+                        images: Images::of(pods.iter().copied()),
                         ..Self::expect(pods.into_iter().filter(|pod| pod.is_ready()))
                     }));
                 }

@@ -3,5 +3,6 @@
 pub mod claim_pods;
 pub mod drain;
 pub mod followers;
+pub mod images;
 pub mod labelling;
 pub mod workers;

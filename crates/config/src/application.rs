@@ -15,6 +15,8 @@ pub struct Workloads {
     pub failover: PodFailover,
     /// How long `maintenance on NODE` waits for pods to leave. Zero: the node is not drained.
     pub drain_timeout: Duration,
+    /// Whether each node keeps the images of the pods that would move to it.
+    pub keep_images: bool,
 }
 
 /// When the pods of a lost node are started elsewhere.
@@ -62,6 +64,7 @@ pub(crate) fn workloads<'t>(r: &mut Reader<'_>, root: &'t DeTable<'t>) -> Worklo
         drain_timeout: r
             .duration(&s, "drain_timeout", Duration::ZERO, day)
             .unwrap_or_default(),
+        keep_images: r.boolean(&s, "keep_images").unwrap_or_default(),
     }
 }
 

@@ -187,7 +187,7 @@ pub fn facts(c: &Config) -> Facts {
         etcd_dir etcd_port pki_dir snap snap_channel services datastore_services k8s_dqlite_dir k8sd_dir kubectl_path
         kubeconfig k8s_dqlite_port k8sd_port ready_timeout;;
         distribution = c.k8s.distribution.snap, datastore = c.k8s.datastore().to_string());
-    put!("workloads", c.workloads; drain_timeout; failover);
+    put!("workloads", c.workloads; drain_timeout keep_images; failover);
     let mut addresses = Vec::from_iter(&c.addresses);
     addresses.sort_by_key(|address| address.ip);
     put!("address", c;;; ip = Vec::from_iter(addresses.iter().map(|a| format!("{}/{}", a.ip, a.prefix))),

@@ -92,11 +92,13 @@ impl K8s {
         self.data().join(self.distribution.arguments).join(service)
     }
 
-    /// The path that such an argument names, in which the snap replaces its variable for the current revision's data.
+    /// The path that such an argument names, in which the snap replaces its variables for its data.
     #[must_use]
     pub fn expand(&self, path: &str) -> PathBuf {
-        let current = self.data().join("current");
-        path.replace("${SNAP_DATA}", "$SNAP_DATA")
+        let [current, common] = ["current", "common"].map(|name| self.data().join(name));
+        path.replace("${SNAP_COMMON}", "$SNAP_COMMON")
+            .replace("$SNAP_COMMON", &common.to_string_lossy())
+            .replace("${SNAP_DATA}", "$SNAP_DATA")
             .replace("$SNAP_DATA", &current.to_string_lossy())
             .into()
     }

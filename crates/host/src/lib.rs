@@ -9,6 +9,7 @@ pub mod certificates;
 pub mod claims_clone;
 pub mod conditions;
 pub mod connection;
+pub mod containerd;
 pub mod detour;
 pub mod disk_health;
 pub mod freezer;

@@ -6,6 +6,7 @@ use http::Method;
 use serde::Deserialize;
 use serde::de::IgnoredAny;
 use serde_json::{Value, json};
+use two_node_ha_planner::images::Name;
 use two_node_ha_planner::printable::printable;
 
 use super::api::{self, Api, ApiError};
@@ -17,7 +18,7 @@ pub(super) type Resources = BTreeMap<String, String>;
 #[derive(Default, Deserialize)]
 #[serde(default)]
 pub struct ClaimUser {
-    metadata: Metadata,
+    pub(super) metadata: Metadata,
     pub(super) spec: Spec,
     status: Status,
 }
@@ -38,6 +39,7 @@ pub(super) struct Spec {
     pub init_containers: Vec<ContainerSpec>,
     pub resources: Requirements,
     pub overhead: Resources,
+    pub host_network: bool,
 }
 
 #[derive(Default, Deserialize)]
@@ -45,6 +47,29 @@ pub(super) struct Spec {
 pub(super) struct ContainerSpec {
     pub resources: Requirements,
     pub restart_policy: String,
+    pub name: String,
+    pub image: String,
+    pub image_pull_policy: String,
+    pub ports: Vec<HostPort>,
+}
+
+/// A container's port on its node. In a pod with `hostNetwork`, the API server fills it in for each port.
+#[derive(Debug, Default, Deserialize)]
+#[serde(default)]
+pub struct HostPort {
+    #[serde(rename = "hostPort")]
+    pub number: u16,
+    pub protocol: String,
+    #[serde(rename = "hostIP")]
+    address: String,
+}
+
+impl HostPort {
+    pub(super) fn collides_with(&self, other: &Self) -> bool {
+        let is_any = |port: &Self| ["", "0.0.0.0"].contains(&&*port.address);
+        (self.number, &self.protocol) == (other.number, &other.protocol)
+            && (is_any(self) || is_any(other) || self.address == other.address)
+    }
 }
 
 #[derive(Default, Deserialize)]
@@ -58,6 +83,7 @@ pub(super) struct Requirements {
 struct Source {
     name: String,
     persistent_volume_claim: Value,
+    image: Value,
     ephemeral: Option<IgnoredAny>,
 }
 
@@ -222,6 +248,29 @@ impl ClaimUser {
             &format!("/api/v1/namespaces/{namespace}/pods/{name}"),
             &options,
         )
+    }
+
+    pub(super) fn list_containers(&self) -> impl Iterator<Item = &ContainerSpec> {
+        self.spec
+            .init_containers
+            .iter()
+            .chain(&self.spec.containers)
+    }
+
+    /// The images of its containers, its init containers and its image volumes. No container can have an invalid name.
+    pub fn list_images(&self) -> impl Iterator<Item = Name> {
+        let volumes = self
+            .spec
+            .volumes
+            .iter()
+            .filter_map(|one| one.image["reference"].as_str());
+        let all = self.list_containers().map(|one| &*one.image).chain(volumes);
+        all.filter_map(|image| image.to_owned().try_into().ok())
+    }
+
+    pub fn list_host_ports(&self) -> impl Iterator<Item = &HostPort> {
+        let ports = self.list_containers().flat_map(|one| &one.ports);
+        ports.filter(|port| port.number != 0)
     }
 
     /// The full names of its claims.

@@ -1,5 +1,5 @@
-//! Whether the scheduler would put pods on a node, by its state, taints, labels and room. Host ports and the affinity
-//! between pods are not considered.
+//! Whether the scheduler would put pods on a node, by its state, taints, labels, host ports and room. The affinity
+//! between pods is not considered.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -30,6 +30,12 @@ pub enum Obstacle {
     LocalVolume(String),
     #[error("it has too little {0} for their requests")]
     TooSmall(String),
+    #[error("{pod} needs its port {port}, which {holder} has")]
+    Port {
+        pod: String,
+        port: u16,
+        holder: String,
+    },
 }
 
 impl Obstacle {
@@ -53,6 +59,9 @@ impl Obstacle {
                 "`two-node-ha claims import` for that claim, or scale its controller to 0 for now"
                     .into()
             }
+            Self::Port { .. } => {
+                "give one of the two pods another `hostPort`, or a Service in its place".into()
+            }
             Self::TooSmall(_) => format!(
                 "`kubectl describe node {node}` shows what is taken. Lower the requests, or give these pods a higher priority"
             ),
@@ -70,7 +79,31 @@ pub(super) fn find_obstacle(
     }
     pods.iter()
         .find_map(|pod| check_rules(pod, node))
+        .or_else(|| pods.iter().find_map(|pod| check_ports(pod, node, all)))
         .or_else(|| check_room(pods, node, all))
+}
+
+/// A pod that this one would preempt holds no port.
+pub(super) fn check_ports(
+    pod: &ClaimUser,
+    node: &NodeObject,
+    all: &[ClaimUser],
+) -> Option<Obstacle> {
+    let stays = |other: &&ClaimUser| {
+        other.node() == node.name()
+            && !other.is_terminating()
+            && other.uid() != pod.uid()
+            && (other.spec.priority >= pod.spec.priority || pod.spec.preemption_policy == "Never")
+    };
+    pod.list_host_ports().find_map(|port| {
+        let has_it =
+            |other: &&ClaimUser| other.list_host_ports().any(|own| own.collides_with(port));
+        Some(Obstacle::Port {
+            holder: all.iter().filter(stays).find(has_it)?.name(),
+            pod: pod.name(),
+            port: port.number,
+        })
+    })
 }
 
 fn check_rules(pod: &ClaimUser, node: &NodeObject) -> Option<Obstacle> {
@@ -94,6 +127,11 @@ fn check_rules(pod: &ClaimUser, node: &NodeObject) -> Option<Obstacle> {
             key: text(&taint["key"]),
         });
     }
+    (!selects(pod, node)).then(|| Obstacle::Selector(pod.name()))
+}
+
+/// Whether the pod's selector and affinity allow the node, once that has the storage.
+pub(super) fn selects(pod: &ClaimUser, node: &NodeObject) -> bool {
     let label = |key: &str| match key == STORAGE[0] {
         true => Some(STORAGE[1]),
         false => node.metadata.labels.get(key).map(String::as_str),
@@ -104,13 +142,11 @@ fn check_rules(pod: &ClaimUser, node: &NodeObject) -> Option<Obstacle> {
         each(&term["matchExpressions"]).all(|rule| meets(label(&text(&rule["key"])), rule))
             && each(&term["matchFields"]).all(|rule| meets(Some(node.name()), rule))
     };
-    let selects = pod
-        .spec
+    pod.spec
         .node_selector
         .iter()
         .all(|(key, value)| label(key) == Some(value))
-        && (terms.is_null() || each(terms).any(is_met));
-    (!selects).then(|| Obstacle::Selector(pod.name()))
+        && (terms.is_null() || each(terms).any(is_met))
 }
 
 fn tolerates(toleration: &Value, taint: &Value) -> bool {
@@ -122,7 +158,7 @@ fn tolerates(toleration: &Value, taint: &Value) -> bool {
             || text(&toleration["value"]) == text(&taint["value"]))
 }
 
-fn meets(value: Option<&str>, rule: &Value) -> bool {
+pub(super) fn meets(value: Option<&str>, rule: &Value) -> bool {
     let is_listed = each(&rule["values"]).any(|one| one.as_str() == value);
     let number = |text: Option<&str>| text?.parse::<i64>().ok();
     let numbers = number(value).zip(number(rule["values"][0].as_str()));
@@ -237,7 +273,9 @@ mod tests {
         target["metadata"]["labels"] = json!({"disks": "4"});
         let pods = json!([
             {"metadata": {"uid": "1", "namespace": "a", "name": "db"}, "spec": pod},
-            {"spec": {"nodeName": "hatwo", "containers": [asking("400m")]}},
+            {"metadata": {"namespace": "a", "name": "web"}, "spec": {"nodeName": "hatwo", "containers": [
+                asking("400m"), {"ports": [{"hostPort": 80, "protocol": "TCP", "hostIP": "192.0.2.2"}, {}]},
+            ]}},
         ]);
         let pods: Vec<ClaimUser> = serde_json::from_value(pods).unwrap();
         find_obstacle(&[&pods[0]], &serde_json::from_value(target).unwrap(), &pods)
@@ -273,6 +311,33 @@ mod tests {
             ),
         ] {
             assert_eq!(judge(spec.clone(), json!({})).is_none(), fits, "{spec}");
+        }
+    }
+
+    #[test]
+    fn a_host_port_is_taken_by_a_pod_with_the_same_number_protocol_and_address() {
+        for (port, priority, is_taken) in [
+            (json!({"hostPort": 80, "protocol": "TCP"}), 0, true),
+            (json!({"hostPort": 80, "protocol": "TCP"}), 5, false),
+            (json!({"hostPort": 80, "protocol": "UDP"}), 0, false),
+            (json!({"hostPort": 81, "protocol": "TCP"}), 0, false),
+            (
+                json!({"hostPort": 80, "protocol": "TCP", "hostIP": "::1"}),
+                0,
+                false,
+            ),
+            (json!({}), 0, false),
+        ] {
+            let found = judge(
+                json!({"containers": [{"ports": [port]}], "priority": priority}),
+                json!({}),
+            );
+            let expected = is_taken.then_some("a/db needs its port 80, which a/web has");
+            assert_eq!(
+                found.map(|why| why.to_string()).as_deref(),
+                expected,
+                "{port}"
+            );
         }
     }
 

@@ -15,6 +15,7 @@ mod credentials;
 pub mod endpoints;
 pub mod event;
 pub mod fit;
+pub mod hindrance;
 pub mod lease;
 mod metadata;
 pub mod node;
@@ -26,6 +27,7 @@ pub mod source;
 pub mod survey;
 pub mod token;
 pub mod upgrade;
+mod webhook;
 
 pub use api::{Api, ApiError};
 pub use client::KubeClient;

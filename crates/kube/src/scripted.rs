@@ -18,6 +18,10 @@ pub struct ScriptedApi<'a> {
     pub classes: Vec<Value>,
     pub slices: Vec<Value>,
     pub events: Vec<Value>,
+    pub services: Vec<Value>,
+    pub namespaces: Vec<Value>,
+    /// The validating ones.
+    pub webhooks: Vec<Value>,
     /// Called with method and path of each request. It returns the status of a refusal.
     pub on_request: Option<Refusal<'a>>,
     pub changes: RefCell<Vec<(String, Value)>>,
@@ -77,6 +81,9 @@ impl Api for ScriptedApi<'_> {
             Some("storageclasses") => &self.classes,
             Some("endpointslices") => &self.slices,
             Some("events") => &self.events,
+            Some("services") => &self.services,
+            Some("namespaces") => &self.namespaces,
+            Some("validatingwebhookconfigurations") => &self.webhooks,
             _ => &self.leases,
         };
         let at: usize = query[1].1.parse().unwrap_or(0);

@@ -41,6 +41,43 @@ impl Survey {
         })
     }
 
+    /// The same with the pods, also if there is no claim.
+    pub fn read_with_pods(api: &dyn Api) -> Result<Self, ApiError> {
+        let mut survey = Self::read(api)?;
+        if survey.claims.is_empty() {
+            survey.pods = claim_user::list(api)?;
+        }
+        Ok(survey)
+    }
+
+    /// The pods on `from` that their controllers would create again, and that no selector or local volume keeps off `to`.
+    /// A pod with a claim that has no node may go to either.
+    pub fn list_movable(&self, from: &Node, to: &Node) -> Vec<&ClaimUser> {
+        let [from, to] = [from, to].map(|one| node::find(&self.nodes, one));
+        let is_elsewhere = |volume: &Volume| {
+            volume
+                .host
+                .as_ref()
+                .zip(to)
+                .is_some_and(|(host, to)| !to.is_host(host))
+        };
+        let local = self.list_bound().filter(|(_, volume)| is_elsewhere(volume));
+        let tied = self.list_users(local.map(|(claim, _)| claim));
+        let tied = BTreeSet::from_iter(tied.iter().map(|pod| pod.uid()));
+        let is_here = |pod: &ClaimUser| match pod.node() {
+            "" => pod.list_claims().next().is_some(),
+            name => from.is_some_and(|from| from.name() == name),
+        };
+        let moves = |pod: &&ClaimUser| {
+            is_here(pod)
+                && pod.replaced_by().is_some()
+                && !pod.has_finished()
+                && !tied.contains(pod.uid())
+                && to.is_none_or(|to| fit::selects(pod, to))
+        };
+        self.pods.iter().filter(moves).collect()
+    }
+
     /// Each claim with its volume. A volume keeps the name of a claim that is gone, so the claim's word counts.
     fn list_bound(&self) -> impl Iterator<Item = (&Claim, &Volume)> {
         let volumes: BTreeMap<_, _> = self.volumes.iter().map(|one| (&one.name, one)).collect();

@@ -413,6 +413,12 @@ impl Paths {
         self.state().join("last-move.json")
     }
 
+    /// The record of an image that is being copied from the peer.
+    #[must_use]
+    pub fn image_transfer(&self) -> PathBuf {
+        self.state().join("image-transfer.json")
+    }
+
     /// The record of this node's last takeover.
     #[must_use]
     pub fn takeover(&self) -> PathBuf {

@@ -7,6 +7,7 @@ pub mod claims;
 pub mod condition;
 mod decision;
 pub mod fitness;
+pub mod images;
 pub mod keepers;
 mod log;
 pub mod machine;

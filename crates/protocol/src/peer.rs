@@ -7,6 +7,7 @@ use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use two_node_ha_config::Facts;
 use two_node_ha_planner::Database;
 use two_node_ha_planner::claims::listing::Entry;
+use two_node_ha_planner::images::{Description, Digest, Name, Needed};
 use two_node_ha_planner::keepers::lead::Holding;
 use two_node_ha_planner::printable::Printable;
 use two_node_ha_planner::record::{Resolution, StrayEntries};
@@ -72,6 +73,16 @@ pub enum Request {
         /// The database.
         database: Database,
     },
+    /// Asks for blobs of an image that the peer has named in [`Response::Images`]. They follow a [`Response::Taken`] in this
+    /// order, each with the size that the image's description gives.
+    Blobs {
+        /// [`VERSION`]
+        version: u32,
+        /// The digest of the image.
+        image: Digest,
+        /// Those of its blobs that this node lacks.
+        blobs: Vec<Digest>,
+    },
     /// Asks for the peer's report as one side of a split brain.
     Side {
         /// [`VERSION`]
@@ -112,7 +123,7 @@ pub enum Request {
         /// [`VERSION`]
         version: u32,
     },
-    /// Has the peer do something about the votes, a node that leaves, or a lost disk. An older agent refuses those
+    /// Has the peer do something about the votes, a node that leaves, a lost disk, or images. An older agent refuses those
     /// that it does not know.
     Order {
         /// [`VERSION`]
@@ -175,6 +186,21 @@ pub enum Order {
     GiveUpCopy {
         /// Whether the storage is meant, and not the datastore's volume.
         storage: bool,
+    },
+    /// Names the images of the pods that would move to the peer. The response is [`Response::Images`].
+    ExchangeImages {
+        /// `None` if the node does not know its pods yet.
+        images: Option<Vec<Needed>>,
+    },
+    /// The response is [`Response::Description`], for an image that the peer has named.
+    DescribeImage {
+        /// The digest of the image.
+        image: Digest,
+    },
+    /// The response is [`Response::Digests`]. Sent only on a user's command.
+    AskDigests {
+        /// The images.
+        names: Vec<Name>,
     },
 }
 
@@ -269,6 +295,18 @@ pub enum Response {
     },
     /// The response to [`Order::AskHolding`].
     Holding(Holding),
+    /// The response to [`Order::ExchangeImages`].
+    Images {
+        /// As in that order.
+        images: Option<Vec<Needed>>,
+    },
+    /// The response to [`Order::DescribeImage`].
+    Description(Description),
+    /// The response to [`Order::AskDigests`].
+    Digests {
+        /// What each name means now. An image that the node lacks is left out.
+        digests: BTreeMap<Name, Digest>,
+    },
     /// The response to [`Request::Configuration`].
     Compared,
     /// The response to [`Request::Wake`].

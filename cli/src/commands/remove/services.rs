@@ -4,6 +4,7 @@ use std::net::SocketAddr;
 use std::time::Duration;
 
 use two_node_ha_drbd::{isolation, query};
+use two_node_ha_host::containerd::Containerd;
 use two_node_ha_host::snap::{datastore_units, find_replaced_proxy, gated_units};
 use two_node_ha_host::systemd::{JOB, repeat_if_canceled};
 use two_node_ha_node::{DRAIN_UNIT, FORWARDER_UNIT, HALT_UNIT};
@@ -81,7 +82,29 @@ impl Services<'_> {
             let _ = self.systemctl(&["reset-failed"], &units);
             self.systemctl(&["start"], &units)?;
         }
+        self.unpin_images();
         Ok(())
+    }
+
+    /// Otherwise the kubelet could never delete them.
+    fn unpin_images(&self) {
+        let Site {
+            runner,
+            config,
+            paths,
+            ..
+        } = self.site;
+        let unpinned = Containerd::find(runner, config, paths).and_then(|containerd| {
+            match containerd.read_last_change() {
+                Some(_) => containerd.unpin_all(),
+                None => Ok(()),
+            }
+        });
+        if let Err(error) = unpinned {
+            errln!(
+                "warning: container images may still be pinned: {error}. See two-node-ha(8), section IMAGES"
+            );
+        }
     }
 
     /// The services of the snap that this node has, in the order of their start.

@@ -171,7 +171,8 @@ impl Client {
         }
     }
 
-    fn call(
+    /// Sends a request, and has `rest` read what follows the answer. `rest` may outlast the call, and then reads an end.
+    pub fn call(
         &self,
         request: &Request,
         within: Duration,

@@ -11,6 +11,7 @@ use std::time::Duration;
 use sha2::{Digest, Sha256};
 use two_node_ha_disk::{SparseReader, beneath};
 use two_node_ha_planner::Database;
+use two_node_ha_planner::images::Digest as ImageDigest;
 use two_node_ha_planner::record::StrayEntries;
 use two_node_ha_planner::report::hex;
 use two_node_ha_protocol::peer::{BundleFile, LONGEST_LINE, Request, Response};
@@ -38,6 +39,12 @@ pub trait Agent {
     fn stray_entries(&self) -> BTreeMap<Database, StrayEntries>;
     /// Raft's files of a database that is stopped here. An error says why there are none.
     fn log(&self, database: Database) -> Result<Vec<OfferedFile>, String>;
+    /// These blobs with their sizes, if they are parts of an image that the peer is to keep. An error says why not.
+    fn open_blobs(
+        &self,
+        image: &ImageDigest,
+        blobs: &[ImageDigest],
+    ) -> Result<Vec<(File, u64)>, String>;
 }
 
 /// Serves one connection: one request, one response.
@@ -63,6 +70,16 @@ pub fn serve(stream: UnixStream, agent: &dyn Agent) -> io::Result<()> {
         Ok(Request::Log { database, .. }) => {
             send(&mut out, (0, BTreeMap::new()), agent.log(database))?;
         }
+        Ok(Request::Blobs { image, blobs, .. }) => match agent.open_blobs(&image, &blobs) {
+            Err(reason) => respond(&mut out, &Response::Refused { reason })?,
+            Ok(files) => {
+                respond(&mut out, &Response::Taken)?;
+                out.flush()?;
+                for (file, size) in files {
+                    io::copy(&mut file.take(size), &mut &stream)?;
+                }
+            }
+        },
         Ok(request) => respond(&mut out, &agent.answer(request))?,
     }
     out.flush()
@@ -160,6 +177,14 @@ mod tests {
         }
 
         fn stray_entries(&self) -> BTreeMap<Database, StrayEntries> {
+            panic!("nobody asked for it")
+        }
+
+        fn open_blobs(
+            &self,
+            _: &ImageDigest,
+            _: &[ImageDigest],
+        ) -> Result<Vec<(File, u64)>, String> {
             panic!("nobody asked for it")
         }
 

@@ -13,6 +13,7 @@ pub mod detour;
 pub mod disk;
 pub mod fitness;
 pub mod floating;
+pub mod images;
 pub mod lead;
 pub mod quorum;
 pub mod relief;

@@ -119,6 +119,59 @@ fn the_orders_have_their_form() {
 }
 
 #[test]
+fn the_messages_about_images_have_their_form() {
+    use two_node_ha_planner::images::{Blob, Description, Digest, Name, Needed, Rank};
+    let name = || Name::try_from("postgres:17".to_owned()).unwrap();
+    let digest = || Digest::try_from(format!("sha256:{}", "5e".repeat(32))).unwrap();
+    let images = Some(vec![Needed {
+        name: name(),
+        digest: Some(digest()),
+        rank: Rank::WithClaimOnVoter,
+        pod: "default/shop-0".into(),
+        runs: true,
+    }]);
+    let orders = [
+        peer::Order::ExchangeImages {
+            images: images.clone(),
+        },
+        peer::Order::DescribeImage { image: digest() },
+        peer::Order::AskDigests {
+            names: vec![name()],
+        },
+    ];
+    let mut requests = Vec::from(orders.map(|order| peer::Request::Order { version: 1, order }));
+    requests.push(peer::Request::Blobs {
+        version: 1,
+        image: digest(),
+        blobs: vec![digest()],
+    });
+    let blob = |media_type: &str| Blob {
+        media_type: media_type.into(),
+        digest: digest(),
+        size: 7,
+    };
+    let responses = [
+        peer::Response::Images { images },
+        peer::Response::Description(Description {
+            target: blob("application/vnd.oci.image.index.v1+json"),
+            parts: vec![blob("application/vnd.oci.image.manifest.v1+json")],
+            platform: Some("linux/amd64".into()),
+            machine: "x86_64".into(),
+        }),
+        peer::Response::Digests {
+            digests: [(name(), digest())].into(),
+        },
+    ];
+    here().assert_current(
+        1,
+        "peer-images.jsonl",
+        &(lines(&requests) + &lines(&responses)),
+    );
+    assert_eq!(read::<peer::Request>(&lines(&requests)), requests);
+    assert_eq!(read::<peer::Response>(&lines(&responses)), responses);
+}
+
+#[test]
 fn messages_of_the_previous_agent_version_are_understood() {
     let requests: Vec<_> = here()
         .read(1, "peer-requests.jsonl")

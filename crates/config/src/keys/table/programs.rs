@@ -2,7 +2,7 @@
 //! the metrics, the application.
 
 use super::{PORT, key};
-use crate::keys::Kind::{Choice, Duration, Integer, Path, Text, Texts};
+use crate::keys::Kind::{Boolean, Choice, Duration, Integer, Path, Text, Texts};
 use crate::keys::{Key, Kind};
 
 /// The possible reactions when DRBD reports a loss, such as that of a disk or of quorum.
@@ -341,6 +341,17 @@ pub(super) const KEYS: &[Key] = &[
     )
     .more("With `0s` the node is neither cordoned nor drained.")
     .default("\"5min\""),
+    key(
+        "workloads.keep_images",
+        Boolean,
+        "Whether each node keeps the container images of the pods that would move to it.",
+    )
+    .more(
+        "It copies them from the other node, and pins them against the kubelet's garbage collection. With \
+         `false`, a takeover may need your registry, and `status` does not look at images. See \
+         two-node-ha(8), section IMAGES.",
+    )
+    .default("true"),
     // [[address]]
     key(
         "address.ip",

@@ -61,6 +61,14 @@ impl Voter {
 }
 
 impl server::Agent for Voter {
+    fn open_blobs(
+        &self,
+        _: &two_node_ha_planner::images::Digest,
+        _: &[two_node_ha_planner::images::Digest],
+    ) -> Result<Vec<(std::fs::File, u64)>, String> {
+        Err("it has no images".into())
+    }
+
     fn answer(&self, request: Request) -> Response {
         assert_eq!(request, WAKE);
         Response::Woken
