@@ -147,7 +147,7 @@ bench-lab: ## fence handlers against DRBD's own, a resync, takeovers (ORDER='tak
 	tests/install-deps demo
 	$(MAKE) --no-print-directory deb
 	$(if $(filter interruptions,$(ORDER)),tests/released --build 0.2.0)
-	$(if $(filter clients,$(ORDER)),tests/released --build 0.3.0)
+	$(if $(filter clients,$(ORDER)),tests/released --build 0.4.0)
 	$(CARGO) run --quiet --locked -p two-node-ha-lab -- bench $(LAB_SNAP) $(ORDER)
 
 .PHONY: lint format scripts clippy licences

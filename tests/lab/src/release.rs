@@ -19,6 +19,9 @@ pub enum Release {
     #[serde(rename = "6781f8df")]
     #[value(name = "0.3.0", alias = "6781f8df")]
     Fourth,
+    #[serde(rename = "395a7fc9")]
+    #[value(name = "0.4.0", alias = "395a7fc9")]
+    Fifth,
 }
 
 impl Release {
@@ -30,6 +33,7 @@ impl Release {
             Self::Second => "0.1.1",
             Self::Third => "0.2.0",
             Self::Fourth => "0.3.0",
+            Self::Fifth => "0.4.0",
         }
     }
 
@@ -39,6 +43,7 @@ impl Release {
             Self::Second => "dae1d40",
             Self::Third => "5f117f05",
             Self::Fourth => "6781f8df",
+            Self::Fifth => "395a7fc9",
         }
     }
 

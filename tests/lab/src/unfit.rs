@@ -50,7 +50,7 @@ pub const DRAIN: Sickness = Sickness {
     cure: "/snap/bin/k8s kubectl uncordon $(hostname)",
 };
 
-/// The `k8s` snap leaves the kubelet's thresholds as they are. The kubelet deletes images, which containerd's start imports again.
+/// The `k8s` snap leaves the kubelet's thresholds as they are.
 pub const FULL_DISK: Sickness = Sickness {
     cause: "sed -i s/^evictionHard/#evictionHard/ /usr/lib/two-node-ha-lab/kubelet.yaml
         systemctl restart snap.k8s.kubelet

@@ -15,11 +15,18 @@ for deb in "$debs"/*.deb; do dpkg-deb --extract "$deb" "$work/debs"; done
 take() { # PROGRAM TO
     install -m 0755 "$(find "$work/debs" -type f -path "*bin/$1")" "$2"
 }
-take containerd "$bin/$service"
-take containerd-shim-runc-v2 "$bin/"
-take ctr "$root/usr/bin/"
+for name in containerd containerd-shim-runc-v2 ctr; do take "$name" "$bin/"; done
 take runc "$root/usr/bin/"
 cp -R "$sources/root/." "$root/"
+socket=/run/containerd/containerd.sock
+if [ "$snap" = microk8s ]; then
+    socket=/var/snap/microk8s/common/run/containerd.sock
+    install -m 0755 "$sources/daemon-containerd" "$bin/"
+fi
+echo "containerRuntimeEndpoint: unix://$socket" >>"$root$lab/kubelet.yaml"
+# For the scenarios. two-node-ha has to find the socket by itself.
+printf '#!/bin/sh\nexec /snap/%s/current/bin/ctr --address %s "$@"\n' "$snap" "$socket" >"$root/usr/bin/ctr"
+chmod 0755 "$root/usr/bin/ctr"
 
 drop_ins=$root/usr/lib/systemd/system/snap.$snap.$service.service.d
 mkdir -p "$drop_ins"

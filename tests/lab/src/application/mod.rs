@@ -2,6 +2,7 @@
 
 pub mod api;
 mod clerk;
+pub mod images;
 mod mariadb;
 pub mod network;
 mod placement;
@@ -33,7 +34,7 @@ pub const ADDRESS: Ipv4Addr = Ipv4Addr::new(10, 77, 0, 100);
 /// The label `app` of the Deployment, the StatefulSet, and the one with a volume. Each has one pod.
 pub const APPS: [&str; 3] = ["web", "db", "store"];
 
-/// The one image that the nodes have.
+/// The image that both nodes have from the start.
 pub const IMAGE: &str = "localhost/lab:1";
 
 pub const OUT_OF_SERVICE: &str = "node.kubernetes.io/out-of-service";

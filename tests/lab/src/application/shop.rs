@@ -1,14 +1,16 @@
 //! The storage of a lab, and the PostgreSQL that has a claim on it.
 
-use super::Store;
-use super::api::{Api, each, until};
+use super::api::{Api, PODS, each, is_ready, until};
 use super::placement::wait_for_scheduling;
+use super::{Store, images};
 use crate::client::Lab;
 use crate::cluster::{NODES, Node};
+use crate::journal::epoch;
 use crate::scenario::{COMMAND, SETTLE};
 use crate::{agent, form, progress};
 use anyhow::{Context, Result, ensure};
 use serde_json::{Value, json};
+use std::time::SystemTime;
 
 pub const CLAIMS: &str = "/api/v1/namespaces/default/persistentvolumeclaims";
 
@@ -36,6 +38,7 @@ pub fn settle(lab: &Lab) -> Result<()> {
     }
     progress::step("waiting for PostgreSQL on its claim", || {
         if !is_installed(lab, voter)? {
+            images::supply_postgresql(lab, voter)?;
             lab.write(voter, "/run/shop.yaml", include_bytes!("shop.yaml"))?;
             let apply = format!(
                 "/snap/bin/{} kubectl apply --validate=false -f /run/shop.yaml",
@@ -50,6 +53,37 @@ pub fn settle(lab: &Lab) -> Result<()> {
             })?;
         }
         until("the storage and PostgreSQL", || check(lab, voter))
+    })?;
+    progress::step("waiting for PostgreSQL's image on the spare", || {
+        until("the image", || {
+            images::find(lab, voter.peer(), images::POSTGRESQL)?.context("the spare lacks it")
+        })
+        .map(drop)
+    })
+}
+
+/// Has PostgreSQL start again, from the image of that name, and waits until it answers.
+pub fn restart_with(lab: &Lab, voter: Node, image: &str, policy: &str) -> Result<()> {
+    let (api, mark) = (Api::of(lab, voter)?, epoch(SystemTime::now()).to_string());
+    let template = json!({"metadata": {"annotations": {"lab/restarted": mark}}, "spec": {
+        "imagePullSecrets": [{"name": "registry"}],
+        "containers": [{"name": "postgresql", "image": image, "imagePullPolicy": policy}],
+    }});
+    until("the change", || {
+        api.send(
+            "PATCH",
+            &format!("{STATEFUL_SETS}/shop"),
+            &json!({"spec": {"template": template}}),
+        )
+    })?;
+    until(&format!("PostgreSQL from {image}"), || {
+        let pod = api.get(&format!("{PODS}/shop-0"))?;
+        ensure!(
+            pod["metadata"]["annotations"]["lab/restarted"] == mark && is_ready(&pod),
+            "{}",
+            pod["status"]
+        );
+        query(lab, voter, "select id from sales limit 1").map(drop)
     })
 }
 

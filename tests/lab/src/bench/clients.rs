@@ -5,7 +5,7 @@ use super::runs::Runs;
 use super::takeover::{TIMELINE, bring_back, machine};
 use super::{Order, chosen};
 use crate::application::network::{ANY_PROBE, Attempts, Target};
-use crate::application::{self, Clerk, Visitor};
+use crate::application::{self, Clerk, Visitor, images};
 use crate::client::Lab;
 use crate::cluster::{NODES, Node};
 use crate::demo::writer::{Writer, longest_gap};
@@ -28,9 +28,9 @@ pub enum Fault {
     VoterPlug,
     /// A move
     Move,
-    /// `poweroff` of the voter; the last release does not move its pods
+    /// `poweroff` of the voter
     Poweroff,
-    /// `reboot` of the voter; likewise
+    /// `reboot` of the voter
     Reboot,
     /// The voter's plug, with a switched outlet before the watchdog
     Outlet,
@@ -38,12 +38,13 @@ pub enum Fault {
     Controller,
 }
 
-const FIGURES: [&str; 5] = [
+const FIGURES: [&str; 6] = [
     "the API",
     "rows",
     "a NodePort",
     "last failure after the first write: Service",
     "last failure after the first write: API from a pod",
+    "from the first write to the first row",
 ];
 
 /// A lab that is up already is taken as it is, with the runs that it has had.
@@ -58,10 +59,7 @@ pub fn run(places: &Places, plan: &up::Plan, order: &Order) -> Result<()> {
     );
     let mut first = plan.clone();
     if sides[0] == Side::Released {
-        (first.from, first.package) = (
-            Some(Release::Fourth),
-            Some(Release::Fourth.package(places)?),
-        );
+        (first.from, first.package) = (Some(Release::Fifth), Some(Release::Fifth.package(places)?));
     }
     let mut stage = match Lab::is_up(places) {
         true => Stage::serving(Lab::connect(places)?, plan, Length::Smoke),
@@ -77,21 +75,17 @@ pub fn run(places: &Places, plan: &up::Plan, order: &Order) -> Result<()> {
             .into_iter()
             .try_for_each(|node| bring_back(&stage.lab, node))?;
         stage.settle()?;
-        let version = stage
-            .lab
-            .run(Node::One, &["two-node-ha", "--version"], COMMAND)?;
-        match (side, version.contains(Release::Fourth.version())) {
+        match (side, !images::are_copied(&stage.lab, Node::One)?) {
             // Also an upgrade that was interrupted.
             (Side::This, is_old) if is_old || runs.has(Side::Released) && !runs.has(side) => {
                 upgrade(&mut stage, plan)?
             }
             (Side::Released, false) if runs.has(side) => return Ok(()),
-            (Side::Released, false) => anyhow::bail!("the lab that is up has {version}"),
+            (Side::Released, false) => anyhow::bail!("the lab that is up has been upgraded"),
             _ => {}
         }
         chosen(&order.fault, Fault::value_variants())
             .into_iter()
-            .filter(|fault| side == Side::This || !matches!(fault, Fault::Poweroff | Fault::Reboot))
             .try_for_each(|fault| {
                 repeat(
                     &mut stage,
@@ -171,7 +165,7 @@ fn set_devices(lab: &Lab, devices: Option<&str>) -> Result<()> {
 }
 
 /// Returns the seconds of [`FIGURES`].
-fn measure(stage: &mut Stage, fault: Fault, struck: Node) -> Result<[f64; 5]> {
+fn measure(stage: &mut Stage, fault: Fault, struck: Node) -> Result<[f64; 6]> {
     let (lab, survivor) = (&stage.lab, struck.peer());
     let supervisor = lab.status()?.supervisor;
     let writer = Writer::patient(
@@ -202,7 +196,7 @@ fn measure(stage: &mut Stage, fault: Fault, struck: Node) -> Result<[f64; 5]> {
     // Further writes would only take the processor from the pods.
     let acks = writer.stop();
     let (last, first) = longest_gap(&acks).context("nothing was written")?;
-    clerk.wait_for_row(survivor, ended)?;
+    let row = clerk.wait_for_row(survivor, first)?;
     let attempts = Attempts::wait_until_steady(lab, survivor, first)?;
     visitor.wait_for_answer(SETTLE)?;
     let [service, api] = [Target::Service, Target::Api].map(|target| {
@@ -216,6 +210,7 @@ fn measure(stage: &mut Stage, fault: Fault, struck: Node) -> Result<[f64; 5]> {
         visitor.longest_silence().as_secs_f64(),
         service,
         api,
+        epoch(row) - epoch(first),
     ];
     clerk.finish(lab)?;
     if fault != Fault::SparePlug {

@@ -8,6 +8,7 @@ mod clients;
 mod comparison;
 mod datastores;
 mod handlers;
+mod images;
 mod interruptions;
 mod latency;
 mod phases;
@@ -47,7 +48,7 @@ pub struct Order {
     /// Only this one in `datastores` [default: both]
     #[arg(long, value_enum, value_name = "DATASTORE")]
     only: Vec<Datastore>,
-    /// Repetitions of each measurement [default: 5 in `clients` and `interruptions`, 3 in `storage`, 10 in `workloads`]
+    /// Repetitions of each measurement [default: 5 in `clients` and `interruptions`, 3 in `images` and `storage`, 10 in `workloads`]
     #[arg(long, value_name = "N")]
     runs: Option<u32>,
     /// In `clients`: only these faults [default: all]
@@ -68,6 +69,8 @@ pub struct Order {
 enum What {
     /// What clients see with a witness, the storage and a pod network, beside the last release; only by itself
     Clients,
+    /// The transfer of an image of 500 MB, beside `ctr images export | ssh ctr images import`; only by itself
+    Images,
     /// fence-peer and unfence-peer
     Handlers,
     /// A resync of the volume beside a datastore that writes
@@ -132,7 +135,9 @@ impl Order {
     /// Whether the order needs a lab with the storage.
     #[must_use]
     pub fn needs_storage(&self) -> bool {
-        self.what.contains(&What::Storage) || self.asks_clients()
+        self.what.contains(&What::Storage)
+            || self.what.contains(&What::Images)
+            || self.asks_clients()
     }
 
     /// Whether the order needs a lab with workloads.
@@ -151,7 +156,7 @@ impl Order {
                         .iter()
                         .all(|case| *case == Case::Move && self.compares_releases())
                     && self.size.is_empty()),
-            "`interruptions`, `clients` and `storage` are measured by themselves, without --size; only the first takes `--case move`"
+            "`interruptions`, `clients`, `images` and `storage` are measured by themselves, without --size; only the first takes `--case move`"
         );
         ensure!(
             self.asks_clients() || self.fault.is_empty() && !self.keep,
@@ -201,6 +206,9 @@ pub fn run(places: &Places, mut plan: up::Plan, order: &Order) -> Result<()> {
     order.check()?;
     if order.asks_clients() {
         return clients::run(places, &plan, order);
+    }
+    if order.what.contains(&What::Images) {
+        return images::run(places, &plan, order.runs.unwrap_or(3));
     }
     if order.needs_storage() {
         return storage::run(places, &plan, order.runs.unwrap_or(3));

@@ -33,7 +33,7 @@ const STEP: Duration = Duration::from_secs(120);
 pub fn run(places: &Places, plan: &up::Plan, from: Release, repository: &Path) -> Result<i32> {
     let lab = bring(places, plan, from)?;
     // Earlier versions had no backups.
-    let done = if matches!(from, Release::Third | Release::Fourth) {
+    let done = if !matches!(from, Release::First | Release::Second) {
         restore_after(&lab, || upgrade(&lab, repository))
     } else {
         upgrade(&lab, repository)

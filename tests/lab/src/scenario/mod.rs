@@ -106,12 +106,14 @@ mod storage_backup;
 mod storage_backup_faults;
 mod storage_claims;
 mod storage_exact;
+mod storage_images;
 mod storage_import;
 mod storage_moves;
 mod storage_pods;
 mod storage_repair;
 mod storage_restore;
 pub mod storage_stale;
+mod storage_transfer;
 mod storage_upkeep;
 mod stranger;
 mod stubborn;
@@ -174,7 +176,7 @@ impl Scenario {
 
 /// All of them, in the order in which they are taken: what the product is for comes first, and long
 /// ones before short ones, so that all lanes end at about the same time.
-pub static SCENARIOS: [Scenario; 176] = [
+pub static SCENARIOS: [Scenario; 181] = [
     first_start::SCENARIO,
     power_cut::SCENARIO,
     orderly_end::VOTER_OFF,
@@ -219,6 +221,11 @@ pub static SCENARIOS: [Scenario; 176] = [
     unfit_stays::UNAPPLIED,
     unfit_stays::CABLE,
     unfit_stays::FLAP,
+    storage_images::REGISTRY,
+    storage_images::SIDE_LOADED,
+    storage_images::RETAGGED,
+    storage_images::COLLECTED,
+    storage_transfer::SCENARIO,
     storage_pods::SCENARIO,
     storage_import::KILLED,
     storage_exact::SCENARIO,

@@ -31,6 +31,9 @@ impl Scenario {
         if snap.network && WITHOUT_NETWORK.contains(&self.name) {
             return Some("it is written for a lab without a pod network".to_owned());
         }
+        if self.name == super::storage_images::REGISTRY.name && !snap.witness {
+            return Some("it needs --witness, for the third machine".to_owned());
+        }
         if self.name.starts_with("storage-") {
             return (!snap.storage).then(|| "it needs --storage".to_owned());
         }
@@ -95,6 +98,9 @@ const ONLY_ON: &[(&str, &[Datastore])] = &[
     (super::unfit_stays::SHARED.name, K8S_SNAP),
     (super::unfit_stays::STALE.name, K8S_SNAP),
     (super::unfit_stays::UNAPPLIED.name, K8S_SNAP),
+    (super::storage_images::REGISTRY.name, K8S_SNAP),
+    (super::storage_images::COLLECTED.name, K8S_SNAP),
+    (super::storage_transfer::SCENARIO.name, K8S_SNAP),
     (k8sd_never_up::SCENARIO.name, K8S_SNAP),
     (services_gated::SCENARIO.name, K8S_SNAP),
     (joined_anew::SCENARIO.name, K8S_SNAP),
