@@ -18,6 +18,7 @@ take() { # PROGRAM TO
 for name in containerd containerd-shim-runc-v2 ctr; do take "$name" "$bin/"; done
 take runc "$root/usr/bin/"
 cp -R "$sources/root/." "$root/"
+cp "$root/etc/containerd/config.toml" "$root$lab/containerd.toml"
 socket=/run/containerd/containerd.sock
 if [ "$snap" = microk8s ]; then
     socket=/var/snap/microk8s/common/run/containerd.sock

@@ -19,6 +19,14 @@ const (
 	watchesEnd = time.Minute
 )
 
+// readStartTime is apiServerStart, unless a scenario has asked for another time.
+func readStartTime() time.Duration {
+	if asked, err := time.ParseDuration(noted("/var/lib/lab-api-start", "")); err == nil {
+		return asked
+	}
+	return apiServerStart
+}
+
 // datastoreFlags say how the API server reaches its datastore.
 type datastoreFlags struct{ servers, ca, cert, key string }
 
@@ -52,7 +60,7 @@ func serveAPI(args []string, connect func(datastoreFlags) (http.Handler, error))
 	}
 	stop, release := signal.NotifyContext(context.Background(), syscall.SIGTERM, syscall.SIGINT)
 	defer release()
-	time.Sleep(time.Until(began.Add(apiServerStart)))
+	time.Sleep(time.Until(began.Add(readStartTime())))
 	failed := make(chan error, 1)
 	go func() { failed <- server.ListenAndServe() }()
 	log.Printf("serving on %s, datastore %s", server.Addr, datastore.servers)

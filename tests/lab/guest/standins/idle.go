@@ -5,6 +5,7 @@ import (
 	"net"
 	"os"
 	"os/signal"
+	"strings"
 	"syscall"
 )
 
@@ -23,8 +24,14 @@ func runIdle([]string) int {
 	return 0
 }
 
-// runIdleContainerd also leaves the directory behind that k8sd looks for.
+// runIdleContainerd needs the configuration that it is given, and leaves the directory behind that k8sd looks for.
 func runIdleContainerd(args []string) int {
+	for _, arg := range args {
+		if config, ok := strings.CutPrefix(arg, "--config="); ok && !installed(config) {
+			log.Printf("open %s: no such file or directory", config)
+			return 1
+		}
+	}
 	if err := os.MkdirAll(containerdState, 0o711); err != nil {
 		log.Print(err)
 		return 1

@@ -22,6 +22,7 @@ const k8sUsage = `usage: k8s status [--output-format plain|json] [--wait-ready] 
        k8s refresh-certs --expires-in TIME
        k8s kubectl get nodes
        k8s get load-balancer
+       k8s set dns.cluster-domain=DOMAIN
        k8s bootstrap --name=NAME --address=ADDRESS
        k8s get-join-token NAME
 `
@@ -83,6 +84,8 @@ func runK8s(args []string) int {
 		return k8sRefreshCerts(args[1:])
 	case "kubectl":
 		return k8sKubectl(args[1:])
+	case "set":
+		return k8sSet(args[1:])
 	case "get":
 		if len(args) > 1 && args[1] == "load-balancer" {
 			// As after a bootstrap with the snap's defaults.

@@ -139,7 +139,8 @@ func runNode(ctx context.Context, s state.State) error {
 	go markNodeReady(ctx, s.Name())
 	go restartOnOtherArguments(ctx)
 	if hasWorkloads() {
-		go spreadDNS(ctx)
+		go coordinate(ctx, s.Name())
+		go followKubeletSettings(ctx)
 		go applyNetwork(ctx)
 	}
 	return nil

@@ -4,8 +4,11 @@ package main
 
 import (
 	"context"
+	"errors"
+	"fmt"
 	"log"
 	"net/http"
+	"os"
 	"slices"
 	"strings"
 	"time"
@@ -40,11 +43,32 @@ func hasOtherArguments(service, line, file string) bool {
 	return strings.HasSuffix(words[0], "/"+service) && !slices.Equal(running, []string{"infinity"}) && !slices.Equal(running, wanted)
 }
 
+// followKubeletSettings gives the kubelet the cluster's domain from k8sd's ConfigMap, whoever has written that.
+func followKubeletSettings(ctx context.Context) {
+	changed := make(chan struct{}, 1)
+	settings := newMirror(&kubeClient{}, systemConfigMaps+"?fieldSelector=metadata.name%3D"+kubeletSettings, changed)
+	for range changed {
+		for _, object := range settings.all() {
+			file, wanted := snapArgs+"/kubelet", fmt.Sprintf("--cluster-domain=%q", object.Data["cluster-domain"])
+			lines := strings.Fields(noted(file, ""))
+			if slices.Contains(lines, wanted) {
+				continue
+			}
+			lines = slices.DeleteFunc(lines, func(line string) bool { return strings.HasPrefix(line, "--cluster-domain=") })
+			err := os.WriteFile(file, []byte(strings.Join(append(lines, wanted, ""), "\n")), 0o600)
+			log.Printf("the kubelet gets %s: %v", wanted, errors.Join(err, runCommand(ctx, "snap", "restart", "k8s.kubelet")))
+		}
+	}
+}
+
 // spreadDNS rolls CoreDNS if all its pods are on one node while two are ready. It looks whenever a Node changes.
 func spreadDNS(ctx context.Context) {
 	api, changed := &kubeClient{}, make(chan struct{}, 1)
 	nodes := newMirror(api, "/api/v1/nodes?", changed)
 	for range changed {
+		if ctx.Err() != nil {
+			return
+		}
 		ready := 0
 		for _, node := range nodes.all() {
 			if node.isReady() {

@@ -256,7 +256,12 @@ func writeNode(address string, token joinToken) error {
 
 // writeArgs writes the arguments file of each service, but for those that k8sd's hooks write.
 func writeArgs(address string) error {
+	containerd, err := setUpContainerd()
+	if err != nil {
+		return fmt.Errorf("configure containerd: %w", err)
+	}
 	args := map[string]map[string]string{
+		"containerd":     containerd,
 		"k8s-dqlite":     {"listen": localK8sDqlite, "storage-dir": k8sDqliteStateDir},
 		"kube-apiserver": {"advertise-address": address, "etcd-servers": localK8sDqlite, "secure-port": apiServerPort},
 		"kube-proxy":     proxyArgs(),

@@ -21,11 +21,12 @@ const (
 	pauseForgets = 2 * time.Minute
 )
 
-// resource has the fields of a Pod, a Node, a VolumeAttachment or an EndpointSlice that are read.
+// resource has the fields of a Pod, a Node, a ConfigMap, a VolumeAttachment or an EndpointSlice that are read.
 type resource struct {
 	Metadata struct {
 		Name, Namespace, UID, ResourceVersion, DeletionTimestamp string
 	}
+	Data map[string]string
 	Spec struct {
 		NodeName string
 	}
