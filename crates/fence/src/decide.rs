@@ -312,6 +312,7 @@ fn down(s: &Situation<'_>, view: &View, disks: &Disks, mine: bool, has_newest_da
     match &s.done.fenced {
         _ if !view.fencing_enabled => excluded("; the cluster's fencing is disabled"),
         None => Next::AskFencer,
+        Some(FencerRecord::Confirmed(_)) if view.has_left => excluded("; it left cleanly"),
         Some(FencerRecord::Confirmed(how)) => answer(
             FenceCode::Fenced,
             Decision::Fenced,

@@ -34,6 +34,8 @@ pub struct View {
     pub peer: PeerMembership,
     /// Why DRBD cannot be running on the peer, if it was down and has not joined since.
     pub returns: Option<Returning>,
+    /// Whether the peer is down, and not because of a fencing. The fencer's history may have an earlier one.
+    pub has_left: bool,
     /// Whether this partition has quorum.
     pub quorum: bool,
     /// Whether the cluster fences lost nodes.
@@ -109,6 +111,7 @@ impl View {
         Self {
             peer: cib.peer_state(peer),
             returns: cib.returns(peer),
+            has_left: cib.peer_state(peer) == PeerMembership::CleanOffline && !cib.is_fenced(peer),
             // `have-quorum` is absent until the first membership has formed; treat that as no quorum.
             quorum: cib.quorum.unwrap_or(false),
             fencing_enabled: cib.fencing_enabled,

@@ -30,6 +30,7 @@ pub(super) fn view() -> View {
     View {
         peer: PeerMembership::Online,
         returns: None,
+        has_left: false,
         quorum: true,
         fencing_enabled: true,
         maintenance: false,

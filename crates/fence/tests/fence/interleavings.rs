@@ -166,6 +166,7 @@ fn decided(rules: Rules, seen: &Seen, up: bool) -> Deed {
         cluster: &Cluster::Seen(View {
             peer: rules.peer,
             returns: (rules.peer == PeerMembership::Pending).then_some(Returning::Fenced),
+            has_left: false,
             quorum: true,
             fencing_enabled: true,
             maintenance: false,

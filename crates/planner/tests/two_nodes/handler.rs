@@ -213,6 +213,7 @@ impl Case {
             },
             returns: (seen.peer_status == PeerStatus::Back && mutant != Mutant::WaitsForJoin)
                 .then_some(Returning::Fenced),
+            has_left: false,
             quorum: seen.quorate,
             fencing_enabled: self.fencing,
             maintenance: false,

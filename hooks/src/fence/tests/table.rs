@@ -148,6 +148,18 @@ fn seven_is_answered_only_when_the_fencer_remembers_it() {
             ALPHA,
         ),
         (
+            "fenced once, back, and left cleanly",
+            World {
+                peer: Peer::Left,
+                fenced: true,
+                ..cut()
+            },
+            &["place", "ask fencer"],
+            4,
+            "excluded",
+            ALPHA,
+        ),
+        (
             "left cleanly",
             down.clone(),
             &["place", "ask fencer"],

@@ -32,6 +32,8 @@ pub enum Peer {
     Online,
     /// Left, or fenced.
     Down,
+    /// Left, whatever the fencer's history has from before.
+    Left,
     /// Pacemaker has left, Corosync has not.
     Leaving,
     Lost,
@@ -114,7 +116,7 @@ impl World {
         let [member, online] = SPELLINGS[spelling];
         let state = match self.peer {
             Peer::Online => Some((0, 0, "member", "member")),
-            Peer::Down => Some((1, 1, "down", "down")),
+            Peer::Down | Peer::Left => Some((1, 1, "down", "down")),
             Peer::Leaving => Some((0, 1, "down", "down")),
             Peer::Lost => Some((1, 1, "down", "member")),
             Peer::Mute => Some((0, 1, "member", "member")),
@@ -134,6 +136,7 @@ impl World {
                     };
                     let ran = match self.peer {
                         Peer::Back | Peer::BackAndLost => String::new(),
+                        Peer::Down if self.fenced => String::new(),
                         _ => format!(
                             "<lrm id=\"2\"><lrm_resources><lrm_resource id=\"drbd_res\" type=\"drbd\">\
                              <lrm_rsc_op operation=\"{last}\" call-id=\"9\" rc-code=\"0\"/>\

@@ -51,7 +51,7 @@ fn a_peer_is_waited_for_until_it_is_fenced_and_then_the_answer_is_seven() {
         node.peer(lost);
         let mut child = start_waiting(&node);
         assert_eq!(node.constraint(), None, "placed without need");
-        node.peer(down);
+        node.peer_that_ran(down, "");
         assert_eq!(child.wait().unwrap().code(), Some(7));
         let took = duration(&node.machine.events()[0]);
         assert!(took < Duration::from_secs(40), "slept through it");

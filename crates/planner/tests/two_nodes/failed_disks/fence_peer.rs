@@ -62,6 +62,7 @@ pub fn find_claim(world: &World, n: N) -> Option<bool> {
                 Membership::Down => PeerMembership::CleanOffline,
             },
             returns: None,
+            has_left: false,
             quorum: node.membership != Membership::Unseen,
             fencing_enabled: is_stonith,
             maintenance: false,
