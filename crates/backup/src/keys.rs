@@ -11,6 +11,19 @@ pub const END: &[u8] = b"0";
 /// k8s-dqlite's own key, which says nothing about the cluster. The agent's probe writes it.
 pub const HEALTH: &[u8] = b"/registry/health";
 
+/// Whether a restore leaves this key as it is. It says something of this cluster, whose source is outside the datastore.
+pub(crate) fn is_of_this_cluster(key: &[u8]) -> bool {
+    const KEYS: [&[u8]; 3] = [
+        // k8sd signs it, and sets each kubelet's DNS address, domain and cloud provider by it.
+        b"/registry/configmaps/kube-system/k8sd-config",
+        // The API server adds its authorities to those that it finds there, and other servers trust them all.
+        b"/registry/configmaps/kube-system/extension-apiserver-authentication",
+        b"/registry/apiextensions.k8s.io/customresourcedefinitions/upgrades.k8sd.io",
+    ];
+    // An upgrade that seems to be under way lets no node join, and holds k8sd's features back.
+    KEYS.contains(&key) || key.starts_with(b"/registry/k8sd.io/upgrades/")
+}
+
 /// A key with its value: etcd's `mvccpb.KeyValue`, with the fields that are used.
 #[derive(Clone, PartialEq, Eq, prost::Message)]
 pub struct Entry {

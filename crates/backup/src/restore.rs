@@ -7,7 +7,7 @@ use serde::Serialize;
 
 use crate::Error;
 use crate::file::{self, Contents};
-use crate::keys::{Change, Cursor, Entry, KeyStore};
+use crate::keys::{Change, Cursor, Entry, KeyStore, is_of_this_cluster};
 use crate::summary::Weight;
 
 /// The datastore gets so many writes at once, or so many bytes, so that it can sync them together.
@@ -98,7 +98,7 @@ fn differences(
         delete(&mut cursor, |key| key < &wanted.key[..], &mut each)?;
         let there = cursor.next_if(|key| key == wanted.key)?;
         let is_right = |there: &Entry| there.value == wanted.value && there.lasts();
-        if there.as_ref().is_some_and(is_right) {
+        if there.as_ref().is_some_and(is_right) || is_of_this_cluster(&wanted.key) {
             return Ok(());
         }
         each(Change {
@@ -118,7 +118,7 @@ fn delete(
     each: &mut impl FnMut(Change) -> Result<(), Error>,
 ) -> Result<(), Error> {
     while let Some(there) = cursor.next_if(&lacks)? {
-        if there.lasts() {
+        if there.lasts() && !is_of_this_cluster(&there.key) {
             each(Change {
                 key: there.key,
                 revision: there.revision,

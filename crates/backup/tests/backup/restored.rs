@@ -354,3 +354,32 @@ proptest! {
         prop_assert!(plan(&file[..], &store).unwrap().kinds.is_empty());
     }
 }
+
+#[test]
+fn what_the_snap_and_the_api_server_say_of_this_cluster_is_neither_changed_added_nor_deleted() {
+    let settings = "/registry/configmaps/kube-system/k8sd-config";
+    let (other, upgrade) = (
+        "/registry/configmaps/kube-system/k8sd-config2",
+        "/registry/k8sd.io/upgrades/then",
+    );
+    let file = backup(&Store::of(&values(&[
+        (settings, "then"),
+        (other, "then"),
+        (upgrade, ""),
+    ])))
+    .unwrap();
+    let mut now = values(&[
+        (settings, "now"),
+        (other, "now"),
+        (
+            "/registry/configmaps/kube-system/extension-apiserver-authentication",
+            "",
+        ),
+        ("/registry/k8sd.io/upgrades/now", ""),
+    ]);
+    let store = Store::of(&now);
+    restore(&file[..], &store, &mut |_| {}).unwrap();
+    now.extend(values(&[(other, "then")]));
+    assert_eq!(store.values(), now);
+    assert!(plan(&file[..], &store).unwrap().kinds.is_empty());
+}
