@@ -8,7 +8,7 @@ use two_node_ha_command::{Runner, describe_error};
 use two_node_ha_config::{Config, Node, PodFailover};
 use two_node_ha_host::quorum;
 use two_node_ha_kube::node::{self, NodeObject};
-use two_node_ha_kube::{Api, ApiError, lease, pod};
+use two_node_ha_kube::{Api, ApiError, FromCache, lease, pod};
 use two_node_ha_pacemaker::query::DEADLINE;
 use two_node_ha_pacemaker::{FenceStatus, PeerMembership, fence};
 use two_node_ha_planner::workloads::{Fencings, Lingering, View, Watchdog, WorkloadStep, plan};
@@ -169,10 +169,12 @@ impl<'a> Mover<'a> {
 
     fn try_turn(&mut self, api: &dyn Api, now: Instant) -> Result<Next, String> {
         let earlier = self.slow.collect();
-        // The API server takes seconds to find the new datastore, so this question delays nothing. After a halt it
-        // would: Pacemaker answers slowly while the peer joins again.
-        let early = (self.is_taking_over && self.peer_is_away() && !self.state.has_halt())
-            .then(|| self.peer_power(&View::default(), now));
+        // After a halt this would cost time: Pacemaker answers slowly while the peer joins again.
+        if self.is_taking_over && self.peer_is_away() && !self.state.has_halt() {
+            if let Err(why) = self.act_on_cache(api, now) {
+                tracing::debug!(why, "the pods wait until the API server has the datastore");
+            }
+        }
         let nodes: Arc<[NodeObject]> = node::list(api)?.into();
         self.is_taking_over = false;
         let [here, peer] =
@@ -192,17 +194,11 @@ impl<'a> Mover<'a> {
             .reboot
             .as_mut()
             .is_some_and(|it| it.has_outdated(object, self.state));
-        let early = early.filter(|_| away).and_then(Result::ok);
-        self.withdraw_at_once(
-            api,
-            &nodes,
-            &mut view,
-            early.as_ref().and_then(PeerPower::fencing),
-        );
+        self.withdraw_at_once(api, &nodes, &mut view);
         if away || view.peer_has_rebooted || self.tracker.is_moving(now) {
             view.pods = pod::list(api)?;
         }
-        if away && self.withdraw_at_once(api, &nodes, &mut view, None) {
+        if away && self.withdraw_at_once(api, &nodes, &mut view) {
             view.pods = pod::list(api)?;
         }
         let mut power = Ok(PeerPower::On);
@@ -236,23 +232,43 @@ impl<'a> Mover<'a> {
         )
     }
 
-    /// Keeps clients from the peer, as far as the view has been read. That ends no pod, so the evidence may be older than
-    /// the view. After a failure, the rest of the turn tries again. Returns whether there was anything to do.
+    /// The API server takes seconds to find the new datastore, and its cache answers meanwhile. So Pacemaker is asked in
+    /// that time, and the steps are among the first writes. An old view does no harm: each step names a version or a uid.
+    fn act_on_cache(&mut self, api: &dyn Api, now: Instant) -> Result<(), String> {
+        let cache = &FromCache(api);
+        let nodes: Arc<[NodeObject]> = node::list(cache)?.into();
+        let view = View {
+            peer: node::find(&nodes, self.peer).map(NodeObject::view),
+            pods: pod::list(cache)?,
+            leases: lease::list(cache, self.here, self.peer)?,
+            has_endpoints: self.withdrawal.is_due(),
+            ..View::default()
+        };
+        let power = self.peer_power(&view, now)?;
+        let Some(fencing) = power.fencing().filter(|_| view.peer.is_some()) else {
+            return Ok(());
+        };
+        let mut steps = plan(&view, Some(fencing), self.policy);
+        self.lingering.limit(&mut steps);
+        self.tracker.update(&view, &power, now);
+        self.take_all(api, &nodes, &steps, true)
+    }
+
+    /// Keeps clients from a peer that has booted again, before Pacemaker is asked. After a failure, the rest of the turn tries again. Returns whether there was anything to do.
     fn withdraw_at_once(
         &mut self,
         api: &dyn Api,
         nodes: &Arc<[NodeObject]>,
         view: &mut View,
-        fencing: Option<&str>,
     ) -> bool {
-        let mut steps = plan(view, fencing, self.policy);
+        let mut steps = plan(view, None, self.policy);
         steps.retain(|step| {
             matches!(
                 step,
                 WorkloadStep::Withdraw(_) | WorkloadStep::SetUnready(_)
             )
         });
-        if let Err(why) = self.take_all(api, nodes, &steps, fencing.is_some()) {
+        if let Err(why) = self.take_all(api, nodes, &steps, false) {
             tracing::debug!(why, "the peer is still in the Services");
         }
         view.has_endpoints = self.withdrawal.is_due();

@@ -59,6 +59,22 @@ pub trait Api {
     }
 }
 
+/// Reads from the server's cache, which answers while the datastore is away. What it returns may be old.
+pub struct FromCache<'a>(pub &'a dyn Api);
+
+impl Api for FromCache<'_> {
+    fn get(&self, path: &str, query: &[(&str, &str)]) -> Result<Vec<u8>, ApiError> {
+        // A later page must not name a version.
+        let is_first = query.contains(&("continue", ""));
+        let version = is_first.then_some(("resourceVersion", "0"));
+        self.0.get(path, &[query, version.as_slice()].concat())
+    }
+
+    fn change(&self, method: Method, path: &str, body: &Value) -> Result<(), ApiError> {
+        self.0.change(method, path, body)
+    }
+}
+
 pub(super) fn read<T: DeserializeOwned>(
     api: &dyn Api,
     path: &str,

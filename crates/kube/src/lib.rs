@@ -29,7 +29,7 @@ pub mod token;
 pub mod upgrade;
 mod webhook;
 
-pub use api::{Api, ApiError};
+pub use api::{Api, ApiError, FromCache};
 pub use client::KubeClient;
 pub use credentials::Credentials;
 pub use http::Method;

@@ -1,5 +1,7 @@
 //! When a node that is off leaves the Services.
 
+use two_node_ha_kube::{Api, ApiError};
+
 use super::*;
 
 #[test]
@@ -50,32 +52,59 @@ fn a_node_that_was_back_between_two_turns_leaves_the_services_again() {
 }
 
 #[test]
-fn a_new_voter_mends_the_services_before_it_reads_the_pods_but_only_with_evidence() {
-    for (status, has_contact, second) in [
-        ("success", false, "endpointslices"),
-        ("pending", false, "pods"),
-        ("success", true, "pods"),
+fn a_new_voter_acts_on_the_servers_cache_but_only_with_evidence_that_is_newer() {
+    /// A server that has not found the datastore yet.
+    struct Starting<'a>(ScriptedApi<'a>, &'a Scripted);
+
+    impl Api for Starting<'_> {
+        fn get(&self, path: &str, query: &[(&str, &str)]) -> Result<Vec<u8>, ApiError> {
+            if query.contains(&("continue", "")) && !query.contains(&("resourceVersion", "0")) {
+                return Ok(Vec::new());
+            }
+            assert_eq!(
+                self.1.calls().len(),
+                0,
+                "{path} is read after Pacemaker was asked"
+            );
+            self.0.get(path, query)
+        }
+
+        fn change(
+            &self,
+            method: two_node_ha_kube::Method,
+            path: &str,
+            body: &Value,
+        ) -> Result<(), ApiError> {
+            self.0.change(method, path, body)
+        }
+    }
+
+    for (status, has_contact, changes) in [
+        ("success", false, 3),
+        ("pending", false, 0),
+        ("success", true, 0),
     ] {
         let root = tempfile::tempdir().unwrap();
-        let (config, runner, state) = (config(), pacemaker(status, ""), started(&root));
-        let asked = std::cell::RefCell::new(Vec::new());
-        let note = |request: &str| {
-            asked.borrow_mut().push(request.to_owned());
-            if has_contact {
-                state.contact();
-            }
-            None
-        };
+        let (config, before, state) = (config(), pacemaker(status, ""), started(&root));
+        let mut mover = Mover::new(&config, &before, &state).unwrap();
+        mover.stand_by(false);
+        let runner = pacemaker(status, "");
+        mover.runner = &runner;
+        let contact = |_: &str| has_contact.then(|| state.contact()).and(None);
         let api = ScriptedApi {
-            on_request: Some(&note),
+            leases: vec![lease("kube-scheduler", "beta_1")],
+            on_request: Some(&contact),
             ..cluster()
         };
-        let mut mover = Mover::new(&config, &runner, &state).unwrap();
-        mover.stand_by(false);
+        let api = Starting(api, &runner);
         mover.turn(&api, Instant::now());
-        // A list comes in pages.
-        asked.borrow_mut().dedup();
-        assert!(asked.borrow()[1].ends_with(second), "{status}: {asked:?}");
+        let requests = api.0.requests();
+        assert_eq!(requests.len(), changes, "{status}: {requests:?}");
+        assert!(
+            requests
+                .first()
+                .is_none_or(|first| first.ends_with("/kube-scheduler"))
+        );
     }
 }
 

@@ -56,15 +56,16 @@ pub fn plan(view: &View, fencing: Option<&str>, policy: PodFailover) -> Vec<Work
         }
         return steps;
     };
-    steps.extend(
-        view.has_endpoints
-            .then(|| WorkloadStep::Withdraw(peer.name.clone())),
-    );
+    // First, because the new leaders take seconds to start.
     let dead = view
         .leases
         .iter()
         .filter(|lease| lease.of_peer || is_overdue(lease));
     steps.extend(dead.cloned().map(WorkloadStep::Release));
+    steps.extend(
+        view.has_endpoints
+            .then(|| WorkloadStep::Withdraw(peer.name.clone())),
+    );
     if matches!(peer.taint, Taint::Absent | Taint::Removed) {
         steps.push(WorkloadStep::Mark {
             node: peer.name.clone(),

@@ -83,9 +83,9 @@ fn after_a_fencing_only_dead_leases_and_the_peers_pods_are_touched() {
     for taint in [Taint::Absent, Taint::Removed] {
         let view = busy(taint);
         let steps = [
-            WorkloadStep::Withdraw("beta".into()),
             Release(view.leases[0].clone()),
             Release(view.leases[1].clone()),
+            WorkloadStep::Withdraw("beta".into()),
             Mark {
                 node: "beta".into(),
                 fencing: "noon".into(),
