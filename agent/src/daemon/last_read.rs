@@ -39,6 +39,7 @@ impl LastRead {
                 takeover: last.takeover,
                 drills: last.drills,
                 etcd_version: last.etcd_version,
+                api_answers: last.api_answers,
                 locked: last.locked,
                 workloads: last.workloads,
                 room: last.room,

@@ -111,6 +111,7 @@ pub(super) fn status(snapshot: &Snapshot) -> Status {
         takeover: None,
         drills: Vec::new(),
         etcd_version: None,
+        api_answers: None,
         room: None,
         backup: None,
         storage: None,

@@ -278,7 +278,9 @@ impl Shared {
         for condition in self.find_conditions(&mut status) {
             status.raise(condition);
         }
+        let api_answers = self.keepers.health().does_api_answer();
         let status = Box::new(Status {
+            api_answers,
             etcd_version: self.etcd.get(&System::new(), &self.paths, &self.config),
             locked: lock::is_held(&self.paths.pair_lock()).unwrap_or(false),
             ..with_past(status, &self.paths)

@@ -27,6 +27,7 @@ pub enum Name {
     Fitness,
     Relief,
     Images,
+    Controllers,
     Connection,
     Disk,
     Lead,
@@ -51,6 +52,7 @@ impl Name {
                 | Self::Fitness
                 | Self::Relief
                 | Self::Images
+                | Self::Controllers
         )
     }
 }

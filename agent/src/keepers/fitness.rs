@@ -14,7 +14,7 @@ use two_node_ha_planner::fitness::{self, Flaw, INTERVAL, Part, Sample, Service, 
 use two_node_ha_planner::keepers::fitness::{AskForRelief, View, decide};
 use two_node_ha_protocol::peer::{Order, Refusal, Request, Response, VERSION};
 
-use super::health::Duty;
+use super::health::{Duty, Sighting};
 use super::keeper::{Context, Decide, Keeper, Name};
 use crate::act::Error;
 
@@ -38,7 +38,7 @@ pub struct Fitness {
 
 impl Fitness {
     /// A part that cannot be looked at has no flaw.
-    fn sample(&mut self, duty: Duty, cx: &Context<'_>) -> Sample {
+    fn sample(&mut self, duty: Duty, cx: &Context<'_>) -> (Sample, Option<Sighting>) {
         let (k8s, runner) = (&cx.config.k8s, cx.outside.runner);
         let [kubelet, runtime] = k8s.distribution.name_node_services();
         let units = [
@@ -56,10 +56,15 @@ impl Fitness {
                 .into_iter()
                 .chain(check_system_disk(cx)),
         );
+        let mut sighting = None;
         if cx.now >= self.client_due {
             match cx.board.api.get(runner, cx.config, cx.paths) {
                 Ok(api) => {
-                    flaws.extend(kubernetes::find_flaw(&api.within(ANSWER), cx.config, duty))
+                    let boot = std::fs::read_to_string(cx.paths.boot_id()).unwrap_or_default();
+                    let (flaw, seen) =
+                        kubernetes::examine(&api.within(ANSWER), cx.config, duty, boot.trim());
+                    flaws.extend(flaw);
+                    sighting = Some(seen);
                 }
                 Err(why) => {
                     tracing::debug!(why, "the API server is not asked whether this node is fit");
@@ -76,10 +81,8 @@ impl Fitness {
         if let Ok(services) = runs::read(runner, &units) {
             self.services = services;
         }
-        Sample {
-            services: self.services.clone(),
-            flaws,
-        }
+        let services = self.services.clone();
+        (Sample { services, flaws }, sighting)
     }
 }
 
@@ -119,11 +122,12 @@ impl Keeper for Fitness {
         let move_after = cx.config.agent.move_after;
         if let Some(duty) = duty.filter(|_| self.sampled.is_none_or(|at| cx.now >= at + INTERVAL)) {
             self.sampled = Some(cx.now);
-            let sample = self.sample(duty, cx);
+            let (sample, sighting) = self.sample(duty, cx);
             let (verdict, mut health) = (
                 self.tracker.add(&sample, cx.now, move_after),
                 cx.board.health(),
             );
+            health.kubernetes = sighting;
             (health.verdict, health.lacks_kubelet) =
                 (Some((duty, verdict)), self.tracker.lacks_kubelet());
         }

@@ -1,4 +1,4 @@
-//! What the keepers of the fitness, the relief and the detour share with each other, and with the status.
+//! What the keepers of the fitness, the relief, the detour and k8sd's controllers share with each other, and with the status.
 
 use std::time::Duration;
 
@@ -31,11 +31,22 @@ impl Duty {
 }
 
 #[derive(Debug, Default)]
+pub struct Sighting {
+    pub api_answers: bool,
+    /// The name of this machine's Node, if the configuration has another.
+    pub other_name: Option<String>,
+}
+
+#[derive(Debug, Default)]
 pub struct Health {
     /// By the machine's last decision.
     pub duty: Option<Duty>,
     /// The last verdict, and the duty that it was made for.
     pub verdict: Option<(Duty, Fitness)>,
+    /// What that verdict's sample has found in Kubernetes. `None` if the API server could not be asked.
+    pub kubernetes: Option<Sighting>,
+    /// Whether k8sd's controllers run on neither node, although k8sd was restarted here.
+    pub lacks_controllers: bool,
     /// Whether a part has failed without which the kubelet does not end pods.
     pub lacks_kubelet: bool,
     /// Whether the router or the witness has answered, while the uplink does not reach the peer.
@@ -61,7 +72,27 @@ impl Health {
             .unwrap_or_default()
     }
 
+    /// An answer from before a change of the role does not count.
+    pub fn does_api_answer(&self) -> Option<bool> {
+        match &self.verdict {
+            Some((duty, _)) if Some(*duty) == self.duty => {
+                self.kubernetes.as_ref().map(|seen| seen.api_answers)
+            }
+            _ => Some(false),
+        }
+    }
+
     pub fn find_conditions(&self) -> Vec<Condition> {
+        let misnamed = self.kubernetes.as_ref().and_then(|seen| seen.other_name.as_ref()).map(|name| {
+            Kind::warning("node-misnamed", "Kubernetes has no Node for a node")
+                .raise(format!("Kubernetes calls it {name}, which is neither its name nor its hostname, so its pods would not move"))
+                .with_remedy("remove --hostname-override from the kubelet's arguments, and restart the kubelet")
+        });
+        let ended = self.lacks_controllers.then(|| {
+            Kind::warning("k8sd-controllers-ended", "The controllers of k8sd have ended")
+                .raise("k8sd's controllers run on neither node, although k8sd was restarted: no worker gets a certificate, and no upgrade finishes")
+                .with_remedy("`journalctl -u snap.k8s.k8sd -g coordinator`")
+        });
         let withheld = self.refusal.as_ref().map(|why| {
             Kind::warning("move-withheld", "A node cannot serve")
                 .raise(format!("the role does not move by itself: {why}"))
@@ -77,6 +108,9 @@ impl Health {
                 .with_remedy("`corosync-cfgtool -s` and `ip link`, on both nodes; look at the cables and the ports")
         });
         let unfit = self.read_fitness().raise(self.duty == Some(Duty::Voter));
-        [unfit, withheld, bypassed].into_iter().flatten().collect()
+        [unfit, withheld, bypassed, misnamed, ended]
+            .into_iter()
+            .flatten()
+            .collect()
     }
 }

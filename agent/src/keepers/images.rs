@@ -10,17 +10,20 @@ use std::collections::BTreeMap;
 use std::sync::atomic::Ordering;
 use std::time::{Duration, SystemTime};
 
+use two_node_ha_config::Config;
 use two_node_ha_host::containerd::Containerd;
 use two_node_ha_host::store::Record as _;
 use two_node_ha_host::store::image_transfer::ImageTransfer;
+use two_node_ha_planner::condition::Condition;
 use two_node_ha_planner::images::{self, Digest, Needed};
 use two_node_ha_planner::keepers::images::{GRACE, Pause, Pin, Stage, Step, Store, View, decide};
 use two_node_ha_protocol::peer::{Order, Refusal, Request, Response, VERSION};
 
+use super::board::Board;
 use super::health::Duty;
 use super::keeper::{Context, Decide, Keeper, Name};
 use crate::act::Error;
-pub use lists::{Lists, find_conditions};
+pub use lists::Lists;
 
 /// How long a new voter leaves its processor and its API server to the pods that start.
 const TAKEOVER: Duration = Duration::from_secs(45);
@@ -237,7 +240,8 @@ impl Images {
         image: &Digest,
         cx: &Context<'_>,
     ) -> Result<(), Error> {
-        let fetched = transfer::fetch(&find_containerd(cx)?, name, image, cx);
+        let least_room = self.setbacks.get(image).map_or(0, |last| last.room);
+        let fetched = transfer::fetch(&find_containerd(cx)?, name, image, least_room, cx);
         cx.board.images().progress = None;
         let Err(error) = fetched else {
             return Ok(());
@@ -259,6 +263,11 @@ impl Images {
         self.is_spoilt = false;
         Ok(())
     }
+}
+
+pub fn find_conditions(board: &Board, config: &Config) -> Vec<Condition> {
+    let duty = board.health().duty;
+    lists::find_conditions(&board.images(), duty, config)
 }
 
 fn find_containerd<'a>(cx: &Context<'a>) -> Result<Containerd<'a>, Error> {

@@ -6,6 +6,7 @@ mod backup;
 mod board;
 pub mod confirmation;
 mod connection;
+mod controllers;
 mod corosync;
 mod detour;
 mod disk;
@@ -65,6 +66,11 @@ pub fn create(
         node.drive(relief::Relief::default()),
         node.drive(images::Images::default()),
     ];
+    if let Some(manager) = &config.k8s.distribution.manager {
+        all.push(node.drive(controllers::Controllers::new(
+            config.k8s.unit(manager.service),
+        )));
+    }
     if !config.addresses.is_empty() {
         all.push(node.drive(floating::Floating::default()));
     }

@@ -143,7 +143,8 @@ impl Keeper for Relief {
     fn take(&mut self, step: &TakeOver, cx: &Context<'_>) -> Result<(), Error> {
         let call = Call::new("/proc/self/exe", MOVE)
             .args(["relieve"])
-            .args(step.is_drain.then_some("--drain"));
+            .args(step.is_drain.then_some("--drain"))
+            .args(step.is_cut_off.then_some("--cut-off"));
         cx.board.health().hindrance = None;
         let output = cx
             .outside

@@ -431,7 +431,7 @@ fn first(xml: &str, site: &Site) -> Result<(), Failure> {
     waited?;
     cleared?;
     outln!("{here} is the voter");
-    Ok(())
+    super::serving::until_both_serve(site)
 }
 
 /// Tells the operator how to get rid of a constraint that blocks the removal of an obsolete resource.

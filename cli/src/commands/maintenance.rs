@@ -17,7 +17,7 @@ use crate::pair;
 use crate::site::Site;
 use crate::waiting::waiting_for;
 use crate::witness::pause;
-use crate::workloads::drain;
+use crate::workloads::{drain, images};
 
 /// Whether maintenance begins or ends.
 #[derive(Debug, Clone, clap::Subcommand)]
@@ -70,7 +70,8 @@ pub(super) fn go(command: &Command, site: &Site) -> Result<(), Failure> {
             standby(&site.runner, node, false)?;
             uncordon(site, configured);
             outln!("{node} is back in service; waiting until either node can take over");
-            until_spare(site, within)
+            until_spare(site, within)?;
+            super::serving::until_serving(site, node)
         }
         (None, true) if site.paths.paused().exists() => pause::begin(site, within),
         (None, true) => {
@@ -123,6 +124,10 @@ fn begin_of_node(site: &Site, node: &str, within: Duration) -> Result<(), Failur
             move_and_drain(site, configured, target, within)?
         }
         _ => {
+            if !site.config.workloads.drain_timeout.is_zero() {
+                images::wait_before_drain(site, configured, false)
+                    .map_err(|why| format!("nothing was done: {why}"))?;
+            }
             let undrained = drain_node(site, configured, within);
             put_on_standby(site, configured, within)?;
             undrained

@@ -39,6 +39,7 @@ pub mod verify;
 mod explore;
 mod joining;
 mod pair;
+mod serving;
 mod until_both;
 
 use std::io::{self, IsTerminal as _};

@@ -22,7 +22,6 @@ use crate::pair;
 use crate::site::{Site, changes};
 use crate::waiting::waiting_for;
 use crate::workloads::followers::Followers;
-use crate::workloads::images;
 
 /// Arguments of `move`.
 #[derive(Debug, Clone, clap::Args)]
@@ -92,13 +91,15 @@ pub(super) fn wait_for_snap(site: &Site, deadline: Option<Instant>) {
     }
 }
 
-/// Moves the role, waits until it is there, and removes the constraint of the move. Returns the pods that are to follow.
+/// Moves the role, waits until the API answers there, and removes the constraint of the move. Returns the pods that are to follow.
 pub(super) fn hand_over(
     site: &Site,
     target: &str,
     deadline: Option<Instant>,
 ) -> Result<Followers, Failure> {
-    hand_over_with(site, target, deadline, &mut |_| Ok(()))
+    let followers = hand_over_with(site, target, deadline, false, &mut |_| Ok(()))?;
+    super::serving::until_serving(site, target)?;
+    Ok(followers)
 }
 
 /// What a move tells its caller.
@@ -109,11 +110,13 @@ pub enum Progress {
     Arrived,
 }
 
-/// As [`hand_over`].
+/// As [`hand_over`], without the wait for the API. `is_cut_off`: no client reaches the voter's pods, so a missing image does
+/// not keep them there.
 pub fn hand_over_with(
     site: &Site,
     target: &str,
     deadline: Option<Instant>,
+    is_cut_off: bool,
     report: &mut dyn FnMut(Progress) -> Result<(), Failure>,
 ) -> Result<Followers, Failure> {
     let other = site.other(target)?;
@@ -139,15 +142,12 @@ pub fn hand_over_with(
         // A move may be the cure for a voter whose snap is broken.
         Err(why) => errln!("warning: the nodes' versions of etcd are not compared: {why}"),
     }
-    let followers = match has_storage {
-        true => Followers::check(site, site.node(target)?)
-            .map_err(|why| format!("nothing was moved: {why}"))?,
-        false => {
-            images::refuse_missing(&pair.conditions(), target)
-                .map_err(|why| format!("nothing was moved: {why}"))?;
-            Followers::default()
-        }
+    let followers = match (has_storage, is_cut_off) {
+        (true, false) => Followers::check(site, site.node(target)?),
+        (true, true) => Followers::check_without_images(site, site.node(target)?),
+        (false, _) => Ok(Followers::default()),
     };
+    let followers = followers.map_err(|why| format!("nothing was moved: {why}"))?;
     let Site { config, runner, .. } = site;
     promotable(
         &live::drbd(runner, config),

@@ -23,10 +23,11 @@ pub(super) fn examine(node: &Node<'_>) -> Vec<Finding> {
         Ok(all) => judge(all, config),
         Err(why) => {
             let remedy = format!("if `{} kubectl get nodes` works here, correct k8s.kubeconfig or k8s.kubectl_path in {PATH}", config.k8s.distribution.snap);
-            Finding::warning(CHECK, format!("could not be moved now: {why}"), remedy)
+            Some(Finding::warning(CHECK, format!("could not be moved now: {why}"), remedy))
         }
     });
     moves
+        .flatten()
         .into_iter()
         .chain(starts.into_iter().flatten())
         .chain(judge_workers(&Workers::among(
@@ -51,23 +52,16 @@ fn judge_workers(workers: &Workers<'_>) -> Option<Finding> {
     })
 }
 
-fn judge(all: &[NodeObject], config: &Config) -> Finding {
-    let unknown = config
+/// A Node that is missing, or has another name, is a condition.
+fn judge(all: &[NodeObject], config: &Config) -> Option<Finding> {
+    if all.is_empty() {
+        return Some(Finding::good(CHECK, "none: no kubelet has registered"));
+    }
+    let has_both = config
         .nodes
         .iter()
-        .find(|node| kube::node::find(all, node).is_none());
-    match unknown {
-        None => Finding::good(CHECK, "move when their node is confirmed to be off"),
-        Some(_) if all.is_empty() => Finding::good(CHECK, "none: no kubelet has registered"),
-        Some(node) => Finding::warning(
-            CHECK,
-            format!("would not move: Kubernetes has no node {}", node.name),
-            format!(
-                "`{} kubectl get nodes` has to show the name or the hostname of each [[node]] in {PATH}",
-                config.k8s.distribution.snap
-            ),
-        ),
-    }
+        .all(|node| kube::node::find(all, node).is_some());
+    has_both.then(|| Finding::good(CHECK, "move when their node is confirmed to be off"))
 }
 
 #[cfg(test)]
@@ -78,7 +72,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_node_that_kubernetes_knows_by_another_name_is_a_warning() {
+    fn pods_are_said_to_move_only_if_kubernetes_knows_both_nodes() {
         let config = parse(two_node_ha_sample::FENCED, "sample", Host::Any).unwrap();
         let found = |names: [&str; 2]| {
             judge(
@@ -86,10 +80,6 @@ mod tests {
                 &config,
             )
         };
-        assert_eq!(found(["alpha", "beta"]).remedy, None);
-        assert_eq!(
-            found(["alpha", "gamma"]).found,
-            "would not move: Kubernetes has no node beta"
-        );
+        assert!(found(["alpha", "beta"]).is_some() && found(["alpha", "gamma"]).is_none());
     }
 }

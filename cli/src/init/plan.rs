@@ -301,7 +301,8 @@ fn steps(
             InitStep::Resources,
             vec![format!(
                 "give Pacemaker its resources: {voter}'s databases move onto the volume, and {spare} becomes the \
-                 spare. Kubernetes' API is unavailable meanwhile, for about ten seconds plus the time to copy them"
+                 spare. The snap's services restart on both nodes, so Kubernetes' API is unavailable for about a minute plus the \
+                 time to copy the databases. Pods keep running"
             )],
         ));
     }

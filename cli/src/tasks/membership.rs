@@ -3,7 +3,8 @@
 use std::time::Duration;
 
 use two_node_ha_command::succeed;
-use two_node_ha_host::snap::membership::{self, Here, SNAP};
+use two_node_ha_host::snap::membership::k8s::kept_files::KeptFiles;
+use two_node_ha_host::snap::membership::{self, Here, JoinSettings, SNAP};
 use two_node_ha_host::snap::{self, members};
 use two_node_ha_host::{holder, lock, wait};
 use two_node_ha_planner::plan::READY_TO_JOIN;
@@ -55,8 +56,8 @@ impl Node<'_> {
         membership::of(self.config).revoke(self.here()?, token)
     }
 
-    pub(super) fn own_join_options(&self) -> Result<String, String> {
-        membership::of(self.config).own_options(self.here()?)
+    pub(super) fn read_own_settings(&self) -> Result<(JoinSettings, Vec<String>), String> {
+        membership::of(self.config).read_own_settings(self.here()?)
     }
 
     /// Waits until the peer's agent has made room for a join.
@@ -79,17 +80,30 @@ impl Node<'_> {
 
     /// k8sd undoes a join that has failed only after the command has ended. Until then the node looks like a member, so
     /// a lock keeps the agent from stopping k8sd, and from making a spare of it.
-    pub(super) fn join(&self, token: &str, options: &str) -> Result<(), String> {
+    pub(super) fn join(&self, token: &str, settings: &JoinSettings) -> Result<(), String> {
         let file = self.paths.joining();
         let _lock = lock::take(self.paths, &file)
             .map_err(|error| format!("locking {}: {error}", file.display()))?
             .map_err(|other| format!("{other} is joining it already"))?;
         let here = self.here()?;
         if members::own_address(self.paths, self.config) != Some(here.node.address) {
-            membership::of(self.config).join(here, token, options)?;
+            membership::of(self.config).join(here, token, settings)?;
         }
         // The snap syncs neither the certificates nor the arguments that it has written.
         self.run("sync", &[])
+    }
+
+    pub(super) fn restore_files(&self, files: &KeptFiles) -> Result<(), String> {
+        match files
+            .restore_overwritten(self.paths)
+            .map_err(|error| error.to_string())?
+        {
+            true => self.run(
+                "systemctl",
+                &["try-restart", &self.config.k8s.unit("containerd")],
+            ),
+            false => Ok(()),
+        }
     }
 }
 

@@ -10,7 +10,6 @@ use two_node_ha_disk::{atomic, effects, remove_file_if_there, rename_new};
 use two_node_ha_host::links::have_moved;
 use two_node_ha_host::peer::{keys, next_key};
 use two_node_ha_host::release::replacements;
-use two_node_ha_host::snap::membership::k8s::join_options::JoinOptions;
 use two_node_ha_host::store::hold;
 use two_node_ha_host::systemd::{JOB, RESTART_OF_THE_AGENT};
 use two_node_ha_node::Paths;
@@ -63,11 +62,7 @@ impl Node<'_> {
             Task::HasDatabases => return Ok(Answer::Whether(self.has_databases())),
             Task::Wipe => self.wipe()?,
             Task::RevokeToken(token) => self.revoke_token(token)?,
-            Task::UncarriedSettings => {
-                return Ok(Answer::Lacking(
-                    JoinOptions::to_join_again(paths, config)?.uncarried,
-                ));
-            }
+            Task::RestoreFiles(files) => self.restore_files(files)?,
             Task::KeepSettings => readdressing::keep_settings(paths, config)?,
             Task::Look => return self.look().map(|found| Answer::State(Box::new(found))),
             Task::Files => self.files()?,
@@ -118,8 +113,12 @@ impl Node<'_> {
             Task::AwaitSnap => self.await_snap()?,
             Task::RemovePeer => self.remove_peer()?,
             Task::JoinToken => return self.join_token().map(Answer::Text),
-            Task::OwnJoinOptions => return self.own_join_options().map(Answer::Text),
-            Task::Join { token, options } => self.join(token, options)?,
+            Task::OwnSettings => {
+                return self
+                    .read_own_settings()
+                    .map(|(own, lost)| Answer::Settings(own, lost));
+            }
+            Task::Join { token, settings } => self.join(token, settings)?,
             Task::LackingAddresses(all) => {
                 let lacking = newcomer::lacking(all);
                 return Ok(Answer::Lacking(

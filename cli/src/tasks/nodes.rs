@@ -3,6 +3,7 @@
 use std::time::{Duration, Instant};
 
 use two_node_ha_config::{Config, VolumeKind};
+use two_node_ha_host::snap::membership::JoinSettings;
 use two_node_ha_host::snap::{datastore_units, gated_units};
 use two_node_ha_host::wait::{self, Printed};
 
@@ -81,11 +82,18 @@ impl<'a> Nodes<'a> {
     }
 
     /// Has the voter let the other node join Kubernetes.
-    pub fn join(&self, voter: usize, options: &str) -> Result<(), String> {
+    pub fn join(&self, voter: usize, settings: JoinSettings) -> Result<(), String> {
         let token = self.text(voter, &Task::JoinToken)?;
-        let options = options.to_owned();
-        self.ask(1 - voter, &Task::Join { token, options })
+        self.ask(1 - voter, &Task::Join { token, settings })
             .map(drop)
+    }
+
+    /// The settings with which a node would join again, and the names of those that it would lack.
+    pub fn read_settings(&self, which: usize) -> Result<(JoinSettings, Vec<String>), String> {
+        match self.ask(which, &Task::OwnSettings)? {
+            Answer::Settings(own, uncarried) => Ok((own, uncarried)),
+            _ => Err(self.nonsense(which)),
+        }
     }
 
     /// Restarts the services that keep objects of the datastore in memory. Without the token they only stop.

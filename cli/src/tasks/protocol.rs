@@ -7,6 +7,8 @@ use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 use two_node_ha_host::peer::keys::KeyExchange;
+use two_node_ha_host::snap::membership::JoinSettings;
+use two_node_ha_host::snap::membership::k8s::kept_files::KeptFiles;
 
 use super::{BackingDevice, Growth, Measured, NodeState, Readdressing};
 use crate::witness::Certificate;
@@ -94,18 +96,17 @@ pub enum Task {
     JoinToken,
     /// Make that token invalid, if no join has used it.
     RevokeToken(String),
-    /// Return those of the node's settings that a join does not carry.
-    UncarriedSettings,
     /// Keep a copy of the arguments of the snap's services.
     KeepSettings,
-    /// Return the options with which this node would join again.
-    OwnJoinOptions,
+    /// Return the settings with which this node would join again.
+    OwnSettings,
     /// Join the Kubernetes cluster.
     Join {
         token: String,
-        /// The content of the file for `k8s join-cluster --file`.
-        options: String,
+        settings: JoinSettings,
     },
+    /// Put back those of these files that a join has overwritten.
+    RestoreFiles(KeptFiles),
     /// Return those of these addresses that no interface has.
     LackingAddresses(Vec<IpAddr>),
     /// Return those of these files that do not exist.
@@ -191,7 +192,11 @@ impl Task {
     pub fn runs_to_its_end(&self) -> bool {
         matches!(
             self,
-            Self::Join { .. } | Self::RemovePeer | Self::RevokeToken(_) | Self::ReleaseControlPlane
+            Self::Join { .. }
+                | Self::RestoreFiles(_)
+                | Self::RemovePeer
+                | Self::RevokeToken(_)
+                | Self::ReleaseControlPlane
         )
     }
 }
@@ -215,9 +220,11 @@ pub enum Answer {
     Certificate(Certificate),
     /// Answers [`Task::NextSshKey`].
     PublicKey(String),
-    /// Answers [`Task::Run`], [`Task::JoinToken`] and [`Task::OwnJoinOptions`].
+    /// Answers [`Task::Run`] and [`Task::JoinToken`].
     Text(String),
-    /// Answers [`Task::UncarriedSettings`], [`Task::LackingAddresses`] and [`Task::LackingFiles`].
+    /// Answers [`Task::OwnSettings`], and names those that a join does not carry.
+    Settings(JoinSettings, Vec<String>),
+    /// Answers [`Task::LackingAddresses`] and [`Task::LackingFiles`].
     Lacking(Vec<String>),
     /// Answers [`Task::Export`].
     Bundle(Box<KeyExchange>),
@@ -247,7 +254,7 @@ mod tests {
     fn a_task_is_named_without_its_secret() {
         let join = Task::Join {
             token: "hunter2".into(),
-            options: String::new(),
+            settings: JoinSettings::default(),
         };
         assert_eq!(join.describe(), "the task Join");
         let secret = Task::ForStorage(Task::Secret(Some("hunter2".into())).into());

@@ -4,6 +4,7 @@ use serde::{Deserialize, Serialize};
 use two_node_ha_command::Interrupt;
 use two_node_ha_config::Config;
 use two_node_ha_disk::{effects, remove_file_if_there, tree};
+use two_node_ha_host::snap::membership::JoinSettings;
 use two_node_ha_host::store::Record;
 use two_node_ha_kube::node::Labelling;
 use two_node_ha_node::Paths;
@@ -14,8 +15,9 @@ use two_node_ha_versioned::Versioned;
 pub struct Readdressing {
     format: u32,
     pub node: String,
-    /// For `k8s join-cluster --file`. They may have secrets.
-    pub options: String,
+    /// As they were read from the node. A version that does not know their files leaves those out of the join.
+    #[serde(flatten)]
+    pub settings: JoinSettings,
     /// `None` if Kubernetes had no Node for it.
     pub labelling: Option<Labelling>,
 }
@@ -40,11 +42,11 @@ impl Versioned for Readdressing {
 impl Record for Readdressing {}
 
 impl Readdressing {
-    pub fn new(node: &str, options: String, labelling: Option<Labelling>) -> Self {
+    pub fn new(node: &str, settings: JoinSettings, labelling: Option<Labelling>) -> Self {
         Self {
             format: Self::VERSION,
             node: node.to_owned(),
-            options,
+            settings,
             labelling,
         }
     }

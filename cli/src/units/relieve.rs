@@ -9,7 +9,7 @@ use two_node_ha_host::store::{self, Record as _};
 use two_node_ha_host::wait;
 use two_node_ha_planner::condition::{Condition, Kind, Severity};
 use two_node_ha_planner::fitness::{CLAIM_PODS_DOWN, VOTER_UNFIT};
-use two_node_ha_planner::images::IMAGES_UNCHECKED;
+use two_node_ha_planner::images::{IMAGE_MISSING, IMAGES_UNCHECKED};
 
 use super::logging;
 use crate::commands::r#move::{Progress, hand_over_with};
@@ -53,6 +53,9 @@ pub struct Args {
     /// The voter was drained, so a move that succeeds does not delay the next one
     #[arg(long)]
     drain: bool,
+    /// No client reaches the voter, so the role moves even if this node lacks an image
+    #[arg(long)]
+    cut_off: bool,
     #[command(flatten)]
     selection: Selection,
 }
@@ -72,7 +75,7 @@ pub fn run(args: &Args) -> Result<(), Failure> {
 
 pub fn go(args: &Args, site: &Site) -> Result<(), Failure> {
     let _lock = pair::lock_and_ask_peer(site)?;
-    let reason = find_reason(&picture_of(site)).map_err(Failure::of)?;
+    let reason = find_reason(&picture_of(site), args.cut_off).map_err(Failure::of)?;
     let checked = Instant::now();
     let mut record = LastMove::begin(&site.paths, &site.peer.name, &reason, time::now());
     let keep = |record: &LastMove| {
@@ -83,7 +86,7 @@ pub fn go(args: &Args, site: &Site) -> Result<(), Failure> {
     let mut report = |progress| match progress {
         Progress::Begins => {
             if checked.elapsed() > STALE {
-                find_reason(&picture_of(site)).map_err(Failure::of)?;
+                find_reason(&picture_of(site), args.cut_off).map_err(Failure::of)?;
             }
             // Without the record, a move that fails would be repeated at once.
             keep(&record)?;
@@ -100,12 +103,23 @@ pub fn go(args: &Args, site: &Site) -> Result<(), Failure> {
             keep(&record)
         }
     };
-    hand_over_with(site, &site.me.name, wait::deadline(WITHIN), &mut report).map(drop)
+    hand_over_with(
+        site,
+        &site.me.name,
+        wait::deadline(WITHIN),
+        args.cut_off,
+        &mut report,
+    )
+    .map(drop)
 }
 
 /// What the voter lacks now, if this node may take its role for that.
-fn find_reason(pair: &PairStatus) -> Result<String, Refusal> {
-    let all = pair.conditions();
+fn find_reason(pair: &PairStatus, is_cut_off: bool) -> Result<String, Refusal> {
+    let mut all = pair.conditions();
+    // Pods on the storage may still serve their clients, and a move would end them.
+    if is_cut_off || pair.config.storage.is_none() {
+        all.retain(|one| !one.is(IMAGE_MISSING));
+    }
     let mut theirs = pair
         .peer()
         .status
@@ -157,14 +171,30 @@ mod tests {
             )
         );
         assert!(pair.has_spare());
-        assert_eq!(find_reason(&pair).unwrap(), "its kubelet does not run");
+        assert_eq!(
+            find_reason(&pair, false).unwrap(),
+            "its kubelet does not run"
+        );
+    }
+
+    #[test]
+    fn a_missing_image_keeps_the_role_only_where_a_move_would_end_pods_that_clients_reach() {
+        let mut pair = with_unfit_voter(
+            agents(),
+            Some((1, IMAGE_MISSING.raise("it lacks an image"))),
+        );
+        assert!(find_reason(&pair, false).is_ok());
+        pair.config.storage = two_node_ha_planner::world::storage();
+        let names_the_image =
+            |is_cut_off| format!("{:?}", find_reason(&pair, is_cut_off)).contains("image");
+        assert_eq!([false, true].map(names_the_image), [true, false]);
     }
 
     #[test]
     fn nothing_moves_unless_the_voter_is_still_unfit_and_the_spare_ready() {
         let mut recovered = with_unfit_voter(agents(), None);
         recovered.nodes[0].status = Ok(agents()[0].clone());
-        assert_eq!(find_reason(&recovered), Err(Refusal::Recovered));
+        assert_eq!(find_reason(&recovered, false), Err(Refusal::Recovered));
         let mut maintained = with_unfit_voter(agents(), None);
         maintained.cluster.as_mut().unwrap().maintenance_mode = true;
         let mut barred = with_unfit_voter(agents(), None);
@@ -189,7 +219,7 @@ mod tests {
             with_unfit_voter(agents(), Some((0, importing))),
         ] {
             assert!(
-                matches!(find_reason(&pair), Err(Refusal::Hindered(_))),
+                matches!(find_reason(&pair, false), Err(Refusal::Hindered(_))),
                 "{:?}",
                 pair.conditions()
             );

@@ -62,15 +62,20 @@ impl Followers {
     /// Those that are ready now. Fails if they could not run on `target`. A move may be the cure for an API that does not
     /// answer, so that is only a warning.
     pub fn check(site: &Site, target: &Node) -> Result<Self, Error> {
+        let followers = Self::check_without_images(site, target)?;
+        followers.images.wait_until_on(site, target)?;
+        Ok(followers)
+    }
+
+    /// The same, for pods that serve nobody where they are.
+    pub fn check_without_images(site: &Site, target: &Node) -> Result<Self, Error> {
         let Some(storage) = &site.config.storage else {
             return Ok(Self::default());
         };
         let read = site
             .kube()
             .and_then(|api| Self::read(&*api, storage, target, STARTING));
-        let followers = read.unwrap_or_else(|why| Ok(Self::warn_of_unknown(&why)))?;
-        followers.images.wait_until_on(site, target)?;
-        Ok(followers)
+        read.unwrap_or_else(|why| Ok(Self::warn_of_unknown(&why)))
     }
 
     /// Those that an earlier move has left on the former voter.

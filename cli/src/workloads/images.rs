@@ -1,4 +1,4 @@
-//! Planned work waits until the next voter has the images of the pods with claims, and refuses if it does not get them.
+//! Planned work waits until a node has the images of the pods that are to move there, and refuses if it does not get them.
 
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
@@ -7,6 +7,7 @@ use two_node_ha_config::Node;
 use two_node_ha_host::containerd::Containerd;
 use two_node_ha_host::wait::Lasting;
 use two_node_ha_kube::claim_user::ClaimUser;
+use two_node_ha_kube::survey::Survey;
 use two_node_ha_planner::condition::Condition;
 use two_node_ha_planner::images::{Digest, IMAGE_MISSING, IMAGE_TRANSFER, Name};
 
@@ -23,7 +24,7 @@ const ANSWER: Duration = Duration::from_secs(30);
 type Digests = BTreeMap<Name, Digest>;
 
 #[derive(Debug, PartialEq, Eq, thiserror::Error)]
-#[error("the pods with claims could not start on {node} without a registry: {why}. {remedy}")]
+#[error("pods could not start on {node} without a registry: {why}. {remedy}")]
 pub struct Missing {
     node: String,
     why: String,
@@ -40,12 +41,22 @@ impl Missing {
     }
 }
 
-/// Refuses by the conditions of the pair alone. They cover claims of other storage classes, too.
-pub fn refuse_missing(all: &[Condition], target: &str) -> Result<(), Missing> {
-    let missing = all
-        .iter()
-        .find(|one| one.is(IMAGE_MISSING) && one.node.as_deref() == Some(target));
-    missing.map_or(Ok(()), |one| Err(Missing::from_condition(one, target)))
+/// Before a drain: waits until the other node has the images of this node's pods with claims, of any storage class. With
+/// `is_wiped` those of all its pods that move, because the node is about to lose what may be their only copy.
+pub fn wait_before_drain(site: &Site, node: &Node, is_wiped: bool) -> Result<(), Missing> {
+    let other = if node.name == site.me.name {
+        &site.peer
+    } else {
+        &site.me
+    };
+    // The drain reports an API that does not answer.
+    let Ok(survey) = site
+        .kube()
+        .and_then(|api| Ok(Survey::read_with_pods(&*api)?))
+    else {
+        return Ok(());
+    };
+    Images::of_drained(&survey, node, other, is_wiped).wait_until_on(site, other)
 }
 
 /// The images of some pods, each with one of those pods, and whether that runs.
@@ -122,13 +133,18 @@ impl Images {
         Self(all)
     }
 
+    fn of_drained(survey: &Survey, from: &Node, to: &Node, is_wiped: bool) -> Self {
+        let movable = survey.list_movable(from, to).into_iter();
+        Self::of(movable.filter(|pod| is_wiped || pod.list_claims().next().is_some()))
+    }
+
     /// Asks both nodes' containerd itself, since an agent learns of a change only after some seconds.
     pub fn wait_until_on(&self, site: &Site, target: &Node) -> Result<(), Missing> {
         if self.0.is_empty() || !site.config.workloads.keep_images {
             return Ok(());
         }
         let _waiting = waiting_for(format!(
-            "{} to have the images of the pods with claims",
+            "{} to have the images of the pods that move",
             target.name
         ));
         self.wait(
@@ -149,7 +165,7 @@ impl Images {
                 Ok(there) => there,
                 Err(why) => {
                     errln!(
-                        "warning: it is NOT KNOWN whether {target} has the images of the pods with claims: {why}"
+                        "warning: it is NOT KNOWN whether {target} has the images of the pods that move: {why}"
                     );
                     return Ok(());
                 }
@@ -201,6 +217,8 @@ impl Images {
 #[cfg(test)]
 mod tests {
     use std::cell::Cell;
+
+    use two_node_ha_kube::scripted::{ScriptedApi, node, pod};
 
     use super::*;
 
@@ -293,10 +311,34 @@ mod tests {
             matches!(play(999, copying()), (150, why) if why.contains("Run the command again"))
         );
         let stuck = IMAGE_MISSING.raise("no room").with_remedy("make room");
-        assert!(
-            matches!(play(999, stuck.clone()), (60, why) if why.contains("no room. make room"))
+        assert!(matches!(play(999, stuck), (60, why) if why.contains("no room. make room")));
+    }
+
+    #[test]
+    fn a_drain_needs_the_images_of_pods_with_claims_and_a_removal_those_of_all() {
+        let with_image = |name: &str| {
+            let mut pod = pod(name, "haone", "ReplicaSet");
+            pod["spec"]["containers"] = serde_json::json!([{"image": name}]);
+            pod
+        };
+        let mut api = ScriptedApi {
+            nodes: vec![node("haone"), node("hatwo")],
+            pods: vec![with_image("web")],
+            ..ScriptedApi::default()
+        };
+        api.add_with_volume(with_image("db"), serde_json::json!({"nfs": {}}));
+        let (survey, [one, two]) = (
+            Survey::read_with_pods(&api).unwrap(),
+            two_node_ha_planner::world::config().nodes,
         );
-        assert!(refuse_missing(&[stuck.clone().on("hatwo")], "hatwo").is_err());
-        assert_eq!(refuse_missing(&[stuck.on("haone")], "hatwo"), Ok(()));
+        let count = |from, to, is_wiped| Images::of_drained(&survey, from, to, is_wiped).0.len();
+        assert_eq!(
+            [
+                count(&one, &two, false),
+                count(&one, &two, true),
+                count(&two, &one, true)
+            ],
+            [1, 2, 0]
+        );
     }
 }

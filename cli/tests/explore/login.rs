@@ -88,8 +88,7 @@ fn changes(task: &Task) -> bool {
             | Task::ReachWitness
             | Task::Replication
             | Task::HasDatabases
-            | Task::OwnJoinOptions
-            | Task::UncarriedSettings
+            | Task::OwnSettings
             | Task::LackingAddresses(_)
             | Task::LackingFiles(_)
     )

@@ -67,7 +67,7 @@ const LINES: &[(&str, &[&str])] = &[
     ("clear", &["well"]),
     ("maintenance off hatwo", &["well"]),
     ("move hatwo", &["well"]),
-    ("relieve --drain", &[]),
+    ("relieve --drain --cut-off", &[]),
     ("maintenance on haone", &["well", "with a witness"]),
     (
         "maintenance on hatwo",

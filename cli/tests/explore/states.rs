@@ -148,7 +148,7 @@ pub const STATES: &[State] = &[
         on_both(on, |m| fs::write(m.paths.rotating(), "").unwrap())
     }),
     ("mark of a change of addresses", |on| {
-        let record = Readdressing::new("hatwo", String::new(), None);
+        let record = Readdressing::new("hatwo", Default::default(), None);
         on_both(on, |m| record.write(&m.paths.readdressing()).unwrap());
     }),
     ("half restored", |on| _ = half_restored(on)),

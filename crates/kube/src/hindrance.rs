@@ -65,7 +65,14 @@ pub fn find(
             moving.push(pod);
         }
     }
-    found.extend(webhook::find(api, config, &survey, &moving)?);
+    let webhooks = webhook::find(api, config, &survey, &moving)?;
+    found.extend(webhooks.into_iter().map(|one| Hindrance::Webhook {
+        kind: one.kind,
+        configuration: one.configuration,
+        name: one.name,
+        node: one.node,
+        covers: one.covers,
+    }));
     Ok(found.into_iter().collect())
 }
 

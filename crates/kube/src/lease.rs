@@ -1,4 +1,4 @@
-//! The leases by which the controller manager and the scheduler elect their leaders.
+//! The leases by which the controller manager, the scheduler and k8sd elect their leaders.
 
 use std::time::{Duration, SystemTime};
 
@@ -13,6 +13,8 @@ use super::metadata::Metadata;
 
 const LEASES: &str = "/apis/coordination.k8s.io/v1/namespaces/kube-system/leases";
 const LEADERS: [&str; 2] = ["kube-controller-manager", "kube-scheduler"];
+/// That of k8sd's controllers, from 1.32 to 1.36.
+const K8SD: &str = "oy6981cu.controller-coordinator";
 
 #[derive(Default, Deserialize)]
 #[serde(default)]
@@ -62,6 +64,18 @@ pub fn list_with_others(
         leaders.into_iter().filter_map(held).collect(),
         versions.join(" "),
     ))
+}
+
+/// The version of the lease of k8sd's controllers, and the versions of the namespace's other leases.
+pub fn read_k8sd_versions(api: &dyn Api) -> Result<Option<(String, Vec<String>)>, ApiError> {
+    let all: Vec<LeaseObject> = api::list(api, LEASES)?;
+    let (mut own, others): (Vec<_>, Vec<_>) = all
+        .into_iter()
+        .partition(|lease| lease.metadata.name == K8SD);
+    let version = |lease: LeaseObject| lease.metadata.resource_version;
+    Ok(own
+        .pop()
+        .map(|own| (version(own), others.into_iter().map(version).collect())))
 }
 
 /// How far a time is from now, in either direction: the clock may have been set back. Zero if it is no time.

@@ -8,10 +8,18 @@ use two_node_ha_config::Config;
 
 use super::api::{self, Api, ApiError};
 use super::claim_user::ClaimUser;
-use super::hindrance::Hindrance;
 use super::metadata::{Metadata, each, text};
 use super::survey::Survey;
 use super::{fit, node};
+
+/// A webhook whose pods are all on one node, and the write of a takeover that it covers.
+pub(super) struct Lonely {
+    pub kind: &'static str,
+    pub configuration: String,
+    pub name: String,
+    pub node: String,
+    pub covers: String,
+}
 
 type Labels = BTreeMap<String, String>;
 
@@ -49,7 +57,7 @@ pub(super) fn find(
     config: &Config,
     survey: &Survey,
     moving: &[&ClaimUser],
-) -> Result<Vec<Hindrance>, ApiError> {
+) -> Result<Vec<Lonely>, ApiError> {
     let mut strict = Vec::new();
     for kind in [
         "validatingwebhookconfiguration",
@@ -112,18 +120,13 @@ pub(super) fn find(
                 && labels.is_none_or(|labels| selects(&hook["namespaceSelector"], labels))
                 && selects(&hook["objectSelector"], write.labels)
         };
-        found.extend(
-            writes
-                .iter()
-                .find(is_covered)
-                .map(|write| Hindrance::Webhook {
-                    kind,
-                    configuration,
-                    name: text(&hook["name"]),
-                    node: host.name().into(),
-                    covers: format!("{} of {} {}", write.what[2], write.what[1], write.object),
-                }),
-        );
+        found.extend(writes.iter().find(is_covered).map(|write| Lonely {
+            kind,
+            configuration,
+            name: text(&hook["name"]),
+            node: host.name().into(),
+            covers: format!("{} of {} {}", write.what[2], write.what[1], write.object),
+        }));
     }
     Ok(found)
 }

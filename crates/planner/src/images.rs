@@ -11,11 +11,12 @@ use crate::condition::Kind;
 use crate::printable::excerpt;
 
 /// The node lacks an image of a pod with a claim that would move to it.
-pub const IMAGE_MISSING: Kind = Kind::degraded("image-missing", "An image is missing");
+pub const IMAGE_MISSING: Kind = Kind::degraded("image-missing", "A container image is missing");
 /// The node has yet to compare its images with those of the peer's pods.
-pub const IMAGES_UNCHECKED: Kind = Kind::unknown("images-unchecked", "An image is missing");
+pub const IMAGES_UNCHECKED: Kind =
+    Kind::unknown("images-unchecked", "A container image is missing");
 /// The node is copying an image from its peer.
-pub const IMAGE_TRANSFER: Kind = Kind::busy("image-transfer", "An image is missing");
+pub const IMAGE_TRANSFER: Kind = Kind::busy("image-transfer", "A container image is missing");
 
 /// The limit of a list of images or of blobs. A node runs some hundred containers, and an image has at most 127 layers.
 pub const MOST: usize = 1000;

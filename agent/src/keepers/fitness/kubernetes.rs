@@ -2,31 +2,64 @@
 
 use two_node_ha_config::Config;
 use two_node_ha_kube::fit::Obstacle;
+use two_node_ha_kube::node::NodeObject;
 use two_node_ha_kube::survey::Survey;
-use two_node_ha_kube::{Api, claim_user, node};
+use two_node_ha_kube::{Api, ApiError, claim_user, node};
 use two_node_ha_planner::fitness::{Flaw, Part};
 use two_node_ha_planner::printable::printable;
 
-use crate::keepers::health::Duty;
+use crate::keepers::health::{Duty, Sighting};
 
-/// A server that refuses the credentials has answered.
-pub fn find_flaw(api: &dyn Api, config: &Config, duty: Duty) -> Option<Flaw> {
-    let (own, peer) = config.this_node().zip(config.peer_node())?;
-    if let Some(error) = api
-        .get("/readyz", &[])
-        .err()
-        .filter(|error| error.status.is_none_or(|status| status >= 500))
-    {
-        return Some(Flaw {
+/// A server that refuses the credentials has answered. `boot` is the kernel's identifier of this boot.
+pub fn examine(api: &dyn Api, config: &Config, duty: Duty, boot: &str) -> (Option<Flaw>, Sighting) {
+    let is_silence = |error: &ApiError| error.status.is_none_or(|status| status >= 500);
+    if let Some(error) = api.get("/readyz", &[]).err().filter(is_silence) {
+        let flaw = Flaw {
             part: Part::ApiServer,
             what: format!("its API server does not answer: {}", error.why),
             remedy: format!(
                 "`journalctl -eu {}`",
                 config.k8s.unit(config.k8s.distribution.api_server)
             ),
-        });
+        };
+        return (Some(flaw), Sighting::default());
     }
-    let object = node::read(api, own).ok()??;
+    // The server calls itself ready before all its connections to the datastore work.
+    let own = config
+        .this_node()
+        .map_or(Ok(None), |own| node::read(api, own));
+    let mut seen = Sighting {
+        api_answers: !own.as_ref().is_err_and(is_silence),
+        other_name: None,
+    };
+    let flaw = match own {
+        Ok(Some(object)) => find_flaw(api, config, duty, &object),
+        Ok(None) => {
+            let all = node::list(api).unwrap_or_default();
+            let own = all.iter().find(|one| one.boot() == Some(boot));
+            seen.other_name = own.map(|own| printable(own.name()).into());
+            explain_missing(config).filter(|_| own.is_none() && !all.is_empty())
+        }
+        Err(_) => None,
+    };
+    (flaw, seen)
+}
+
+/// A kubelet registers its Node only when it starts.
+fn explain_missing(config: &Config) -> Option<Flaw> {
+    let (k8s, [kubelet, _]) = (&config.k8s, config.k8s.distribution.name_node_services());
+    k8s.services.iter().any(|one| one == kubelet).then(|| Flaw {
+        part: Part::Kubelet,
+        what: "Kubernetes has no Node for it, so no pod can run there".into(),
+        remedy: format!(
+            "`snap restart {}.{kubelet}` there registers the Node again, without its labels and taints",
+            k8s.snap
+        ),
+    })
+}
+
+fn find_flaw(api: &dyn Api, config: &Config, duty: Duty, object: &NodeObject) -> Option<Flaw> {
+    let (own, peer) = config.this_node().zip(config.peer_node())?;
     if let Some(why) = object.explain_unready() {
         return Some(Flaw {
             part: Part::Kubelet,

@@ -176,7 +176,9 @@ fn a_cordon_or_a_taint_counts_only_if_it_displaces_a_pod_that_could_run_on_the_s
         json!({"hostPath": {"path": "/mnt/drbd1/claims/one/data"}}),
     );
     let look = |api: &ScriptedApi<'_>| {
-        kubernetes::find_flaw(api, &config, Duty::Voter).map(|flaw| flaw.part)
+        kubernetes::examine(api, &config, Duty::Voter, "")
+            .0
+            .map(|flaw| flaw.part)
     };
     api.nodes[0]["spec"]["unschedulable"] = true.into();
     assert_eq!(look(&api), None);
@@ -185,7 +187,7 @@ fn a_cordon_or_a_taint_counts_only_if_it_displaces_a_pod_that_could_run_on_the_s
     assert_eq!(look(&api), None);
     api.pods[0]["spec"]["nodeName"] = "".into();
     assert_eq!(look(&api), Some(Part::Drain));
-    assert_eq!(kubernetes::find_flaw(&api, &config, Duty::Spare), None);
+    assert_eq!(kubernetes::examine(&api, &config, Duty::Spare, "").0, None);
     api.nodes[0]["metadata"]["annotations"] = json!({"two-node-ha/cordoned": "maintenance"});
     assert_eq!(look(&api), None);
     for (key, part) in [
@@ -277,4 +279,52 @@ fn a_spare_runs_the_command_only_for_a_recent_request_and_if_pacemaker_has_nothi
         let said = place.board.health().hindrance.clone().unwrap_or_default();
         assert!(said.contains(hindrance.unwrap_or_default()), "{said}");
     }
+}
+
+#[test]
+fn a_node_without_its_node_object_cannot_serve_and_one_of_another_name_is_warned_of() {
+    let examine = |nodes| {
+        let api = ScriptedApi {
+            nodes,
+            ..ScriptedApi::default()
+        };
+        kubernetes::examine(&api, &world::config(), Duty::Spare, "this boot")
+    };
+    let flaw = examine(vec![node("hatwo")]).0.unwrap();
+    assert!(
+        flaw.remedy.starts_with("`snap restart k8s.kubelet`"),
+        "{flaw:?}"
+    );
+    assert_eq!(examine(Vec::new()).0, None);
+    let mut renamed = node("edge");
+    renamed["status"]["nodeInfo"] = json!({"bootID": "this boot"});
+    let (flaw, seen) = examine(vec![node("hatwo"), renamed]);
+    assert_eq!(flaw, None);
+    let health = crate::keepers::health::Health {
+        kubernetes: Some(seen),
+        ..Default::default()
+    };
+    assert!(
+        expect_raised("node-misnamed", &health.find_conditions())
+            .what
+            .contains("edge")
+    );
+}
+
+#[test]
+fn the_api_answers_once_it_reads_the_datastore_and_not_by_a_sample_from_another_role() {
+    let (_root, place) = create_node(Duty::Spare, "1");
+    let mut health = place.board.health();
+    health.verdict = Some((Duty::Spare, fitness::Fitness::Fit));
+    assert_eq!(health.does_api_answer(), None);
+    for (refused, answers) in [("/readyz", false), ("/nodes", false), ("nothing", true)] {
+        let api = ScriptedApi {
+            on_request: Some(&|request| request.contains(refused).then_some(503)),
+            ..ScriptedApi::default()
+        };
+        health.kubernetes = Some(kubernetes::examine(&api, &place.config, Duty::Spare, "").1);
+        assert_eq!(health.does_api_answer(), Some(answers), "{refused}");
+    }
+    health.duty = Some(Duty::Voter);
+    assert_eq!(health.does_api_answer(), Some(false));
 }

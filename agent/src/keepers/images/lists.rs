@@ -10,7 +10,6 @@ use two_node_ha_planner::images::{
 };
 use two_node_ha_planner::keepers::images::View;
 
-use crate::keepers::Board;
 use crate::keepers::health::Duty;
 
 /// The images of one node's pods; `None` until they are known.
@@ -71,12 +70,16 @@ impl Lists {
     }
 }
 
-pub fn find_conditions(board: &Board, config: &Config) -> Vec<Condition> {
-    let duty = board.health().duty.filter(|_| config.workloads.keep_images);
+pub(super) fn find_conditions(
+    lists: &Lists,
+    duty: Option<Duty>,
+    config: &Config,
+) -> Vec<Condition> {
+    let duty = duty.filter(|_| config.workloads.keep_images);
     let Some((duty, peer)) = duty.zip(config.peer_node()) else {
         return Vec::new();
     };
-    let (lists, peer) = (board.images(), &peer.name);
+    let peer = &peer.name;
     let why = match (&lists.last_look, &lists.theirs) {
         (Some(Ok((view, ctr))), Some(theirs)) => {
             // The keeper does not look while it copies.

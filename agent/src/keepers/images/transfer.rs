@@ -115,27 +115,29 @@ fn explain(answer: Result<Response, client::Error>) -> Error {
     })
 }
 
-/// Leaves the image under a name of its own, unpacked and on the disk, and its record as complete.
+/// Leaves the image under a name of its own, unpacked and on the disk, and its record as complete. `least_room` is
+/// what earlier attempts have shown.
 pub fn fetch(
     containerd: &Containerd<'_>,
     name: &Name,
     image: &Digest,
+    least_room: u64,
     cx: &Context<'_>,
 ) -> Result<(), Error> {
     let description = describe(image, cx)?;
     let blobs = containerd.list_lacking(&description)?;
     let reserve = containerd.read_reserve()?;
     let (needed, room) = (
-        Containerd::estimate_size(&blobs),
+        Containerd::estimate_size(&blobs).max(least_room),
         containerd.measure_room(reserve)?,
     );
-    let no_room = |needed| Error::NoRoom {
+    let no_room = |needed, room| Error::NoRoom {
         needed,
         room,
         directory: containerd.root().display().to_string(),
     };
-    if needed >= room {
-        return Err(no_room(needed.saturating_add(1)));
+    if needed > room || room == 0 {
+        return Err(no_room(needed.max(1), room));
     }
     let begun = read_record(cx).filter(|record| record.image == *image && !record.complete);
     let is_first = begun.is_none();
@@ -156,8 +158,8 @@ pub fn fetch(
     cx.board.images().progress = Some((name.clone(), Arc::clone(&archive.progress), size));
     let began = Instant::now();
     let check_room = || match containerd.measure_room(reserve)? {
-        // The estimate was too low, or another program has filled the disk.
-        0 => Err(no_room(needed.max(room.saturating_add(room / 4)))),
+        // The estimate was too low, or another program has filled the disk. So the next attempt waits for twice as much.
+        0 => Err(no_room(needed.saturating_mul(2), 0)),
         _ => Ok(()),
     };
     let mut import = receive(containerd, &description, archive, &check_room, cx)?;

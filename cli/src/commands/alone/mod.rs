@@ -121,6 +121,7 @@ pub(super) fn go(args: &Args, site: &Site) -> Result<(), Failure> {
     until_both(site, wait::left(deadline), |picture| {
         picture.is_voter_here() && !stands_still(picture)
     })?;
+    super::serving::until_serving(site, &site.me.name)?;
     outln!(
         "{here} is the voter, and writes continue. {}",
         steps::afterwards(own.kind, peer, older)

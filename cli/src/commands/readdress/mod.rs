@@ -11,7 +11,9 @@ use std::time::Duration;
 
 use two_node_ha_config::Node;
 use two_node_ha_host::wait;
+use two_node_ha_planner::printable::printable;
 
+use super::serving::until_serving;
 use super::until_both::{until_both, until_spare};
 use super::{joining, maintenance, pair};
 use crate::failure::Failure;
@@ -20,7 +22,7 @@ use crate::health::picture_of;
 use crate::pair::{Pair, ThisNode};
 use crate::site::Site;
 use crate::tasks::{HERE, KEPT_SETTINGS, NodeState, Nodes, Readdressing, Task};
-use crate::workloads::labelling;
+use crate::workloads::{images, labelling};
 use change::Change;
 use plan::{Step, Turn};
 
@@ -118,8 +120,19 @@ fn check_joins(
         if seen[HERE].member {
             joining::check_cluster(site, &seen[HERE], false)?;
         }
-        let uncarried = nodes.lacking(node, &Task::UncarriedSettings)?;
+        let (settings, uncarried) = nodes.read_settings(node)?;
+        // The record has the settings of a node that has left.
+        if seen[node].member {
+            settings.adapt_to(seen[node].snap.as_deref())?;
+        }
         joining::warn_of_uncarried(nodes.names[node], &uncarried, KEPT_SETTINGS);
+        for file in settings.list_files_with_addresses(&site.config) {
+            outln!(
+                "{} on {} names a node's address, and is kept as it is. Correct it before you remove the old addresses.",
+                printable(&file.to_string_lossy()),
+                nodes.names[node]
+            );
+        }
     }
     Ok(())
 }
@@ -137,18 +150,27 @@ impl Work<'_> {
         match step {
             Step::Drain => {
                 if turn.leaves() {
+                    images::wait_before_drain(&self.site, node, true).map_err(Failure::of)?;
                     self.keep_before_leaving(turn.node)?;
                 }
-                self.drain(turn.node, node)?;
+                self.drain(turn.node, node, turn.leaves())?;
             }
             Step::Standby => maintenance::put_on_standby(&self.site, node, SETTLE)?,
             Step::Leave => self.leave(turn.node)?,
             Step::Links => self.change_links(turn, node)?,
-            Step::Join => self
-                .pair
-                .nodes()
-                .join(1 - turn.node, &self.record()?.options)?,
+            Step::Join => {
+                let nodes = self.pair.nodes();
+                let version = nodes.state(turn.node)?.snap;
+                nodes.join(
+                    1 - turn.node,
+                    self.record()?.settings.adapt_to(version.as_deref())?,
+                )?;
+            }
             Step::Finish => {
+                let files = self.record()?.settings.files.clone();
+                self.pair
+                    .nodes()
+                    .ask(turn.node, &Task::RestoreFiles(files))?;
                 if let Some(saved) = &self.record()?.labelling {
                     labelling::restore(&*self.site.kube()?, node, saved, SETTLE)?;
                 }
@@ -157,6 +179,7 @@ impl Work<'_> {
                 let nodes = self.pair.nodes();
                 nodes.both(|_| Task::RouteToPeer(false))?;
                 nodes.both(|_| Task::Readdressing(None))?;
+                until_serving(&self.site, &node.name)?;
             }
         }
         Ok(())
@@ -177,9 +200,12 @@ impl Work<'_> {
     }
 
     /// Pods that stay would be deleted with their Node, so they end the command.
-    fn drain(&mut self, which: usize, node: &Node) -> Result<(), String> {
+    fn drain(&mut self, which: usize, node: &Node, leaves: bool) -> Result<(), String> {
         let (site, nodes) = (&self.site, self.pair.nodes());
-        let options = nodes.text(which, &Task::OwnJoinOptions)?;
+        let settings = match nodes.read_settings(which) {
+            Err(_) if !leaves => Default::default(),
+            read => read?.0,
+        };
         let labelling = labelling::read(&*site.kube()?, node)?;
         if let Some(why) = labelling
             .as_ref()
@@ -191,7 +217,7 @@ impl Work<'_> {
                 node.name
             ));
         }
-        let record = Readdressing::new(&node.name, options, labelling);
+        let record = Readdressing::new(&node.name, settings, labelling);
         nodes.both(|_| Task::Readdressing(Some(Box::new(record.clone()))))?;
         self.record = Some(record);
         Ok(())

@@ -172,7 +172,7 @@ fn steps(
     if joins {
         step(
             Step::Leave,
-            "remove it from Kubernetes; it loses its container images, containerd's configuration and its Node's annotations",
+            "remove it from Kubernetes; it loses its container images and its Node's annotations",
         );
     }
     let changes: Vec<_> = pending
@@ -294,7 +294,7 @@ mod tests {
     fn an_interrupted_move_goes_on_or_back_from_either_configuration_but_only_beside_a_voter() {
         let ([one, two], picture) = (changes(), on("haone", resyncing()));
         let mut nodes = nodes();
-        nodes[0].readdressing = Some(Readdressing::new("hatwo", String::new(), None));
+        nodes[0].readdressing = Some(Readdressing::new("hatwo", Default::default(), None));
         (nodes[1].cluster, nodes[1].member_address) = (Cluster::Apart, None);
         (nodes[1].configuration, nodes[1].only_addresses_differ) = (Configuration::Other, true);
         let back = [one, two].map(|Change { old, new }| Change { old: new, new: old });
@@ -313,7 +313,7 @@ mod tests {
             outline(plan(&nodes, &picture, TOML, &[two])),
             [(1, vec![Links, Finish])]
         );
-        nodes[0].readdressing = Some(Readdressing::new("haone", String::new(), None));
+        nodes[0].readdressing = Some(Readdressing::new("haone", Default::default(), None));
         assert!(plan(&nodes, &picture, TOML, &[one, two]).is_err());
     }
 

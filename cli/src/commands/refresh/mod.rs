@@ -223,6 +223,8 @@ impl Work<'_> {
                 RefreshStep::Move(node) => r#move::to(self.site, node, within)?,
             }
             until_both(self.site, within, PairStatus::has_spare_but_for_versions)?;
+            let (RefreshStep::Refresh(node) | RefreshStep::Move(node)) = step;
+            super::serving::until_serving(self.site, node)?;
         }
         Ok(())
     }

@@ -18,7 +18,9 @@ impl RefreshStep {
                 "refresh the snap on {node}, which is the spare then, and wait until it can take over again"
             ),
             Self::Move(node) => {
-                format!("move the voter's role to {node}: the API is unavailable for a few seconds")
+                format!(
+                    "move the voter's role to {node}: the API is unavailable meanwhile, usually for 15 to 35 s"
+                )
             }
         }
     }

@@ -130,6 +130,14 @@ pub(super) fn go(args: &Args, this: &ThisNode) -> Result<(), Failure> {
             .then(|| errln!("warning: {words}"))
             .ok_or_else(|| words.into());
     }
+    let ask_api = || site.kube().and_then(|api| Ok(api.get("/readyz", &[])?));
+    let _waiting = waiting_for("Kubernetes' API");
+    if let Err(why) = wait::until_ok(LOAD, ask_api) {
+        errln!(
+            "warning: the datastore works, but this node's API server does not answer: {why}. See `journalctl -eu {}`",
+            config.k8s.unit(config.k8s.distribution.api_server)
+        );
+    }
     if part == Part::Voter {
         crate::workloads::drain::clean_both(site, |_| Some(false));
     }
@@ -150,7 +158,7 @@ fn describe(site: &Site, part: Part, joins: bool) {
         Part::Unmoved => "Its databases have not moved, and stay where they are.",
     };
     outln!(
-        "{} is taken out of two-node-ha: Pacemaker, Corosync and DRBD are stopped and stay off. {databases}",
+        "{} is taken out of two-node-ha: Pacemaker, Corosync and DRBD are stopped and stay off, and the snap's services restart. {databases}",
         site.me.name
     );
 }

@@ -7,9 +7,11 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use two_node_ha_config::VolumeKind;
-use two_node_ha_host::snap::membership;
 use two_node_ha_host::snap::membership::k8s::join_options::JoinOptions;
+use two_node_ha_host::snap::membership::{self, JoinSettings};
+use two_node_ha_planner::printable::printable;
 
+use super::serving::until_both_serve;
 use super::until_both::until_both;
 use super::{joining, maintenance, pair};
 use crate::failure::Failure;
@@ -33,7 +35,7 @@ pub struct Args {
     target: String,
     #[command(flatten)]
     options: pair::Options,
-    /// The options for `k8s join-cluster --file`; by default the settings of this node's control plane
+    /// The options for `k8s join-cluster --file`; by default the settings of this node's control plane, and its registry mirrors
     #[arg(long, value_name = "FILE")]
     join_config: Option<PathBuf>,
     /// Overwrite the volume's backing device or file there, even if it holds data
@@ -127,13 +129,17 @@ pub(super) fn go(args: &Args, this: &ThisNode) -> Result<(), Failure> {
             .map_err(|why| format!("nothing was done: {why}"))?;
     }
     let takes_options = membership::of(&site.config).takes_options();
-    let options = match &args.join_config {
+    let settings = match &args.join_config {
         Some(_) if !takes_options => {
             return Err("nothing was done: `microk8s join` takes no options from a file; leave --join-config out".into());
         }
-        Some(file) => read_options(file)?,
-        None if there.member || !takes_options => String::new(),
-        None => own_options(site, &nodes)?,
+        Some(file) => JoinSettings {
+            options: read_options(file)?,
+            ..JoinSettings::default()
+        },
+        None if there.member || !takes_options => JoinSettings::default(),
+        None => read_own_settings(site, &nodes, &here)
+            .map_err(|why| format!("nothing was done: {why}"))?,
     };
     outln!("{} stays the voter, and goes on meanwhile.", site.me.name);
     if !args.options.approve(&steps)? {
@@ -144,11 +150,12 @@ pub(super) fn go(args: &Args, this: &ThisNode) -> Result<(), Failure> {
         nodes,
         here: &here,
         was_set_up: there.moved,
-        options,
+        settings,
     };
     pair::take(&steps, |step| work.take(*step))
         .map_err(|why| format!("{why}\nRun the same command again to resume"))?;
     until_both(site, SETTLE, PairStatus::has_spare_for_datastore)?;
+    until_both_serve(site)?;
     outln!(
         "{name} is the spare. Run `two-node-ha doctor` on each node: it also tries the fence devices"
     );
@@ -186,15 +193,27 @@ fn read_options(file: &Path) -> Result<String, String> {
 }
 
 /// The settings of this node's control plane, if the new machine has the files that they name.
-fn own_options(site: &Site, nodes: &Nodes<'_>) -> Result<String, String> {
+fn read_own_settings(
+    site: &Site,
+    nodes: &Nodes<'_>,
+    here: &NodeState,
+) -> Result<JoinSettings, String> {
     let options = JoinOptions::for_the_peer(&site.paths, &site.config)?;
     let kept = format!("{} here", site.config.k8s.arguments_file("").display());
     joining::warn_of_uncarried(&site.peer.name, &options.uncarried, &kept);
+    let settings = options.settings().adapt_to(here.snap.as_deref())?;
+    for (file, _) in settings.files.iter() {
+        outln!(
+            "{} gets {}, unless it has that file.",
+            site.peer.name,
+            printable(&file.to_string_lossy())
+        );
+    }
     let files = options.other_files(&site.paths, &site.config);
     match &nodes.lacking(THERE, &Task::LackingFiles(files))?[..] {
-        [] => Ok(options.text()),
+        [] => Ok(settings),
         lacking => Err(format!(
-            "nothing was done: the control plane here reads {}. Copy that to {}, or name other settings with --join-config",
+            "the snap's services here read {}. Copy that to {}, or name other settings with --join-config",
             lacking.join(", "),
             site.peer.name
         )),
@@ -214,7 +233,7 @@ struct Work<'a> {
     here: &'a NodeState,
     /// Whether only the disk is new there.
     was_set_up: bool,
-    options: String,
+    settings: JoinSettings,
 }
 
 impl Work<'_> {
@@ -309,7 +328,7 @@ impl Work<'_> {
                 }
                 fill(nodes)
             }
-            Step::Join => nodes.join(HERE, &self.options),
+            Step::Join => nodes.join(HERE, self.settings.clone()),
         }
     }
 }

@@ -4,10 +4,9 @@ use std::time::Duration;
 
 use two_node_ha_backup::{Contents, Plan};
 use two_node_ha_config::{Config, PATH};
-use two_node_ha_datastore::{Datastore as _, Local, PATIENCE};
 use two_node_ha_host::snap::installed::{Installed, minor};
+use two_node_ha_host::snap::revision::restarts_network;
 use two_node_ha_host::store::hold;
-use two_node_ha_host::wait;
 use two_node_ha_planner::printable::printable;
 
 use super::args::Args;
@@ -16,16 +15,17 @@ use super::way::Way;
 use super::work::{First, Source, Work};
 use super::{anew, cluster, order, target, way};
 use crate::commands::backup::describe;
+use crate::commands::serving;
 use crate::failure::Failure;
 use crate::health::picture_of;
 use crate::pair::ThisNode;
 use crate::site::Site;
-use crate::tasks::{Configuration, HERE, NodeState, THERE};
+use crate::tasks::{Configuration, HERE, NodeState, Nodes, THERE};
 use crate::token_keys;
 use crate::workloads::drain;
 
-/// How long the API server may take to start.
-const API: Duration = Duration::from_secs(300);
+/// How long systemd may take to restart k8sd.
+const RESTART: Duration = Duration::from_secs(300);
 
 /// `first` is given if claims are restored, too. Returns whether the person has been asked.
 pub fn run(
@@ -72,7 +72,7 @@ pub fn run(
     if let Some(left) = anew::afterwards(&site.config).filter(|_| work.empties()) {
         errln!("warning: {left}");
     }
-    wait_for_the_api(site)?;
+    serving::until_serving(site, &site.me.name)?;
     // The backup may be from a time when a node was marked as off. Both run now.
     if !args.here {
         let pair = picture_of(site);
@@ -80,7 +80,14 @@ pub fn run(
             pair.voter().map(|voter| voter.name == node.name)
         });
     }
-    renew_tokens(site, &backup).map(|()| true)
+    renew_tokens(site, &backup)?;
+    if !args.here {
+        // The claims may have yet to be restored.
+        if let Err(why) = serving::until_serving(site, &site.peer.name) {
+            errln!("warning: {why}");
+        }
+    }
+    Ok(true)
 }
 
 /// Prints what would be done. Fails for whatever is known to make that fail.
@@ -154,6 +161,16 @@ fn show_plan<'a>(
             "; the contents of their volumes are not restored"
         }
     );
+    if config.k8s.distribution.manager.is_some() {
+        outln!(
+            "The settings of `k8s set` stay as they are now. k8sd restarts on both nodes{}.",
+            if restarts_network(&site.paths, config) {
+                ", which restarts Cilium"
+            } else {
+                ""
+            }
+        );
+    }
     if plan.is_some() {
         outln!(
             "What the datastore has now is kept in {}.",
@@ -210,11 +227,27 @@ pub fn put_into_service(
             data.keep()?
         );
     }
-    Ok(order::restore(
-        &nodes,
-        seen.map(|node| node.restoring),
-        data,
-    )?)
+    let kept = order::restore(&nodes, seen.map(|node| node.restoring), data)?;
+    restart_manager(site, &nodes, args.here);
+    Ok(kept)
+}
+
+/// k8sd's controllers have ended for good while the API was off. At its start k8sd also compares the restored objects of its
+/// features, such as the network and DNS, with its settings.
+fn restart_manager(site: &Site, nodes: &Nodes<'_>, is_alone: bool) {
+    let Some(manager) = &site.config.k8s.distribution.manager else {
+        return;
+    };
+    let unit = site.config.k8s.unit(manager.service);
+    for node in [HERE, THERE]
+        .into_iter()
+        .filter(|node| !is_alone || *node == HERE)
+    {
+        outln!("restarting {} on {}", manager.service, nodes.names[node]);
+        if let Err(why) = nodes.run(node, &["systemctl", "try-restart", &unit], RESTART) {
+            errln!("warning: {why}. Type there: systemctl restart {unit}");
+        }
+    }
 }
 
 /// Fails if a control plane could run through the restore (I14).
@@ -290,18 +323,6 @@ fn table(plan: &Plan) -> String {
         text += &format!("{add:>8}{change:>8}{delete:>8}  {}\n", printable(kind));
     }
     text
-}
-
-fn wait_for_the_api(site: &Site) -> Result<(), Failure> {
-    outln!("waiting for Kubernetes' API");
-    let local = Local::new(&site.config.clone().into(), &site.paths);
-    let mut last = String::new();
-    let ready = wait::until(wait::deadline(API), Duration::from_secs(1), || {
-        Ok::<_, Failure>(local.api(PATIENCE).map_err(|why| last = why).ok())
-    })?;
-    ready.ok_or_else(|| {
-        format!("the API server is not ready: {last}. See `two-node-ha status`").into()
-    })
 }
 
 #[cfg(test)]

@@ -110,19 +110,21 @@ fn k8sd(node: &Node<'_>, status: u16, joins: bool) -> thread::JoinHandle<String>
 #[test]
 fn the_token_of_a_join_is_in_no_argument_and_no_error_and_only_a_member_has_joined() {
     for (status, joins) in [(200, true), (200, false), (500, false), (404, false)] {
-        on_haone(&config(), 0, |node, runner| {
+        let mut config = config();
+        config.k8s.k8sd_port = 7400;
+        on_haone(&config, 0, |node, runner| {
             let k8sd = k8sd(node, status, joins);
-            let joined = node.join("hunter2", "{}");
+            let joined = node.join("hunter2", &JoinSettings::default());
             assert_eq!(joined.is_ok(), joins);
             assert!(!format!("{joined:?} {:?}", runner.calls()).contains("hunter2"));
             let request = k8sd.join().unwrap();
-            let address = format!("\"address\":\"{}:6400\"", node.config.nodes[0].address);
+            let address = format!("\"address\":\"{}:7400\"", node.config.nodes[0].address);
             assert!(
                 request.contains("\"token\":\"hunter2\"") && request.contains(&address),
                 "{request}"
             );
             // k8sd would refuse a second join.
-            assert!(!joins || node.join("hunter2", "{}").is_ok());
+            assert!(!joins || node.join("hunter2", &JoinSettings::default()).is_ok());
         });
     }
 }
@@ -142,21 +144,46 @@ fn a_join_that_has_failed_lasts_until_k8sd_has_undone_it() {
             fs::remove_dir_all(&raft).unwrap();
             is_held
         });
-        node.join("hunter2", "{}").unwrap_err();
+        node.join("hunter2", &JoinSettings::default()).unwrap_err();
         assert!(undoing.join().unwrap());
     });
 }
 
 #[test]
 fn a_token_is_revoked_and_those_of_others_stay() {
-    for (status, is_gone) in [(200, true), (404, true), (500, false)] {
+    let old = "/core/1.0/tokens/hatwo ";
+    for (deletes_at, lists, is_gone) in [
+        (old, true, true),
+        ("/core/control/tokens/hatwo ", true, true),
+        ("/core/elsewhere", true, false),
+        (old, false, false),
+    ] {
         on_haone(&config(), 0, |node, _| {
-            let k8sd = k8sd(node, status, false);
-            assert_eq!(node.revoke_token("hunter2").is_ok(), is_gone);
-            assert!(
-                k8sd.join()
-                    .unwrap()
-                    .starts_with("DELETE /core/1.0/tokens/hatwo ")
+            let listener =
+                UnixListener::bind(raft(node, Database::K8sd).with_file_name("control.socket"))
+                    .unwrap();
+            thread::spawn(move || {
+                let mut tokens = vec![
+                    serde_json::json!({"name": "worker"}),
+                    serde_json::json!({"name": "hatwo"}),
+                ];
+                for mut stream in listener.incoming().flatten() {
+                    let mut request = [0; 4096];
+                    let length = stream.read(&mut request).unwrap();
+                    let is = |wanted: &str| request[..length].starts_with(wanted.as_bytes());
+                    let is_known = is(&format!("DELETE {deletes_at}")) && tokens.pop().is_some()
+                        || lists && is("GET /core/control/tokens ");
+                    let (status, body) = (
+                        if is_known { 200 } else { 404 },
+                        serde_json::json!({"metadata": tokens}),
+                    );
+                    write!(stream, "HTTP/1.0 {status} X\r\n\r\n{body}").unwrap();
+                }
+            });
+            assert_eq!(
+                node.revoke_token("hunter2").is_ok(),
+                is_gone,
+                "{deletes_at}"
             );
         });
     }

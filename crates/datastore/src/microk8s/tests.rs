@@ -64,7 +64,7 @@ fn a_join_shows_no_token_and_has_to_end_at_the_configured_address() {
                 ..here
             },
             &invitation,
-            "",
+            &Default::default(),
         )
     };
     assert!(!join(1, 1).unwrap_err().contains("secret"));

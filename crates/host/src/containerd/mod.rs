@@ -181,6 +181,27 @@ impl<'a> Containerd<'a> {
                 self.run(&[&[command, "delete", "--sync", "--"], objects].concat())?;
             }
         }
+        self.remove_nameless_ingests()
+    }
+
+    /// containerd keeps a blob that is arriving in a directory, and finds that again only by its file `ref`. A power cut
+    /// can leave that file empty.
+    fn remove_nameless_ingests(&self) -> Result<(), Error> {
+        /// containerd writes the file right after it has made the directory.
+        const NEW: Duration = Duration::from_secs(5);
+        for ingest in list_files(&self.root().join("io.containerd.content.v1.content/ingest")) {
+            let changed = ingest.metadata().and_then(|found| found.modified());
+            let is_old = changed.is_ok_and(|at| !at.elapsed().is_ok_and(|age| age < NEW));
+            let is_nameless = match std::fs::read(ingest.join("ref")) {
+                Ok(name) => name.iter().all(|byte| *byte == 0),
+                Err(error) => error.kind() == std::io::ErrorKind::NotFound,
+            };
+            if is_old && is_nameless {
+                two_node_ha_disk::tree::remove_if_there(&ingest).map_err(|error| {
+                    Error::Failed(format!("removing {}: {error}", ingest.display()))
+                })?;
+            }
+        }
         Ok(())
     }
 

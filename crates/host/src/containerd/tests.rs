@@ -312,3 +312,32 @@ proptest! {
         prop_assert!(read_list(&text).is_empty());
     }
 }
+
+#[test]
+fn a_clean_up_removes_the_part_of_a_blob_whose_name_a_power_cut_has_taken() {
+    with_containerd(&Scripted::new().answer("", 0, ""), |containerd| {
+        let ingests = containerd
+            .root()
+            .join("io.containerd.content.v1.content/ingest");
+        for (directory, name, age) in [
+            ("cut", "", 60),
+            ("named", "k8s.io/1/layer", 60),
+            ("new", "", 0),
+        ] {
+            let directory = ingests.join(directory);
+            std::fs::create_dir_all(&directory).unwrap();
+            std::fs::write(directory.join("ref"), name).unwrap();
+            let changed = std::time::SystemTime::now() - Duration::from_secs(age);
+            std::fs::File::open(directory)
+                .unwrap()
+                .set_modified(changed)
+                .unwrap();
+        }
+        let image = format!("sha256:{}", "a".repeat(64)).try_into().unwrap();
+        containerd.clean_up(&image, &[]).unwrap();
+        assert_eq!(
+            list_files(&ingests),
+            ["named", "new"].map(|name| ingests.join(name))
+        );
+    });
+}

@@ -177,7 +177,7 @@ impl View {
             };
             IMAGE_MISSING.raise(name(one)).with_remedy(remedy)
         });
-        let not_copied = Kind::warning("image-not-copied", "An image is missing");
+        let not_copied = Kind::warning("image-not-copied", "A container image is missing");
         let found = [
             find_stuck(&vital, IMAGE_MISSING).or(coming),
             find_stuck(&others, not_copied),

@@ -8,6 +8,7 @@ pub mod address;
 pub mod backup;
 pub mod confirmation;
 pub mod connection;
+pub mod controllers;
 pub mod corosync;
 pub mod detour;
 pub mod disk;

@@ -67,6 +67,7 @@ pub struct View {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct TakeOver {
     pub is_drain: bool,
+    pub is_cut_off: bool,
 }
 
 impl super::Step for TakeOver {
@@ -112,6 +113,7 @@ pub fn decide(view: &Option<View>) -> Next<TakeOver> {
         None => take(
             TakeOver {
                 is_drain: view.request.is_drain,
+                is_cut_off: view.request.is_cut_off,
             },
             &why,
         ),

@@ -9,6 +9,8 @@ use two_node_ha_command::Runner;
 use two_node_ha_config::{Config, Node};
 use two_node_ha_node::Paths;
 
+pub use k8s::join_options::JoinSettings;
+
 /// The snap waits for a member that is gone for minutes, and its own limit of a join is too short for a slow machine.
 pub const SNAP: Duration = Duration::from_secs(600);
 
@@ -39,10 +41,12 @@ pub trait Membership {
     fn revoke(&self, here: Here<'_>, token: &str) -> Result<(), String>;
 
     /// On the peer: joins, and succeeds only if it is a member at its configured address then. No error has the token.
-    fn join(&self, here: Here<'_>, token: &str, options: &str) -> Result<(), String>;
+    fn join(&self, here: Here<'_>, token: &str, settings: &JoinSettings) -> Result<(), String>;
 
-    /// Before this node is removed: the options that bring its settings back at its next join.
-    fn own_options(&self, here: Here<'_>) -> Result<String, String>;
+    /// Before this node is removed: what brings its settings back at its next join, and which of them stay lost.
+    fn read_own_settings(&self, _here: Here<'_>) -> Result<(JoinSettings, Vec<String>), String> {
+        Ok(Default::default())
+    }
 
     /// Whether a join can be told the node's address and settings.
     fn takes_options(&self) -> bool;

@@ -7,12 +7,15 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
 use std::path::{Path, PathBuf};
 
-use serde::Serialize;
+use serde::{Deserialize, Serialize};
+use serde_json::Value;
 use two_node_ha_config::{Config, Node};
 use two_node_ha_node::Paths;
 
+use super::kept_files::{self, KeptFiles};
 use crate::certificates;
 use crate::snap::arguments::Arguments;
+use crate::snap::installed::minor;
 
 /// The services whose arguments may differ from machine to machine.
 const OF_THE_MACHINE: [&str; 3] = ["kubelet", "kube-proxy", "containerd"];
@@ -43,7 +46,56 @@ const OF_A_JOIN: [&str; 10] = [
     "etcd/server",
 ];
 
+/// Up to this minor version, k8sd appends a directory of this name to the option `containerd-base-dir`.
+const APPENDED: (u32, &str) = (35, "k8s-containerd");
+
 type Texts = BTreeMap<String, String>;
+
+/// What a join is given.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct JoinSettings {
+    /// The content of the file for `k8s join-cluster --file`. It may have secrets.
+    pub options: String,
+    #[serde(default, skip_serializing_if = "KeptFiles::is_empty")]
+    pub files: KeptFiles,
+}
+
+impl JoinSettings {
+    pub fn list_files_with_addresses(&self, config: &Config) -> Vec<&PathBuf> {
+        let naming = self
+            .files
+            .iter()
+            .filter(|(_, text)| names_a_node(config, text));
+        naming.map(|(file, _)| file).collect()
+    }
+
+    /// Settings that were read from a node have the directory that containerd is to get. This returns the option from
+    /// which a snap of this version makes that directory.
+    pub fn adapt_to(&self, version: Option<&str>) -> Result<Self, String> {
+        let mut options: Value = serde_json::from_str(&self.options).unwrap_or_default();
+        let Some(Value::String(base)) = options.get_mut("containerd-base-dir") else {
+            return Ok(self.clone());
+        };
+        let Some(minor) = version.and_then(minor) else {
+            return Err("containerd-base-dir depends on the snap's version, and snapd does not name that. Run this again once `snap list k8s` works".into());
+        };
+        if minor <= APPENDED.0 {
+            let option = Path::new(base)
+                .parent()
+                .filter(|_| Path::new(base).ends_with(APPENDED.1));
+            *base = option.map(|option| option.display().to_string()).ok_or_else(|| {
+                format!(
+                    "containerd is in {base}, which a join with Kubernetes 1.{minor} cannot give it; see two-node-ha-runbook(7), \
+                     \"A node cannot leave or join Kubernetes\""
+                )
+            })?;
+        }
+        Ok(Self {
+            options: options.to_string(),
+            files: self.files.clone(),
+        })
+    }
+}
 
 #[derive(Debug, Serialize)]
 #[serde(rename_all = "kebab-case")]
@@ -54,6 +106,8 @@ pub struct JoinOptions {
     containerd_base_dir: Option<String>,
     #[serde(flatten)]
     arguments: BTreeMap<String, Texts>,
+    #[serde(skip)]
+    files: KeptFiles,
     /// The settings that these options cannot express, without their values, which may be secret.
     #[serde(skip)]
     pub uncarried: Vec<String>,
@@ -70,7 +124,7 @@ pub fn external_authorities(paths: &Paths, config: &Config) -> Vec<String> {
 }
 
 impl JoinOptions {
-    /// For the other node: the arguments of the control plane and of the datastore.
+    /// For the other node: the arguments of the control plane and of the datastore, and the registry mirrors.
     pub fn for_the_peer(paths: &Paths, config: &Config) -> Result<Self, String> {
         let mut options = Self::read(paths, config, &[])?;
         let is_own = |name: &str| {
@@ -79,20 +133,90 @@ impl JoinOptions {
                 .is_some_and(|me| name == me.name || name == me.hostname)
         };
         options.extra_sans.retain(|name| !is_own(name));
+        let containerd = options.containerd_directory();
+        let mut all = options.list_deleted(paths, config)?;
+        // The others may be of this machine alone, such as the runtime for a graphics card.
+        all.retain(|file| {
+            file.starts_with(containerd.join("hosts.d"))
+                || file.starts_with(containerd.join("conf.d"))
+                || is_environment(file)
+        });
+        options.keep(paths, all, |file| {
+            file.starts_with(containerd.join("hosts.d"))
+        })?;
         Ok(options)
     }
 
-    /// For this node: those of all services.
+    /// For this node: the arguments of all services, and the files that its removal deletes. Fails if a service would lack
+    /// a file afterwards.
     pub fn to_join_again(paths: &Paths, config: &Config) -> Result<Self, String> {
-        let file = format!(
-            "/var/snap/{}/common/lock/.containerd-base-dir",
-            config.k8s.snap
+        let mut options = Self::read(paths, config, &OF_THE_MACHINE)?;
+        let is_outdated = |file: &Path| {
+            is_environment(file)
+                && names_a_node(
+                    config,
+                    &fs::read_to_string(paths.at(file)).unwrap_or_default(),
+                )
+        };
+        let lost = options.keep(paths, options.list_deleted(paths, config)?, |file| {
+            !is_outdated(file)
+        })?;
+        let needed = options.list_read_files().find(|file| lost.contains(file));
+        match needed {
+            Some(file) => Err(format!(
+                "a service reads {}, which `k8s remove-node` deletes, and which is no text or is too large to be carried. \
+                 Move it to another directory, and correct the argument in {}",
+                file.display(),
+                config.k8s.arguments_file("").display()
+            )),
+            None => Ok(options),
+        }
+    }
+
+    fn containerd_directory(&self) -> PathBuf {
+        Path::new(self.containerd_base_dir.as_deref().unwrap_or("/")).join("etc/containerd")
+    }
+
+    /// The files that a removal deletes, but for those that the options bring back.
+    fn list_deleted(&self, paths: &Paths, config: &Config) -> Result<Vec<PathBuf>, String> {
+        let list = |directory: &Path| {
+            kept_files::list(paths, directory).map_err(|error| error.to_string())
+        };
+        let k8s = &config.k8s;
+        let mut all = list(&k8s.arguments_file(""))?;
+        all.retain(|file| {
+            let mut services = k8s
+                .distribution
+                .control_plane
+                .iter()
+                .chain(&OF_THE_MACHINE)
+                .chain(&["etcd", "k8s-dqlite"]);
+            file.parent() != Some(&k8s.arguments_file("conf.d"))
+                && !services.any(|name| *file == k8s.arguments_file(name))
+        });
+        all.extend(list(&self.containerd_directory())?);
+        Ok(all)
+    }
+
+    /// Carries the wanted ones of these files. The others are noted, and returned.
+    fn keep(
+        &mut self,
+        paths: &Paths,
+        all: Vec<PathBuf>,
+        is_wanted: impl Fn(&Path) -> bool,
+    ) -> Result<Vec<PathBuf>, String> {
+        let (wanted, mut lost): (Vec<_>, Vec<_>) =
+            all.into_iter().partition(|file| is_wanted(file));
+        lost.extend(
+            self.files
+                .add(paths, wanted)
+                .map_err(|error| error.to_string())?,
         );
-        let base = fs::read_to_string(paths.at(Path::new(&file))).unwrap_or_default();
-        Ok(Self {
-            containerd_base_dir: Some(base.trim().to_owned()).filter(|base| base.len() > 1),
-            ..Self::read(paths, config, &OF_THE_MACHINE)?
-        })
+        self.uncarried.extend(
+            lost.iter()
+                .map(|file| format!("the file {}", file.display())),
+        );
+        Ok(lost)
     }
 
     /// What names an address of a node is left to the snap.
@@ -104,7 +228,6 @@ impl JoinOptions {
             .flat_map(Node::addresses)
             .map(|one| one.to_string())
             .collect();
-        let names_a_node = |text: &str| addresses.iter().any(|address| has_address(text, address));
         let (mut arguments, mut uncarried) = (BTreeMap::new(), BTreeSet::new());
         for service in [
             k8s.distribution.control_plane,
@@ -113,19 +236,23 @@ impl JoinOptions {
         ]
         .concat()
         {
-            let file = Arguments::read(&paths.at(&k8s.arguments_file(service)))?;
+            let file = k8s.arguments_file(service);
+            let text = Arguments::read(&paths.at(&file))?;
+            let all = text.list_for_double_quotes().map_err(|line| {
+                format!("{}:{line}: a join cannot carry this line. Write one argument on each line, as --name=\"value\"", file.display())
+            })?;
             let mut kept = Texts::new();
-            for (name, value) in file.all() {
+            for (name, value) in all {
                 if OF_THE_MEMBER.iter().any(|own| name.starts_with(own)) {
                     continue;
                 }
-                if names_a_node(value) {
+                if names_a_node(config, &value) {
                     if !WITH_ADDRESS.iter().any(|end| name.ends_with(end)) {
                         uncarried
                             .insert(format!("{service}'s {name}, which names a node's address"));
                     }
                 } else if kept
-                    .insert(name.into(), value.into())
+                    .insert(name.into(), value.clone())
                     .is_some_and(|earlier| earlier != value)
                 {
                     uncarried.insert(format!("{service}'s {name}, but for its last value"));
@@ -133,18 +260,6 @@ impl JoinOptions {
             }
             if !kept.is_empty() {
                 arguments.insert(format!("extra-node-{service}-args"), kept);
-            }
-        }
-        for entry in paths
-            .at(&k8s.arguments_file(""))
-            .read_dir()
-            .into_iter()
-            .flatten()
-            .flatten()
-        {
-            let name = entry.file_name().to_string_lossy().into_owned();
-            if name.ends_with("-env") {
-                uncarried.insert(format!("the file {}", k8s.arguments_file(&name).display()));
             }
         }
         let mut extra_sans = BTreeSet::from_iter(certificates::names(
@@ -155,8 +270,9 @@ impl JoinOptions {
         Ok(Self {
             extra_sans,
             extra_node_config_files: files(&paths.at(&k8s.arguments_file("conf.d")))?,
-            containerd_base_dir: None,
+            containerd_base_dir: read_base_directory(paths, config),
             arguments,
+            files: KeptFiles::default(),
             uncarried: uncarried.into_iter().collect(),
         })
     }
@@ -168,20 +284,53 @@ impl JoinOptions {
             file.parent() == Some(&config.k8s.arguments_file("conf.d"))
                 || made.any(|name| file.with_extension("") == config.k8s.pki_dir.join(name))
         };
-        let values = self.arguments.values().flatten();
-        // A log is written by the service, and a kubeconfig by the snap.
-        let read =
-            values.filter(|(name, _)| !name.contains("log-") && !name.ends_with("kubeconfig"));
-        read.map(|(_, value)| PathBuf::from(value))
+        // A mirror's certificates.
+        let quoted = self
+            .files
+            .iter()
+            .flat_map(|(_, text)| text.split(['"', '\'']).skip(1).step_by(2));
+        self.list_read_files()
+            .chain(quoted.map(PathBuf::from))
             .filter(|file| file.is_absolute() && paths.at(file).is_file())
-            .filter(|file| !is_brought(file))
+            .filter(|file| !is_brought(file) && !self.files.iter().any(|(kept, _)| kept == file))
             .collect()
     }
 
-    /// As JSON, which is YAML.
-    pub fn text(&self) -> String {
-        serde_json::json!(self).to_string()
+    /// The values of all arguments that may name a file to read. A log is written by the service, and a kubeconfig by the snap.
+    fn list_read_files(&self) -> impl Iterator<Item = PathBuf> {
+        let values = self.arguments.values().flatten();
+        values
+            .filter(|(name, _)| !name.contains("log-") && !name.ends_with("kubeconfig"))
+            .map(|(_, value)| PathBuf::from(value))
     }
+
+    /// The options are in JSON, which is YAML. A join takes the result of [`JoinSettings::adapt_to`].
+    pub fn settings(&self) -> JoinSettings {
+        JoinSettings {
+            options: serde_json::json!(self).to_string(),
+            files: self.files.clone(),
+        }
+    }
+}
+
+/// The directory below which containerd keeps everything, unless it is the root.
+fn read_base_directory(paths: &Paths, config: &Config) -> Option<String> {
+    let file = format!(
+        "/var/snap/{}/common/lock/.containerd-base-dir",
+        config.k8s.snap
+    );
+    let base = fs::read_to_string(paths.at(Path::new(&file))).ok()?;
+    Some(base.trim().to_owned()).filter(|base| base.len() > 1)
+}
+
+/// Whether the snap takes a service's environment from this file.
+fn is_environment(file: &Path) -> bool {
+    file.to_string_lossy().ends_with("-env")
+}
+
+fn names_a_node(config: &Config, text: &str) -> bool {
+    let mut addresses = config.nodes.iter().flat_map(Node::addresses);
+    addresses.any(|address| has_address(text, &address.to_string()))
 }
 
 /// Whether the text has this address, and not only one that begins or ends like it.
@@ -211,104 +360,4 @@ fn files(directory: &Path) -> Result<Texts, String> {
 }
 
 #[cfg(test)]
-mod tests {
-    use serde_json::{Value, json};
-    use two_node_ha_config::FloatingAddress;
-    use two_node_ha_planner::world::etcd_config;
-
-    use super::*;
-
-    #[test]
-    fn a_join_gets_what_the_administrator_has_set_and_nothing_of_the_old_membership() {
-        let root = tempfile::tempdir().unwrap();
-        let (paths, mut config) = (Paths::rooted(root.path().into()), etcd_config());
-        config.nodes[0].address = [192, 0, 2, 1].into();
-        config.addresses.push(FloatingAddress {
-            ip: "2001:db8::100".parse().unwrap(),
-            prefix: 64,
-            nic: None,
-        });
-        let arguments = |name| config.k8s.arguments_file(name);
-        for (file, text) in [
-            (
-                arguments("kube-apiserver"),
-                "--advertise-address=\"192.0.2.1\"\n--oidc-issuer-url=https://192.0.2.10\n--profiling\n\
-                 --encryption-provider-config=/etc/keys.yaml\n--audit-log-path=/var/log/audit\n",
-            ),
-            (
-                arguments("etcd"),
-                "--initial-cluster-state=new\n--name=haone\n--listen-peer-urls=https://192.0.2.1:2380\n",
-            ),
-            (arguments("kubelet"), "--max-pods 250\n"),
-            (arguments("conf.d/policy.yaml"), "rules: []\n"),
-            (
-                arguments("conf.d/auth-token-webhook.conf"),
-                "server: 192.0.2.1\n",
-            ),
-            ("/etc/keys.yaml".into(), ""),
-            ("/var/log/audit".into(), ""),
-            (
-                config.k8s.pki_dir.join("apiserver.crt"),
-                include_str!("../../../../tests/fixtures/certificates/with-names.crt"),
-            ),
-        ] {
-            fs::create_dir_all(paths.at(&file).parent().unwrap()).unwrap();
-            fs::write(paths.at(&file), text).unwrap();
-        }
-        let mut wanted = json!({
-            "extra-sans": ["2001:db8::100", "2001:db8::7", "k8s.example.org"],
-            "extra-node-config-files": {"policy.yaml": "rules: []\n"},
-            "extra-node-kube-apiserver-args": {
-                "--audit-log-path": "/var/log/audit",
-                "--encryption-provider-config": "/etc/keys.yaml",
-                "--oidc-issuer-url": "https://192.0.2.10",
-                "--profiling": "true",
-            },
-        });
-        let read = |options: &JoinOptions| serde_json::from_str::<Value>(&options.text()).unwrap();
-        let peers = JoinOptions::for_the_peer(&paths, &config).unwrap();
-        assert_eq!(read(&peers), wanted);
-        assert_eq!(
-            peers.other_files(&paths, &config),
-            [Path::new("/etc/keys.yaml")]
-        );
-        wanted["extra-node-kubelet-args"] = json!({"--max-pods": "250"});
-        wanted["extra-sans"] = json!(["2001:db8::100", "2001:db8::7", "haone", "k8s.example.org"]);
-        assert_eq!(
-            read(&JoinOptions::to_join_again(&paths, &config).unwrap()),
-            wanted
-        );
-    }
-
-    #[test]
-    fn what_a_join_neither_carries_nor_brings_is_named() {
-        let root = tempfile::tempdir().unwrap();
-        let (paths, config) = (Paths::rooted(root.path().into()), etcd_config());
-        let (arguments, pki) = (|name| config.k8s.arguments_file(name), &config.k8s.pki_dir);
-        let server = "--advertise-address=10.0.0.1\n--oidc-issuer-url=https://10.0.0.1\n--service-account-key-file=/old\n\
-                      --service-account-key-file=/etc/kubernetes/pki/serviceaccount.key\n\
-                      --encryption-provider-config=/etc/kubernetes/pki/keys.yaml\n";
-        for (file, text) in [
-            (arguments("kube-apiserver"), server),
-            (arguments("containerd-env"), "HTTPS_PROXY=hunter2"),
-            (pki.join("serviceaccount.key"), ""),
-            (pki.join("keys.yaml"), ""),
-        ] {
-            fs::create_dir_all(paths.at(&file).parent().unwrap()).unwrap();
-            fs::write(paths.at(&file), text).unwrap();
-        }
-        let options = JoinOptions::to_join_again(&paths, &config).unwrap();
-        assert_eq!(
-            options.other_files(&paths, &config),
-            [pki.join("keys.yaml")]
-        );
-        assert_eq!(
-            options.uncarried,
-            [
-                "kube-apiserver's --oidc-issuer-url, which names a node's address",
-                "kube-apiserver's --service-account-key-file, but for its last value",
-                "the file /var/snap/k8s/common/args/containerd-env",
-            ]
-        );
-    }
-}
+mod tests;

@@ -6,7 +6,7 @@ use std::path::Path;
 use two_node_ha_command::succeed;
 use two_node_ha_config::{Config, Node};
 
-use super::{Here, Membership, SNAP};
+use super::{Here, JoinSettings, Membership, SNAP};
 use crate::snap::arguments::Arguments;
 use crate::snap::installed::minor;
 use crate::snap::{self, members};
@@ -70,7 +70,12 @@ impl Membership for ClusterAgent {
     }
 
     /// MicroK8s gives the node the address from which its request came, and takes the token only as an argument.
-    fn join(&self, here: Here<'_>, invitation: &str, _options: &str) -> Result<(), String> {
+    fn join(
+        &self,
+        here: Here<'_>,
+        invitation: &str,
+        _settings: &JoinSettings,
+    ) -> Result<(), String> {
         let Here {
             config,
             paths,
@@ -92,10 +97,6 @@ impl Membership for ClusterAgent {
                     .into(),
             ),
         }
-    }
-
-    fn own_options(&self, _here: Here<'_>) -> Result<String, String> {
-        Ok(String::new())
     }
 
     fn takes_options(&self) -> bool {
