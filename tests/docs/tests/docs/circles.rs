@@ -284,7 +284,7 @@ fn uses(text: &str) -> Vec<(bool, String)> {
             .next()
             .unwrap_or_default()
             .trim();
-        let public = before.starts_with("pub");
+        let public = before == "pub" || before.starts_with("pub(") && before.ends_with(')');
         if before.is_empty() || public {
             let tree = text[line.0 + 4..].split(';').next().unwrap_or_default();
             found.push((

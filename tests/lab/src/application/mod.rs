@@ -95,10 +95,15 @@ fn install(lab: &Lab, voter: Node) -> Result<()> {
     until("the application", || lab.sh(voter, &apply, SETTLE))?;
     let api = Api::of(lab, voter)?;
     for node in NODES {
-        let taint = json!({"key": THEIR_TAINT, "effect": "PreferNoSchedule"});
-        set_taint(api, node, THEIR_TAINT, Some(&taint))?;
+        taint_as_administrator(api, node)?;
     }
     wait_for_scheduling(api, "data")
+}
+
+/// Gives the node a taint that has to survive all that two-node-ha does.
+pub fn taint_as_administrator(api: Api, node: Node) -> Result<()> {
+    let taint = json!({"key": THEIR_TAINT, "effect": "PreferNoSchedule"});
+    set_taint(api, node, THEIR_TAINT, Some(&taint))
 }
 
 /// Puts the leaders on this node, and waits for their rivals.

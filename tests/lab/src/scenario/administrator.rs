@@ -1,10 +1,11 @@
 //! What an administrator does in several scenarios.
 
-use super::{SETTLE, Stage, runbook};
+use super::{COMMAND, SETTLE, Stage, runbook};
 use crate::client::Lab;
 use crate::cluster::{NODES, Node};
-use crate::{agent, form, up};
-use anyhow::{Result, ensure};
+use crate::demo::http;
+use crate::{agent, form, net, up};
+use anyhow::{Context as _, Result, ensure};
 
 /// Gives both nodes their configuration with these lines behind it, or with `None` as it was before.
 pub fn configure(lab: &Lab, more: Option<&str>) -> Result<()> {
@@ -92,4 +93,19 @@ pub fn kubectl(lab: &Lab, node: Node, verb: &str, manifest: &str) -> Result<()> 
         SETTLE,
     )
     .map(drop)
+}
+
+/// A command has just reported success, so this node's API server has to take a write at the first attempt.
+pub fn expect_api(lab: &Lab, node: Node) -> Result<()> {
+    let put = || http::request(node, "PUT", "/kv/after-a-command", "yes", COMMAND);
+    let written = net::inside(lab.status()?.supervisor, put);
+    written
+        .map(drop)
+        .with_context(|| format!("the command has ended, and {node}'s API server takes no write"))
+}
+
+/// Has the stand-in for the API server take as long for each start as the original has been seen to, or its usual time.
+pub fn slow_down_api(lab: &Lab, node: Node, is_slow: bool) -> Result<()> {
+    let time = if is_slow { "40s" } else { "" };
+    lab.write(node, "/var/lib/lab-api-start", time.as_bytes())
 }

@@ -5,6 +5,7 @@ use super::{COMMAND, SETTLE, Scenario, Stage, return_as_spare, runbook};
 use crate::client::Lab;
 use crate::cluster::{NODES, Node};
 use crate::demo::writer::{Ack, Writer, missing, outage};
+use crate::snap::Datastore;
 use crate::{agent, form, progress, up};
 use anyhow::{Context as _, Result, ensure};
 use std::time::SystemTime;
@@ -20,12 +21,26 @@ const NAME: &str = "backup.tar.gz";
 pub const FILE: &str = "/host/backup.tar.gz";
 pub const RESTORE: &str = "two-node-ha restore --yes /host/backup.tar.gz";
 const UNFINISHED: &str = "A restore has not finished";
-/// Enough for several pages, and for a restore that can be cut.
-const FILL: &str = "lab-fill --count 1500 --bytes 4096";
+
+/// Adds enough keys for several pages, and for a restore that can be cut. The lab's k8s-dqlite has a small volume, and
+/// never compacts.
+fn fill(lab: &Lab, node: Node) -> Result<()> {
+    let bytes = if lab.datastore() == Datastore::Etcd {
+        4096
+    } else {
+        256
+    };
+    lab.sh(
+        node,
+        &format!("lab-fill --count 1500 --bytes {bytes}"),
+        SETTLE,
+    )
+    .map(drop)
+}
 
 fn run(stage: &mut Stage) -> Result<()> {
     let voter = agent::voter(&stage.lab, SETTLE)?;
-    stage.lab.sh(voter, FILL, SETTLE)?;
+    fill(&stage.lab, voter)?;
     let saved = back_up(stage, voter.peer())?;
     stage.acks.extend(saved);
     scheduled(&stage.lab, voter)?;
@@ -95,7 +110,7 @@ fn into_its_own_cluster(stage: &Stage, voter: Node) -> Result<()> {
     let writer = Writer::start(supervisor, "later");
     writer.wait_count(20, COMMAND)?;
     let later = writer.stop();
-    lab.sh(voter, FILL, SETTLE)?;
+    fill(lab, voter)?;
     form::log_in(lab, spare)?;
     lab.run(voter, &["sync"], COMMAND)?;
     interrupt(lab, spare, RESTORE, "keys are written")?;

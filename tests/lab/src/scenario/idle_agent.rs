@@ -11,7 +11,7 @@ use std::time::Duration;
 
 pub const SCENARIO: Scenario = Scenario {
     name: "idle-agent",
-    proves: "a settled agent is woken in 60 s for nothing but the samples of its fitness and its images, and a read of its voter's datastore once per interval",
+    proves: "a settled agent is woken in 60 s for nothing but the samples of its fitness, its images and k8sd's controllers, and a read of its voter's datastore once per interval",
     run,
 };
 
@@ -121,8 +121,12 @@ fn is_reader(thread: &str) -> bool {
 /// (proc_pid_status(5)). Threads are named by id and name.
 fn threads(lab: &Lab, node: Node) -> Result<BTreeMap<String, u64>> {
     let mut all = count_waits(lab, node)?;
-    // They sample the node, and containerd's database, at an interval.
-    all.retain(|thread, _| !thread.ends_with("(fitness)") && !thread.ends_with("(images)"));
+    // They sample the node, containerd's database and k8sd's lease at an interval.
+    all.retain(|thread, _| {
+        !["(fitness)", "(images)", "(controllers)"]
+            .iter()
+            .any(|name| thread.ends_with(name))
+    });
     Ok(all)
 }
 

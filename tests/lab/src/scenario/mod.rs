@@ -47,6 +47,7 @@ mod idle_agent;
 mod installed;
 mod joined_anew;
 mod k8sd_never_up;
+mod k8sd_state;
 mod kubelite;
 pub mod last_node;
 mod last_one;
@@ -176,7 +177,7 @@ impl Scenario {
 
 /// All of them, in the order in which they are taken: what the product is for comes first, and long
 /// ones before short ones, so that all lanes end at about the same time.
-pub static SCENARIOS: [Scenario; 181] = [
+pub static SCENARIOS: [Scenario; 184] = [
     first_start::SCENARIO,
     power_cut::SCENARIO,
     orderly_end::VOTER_OFF,
@@ -305,6 +306,9 @@ pub static SCENARIOS: [Scenario; 181] = [
     grown::FULL,
     grown::CUT,
     full_disk::VOLUME_ERROR,
+    k8sd_state::NODE_DELETED,
+    k8sd_state::ENDED,
+    k8sd_state::RESTORED,
     backed_up::SCENARIO,
     new_cluster::SCENARIO,
     replaced::MACHINE,

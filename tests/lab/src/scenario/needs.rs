@@ -3,11 +3,12 @@
 use super::{
     Scenario, Stage, address, cables, cannot_take_over, cilium_waits, controller_hangs,
     corosync_ended, damaged_log, dead_watches, dns_stays, drained, drilled, expired, first_start,
-    grown, handover, hard_shutdown, installed, joined_anew, k8sd_never_up, kubelite, last_node,
-    left_alone, left_behind, lost_disk, maintained, microk8s_typed, move_back, new_cluster,
-    older_etcd, orderly_end, pod_on_volume, pods_cut_again, pods_move, pods_stay, power_cut,
-    readdressed, readme, refreshed, removed, replaced, reverted, rotated, services_gated, sick,
-    upgraded, witness_decides, witness_shared, witness_stale, witness_unconfirmed,
+    grown, handover, hard_shutdown, installed, joined_anew, k8sd_never_up, k8sd_state, kubelite,
+    last_node, left_alone, left_behind, lost_disk, maintained, microk8s_typed, move_back,
+    new_cluster, older_etcd, orderly_end, pod_on_volume, pods_cut_again, pods_move, pods_stay,
+    power_cut, readdressed, readme, refreshed, removed, replaced, reverted, rotated,
+    services_gated, sick, upgraded, witness_decides, witness_shared, witness_stale,
+    witness_unconfirmed,
 };
 use crate::snap::{Datastore, Snap, Snapd};
 
@@ -88,6 +89,9 @@ const ONLY_ON: &[(&str, &[Datastore])] = &[
     (sick::QUOTA.name, &[Datastore::Etcd]),
     (sick::CUT_LOG.name, &[Datastore::Etcd]),
     (sick::ROOM.name, &[Datastore::Etcd]),
+    (k8sd_state::NODE_DELETED.name, &[Datastore::Etcd]),
+    (k8sd_state::RESTORED.name, K8S_SNAP),
+    (k8sd_state::ENDED.name, K8S_SNAP),
     (new_cluster::SCENARIO.name, K8S_SNAP),
     (super::unfit_voter::DRAIN.name, K8S_SNAP),
     (super::unfit_voter::KUBELET.name, K8S_SNAP),
@@ -115,7 +119,10 @@ const ONLY_ON: &[(&str, &[Datastore])] = &[
 ];
 
 /// Scenarios about the application. They are skipped in a lab without one.
-const NEED_WORKLOADS: [&str; 11] = [
+const NEED_WORKLOADS: [&str; 14] = [
+    k8sd_state::NODE_DELETED.name,
+    k8sd_state::RESTORED.name,
+    k8sd_state::ENDED.name,
     new_cluster::SCENARIO.name,
     dns_stays::SCENARIO.name,
     pod_on_volume::SCENARIO.name,

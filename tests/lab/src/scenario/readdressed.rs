@@ -1,6 +1,7 @@
 //! Both nodes move to another network under writes, and back.
 
-use super::administrator::{interrupt, warns};
+use super::administrator::{expect_api, interrupt, warns};
+use super::cannot_take_over::wait_for_status;
 use super::{COMMAND, Length, SETTLE, Scenario, Stage, return_as_spare, runbook};
 use crate::client::Lab;
 use crate::cluster::{LINKS, NODES, Node};
@@ -24,14 +25,18 @@ const BAN: u32 = 100;
 const AT_BOOT: &str = "/etc/systemd/system/lab-net.service.d/readdressed.conf";
 /// The stand-in for this service ignores its arguments.
 const SETTINGS: &str = "/var/snap/k8s/common/args/kube-proxy";
+/// Where k8sd puts containerd for `containerd-base-dir: /srv`.
+const BASE: &str = "/srv/k8s-containerd";
 
 fn run(stage: &mut Stage) -> Result<()> {
     let lab = &stage.lab;
     let voter = agent::voter(lab, SETTLE)?;
     let command = command()?;
+    wait_for_status(lab, voter, 0, "can take over")?;
     form::log_in(lab, voter)?;
     refusals(lab, voter, &command)?;
     both(|node| {
+        set_containerd_up(lab, node)?;
         lab.sh(
             node,
             &format!("echo --v={} >>{SETTINGS}", node.number()),
@@ -51,6 +56,7 @@ fn run(stage: &mut Stage) -> Result<()> {
     warns(lab, voter, UNFINISHED, true)?;
     let said = runbook::typed(lab, voter, &command, 4 * SETTLE)?;
     eprint!("{said}");
+    both(|node| expect_api(lab, node))?;
     writer.wait_after(SystemTime::now(), COMMAND)?;
     stage.acks.extend(writer.stop());
     ensure!(
@@ -79,6 +85,7 @@ fn run(stage: &mut Stage) -> Result<()> {
     );
     both(|node| lab.sh(node, &undo, COMMAND))?;
     form::log_out(lab)?;
+    wait_for_status(lab, dead, 0, "can take over")?;
     form::log_in(lab, dead)?;
     let back = said
         .lines()
@@ -101,6 +108,27 @@ fn run(stage: &mut Stage) -> Result<()> {
         )
     })?;
     stage.check_writes()
+}
+
+/// containerd's directory for its configuration. The lab's kubelet knows only the usual socket.
+fn find_containerd_directory(lab: &Lab, node: Node) -> String {
+    let has_base = node == Node::Two && !lab.snap().workloads;
+    format!("{}/etc/containerd", if has_base { BASE } else { "" })
+}
+
+/// Gives the node a registry mirror and a changed `config.toml`, and hatwo what a join with `containerd-base-dir` leaves.
+fn set_containerd_up(lab: &Lab, node: Node) -> Result<()> {
+    let directory = find_containerd_directory(lab, node);
+    let script = format!(
+        "if ! test -e {directory}; then
+            mkdir -p {BASE}/etc; mv /etc/containerd {directory}
+            cd /var/snap/k8s/common; sed -i 's|=\"/|=\"{BASE}/|' args/containerd; printf {BASE} >lock/.containerd-base-dir
+            systemctl restart snap.k8s.containerd
+        fi
+        cd {directory}; mkdir -p hosts.d/registry.example.org
+        echo '# mine' | tee -a config.toml >hosts.d/registry.example.org/hosts.toml"
+    );
+    lab.sh(node, &script, COMMAND).map(drop)
 }
 
 /// The runbook's command, with the lab's addresses.
@@ -160,6 +188,12 @@ fn without_the_old_addresses(lab: &Lab, node: Node) -> Result<()> {
         COMMAND,
     )
     .with_context(|| format!("{node} has lost its settings"))?;
+    let directory = find_containerd_directory(lab, node);
+    let mine = format!(
+        "cd {directory}; grep mine config.toml; grep mine hosts.d/*/hosts.toml; systemctl is-active snap.k8s.containerd"
+    );
+    lab.sh(node, &mine, COMMAND)
+        .with_context(|| format!("{node} has lost containerd's configuration"))?;
     let peer = node.peer();
     for path in [
         format!("to {}", peer.address()),

@@ -1,6 +1,6 @@
 //! Removes two-node-ha from both nodes, undoing `init`.
 
-use super::administrator::expect_refusal;
+use super::administrator::{expect_api, expect_refusal, slow_down_api};
 use super::{COMMAND, SETTLE, Scenario, Stage, runbook, switch_on};
 use crate::client::Lab;
 use crate::cluster::{NODES, Node};
@@ -50,7 +50,12 @@ fn again(stage: &mut Stage) -> Result<()> {
         expect_refusal(lab, voter, &init, &option)?;
         init += &option;
     }
+    slow_down_api(lab, spare, true)?;
     eprint!("{}", runbook::typed(lab, voter, &init, 2 * SETTLE)?);
+    NODES
+        .into_iter()
+        .try_for_each(|node| expect_api(lab, node))?;
+    slow_down_api(lab, spare, false)?;
     form::log_out(lab)?;
     agent::spare(lab, spare, SETTLE)?;
     writer.wait_after(SystemTime::now(), SETTLE)?;

@@ -1,6 +1,6 @@
 //! A machine or a disk is gone for good, and a new one takes its place, by the runbook's literal commands.
 
-use super::administrator::{empty_disks, expect_refusal, interrupt};
+use super::administrator::{empty_disks, expect_api, expect_refusal, interrupt, slow_down_api};
 use super::{COMMAND, SETTLE, Scenario, Stage, return_as_spare, runbook};
 use crate::client::Lab;
 use crate::cluster::{NODES, Node};
@@ -23,6 +23,7 @@ pub const DISK: Scenario = Scenario {
 };
 
 const ENTRY: &str = "A machine is replaced";
+const MIRROR: &str = "/etc/containerd/hosts.d/registry.example.org/hosts.toml";
 
 fn machine(stage: &mut Stage) -> Result<()> {
     let lab = &stage.lab;
@@ -61,8 +62,21 @@ fn machine(stage: &mut Stage) -> Result<()> {
             format!("touch /run/lab-upgrade; trap 'rm /run/lab-upgrade' EXIT; {replace}");
         expect_refusal(lab, left, &upgrading, "during an upgrade")?;
     }
+    let has_k8sd = lab.datastore() != Datastore::Microk8s;
+    if has_k8sd {
+        lab.sh(
+            left,
+            &format!("mkdir -p $(dirname {MIRROR}); echo '# mine' >{MIRROR}"),
+            COMMAND,
+        )?;
+    }
+    slow_down_api(lab, gone, true)?;
     interrupt(lab, left, &replace, "waiting for DRBD")?;
     finish(lab, left, &replace, epoch)?;
+    slow_down_api(lab, gone, false)?;
+    if has_k8sd {
+        lab.run(gone, &["grep", "mine", MIRROR], COMMAND)?;
+    }
     writer.wait_after(SystemTime::now(), COMMAND)?;
     stage.acks.extend(writer.stop());
 
@@ -120,6 +134,7 @@ fn commands(new: Node) -> Result<[String; 2]> {
 /// Runs the command to its end, and once more. The voter stays as it is.
 fn finish(lab: &Lab, voter: Node, replace: &str, epoch: u64) -> Result<()> {
     eprint!("{}", runbook::typed(lab, voter, replace, 2 * SETTLE)?);
+    expect_api(lab, voter.peer())?;
     let again = runbook::typed(lab, voter, replace, SETTLE)?;
     ensure!(
         again.contains("nothing to replace"),

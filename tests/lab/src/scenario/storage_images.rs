@@ -165,9 +165,9 @@ fn collect_and_cut(stage: &mut Stage) -> Result<()> {
         sed -i 's/^imageGCHigh.*/imageGCHighThresholdPercent: 1\\nimageGCLowThresholdPercent: 0\\nimageMinimumGCAge: 1ms/' kubelet.yaml
         systemctl restart snap.k8s.kubelet";
     lab.sh(spare, eager, SETTLE)?;
-    until("a garbage collection that has deleted all it could", || {
-        lab.sh(spare, "journalctl -u snap.k8s.kubelet -b | grep 'Image garbage collection failed.*\\(eligible\\|freed\\)'", COMMAND)
-    })?;
+    // The collection at the kubelet's start finds all images too young. The next one comes after five minutes.
+    let ended = "until journalctl -u snap.k8s.kubelet -b | grep 'Image garbage collection failed multiple times'; do sleep 5; done";
+    lab.sh(spare, ended, 3 * SETTLE)?;
     let left = lab.sh(spare, &format!("{CTR} images list --quiet"), COMMAND)?;
     ensure!(
         left.contains(POSTGRESQL) && !left.contains(UNUSED),

@@ -30,7 +30,7 @@ fn list_traces(lab: &Lab, node: Node) -> Result<String> {
         "{CTR} images list --quiet
         {CTR} leases list | grep expire || true
         ls {BLOBS}
-        ls {BLOBS}/../../ingest
+        find {BLOBS}/../../ingest -mindepth 1 -printf 'ingest %P, %s bytes\\n'
         {CTR} snapshots list | awk '$NF == \"Committed\" || /extract/ {{ print $1 }}'
         ls {RECORD} 2>/dev/null || true"
     );
@@ -86,7 +86,7 @@ fn run(stage: &mut Stage) -> Result<()> {
             .unwrap_or_else(|_| anyhow::bail!("the filling panicked"))
     })?;
     wait_for_traces(lab, spare, &before)?;
-    eprint!("{}", wait_for_status(lab, voter, 3, "WITHOUT A REGISTRY")?);
+    eprint!("{}", wait_for_status(lab, voter, 4, "WITHOUT A REGISTRY")?);
     let refused = lab.try_run(voter, &["two-node-ha", "move", spare.name()], SETTLE)?;
     eprint!("{}{}", refused.out, refused.err);
     ensure!(
@@ -108,7 +108,7 @@ fn run(stage: &mut Stage) -> Result<()> {
     lab.sh(spare, "rm /filler", COMMAND)?;
     interrupt(lab, spare, "")?;
     lab.cut(spare)?;
-    restore_usual_image(lab, voter)?;
+    shop::restart_with(lab, voter, POSTGRESQL, "Never")?;
     lab.sh(voter, "tc qdisc del dev vec0 root", COMMAND)?;
     switch_on(lab, spare)?;
     application::settle(lab)?;
