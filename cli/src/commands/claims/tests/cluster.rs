@@ -69,7 +69,9 @@ impl Cluster {
     }
 
     pub fn unmount_storage(&self) {
-        super::run_in(self.dir.path(), "umount mnt");
+        // A program that another test is just starting has this process's open files for a moment.
+        let script = "for _ in $(seq 300); do umount mnt && exit; sleep 0.2; done; exit 1";
+        super::run_in(self.dir.path(), script);
     }
 
     pub fn source(&self) -> PathBuf {
