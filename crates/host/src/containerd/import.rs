@@ -40,7 +40,10 @@ impl Containerd<'_> {
             .args(self.choose_local()?)
             .args(options)
             .args(["-"]);
-        let started = Command::new(&call.program)
+        // If `ctr` outlived the agent, it would see its input end, and give up the layers that it has.
+        let started = Command::new("/usr/bin/setpriv")
+            .args(["--pdeathsig", "KILL", "--"])
+            .arg(&call.program)
             .args(&call.args)
             .env_clear()
             .stdin(Stdio::piped())
