@@ -5,6 +5,7 @@ mod kubernetes;
 mod tests;
 mod uplink;
 
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use two_node_ha_disk::space::Fault;
@@ -22,6 +23,9 @@ use crate::act::Error;
 const ANSWER: Duration = Duration::from_secs(5);
 /// The pause before the kubeconfig is read again after a failure. Each attempt starts kubectl.
 const REREADING: Duration = Duration::from_secs(60);
+/// The pause between two samples of a voter that works and has no peer. Nobody could relieve that voter, and the pods of
+/// a takeover need the processor.
+const WITHOUT_PEER: Duration = Duration::from_secs(9);
 
 #[derive(Debug, Default)]
 pub struct Fitness {
@@ -29,6 +33,8 @@ pub struct Fitness {
     tracker: Tracker,
     uplink: uplink::Uplink,
     sampled: Option<Duration>,
+    /// Whether every part worked in the last sample.
+    was_flawless: bool,
     asked: Option<Duration>,
     client_due: Duration,
     renewal_due: Duration,
@@ -120,9 +126,16 @@ impl Keeper for Fitness {
             (health.verdict, health.lacks_kubelet) = (None, false);
         }
         let move_after = cx.config.agent.move_after;
-        if let Some(duty) = duty.filter(|_| self.sampled.is_none_or(|at| cx.now >= at + INTERVAL)) {
+        let is_alone = duty == Some(Duty::Voter) && cx.board.is_drbd_apart.load(Ordering::SeqCst);
+        let pause = match is_alone && self.was_flawless {
+            true => WITHOUT_PEER,
+            false => INTERVAL,
+        };
+        if let Some(duty) = duty.filter(|_| self.sampled.is_none_or(|at| cx.now >= at + pause)) {
             self.sampled = Some(cx.now);
             let (sample, sighting) = self.sample(duty, cx);
+            self.was_flawless =
+                sample.flaws.is_empty() && sample.services.iter().all(|one| one.run.is_some());
             let (verdict, mut health) = (
                 self.tracker.add(&sample, cx.now, move_after),
                 cx.board.health(),

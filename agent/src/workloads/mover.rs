@@ -27,6 +27,8 @@ const ANSWER_LASTS: Duration = Duration::from_secs(10);
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Next {
     Soon,
+    /// Only the replacements are left to watch, whose start needs the processor.
+    UntilReady,
     /// No event tells of the peer's fencing if the voter has gone on before it.
     UntilFenced,
     Later,
@@ -219,9 +221,15 @@ impl<'a> Mover<'a> {
         power?;
         self.tracker.succeeded();
         self.state.set_report(self.tracker.report());
+        let is_moving = self.tracker.is_moving(now);
         Ok(
-            if !steps.is_empty() || !self.slow.is_idle() || self.tracker.is_moving(now) {
+            if !steps.is_empty()
+                || !self.slow.is_idle()
+                || is_moving && view.stranded().next().is_some()
+            {
                 Next::Soon
+            } else if is_moving {
+                Next::UntilReady
             } else if away && known.fencing().is_none() {
                 Next::UntilFenced
             } else if away || self.reboot.as_ref().is_some_and(Reboot::is_question_due) {

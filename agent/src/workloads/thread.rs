@@ -16,6 +16,8 @@ use super::state::{Situation, WorkloadState};
 /// The shortest and the longest pause between two turns. It grows with the time since the last event.
 const SHORTEST: Duration = Duration::from_millis(500);
 const LONGEST: Duration = Duration::from_secs(30);
+/// The pause between two looks at pods that are starting.
+const STARTING: Duration = Duration::from_secs(3);
 
 /// Runs as long as the agent.
 pub fn run(config: &Config, paths: &Paths, state: &WorkloadState, peer: &dyn Peer) {
@@ -56,6 +58,7 @@ pub fn run(config: &Config, paths: &Paths, state: &WorkloadState, peer: &dyn Pee
             }
             Next::UntilFenced => Some((last_event.elapsed() / 10).clamp(SHORTEST, LONGEST)),
             Next::Soon => Some(SHORTEST),
+            Next::UntilReady => Some(STARTING),
             Next::Later => Some(last_event.elapsed().clamp(SHORTEST, LONGEST)),
             Next::WhenWoken => None,
         };
