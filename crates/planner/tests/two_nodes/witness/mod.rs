@@ -14,6 +14,7 @@
 mod disks;
 mod last_node;
 mod quorum;
+mod record;
 mod tests;
 
 use super::agents::Driver;
