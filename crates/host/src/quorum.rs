@@ -3,7 +3,7 @@
 //! A node that loses its quorum is reset, however short that is. Corosync refuses a change by `corosync-quorumtool` that
 //! would cost the quorum. It checks no change of its keys, after each of which the node has one vote again.
 
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use two_node_ha_command::{Call, Runner, describe_error, succeed};
@@ -95,8 +95,7 @@ pub fn read_votes(runner: &dyn Runner, within: Duration) -> Result<Votes, Error>
 /// Whether the members have not formed anew since these votes were read. Corosync stores the number of each ring before it
 /// counts the votes in it.
 pub fn is_same_ring(paths: &Paths, votes: &Votes) -> bool {
-    let file = Path::new("/var/lib/corosync").join(format!("ringid_{}", votes.own().id));
-    let stored = std::fs::read(paths.at(&file))
+    let stored = std::fs::read(locate_ring(paths, votes.own().id))
         .ok()
         .and_then(|bytes| bytes.try_into().ok());
     stored.is_some_and(|bytes| {
@@ -104,6 +103,16 @@ pub fn is_same_ring(paths: &Paths, votes: &Votes) -> bool {
             .ring
             .ends_with(&format!(".{:x}", u64::from_ne_bytes(bytes)))
     })
+}
+
+/// How long ago the members have last formed anew, on the node with this id.
+pub fn find_ring_age(paths: &Paths, id: u32) -> Option<Duration> {
+    let file = locate_ring(paths, id).metadata().ok()?;
+    file.modified().ok()?.elapsed().ok()
+}
+
+fn locate_ring(paths: &Paths, id: u32) -> PathBuf {
+    paths.at(&Path::new("/var/lib/corosync").join(format!("ringid_{id}")))
 }
 
 fn parse(text: &str) -> Option<Votes> {

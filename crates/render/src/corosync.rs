@@ -1,5 +1,7 @@
 //! `corosync.conf`.
 
+use std::time::Duration;
+
 use two_node_ha_config::{Config, Node, Transport, Witness};
 
 use super::witness::PROGRAM;
@@ -64,9 +66,11 @@ pub fn render_nodes(c: &Config, nodes: &[&Node]) -> String {
             Transport::Knet => "linknumber",
             Transport::Udpu => "ringnumber",
         };
-        out += &format!(
-            "    interface {{\n        {number}: {link}\n        mcastport: {port}\n    }}\n"
-        );
+        out += &format!("    interface {{\n        {number}: {link}\n        mcastport: {port}\n");
+        if let (Some(witness), Transport::Knet, 1) = (&c.witness, corosync.transport, links) {
+            out += &time_only_link(corosync.token, witness);
+        }
+        out += "    }\n";
     }
     out += "}\n\nnodelist {\n";
     for node in nodes {
@@ -87,6 +91,29 @@ pub fn render_nodes(c: &Config, nodes: &[&Node]) -> String {
         None => "    two_node: 1\n".to_owned(),
     };
     out + "}\n\nlogging {\n    to_logfile: no\n    to_syslog: yes\n    to_stderr: no\n}\n"
+}
+
+/// Keeps nodes that have lost each other apart until the witness has decided between them.
+///
+/// If they met again during the vote, the loser would keep its quorum, and each Pacemaker could fence the other node. So the
+/// link counts as down just before the ring breaks, and as up only after answers for the whole time of a vote. With a second
+/// link, the first has to count as down well before the token's time, and its loss breaks no ring.
+fn time_only_link(token: Duration, witness: &Witness) -> String {
+    let timeout = token * 9 / 10;
+    // knet's timer ticks every 200 ms.
+    let interval = Duration::from_millis(400)
+        .min(timeout / 2)
+        .as_millis()
+        .max(1);
+    let answers = witness
+        .vote_wait()
+        .as_millis()
+        .div_ceil(interval)
+        .min(u8::MAX.into());
+    format!(
+        "        knet_ping_interval: {interval}\n        knet_ping_timeout: {}\n        knet_pong_count: {answers}\n",
+        timeout.as_millis()
+    )
 }
 
 /// If both nodes reach the witness and not each other, the heuristic decides. On a tie the vote stays where it is, so a
@@ -146,6 +173,26 @@ mod tests {
         assert!(!text.contains("ip_version"), "{text}");
         for ring in ["ring0_addr: 10.0.0.2\n", "ring1_addr: 2001:db8::2\n"] {
             assert!(text.contains(ring), "{text}");
+        }
+    }
+
+    #[test]
+    fn with_a_witness_the_only_link_stays_down_for_the_time_of_a_vote() {
+        let render = |one: &str, two: &str, more: &str| {
+            super::render(&config(&format!(
+                "node = [{{ name = 'haone', address = '10.0.0.1' {one} }}, {{ name = 'hatwo', address = '10.0.0.2' {two} }}]\n\
+                 volume.backing_file = '/opt/drbd0-backstore'\n{more}"
+            )))
+        };
+        let witness = "witness.address = '10.0.0.9'";
+        let times = "knet_ping_interval: 400\n        knet_ping_timeout: 2700\n        knet_pong_count: 15\n    }";
+        assert!(render("", "", witness).contains(times));
+        let [one, two] = [1, 2].map(|n| format!(", cable_address = '10.1.0.{n}'"));
+        for other in [
+            render(&one, &two, witness),
+            render("", "", "fencing.mode = 'none'"),
+        ] {
+            assert!(!other.contains("knet_p"), "{other}");
         }
     }
 

@@ -6,34 +6,93 @@
 //! ended. If the ring was broken by then, Corosync applies that only in the next membership, after the witness's new vote.
 //! The voter loses its quorum for a moment and is reset, and so is the spare, from which it has taken the vote.
 //!
-//! If both nodes fail the heuristic, the vote stays with a spare that has it for itself. Otherwise the lower id wins.
+//! Failing the heuristic is not enough. The spare fails it too, and the lower id wins that tie unless the spare has the vote
+//! already. So such a voter stops its quorum device before the witness has an answer, provided that the spare is alive.
+//! If the nodes stay together, their own votes are a quorum, and the agent starts the device again.
+
+use std::io::ErrorKind;
+use std::net::SocketAddr;
 
 use two_node_ha_command::Runner;
 use two_node_ha_config::Config;
 use two_node_ha_copies::witness_connection;
 use two_node_ha_drbd::{DiskState, Resource};
+use two_node_ha_host::quorum;
 use two_node_ha_node::Paths;
 
 use crate::failure::Failure;
 use crate::health::copy::{self, Freshness};
 use crate::site::Site;
 
-pub fn is_preferred(site: &Site) -> Result<bool, Failure> {
-    decide(&site.runner, &site.paths, &site.config)
+#[derive(Debug, PartialEq, Eq)]
+enum Answer {
+    Win,
+    Lose,
+    /// Leave the vote to the spare, if that is alive.
+    Withdraw,
 }
 
-fn decide(runner: &dyn Runner, paths: &Paths, config: &Config) -> Result<bool, Failure> {
+pub fn is_preferred(site: &Site) -> Result<bool, Failure> {
+    let answer = decide(&site.runner, &site.paths, &site.config)?;
+    if answer == Answer::Withdraw && is_peer_alive(site) {
+        // It goes to the journal of the quorum device.
+        errln!(
+            "this voter has only just reached the witness again, and leaves the vote to {}",
+            site.peer.name
+        );
+        quorum::stop_device(&site.runner).map_err(String::from)?;
+        // The device ends this process. An earlier answer would reach the witness.
+        let witness = site.config.witness.as_ref();
+        std::thread::sleep(witness.map(|it| it.heuristic_wait()).unwrap_or_default());
+    }
+    Ok(answer == Answer::Win)
+}
+
+fn is_peer_alive(site: &Site) -> bool {
+    let ssh = SocketAddr::new(site.peer.address, site.config.peer.ssh_port);
+    let failure = site.runner.connect(None, ssh).err();
+    failure.is_none_or(|error| error.kind() == ErrorKind::ConnectionRefused)
+}
+
+fn decide(runner: &dyn Runner, paths: &Paths, config: &Config) -> Result<Answer, Failure> {
     let name = &config.volume.resource;
+    let win_if = |wins| if wins { Answer::Win } else { Answer::Lose };
     let Some(resource) = copy::attached(runner, name)? else {
         // Pacemaker starts DRBD only with a quorum.
-        return Ok(copy::look(runner, name)?.is_some_and(|copy| copy.worth == Freshness::Newest));
+        let copy = copy::look(runner, name)?;
+        return Ok(win_if(
+            copy.is_some_and(|copy| copy.worth == Freshness::Newest),
+        ));
     };
     let peer_without_copy = paths.peer_without_copy().exists();
-    let mut theirs = resource.peers.iter().flat_map(|peer| &peer.volumes);
-    let has_only_copy =
-        peer_without_copy || theirs.any(|volume| volume.peer_disk == DiskState::Outdated);
-    Ok(should_win(&resource, peer_without_copy)
-        && (has_only_copy || !has_just_connected(runner, paths, config)))
+    let theirs = || resource.peers.iter().flat_map(|peer| &peer.volumes);
+    let has_only_copy = peer_without_copy
+        || theirs().any(|volume| {
+            matches!(
+                volume.peer_disk,
+                DiskState::Outdated | DiskState::Inconsistent
+            )
+        });
+    let wins = should_win(&resource, peer_without_copy);
+    if !wins || has_only_copy || !has_just_connected(runner, paths, config) {
+        return Ok(win_if(wins));
+    }
+    // Corosync answers no question while its members form anew, and DRBD may have outlasted the gap.
+    let is_apart = !theirs().any(|volume| volume.peer_disk == DiskState::UpToDate);
+    Ok(match is_apart || has_new_ring(paths, config) {
+        true => Answer::Withdraw,
+        false => Answer::Lose,
+    })
+}
+
+/// Whether the members have only just formed anew, so that the witness is about to vote.
+fn has_new_ring(paths: &Paths, config: &Config) -> bool {
+    let age = config
+        .this_node()
+        .and_then(|node| quorum::find_ring_age(paths, node.id));
+    let witness = config.witness.as_ref();
+    age.zip(witness)
+        .is_some_and(|(age, witness)| age < witness.heuristic_wait())
 }
 
 /// Whether the connection to the witness may be younger than a break of the ring.
@@ -85,8 +144,13 @@ mod tests {
         }
     }
 
-    /// Whether a node wins that has seen socket 71 so many seconds ago, and now has this one.
-    fn wins(role: &str, age: u64, socket: u32, peer_disk: &str) -> bool {
+    /// The answer of a node that has seen socket 71 so many seconds ago, and now has this one.
+    fn ask(role: &str, age: u64, socket: u32, peer_disk: &str) -> Answer {
+        ask_in_ring(60, role, age, socket, peer_disk)
+    }
+
+    /// The same in a ring that is so many seconds old.
+    fn ask_in_ring(ring_age: u64, role: &str, age: u64, socket: u32, peer_disk: &str) -> Answer {
         let toml = r#"
             node = [{ name = "haone", address = "10.0.0.1" }, { name = "hatwo", address = "10.0.0.2" }]
             volume.backing_file = "/opt/drbd0-backstore"
@@ -97,10 +161,13 @@ mod tests {
         let root = tempfile::tempdir().unwrap();
         let paths = Paths::rooted(root.path().into());
         let record = paths.run().join("witness-connection");
-        fs::create_dir_all(paths.run()).unwrap();
-        fs::write(&record, "71").unwrap();
-        let seen = SystemTime::now() - Duration::from_secs(age);
-        fs::File::open(record).unwrap().set_modified(seen).unwrap();
+        let ring = root.path().join("var/lib/corosync/ringid_1");
+        for (file, age) in [(record, age), (ring, ring_age)] {
+            fs::create_dir_all(file.parent().unwrap()).unwrap();
+            fs::write(&file, "71").unwrap();
+            let seen = SystemTime::now() - Duration::from_secs(age);
+            fs::File::open(file).unwrap().set_modified(seen).unwrap();
+        }
         if peer_disk == "Diskless" {
             fs::write(paths.peer_without_copy(), "").unwrap();
         }
@@ -116,21 +183,41 @@ mod tests {
             .file("/sys/module/drbd/version", "8.4.11")
             .file("/proc/net/tcp", table)
             .answer("drbdsetup events2", 0, drbd);
-        decide(&runner, &paths, &parse(toml, "", Host::Any).unwrap()).unwrap()
+        decide(
+            &runner,
+            &paths,
+            &parse(toml, "", Host::Node("haone")).unwrap(),
+        )
+        .unwrap()
     }
 
     #[test]
     fn a_voter_wins_only_by_a_connection_from_before_the_loss_of_its_peer() {
-        assert!(wins("Primary", 60, 71, "DUnknown"));
-        assert!(!wins("Primary", 60, 72, "DUnknown"));
-        assert!(!wins("Primary", 7, 71, "DUnknown"));
-        assert!(!wins("Secondary", 60, 71, "DUnknown"));
+        assert_eq!(ask("Primary", 60, 71, "DUnknown"), Answer::Win);
+        assert_eq!(ask("Primary", 60, 72, "DUnknown"), Answer::Withdraw);
+        assert_eq!(ask("Primary", 7, 71, "DUnknown"), Answer::Withdraw);
+        assert_eq!(ask("Secondary", 60, 72, "DUnknown"), Answer::Lose);
+    }
+
+    #[test]
+    fn a_voter_whose_drbd_is_connected_withdraws_only_when_the_members_form_anew() {
+        assert_eq!(ask("Primary", 60, 72, "UpToDate"), Answer::Lose);
+        assert_eq!(
+            ask_in_ring(0, "Primary", 60, 72, "UpToDate"),
+            Answer::Withdraw
+        );
+        assert_eq!(ask_in_ring(0, "Primary", 60, 71, "UpToDate"), Answer::Win);
     }
 
     #[test]
     fn the_only_good_copy_wins_by_any_connection() {
-        assert!(wins("Primary", 0, 72, "Diskless"));
-        assert!(wins("Secondary", 0, 72, "Diskless"));
-        assert!(wins("Primary", 0, 72, "Outdated"));
+        for (role, peer_disk) in [
+            ("Primary", "Diskless"),
+            ("Secondary", "Diskless"),
+            ("Primary", "Outdated"),
+            ("Primary", "Inconsistent"),
+        ] {
+            assert_eq!(ask(role, 0, 72, peer_disk), Answer::Win, "{peer_disk}");
+        }
     }
 }

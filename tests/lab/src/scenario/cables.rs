@@ -186,8 +186,7 @@ fn replug_floating_address(lab: &Lab, voter: Node) -> Result<()> {
     )
 }
 
-/// What follows depends on the moments of the heartbeats: nobody is reset, or the voter, or the spare. In some orders the
-/// product fails this, as two-node-ha-witness(7) says, so no tier runs it.
+/// What follows depends on the moments of the heartbeats: nobody is reset, or the voter, or the spare.
 fn flap(stage: &mut Stage, gap: Duration) -> Result<()> {
     let lab = &stage.lab;
     let voter = super::copies_are_trusted(lab)?;
