@@ -23,6 +23,7 @@ mod peer_orders;
 mod ports;
 mod questions;
 mod reporting;
+mod returning_peer;
 mod serve;
 mod shared;
 mod sickness;

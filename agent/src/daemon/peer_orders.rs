@@ -62,6 +62,10 @@ impl Shared {
                     id: id.trim().into(),
                 });
             }
+            Order::AwaitTakeover => {
+                let stage = self.await_takeover(runner);
+                return Ok(Response::Takeover { stage });
+            }
             Order::Relieve {
                 reason,
                 drain,

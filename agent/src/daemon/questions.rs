@@ -95,6 +95,7 @@ pub(super) fn lacks_configuration(answer: &Response, facts: &Facts) -> bool {
         | Response::LastNode { .. }
         | Response::Ticket { .. }
         | Response::Boot { .. }
+        | Response::Takeover { .. }
         | Response::Woken
         | Response::Status(_)
         | Response::Holding(_)

@@ -11,6 +11,7 @@ use two_node_ha_kube::node::{self, NodeObject};
 use two_node_ha_kube::{Api, ApiError, FromCache, lease, pod};
 use two_node_ha_pacemaker::query::DEADLINE;
 use two_node_ha_pacemaker::{FenceStatus, PeerMembership, fence};
+use two_node_ha_planner::returning::Stage;
 use two_node_ha_planner::workloads::{Fencings, Lingering, View, Watchdog, WorkloadStep, plan};
 
 use super::reboot::Reboot;
@@ -92,6 +93,8 @@ impl<'a> Mover<'a> {
             self.tracker = Tracker::new(&self.peer.name);
         }
         self.is_taking_over = true;
+        // It holds from the voter's start until its first turn has ended.
+        self.state.set_stage(Some(Stage::Pods));
         self.state.set_report(Default::default());
         self.spend_fencings();
         if self.peer_is_away() {
@@ -104,6 +107,7 @@ impl<'a> Mover<'a> {
     pub(super) fn without_api(&mut self, why: &str, now: Instant) -> Next {
         self.spend_fencings();
         self.failed(why, now);
+        self.state.set_stage(None);
         Next::Later
     }
 
@@ -113,6 +117,11 @@ impl<'a> Mover<'a> {
         let next = self
             .try_turn(api, now)
             .unwrap_or_else(|why| self.failed(&why, now));
+        self.state.set_stage(match next {
+            Next::Soon | Next::UntilReady => Some(Stage::Pods),
+            Next::UntilFenced => Some(Stage::Fencing),
+            Next::Later | Next::WhenWoken => None,
+        });
         self.unless_contact(next)
     }
 

@@ -1,10 +1,11 @@
 //! What the thread that moves pods shares with the agent's loop and sockets.
 
 use std::sync::{Condvar, Mutex, PoisonError};
-use std::time::{Duration, SystemTime};
+use std::time::{Duration, Instant, SystemTime};
 
 use two_node_ha_node::Paths;
 use two_node_ha_planner::condition::Condition;
+use two_node_ha_planner::returning::Stage;
 use two_node_ha_planner::workloads::{Fencings, Ledger, Summary, Ticket};
 use two_node_ha_protocol::control::Status;
 
@@ -33,6 +34,10 @@ struct Guarded {
     situation: Situation,
     ledger: Ledger,
     ended_boot: Option<String>,
+    /// When DRBD has lost the peer, until it is connected again.
+    lost_at: Option<Instant>,
+    /// What the thread's last turn has left to wait for.
+    stage: Option<Stage>,
     woken: bool,
     report: PodReport,
 }
@@ -40,7 +45,7 @@ struct Guarded {
 #[derive(Debug)]
 pub struct WorkloadState {
     pub(super) paths: Paths,
-    pub(super) client: CachedClient,
+    pub client: CachedClient,
     guarded: Mutex<Guarded>,
     changed: Condvar,
 }
@@ -51,6 +56,8 @@ impl WorkloadState {
             situation: Situation::default(),
             ledger: Ledger::new(None),
             ended_boot: None,
+            lost_at: None,
+            stage: None,
             woken: false,
             report: PodReport::default(),
         };
@@ -70,7 +77,12 @@ impl WorkloadState {
     }
 
     pub fn set_situation(&self, situation: Situation) {
-        let before = std::mem::replace(&mut locked(&self.guarded).situation, situation);
+        let mut guarded = locked(&self.guarded);
+        let before = std::mem::replace(&mut guarded.situation, situation);
+        if situation.connected != before.connected {
+            guarded.lost_at = before.connected.then(Instant::now);
+        }
+        drop(guarded);
         if situation.connected && !before.connected {
             self.contact();
         } else if situation != before {
@@ -113,6 +125,20 @@ impl WorkloadState {
 
     pub fn ended_boot(&self) -> Option<String> {
         locked(&self.guarded).ended_boot.clone()
+    }
+
+    /// How long ago DRBD has lost the peer, if it has not connected again.
+    pub fn apart_for(&self) -> Option<Duration> {
+        locked(&self.guarded).lost_at.map(|at| at.elapsed())
+    }
+
+    /// What the move of the peer's pods is waiting for.
+    pub fn stage(&self) -> Option<Stage> {
+        locked(&self.guarded).stage
+    }
+
+    pub(super) fn set_stage(&self, stage: Option<Stage>) {
+        locked(&self.guarded).stage = stage;
     }
 
     pub(super) fn has_halt(&self) -> bool {

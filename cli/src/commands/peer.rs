@@ -16,6 +16,7 @@ use two_node_ha_node::Paths;
 use crate::config_file::{Selection, site};
 use crate::failure::Failure;
 use crate::output::{self, finished};
+use crate::units::returning;
 
 /// What to do with the channel.
 #[derive(Debug, Clone, clap::Subcommand)]
@@ -29,6 +30,9 @@ pub enum Command {
     /// Carry the peer's requests to the agent (the forced command of ssh)
     #[command(hide = true)]
     Serve,
+    /// Wait at a boot until the peer has finished taking over (two-node-ha-return.service)
+    #[command(hide = true)]
+    AwaitTakeover(Selection),
 }
 
 /// Arguments of `peer setup`.
@@ -71,6 +75,7 @@ pub fn run(command: &Command) -> ExitCode {
         Command::Check(selection) => check(selection),
         Command::OpenPorts => open_ports().map_err(Into::into),
         Command::Serve => serve().map_err(Into::into),
+        Command::AwaitTakeover(selection) => site(selection).map(|site| returning::run(&site)),
     };
     finished(result)
 }

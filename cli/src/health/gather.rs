@@ -83,6 +83,7 @@ pub fn picture(site: &Site, within: Duration) -> PairStatus {
             here: true,
             status: own.map_err(|why| match never_set_up(paths) {
                 true => Silence::NotSetUp,
+                false if paths.returning().exists() => Silence::Returning,
                 false if is_late => Silence::NotYet(describe_late(within)),
                 false => why.to_string().into(),
             }),

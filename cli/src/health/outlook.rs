@@ -206,6 +206,10 @@ impl PairStatus {
             _ if self.not_set_up().is_some() => {
                 "two-node-ha has not been set up here yet.".to_owned()
             }
+            _ if self.returning().is_some() => {
+                "This node has just booted, and waits until the other node has taken over."
+                    .to_owned()
+            }
             _ if self.started_alone() => {
                 "NO NODE IS THE VOTER: the cluster waits for both nodes after a start.".to_owned()
             }

@@ -161,6 +161,12 @@ impl PairStatus {
         self.nodes.iter().find(new)
     }
 
+    /// Returns the local node if it waits for the end of its peer's takeover.
+    pub(super) fn returning(&self) -> Option<&Node> {
+        let waits = |node: &&Node| matches!(node.status, Err(Silence::Returning));
+        self.nodes.iter().find(waits)
+    }
+
     /// Whether the node here has started alone: there is no quorum until its peer is there.
     pub fn started_alone(&self) -> bool {
         self.cluster.as_ref().is_ok_and(started_alone) && !self.is_outvoted()

@@ -14,6 +14,8 @@ pub enum Silence {
     NoAnswer(String),
     /// This node has never been set up: there is no agent yet.
     NotSetUp,
+    /// This node has just booted, and its agent starts once the peer has finished taking over.
+    Returning,
     /// The answer has not come in time. The node is busy if DRBD and Pacemaker still see it.
     NotYet(String),
     /// The agent is too old to send a status, and offers only the shorter [`Report`]. `None` if fetching that failed
@@ -26,7 +28,11 @@ impl Silence {
     pub fn state(&self) -> Option<State> {
         match self {
             Self::Older(Some(report)) => Some(report.state),
-            Self::Older(None) | Self::NoAnswer(_) | Self::NotSetUp | Self::NotYet(_) => None,
+            Self::Older(None)
+            | Self::NoAnswer(_)
+            | Self::NotSetUp
+            | Self::Returning
+            | Self::NotYet(_) => None,
         }
     }
 
@@ -34,7 +40,11 @@ impl Silence {
     pub fn epoch(&self) -> Option<u64> {
         match self {
             Self::Older(Some(report)) => Some(report.epoch),
-            Self::Older(None) | Self::NoAnswer(_) | Self::NotSetUp | Self::NotYet(_) => None,
+            Self::Older(None)
+            | Self::NoAnswer(_)
+            | Self::NotSetUp
+            | Self::Returning
+            | Self::NotYet(_) => None,
         }
     }
 
@@ -49,6 +59,9 @@ impl fmt::Display for Silence {
         match self {
             Self::NoAnswer(why) | Self::NotYet(why) => f.write_str(why),
             Self::NotSetUp => f.write_str("two-node-ha has not been set up here yet"),
+            Self::Returning => f.write_str(
+                "it has just booted, and joins the cluster when the other node has finished taking over",
+            ),
             Self::Older(report) => {
                 f.write_str(
                     "its two-node-ha is of an older version, which does not report its full status",

@@ -2,7 +2,7 @@
 
 use std::ffi::OsString;
 
-use two_node_ha_node::{DRAIN_UNIT, FAILOVER_UNIT, HALT_UNIT, VOTE_UNIT};
+use two_node_ha_node::{DRAIN_UNIT, FAILOVER_UNIT, HALT_UNIT, RETURN_UNIT, VOTE_UNIT};
 
 use super::caller::Place::{self, Anywhere, Pipe, Units};
 
@@ -136,6 +136,12 @@ pub const COMMANDS: &[Internal] = &[
         place: Pipe,
         job: "is rsync's remote shell during an import",
         instead: "To move a claim onto the storage: `two-node-ha claims import NAME`",
+    },
+    Internal {
+        words: "peer await-takeover",
+        place: Units(&[RETURN_UNIT]),
+        job: "holds Corosync and the agent back at a boot while the other node is taking over, in two-node-ha-return.service",
+        instead: "To follow a takeover: `two-node-ha status` on the node that is taking over",
     },
     Internal {
         words: "peer serve",

@@ -7,6 +7,7 @@ pub mod forwarder;
 pub mod gate;
 pub mod loopdev;
 pub mod relieve;
+pub mod returning;
 pub mod shutdown;
 pub mod storage;
 pub mod voter;

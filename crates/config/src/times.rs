@@ -39,3 +39,6 @@ pub const SHUTDOWN_CONTAINERS: Duration = Duration::from_secs(30);
 
 /// How long k8sd's start waits for pods after a change of role, where that start restarts the pod network.
 pub const K8SD_AFTER_PODS: Duration = Duration::from_secs(180);
+
+/// How long a node that boots stays out of the cluster while its peer is taking over.
+pub const RETURN: Duration = Duration::from_secs(90);

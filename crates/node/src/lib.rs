@@ -38,6 +38,8 @@ pub const FAILOVER_UNIT: &str = "two-node-ha-k8s-failover.service";
 pub const DRAIN_UNIT: &str = "two-node-ha-drain.service";
 /// The unit that ends the remaining containers at a shutdown, and tells the peer.
 pub const HALT_UNIT: &str = "two-node-ha-halt.service";
+/// The unit that holds Corosync and the agent back at a boot, while the peer is taking over.
+pub const RETURN_UNIT: &str = "two-node-ha-return.service";
 /// The unit that hands this node's vote to the peer when Corosync stops.
 pub const VOTE_UNIT: &str = "two-node-ha-vote.service";
 

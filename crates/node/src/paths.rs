@@ -230,6 +230,12 @@ impl Paths {
         self.run().join("role-stopping.lock")
     }
 
+    /// Exists while [`crate::RETURN_UNIT`] runs.
+    #[must_use]
+    pub fn returning(&self) -> PathBuf {
+        self.at(Path::new("/run/two-node-ha-return"))
+    }
+
     /// The kernel's identifier of this boot.
     #[must_use]
     pub fn boot_id(&self) -> PathBuf {

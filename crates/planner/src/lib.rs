@@ -17,6 +17,7 @@ pub mod plan;
 pub mod printable;
 pub mod record;
 pub mod report;
+pub mod returning;
 pub mod split_brain;
 mod step;
 #[cfg(test)]

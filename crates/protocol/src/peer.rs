@@ -12,6 +12,7 @@ use two_node_ha_planner::keepers::lead::Holding;
 use two_node_ha_planner::printable::Printable;
 use two_node_ha_planner::record::{Resolution, StrayEntries};
 use two_node_ha_planner::report::Report;
+use two_node_ha_planner::returning::Stage;
 use two_node_ha_planner::split_brain::Side;
 use two_node_ha_planner::split_brain::plan::Step as SplitStep;
 use two_node_ha_versioned::{Unreadable, Versioned};
@@ -167,6 +168,10 @@ pub enum Order {
     },
     /// The response is [`Response::Boot`].
     AskBoot,
+    /// The node that asks has just booted, and stays out of the cluster while the peer is taking over. The response is
+    /// [`Response::Takeover`]. It comes when the takeover has ended, and at the latest after 90 s. Asking more often would
+    /// take the processor from the takeover, since each request is a login.
+    AwaitTakeover,
     /// The node that asks is the voter, and cannot serve. The peer decides by itself whether it takes over. A refusal says
     /// why it has not so far.
     Relieve {
@@ -292,6 +297,11 @@ pub enum Response {
     Boot {
         /// The kernel's identifier of the present boot, which a kubelet reports, too.
         id: String,
+    },
+    /// The response to [`Order::AwaitTakeover`].
+    Takeover {
+        /// `None` if the node that has asked may come back.
+        stage: Option<Stage>,
     },
     /// The response to [`Order::AskHolding`].
     Holding(Holding),

@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use two_node_ha_config::{Config, times};
+use two_node_ha_node::RETURN_UNIT;
 
 use super::{Origin, environment, metrics, timers, volume};
 use crate::tree::Tree;
@@ -13,13 +14,21 @@ pub const AGENT: &str = "two-node-ha-k8s.service";
 /// The unit that Pacemaker starts on the node that is to be the voter.
 const FAILOVER: &str = "two-node-ha-k8s-failover.service";
 
-/// Writes the drop-ins of both units, and enables the agent. Fails if a node name cannot be written into a unit file,
+/// Writes the drop-ins of both units, and enables the agent and the wait before it. Fails if a node name cannot be written into a unit file,
 /// or if the backing file's path gives no valid unit name.
 pub fn write(tree: &mut Tree, config: &Config, origin: Origin<'_>) -> Result<(), InvalidValue> {
-    tree.symlink(
-        format!("multi-user.target.wants/{AGENT}"),
-        format!("{UNIT_DIR}/{AGENT}"),
-    );
+    for unit in [AGENT, RETURN_UNIT] {
+        tree.symlink(
+            format!("multi-user.target.wants/{unit}"),
+            format!("{UNIT_DIR}/{unit}"),
+        );
+    }
+    if origin.node.is_some() {
+        let mut waiting = Unit::new(origin.source, "Which node this is.");
+        waiting.section("Service");
+        environment(&mut waiting, origin)?;
+        tree.file(format!("{RETURN_UNIT}.d/{DROP_IN}"), waiting.finish());
+    }
 
     let mut agent = Unit::new(
         origin.source,

@@ -1,5 +1,6 @@
 //! What a node's agent says is wrong, or why it says nothing.
 
+use two_node_ha_config::times;
 use two_node_ha_host::store::notified::{UNDELIVERED, UNDELIVERED_WORDS};
 use two_node_ha_planner::State;
 use two_node_ha_planner::condition::{Condition, Kind, Severity};
@@ -76,6 +77,12 @@ fn explain_silence(pair: &PairStatus, node: &Node, silence: &Silence) -> Vec<Con
         Silence::NotSetUp => Kind::degraded("not-set-up", "The first start does not begin")
             .raise(silence.to_string())
             .with_remedy(INIT),
+        Silence::Returning => Kind::degraded("returning", "A node is busy")
+            .raise(silence.to_string())
+            .with_remedy(format!(
+                "nothing: that takes at most {} s. `two-node-ha status` on the other node shows the takeover",
+                times::RETURN.as_secs()
+            )),
         Silence::Older(_) => {
             let older = Kind::warning("older-version", "A newer version is to be installed")
                 .raise(silence.to_string())

@@ -27,7 +27,7 @@ pub use storage::{OF_STORAGE, SPARE_UNFIT, UNSCHEDULED};
 impl PairStatus {
     /// All that is wrong, the worst first.
     pub fn conditions(&self) -> Vec<Condition> {
-        if let Some(node) = self.not_set_up() {
+        if let Some(node) = self.not_set_up().or(self.returning()) {
             // All other conditions follow from this one.
             return agents::find(self, node);
         }

@@ -315,6 +315,8 @@ fn each_silence_of_an_agent_is_a_condition() {
     expect_raised("peer-silent", &mute("haone"));
     let new = changed(|pair| pair.nodes[1].status = Err(Silence::NotSetUp)).conditions();
     assert_eq!(new, [expect_raised("not-set-up", &new)]);
+    let back = changed(|pair| pair.nodes[1].status = Err(Silence::Returning)).conditions();
+    assert_eq!(back, [expect_raised("returning", &back)]);
     expect_raised("spare-late", &late_spare().conditions());
     let mut pair = with_agent(1, |spare| spare.drbd.peer_role = Role::Primary);
     pair.nodes[0].status = Err(Silence::NotYet("late".into()));

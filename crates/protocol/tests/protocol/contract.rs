@@ -119,6 +119,19 @@ fn the_orders_have_their_form() {
 }
 
 #[test]
+fn the_messages_of_a_node_that_returns_have_their_form() {
+    use two_node_ha_planner::returning::Stage::{Datastore, Fencing, Pods};
+    let order = peer::Order::AwaitTakeover;
+    let requests = [peer::Request::Order { version: 1, order }];
+    let responses = [Some(Fencing), Some(Datastore), Some(Pods), None]
+        .map(|stage| peer::Response::Takeover { stage });
+    let all = lines(&requests) + &lines(&responses);
+    here().assert_current(1, "peer-return.jsonl", &all);
+    assert_eq!(read::<peer::Request>(&lines(&requests)), requests);
+    assert_eq!(read::<peer::Response>(&lines(&responses)), responses);
+}
+
+#[test]
 fn the_messages_about_images_have_their_form() {
     use two_node_ha_planner::images::{Blob, Description, Digest, Name, Needed, Rank};
     let name = || Name::try_from("postgres:17".to_owned()).unwrap();

@@ -32,6 +32,8 @@ pub enum Fault {
     Poweroff,
     /// `reboot` of the voter
     Reboot,
+    /// A reset of the voter, which boots again at once
+    Reset,
     /// The voter's plug, with a switched outlet before the watchdog
     Outlet,
     /// The voter's plug, with a management controller that dies with it
@@ -46,6 +48,9 @@ const FIGURES: [&str; 6] = [
     "last failure after the first write: API from a pod",
     "from the first write to the first row",
 ];
+
+/// The place of the rows in [`FIGURES`].
+const ROWS: usize = 1;
 
 /// A lab that is up already is taken as it is, with the runs that it has had.
 pub fn run(places: &Places, plan: &up::Plan, order: &Order) -> Result<()> {
@@ -96,10 +101,17 @@ pub fn run(places: &Places, plan: &up::Plan, order: &Order) -> Result<()> {
             })
     });
     let measured = measured.and_then(|()| set_devices(&stage.lab, None));
-    let table = runs
-        .tabulate()
-        .compare(|(fault, row)| format!("{fault:?}: {}", FIGURES[row]));
-    println!("\n{table}{}", machine());
+    let all = runs.tabulate();
+    let table = all.compare(|(fault, row)| format!("{fault:?}: {}", FIGURES[row]));
+    println!("\n{table}");
+    for (back, off) in [
+        (Fault::Reboot, Fault::Poweroff),
+        (Fault::Reset, Fault::VoterPlug),
+    ] {
+        let ratio = all.ratio((Side::This, (back, ROWS)), (Side::This, (off, ROWS)));
+        println!("seconds without a row, {back:?} : {off:?} = {ratio}");
+    }
+    println!("{}", machine());
     if measured.is_err() && !order.keep {
         artefacts::collect(&stage.lab, "bench");
     }
@@ -188,7 +200,8 @@ fn measure(stage: &mut Stage, fault: Fault, struck: Node) -> Result<[f64; 6]> {
         }
         _ => drop(lab.cut(struck)?),
     }
-    if fault == Fault::Reboot {
+    let boots_at_once = matches!(fault, Fault::Reboot | Fault::Reset);
+    if boots_at_once {
         lab.boot(struck, &[])?;
     }
     let ended = SystemTime::now();
@@ -220,7 +233,7 @@ fn measure(stage: &mut Stage, fault: Fault, struck: Node) -> Result<[f64; 6]> {
                 .out
         );
     }
-    if fault == Fault::Reboot {
+    if boots_at_once {
         up::hands(lab, struck)?;
     }
     stage.acks.extend(acks);

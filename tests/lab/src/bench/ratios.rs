@@ -105,7 +105,7 @@ impl<F: Copy + Ord + fmt::Debug> Ratios<F> {
         Some((*runs.get(runs.len() / 2)?, *runs.last()?))
     }
 
-    fn ratio(&self, of: (Side, F), to: (Side, F)) -> String {
+    pub fn ratio(&self, of: (Side, F), to: (Side, F)) -> String {
         match (self.spread(of), self.spread(to)) {
             (Some((of, _)), Some((to, _))) if to > 0.0 => format!("{:.2}", of / to),
             _ => "-".into(),

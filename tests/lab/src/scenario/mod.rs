@@ -29,6 +29,7 @@ mod disk_returns;
 mod dns_stays;
 mod drained;
 mod drilled;
+mod early_return;
 mod expired;
 mod fenced_late;
 mod fencing;
@@ -177,11 +178,12 @@ impl Scenario {
 
 /// All of them, in the order in which they are taken: what the product is for comes first, and long
 /// ones before short ones, so that all lanes end at about the same time.
-pub static SCENARIOS: [Scenario; 184] = [
+pub static SCENARIOS: [Scenario; 185] = [
     first_start::SCENARIO,
     power_cut::SCENARIO,
     orderly_end::VOTER_OFF,
     orderly_end::VOTER_REBOOTED,
+    early_return::RESET,
     orderly_end::SPARE_OFF,
     orderly_end::SPARE_REBOOTED,
     last_node::SWITCH,

@@ -119,6 +119,7 @@ fn end_node(stage: &mut Stage, is_voter: bool, command: &str) -> Result<()> {
     whole_again(lab, node.peer(), &before, 0)?;
     application::settle(lab)?;
     if lab.snap().workloads && is_voter {
+        super::early_return::counted_as_off(lab, node, began)?;
         let said = format!("no Service leads to {node}");
         let records = crate::journal::journal(lab, node.peer(), began)?;
         ensure!(
