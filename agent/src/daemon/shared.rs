@@ -9,7 +9,6 @@ use std::time::{Duration, Instant};
 
 use two_node_ha_command::System;
 use two_node_ha_config::{Config, Node};
-use two_node_ha_copies::time;
 use two_node_ha_datastore::dqlite::is_file;
 use two_node_ha_datastore::etcd::version::InstalledVersion;
 use two_node_ha_datastore::{engine, room};
@@ -17,6 +16,7 @@ use two_node_ha_host::peer::server::OfferedFile;
 use two_node_ha_host::store::history::with_past;
 use two_node_ha_host::{conditions, lock};
 use two_node_ha_node::Paths;
+use two_node_ha_node::clock;
 use two_node_ha_node::database::{is_raft_file, raft_directory};
 use two_node_ha_planner::condition::Condition;
 use two_node_ha_planner::machine::Input;
@@ -309,7 +309,7 @@ impl Shared {
         // A look at a suspended volume may hang.
         let works = status.mount == Mount::ReadWrite && status.drbd.suspended.is_none();
         let permit = works.then(|| self.volume.permit()).flatten();
-        let mut all = conditions::find(&self.paths, &self.config, permit.is_some(), time::now());
+        let mut all = conditions::find(&self.paths, &self.config, permit.is_some(), clock::now());
         let files = permit
             .as_ref()
             .map(|_| super::sickness::Files::read(&self.paths, &self.config));

@@ -4,11 +4,11 @@ use std::time::Duration;
 
 use two_node_ha_command::{Call, Exit, Runner, describe_error};
 use two_node_ha_config::{Config, MOVES_WHEN_UNFIT};
-use two_node_ha_copies::time;
 use two_node_ha_host::store::last_move::LastMove;
 use two_node_ha_host::{live, lock};
 use two_node_ha_kube::survey::Survey;
 use two_node_ha_kube::{Api, ApiError};
+use two_node_ha_node::clock;
 use two_node_ha_pacemaker::query;
 use two_node_ha_planner::keepers::relief::{TakeOver, VALID, View, decide};
 use two_node_ha_planner::printable::printable;
@@ -92,7 +92,7 @@ impl Relief {
             is_enabled: !cx.config.agent.move_after.is_zero(),
             pinned_by: None,
             obstacle: None,
-            moves: LastMove::load(cx.paths).map(|last| last.view(time::now())),
+            moves: LastMove::load(cx.paths).map(|last| last.view(clock::now())),
         };
         // Pacemaker and Kubernetes are asked only if nothing else is in the way.
         if view.find_hindrance().is_none() {

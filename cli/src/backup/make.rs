@@ -9,9 +9,9 @@ use rustix::fs::{AtFlags, CWD, Mode, OFlags};
 use tempfile::NamedTempFile;
 use two_node_ha_backup as backup;
 use two_node_ha_backup::{Contents, Error, KeyStore, Origin};
-use two_node_ha_copies::time;
 use two_node_ha_disk::{space, sync_directory};
 use two_node_ha_host::snap::installed::Installed;
+use two_node_ha_node::clock;
 
 use crate::site::Site;
 use crate::token_keys;
@@ -34,7 +34,7 @@ pub fn make(site: &Site, store: &dyn KeyStore, directory: &Path) -> Result<Made,
     let origin = Origin {
         cluster: site.config.cluster.name.clone(),
         node: site.me.name.clone(),
-        time: time::now(),
+        time: clock::now(),
         datastore: site.config.k8s.datastore().name().into(),
         kubernetes: Installed::here(&site.runner, &site.config).map(|snap| snap.version),
         token_keys: token_keys::read(&site.paths, &site.config).unwrap_or_else(|why| {

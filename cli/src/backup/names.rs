@@ -5,8 +5,8 @@ use std::fs::File;
 use std::io;
 use std::path::{Path, PathBuf};
 
-use two_node_ha_copies::time;
 use two_node_ha_disk::remove_file_if_there;
+use two_node_ha_node::clock;
 
 use crate::site::Site;
 
@@ -23,17 +23,17 @@ pub fn directory(site: &Site) -> PathBuf {
 
 /// The file of a backup that counts towards `backup.keep`.
 pub fn regular(site: &Site, now: u64) -> PathBuf {
-    named(site, &time::compact(now))
+    named(site, &clock::compact(now))
 }
 
 /// The file with the data that a restore replaces. It is never deleted.
 pub fn before_restore(site: &Site, now: u64) -> PathBuf {
-    named(site, &format!("{}-before-restore", time::compact(now)))
+    named(site, &format!("{}-before-restore", clock::compact(now)))
 }
 
 /// The file with the data from before a compaction. It is never deleted, and pushes no other backup out.
 pub fn before_compaction(site: &Site, now: u64) -> PathBuf {
-    named(site, &format!("{}-before-compact", time::compact(now)))
+    named(site, &format!("{}-before-compact", clock::compact(now)))
 }
 
 fn named(site: &Site, middle: &str) -> PathBuf {

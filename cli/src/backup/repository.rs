@@ -3,11 +3,11 @@
 use std::time::Duration;
 
 use two_node_ha_config::{Config, PATH, Volume};
-use two_node_ha_copies::time;
 use two_node_ha_host::store::Record as _;
 use two_node_ha_host::store::last_backup::LastBackup;
 use two_node_ha_host::{mounts, wait};
 use two_node_ha_node::Paths;
+use two_node_ha_node::clock;
 use two_node_ha_planner::observation::Mount;
 use two_node_ha_protocol::storage::ClaimsOrder;
 use two_node_ha_repository::Restic;
@@ -97,7 +97,7 @@ pub fn send(
         }) = &sent
         {
             last.failure = failure.as_ref().map(ToString::to_string);
-            last.succeeded = failure.is_none().then(time::now).or(last.succeeded);
+            last.succeeded = failure.is_none().then(clock::now).or(last.succeeded);
             last.verified = (backup.verified.count > 0).then_some(backup.verified.at);
             last.volumes = manifest
                 .claims

@@ -9,12 +9,12 @@ use std::time::Duration;
 
 use serde_json::json;
 use two_node_ha_backup::{Contents, KeyStore, bolt};
-use two_node_ha_copies::time;
 use two_node_ha_datastore::key_store::Keys;
 use two_node_ha_disk::private_directory;
 use two_node_ha_host::store::hold;
 use two_node_ha_host::store::last_backup::LastBackup;
 use two_node_ha_host::{lock, shell, wait};
+use two_node_ha_node::clock;
 use two_node_ha_planner::printable::printable;
 use two_node_ha_protocol::storage::ClaimsOrder;
 use two_node_ha_repository::Restic;
@@ -94,7 +94,7 @@ fn follow_table(args: &Args, site: &Site) -> Result<(), Failure> {
     }
     let recorded = LastBackup::record(
         &site.paths,
-        time::now(),
+        clock::now(),
         failures.first().map(String::as_str),
     );
     failures.extend(recorded.err().map(|why| why.to_string()));
@@ -181,7 +181,7 @@ pub(super) fn describe(contents: &Contents) -> String {
             .kubernetes
             .as_deref()
             .unwrap_or("of an unknown version"),
-        time::text(origin.time)
+        clock::text(origin.time)
     );
     printable(&text).into_owned()
 }

@@ -3,12 +3,12 @@
 use std::time::Duration;
 
 use two_node_ha_config::{Database, rounded_size};
-use two_node_ha_copies::time;
 use two_node_ha_datastore::etcd::client::{EtcdClient, Membership as _};
 use two_node_ha_datastore::etcd::{alarms, snap};
 use two_node_ha_datastore::key_store::Keys;
 use two_node_ha_datastore::room;
 use two_node_ha_host::lock;
+use two_node_ha_node::clock;
 
 use super::backup::{own_directory, whole};
 use crate::backup::names;
@@ -52,7 +52,7 @@ fn go(site: &Site) -> Result<(), Failure> {
     }
     let etcd = EtcdClient::new(paths, config, &site.me, STEP);
     let before = etcd.status()?.database_size.unsigned_abs();
-    let file = names::before_compaction(site, time::now());
+    let file = names::before_compaction(site, clock::now());
     let mut made =
         whole(site, &own_directory(site)?).map_err(|why| format!("nothing was done: {why}"))?;
     made.keep_as(&file)?;

@@ -5,10 +5,10 @@ use std::time::{Duration, Instant};
 
 use two_node_ha_command::{Call, Runner, succeed};
 use two_node_ha_config::{Config, FencingMode, PulledPlug};
-use two_node_ha_copies::time;
 use two_node_ha_host::conditions::HANDLERS_OFF;
 use two_node_ha_host::store::history::keep_drill;
 use two_node_ha_host::wait;
+use two_node_ha_node::clock;
 use two_node_ha_pacemaker::{Node, query};
 use two_node_ha_protocol::history::{Drill, Kind};
 
@@ -90,7 +90,7 @@ pub(super) fn go(command: &Command, site: &Site) -> Result<(), Failure> {
     let drill = Drill {
         kind,
         node,
-        ended: time::now(),
+        ended: clock::now(),
         failure: held.as_ref().err().map(ToString::to_string),
     };
     keep_drill(&site.paths, drill).map_err(Failure::of)?;

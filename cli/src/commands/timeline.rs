@@ -6,9 +6,9 @@ use std::time::Duration;
 use serde_json::json;
 use two_node_ha_command::{Call, Runner, System};
 use two_node_ha_config::Storage;
-use two_node_ha_copies::time;
 use two_node_ha_disk::atomic::replace_with_mode;
 use two_node_ha_node::Paths;
+use two_node_ha_node::clock;
 use two_node_ha_timeline::{ANCHOR, FIELDS, Record, Takeover, picture, rebuild, senders, text};
 
 use crate::config_file::{Selection, site};
@@ -92,7 +92,7 @@ fn none(args: &Args) -> String {
 }
 
 fn began(takeover: &Takeover) -> String {
-    time::text(takeover.began() as u64)
+    clock::text(takeover.began() as u64)
 }
 
 /// The last takeover, or all takeovers after `since`, in chronological order.

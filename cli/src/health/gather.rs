@@ -5,12 +5,12 @@ use std::thread;
 use std::time::{Duration, Instant};
 
 use two_node_ha_command::Runner;
-use two_node_ha_copies::time;
 use two_node_ha_drbd::{Resource, query as drbd};
 use two_node_ha_host::live;
 use two_node_ha_host::peer::client::Error;
 use two_node_ha_host::{conditions, mounts, quorum};
 use two_node_ha_node::Paths;
+use two_node_ha_node::clock;
 use two_node_ha_pacemaker::query as pacemaker;
 use two_node_ha_protocol::control::Status;
 use two_node_ha_protocol::peer::Refusal;
@@ -75,7 +75,7 @@ pub fn picture(site: &Site, within: Duration) -> PairStatus {
     let seen = own.is_err().then(|| Seen {
         drbd: live::drbd(&site.runner, config),
         mount: mounts::of_volume(paths, config).ok(),
-        conditions: conditions::find(paths, config, false, time::now()),
+        conditions: conditions::find(paths, config, false, clock::now()),
     });
     let mut nodes = [
         Node {

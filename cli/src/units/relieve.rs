@@ -3,10 +3,10 @@
 use std::time::{Duration, Instant};
 
 use two_node_ha_config::LogLevel;
-use two_node_ha_copies::time;
 use two_node_ha_host::store::last_move::LastMove;
 use two_node_ha_host::store::{self, Record as _};
 use two_node_ha_host::wait;
+use two_node_ha_node::clock;
 use two_node_ha_planner::condition::{Condition, Kind, Severity};
 use two_node_ha_planner::fitness::{CLAIM_PODS_DOWN, VOTER_UNFIT};
 use two_node_ha_planner::images::{IMAGE_MISSING, IMAGES_UNCHECKED};
@@ -77,7 +77,7 @@ pub fn go(args: &Args, site: &Site) -> Result<(), Failure> {
     let _lock = pair::lock_and_ask_peer(site)?;
     let reason = find_reason(&picture_of(site), args.cut_off).map_err(Failure::of)?;
     let checked = Instant::now();
-    let mut record = LastMove::begin(&site.paths, &site.peer.name, &reason, time::now());
+    let mut record = LastMove::begin(&site.paths, &site.peer.name, &reason, clock::now());
     let keep = |record: &LastMove| {
         record
             .write(&site.paths.last_move())

@@ -36,7 +36,6 @@ mod space;
 mod sparse;
 mod store;
 mod sys;
-pub mod time;
 pub mod unconfirmed;
 pub mod witness_connection;
 

@@ -9,6 +9,7 @@ use nix::errno::Errno;
 use two_node_ha_config::VolumeKind;
 use two_node_ha_disk::effects::{self, Change};
 use two_node_ha_disk::{self as disk, atomic};
+use two_node_ha_node::clock;
 
 use crate::error::{Error, Refused, io_error};
 use crate::limits::{Limits, Progress, Share};
@@ -16,7 +17,7 @@ use crate::record::{CopyReason, Method, Record, VERSION};
 use crate::source::Source;
 use crate::space::Space;
 use crate::store::{Copy, part};
-use crate::{Copies, lvm, sparse, sys, time};
+use crate::{Copies, lvm, sparse, sys};
 
 /// DRBD's state of the data being copied.
 #[derive(Debug, Clone, Default)]
@@ -63,13 +64,13 @@ impl Copies {
         let began = Instant::now();
         let source = Source::open(&self.backing)?;
         let generation = source.generation();
-        let now = time::now();
+        let now = clock::now();
         let name = self.new_name(now);
         let mut record = Record {
             format: VERSION,
             resource: self.resource.clone(),
             time: now,
-            made: time::text(now),
+            made: clock::text(now),
             why,
             method: Method::Sparse,
             backing: self.backing.clone(),

@@ -9,11 +9,12 @@ use serde::{Deserialize, Serialize};
 use two_node_ha_disk::list_if_there;
 use two_node_ha_disk::lock::{Kind, Lock};
 use two_node_ha_disk::{self as disk, atomic};
+use two_node_ha_node::clock;
 use two_node_ha_versioned::{Unreadable, Versioned};
 
+use crate::Copies;
 use crate::error::{Error, io_error};
 use crate::record::{Method, Record, VERSION};
-use crate::{Copies, time};
 
 /// Size limit for records, in bytes.
 const RECORD_LIMIT: u64 = 64 * 1024;
@@ -157,7 +158,7 @@ impl Copies {
 
     /// An unused name for a new copy.
     pub(crate) fn new_name(&self, seconds: u64) -> String {
-        let base = format!("{}-{}", self.resource, time::compact(seconds));
+        let base = format!("{}-{}", self.resource, clock::compact(seconds));
         let taken = |name: &str| {
             let mut paths = vec![self.record_path(name), self.image_path(name)];
             paths.extend([part(&self.record_path(name)), part(&self.image_path(name))]);
@@ -254,7 +255,7 @@ impl Copies {
     pub(crate) fn set_unfinished(&self, copy: Option<&str>) -> Result<(), Error> {
         let record = Unfinished {
             format: VERSION,
-            since: time::now(),
+            since: clock::now(),
             copy: copy.map(str::to_owned),
         };
         let path = self.unfinished_path();

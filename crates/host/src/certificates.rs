@@ -10,8 +10,8 @@ use base64::prelude::{BASE64_STANDARD, Engine as _};
 use tokio_rustls::rustls::pki_types::CertificateDer;
 use tokio_rustls::rustls::pki_types::pem::PemObject as _;
 use two_node_ha_config::{Config, Node};
-use two_node_ha_copies::time;
 use two_node_ha_node::Paths;
+use two_node_ha_node::clock;
 use two_node_ha_planner::printable::printable;
 use x509_cert::der::Decode as _;
 use x509_cert::ext::pkix::SubjectAltName;
@@ -206,7 +206,7 @@ pub fn expiring(all: &[Expiry], now: u64) -> Option<String> {
     let mut text = format!(
         "the certificate in {} {verb} at {}",
         first.file.display(),
-        time::text(first.at)
+        clock::text(first.at)
     );
     if !others.is_empty() {
         let name = |one: &Expiry| one.file.display().to_string();

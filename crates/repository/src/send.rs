@@ -10,13 +10,13 @@ use std::time::Duration;
 use two_node_ha_backup::{Contents, write_plain};
 use two_node_ha_command::System;
 use two_node_ha_config::Config;
-use two_node_ha_copies::time;
 use two_node_ha_disk::space::measure_spare;
 use two_node_ha_disk::{atomic, effects, io_error, private_directory, remove_file_if_there, tree};
 use two_node_ha_host::claims_clone::ClaimsClone;
 use two_node_ha_host::lock;
 use two_node_ha_kube::Api;
 use two_node_ha_node::claims_root;
+use two_node_ha_node::clock;
 use two_node_ha_planner::claims::listing::Entry;
 
 use crate::catalog::{Backup, Catalog};
@@ -140,7 +140,7 @@ impl Job<'_> {
 
     fn choose_name(&self, catalog: &Catalog) -> Backup {
         let contents = self.datastore.1;
-        let mut names = (contents.manifest.origin.time..).map(time::compact);
+        let mut names = (contents.manifest.origin.time..).map(clock::compact);
         Backup {
             name: names
                 .find(|name| catalog.backups.iter().all(|one| one.name != *name))

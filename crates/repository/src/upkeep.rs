@@ -3,7 +3,7 @@
 use std::path::Path;
 use std::time::Duration;
 
-use two_node_ha_copies::time;
+use two_node_ha_node::clock;
 
 use crate::catalog::{Backup, Catalog, Verified, list_expired};
 use crate::error::Error;
@@ -30,7 +30,7 @@ pub struct Upkeep<'a> {
 impl Upkeep<'_> {
     /// A part that has failed is read again by each backup, until it passes.
     pub fn verify(&self, new: &mut Backup) -> Result<(), Error> {
-        let age = time::now().abs_diff(new.verified.at).saturating_add(EARLY);
+        let age = clock::now().abs_diff(new.verified.at).saturating_add(EARLY);
         if self
             .settings
             .verify
@@ -58,7 +58,7 @@ impl Upkeep<'_> {
         })?;
         new.verified = Verified {
             count: new.verified.count.saturating_add(1),
-            at: time::now(),
+            at: clock::now(),
         };
         Ok(())
     }

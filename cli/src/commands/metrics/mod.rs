@@ -9,12 +9,12 @@ use std::process::ExitCode;
 use std::sync::mpsc::{self, Receiver};
 use std::time::{Duration, Instant};
 
-use two_node_ha_copies::time;
 use two_node_ha_disk::atomic::replace_with_mode;
 use two_node_ha_drbd as drbd;
 use two_node_ha_host::store::last_backup::LastBackup;
 use two_node_ha_host::{certificates, mounts};
 use two_node_ha_node::Paths;
+use two_node_ha_node::clock;
 use two_node_ha_protocol::storage::ClaimsOrder;
 
 use crate::config_file::{Selection, choose};
@@ -98,7 +98,7 @@ fn look(site: &Site) -> Seen<'static> {
     });
     Seen {
         version: env!("CARGO_PKG_VERSION"),
-        at: time::now(),
+        at: clock::now(),
         mount: mounts::of_volume(paths, config).ok(),
         certificate: certificates::all(paths, config)
             .first()

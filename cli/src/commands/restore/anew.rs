@@ -4,8 +4,8 @@ use std::time::Duration;
 
 use two_node_ha_command::{Call, succeed};
 use two_node_ha_config::{Config, Database};
-use two_node_ha_copies::time;
 use two_node_ha_node::FAILOVER_UNIT;
+use two_node_ha_node::clock;
 use two_node_ha_planner::observation::{Mount, Request};
 
 use crate::commands::until_both::until_both;
@@ -100,7 +100,7 @@ fn empty(site: &Site, nodes: &Nodes<'_>, revision: i64) -> Result<(), String> {
     // Above whatever a client has seen, also after an earlier restore of the same backup.
     let above = revision
         .saturating_add(1_000_000_000)
-        .max(time::now() as i64 * 100_000);
+        .max(clock::now() as i64 * 100_000);
     let kept = nodes.text(node, &Task::EmptyDatastore(above))?;
     if !kept.is_empty() {
         outln!(

@@ -8,9 +8,9 @@ use std::time::{Duration, Instant};
 
 use two_node_ha_backup as backup;
 use two_node_ha_backup::{Error, Plan, bolt};
-use two_node_ha_copies::time;
 use two_node_ha_datastore::key_store::Keys;
 use two_node_ha_host::wait;
+use two_node_ha_node::clock;
 
 use super::order::{Data, QUARANTINE};
 use super::{anew, target};
@@ -125,7 +125,7 @@ impl Data for Work<'_> {
         if !self.is_readable {
             return Ok(QUARANTINE.into());
         }
-        let path = names::before_restore(self.site, time::now());
+        let path = names::before_restore(self.site, clock::now());
         make(self.site, &self.keys(), &own_directory(self.site)?)?.keep_as(&path)?;
         Ok(format!("{} on {}", path.display(), self.site.me.name))
     }

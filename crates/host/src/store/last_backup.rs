@@ -5,8 +5,8 @@ use std::collections::BTreeSet;
 
 use serde::{Deserialize, Serialize};
 use two_node_ha_config::{Config, Schedule};
-use two_node_ha_copies::time;
 use two_node_ha_node::Paths;
+use two_node_ha_node::clock;
 use two_node_ha_planner::condition::{Condition, Kind};
 use two_node_ha_planner::printable::printable;
 use two_node_ha_protocol::control::LastBackups;
@@ -128,7 +128,7 @@ impl LastBackup {
             .filter(|then| now.saturating_sub(*then) > allowed);
         let what = match &self.failure {
             Some(why) => format!("the last backup has failed: {why}"),
-            None => format!("no backup was made since {}", time::text(overdue?)),
+            None => format!("no backup was made since {}", clock::text(overdue?)),
         };
         Some(Kind::warning("backup-failed", "A backup has failed").raise(what))
     }

@@ -161,7 +161,7 @@ impl Site {
         let contents = two_node_ha_backup::write(
             &OneKey,
             Origin {
-                time: self.time.unwrap_or_else(two_node_ha_copies::time::now),
+                time: self.time.unwrap_or_else(two_node_ha_node::clock::now),
                 ..Origin::default()
             },
             b"# as it was",

@@ -5,10 +5,10 @@ use std::path::Path;
 use serde_json::json;
 use sha2::{Digest as _, Sha256};
 use two_node_ha_config::Storage;
-use two_node_ha_copies::time;
 use two_node_ha_kube::claim_template::NewClaim;
 use two_node_ha_kube::survey::Survey;
 use two_node_ha_kube::{Api, ApiError};
+use two_node_ha_node::clock;
 use two_node_ha_node::{claim_data, claims_root};
 use two_node_ha_planner::claims::listing::{Entry, RESTORING, State};
 use two_node_ha_planner::claims::{Claim, Volume, volume_name};
@@ -70,14 +70,18 @@ impl<'a> Wanted<'a> {
 
     /// The directory for what the claim has now.
     pub fn name_kept(&self, entries: &[Entry]) -> String {
-        let mut names = (time::now()..).map(|at| self.name_dated(KEPT, at));
+        let mut names = (clock::now()..).map(|at| self.name_dated(KEPT, at));
         names
             .find(|name| entries.iter().all(|one| one.volume != *name))
             .unwrap_or_default()
     }
 
     fn name_dated(&self, kind: &str, at: u64) -> String {
-        format!("{kind}{}-{}", time::compact(at).to_lowercase(), self.digest)
+        format!(
+            "{kind}{}-{}",
+            clock::compact(at).to_lowercase(),
+            self.digest
+        )
     }
 
     /// A copy under another name gets no labels, by which a controller would take it for its own.
@@ -97,7 +101,7 @@ impl<'a> Wanted<'a> {
             name: &self.name,
             template,
             class: &storage.class,
-            volume: &self.name_dated("restored-", time::now()),
+            volume: &self.name_dated("restored-", clock::now()),
             size: self.saved.size,
         }
         .create(api, dry_run)

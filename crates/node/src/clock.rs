@@ -1,10 +1,11 @@
-//! Times for names and records: UTC, in seconds.
+//! The wall clock, and its times in names and records: UTC, in seconds.
 
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 pub use two_node_ha_config::format_rfc3339 as text;
 
 /// The current time in seconds since 1970.
+#[must_use]
 pub fn now() -> u64 {
     SystemTime::now()
         .duration_since(UNIX_EPOCH)
@@ -13,6 +14,7 @@ pub fn now() -> u64 {
 }
 
 /// `20261124T200000Z`, for file names.
+#[must_use]
 pub fn compact(seconds: u64) -> String {
     text(seconds).replace(['-', ':'], "")
 }
