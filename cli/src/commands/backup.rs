@@ -10,17 +10,16 @@ use std::time::Duration;
 use serde_json::json;
 use two_node_ha_backup::{Contents, KeyStore, bolt};
 use two_node_ha_datastore::key_store::Keys;
-use two_node_ha_disk::private_directory;
-use two_node_ha_host::store::hold;
 use two_node_ha_host::store::last_backup::LastBackup;
-use two_node_ha_host::{lock, shell, wait};
+use two_node_ha_host::{shell, wait};
 use two_node_ha_node::clock;
-use two_node_ha_planner::printable::printable;
 use two_node_ha_protocol::storage::ClaimsOrder;
 use two_node_ha_repository::Restic;
 use two_node_ha_repository::send::Sent;
 
-use crate::backup::{Made, make, names, place, repository, snapshot, unpack};
+use crate::backup::file::{describe, open};
+use crate::backup::whole::{lock_backups, make_whole, own_directory, whole};
+use crate::backup::{names, place, repository, snapshot};
 use crate::config_file::{Selection, site};
 use crate::failure::Failure;
 use crate::output::{self};
@@ -169,23 +168,6 @@ fn report(
     Ok(())
 }
 
-/// A backup in a few words.
-pub(super) fn describe(contents: &Contents) -> String {
-    let origin = &contents.manifest.origin;
-    let text = format!(
-        "{} keys of the cluster {} ({}, Kubernetes {}), as of {}",
-        contents.keys,
-        origin.cluster,
-        origin.datastore,
-        origin
-            .kubernetes
-            .as_deref()
-            .unwrap_or("of an unknown version"),
-        clock::text(origin.time)
-    );
-    printable(&text).into_owned()
-}
-
 fn check(file: &Path) -> Result<Contents, String> {
     let contents = match (file != Path::new("-")).then(|| open(file)).transpose()? {
         None => two_node_ha_backup::read(io::stdin(), |_| Ok(())),
@@ -195,20 +177,6 @@ fn check(file: &Path) -> Result<Contents, String> {
     contents
         .and_then(Contents::require_keys)
         .map_err(|why| format!("{}: {why}", file.display()))
-}
-
-pub(super) fn open(file: &Path) -> Result<File, String> {
-    let opened =
-        File::open(file).map_err(|error| format!("opening {}: {error}", file.display()))?;
-    unpack(opened).map_err(|why| format!("{}: {why}", file.display()))
-}
-
-/// Each of two backups would count the other's file as an old one, and might delete it.
-pub(super) fn lock_backups(site: &Site) -> Result<lock::Lock, String> {
-    let file = site.paths.backup_lock();
-    let taken = private_directory(&site.paths.run()).and_then(|()| lock::take(&site.paths, &file));
-    taken.map_err(|error| format!("locking {}, as only root may: {error}", file.display()))?
-        .map_err(|other| format!("nothing was done: another backup is under way, or a restore, by {other}. See `journalctl -u two-node-ha-backup`"))
 }
 
 /// Waits for the datastore and the claims, unless the schedule was turned off: the timer goes on until the next boot.
@@ -233,32 +201,6 @@ fn is_time(site: &Site) -> bool {
         )
     });
     true
-}
-
-/// A backup of a datastore that has keys, and is not being restored.
-pub(super) fn whole(site: &Site, directory: &Path) -> Result<Made, String> {
-    make_whole(site, &Keys::new(&site.paths, &site.config), directory)
-}
-
-fn make_whole(site: &Site, store: &dyn KeyStore, directory: &Path) -> Result<Made, String> {
-    let not_restoring = || match hold::mark(&site.paths)? {
-        None => Ok(()),
-        Some(_) => Err(format!("no backup was made: {}", hold::WARNING)),
-    };
-    not_restoring()?;
-    let made = make(site, store, directory)?;
-    not_restoring()?;
-    if made.contents.keys == 0 {
-        return Err("no backup was made: the datastore has no key of Kubernetes. See `two-node-ha status`; `two-node-ha restore` takes an earlier backup".into());
-    }
-    Ok(made)
-}
-
-pub(super) fn own_directory(site: &Site) -> Result<PathBuf, String> {
-    let directory = names::directory(site);
-    private_directory(&directory)
-        .map_err(|error| format!("creating {}: {error}", directory.display()))?;
-    Ok(directory)
 }
 
 fn to_file(site: &Site, file: &Path) -> Result<Contents, String> {

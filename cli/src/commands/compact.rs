@@ -10,8 +10,8 @@ use two_node_ha_datastore::room;
 use two_node_ha_host::lock;
 use two_node_ha_node::clock;
 
-use super::backup::{own_directory, whole};
 use crate::backup::names;
+use crate::backup::whole::{own_directory, whole};
 use crate::config_file::{Selection, site};
 use crate::failure::Failure;
 use crate::health::picture_of;

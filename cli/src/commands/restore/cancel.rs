@@ -5,7 +5,7 @@ use std::time::Duration;
 use super::args::Args;
 use super::claims::{Cancel, Error};
 use crate::backup::repository::is_mounted;
-use crate::commands::backup::lock_backups;
+use crate::backup::whole::lock_backups;
 use crate::commands::confirmed;
 use crate::failure::Failure;
 use crate::pair::lock_and_ask_peer;

@@ -14,7 +14,7 @@ use super::order::Data as _;
 use super::way::Way;
 use super::work::{First, Source, Work};
 use super::{anew, cluster, order, target, way};
-use crate::commands::backup::describe;
+use crate::backup::file::describe;
 use crate::commands::serving;
 use crate::failure::Failure;
 use crate::health::picture_of;

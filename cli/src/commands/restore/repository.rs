@@ -16,7 +16,7 @@ use super::claims::{Error, Restore, Wanted};
 use super::datastore;
 use super::work::Source;
 use crate::backup::repository;
-use crate::commands::backup::lock_backups;
+use crate::backup::whole::lock_backups;
 use crate::commands::confirmed;
 use crate::failure::Failure;
 use crate::pair::{ThisNode, lock_and_ask_peer};

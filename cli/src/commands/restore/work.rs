@@ -14,8 +14,9 @@ use two_node_ha_node::clock;
 
 use super::order::{Data, QUARANTINE};
 use super::{anew, target};
+use crate::backup::file::open;
+use crate::backup::whole::own_directory;
 use crate::backup::{make, names, snapshot};
-use crate::commands::backup::{open, own_directory};
 use crate::health::picture_of;
 use crate::site::Site;
 use crate::tasks::{Nodes, Task};
