@@ -436,7 +436,7 @@ fn take(
             tracing::info!(%pod, "asked for the end of the pod {pod}, {why}");
         }
         WorkloadStep::Delete(pod) => {
-            pod::delete(api, pod)?;
+            pod::delete_by_force(api, pod)?;
             tracing::info!(%pod, "deleted the terminating pod {pod}, since {} is off", pod.node);
         }
         WorkloadStep::SetNodeUnready(node) => {

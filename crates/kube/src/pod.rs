@@ -139,12 +139,12 @@ fn path(pod: &Pod) -> String {
 }
 
 /// Deletes the object without waiting for a kubelet.
-pub fn delete(api: &dyn Api, pod: &Pod) -> Result<(), ApiError> {
+pub fn delete_by_force(api: &dyn Api, pod: &Pod) -> Result<(), ApiError> {
     let options = json!({"gracePeriodSeconds": 0, "preconditions": {"uid": pod.uid}});
     api.change(Method::DELETE, &path(pod), &options)
 }
 
-/// Has the pod terminate, unless it has changed since it was read. With a grace period, only its kubelet or [`delete`]
+/// Has the pod terminate, unless it has changed since it was read. With a grace period, only its kubelet or [`delete_by_force`]
 /// frees its name.
 pub fn terminate(api: &dyn Api, pod: &Pod) -> Result<(), ApiError> {
     let unchanged = json!({"uid": pod.uid, "resourceVersion": pod.version});
