@@ -10,6 +10,7 @@
 use std::time::Duration;
 
 use two_node_ha_command::{Call, Runner, describe_error, succeed};
+use two_node_ha_host::systemctl;
 use two_node_ha_node::FAILOVER_UNIT;
 use two_node_ha_pacemaker::query;
 
@@ -20,8 +21,7 @@ const COMMAND: Duration = Duration::from_secs(30);
 /// Pacemaker was restarted after the failure, it sees nothing to stop, and the unit would stay failed on a healthy
 /// spare.
 pub(super) fn reset_unit(runner: &dyn Runner) -> Result<(), String> {
-    let reset = Call::new("systemctl", COMMAND).args(["reset-failed", FAILOVER_UNIT]);
-    succeed(runner, &reset).map(drop)
+    Ok(systemctl::run(runner, ["reset-failed", FAILOVER_UNIT], COMMAND).map(drop)?)
 }
 
 /// Clears the failures of a resource on this node, if Pacemaker counts any.

@@ -2,9 +2,9 @@
 
 use std::time::Duration;
 
-use two_node_ha_command::{Call, succeed};
 use two_node_ha_host::lock;
 use two_node_ha_host::snap::snapd::{Snapd, Work};
+use two_node_ha_host::systemctl;
 use two_node_ha_kube::{Api, lease};
 use two_node_ha_planner::keepers::Next;
 use two_node_ha_planner::keepers::controllers::{
@@ -71,12 +71,8 @@ impl Controllers {
 
     /// `None` also while k8sd waits at its gate.
     fn read_run(&self, cx: &Context<'_>) -> Option<String> {
-        let call = Call::new("systemctl", TIMEOUT).args([
-            "show",
-            "--property=ActiveState,InvocationID",
-            &self.unit,
-        ]);
-        let said = String::from_utf8(succeed(cx.outside.runner, &call).ok()?.stdout).ok()?;
+        let words = ["show", "--property=ActiveState,InvocationID", &self.unit];
+        let said = systemctl::run(cx.outside.runner, words, TIMEOUT).ok()?;
         Some(said).filter(|said| said.lines().any(|line| line == "ActiveState=active"))
     }
 
@@ -121,8 +117,8 @@ impl Keeper for Controllers {
                 "a command or snapd is at work, or the role changes",
             ));
         }
-        let call = Call::new("systemctl", TIMEOUT).args(["try-restart", "--no-block", &self.unit]);
-        succeed(cx.outside.runner, &call).map_err(Error::local)?;
+        let words = ["try-restart", "--no-block", &self.unit];
+        systemctl::run(cx.outside.runner, words, TIMEOUT).map_err(Error::local)?;
         self.restarted_at = self.last.take().map(|last| (last.version, cx.now));
         Ok(())
     }

@@ -2,8 +2,8 @@
 
 use std::time::Duration;
 
-use two_node_ha_command::{Call, succeed};
 use two_node_ha_host::holder;
+use two_node_ha_host::systemctl;
 use two_node_ha_planner::keepers::corosync::{
     PROPERTIES, SBD, Start, UNITS, View, decide, find_down,
 };
@@ -55,9 +55,10 @@ impl Keeper for Corosync {
 }
 
 fn systemctl(cx: &Context<'_>, words: &[&str], units: &[&str]) -> Result<String, Error> {
-    let call = Call::new("systemctl", Duration::from_secs(30))
-        .args(words)
-        .args(units);
-    let output = succeed(cx.outside.runner, &call).map_err(Error::local)?;
-    Ok(String::from_utf8_lossy(&output.stdout).into())
+    systemctl::run(
+        cx.outside.runner,
+        [words, units].concat(),
+        Duration::from_secs(30),
+    )
+    .map_err(Error::local)
 }

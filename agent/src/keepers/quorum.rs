@@ -3,9 +3,9 @@
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
-use two_node_ha_command::{Call, succeed};
 use two_node_ha_host::pause;
 use two_node_ha_host::quorum::{self, COMMAND};
+use two_node_ha_host::systemctl;
 use two_node_ha_pacemaker::{PeerMembership, consent, fence, query};
 use two_node_ha_planner::keepers::Next;
 use two_node_ha_planner::keepers::quorum::{
@@ -188,24 +188,18 @@ fn is_fencing(cx: &Context<'_>) -> bool {
 
 /// `None` unless Corosync runs. The device is left to systemd while that has a job for one of the two.
 fn read_device(cx: &Context<'_>) -> Result<Option<Device>, Error> {
-    let call = Call::new("systemctl", COMMAND).args([
-        "show",
-        "--property=ActiveState,Job",
-        "corosync.service",
-        DEVICE,
-    ]);
-    let output = succeed(cx.outside.runner, &call).map_err(Error::local)?;
-    let answer = String::from_utf8_lossy(&output.stdout);
-    let (corosync, device) = answer.split_once("\n\n").unwrap_or_default();
-    let has = |unit: &str, wanted| unit.lines().any(|line| line == wanted);
-    Ok(has(corosync, "ActiveState=active").then(|| match device {
-        _ if has(device, "ActiveState=active") => Device::Runs,
-        _ if has(device, "ActiveState=activating")
-            || !has(device, "Job=")
-            || !has(corosync, "Job=") =>
-        {
-            Device::Starting
-        }
-        _ => Device::Stopped,
-    }))
+    let names = ["corosync.service", DEVICE];
+    let units = systemctl::show(cx.outside.runner, "ActiveState,Job", names, COMMAND)
+        .map_err(Error::local)?;
+    let [corosync, device] = &units[..] else {
+        return Ok(None);
+    };
+    Ok(corosync
+        .has("ActiveState", "active")
+        .then(|| match device.get("ActiveState") {
+            Some("active") => Device::Runs,
+            Some("activating") => Device::Starting,
+            _ if !device.has("Job", "") || !corosync.has("Job", "") => Device::Starting,
+            _ => Device::Stopped,
+        }))
 }

@@ -4,8 +4,9 @@
 use std::path::Path;
 use std::time::Duration;
 
-use two_node_ha_command::{Call, Runner, succeed};
+use two_node_ha_command::Runner;
 use two_node_ha_config::Config;
+use two_node_ha_host::systemctl;
 use two_node_ha_kube::{Api, ApiError, lease};
 use two_node_ha_planner::workloads::is_overdue;
 
@@ -38,17 +39,13 @@ pub(super) fn release(
 
 /// For how long the unit's process has run; zero if it has none.
 fn read_age(runner: &dyn Runner, unit: &str) -> Option<Duration> {
-    let call = Call::new("systemctl", SYSTEMCTL).args([
-        "show",
-        "--property=LoadState,MainPID,ExecMainStartTimestampMonotonic",
-        unit,
-    ]);
-    let said = String::from_utf8(succeed(runner, &call).ok()?.stdout).ok()?;
-    let field = |name| said.lines().find_map(|line| line.strip_prefix(name));
-    if field("MainPID=")? == "0" {
-        return (field("LoadState=")? == "loaded").then_some(Duration::ZERO);
+    let properties = "LoadState,MainPID,ExecMainStartTimestampMonotonic";
+    let units = systemctl::show(runner, properties, [unit], SYSTEMCTL).ok()?;
+    let unit = units.first()?;
+    if unit.get("MainPID")? == "0" {
+        return unit.has("LoadState", "loaded").then_some(Duration::ZERO);
     }
-    let started = Duration::from_micros(field("ExecMainStartTimestampMonotonic=")?.parse().ok()?);
+    let started = Duration::from_micros(unit.get("ExecMainStartTimestampMonotonic")?.parse().ok()?);
     let uptime = String::from_utf8(runner.read(Path::new("/proc/uptime")).ok()?).ok()?;
     Duration::try_from_secs_f64(uptime.split(' ').next()?.parse().ok()?)
         .ok()?

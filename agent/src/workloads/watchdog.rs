@@ -1,20 +1,20 @@
 //! Reads what shows whether a fencing by the peer's watchdog proves anything.
 
-use two_node_ha_command::{Call, Runner, succeed};
+use two_node_ha_command::Runner;
+use two_node_ha_host::systemctl;
 use two_node_ha_pacemaker::query::DEADLINE;
 use two_node_ha_pacemaker::{Cib, PeerMembership};
 use two_node_ha_planner::workloads::Presence;
 
 /// systemd's identifier of the last start of Pacemaker.
 pub(super) fn pacemaker_run(runner: &dyn Runner) -> Result<String, String> {
-    let call = Call::new("systemctl", DEADLINE).args([
+    let words = [
         "show",
         "--value",
         "--property=InvocationID",
         "pacemaker.service",
-    ]);
-    let output = succeed(runner, &call)?;
-    match String::from_utf8_lossy(&output.stdout).trim() {
+    ];
+    match systemctl::run(runner, words, DEADLINE)?.trim() {
         "" => Err("Pacemaker has not been started".into()),
         run => Ok(run.to_owned()),
     }

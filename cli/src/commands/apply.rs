@@ -8,9 +8,9 @@ use std::fmt::Write as _;
 use std::path::PathBuf;
 use std::time::{Duration, SystemTime};
 
-use two_node_ha_command::{Call, succeed};
 use two_node_ha_config::{Config, Host, PATH, decode, parse};
 use two_node_ha_host::snap::members;
+use two_node_ha_host::systemctl;
 use two_node_ha_host::systemd::RESTART_OF_THE_AGENT;
 use two_node_ha_host::wait;
 use two_node_ha_node::{FORWARDER_UNIT, Paths};
@@ -351,10 +351,7 @@ impl Work {
             outln!("{}: written{kept}", wanted.path.display());
         }
         let systemctl = |words: &[&str]| {
-            succeed(
-                runner,
-                &Call::new("systemctl", RESTART_OF_THE_AGENT).args(words),
-            )
+            systemctl::run(runner, words, RESTART_OF_THE_AGENT).map_err(String::from)
         };
         let mut cluster = self.cluster.as_ref();
         if let Some(file) = &self.former_storage {

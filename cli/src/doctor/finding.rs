@@ -5,6 +5,7 @@ use std::time::Duration;
 use serde::Serialize;
 use two_node_ha_command::{Call, Error, Output, Runner, describe_error};
 use two_node_ha_config::Config;
+use two_node_ha_host::systemctl;
 use two_node_ha_node::Paths;
 use two_node_ha_planner::condition::Condition;
 use two_node_ha_planner::report::Report;
@@ -114,7 +115,7 @@ impl Node<'_> {
 
     /// Asks `systemctl is-active` or `is-enabled`. With a "no" it fails too, but without an error message.
     pub fn ask_systemd(&self, question: &str, unit: &str) -> Result<Option<String>, String> {
-        let call = Call::new("systemctl", Duration::from_secs(10)).args([question, unit]);
+        let call = systemctl::prepare([question, unit], Duration::from_secs(10));
         self.ask(&call, |output| output.stderr.is_empty())
     }
 

@@ -10,7 +10,7 @@ use std::path::Path;
 use std::time::Duration;
 
 use flate2::read::GzDecoder;
-use two_node_ha_command::Call;
+use two_node_ha_host::systemctl;
 
 use super::{Finding, Node};
 
@@ -29,12 +29,12 @@ pub(super) fn examine(node: &Node<'_>) -> Option<Finding> {
     if affected == Some(false) {
         return None;
     }
-    let call = Call::new("systemctl", Duration::from_secs(10));
-    let unit = node.output(&call.args([
+    let words = [
         "show",
         "--property=MainPID,RestrictRealtime",
         "corosync.service",
-    ]));
+    ];
+    let unit = node.output(&systemctl::prepare(words, Duration::from_secs(10)));
     let property = |name| {
         unit.as_deref()?
             .lines()

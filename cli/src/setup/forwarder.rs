@@ -3,8 +3,9 @@
 use std::path::Path;
 use std::time::Duration;
 
-use two_node_ha_command::{Call, Runner, succeed};
+use two_node_ha_command::Runner;
 use two_node_ha_config::Config;
+use two_node_ha_host::systemctl;
 use two_node_ha_node::{FORWARDER_UNIT, Paths, forwarder_arguments};
 
 /// Whether a forwarder runs with other arguments than this configuration gives it.
@@ -15,13 +16,9 @@ pub fn is_outdated(runner: &dyn Runner, paths: &Paths, config: &Config) -> bool 
 }
 
 fn running_arguments(runner: &dyn Runner, paths: &Paths) -> Option<Vec<String>> {
-    let call = Call::new("systemctl", Duration::from_secs(30)).args([
-        "show",
-        "-P",
-        "MainPID",
-        FORWARDER_UNIT,
-    ]);
-    let pid: u32 = String::from_utf8_lossy(&succeed(runner, &call).ok()?.stdout)
+    let words = ["show", "-P", "MainPID", FORWARDER_UNIT];
+    let pid: u32 = systemctl::run(runner, words, Duration::from_secs(30))
+        .ok()?
         .trim()
         .parse()
         .ok()?;

@@ -2,9 +2,9 @@
 
 use std::fs;
 
-use two_node_ha_command::{Call, succeed};
 use two_node_ha_config::{Host, PATH, decode, parse};
 use two_node_ha_disk::atomic;
+use two_node_ha_host::systemctl;
 use two_node_ha_host::systemd::{JOB, RESTART_OF_THE_AGENT};
 use two_node_ha_host::{holder, quorum};
 use two_node_ha_node::FORWARDER_UNIT;
@@ -25,7 +25,7 @@ impl Node<'_> {
             return Err("it has become the voter, so Pacemaker is not stopped there".into());
         }
         let stop = ["stop", "pacemaker.service", "corosync.service"];
-        succeed(self.runner, &Call::new("systemctl", JOB).args(stop)).map(drop)
+        Ok(systemctl::run(self.runner, stop, JOB).map(drop)?)
     }
 
     /// Replaces the configuration file. Nothing but addresses changes in it, and none of a voter's.
@@ -84,8 +84,7 @@ impl Node<'_> {
 
     pub(super) fn restart_agent(&self) -> Result<(), String> {
         let restart = |unit| {
-            let call = Call::new("systemctl", RESTART_OF_THE_AGENT);
-            succeed(self.runner, &call.args(["restart", unit])).map(drop)
+            Ok(systemctl::run(self.runner, ["restart", unit], RESTART_OF_THE_AGENT).map(drop)?)
         };
         if forwarder::is_outdated(self.runner, self.paths, self.config) {
             restart(FORWARDER_UNIT)?;
@@ -161,18 +160,21 @@ mod tests {
             Arc::new(Mutex::new(Vec::new())),
         );
         let seen = Arc::clone(&read);
-        let runner = Scripted::new().answer_with("corosync-cfgtool -R", move |_: &Call| {
-            let text = fs::read_to_string(&file).unwrap();
-            let both = text.contains("203.0.113.7");
-            seen.lock()
-                .unwrap()
-                .push((text.matches("nodeid").count(), both));
-            Ok(Output {
-                exit: Exit::Code((!both).into()),
-                stdout: Vec::new(),
-                stderr: Vec::new(),
-            })
-        });
+        let runner = Scripted::new().answer_with(
+            "corosync-cfgtool -R",
+            move |_: &two_node_ha_command::Call| {
+                let text = fs::read_to_string(&file).unwrap();
+                let both = text.contains("203.0.113.7");
+                seen.lock()
+                    .unwrap()
+                    .push((text.matches("nodeid").count(), both));
+                Ok(Output {
+                    exit: Exit::Code((!both).into()),
+                    stdout: Vec::new(),
+                    stderr: Vec::new(),
+                })
+            },
+        );
         on_haone(&paths, &moved(1), &runner, |node| node.expect_peer()).unwrap_err();
         assert_eq!(*read.lock().unwrap(), [(1, false), (2, true)]);
     }

@@ -2,8 +2,9 @@
 
 use std::net::{IpAddr, UdpSocket};
 
-use two_node_ha_command::{Call, Runner, succeed};
+use two_node_ha_command::Runner;
 use two_node_ha_host::store::{Record as _, journal_or_new};
+use two_node_ha_host::systemctl;
 use two_node_ha_host::systemd::{JOB, RESTART_OF_THE_AGENT};
 use two_node_ha_node::Paths;
 
@@ -19,7 +20,7 @@ pub(super) fn lacking(all: &[IpAddr]) -> Vec<IpAddr> {
 /// higher version, and this one would have no resources.
 pub(super) fn leave_own_cluster(paths: &Paths, runner: &dyn Runner) -> Result<(), String> {
     let off = ["disable", "--now", "pacemaker.service", "corosync.service"];
-    succeed(runner, &Call::new("systemctl", JOB).args(off))?;
+    systemctl::run(runner, off, JOB)?;
     saved_cib::put_aside(paths).map(drop)
 }
 
@@ -35,8 +36,7 @@ pub(super) fn adopt_epoch(
     if read()?.highest_epoch > 0 {
         return Ok(());
     }
-    let stop = Call::new("systemctl", RESTART_OF_THE_AGENT).args(["stop", "two-node-ha-k8s"]);
-    succeed(runner, &stop)?;
+    systemctl::run(runner, ["stop", "two-node-ha-k8s"], RESTART_OF_THE_AGENT)?;
     let mut journal = read()?;
     journal.remember_epoch(epoch);
     journal

@@ -11,6 +11,7 @@ use two_node_ha_host::links::have_moved;
 use two_node_ha_host::peer::{keys, next_key};
 use two_node_ha_host::release::replacements;
 use two_node_ha_host::store::hold;
+use two_node_ha_host::systemctl;
 use two_node_ha_host::systemd::{JOB, RESTART_OF_THE_AGENT};
 use two_node_ha_node::Paths;
 
@@ -251,8 +252,8 @@ impl Node<'_> {
         if cluster {
             run("systemctl", JOB, &["restart", "corosync", "pacemaker"])?;
         }
-        let restart = Call::new("systemctl", RESTART_OF_THE_AGENT);
-        succeed(self.runner, &restart.args(["restart", "two-node-ha-k8s"])).map(drop)
+        let restart = ["restart", "two-node-ha-k8s"];
+        Ok(systemctl::run(self.runner, restart, RESTART_OF_THE_AGENT).map(drop)?)
     }
 }
 

@@ -15,9 +15,10 @@ use std::time::Duration;
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use serde::{Deserialize, Serialize};
-use two_node_ha_command::{Call, Runner, succeed};
+use two_node_ha_command::{Runner, succeed};
 use two_node_ha_config::Config;
 use two_node_ha_disk::{atomic, effects};
+use two_node_ha_host::systemctl;
 use two_node_ha_node::Paths;
 use two_node_ha_render::witness::PATHS;
 
@@ -75,8 +76,7 @@ pub fn take_back(paths: &Paths, runner: &dyn Runner) -> Result<(), String> {
 
 /// The caller reloads systemd. The packages' scripts for SysV would have it reload several times.
 fn systemctl(runner: &dyn Runner, words: [&str; 2]) -> Result<(), String> {
-    let call = Call::new("systemctl", Duration::from_secs(120))
-        .args(words)
+    let call = systemctl::prepare(words, Duration::from_secs(120))
         .args(["--no-reload"])
         .env("SYSTEMCTL_SKIP_SYSV", "1");
     succeed(runner, &call).map(drop)

@@ -3,7 +3,8 @@
 use std::net::TcpStream;
 use std::time::Duration;
 
-use two_node_ha_command::{Call, describe_error, succeed};
+use two_node_ha_command::describe_error;
+use two_node_ha_host::systemctl;
 use two_node_ha_host::systemd::JOB;
 use two_node_ha_pacemaker::query;
 
@@ -28,8 +29,7 @@ impl Node<'_> {
     /// Whether Pacemaker runs here. One that does not answer counts as running.
     fn runs_pacemaker(&self) -> Result<bool, String> {
         let state = ["show", "--value", "--property=ActiveState", "pacemaker"];
-        let output = succeed(self.runner, &Call::new("systemctl", JOB).args(state))?;
-        let state = String::from_utf8_lossy(&output.stdout);
+        let state = systemctl::run(self.runner, state, JOB)?;
         Ok(!matches!(state.trim(), "inactive" | "failed"))
     }
 

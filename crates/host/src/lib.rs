@@ -32,6 +32,7 @@ pub mod scripted_systemd;
 pub mod shell;
 pub mod snap;
 pub mod store;
+pub mod systemctl;
 pub mod systemd;
 mod updates;
 pub mod volume_size;

@@ -6,13 +6,14 @@
 use std::path::Path;
 use std::time::Duration;
 
-use two_node_ha_command::{Call, Runner, describe_error, succeed};
+use two_node_ha_command::{Runner, describe_error};
 use two_node_ha_disk::{atomic, remove_file_if_there};
 use two_node_ha_node::Paths;
 use two_node_ha_pacemaker::query;
 use two_node_ha_planner::condition::{Condition, Kind};
 
 use crate::holder;
+use crate::systemctl;
 
 /// Pacemaker manages no resource.
 pub const MAINTENANCE: Kind =
@@ -93,13 +94,10 @@ fn remove_mark(mark: &Path) -> Result<(), Error> {
 }
 
 fn systemctl(runner: &dyn Runner, verb: &str) -> Result<(), Error> {
-    let call = Call::new("systemctl", COMMAND).args([
-        verb,
-        "--no-block",
-        "corosync.service",
-        "pacemaker.service",
-    ]);
-    succeed(runner, &call).map(drop).map_err(Error::Program)
+    let words = [verb, "--no-block", "corosync.service", "pacemaker.service"];
+    systemctl::run(runner, words, COMMAND)
+        .map(drop)
+        .map_err(|error| Error::Program(error.into()))
 }
 
 #[cfg(test)]

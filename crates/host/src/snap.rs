@@ -14,6 +14,7 @@ pub mod testing;
 use std::path::Path;
 use std::time::Duration;
 
+use crate::systemctl;
 use two_node_ha_command::{Call, Runner, succeed};
 use two_node_ha_config::Config;
 use two_node_ha_node::Paths;
@@ -47,8 +48,7 @@ pub fn datastore_units(config: &Config) -> Vec<String> {
 /// datastore may be down.
 pub fn empty_api_cache(runner: &dyn Runner, config: &Config) -> Result<(), String> {
     let services = config.k8s.distribution.control_plane.iter();
-    let call = Call::new("systemctl", Duration::from_secs(30))
-        .args(["try-restart", "--no-block"])
+    let call = systemctl::prepare(["try-restart", "--no-block"], Duration::from_secs(30))
         .args(services.map(|service| config.k8s.unit(service)));
     succeed(runner, &call).map(drop)
 }

@@ -12,10 +12,10 @@ use std::path::PathBuf;
 use std::process::ExitCode;
 use std::time::Duration;
 
-use two_node_ha_command::{Call, succeed};
 use two_node_ha_config::Config;
 use two_node_ha_host::links;
 use two_node_ha_host::store::Record as _;
+use two_node_ha_host::systemctl;
 use two_node_ha_host::wait;
 use two_node_ha_node::Paths;
 use two_node_ha_planner::record::Epoch;
@@ -218,7 +218,7 @@ fn put_aside(site: &Site) -> Result<Vec<PathBuf>, String> {
 }
 
 fn systemctl(site: &Site, words: &[&str]) -> Result<(), String> {
-    succeed(&site.runner, &Call::new("systemctl", COMMAND).args(words)).map(drop)
+    Ok(systemctl::run(&site.runner, words, COMMAND).map(drop)?)
 }
 
 /// The closing message: which files the operator can delete, and the commands that finish the clean-up.

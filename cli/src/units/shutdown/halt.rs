@@ -2,10 +2,10 @@
 
 use std::path::Path;
 
-use two_node_ha_command::{Call, succeed};
 use two_node_ha_config::{PodFailover, times};
 use two_node_ha_host::quorum::order;
 use two_node_ha_host::release::containers;
+use two_node_ha_host::systemctl;
 use two_node_ha_protocol::peer::{Order, Response};
 
 use super::COMMAND;
@@ -32,9 +32,9 @@ pub(super) fn halt(site: &Site) -> Result<(), String> {
         runner,
         ..
     } = site;
-    let call = Call::new("systemctl", COMMAND).args(["show", "--value", "--property=ActiveState"]);
-    let states = succeed(runner, &call.args(config.k8s.list_pod_units()))?.stdout;
-    if !String::from_utf8_lossy(&states)
+    let words = ["show", "--value", "--property=ActiveState"].map(String::from);
+    let words = words.into_iter().chain(config.k8s.list_pod_units());
+    if !systemctl::run(runner, words, COMMAND)?
         .split_whitespace()
         .all(|state| ["inactive", "failed"].contains(&state))
     {

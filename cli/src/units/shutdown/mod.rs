@@ -10,7 +10,8 @@ mod tests;
 
 use std::time::Duration;
 
-use two_node_ha_command::{Call, Runner};
+use two_node_ha_command::Runner;
+use two_node_ha_host::systemctl;
 
 use crate::config_file::{Selection, site};
 use crate::failure::Failure;
@@ -41,6 +42,6 @@ pub fn run(command: &Command) -> Result<(), Failure> {
 
 /// The units are also stopped by hand, and by `remove`.
 fn is_shutting_down(runner: &dyn Runner) -> bool {
-    let answer = runner.run(&Call::new("systemctl", COMMAND).args(["is-system-running"]));
+    let answer = runner.run(&systemctl::prepare(["is-system-running"], COMMAND));
     answer.is_ok_and(|output| output.stdout.trim_ascii() == b"stopping")
 }

@@ -5,7 +5,7 @@ use std::sync::{Arc, Mutex};
 use std::{fs, io};
 
 use serde_json::{Value, json};
-use two_node_ha_command::{Error, Exit, Output};
+use two_node_ha_command::{Call, Error, Exit, Output};
 use two_node_ha_config::{Config, Node};
 use two_node_ha_host::lock;
 use two_node_ha_host::peer::client::{self, Peer};

@@ -49,7 +49,5 @@ fn ask(args: &[&str]) -> Result<String, String> {
 }
 
 fn call(deadline: Duration, args: &[&str]) -> Call {
-    Call::new("systemctl", deadline)
-        .args(args.iter().copied())
-        .args([FAILOVER_UNIT])
+    two_node_ha_host::systemctl::prepare(args, deadline).args([FAILOVER_UNIT])
 }

@@ -6,10 +6,11 @@ use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 use std::time::Duration;
 
-use two_node_ha_command::{Call, Runner, System, succeed};
+use two_node_ha_command::{Runner, System};
 use two_node_ha_copies::unconfirmed::Unconfirmed;
 use two_node_ha_disk::remove_file_if_there;
 use two_node_ha_drbd::query;
+use two_node_ha_host::systemctl;
 use two_node_ha_host::{quorum, wait};
 use two_node_ha_node::Paths;
 use two_node_ha_pacemaker::consent;
@@ -153,14 +154,14 @@ fn hand_over(site: &Site) -> Result<(), Failure> {
         peer,
         ..
     } = site;
-    let call = Call::new("systemctl", quorum::COMMAND).args([
+    let words = [
         "show",
         "--property=ActiveState,Job",
         "corosync.service",
         "pacemaker.service",
-    ]);
-    let output = succeed(runner, &call)?;
-    if !quorum::has_witness(paths) || !is_leaving(&String::from_utf8_lossy(&output.stdout)) {
+    ];
+    let answer = systemctl::run(runner, words, quorum::COMMAND).map_err(String::from)?;
+    if !quorum::has_witness(paths) || !is_leaving(&answer) {
         return Ok(());
     }
     if quorum::read_votes(runner, quorum::COMMAND)

@@ -8,12 +8,13 @@ use std::path::Path;
 use std::time::Duration;
 use std::{fs, io};
 
-use two_node_ha_command::{Call, Runner, succeed};
+use two_node_ha_command::Runner;
 use two_node_ha_config::{Config, times};
 use two_node_ha_node::Paths;
 
 use super::containers;
 use crate::mounts::{self, Mounted};
+use crate::systemctl;
 use crate::systemd::{JOB, repeat_if_canceled};
 
 /// The kubelet has a directory `NAMESPACE_NAME_UID` here for each pod, also between two runs of its containers.
@@ -45,8 +46,8 @@ pub fn end(
     }
     // A kubelet would start their containers again. After a restart it knows no pod until the API is back. Kubelite is off.
     if !config.k8s.distribution.has_kubelite {
-        let call = Call::new("systemctl", JOB).args(["try-restart", &config.k8s.unit("kubelet")]);
-        repeat_if_canceled(|| succeed(runner, &call)).map_err(Error::Kubelet)?;
+        let words = ["try-restart", &config.k8s.unit("kubelet")];
+        repeat_if_canceled(|| Ok(systemctl::run(runner, words, JOB)?)).map_err(Error::Kubelet)?;
     }
     let found = find(&logs, &proc, restored)?;
     let is_meant = |pid| read_uid(&proc, pid).is_some_and(|uid| found.contains(&uid));

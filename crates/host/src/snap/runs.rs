@@ -2,7 +2,8 @@
 
 use std::time::Duration;
 
-use two_node_ha_command::{Call, Runner, succeed};
+use crate::systemctl;
+use two_node_ha_command::Runner;
 use two_node_ha_planner::fitness::{Part, Service};
 
 const TIMEOUT: Duration = Duration::from_secs(10);
@@ -17,33 +18,20 @@ pub enum Error {
 
 /// A unit that systemd does not know is left out.
 pub fn read(runner: &dyn Runner, units: &[(Part, String)]) -> Result<Vec<Service>, Error> {
-    let call = Call::new("systemctl", TIMEOUT)
-        .args([
-            "show",
-            "--property=Id,LoadState,ActiveState,SubState,InvocationID",
-        ])
-        .args(units.iter().map(|(_, unit)| unit));
-    let said = succeed(runner, &call).map_err(Error::Systemctl)?.stdout;
-    let said = String::from_utf8_lossy(&said);
+    let properties = "Id,LoadState,ActiveState,SubState,InvocationID";
+    let names = units.iter().map(|(_, unit)| unit.as_str());
+    let shown = systemctl::show(runner, properties, names, TIMEOUT)
+        .map_err(|error| Error::Systemctl(error.into()))?;
     let find = |(part, unit): &(Part, String)| {
-        let block = said.split("\n\n").find(|block| {
-            block
-                .lines()
-                .any(|line| line.strip_prefix("Id=") == Some(unit))
-        })?;
-        let get = |key| {
-            block
-                .lines()
-                .find_map(|line| line.strip_prefix(key))
-                .unwrap_or_default()
-        };
-        let runs = !["inactive", "failed"].contains(&get("ActiveState="))
-            && !get("SubState=").contains("auto-restart");
-        (get("LoadState=") != "not-found").then(|| Service {
+        let found = shown.iter().find(|one| one.has("Id", unit))?;
+        let get = |property| found.get(property).unwrap_or_default();
+        let runs = !["inactive", "failed"].contains(&get("ActiveState"))
+            && !get("SubState").contains("auto-restart");
+        (get("LoadState") != "not-found").then(|| Service {
             part: *part,
             unit: unit.clone(),
-            run: runs.then(|| get("InvocationID=").into()),
-            is_stopping: get("ActiveState=") == "deactivating",
+            run: runs.then(|| get("InvocationID").into()),
+            is_stopping: get("ActiveState") == "deactivating",
         })
     };
     Ok(units.iter().filter_map(find).collect())
@@ -62,7 +50,7 @@ pub fn end_kubelet(runner: &dyn Runner, unit: &str) -> Result<(), Error> {
         return Ok(());
     };
     // It fails if the process has ended meanwhile.
-    let _ = runner.run(&Call::new("systemctl", TIMEOUT).args(["kill", "--signal=KILL", unit]));
+    let _ = systemctl::run(runner, ["kill", "--signal=KILL", unit], TIMEOUT);
     let has_ended = || Ok::<_, Error>((find_run()?.as_ref() != Some(&before)).then_some(()));
     crate::wait::until(
         crate::wait::deadline(TIMEOUT),

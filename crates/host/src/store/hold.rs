@@ -3,11 +3,12 @@
 
 use std::io;
 
-use two_node_ha_command::{Call, Runner, succeed};
+use two_node_ha_command::{Runner, succeed};
 use two_node_ha_config::Config;
 use two_node_ha_disk::{atomic, remove_file_if_there, sync_directory};
 use two_node_ha_node::{Paths, RESTORING};
 
+use crate::systemctl;
 use crate::systemd::{JOB, repeat_if_canceled};
 
 pub const WARNING: &str = "a restore is under way, or was interrupted: Kubernetes' API stays off until it has \
@@ -45,7 +46,6 @@ pub fn end(paths: &Paths, config: &Config, runner: &dyn Runner) -> Result<(), St
 fn systemctl(config: &Config, runner: &dyn Runner, verb: &str) -> Result<(), String> {
     let k8s = &config.k8s;
     let units = k8s.distribution.control_plane.iter();
-    let call = Call::new("systemctl", JOB).args([verb]);
-    let call = call.args(units.map(|service| k8s.unit(service)));
+    let call = systemctl::prepare([verb], JOB).args(units.map(|service| k8s.unit(service)));
     repeat_if_canceled(|| succeed(runner, &call)).map(drop)
 }
