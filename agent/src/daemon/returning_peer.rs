@@ -31,7 +31,8 @@ impl Shared {
             apart_for: self.workloads.apart_for(),
             state: status.state,
             drbd: &status.drbd,
-            is_unconfirmed: Unconfirmed::new(&self.paths.run()).is_marked(),
+            needs_peer: Unconfirmed::new(&self.paths.run()).is_marked()
+                || self.paths.paused().exists(),
             pods: self.workloads.stage(),
         };
         // A peer that has shut down in order has ended its pods itself, so the thread that moves pods does not follow them.
@@ -47,7 +48,9 @@ impl Shared {
         // The peer's shutdown has ended its pods before DRBD has lost it.
         let since = SystemTime::now() - 2 * LONGEST_TAKEOVER;
         let client = self.workloads.client.get(runner, &self.config, &self.paths);
-        client.is_ok_and(|api| pod::is_any_pending(&api.within(BETWEEN), since).unwrap_or(false))
+        client.is_ok_and(|api| {
+            pod::is_any_coming(&api.within(BETWEEN), since, &self.node).unwrap_or(false)
+        })
     }
 }
 

@@ -114,7 +114,7 @@ impl Keeper for Quorum {
             has_only_copy,
             is_drbd_apart: cx.board.is_drbd_apart.load(Ordering::SeqCst),
             has_consent: consent::is_given(&cx.paths.run(), quorum::CONSENT),
-            // The quorum device looks for the peer during one time-out, and for the witness during the next.
+            // The quorum device looks for the peer for less than two time-outs, and then for the witness during one more.
             has_waited: waited
                 >= witness.timeout
                     * if device == Device::Runs || is_uneven {

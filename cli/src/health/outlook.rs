@@ -207,7 +207,7 @@ impl PairStatus {
                 "two-node-ha has not been set up here yet.".to_owned()
             }
             _ if self.returning().is_some() => {
-                "This node has just booted, and waits until the other node has taken over."
+                "This node has just booted, and first lets any takeover by the other node end."
                     .to_owned()
             }
             _ if self.started_alone() => {

@@ -60,7 +60,7 @@ impl fmt::Display for Silence {
             Self::NoAnswer(why) | Self::NotYet(why) => f.write_str(why),
             Self::NotSetUp => f.write_str("two-node-ha has not been set up here yet"),
             Self::Returning => f.write_str(
-                "it has just booted, and joins the cluster when the other node has finished taking over",
+                "it has just booted, and joins the cluster as soon as no takeover is under way",
             ),
             Self::Older(report) => {
                 f.write_str(

@@ -80,7 +80,7 @@ pub fn corosync(config: &Config) -> Wanted {
         path: "/etc/corosync/corosync.conf".into(),
         mode: 0o644,
         text: corosync::render(config),
-        effect: "corosync-cfgtool -R    # on one node, once both have the same file".into(),
+        effect: "corosync-cfgtool -R    # on one node, once both have the same file, and `two-node-ha status` exits with 0".into(),
         first: Some("systemctl restart corosync pacemaker    # once both have the same key".into()),
     }
 }

@@ -50,6 +50,13 @@ impl Witness {
         self.timeout * 3 / 4
     }
 
+    /// How long a node that starts looks for its peer before it asks the witness. Corosync's link may count as up only after
+    /// [`Self::vote_wait`].
+    #[must_use]
+    pub fn peer_wait(&self) -> Duration {
+        self.timeout + self.vote_wait()
+    }
+
     /// How long a node may take to say whether it should win.
     #[must_use]
     pub fn heuristic_wait(&self) -> Duration {

@@ -5,6 +5,7 @@ use std::time::SystemTime;
 use http::Method;
 use serde::Deserialize;
 use serde_json::{Value, json};
+use two_node_ha_config::Node;
 use two_node_ha_planner::printable::printable;
 use two_node_ha_planner::workloads::{Controller, Pod};
 
@@ -127,11 +128,40 @@ pub fn list(api: &dyn Api) -> Result<Vec<Pod>, ApiError> {
 
 /// Whether a pod that was created after that time has yet to start its containers.
 pub fn is_any_pending(api: &dyn Api, since: SystemTime) -> Result<bool, ApiError> {
-    let all: Vec<Value> = api::select(api, "/api/v1/pods", "status.phase=Pending")?;
-    let mut created = all.iter().filter_map(|pod| {
-        humantime::parse_rfc3339(pod["metadata"]["creationTimestamp"].as_str()?).ok()
+    Ok(!list_pending(api, since)?.is_empty())
+}
+
+/// Whether such a pod is on this node, or may still get there. A pod that the scheduler has refused counts only if it has a
+/// claim, which may be waiting for the storage: any other one needs a different node.
+pub fn is_any_coming(api: &dyn Api, since: SystemTime, node: &Node) -> Result<bool, ApiError> {
+    let has = |list: &Value, test: fn(&Value) -> bool| {
+        list.as_array().is_some_and(|all| all.iter().any(test))
+    };
+    Ok(list_pending(api, since)?
+        .iter()
+        .any(|pod| match pod["spec"]["nodeName"].as_str() {
+            None | Some("") => {
+                !has(&pod["status"]["conditions"], |one| {
+                    one["reason"] == "Unschedulable"
+                }) || has(&pod["spec"]["volumes"], |one| {
+                    one["persistentVolumeClaim"].is_object()
+                })
+            }
+            Some(name) => [&node.name, &node.hostname]
+                .iter()
+                .any(|own| own.eq_ignore_ascii_case(name)),
+        }))
+}
+
+fn list_pending(api: &dyn Api, since: SystemTime) -> Result<Vec<Value>, ApiError> {
+    let mut all: Vec<Value> = api::select(api, "/api/v1/pods", "status.phase=Pending")?;
+    all.retain(|pod| {
+        let created = pod["metadata"]["creationTimestamp"]
+            .as_str()
+            .unwrap_or_default();
+        humantime::parse_rfc3339(created).is_ok_and(|at| at > since)
     });
-    Ok(created.any(|at| at > since))
+    Ok(all)
 }
 
 fn path(pod: &Pod) -> String {
@@ -205,4 +235,34 @@ pub fn set_unready(api: &dyn Api, pod: &Pod) -> Result<(), ApiError> {
         "status": {"conditions": [{"type": "Ready", "status": "False", "reason": "NodeFenced"}]},
     });
     api.change(Method::PATCH, &format!("{}/status", path(pod)), &patch)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::scripted::ScriptedApi;
+
+    #[test]
+    fn a_pending_pod_is_coming_unless_it_needs_another_node() {
+        let config = two_node_ha_planner::world::config();
+        let claim = json!({"volumes": [{"persistentVolumeClaim": {"claimName": "data"}}]});
+        for (spec, reason, is_coming) in [
+            (json!({"nodeName": "haone"}), "", true),
+            (json!({"nodeName": "hatwo"}), "", false),
+            (json!({}), "", true),
+            (json!({}), "Unschedulable", false),
+            (claim, "Unschedulable", true),
+        ] {
+            let api = ScriptedApi {
+                pods: vec![json!({
+                    "metadata": {"creationTimestamp": "2002-01-01T00:00:00Z"},
+                    "spec": spec,
+                    "status": {"conditions": [{"reason": reason}]},
+                })],
+                ..ScriptedApi::default()
+            };
+            let found = is_any_coming(&api, SystemTime::UNIX_EPOCH, config.this_node().unwrap());
+            assert_eq!(found.unwrap(), is_coming, "{spec} {reason}");
+        }
+    }
 }

@@ -50,8 +50,8 @@ pub struct Survivor<'a> {
     pub state: State,
     /// DRBD's state.
     pub drbd: &'a Drbd,
-    /// Whether this node goes on only after its peer has confirmed its copy.
-    pub is_unconfirmed: bool,
+    /// Whether this node cannot take over alone: its copy is unconfirmed, or `maintenance on` has stopped its Pacemaker.
+    pub needs_peer: bool,
     /// What the thread that moves the pods is waiting for.
     pub pods: Option<Stage>,
 }
@@ -64,7 +64,7 @@ pub fn find_stage(survivor: &Survivor<'_>, config: &Config) -> Option<Stage> {
     let takes_writes = drbd.role == Role::Primary && drbd.suspended.is_none();
     let stage = match state {
         State::Blocked | State::Draining => return None,
-        _ if !drbd.up_to_date || survivor.is_unconfirmed && !takes_writes => return None,
+        _ if !drbd.up_to_date || survivor.needs_peer && !takes_writes => return None,
         _ if !takes_writes => Stage::Fencing,
         State::PrimaryRunning => survivor.pods?,
         _ => Stage::Datastore,
@@ -100,7 +100,7 @@ mod tests {
             apart_for: Some(Duration::from_secs(seconds)),
             state,
             drbd,
-            is_unconfirmed: false,
+            needs_peer: false,
             pods: Some(Stage::Pods),
         }
     }
@@ -143,7 +143,7 @@ mod tests {
             survive(State::Blocked, &voter, 1),
             survive(State::Draining, &voter, 1),
             Survivor {
-                is_unconfirmed: true,
+                needs_peer: true,
                 ..waiting
             },
             Survivor {

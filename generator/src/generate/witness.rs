@@ -33,7 +33,7 @@ pub fn write(tree: &mut Tree, config: &Config, origin: Origin<'_>) -> Result<(),
     device.set("ExecStartPre", "");
     device.set(
         "TimeoutStartSec",
-        &span(witness.timeout + std::time::Duration::from_secs(90)),
+        &span(witness.peer_wait() + std::time::Duration::from_secs(90)),
     );
     device
         .comment("The witness gives a node up whose heartbeat is late, also on a busy processor.");

@@ -7,6 +7,7 @@ use std::process::ExitCode;
 use std::time::Duration;
 
 use two_node_ha_command::{Runner, System};
+use two_node_ha_config::Witness;
 use two_node_ha_copies::unconfirmed::Unconfirmed;
 use two_node_ha_disk::remove_file_if_there;
 use two_node_ha_drbd::query;
@@ -125,7 +126,7 @@ fn may_start_device(site: &Site) -> bool {
     let within = config
         .witness
         .as_ref()
-        .map_or(Duration::ZERO, |witness| witness.timeout);
+        .map_or(Duration::ZERO, Witness::peer_wait);
     let found = wait::until(wait::deadline(within), Duration::from_millis(500), || {
         Ok::<_, ()>(look(false).then_some(()))
     });

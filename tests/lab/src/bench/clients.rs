@@ -227,11 +227,11 @@ fn measure(stage: &mut Stage, fault: Fault, struck: Node) -> Result<[f64; 6]> {
     ];
     clerk.finish(lab)?;
     if fault != Fault::SparePlug {
-        eprint!(
-            "{}",
-            lab.try_run(survivor, &["two-node-ha", "timeline"], TIMELINE)?
-                .out
-        );
+        let name = format!("takeover-{:.0}.svg", epoch(first));
+        let words = ["two-node-ha", "timeline", "--svg", &format!("/host/{name}")];
+        eprint!("{}", lab.try_run(survivor, &words, TIMELINE)?.out);
+        let picture = lab.places().host_dir(survivor.name()).join(name);
+        eprintln!("its picture, while the lab is up: {}", picture.display());
     }
     if boots_at_once {
         up::hands(lab, struck)?;

@@ -29,7 +29,10 @@ fn reset(stage: &mut Stage) -> Result<()> {
         two-node-ha status 2>&1 || true";
     let status = lab.sh(voter, waits, SETTLE)?;
     let words = status.split_whitespace().collect::<Vec<_>>().join(" ");
-    ensure!(words.contains("has finished taking over"), "{status}");
+    ensure!(
+        words.contains("as soon as no takeover is under way"),
+        "{status}"
+    );
     eprint!("{status}");
     clients.wait_for(voter.peer())?;
     // Only a fence device is counted.
