@@ -39,7 +39,10 @@ impl Shared {
             }
             Order::WaiveWitness => {
                 require_witness()?;
-                quorum::waive_witness(runner)?;
+                let _turn = self.keepers.try_vote_change().ok_or_else(|| {
+                    format!("the agent on {} is changing the votes", self.node.name)
+                })?;
+                quorum::obey_waiver(runner)?;
                 self.keepers.wake_each(Name::Quorum);
             }
             Order::Pause => {
@@ -186,6 +189,15 @@ mod tests {
                 .is_ok()
         };
         assert!(may_read('a') && !may_read('b'));
+    }
+
+    #[test]
+    fn the_witness_is_not_waived_while_the_keeper_changes_the_votes() {
+        let (mut shared, _dir) = node_with_messages(channel().0, &[]);
+        shared.config = two_node_ha_planner::world::witness_config().into();
+        let _turn = shared.keepers.try_vote_change();
+        let refusal = shared.carry_out(Order::WaiveWitness, &Scripted::new());
+        assert!(refusal.unwrap_err().ends_with("is changing the votes"));
     }
 
     #[test]

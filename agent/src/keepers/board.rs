@@ -84,6 +84,7 @@ pub struct Board {
     /// How many of DRBD's reports about the storage are not in that record yet.
     pub storage_news: AtomicUsize,
     peer_visits: Mutex<usize>,
+    vote_change: Mutex<()>,
     /// Whether the datastore's volume has no peer, by DRBD's last report.
     pub is_drbd_apart: AtomicBool,
     /// At the last look of the storage's keeper.
@@ -124,6 +125,20 @@ impl Board {
     /// asks for the report when it starts, whatever its version.
     pub(super) fn peer_visits(&self) -> MutexGuard<'_, usize> {
         locked(&self.peer_visits)
+    }
+
+    /// Held from a look at Corosync's votes to the change that relies on it, so that the keeper and the peer's orders take turns.
+    pub(super) fn vote_change(&self) -> MutexGuard<'_, ()> {
+        locked(&self.vote_change)
+    }
+
+    /// The same without waiting, for an order whose sender has a time limit.
+    pub fn try_vote_change(&self) -> Option<MutexGuard<'_, ()>> {
+        match self.vote_change.try_lock() {
+            Ok(turn) => Some(turn),
+            Err(TryLockError::Poisoned(turn)) => Some(turn.into_inner()),
+            Err(TryLockError::WouldBlock) => None,
+        }
     }
 
     /// Keeps fence-peer from relying on the peer's version, until the keeper of the votes has asked for it again.

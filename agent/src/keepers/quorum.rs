@@ -24,8 +24,8 @@ const REREAD: Duration = Duration::from_secs(5);
 
 #[derive(Debug, Default)]
 pub struct Quorum {
-    /// Since when this node has been without a quorum, or the votes uneven.
-    since: Option<Duration>,
+    /// Since when this node has been without a quorum, or the votes uneven, and with which votes here and on the peer.
+    since: Option<(Duration, [u32; 2])>,
     asked_peer: Option<Duration>,
     ordered_resume: Option<Duration>,
     /// The peer's visits before its last answer. A later one may be by an older version.
@@ -100,8 +100,12 @@ impl Keeper for Quorum {
             return Ok(None);
         };
         let is_uneven = votes.peer().is_some() && !votes.are_even();
-        self.since = (!votes.quorate || is_uneven).then(|| since.unwrap_or(cx.now));
-        let waited = cx.now.saturating_sub(self.since.unwrap_or(cx.now));
+        // Votes that change show that the peer's agent is at work.
+        let tally = [votes.own(), votes.peer().unwrap_or_default()].map(|member| member.votes);
+        let since = since.filter(|(_, before)| *before == tally);
+        self.since = (!votes.quorate || is_uneven).then(|| since.unwrap_or((cx.now, tally)));
+        let began = self.since.map_or(cx.now, |(since, _)| since);
+        let waited = cx.now.saturating_sub(began);
         let was_asked = self.asked_peer.is_some_and(|at| cx.now < at + ASK_AGAIN);
         let may_have_changed =
             votes.peer().is_some() && self.answered_after != Some(*cx.board.peer_visits());
@@ -140,6 +144,7 @@ impl Keeper for Quorum {
 
     fn take(&mut self, step: &Step, cx: &Context<'_>) -> Result<(), Error> {
         // A step goes by the votes of this moment, and changes them.
+        let _turn = cx.board.vote_change();
         self.read = None;
         let view = self.observe(cx)?;
         self.read = None;

@@ -13,17 +13,18 @@ use two_node_ha_command::{Call, Output, Runner};
 use two_node_ha_config::{Backing, Config};
 use two_node_ha_host::peer::client::{self, Peer};
 use two_node_ha_host::quorum::votequorum::Pair;
-use two_node_ha_host::quorum::{COMMAND, hand_over, read_votes};
+use two_node_ha_host::quorum::{COMMAND, hand_over, read_votes, set_own_votes, take_second_vote};
 use two_node_ha_node::Paths;
 use two_node_ha_pacemaker::corosync;
-use two_node_ha_planner::keepers::quorum::EXPECTED;
+use two_node_ha_planner::keepers::quorum::{EXPECTED, Step};
 use two_node_ha_planner::world;
 use two_node_ha_protocol::peer::{Order, Request, Response};
 
 use crate::keepers::Board;
 use crate::keepers::driver::Scope;
-use crate::keepers::keeper::Outside;
+use crate::keepers::keeper::{Keeper, Outside};
 use crate::keepers::quorum::Quorum;
+use crate::keepers::tests::Place;
 
 /// DRBD's flags of a copy that is consistent and current, and whose peer is outdated.
 const ONLY_COPY: u8 = 0x31;
@@ -354,4 +355,45 @@ fn a_deferred_resume_is_dropped_once_the_peer_has_joined() {
     two_node_ha_host::pause::defer_resume(&node.1).unwrap();
     play(&pair, &[node]);
     assert!(!mark.exists());
+}
+
+/// The programs of a node, which must not run while its agent could carry out an order to waive the witness.
+#[derive(Debug)]
+struct InTurn<'a>(&'a dyn Runner, &'a Board);
+
+impl Runner for InTurn<'_> {
+    fn run(&self, call: &Call) -> Result<Output, two_node_ha_command::Error> {
+        assert!(self.1.try_vote_change().is_none(), "{call}");
+        self.0.run(call)
+    }
+
+    fn read(&self, path: &Path) -> std::io::Result<Vec<u8>> {
+        self.0.read(path)
+    }
+}
+
+#[test]
+fn a_node_outweighs_its_peer_only_after_the_votes_have_long_been_the_same_and_in_its_turn() {
+    let root = tempfile::tempdir().unwrap();
+    let (config, paths) = lay_out(root.path(), ONLY_COPY);
+    let (place, pair) = (Place::new(&config, &paths), Pair::after_loss());
+    let (node, peer, mut keeper) = (pair.on(0), pair.on(1), Quorum::default());
+    take_second_vote(&node).unwrap();
+    pair.join();
+    let outside = place.outside(&node, &peer);
+    let mut has_waited = |votes, minute: u64| {
+        set_own_votes(&node, votes).unwrap();
+        let mut cx = place.context(&outside);
+        cx.now = Duration::from_secs(60 * minute);
+        keeper.observe(&cx).unwrap().unwrap().has_waited
+    };
+    let looks = [(2, 0), (2, 5), (3, 10), (2, 15)].map(|(votes, at)| has_waited(votes, at));
+    assert_eq!(looks, [false, true, false, false]);
+
+    let in_turn = InTurn(&node, &place.board);
+    let outside = place.outside(&in_turn, &peer);
+    let mut cx = place.context(&outside);
+    cx.now = Duration::from_secs(3600);
+    keeper.take(&Step::OutweighPeer(3), &cx).unwrap();
+    assert_eq!(read_votes(&node, COMMAND).unwrap().own().votes, 3);
 }

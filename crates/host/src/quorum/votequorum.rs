@@ -2,6 +2,7 @@
 //! test. The lab has the real programs.
 
 use std::cell::{Cell, RefCell};
+use std::hash::{Hash, Hasher};
 use std::path::Path;
 use std::time::Duration;
 
@@ -11,7 +12,7 @@ use two_node_ha_protocol::peer::{Order, Request, Response};
 use crate::peer::client::{self, Peer};
 
 /// What one Corosync knows. Both nodes are in each list.
-#[derive(Debug, Clone)]
+#[derive(Debug, Clone, PartialEq, Eq, Hash)]
 struct Table {
     votes: [u32; 2],
     expected: [u32; 2],
@@ -21,6 +22,8 @@ struct Table {
     has_device: bool,
     /// `quorum.device.votes`
     key: u32,
+    /// `quorum.device.waived_in`
+    waived_in: u32,
 }
 
 const STARTED: Table = Table {
@@ -31,9 +34,10 @@ const STARTED: Table = Table {
     is_quorate: false,
     has_device: false,
     key: 1,
+    waived_in: 0,
 };
 
-#[derive(Debug)]
+#[derive(Debug, Clone, PartialEq, Eq, Hash)]
 struct State {
     /// The members. The first node is always one.
     tables: Vec<Table>,
@@ -180,8 +184,14 @@ impl State {
                 (quorum <= total).then(|| self.set_votes(of, number(votes)))?;
             }
             ["corosync-cmapctl", "-s", key, "u32", value] if key.starts_with("quorum.") => {
-                let is_same = *key == "quorum.device.votes"
-                    && std::mem::replace(&mut self.tables[n].key, number(value)) == number(value);
+                let table = &mut self.tables[n];
+                let stored = match *key {
+                    "quorum.device.votes" => Some(&mut table.key),
+                    "quorum.device.waived_in" => Some(&mut table.waived_in),
+                    _ => None,
+                };
+                let is_same = stored
+                    .is_some_and(|stored| std::mem::replace(stored, number(value)) == number(value));
                 if !is_same {
                     self.read_keys(n);
                 }
@@ -210,11 +220,17 @@ impl State {
     }
 }
 
-#[derive(Debug)]
+#[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Pair {
     state: RefCell<State>,
     /// How many more programs run.
     left: Cell<Option<usize>>,
+}
+
+impl Hash for Pair {
+    fn hash<H: Hasher>(&self, hasher: &mut H) {
+        self.state.borrow().hash(hasher);
+    }
 }
 
 impl Pair {
@@ -256,6 +272,16 @@ impl Pair {
         state.ring += 4;
         for (n, sent) in state.tables.clone().iter().enumerate() {
             state.announce(n, sent, true);
+        }
+    }
+
+    /// Gives each node the other one's id.
+    pub fn swap_nodes(&self) {
+        let mut state = self.state.borrow_mut();
+        state.tables.reverse();
+        for table in &mut state.tables {
+            table.votes.reverse();
+            table.expected.reverse();
         }
     }
 
@@ -328,7 +354,7 @@ impl Peer for Node<'_> {
         ) {
             return Ok(Response::LastNode { is: false });
         }
-        let waived = super::waive_witness(self);
+        let waived = super::obey_waiver(self);
         Ok(waived.map_or_else(
             |why| Response::Refused { reason: why.into() },
             |()| Response::Taken,

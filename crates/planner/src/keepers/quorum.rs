@@ -202,7 +202,9 @@ fn decide_together(view: &View) -> Next<Step> {
             "a node has handed its vote over, and is leaving".into(),
             SOON,
         )
-    } else if view.has_waited && own.votes == peer.votes + 1 {
+    } else if view.has_waited && own.votes == peer.votes + 1 && 2 * own.votes <= view.votes.expected
+    {
+        // With fewer expected votes, both nodes have waived the witness, and the peer may be about to take a vote away.
         take(
             Step::OutweighPeer(peer.votes + QUORUM),
             "the witness cannot vote while the votes are uneven",

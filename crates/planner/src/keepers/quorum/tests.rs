@@ -124,6 +124,8 @@ fn together_both_get_one_vote_and_the_witness_but_not_while_one_leaves() {
     assert_eq!(step(count(1, Some(2)), stopped), Some(Step::EvenVotes));
     let mut second = count(2, Some(1));
     second.members[0].id = 3;
+    assert_eq!(step(second.clone(), |view| view.has_waited = true), None);
+    second.expected = 4;
     assert_eq!(step(second.clone(), stopped), None);
     assert_eq!(
         step(second, |view| view.has_waited = true),
