@@ -41,4 +41,4 @@ pub const SHUTDOWN_CONTAINERS: Duration = Duration::from_secs(30);
 pub const K8SD_AFTER_PODS: Duration = Duration::from_secs(180);
 
 /// How long a node that boots stays out of the cluster while its peer is taking over.
-pub const RETURN: Duration = Duration::from_secs(90);
+pub const RETURN: Duration = Duration::from_secs(150);

@@ -14,7 +14,7 @@ use crate::State;
 use crate::observation::{Drbd, Role};
 
 /// So long after the loss of the peer, no takeover counts as under way any more.
-pub const LONGEST_TAKEOVER: Duration = Duration::from_secs(120);
+pub const LONGEST_TAKEOVER: Duration = Duration::from_secs(180);
 /// The time for Corosync's consensus, Pacemaker's election, a fence device and the start of DRBD's promotion.
 const FENCING: Duration = Duration::from_secs(30);
 
@@ -120,9 +120,9 @@ mod tests {
         for (state, drbd, stage, limit) in [
             (State::SecondaryRunning, &spare, Stage::Fencing, fencing),
             (State::PrimaryRunning, &suspended, Stage::Fencing, fencing),
-            (State::PrimaryPrep, &voter, Stage::Datastore, 120),
-            (State::Recovering, &voter, Stage::Datastore, 120),
-            (State::PrimaryRunning, &voter, Stage::Pods, 120),
+            (State::PrimaryPrep, &voter, Stage::Datastore, 180),
+            (State::Recovering, &voter, Stage::Datastore, 180),
+            (State::PrimaryRunning, &voter, Stage::Pods, 180),
         ] {
             assert_eq!(find(survive(state, drbd, limit - 1)), Some(stage));
             assert_eq!(find(survive(state, drbd, limit)), None, "{state}");

@@ -23,12 +23,10 @@ pub fn write(tree: &mut Tree, config: &Config, origin: Origin<'_>) -> Result<(),
             format!("{UNIT_DIR}/{unit}"),
         );
     }
-    if origin.node.is_some() {
-        let mut waiting = Unit::new(origin.source, "Which node this is.");
-        waiting.section("Service");
-        environment(&mut waiting, origin)?;
-        tree.file(format!("{RETURN_UNIT}.d/{DROP_IN}"), waiting.finish());
-    }
+    let mut waiting = Unit::new(origin.source, "Which node this is.");
+    waiting.section("Service");
+    environment(&mut waiting, origin)?;
+    tree.file(format!("{RETURN_UNIT}.d/{DROP_IN}"), waiting.finish());
 
     let mut agent = Unit::new(
         origin.source,

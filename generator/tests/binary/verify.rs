@@ -56,7 +56,7 @@ fn make_root(root: &Path) {
             packaged += 1;
         }
     }
-    assert_eq!(packaged, 15);
+    assert_eq!(packaged, 16);
     for program in [
         "usr/bin/two-node-ha",
         "bin/cat",
