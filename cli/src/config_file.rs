@@ -28,7 +28,7 @@ pub struct Selection {
 /// The same for a command that works on either volume.
 #[derive(Debug, Clone, clap::Args)]
 pub struct VolumeSelection {
-    /// The storage for applications, and not the datastore's volume
+    /// Work on the storage of the PersistentVolumes, and not on the datastore's volume
     #[arg(long)]
     pub storage: bool,
     #[command(flatten)]

@@ -65,7 +65,7 @@ pub fn grouped(line: Command) -> Command {
     }
     let _ = write!(
         page,
-        "\n{heading}Options:{heading:#}\n{{options}}\n\n`two-node-ha help COMMAND` says more. In trouble, begin with `two-node-ha status`."
+        "\n{heading}Options:{heading:#}\n{{options}}\n\n`two-node-ha help COMMAND` says more, and has examples.\nThe voter is the node that runs the datastore; the other node is the spare.\nIn trouble, begin with `two-node-ha status`."
     );
     line.help_template(page)
 }

@@ -10,6 +10,7 @@ mod backup;
 mod commands;
 mod config_file;
 mod doctor;
+mod examples;
 mod exit;
 mod failure;
 mod health;
@@ -56,22 +57,22 @@ enum Command {
     Status(commands::status::Args),
     /// Show what the agent is about to do, and why
     Plan(commands::plan::Args),
-    /// Move the voter to a node, as planned and without losing a write
+    /// Move the voter to a node (a switchover), without losing a write
     Move(commands::r#move::Args),
-    /// Take a node out of service for a while, or stop Pacemaker from managing both
+    /// Take a node out of service for a while, or suspend all failovers
     #[command(subcommand)]
     Maintenance(commands::maintenance::Command),
     Refresh(commands::refresh::Args),
     Backup(commands::backup::Args),
     Restore(commands::restore::Args),
-    /// List the claims on the storage, or move one onto it
+    /// List the PersistentVolumeClaims on the replicated storage, or move a claim onto that storage
     #[command(subcommand)]
     Claims(commands::claims::Command),
     Compact(commands::compact::Args),
     Replace(commands::replace::Args),
     Readdress(commands::readdress::Args),
     Rotate(commands::rotate::Args),
-    /// Really fence a node, with its fence device, and report the result
+    /// Test the fencing or a failover, by really cutting a node off
     #[command(subcommand)]
     Drill(commands::drill::Command),
     Alone(commands::alone::Args),
@@ -140,7 +141,7 @@ fn main() -> ExitCode {
         errln!("error: {refusal}");
         return exit::FAILURE.into();
     }
-    let matches = help::grouped(Cli::command())
+    let matches = help::grouped(examples::add(Cli::command()))
         .try_get_matches_from(&line)
         .unwrap_or_else(|error| offers::mend_suggestions(error, &Cli::command(), words).exit());
     let cli = Cli::from_arg_matches(&matches).unwrap_or_else(|error| error.exit());

@@ -26,10 +26,10 @@ use crate::output::{self};
 use crate::site::Site;
 use crate::waiting::waiting_for;
 
-/// Back the datastore up, and with a repository the claims, too
+/// Back up the datastore; with a restic repository, also the data of the PersistentVolumeClaims
 ///
-/// It has every write that was acknowledged before the command began, and is read again before it gets its name. Without
-/// FILE it goes to backup.directory, the oldest beyond backup.keep are deleted, and backup.command gets it. Such a file
+/// The backup has every write that was acknowledged before the command began, and is read back once. Without
+/// FILE, the backup goes to backup.directory and to backup.command, and only the newest backup.keep files stay. A backup file
 /// contains every Secret of the cluster, and is not encrypted. The voter then sends the datastore and all claims to
 /// backup.repository, and freezes their pods for a moment. See two-node-ha-backup(7).
 #[derive(Debug, Clone, clap::Args)]

@@ -24,12 +24,12 @@ use crate::workloads::{drain, images};
 pub enum Command {
     /// Begin maintenance of a node, so that it can be switched off, or of the whole cluster
     ///
-    /// With a node: it is cordoned and drained, its role is moved to the other one, and it is put on standby. The
-    /// drained pods lose their emptyDir volumes. Without one: Pacemaker starts, stops and moves nothing until that is
-    /// over, whatever fails. With a witness, Corosync and Pacemaker are stopped on the spare meanwhile, so that no loss of
+    /// With NODE: that node is cordoned, drained and put on standby, and the other node becomes the voter. The
+    /// drained pods lose their emptyDir volumes. Without NODE: Pacemaker starts, stops and moves nothing until
+    /// `maintenance off`, whatever fails. With a witness, Corosync and Pacemaker are stopped on the spare meanwhile, so that no loss of
     /// the network resets a node.
     On(Args),
-    /// End it, and wait until the other node can take over again
+    /// End the maintenance, and wait until the other node can take over again
     Off(Args),
 }
 

@@ -21,7 +21,7 @@ use crate::output::failed;
 use crate::site::{VolumeSite, VolumeStatus};
 use crate::waiting::waiting_for;
 
-/// Compare the two copies of the volume, while the cluster runs
+/// Compare the two nodes' replicas block by block, while the cluster runs
 ///
 /// DRBD does it, within the rates of a resync, and it takes as long as reading both disks. Either node can start it.
 /// With [storage], both volumes are compared. Exit 0 when the copies are the same, 3 when they differ.

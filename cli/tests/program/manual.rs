@@ -182,8 +182,11 @@ fn every_section_that_a_message_refers_to_is_in_the_page() {
 }
 
 #[test]
-fn the_readme_types_only_commands_that_exist() {
-    let readme = read("README.md");
+fn the_readme_and_the_guides_type_only_commands_that_exist() {
+    let guides = std::fs::read_dir(concat!(env!("CARGO_MANIFEST_DIR"), "/../docs/guides")).unwrap();
+    let guides = guides.map(|entry| std::fs::read_to_string(entry.unwrap().path()).unwrap());
+    let first = ["README.md", "docs/concepts.md", "docs/faq.md"].map(read);
+    let readme: String = first.into_iter().chain(guides).collect();
     let known = commands(&[]);
     for (at, _) in readme.match_indices("two-node-ha ") {
         let rest = &readme[at + "two-node-ha ".len()..];
@@ -206,7 +209,7 @@ fn the_readme_types_only_commands_that_exist() {
         }
         assert!(
             known.contains(&word) || word == "help",
-            "README.md: `two-node-ha {word}`, and there is no such command in {known:?}"
+            "a page has `two-node-ha {word}`, and there is no such command in {known:?}"
         );
     }
 }

@@ -31,7 +31,7 @@ use crate::site::{Site, VolumeSite};
 use choice::Choice;
 use steps::{AloneStep, Seen};
 
-/// Continue without the other node, after you have made sure that it is off
+/// Continue without the other node, after you have made sure that the other node is off
 ///
 /// Use it if the other node is lost and its fence device cannot confirm that it is off: writes are then suspended, this
 /// node does not take over, or the pods do not move. Also use it if both nodes lost power and only this one is back. It

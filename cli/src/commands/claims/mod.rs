@@ -33,7 +33,7 @@ pub enum Command {
         #[command(flatten)]
         selection: Selection,
     },
-    /// Move a claim onto the storage, or give it data there that has lost its volume
+    /// Move a PersistentVolumeClaim onto the storage, or give it data on the storage whose PersistentVolume is gone
     ///
     /// It copies a rawfile, hostPath or local volume of either node while the application runs, restarts its pods
     /// for the rest, and compares. The claim keeps its name, and the old data is not deleted. Run it on the voter, and

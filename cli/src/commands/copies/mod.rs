@@ -51,7 +51,7 @@ pub enum Command {
         #[command(flatten)]
         selection: VolumeSelection,
     },
-    /// Put a copy back as this node's data, and say how the other node is made to follow
+    /// Replace this node's replica with a copy, and say how to give the other node the same data
     ///
     /// Only while the resource is down on this node, or without its disk. The current data is
     /// copied first.

@@ -23,7 +23,7 @@ use crate::tasks::{HERE, NodeState, Nodes, Overwrite, THERE, Task};
 use crate::witness;
 use plan::{Seen, Step};
 
-/// Put a new machine, or a new disk, in the place of one that is gone, while the datastore goes on
+/// Replace a dead machine or disk with a new one, without downtime
 ///
 /// Run it on the voter. A new machine needs the old one's name and addresses, this package, and the snap, freshly installed and
 /// in no cluster. The command logs in there by ssh, shows its steps, and asks. If it is

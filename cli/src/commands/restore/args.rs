@@ -7,9 +7,9 @@ use two_node_ha_repository::manifest::is_claim_name;
 
 use crate::commands::{pair, typed};
 
-/// List the backups, or put one into service: all of it, or single claims
+/// List the backups, or restore a backup: all of it, or single PersistentVolumeClaims
 ///
-/// It checks the file, shows what would be added, changed and deleted, and asks. Kubernetes' API is off on both nodes
+/// The command checks the backup, shows what would be added, changed and deleted, and asks. Kubernetes' API is off on both nodes
 /// meanwhile, and what the datastore has now is kept as another backup. It logs in to the other node by ssh. If it is
 /// interrupted, run it again. The backup may be from another cluster, or from the other kind of datastore. A
 /// datastore that is damaged, missing or full is replaced by an empty one, and its files are kept.
@@ -38,7 +38,7 @@ pub struct Args {
     /// Give each claim at least this much room while its files are fetched, such as 20GiB
     #[arg(long, value_name = "SIZE", value_parser = two_node_ha_config::parse_size)]
     pub size: Option<u64>,
-    /// Give the unfinished restore of the claims up, or of those named by --claim: they get their data from before back
+    /// Give up an unfinished restore, of all claims or of those named by --claim: they get their earlier data back
     #[arg(long, conflicts_with_all = ["new_name", "only", "size", "json", "here", "new_tokens", "replace", "ssh"])]
     pub cancel: bool,
     /// How long the pods of a claim may take to end, and to run again

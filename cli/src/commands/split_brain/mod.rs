@@ -20,7 +20,7 @@ pub enum Command {
     /// Exits with 0 when there is no split brain, with 3 when there is one, and with 4 when the other node cannot be
     /// asked.
     Show(show::Args),
-    /// Keep one node's data and give up the other's, of which a copy is made first
+    /// Keep one node's data, and overwrite the other node's data after saving a copy of it
     ///
     /// Exits with 0 when the split brain is over, or there was none, and with 4 when it is not over within the time of
     /// --timeout. The same command then resumes.
