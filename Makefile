@@ -63,6 +63,17 @@ quick: ## for a contributor: lint and the quicker tests, without root and withou
 	pkg-config --exists libudev || tests/install-deps build
 	tests/run --tier quick
 
+.PHONY: docs
+docs: ## the manual as a site, in target/manual; renders the man pages into docs/man first
+	tests/install-deps docs
+	packaging/manual/render
+	packaging/manual/build
+
+.PHONY: recording
+recording: ## docs/demo.svg, the README's recording of `make demo`
+	tests/install-deps recording
+	packaging/manual/record
+
 .PHONY: model
 model: ## two nodes explored together, with three faults each time (some minutes, some gigabytes)
 	TWO_NODE_HA_MODEL_FAULTS=3 TWO_NODE_HA_MODEL_WORLDS=$${TWO_NODE_HA_MODEL_WORLDS:-10000000} \

@@ -42,7 +42,7 @@ fn a_takeover_after_a_power_cut_is_traced_from_the_loss_of_the_peer_to_a_voter_t
     shown("power-cut", "2026-12-20T04:00:00Z");
 }
 
-/// The journal is that of `make demo`; docs/takeover.md shows the picture.
+/// The journal is that of `make demo`.
 #[test]
 fn a_takeover_with_an_application_is_traced_until_its_last_pod_is_ready() {
     shown("application", "2026-12-25T19:41:03Z");

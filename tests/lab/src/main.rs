@@ -48,6 +48,7 @@ mod snapd;
 mod soak;
 mod supervisor;
 mod trouble;
+mod tutorial;
 mod unfit;
 mod up;
 mod wait;

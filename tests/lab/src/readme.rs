@@ -3,13 +3,17 @@
 use crate::cluster::{LINKS, Node};
 use anyhow::{Context as _, Result};
 
-const README: &str = include_str!("../../../README.md");
+/// The README, and the guide to which it leaves the everyday commands.
+const PAGES: &str = concat!(
+    include_str!("../../../README.md"),
+    include_str!("../../../docs/guides/everyday.md")
+);
 
 /// The size of its volume in MiB, which is the default.
 pub const VOLUME: u32 = 4096;
 
 fn section(title: &str) -> &'static str {
-    let found = README.split("\n## ").find(|text| text.starts_with(title));
+    let found = PAGES.split("\n## ").find(|text| text.starts_with(title));
     found.unwrap_or_default()
 }
 
@@ -24,10 +28,13 @@ pub fn commands(title: &str) -> Vec<&'static str> {
 
 /// The first configuration, with the lab's addresses.
 pub fn configuration() -> Result<String> {
-    let toml = block("toml").context("the README has no configuration")?;
-    Ok(toml
+    Ok(configuration_as_written()?
         .replace("192.0.2.9", &Node::Witness.address())
         .replace("192.0.2", LINKS[0]))
+}
+
+pub fn configuration_as_written() -> Result<&'static str> {
+    block("toml").context("the README has no configuration")
 }
 
 /// How `status` begins on a healthy pair.

@@ -33,3 +33,18 @@ fn the_readme_s_first_configuration_is_clean_on_both_nodes() {
         }
     }
 }
+
+/// A guide shows only the table that is to be added.
+#[test]
+fn the_tutorial_s_configuration_and_the_tables_of_the_guides_are_clean() {
+    let first = fenced(&read("README.md"), "toml").concat();
+    let guides = ["persistent-volumes", "virtual-ip", "backup", "monitoring"];
+    let pages = guides.map(|name| (format!("docs/guides/{name}.md"), first.as_str()));
+    for (page, before) in pages.into_iter().chain([("docs/tutorial.md".into(), "")]) {
+        let blocks = fenced(&read(&page), "toml");
+        assert!(!blocks.is_empty(), "{page} has no ```toml block");
+        for block in blocks {
+            assert_clean(&format!("{before}\n{block}"), &page, Host::Node("haone"));
+        }
+    }
+}

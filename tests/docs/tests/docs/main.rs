@@ -8,6 +8,7 @@ mod conditions;
 mod configuration;
 mod contracts;
 mod layout;
+mod links;
 mod machine;
 mod monitoring;
 mod papers;

@@ -1,6 +1,6 @@
 //! Versions and names that stand in more than one place.
 
-use two_node_ha_docs::{read, repository};
+use two_node_ha_docs::read;
 
 const VERSION: &str = env!("CARGO_PKG_VERSION");
 
@@ -25,7 +25,7 @@ fn the_changelog_has_a_section_for_the_version_of_the_workspace() {
 }
 
 #[test]
-fn the_readme_names_only_files_and_make_targets_that_exist() {
+fn the_readme_names_only_make_targets_that_exist() {
     let readme = read("README.md");
     let makefile = read("Makefile");
     for code in readme.split('`').skip(1).step_by(2) {
@@ -40,13 +40,13 @@ fn the_readme_names_only_files_and_make_targets_that_exist() {
             }
         }
     }
-    for link in readme.split("](").skip(1) {
-        let target = link.split([')', '#']).next().unwrap_or_default();
-        if !target.is_empty() && !target.contains("://") {
-            assert!(
-                repository().join(target).exists(),
-                "README.md links to {target}, which does not exist"
-            );
-        }
-    }
+}
+
+#[test]
+fn the_readme_has_at_most_1000_words() {
+    let words = read("README.md").split_whitespace().count();
+    assert!(
+        words <= 1000,
+        "{words} words: move something to a page in docs"
+    );
 }

@@ -95,6 +95,7 @@ pub fn first_init(lab: &Lab) -> Result<()> {
             // A warning of doctor's is one: the nodes have no time server.
             let well = output.code == 0 || (is_doctor && output.code == 3);
             ensure!(well, "`{line}` ended with {output:?}");
+            eprint!("{}", output.out);
             let asked = output.out.matches("password for admin on ").count();
             ensure!(
                 asked == usize::from(is_server && command.contains(" init ")),

@@ -119,6 +119,7 @@ mod storage_transfer;
 mod storage_upkeep;
 mod stranger;
 mod stubborn;
+mod tutorial;
 pub mod two_outlets;
 mod typo;
 mod unfit_stays;
@@ -126,7 +127,7 @@ mod unfit_voter;
 pub mod unplugged;
 mod updates;
 pub mod upgraded;
-mod vault;
+pub mod vault;
 mod volume_left;
 mod wedged;
 mod witness_added;
@@ -178,8 +179,9 @@ impl Scenario {
 
 /// All of them, in the order in which they are taken: what the product is for comes first, and long
 /// ones before short ones, so that all lanes end at about the same time.
-pub static SCENARIOS: [Scenario; 185] = [
+pub static SCENARIOS: [Scenario; 186] = [
     first_start::SCENARIO,
+    tutorial::SCENARIO,
     power_cut::SCENARIO,
     orderly_end::VOTER_OFF,
     orderly_end::VOTER_REBOOTED,
