@@ -4,6 +4,7 @@
 //! default.
 
 mod apt;
+mod backups;
 mod by_hand;
 mod configuration;
 mod downgrade;
@@ -15,7 +16,6 @@ use crate::cluster::{NODES, Node};
 use crate::demo::writer::{Writer, longest_gap, missing};
 use crate::places::Places;
 use crate::release::Release;
-use crate::scenario::backed_up::{FILE, RESTORE};
 use crate::scenario::upgraded::carry;
 use crate::scenario::{Length, SETTLE, Stage, copies_are_verified, in_sync};
 use crate::snap::Setup;
@@ -32,13 +32,14 @@ const STEP: Duration = Duration::from_secs(120);
 /// version does not come up, or the upgrade costs a write or the role.
 pub fn run(places: &Places, plan: &up::Plan, from: Release, repository: &Path) -> Result<i32> {
     let lab = bring(places, plan, from)?;
-    // Earlier versions had no backups.
-    let done = if !matches!(from, Release::First | Release::Second) {
-        restore_after(&lab, || upgrade(&lab, repository))
-    } else {
-        upgrade(&lab, repository)
+    let upgrade = || upgrade(&lab, repository);
+    let done = match from {
+        // These had no backups.
+        Release::First | Release::Second => upgrade(),
+        Release::Fifth if plan.snap.storage => backups::restore_site_after(&lab, upgrade),
+        _ => backups::restore_file_after(&lab, upgrade),
     };
-    let go_back = |()| match plan.snap.witness {
+    let go_back = |()| match plan.snap.witness && from == Release::Fourth {
         true => progress::step("the spare goes back, without the package's scripts", || {
             downgrade::run(&lab, &fs::read(from.package(places)?)?)
         }),
@@ -218,41 +219,6 @@ fn upgrade(lab: &Lab, repository: &Path) -> Result<()> {
         acks.len(),
         progress::seconds(gap.unwrap_or_default())
     );
-    Ok(())
-}
-
-/// Makes a backup before the upgrade, and restores it afterwards.
-fn restore_after(lab: &Lab, upgrade: impl FnOnce() -> Result<()>) -> Result<()> {
-    let supervisor = lab.status()?.supervisor;
-    let write = |name| {
-        let writer = Writer::start(supervisor, name);
-        writer.wait_count(20, STEP).map(|_| writer.stop())
-    };
-    let clerk = lab
-        .snap()
-        .storage
-        .then(|| Clerk::start(lab).map(Clerk::pause))
-        .transpose()?;
-    let saved = write("saved")?;
-    lab.run(Node::One, &["two-node-ha", "backup", FILE], SETTLE)?;
-    let later = write("later")?;
-    upgrade()?;
-    form::log_in(lab, Node::One)?;
-    progress::step("restoring the released version's backup", || {
-        lab.sh(Node::One, RESTORE, SETTLE)
-    })?;
-    for node in NODES {
-        let lost = missing(supervisor, node, &saved)?;
-        ensure!(lost.is_empty(), "{node} lacks keys of the backup: {lost:?}");
-        ensure!(
-            missing(supervisor, node, &later)?.len() == later.len(),
-            "{node} still has keys from after the backup"
-        );
-    }
-    if let Some(clerk) = clerk {
-        clerk.finish(lab)?;
-    }
-    println!("restored {} keys of the backup", saved.len());
     Ok(())
 }
 
