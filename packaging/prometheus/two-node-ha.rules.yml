@@ -23,7 +23,8 @@ groups:
 
       - alert: TwoNodeHaAgentSilent
         expr: two_node_ha_up{source="agent"} == 0
-        for: 3m
+        # A node that boots during a takeover holds its agent back for up to 150 s.
+        for: 4m
         labels:
           severity: critical
         annotations:

@@ -190,35 +190,32 @@ pub fn is_witness_waived(runner: &dyn Runner) -> Result<bool, Error> {
     Ok(read_key(runner, WITNESS_VOTES)? == "0")
 }
 
-/// Carries out the peer's order to waive the witness. A repetition in the same ring changes nothing: an order whose sender
-/// has given up waiting may arrive while that sender relies on this node's two votes.
+/// Carries out the peer's order to waive the witness, unless its vote counts nothing already: an order whose sender has given
+/// up waiting may arrive while that sender relies on this node's two votes.
 pub fn obey_waiver(runner: &dyn Runner) -> Result<(), Error> {
-    let ring = begin_waiver(runner)?.ring;
-    let number = ring.rsplit('.').next().unwrap_or_default();
-    let number = u64::from_str_radix(number, 16)
-        .map_err(|_| Error::Program(format!("corosync-quorumtool names the ring {ring:?}")))?;
-    let low_bits = u32::try_from(number & u64::from(u32::MAX)).unwrap_or_default();
-    set_key(runner, "quorum.device.waived_in", low_bits)
+    let votes = read_votes(runner, COMMAND)?;
+    // Corosync expects at least all votes that count.
+    match has_two_each(&votes) && votes.expected <= 2 * QUORUM {
+        true => Ok(()),
+        false => waive_by(runner, &votes),
+    }
 }
 
 /// Has the witness's vote count nothing on this node, which leaves that one vote. The peer's two then keep the quorum.
 fn waive_witness(runner: &dyn Runner) -> Result<(), Error> {
-    begin_waiver(runner)?;
+    waive_by(runner, &read_votes(runner, COMMAND)?)
+}
+
+fn waive_by(runner: &dyn Runner, votes: &Votes) -> Result<(), Error> {
+    if !has_two_each(votes) || votes.expected > 2 * QUORUM + 1 {
+        return Err(Error::Changed);
+    }
+    set_key(runner, WITNESS_VOTES, 0)?;
+    // A message of the peer raises the vote and leaves the key. Only a key that changes has Corosync read them again.
     let now = SystemTime::now()
         .duration_since(UNIX_EPOCH)
         .unwrap_or_default();
     set_key(runner, "quorum.device.waived", now.subsec_nanos())
-}
-
-/// A message of the peer raises the witness's vote and leaves the key. Only a key that changes has Corosync read them again,
-/// so the caller changes another one.
-fn begin_waiver(runner: &dyn Runner) -> Result<Votes, Error> {
-    let votes = read_votes(runner, COMMAND)?;
-    if !has_two_each(&votes) || votes.expected > 2 * QUORUM + 1 {
-        return Err(Error::Changed);
-    }
-    set_key(runner, WITNESS_VOTES, 0)?;
-    Ok(votes)
 }
 
 fn has_two_each(votes: &Votes) -> bool {

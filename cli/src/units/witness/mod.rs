@@ -15,7 +15,7 @@ use two_node_ha_host::systemctl;
 use two_node_ha_host::{quorum, wait};
 use two_node_ha_node::Paths;
 use two_node_ha_pacemaker::consent;
-use two_node_ha_planner::keepers::quorum::may_ask_witness;
+use two_node_ha_planner::keepers::quorum::{may_ask_witness, plan_handover};
 use two_node_ha_render::witness::WATCHDOG_LINK;
 
 use crate::config_file::{Selection, site};
@@ -172,6 +172,7 @@ fn hand_over(site: &Site) -> Result<(), Failure> {
     {
         return Ok(());
     }
+    wait_for_keepers(runner, quorum::COMMAND);
     let known = match paths.peer_returns_votes().exists() {
         true => Ok(()),
         false => quorum::get_to_know_peer(paths, &*runner.peer(paths, config, peer), config),
@@ -191,6 +192,15 @@ fn hand_over(site: &Site) -> Result<(), Failure> {
     Ok(())
 }
 
+/// Just after a rejoin, the peer's agent may be about to change a key, which would take back the votes that the peer gets here.
+fn wait_for_keepers(runner: &dyn Runner, within: Duration) {
+    let _ = wait::until(wait::deadline(within), Duration::from_millis(500), || {
+        let votes = quorum::read_votes(runner, quorum::COMMAND)?;
+        let is_early = votes.are_settling() && !plan_handover(&votes).is_empty();
+        Ok::<_, quorum::Error>((!is_early).then_some(()))
+    });
+}
+
 /// Whether Corosync runs and is to stop, and Pacemaker has ended, by the answer of `systemctl show`.
 fn is_leaving(answer: &str) -> bool {
     let (corosync, pacemaker) = answer.split_once("\n\n").unwrap_or_default();
@@ -202,7 +212,10 @@ fn is_leaving(answer: &str) -> bool {
 
 #[cfg(test)]
 mod tests {
+    use std::sync::atomic::{AtomicBool, Ordering};
+
     use two_node_ha_command::scripted::Scripted;
+    use two_node_ha_command::{Exit, Output};
 
     use super::*;
 
@@ -242,6 +255,29 @@ mod tests {
                 .answer("systemctl", 0, "");
             assert_eq!(rejoin(&runner).unwrap(), wanted);
             assert_eq!(runner.calls().len() > 1, wanted, "{:?}", runner.calls());
+        }
+    }
+
+    #[test]
+    fn the_handover_waits_while_the_keepers_are_at_work_but_not_for_a_peer_that_leaves() {
+        for (peer, looks) in [("2 A,V,NMW", 2), ("1 NR", 2), ("1 A,V,NMW", 1), ("0 NR", 1)] {
+            let is_first = AtomicBool::new(true);
+            let runner = Scripted::new().answer_with("corosync-quorumtool", move |_| {
+                let peer = match is_first.swap(false, Ordering::SeqCst) {
+                    true => peer,
+                    false => "1 A,V,NMW",
+                };
+                let votes = format!(
+                    "Quorate: Yes\nExpected votes: 3\nMembership information\n1 1 A,V,NMW one (local)\n2 {peer} two"
+                );
+                Ok(Output {
+                    exit: Exit::Code(0),
+                    stdout: votes.into(),
+                    stderr: Vec::new(),
+                })
+            });
+            wait_for_keepers(&runner, Duration::from_secs(3600));
+            assert_eq!(runner.calls().len(), looks, "{peer}");
         }
     }
 

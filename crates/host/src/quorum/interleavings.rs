@@ -1,5 +1,7 @@
 //! Both keepers of the votes and the orders between them, program by program in every order. On a node that is short of
 //! processor time, one program takes as long as a whole step of the peer, and an order outlives its time limit.
+//!
+//! The members stay the same, no quorum device runs, and no node hands its vote over.
 
 use std::cell::{Cell, OnceCell};
 use std::collections::{HashSet, VecDeque};
@@ -110,15 +112,13 @@ struct Exploration {
     config: Config,
     /// Whether a node's keeper and its orders take turns, as `Board::vote_change` has them do.
     takes_turns: bool,
-    /// Changes what a keeper sees.
-    distort: fn(&mut View),
     obey: fn(&dyn Runner) -> Result<(), Error>,
 }
 
 impl Exploration {
     fn keep(&self, replay: &Replay<'_>, has_waited: bool) -> Result<(), Error> {
         let votes = read_votes(replay, COMMAND)?;
-        let mut view = View {
+        let view = View {
             is_witness_waived: votes.are_even() && is_witness_waived(replay)?,
             votes,
             device: Device::Runs,
@@ -131,7 +131,6 @@ impl Exploration {
             is_pause_deferred: false,
             resume: Resume::Needless,
         };
-        (self.distort)(&mut view);
         match decide(&Some(view)) {
             Next::Take(Step::EvenVotes, _) => even_votes(replay, replay, &self.config),
             Next::Take(Step::OutweighPeer(votes), _) => set_own_votes(replay, votes),
@@ -261,7 +260,6 @@ fn explore(weaken: fn(&mut Exploration)) {
     let mut exploration = Exploration {
         config: two_node_ha_planner::world::config(),
         takes_turns: true,
-        distort: |_| {},
         obey: obey_waiver,
     };
     weaken(&mut exploration);
@@ -279,12 +277,6 @@ fn no_node_loses_its_quorum_however_slow_each_agent_is() {
 #[should_panic = "loses its quorum"]
 fn a_keeper_must_not_work_beside_an_order() {
     explore(|all| all.takes_turns = false);
-}
-
-#[test]
-#[should_panic = "loses its quorum"]
-fn a_node_whose_votes_are_a_quorum_must_not_take_more() {
-    explore(|all| all.distort = |view| view.votes.expected += 1);
 }
 
 #[test]

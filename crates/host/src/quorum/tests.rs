@@ -159,3 +159,16 @@ fn the_witness_is_waived_only_while_both_nodes_have_two_votes() {
         Err(Error::Changed)
     ));
 }
+
+#[test]
+fn an_order_waives_the_witness_again_after_a_message_of_the_peer_has_raised_its_vote() {
+    let (pair, config) = (Pair::after_loss(), two_node_ha_planner::world::config());
+    let (leader, other) = (pair.on(LAST), pair.on(OTHER));
+    take_second_vote(&leader).unwrap();
+    pair.join();
+    even_votes(&leader, &other, &config).unwrap();
+    count_witness(&leader).unwrap();
+    set_own_votes(&leader, 3).unwrap();
+    even_votes(&leader, &other, &config).unwrap();
+    assert!(read_votes(&other, COMMAND).unwrap().are_even());
+}

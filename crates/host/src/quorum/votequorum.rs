@@ -22,8 +22,6 @@ struct Table {
     has_device: bool,
     /// `quorum.device.votes`
     key: u32,
-    /// `quorum.device.waived_in`
-    waived_in: u32,
 }
 
 const STARTED: Table = Table {
@@ -34,7 +32,6 @@ const STARTED: Table = Table {
     is_quorate: false,
     has_device: false,
     key: 1,
-    waived_in: 0,
 };
 
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
@@ -184,14 +181,8 @@ impl State {
                 (quorum <= total).then(|| self.set_votes(of, number(votes)))?;
             }
             ["corosync-cmapctl", "-s", key, "u32", value] if key.starts_with("quorum.") => {
-                let table = &mut self.tables[n];
-                let stored = match *key {
-                    "quorum.device.votes" => Some(&mut table.key),
-                    "quorum.device.waived_in" => Some(&mut table.waived_in),
-                    _ => None,
-                };
-                let is_same = stored
-                    .is_some_and(|stored| std::mem::replace(stored, number(value)) == number(value));
+                let is_same = *key == "quorum.device.votes"
+                    && std::mem::replace(&mut self.tables[n].key, number(value)) == number(value);
                 if !is_same {
                     self.read_keys(n);
                 }

@@ -204,7 +204,7 @@ fn decide_together(view: &View) -> Next<Step> {
         )
     } else if view.has_waited && own.votes == peer.votes + 1 && 2 * own.votes <= view.votes.expected
     {
-        // With fewer expected votes, both nodes have waived the witness, and the peer may be about to take a vote away.
+        // With fewer expected votes, this node's are a quorum already, and the peer is about to finish evening them.
         take(
             Step::OutweighPeer(peer.votes + QUORUM),
             "the witness cannot vote while the votes are uneven",
