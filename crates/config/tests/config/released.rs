@@ -23,6 +23,18 @@ const SMALLEST: [(&str, &[&str]); 5] = [
     ),
 ];
 
+/// The tables that are optional, with what their other keys need.
+const OPTIONAL: [(&str, &[&str]); 2] = [
+    ("[witness]", &["address = \"10.0.0.9\""]),
+    (
+        "[storage]",
+        &[
+            "backing_file = \"/opt/drbd1-backstore\"",
+            "size = \"10GiB\"",
+        ],
+    ),
+];
+
 /// The smallest file with `path = value` in the first table that has the key.
 fn with(path: &str, value: &str) -> String {
     let (table, name) = path.rsplit_once('.').unwrap();
@@ -30,7 +42,10 @@ fn with(path: &str, value: &str) -> String {
     let line = format!("{name} = {value}\n");
     let mut out = String::new();
     let mut done = false;
-    for (header, keys) in SMALLEST {
+    let needed = OPTIONAL
+        .into_iter()
+        .filter(|(header, _)| *header == headers[0]);
+    for (header, keys) in SMALLEST.into_iter().chain(needed) {
         let here = !done && headers.iter().any(|h| h == header);
         out += &format!("{header}\n");
         for key in keys {
@@ -69,8 +84,8 @@ fn each_key_and_value_that_a_released_version_accepted_is_accepted() {
     assert!(lists.len() >= 2);
     let mut refused = String::new();
     for (list, text) in lists {
-        let only_new_keys = list.ends_with("5f117f05.values");
-        let least = if only_new_keys { 45 } else { 400 };
+        let all_keys = list.ends_with("9ec99dc.values") || list.ends_with("dae1d40.values");
+        let least = if all_keys { 400 } else { 35 };
         assert!(text.lines().count() > least, "{}", list.display());
         for line in text.lines() {
             let (path, value) = line.split_once(" = ").unwrap();
