@@ -20,7 +20,7 @@ const CONFIG: &str = include_str!("../../../crates/config/tests/released/9ec99dc
 fn released(ending: &str) -> Vec<(&'static str, String)> {
     let dir = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/fixtures/released");
     let mut all = Vec::new();
-    for commit in ["9ec99dc", "dae1d40", "5f117f05"] {
+    for commit in ["9ec99dc", "dae1d40", "5f117f05", "395a7fc9"] {
         let text = fs::read_to_string(dir.join(format!("{commit}.{ending}"))).unwrap();
         all.extend(text.lines().map(|line| (commit, line.to_owned())));
     }
