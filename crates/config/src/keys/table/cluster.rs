@@ -35,7 +35,8 @@ pub(super) const KEYS: &[Key] = &[
         "The output of `uname -n` on the node, by which each node finds itself in this file.",
     )
     .more(
-        "The environment variable TWO_NODE_HA_NODE and the option `--node` overrule it.",
+        "The environment variable TWO_NODE_HA_NODE and the option `--node` take precedence over the host \
+         name.",
     )
     .derived("the node's name", "\"haone\""),
     key(
@@ -49,21 +50,21 @@ pub(super) const KEYS: &[Key] = &[
     key(
         "node.cable_address",
         Address,
-        "The node's address on a second cable, which goes straight to the other node. The pair then \
-         outlasts the loss of the switch, of one port or of that cable.",
+        "The node's address on a second cable, which goes straight to the other node. The pair then survives \
+         the loss of the switch, of one port or of that cable.",
     )
     .more(
-        "It is of the family of node.address, and in a subnet of its own. DRBD replicates over the \
-         cable, and Corosync uses both links. While one link is dead, the agents route all traffic \
-         between the nodes over the other one, and a voter that clients cannot reach hands over. \
-         See two-node-ha(8), section SECOND CABLE.",
+        "The address is of the same family as node.address, and in a subnet of its own. DRBD replicates over \
+         the cable, and Corosync uses both links. While one link is dead, the agents route all traffic \
+         between the nodes over the other link, and a voter that clients cannot reach hands its role over to \
+         the spare. See two-node-ha(8), section SECOND CABLE.",
     )
     .optional("\"203.0.113.1\""),
     key(
         "node.drbd_address",
         Address,
-        "The address that DRBD replicates over, if there is a network of its own for that. Both \
-         nodes use the same family, which may differ from that of node.address.",
+        "The address that DRBD replicates over, if replication has a network of its own. Both nodes use the \
+         same family, which may differ from that of node.address.",
     )
     .derived("the node's cable_address, or else its address", "\"192.0.2.1\""),
     key(
@@ -121,8 +122,8 @@ pub(super) const KEYS: &[Key] = &[
     key(
         "volume.size",
         Size,
-        "The size of the backing file. All of it is allocated, because a hole would be an I/O \
-         error once the disk is full. Only with volume.backing_file. With etcd the default is 4GiB. \
+        "The size of the backing file. The whole file is allocated, because a write to a sparse file would \
+         fail once the disk is full. Only with volume.backing_file. With etcd the default is 4GiB. \
          two-node-ha apply grows the volume to a larger size, and refuses a smaller one.",
     )
     .default("\"2000MiB\"")
@@ -187,8 +188,8 @@ pub(super) const KEYS: &[Key] = &[
     key(
         "drbd.verify",
         Choice(&["off", "weekly", "monthly"]),
-        "How often the two copies are compared, block by block, while the database runs. DRBD can \
-         consider copies equal that are not, and nothing else finds that before a failover.",
+        "How often the two replicas of the volume are compared, block by block, while the database runs. DRBD \
+         can consider replicas equal that differ, and nothing else finds the difference before a failover.",
     )
     .more(
         "two-node-ha-verify.timer starts `two-node-ha verify` on the node that has the volume. The \
@@ -224,7 +225,7 @@ pub(super) const KEYS: &[Key] = &[
     key(
         "drbd.resync_min_rate",
         Size,
-        "How much a resync may transfer per second while the database writes; it transfers more if \
+        "How much a resync may transfer per second while the database writes; a resync transfers more if \
          there is capacity left. Until a resync ends, there is nothing to fail over to.",
     )
     .more(
@@ -278,8 +279,8 @@ pub(super) const KEYS: &[Key] = &[
     key(
         "corosync.consensus",
         Duration,
-        "How long the remaining node then waits for the other one's consent to the new membership; \
-         not longer than corosync.token.",
+        "How long the remaining node then waits for the other node's consent to the new membership; not \
+         longer than corosync.token.",
     )
     .more(
         "Corosync's own default is 1.2 times the token, so that many nodes agree on one \
@@ -297,7 +298,7 @@ pub(super) const KEYS: &[Key] = &[
     key(
         "pacemaker.drbd_clone",
         Text,
-        "The name of its promotable clone.",
+        "The name of the DRBD resource's promotable clone.",
     )
     .default("\"drbd_master_slave\"")
     .script("ms drbd_master_slave"),
@@ -325,7 +326,8 @@ pub(super) const KEYS: &[Key] = &[
     key(
         "pacemaker.monitor_unpromoted",
         Duration,
-        "The same interval on the secondary. Pacemaker requires that the two differ.",
+        "The interval at which Pacemaker checks DRBD on the secondary. Pacemaker requires that the two \
+         intervals differ.",
     )
     .default("\"31s\"")
     .script("op monitor interval=31s role=Slave"),
@@ -362,19 +364,19 @@ pub(super) const KEYS: &[Key] = &[
         "After how many failures of the voter on one node Pacemaker tries the other node.",
     )
     .more(
-        "A fence device, too, is not started on a node after as many failures there.",
+        "After as many failures on a node, a fence device is no longer started there either.",
     )
     .default("3"),
     key(
         "pacemaker.failure_timeout",
         Duration,
-        "How long after the last failure the failures are forgotten; 0 never.",
+        "How long after the last failure Pacemaker forgets a resource's failures; with 0 it never does.",
     )
     .more(
-        "Failures of the volume and of the voter are forgotten at once on a node that is a good \
-         spare again: if the voter dies, there is no other node. Failures of DRBD are forgotten \
-         after two minutes, or earlier if this time is shorter: while Pacemaker keeps DRBD away \
-         from a node, writes have no replica.",
+        "Failures of the volume and of the voter are forgotten at once on a node that is a good spare again, \
+         because no other node could take over if the voter dies. Failures of DRBD are forgotten after two \
+         minutes, or earlier if this time is shorter: while Pacemaker keeps DRBD away from a node, writes \
+         have no replica.",
     )
     .default("\"10min\""),
     key(
@@ -383,7 +385,7 @@ pub(super) const KEYS: &[Key] = &[
         "What a node without quorum does. `ignore` lets both nodes start separately.",
     )
     .more(
-        "One of two nodes keeps its quorum when the other one is lost, so `stop` costs nothing. \
+        "One of two nodes keeps its quorum when the other one is lost, so `stop` does not prevent a failover. \
          With a witness, a node that loses its quorum is reset instead.",
     )
     .default("\"stop\"")
@@ -392,42 +394,39 @@ pub(super) const KEYS: &[Key] = &[
     key(
         "fencing.mode",
         Choice(&["stonith", "constraint", "none"]),
-        "`stonith` powers the lost node off. `constraint` only forbids it to become primary, and a \
-         node that is cut off does not learn of that. `none` loses the writes of one side in a \
-         partition.",
+        "`stonith` powers the lost node off. `constraint` only forbids the lost node to become primary, and a \
+         node that is cut off does not learn of the ban. `none` loses the writes of one side in a partition.",
     )
     .more(
-        "With `stonith`, a primary that loses its peer writes nothing until the peer is known to \
-         be off, or to be alive and kept from a promotion. If fencing fails, this lasts until a \
-         person helps. No acknowledged write is lost.\n\n\
-         With `constraint`, the ban is in the cluster's configuration, and the primary continues \
-         to write meanwhile. If both networks fail, both nodes may become primary, and the writes \
-         of one side will be discarded. A dead Corosync cannot be told from a dead node.\n\n\
-         With `none`, DRBD asks nobody: every partition makes two primaries, and the writes of one \
-         side will be discarded.\n\n\
-         The answers to DRBD, and the evidence for each, are in two-node-ha-hook(8), section \
-         FENCING. A change of this key takes effect after `two-node-ha apply` on both nodes and \
-         `drbdadm adjust`.",
+        "With `stonith`, a primary that loses its peer writes nothing until the peer is known to be off, or \
+         to be alive and kept from a promotion. If fencing fails, writes stay suspended until a person helps. \
+         No acknowledged write is lost.\n\nWith `constraint`, the ban is in the cluster's configuration, and \
+         the primary continues to write meanwhile. If both networks fail, both nodes may become primary, and \
+         the writes of one side will be discarded. A dead Corosync cannot be told from a dead node.\n\nWith \
+         `none`, DRBD asks nobody: every partition makes two primaries, and the writes of one side will be \
+         discarded.\n\nThe answers to DRBD, and the evidence for each, are in two-node-ha-hook(8), section \
+         FENCING. A change of this key takes effect after `two-node-ha apply` on both nodes and `drbdadm \
+         adjust`.",
     )
     .default("\"stonith\"")
     .script("property stonith-enabled=false"),
     key(
         "fencing.promote_without_fencing",
         Boolean,
-        "With `constraint` or `none`: whether a node may become the voter while the other one may \
-         still be the voter. If not, the agent waits for a person.",
+        "With `constraint` or `none`: whether a node may become the voter while the other one may still be \
+         the voter. With `false`, the agent waits for a person.",
     )
     .more(
-        "Its status then says so. With `true`, a partition of the network can cost the writes of \
-         one side.",
+        "`two-node-ha status` says when the agent waits for that reason. With `true`, a partition of the \
+         network can cost the writes of one side.",
     )
     .default("false"),
     key(
         "fencing.voter_head_start",
         Duration,
-        "How long the node without the voter waits before it has the other one fenced, so that the \
-         voter stays where it is if only the network fails; 0 is no head start. A takeover after \
-         the voter's death takes that much longer.",
+        "How long the spare waits before it fences the voter, so that the voter's role stays where it is if \
+         only the network fails; 0 is no head start. A takeover after the voter's death takes that much \
+         longer.",
     )
     .more(
         "The head start should be twice the longest fencing.device.delay. Pacemaker calls it \
@@ -463,9 +462,8 @@ pub(super) const KEYS: &[Key] = &[
     key(
         "fencing.device.level",
         Integer(1, 9),
-        "Devices of one node with the same level have to switch it off together, such as the \
-         outlets of its two power supplies. If one of them fails, the devices of the next level \
-         are tried.",
+        "Devices of one node with the same level have to switch it off together, such as the outlets of its \
+         two power supplies. If one of these devices fails, the devices of the next level are tried.",
     )
     .default("1"),
     key(
@@ -482,10 +480,10 @@ pub(super) const KEYS: &[Key] = &[
     key(
         "witness.address",
         Address,
-        "The machine that runs corosync-qnetd. With it, fence devices are optional.",
+        "The machine that runs corosync-qnetd. With a witness, fence devices are optional.",
     )
     .more(
-        "`two-node-ha init` or `two-node-ha apply` sets it up. Each pair of one witness needs a \
+        "`two-node-ha init` or `two-node-ha apply` sets the witness up. Each pair of one witness needs a \
          cluster.name of its own. See two-node-ha-witness(7).",
     )
     .optional("\"192.0.2.9\""),
@@ -501,8 +499,8 @@ pub(super) const KEYS: &[Key] = &[
          later: by default after 13s, and with 5s after 10s.",
     )
     .more(
-        "From 5s to 25s. The witness has to answer within 0.4 times this. A longer time bears a worse \
-         network, and makes a takeover longer.",
+        "From 5s to 25s. The witness has to answer within 0.4 times this time-out. A longer time-out \
+         tolerates a slower network, and makes a takeover longer.",
     )
     .derived("corosync.token and 5s", "\"8s\""),
 ];

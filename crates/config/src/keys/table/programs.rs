@@ -28,7 +28,7 @@ pub(super) const KEYS: &[Key] = &[
          if it finds etcd.",
     )
     .more(
-        "With etcd, that service takes the place of k8s-dqlite in the defaults of k8s.services and \
+        "With `etcd`, the service etcd takes the place of k8s-dqlite in the defaults of k8s.services and \
          k8s.datastore_services. A cluster cannot change its datastore.",
     )
     .default("\"k8s-dqlite\""),
@@ -80,8 +80,8 @@ pub(super) const KEYS: &[Key] = &[
         "The snap's kubectl, which asks the API server of this node whether it is ready.",
     )
     .more(
-        "It runs once the databases of a voter answer. An API server that is not ready is a \
-         warning, and does not make the voter fail.",
+        "The agent runs kubectl once the databases of a new voter answer. An API server that is not ready is \
+         a warning, and does not make the voter fail.",
     )
     .default("\"/snap/k8s/current/bin/kubectl\""),
     key(
@@ -99,8 +99,8 @@ pub(super) const KEYS: &[Key] = &[
         "How long a started voter may take until its databases answer.",
     )
     .more(
-        "They answer when the datastore has answered a read and raft names this node \
-         as the only voter of dqlite's databases.",
+        "The databases count as answering when the datastore has answered a read and raft names this node as \
+         the only voter of dqlite's databases.",
     )
     .default("\"1min 30s\""),
     // [peer]
@@ -129,8 +129,9 @@ pub(super) const KEYS: &[Key] = &[
     key(
         "peer.silent_timeout",
         Duration,
-        "How long a node that is about to become the voter waits for the other node's agent, if \
-         that node is in the cluster and its agent is silent. Then Pacemaker fences that node.",
+        "How long a node that is about to become the voter waits for the other node's agent, if that node is \
+         in the cluster and its agent is silent. After this time, Pacemaker fences the node with the silent \
+         agent.",
     )
     .default("\"1min\""),
     // [agent]
@@ -144,54 +145,55 @@ pub(super) const KEYS: &[Key] = &[
     key(
         "agent.watchdog",
         Duration,
-        "After how long a hung agent is restarted; 0 never.",
+        "After how long systemd restarts an agent that hangs; with 0 it never does.",
     )
     .default("\"10min\""),
     key(
         "agent.health_interval",
         Duration,
-        "How often the datastore of a running voter is read. Three reads in a row without an \
-         answer make the failover unit fail. 0 never.",
+        "How often the datastore of a running voter is read. Three reads in a row without an answer make the \
+         failover unit fail. With 0, the datastore is not read.",
     )
     .more(
-        "When that unit has failed, Pacemaker stops the voter and starts it again, here or on the \
-         other node. A read may take 5 seconds, so a datastore that hangs is found within three \
-         intervals and 5 seconds. Reads do not count while DRBD suspends all writes.\n\n\
-         Once a minute, the agents check on both nodes whether k8s-dqlite still reports changes to \
-         its watches, and restart it if not. After a good answer the agent also frees space on the \
-         volume, moves away what dqlite has left behind, and ends the move that brought the voter \
-         here.",
+        "When that unit has failed, Pacemaker stops the voter and starts it again, here or on the other node. \
+         A read may take 5 seconds, so a datastore that hangs is found within three intervals and 5 seconds. \
+         Reads do not count while DRBD suspends all writes.\n\nOnce a minute, the agents check on both nodes \
+         whether k8s-dqlite still reports changes to its watches, and restart k8s-dqlite if it does not. \
+         After a good answer the agent also frees space on the volume, moves away what dqlite has left \
+         behind, and ends the move that brought the voter here.",
     )
     .default("\"10s\""),
     key(
         "agent.move_after",
         Duration,
-        "How long the voter may be unable to serve before its role moves to a spare that can. 0 never.",
+        "How long the voter may be unable to serve before its role moves to a spare that can serve. With 0, \
+         the role never moves for that reason.",
     )
     .more(
-        "A drain that displaces a pod with a claim is not waited for. A pair from before this key \
-         moves by itself only after `two-node-ha apply`. See two-node-ha(8), section FITNESS.",
+        "If a drain evicts a pod with a PersistentVolumeClaim on the storage, the role moves at once. A pair \
+         that was set up before 0.5.0 moves the role by itself only after `two-node-ha apply`. See \
+         two-node-ha(8), section FITNESS.",
     )
     .default("\"20s\""),
     key(
         "agent.keep_backups",
         Integer(1, 1000),
-        "How many replaced databases are kept of each, and how many copies from before a takeover.",
+        "How many replaced versions of each database are kept, and how many copies from before a takeover.",
     )
     .more(
-        "The copies from before a takeover are on the volume. While less than a quarter of it is \
-         free, the oldest are deleted, and only the newest is certain to stay.",
+        "The copies from before a takeover are on the volume. While less than a quarter of the volume is \
+         free, the oldest copies are deleted, and only the newest is certain to stay.",
     )
     .default("3"),
     key(
         "agent.repair",
         Choice(&["automatic", "never"]),
-        "Whether a takeover repairs a damaged database on the volume if nothing is lost by it. The \
+        "Whether a takeover repairs a damaged database on the volume if the repair loses nothing. The damaged \
          original is kept.",
     )
     .more(
-        "With `never` the node is blocked and says what to type, as it does if something would be \
-         lost.",
+        "With `never` the node is blocked and says what to type, as it always does if a repair would lose \
+         something.",
     )
     .default("\"automatic\""),
     // [hooks]
@@ -326,7 +328,7 @@ pub(super) const KEYS: &[Key] = &[
     key(
         "workloads.failover",
         Choice(&["fenced", "never"]),
-        "Whether the pods of a node start on the other one as soon as it is confirmed to be off.",
+        "Whether the pods of a node start on the other node as soon as their node is confirmed to be off.",
     )
     .more(
         "A fence device confirms that, or a person with `two-node-ha alone`. With `never`, Kubernetes \
@@ -347,9 +349,9 @@ pub(super) const KEYS: &[Key] = &[
         "Whether each node keeps the container images of the pods that would move to it.",
     )
     .more(
-        "It copies them from the other node, and pins them against the kubelet's garbage collection. With \
-         `false`, a takeover may need your registry, and `status` does not look at images. See \
-         two-node-ha(8), section IMAGES.",
+        "A node copies the images from the other node, and pins them against the kubelet's garbage \
+         collection. With `false`, a takeover may need your registry, and `status` does not look at images. \
+         See two-node-ha(8), section IMAGES.",
     )
     .default("true"),
     // [[address]]
@@ -359,14 +361,15 @@ pub(super) const KEYS: &[Key] = &[
         "A free address in a network of both nodes, with the length of that network's prefix.",
     )
     .more(
-        "Pacemaker moves it right after a fencing, before the datastore is back. For kubectl, the \
-         certificates of both API servers have to name it; `two-node-ha doctor` checks that.",
+        "Pacemaker moves this virtual IP right after a fencing, before the datastore is back. For kubectl, \
+         the certificates of both API servers have to name the address; `two-node-ha doctor` checks that.",
     )
     .required("\"192.0.2.100/24\""),
     key(
         "address.nic",
         Text,
-        "The interface, with the same name on both nodes. Without it, the one in that network is used.",
+        "The interface, with the same name on both nodes. Without this key, the interface in the address's \
+         network is used.",
     )
     .optional("\"eth0\""),
 ];

@@ -10,16 +10,18 @@ pub(super) const KEYS: &[Key] = &[
         .optional("\"/opt/drbd1-backstore\""),
     key("storage.backing_device", Path, "A partition or logical volume that holds this node's copy.")
         .optional("\"/dev/disk/by-partlabel/drbd1\""),
-    key("storage.size", Size, "The size of the backing file, all of which is allocated. It can only grow.")
+    key("storage.size", Size, "The size of the backing file, all of which is allocated. The size can be raised later, and not \
+     lowered.")
         .optional("\"100GiB\""),
     key("storage.resource", Text, "The name of the DRBD resource.").default("\"r1\""),
     key("storage.device", Path, "The DRBD device.").default("\"/dev/drbd1\""),
     key("storage.port", PORT, "DRBD's TCP port.").default("7789"),
-    key("storage.mount_point", Path, "Where the voter mounts the storage. Each PersistentVolume names it, so it cannot change.")
+    key("storage.mount_point", Path, "Where the voter mounts the storage. Each PersistentVolume contains this path, so the path cannot \
+     change.")
         .default("\"/mnt/drbd1\""),
     key("storage.class", Text, "The name of the StorageClass.").default("\"two-node-ha\""),
-    key("storage.default_class", Boolean, "Whether a claim that names no class gets this one.").default("false"),
-    key("storage.reclaim", Choice(&["retain", "delete"]), "What becomes of the data when its claim is deleted. A change holds for new claims.")
+    key("storage.default_class", Boolean, "Whether this is the default StorageClass, which a PersistentVolumeClaim gets if it names no class.").default("false"),
+    key("storage.reclaim", Choice(&["retain", "delete"]), "The reclaim policy: what becomes of the data when its PersistentVolumeClaim is deleted. A change applies to new claims only.")
         .default("\"retain\""),
     key("storage.stop_timeout", Duration, "How long the pods may take to end before a move. Then their containers are killed.")
         .default("\"1min\""),

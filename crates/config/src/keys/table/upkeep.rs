@@ -13,7 +13,7 @@ pub(super) const KEYS: &[Key] = &[
         "When each node runs `two-node-ha backup` by itself.",
     )
     .more(
-        "two-node-ha-backup.timer starts it. `two-node-ha status` warns if it has failed, or is \
+        "two-node-ha-backup.timer starts the backup. `two-node-ha status` warns if a backup has failed, or is \
          overdue. See two-node-ha-backup(7).",
     )
     .default("\"off\""),
@@ -26,7 +26,8 @@ pub(super) const KEYS: &[Key] = &[
     key(
         "backup.keep",
         Integer(1, 10_000),
-        "How many backups a node keeps there, and the cluster in the repository.",
+        "How many backups each node keeps in backup.directory, and how many the cluster keeps in \
+         backup.repository.",
     )
     .more(
         "The oldest is deleted once a new one is checked. Files with other names, and those of the \
@@ -36,7 +37,7 @@ pub(super) const KEYS: &[Key] = &[
     key(
         "backup.command",
         Text,
-        "A line for the shell that takes each new backup elsewhere. It gets the file on its standard \
+        "A shell command that copies each new backup elsewhere. The command gets the file on its standard \
          input, and its name in `$BACKUP_NAME`.",
     )
     .more(
@@ -44,12 +45,14 @@ pub(super) const KEYS: &[Key] = &[
          or `ssh vault \"cat >$BACKUP_NAME\"`. Nothing is deleted at the other end.",
     )
     .optional("'rclone rcat remote:k8s/$BACKUP_NAME'"),
-    key("backup.repository", Text, "A repository of restic, to which the voter sends the datastore and all claims on the storage.")
+    key("backup.repository", Text, "A repository of restic, to which the voter sends the datastore and the data of all \
+     PersistentVolumeClaims on the storage.")
     .more("It is a directory that both nodes mount, `sftp:USER@HOST:/PATH`, with a port `sftp://USER@HOST:2222//PATH`, \
          `s3:https://HOST/BUCKET`, or any other location of restic. \
          `two-node-ha backup --restic init` creates it.")
     .optional("\"sftp:backup@nas.example.org:/srv/k8s\""),
-    key("backup.password_file", Path, "The file with the repository's password, on both nodes. Keep a copy elsewhere: nothing can be restored without it.")
+    key("backup.password_file", Path, "The file with the repository's password, on both nodes. Keep a copy elsewhere: nothing can be \
+     restored without the password.")
     .optional("\"/etc/two-node-ha.restic\""),
     key("backup.environment_file", Path, "A file with lines of `NAME=VALUE` for restic, such as `AWS_ACCESS_KEY_ID` and `AWS_SECRET_ACCESS_KEY`.")
     .more("It is read as by a shell, but a line that a shell would expand or run is refused.")
@@ -59,14 +62,15 @@ pub(super) const KEYS: &[Key] = &[
     .default("false"),
     key("backup.verify", Choice(&["off", "daily", "weekly", "monthly"]), "How often a backup also checks the repository, and reads the next twelfth of its data back.")
     .default("\"weekly\""),
-    key("backup.freeze_timeout", Duration, "How long a pod may be frozen while its claims are cloned. A claim that takes longer is left out, which is a failure.")
+    key("backup.freeze_timeout", Duration, "How long a pod may be frozen while its claims are cloned. A claim that takes longer is left out of \
+     the backup, and the backup counts as failed.")
     .default("\"10s\""),
     // [notify]
     key(
         "notify.command",
         Text,
-        "A line for the shell that tells a person. It gets the message on its standard input, and \
-         its first line in `$SUBJECT`.",
+        "A shell command that sends a message to a person. The command gets the message on its standard \
+         input, and its first line in `$SUBJECT`.",
     )
     .more(
         "It runs as root, and has to exit with 0 within a minute. See two-node-ha(8), section \
@@ -82,7 +86,8 @@ pub(super) const KEYS: &[Key] = &[
     key(
         "notify.after",
         Duration,
-        "How long something has to be wrong before it is reported. A reboot or a move passes by itself.",
+        "How long something has to be wrong before it is reported. A reboot or a move is usually over by \
+         then.",
     )
     .default("\"5min\""),
     key(
@@ -90,12 +95,12 @@ pub(super) const KEYS: &[Key] = &[
         Duration,
         "The least time between two messages of a node.",
     )
-    .more("Only the first message that says that a person has to act does not wait for it.")
+    .more("Only the first message that says that a person has to act does not wait for this interval.")
     .default("\"15min\""),
     key(
         "notify.repeat",
         Duration,
-        "When a problem that lasts is reported again; 0 never.",
+        "When a problem that lasts is reported again; with 0 it is reported once.",
     )
     .default("\"24h\""),
 ];
