@@ -84,8 +84,12 @@ fn each_key_and_value_that_a_released_version_accepted_is_accepted() {
     assert!(lists.len() >= 2);
     let mut refused = String::new();
     for (list, text) in lists {
-        let all_keys = list.ends_with("9ec99dc.values") || list.ends_with("dae1d40.values");
-        let least = if all_keys { 400 } else { 35 };
+        // The later lists have only the new keys.
+        let least = match list.file_stem().unwrap().to_str().unwrap() {
+            "5f117f05" => 45,
+            "395a7fc9" => 39,
+            _ => 400,
+        };
         assert!(text.lines().count() > least, "{}", list.display());
         for line in text.lines() {
             let (path, value) = line.split_once(" = ").unwrap();
