@@ -230,7 +230,7 @@ pub fn run(chosen: ChosenConfig, paths: Paths) -> Result<(), String> {
     .map_err(|error| error.to_string())?;
     let ports = ports::start(&config, &paths, (&node, &peer))?;
     let client = Client::new(&config, &peer, &paths);
-    shared.storage = crate::storage::start(&config, &paths, &shared.keepers)?;
+    shared.storage = crate::storage::start(&config, &paths, &shared.keepers, client.clone())?;
     keepers::start(&config, &paths, &shared.keepers, &client)?;
     let shared = Arc::new(shared);
     start_workloads(Arc::clone(&shared), client.clone())?;

@@ -86,6 +86,14 @@ impl Shared {
                     return Err(why);
                 }
             }
+            Order::EndPods {
+                uids,
+                grace,
+                overdue,
+            } => self
+                .storage()?
+                .end_pods_for_peer(runner, &uids, grace, overdue)
+                .map_err(|error| error.to_string())?,
             Order::AskHolding { storage } => {
                 return Ok(Response::Holding(self.read_holding(storage, runner)?.0));
             }

@@ -4,6 +4,7 @@ use std::sync::mpsc::Receiver;
 use std::time::{Duration, Instant};
 
 use two_node_ha_command::System;
+use two_node_ha_host::peer::client::Peer;
 use two_node_ha_host::wait::Printed;
 use two_node_ha_host::{holder, lock, mounts};
 use two_node_ha_kube::{Api, KubeClient};
@@ -31,7 +32,7 @@ pub enum ClaimsMessage {
 }
 
 impl StorageState {
-    fn presence(&self) -> Presence {
+    pub(super) fn presence(&self) -> Presence {
         if !mounts::of(&self.paths, &self.config.volume)
             .is_ok_and(|mount| mount == Mount::ReadWrite)
         {
@@ -52,7 +53,7 @@ impl StorageState {
         self.client.get(&System::new(), &self.config, &self.paths)
     }
 
-    pub(super) fn serve_claims(&self, messages: &Receiver<ClaimsMessage>) {
+    pub(super) fn serve_claims(&self, messages: &Receiver<ClaimsMessage>, peer: &dyn Peer) {
         // A takeover then need not wait for kubectl.
         let _ = self.api();
         let (mut last_event, mut failing, mut logged) = (Instant::now(), None, Printed::default());
@@ -65,12 +66,13 @@ impl StorageState {
             } else {
                 seen
             };
-            let is_left_behind =
-                presence == Presence::Leaving || presence == Presence::Absent && !has_api;
-            let turn = match is_left_behind && self.keepers.health().lacks_kubelet {
-                true => Some(self.end_pods_without_kubelet(has_api)),
-                false => has_api.then(|| self.api().and_then(|api| self.take_turn(&api, presence))),
-            };
+            let turn = has_api.then(|| {
+                if presence == Presence::Leaving && self.keepers.health().lacks_kubelet {
+                    self.end_own_pods()
+                } else {
+                    self.take_turn(&self.api()?, peer, presence)
+                }
+            });
             has_arrived &= !(presence.is_served() && matches!(turn, Some(Ok(_))));
             let mut report = turn.transpose().map_or_else(
                 |why| Report {
@@ -106,13 +108,13 @@ impl StorageState {
             }
             let pause = if report.is_busy || stop.is_some() {
                 SHORTEST
+            } else if report.has_asked_peer {
+                // Each question is a login.
+                (last_event.elapsed() / 4).clamp(4 * SHORTEST, LONGEST)
             } else if is_waiting || !report.unscheduled.is_empty() {
                 last_event.elapsed().clamp(SHORTEST, LONGEST)
-            } else if has_api {
-                LONGEST
             } else {
-                // The new voter has yet to delete the pods that this node may have to end.
-                (last_event.elapsed() / 4).clamp(4 * SHORTEST, LONGEST)
+                LONGEST
             };
             *locked(&self.report) = report;
             if self.sleep(messages, pause, seen, &mut stop) {
@@ -161,8 +163,13 @@ impl StorageState {
         })
     }
 
-    pub(super) fn take_turn(&self, api: &dyn Api, presence: Presence) -> Result<Report, String> {
-        let _turn = presence.is_served().then(|| locked(&self.provisioning));
+    pub(super) fn take_turn(
+        &self,
+        api: &dyn Api,
+        peer: &dyn Peer,
+        presence: Presence,
+    ) -> Result<Report, String> {
+        let turn = presence.is_served().then(|| locked(&self.provisioning));
         let placed = place(api, &self.node, &self.storage, presence)?;
         let (mut report, survey) = (Report::default(), &placed.survey);
         if presence.is_served() {
@@ -188,7 +195,7 @@ impl StorageState {
                 Kind::warning("claim-pods-behind", "Pods do not move"),
                 "pods have yet to end before they follow the storage",
                 &placed.ending,
-                "if their node is off: `two-node-ha alone`. If it is on and this lasts, repair its kubelet, or reboot it",
+                "if their node is off: `two-node-ha alone`. If it is on and this lasts for minutes, start its agent, or reboot it",
             ));
             report.conditions.extend(raise_for(
                 Kind::warning("claim-pods-kept", "Pods do not move"),
@@ -196,6 +203,8 @@ impl StorageState {
                 &placed.kept,
                 "`two-node-ha move` to their node, or delete them and create them again",
             ));
+            drop(turn);
+            report.has_asked_peer = self.end_peers_pods(api, peer, survey, Instant::now())?;
         }
         report.is_waiting = !placed.ending.is_empty();
         Ok(report)

@@ -21,6 +21,7 @@ use std::time::{Duration, Instant};
 
 use two_node_ha_config::{Config, Node, Storage, VolumeKind};
 use two_node_ha_drbd::{CopyTracker, Event, Handler};
+use two_node_ha_host::peer::client::Client;
 use two_node_ha_host::store::clear_unfinished;
 use two_node_ha_host::{mounts, volume_size};
 use two_node_ha_kube::claim::{CLAIMS, VOLUMES};
@@ -59,6 +60,8 @@ struct Report {
     is_busy: bool,
     /// Whether pods have yet to end.
     is_waiting: bool,
+    /// Whether the peer was asked to end pods.
+    has_asked_peer: bool,
 }
 
 /// What the storage's threads share with each other, and with the rest of the agent.
@@ -79,8 +82,9 @@ pub struct StorageState {
     report: Mutex<Report>,
     unscheduled: Mutex<conditions::Unscheduled>,
     unready: Mutex<conditions::Unready>,
-    /// The uids of the pods whose processes this agent has ended.
-    ended_pods: Mutex<BTreeSet<String>>,
+    terminating: Mutex<without_kubelet::Terminating>,
+    /// The uids of the pods for which the kubelet was killed last. Held while their containers are ended.
+    forgotten_pods: Mutex<BTreeSet<String>>,
     /// Held while the directories are read or changed.
     provisioning: Mutex<()>,
     /// Held during a step of a split brain's resolution.
@@ -106,6 +110,7 @@ pub fn start(
     config: &Config,
     paths: &Paths,
     keepers: &Arc<Board>,
+    client: Client,
 ) -> Result<Option<Arc<StorageState>>, String> {
     let Some((state, claims, replica)) = StorageState::new(config, paths, Arc::clone(keepers))
     else {
@@ -127,7 +132,7 @@ pub fn start(
     let state = Arc::new(state);
     let [one, two] = [&state; 2].map(Arc::clone);
     spawn("storage-trust", move || one.keep_trust(trust, &replica))?;
-    spawn("claims", move || two.serve_claims(&claims))?;
+    spawn("claims", move || two.serve_claims(&claims, &client))?;
     for (name, collection) in [
         ("watch-claims", CLAIMS),
         ("watch-volumes", VOLUMES),
@@ -162,7 +167,8 @@ impl StorageState {
             report: Mutex::default(),
             unscheduled: Mutex::default(),
             unready: Mutex::default(),
-            ended_pods: Mutex::default(),
+            terminating: Mutex::default(),
+            forgotten_pods: Mutex::default(),
             provisioning: Mutex::default(),
             resolving: Mutex::default(),
         };

@@ -1,4 +1,5 @@
 mod claims;
+mod without_kubelet;
 
 use std::cell::RefCell;
 use std::collections::BTreeMap;
@@ -260,7 +261,10 @@ fn what_is_wrong_with_claims_is_named() {
 
     api.classes
         .push(json!({"metadata": {"name": "two-node-ha"}, "provisioner": "theirs"}));
-    *locked(&site.state.report) = site.state.take_turn(&api, Presence::Served).unwrap();
+    *locked(&site.state.report) = site
+        .state
+        .take_turn(&api, &Nobody, Presence::Served)
+        .unwrap();
     expect_raised(
         "claims-not-served",
         &site.state.find_conditions(&site.state.status(&drbd(EQUAL))),
@@ -330,7 +334,7 @@ fn the_label_leaves_first_and_only_pods_with_our_claims_end_and_never_by_force()
         "claim-pods-behind",
         &site
             .state
-            .take_turn(&api, Presence::Served)
+            .take_turn(&api, &Nobody, Presence::Served)
             .unwrap()
             .conditions,
     );
@@ -346,7 +350,10 @@ fn a_pod_without_a_controller_that_a_shutdown_has_kept_is_named_and_not_deleted(
         pod["spec"]["tolerations"][0]["key"] = json!("node.kubernetes.io/out-of-service");
         api.pods.push(pod);
     }
-    let report = site.state.take_turn(&api, Presence::Served).unwrap();
+    let report = site
+        .state
+        .take_turn(&api, &Nobody, Presence::Served)
+        .unwrap();
     assert!(
         expect_raised("claim-pods-kept", &report.conditions)
             .what
@@ -459,56 +466,6 @@ fn with_database<'a>(site: &Site) -> ScriptedApi<'a> {
         json!({"hostPath": {"path": data(site.point(), "pvc-grows")}}),
     );
     api
-}
-
-#[test]
-fn without_a_kubelet_a_name_is_freed_only_for_a_terminating_pod_of_this_node_whose_processes_are_gone()
- {
-    let (site, uid) = (Site::new(), "1b2c3d4e-0000-4000-8000-00000000abcd");
-    let (mut api, proc) = (with_database(&site), site.dir.path().join("proc"));
-    fs::create_dir_all(&proc).unwrap();
-    let kubelet = "Id=snap.k8s.kubelet.service\nActiveState=failed\n";
-    let frees = |api: &ScriptedApi<'_>, kubelet: &str| {
-        let turn = site.state.take_turn_without_kubelet(
-            api,
-            &Scripted::new().answer("systemctl", 0, kubelet),
-            false,
-        );
-        let graces = Vec::from_iter(
-            api.changes
-                .take()
-                .into_iter()
-                .map(|(_, body)| body["gracePeriodSeconds"].clone()),
-        );
-        (turn.is_ok(), graces == [0])
-    };
-    assert_eq!(frees(&api, kubelet), (true, false));
-    api.pods[0]["metadata"]["deletionGracePeriodSeconds"] = 30.into();
-    api.pods[0]["metadata"]["uid"] = uid.into();
-    assert_eq!(frees(&api, kubelet), (true, true));
-    assert_eq!(
-        frees(&api, &kubelet.replace("failed", "active")),
-        (true, true),
-        "the kubelet is ended once"
-    );
-    locked(&site.state.ended_pods).clear();
-    assert_eq!(
-        frees(&api, &kubelet.replace("failed", "active")),
-        (false, false),
-        "a kubelet that survives"
-    );
-    // Below another root, a process is never signalled.
-    let process = proc.join(std::process::id().to_string());
-    fs::create_dir_all(&process).unwrap();
-    fs::copy("/proc/self/stat", process.join("stat")).unwrap();
-    fs::write(
-        process.join("cgroup"),
-        format!("0::/other/kubepods/pod{uid}/one\n"),
-    )
-    .unwrap();
-    assert_eq!(frees(&api, kubelet), (false, false));
-    api.pods[0]["spec"]["nodeName"] = "hatwo".into();
-    assert_eq!(frees(&api, kubelet), (true, false));
 }
 
 #[test]

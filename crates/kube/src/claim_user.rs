@@ -131,6 +131,13 @@ impl ClaimUser {
         self.metadata.deletion_grace_period_seconds.is_some()
     }
 
+    /// Whether it is terminating, and its end has not been confirmed. After that, only a finalizer keeps it.
+    pub fn waits_for_kubelet(&self) -> bool {
+        self.metadata
+            .deletion_grace_period_seconds
+            .is_some_and(|grace| grace > 0)
+    }
+
     pub fn uid(&self) -> &str {
         &self.metadata.uid
     }

@@ -6,6 +6,8 @@ use std::time::Duration;
 
 use http::{Method, Request, Response};
 use serde_json::Value;
+use tokio_rustls::rustls::CertificateError::{ExpiredContext, NotValidYetContext};
+use tokio_rustls::rustls::Error::InvalidCertificate;
 use tokio_rustls::rustls::pki_types::pem::PemObject;
 use tokio_rustls::rustls::pki_types::{CertificateDer, PrivateKeyDer};
 use tokio_rustls::rustls::sign::CertifiedKey;
@@ -182,13 +184,31 @@ impl Api for KubeClient {
     }
 }
 
+/// rustls names the present time in its words about a certificate's dates. The same failure has to keep its text, since the
+/// journal gets each text once.
+fn describe(error: &ureq::Error) -> String {
+    let cause = match error {
+        ureq::Error::Io(error) => error.get_ref().and_then(|cause| cause.downcast_ref()),
+        _ => None,
+    };
+    match cause {
+        Some(InvalidCertificate(ExpiredContext { .. })) => {
+            "the server's certificate has expired".into()
+        }
+        Some(InvalidCertificate(NotValidYetContext { .. })) => {
+            "the server's certificate is not valid yet, by this node's clock".into()
+        }
+        _ => error.to_string(),
+    }
+}
+
 /// The body of a successful answer.
 fn body(
     method: &Method,
     path: &str,
     answer: Result<Response<ureq::Body>, ureq::Error>,
 ) -> Result<Vec<u8>, ApiError> {
-    let failed = |error| ApiError::new(method, path, None, error);
+    let failed = |error| ApiError::new(method, path, None, describe(&error));
     let mut answer = answer.map_err(failed)?;
     let bytes = answer
         .body_mut()
@@ -213,6 +233,26 @@ mod tests {
     use std::net::TcpListener;
 
     use super::*;
+
+    #[test]
+    fn a_certificate_outside_its_dates_is_described_without_the_time() {
+        let at = |second| {
+            tokio_rustls::rustls::pki_types::UnixTime::since_unix_epoch(Duration::from_secs(second))
+        };
+        let (time, not_after, not_before) = (at(500), at(100), at(900));
+        for (cause, words) in [
+            (ExpiredContext { time, not_after }, "has expired"),
+            (NotValidYetContext { time, not_before }, "is not valid yet"),
+        ] {
+            // As rustls returns it from a handshake.
+            let error =
+                std::io::Error::new(std::io::ErrorKind::InvalidData, InvalidCertificate(cause));
+            let why = body(&Method::GET, "/readyz", Err(error.into()))
+                .unwrap_err()
+                .why;
+            assert!(why.contains(words) && !why.contains("500"), "{why}");
+        }
+    }
 
     #[test]
     fn a_deletion_carries_its_preconditions_and_a_refusal_stays_text() {

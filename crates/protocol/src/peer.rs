@@ -124,7 +124,7 @@ pub enum Request {
         /// [`VERSION`]
         version: u32,
     },
-    /// Has the peer do something about the votes, a node that leaves, a lost disk, or images. An older agent refuses those
+    /// Has the peer do something about the votes, a node that leaves, a lost disk, pods, or images. An older agent refuses those
     /// that it does not know.
     Order {
         /// [`VERSION`]
@@ -181,6 +181,16 @@ pub enum Order {
         drain: bool,
         /// Whether its uplink has a carrier, and reaches nobody.
         cut_off: bool,
+    },
+    /// End the containers of these pods without the kubelet. The node that asks has the storage, and has read that the pods
+    /// have claims and are terminating on the peer. [`Response::Taken`] says that no process of theirs runs, or will run.
+    EndPods {
+        /// The pods.
+        uids: Vec<String>,
+        /// The longest of their grace periods, in seconds.
+        grace: u64,
+        /// Whether the kubelet has had its time. If not, the peer refuses unless it knows that its kubelet has failed.
+        overdue: bool,
     },
     /// The response is [`Response::Holding`].
     AskHolding {

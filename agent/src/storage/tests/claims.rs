@@ -18,7 +18,9 @@ fn a_pod_stays_whose_claim_only_has_the_name_of_a_released_volumes() {
         ("another".into(), "on-the-spare".into());
     api.claims.push(reused);
     api.pods.push(user("hatwo", "goes"));
-    site.state.take_turn(&api, Presence::Served).unwrap();
+    site.state
+        .take_turn(&api, &Nobody, Presence::Served)
+        .unwrap();
     assert!(
         !api.requests()
             .iter()
@@ -143,13 +145,16 @@ fn a_cordoned_spare_and_a_pod_that_stays_without_a_node_are_reported() {
     };
     assert_eq!(
         site.state
-            .take_turn(&api, Presence::Served)
+            .take_turn(&api, &Nobody, Presence::Served)
             .unwrap()
             .spare_unfit,
         None
     );
     api.nodes[1]["spec"]["unschedulable"] = true.into();
-    let report = site.state.take_turn(&api, Presence::Served).unwrap();
+    let report = site
+        .state
+        .take_turn(&api, &Nobody, Presence::Served)
+        .unwrap();
     assert_eq!(report.spare_unfit.unwrap().0, "it is cordoned");
     let (mut waiting, survey, now) = (
         Unscheduled::default(),

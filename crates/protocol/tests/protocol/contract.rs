@@ -101,6 +101,11 @@ fn the_orders_have_their_form() {
         AskBoot,
         peer::Order::AskHolding { storage: true },
         peer::Order::GiveUpCopy { storage: false },
+        peer::Order::EndPods {
+            uids: vec!["eight".into()],
+            grace: 30,
+            overdue: true,
+        },
     ];
     let requests = orders.map(|order| peer::Request::Order { version: 1, order });
     let responses = [
