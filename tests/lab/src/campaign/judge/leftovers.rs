@@ -139,11 +139,19 @@ fn names(text: &str) -> Things {
     for line in lines.filter(|line| !line.is_empty()) {
         // A lock ends with its holder; the file itself means nothing.
         let is_lock = line.starts_with("/run/two-node-ha/") && line.ends_with(".lock");
-        if !is_lock && !KEPT.iter().any(|kept| line.starts_with(kept)) {
+        if !is_lock && !is_mount_of_pod(&line) && !KEPT.iter().any(|kept| line.starts_with(kept)) {
             *things.entry(line).or_default() += 1;
         }
     }
     things
+}
+
+/// MicroK8s keeps the mounts of running pods below /var/snap, by names that change whenever a pod is replaced.
+fn is_mount_of_pod(line: &str) -> bool {
+    let is_of_runtime = ["overlay", "shm", "tmpfs"]
+        .iter()
+        .any(|source| line.starts_with(&format!("mounted: {source} ")));
+    is_of_runtime && (line.contains("/run/containerd/") || line.contains("/kubelet/pods/"))
 }
 
 /// Replaces each number with `#`.
@@ -207,6 +215,18 @@ mod tests {
             new(&before, &more),
             ["haone: /tmp/x-#: 2 of them, and 1 before"]
         );
+    }
+
+    #[test]
+    fn the_mounts_of_a_running_pod_are_no_leftovers_unless_they_hold_the_volume() {
+        let found = names(
+            "mounted: overlay /var/snap/microk8s/common/run/containerd/a65b/rootfs
+            mounted: tmpfs /var/snap/microk8s/common/var/lib/kubelet/pods/c9/volumes/token
+            mounted: /dev/drbd0 /var/snap/microk8s/common/var/lib/kubelet/pods/c9/volumes/data
+            mounted: tmpfs /mnt/drbd0",
+        );
+        assert_eq!(found.len(), 2, "{found:?}");
+        assert!(found.keys().all(|line| line.contains("drbd")), "{found:?}");
     }
 
     #[test]
