@@ -11,7 +11,7 @@ use std::time::Duration;
 
 pub const SCENARIO: Scenario = Scenario {
     name: "idle-agent",
-    proves: "a settled agent is woken in 60 s for nothing but the samples of its fitness, its images and k8sd's controllers, and a read of its voter's datastore once per interval",
+    proves: "a settled agent is woken in 60 s for nothing but the samples of its fitness, its images and k8sd's controllers, a read of its voter's datastore once per interval, and a probe of that datastore's writes after every third read",
     run,
 };
 
@@ -22,6 +22,8 @@ const SPAN: Duration = Duration::from_secs(60);
 const READER: &str = "datastore";
 /// How often that thread reads by default (`agent.health_interval`).
 const INTERVAL: Duration = Duration::from_secs(10);
+/// After so many reads, the same thread checks that the voter's datastore takes writes.
+const READS_PER_PROBE: u64 = 3;
 /// How often a spare is asked how its watches are.
 const WATCHES: Duration = Duration::from_secs(60);
 /// How long the services of a spare may take to start.
@@ -54,6 +56,12 @@ fn run(stage: &mut Stage) -> Result<()> {
     for node in NODES {
         let interval = if node == voter { INTERVAL } else { WATCHES };
         let reads = SPAN.as_secs() / interval.as_secs() + 1;
+        let probes = if node == voter {
+            reads.div_ceil(READS_PER_PROBE)
+        } else {
+            0
+        };
+        let reads = reads + probes;
         let after = threads(lab, node)?;
         let mut woken = Vec::new();
         for (thread, count) in after {
