@@ -147,7 +147,7 @@ impl StorageState {
             let k8s = &self.config.k8s;
             let unit = k8s.unit(k8s.distribution.name_node_services()[0]);
             tracing::warn!(
-                "{unit} does not end the pods with claims: it is killed, and so are they"
+                "{unit} has not ended the pods with claims, so the agent kills that service and the containers of those pods"
             );
             runs::end_kubelet(runner, &unit)?;
             *forgotten = uids.iter().map(|uid| (*uid).to_owned()).collect();

@@ -40,6 +40,11 @@ macro_rules! with_unknown_flag {
 pub const KUBELET: Sickness = with_unknown_flag!("kubelet");
 pub const API_SERVER: Sickness = with_unknown_flag!("kube-apiserver");
 
+pub const CERTIFICATES: Sickness = Sickness {
+    cause: "/snap/bin/k8s refresh-certs --expires-in 5s",
+    cure: "/snap/bin/k8s refresh-certs --expires-in 1y --extra-sans 10.77.0.100",
+};
+
 pub const PORT: Sickness = Sickness {
     cause: "ip link set vec0 down",
     cure: "ip link set vec0 up",

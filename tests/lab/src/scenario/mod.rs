@@ -179,7 +179,7 @@ impl Scenario {
 
 /// All of them, in the order in which they are taken: what the product is for comes first, and long
 /// ones before short ones, so that all lanes end at about the same time.
-pub static SCENARIOS: [Scenario; 186] = [
+pub static SCENARIOS: [Scenario; 187] = [
     first_start::SCENARIO,
     tutorial::SCENARIO,
     power_cut::SCENARIO,
@@ -218,6 +218,7 @@ pub static SCENARIOS: [Scenario; 186] = [
     unfit_voter::DRAIN,
     unfit_voter::KUBELET,
     unfit_voter::API_SERVER,
+    unfit_voter::EXPIRED,
     unfit_voter::EVICTED,
     unfit_voter::UPLINK,
     unfit_voter::READ_ONLY,

@@ -96,6 +96,7 @@ const ONLY_ON: &[(&str, &[Datastore])] = &[
     (super::unfit_voter::DRAIN.name, K8S_SNAP),
     (super::unfit_voter::KUBELET.name, K8S_SNAP),
     (super::unfit_voter::API_SERVER.name, K8S_SNAP),
+    (super::unfit_voter::EXPIRED.name, K8S_SNAP),
     (super::unfit_voter::EVICTED.name, K8S_SNAP),
     (super::unfit_voter::UPLINK.name, K8S_SNAP),
     (super::unfit_voter::READ_ONLY.name, K8S_SNAP),

@@ -48,6 +48,12 @@ pub const API_SERVER: Scenario = Scenario {
     run: |stage| hand_over(stage, unfit::API_SERVER, "its API server"),
 };
 
+pub const EXPIRED: Scenario = Scenario {
+    name: "storage-expired",
+    proves: "a voter whose certificates have expired hands over, and PostgreSQL follows before they are renewed",
+    run: |stage| hand_over(stage, unfit::CERTIFICATES, "certificate has expired"),
+};
+
 pub const DRAIN: Scenario = Scenario {
     name: "storage-drain",
     proves: "`kubectl drain` of the voter succeeds, and moves the role with PostgreSQL",
