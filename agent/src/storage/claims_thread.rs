@@ -195,7 +195,7 @@ impl StorageState {
                 Kind::warning("claim-pods-behind", "Pods do not move"),
                 "pods have yet to end before they follow the storage",
                 &placed.ending,
-                "if their node is off: `two-node-ha alone`. If it is on and this lasts for minutes, start its agent, or reboot it",
+                "if their node is off: `two-node-ha alone`. If it is on and this lasts for minutes: `systemctl start two-node-ha-k8s` there, or reboot that node",
             ));
             report.conditions.extend(raise_for(
                 Kind::warning("claim-pods-kept", "Pods do not move"),

@@ -82,9 +82,9 @@ pub struct StorageState {
     report: Mutex<Report>,
     unscheduled: Mutex<conditions::Unscheduled>,
     unready: Mutex<conditions::Unready>,
-    terminating: Mutex<without_kubelet::Terminating>,
+    peer_pods: Mutex<without_kubelet::PeerPods>,
     /// The uids of the pods for which the kubelet was killed last. Held while their containers are ended.
-    forgotten_pods: Mutex<BTreeSet<String>>,
+    kubelet_killed_for: Mutex<BTreeSet<String>>,
     /// Held while the directories are read or changed.
     provisioning: Mutex<()>,
     /// Held during a step of a split brain's resolution.
@@ -167,8 +167,8 @@ impl StorageState {
             report: Mutex::default(),
             unscheduled: Mutex::default(),
             unready: Mutex::default(),
-            terminating: Mutex::default(),
-            forgotten_pods: Mutex::default(),
+            peer_pods: Mutex::default(),
+            kubelet_killed_for: Mutex::default(),
             provisioning: Mutex::default(),
             resolving: Mutex::default(),
         };

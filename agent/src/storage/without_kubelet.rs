@@ -16,6 +16,7 @@ use two_node_ha_host::peer::client::Peer;
 use two_node_ha_host::quorum::order;
 use two_node_ha_host::release::containers;
 use two_node_ha_host::snap::runs;
+use two_node_ha_host::wait::Printed;
 use two_node_ha_kube::claim_user::ClaimUser;
 use two_node_ha_kube::survey::Survey;
 use two_node_ha_kube::{Api, ApiError, node};
@@ -25,7 +26,7 @@ use super::placement::{Presence, place};
 use super::{Report, StorageState, locked};
 
 /// How long a kubelet may take beyond a pod's grace until it reports the pod's end. The kubelet may just be starting.
-const REPORTING: Duration = Duration::from_secs(30);
+const REPORT_TIMEOUT: Duration = Duration::from_secs(30);
 
 #[derive(Debug, thiserror::Error)]
 pub enum Error {
@@ -43,8 +44,14 @@ pub enum Error {
     KubeletWorks,
 }
 
-/// When each of the peer's pods was first seen as terminating, by its uid.
-pub(super) type Terminating = BTreeMap<String, Instant>;
+/// What the voter remembers of the pods that are terminating on its peer.
+#[derive(Debug, Default)]
+pub(super) struct PeerPods {
+    /// When each was first seen as terminating, by its uid.
+    pub terminating_since: BTreeMap<String, Instant>,
+    /// Why the peer has not ended the overdue ones, as the journal was told last.
+    logged: Printed,
+}
 
 impl StorageState {
     /// The turn of a voter that is about to lose the storage. Its API server may be what has failed, so the peer's is asked.
@@ -84,14 +91,18 @@ impl StorageState {
     ) -> Result<bool, ApiError> {
         let node = self.config.peer_node();
         let pods = node.map_or_else(Vec::new, |node| self.list_terminating(survey, node));
-        let mut seen = locked(&self.terminating);
-        seen.retain(|uid, _| pods.iter().any(|pod| pod.uid() == uid));
+        let mut known = locked(&self.peer_pods);
+        let since = &mut known.terminating_since;
+        since.retain(|uid, _| pods.iter().any(|pod| pod.uid() == uid));
         let mut overdue = false;
         for pod in &pods {
             let grace = Duration::from_secs(pod.grace()).min(self.storage.stop_timeout);
-            overdue |= now >= *seen.entry(pod.uid().into()).or_insert(now) + grace + REPORTING;
+            overdue |=
+                now >= *since.entry(pod.uid().into()).or_insert(now) + grace + REPORT_TIMEOUT;
         }
-        drop(seen);
+        if !overdue {
+            known.logged = Printed::default();
+        }
         // A question to a peer that is off would hold up the takeover, whose fencing frees the names.
         let may_ask = overdue || !self.keepers.is_drbd_apart.load(Ordering::SeqCst);
         let Some(grace) = pods.iter().map(|pod| pod.grace()).max().filter(|_| may_ask) else {
@@ -104,6 +115,10 @@ impl StorageState {
         };
         match order(peer, &self.config, request) {
             Ok(Response::Taken) => free_names(api, &pods)?,
+            Err(error) if overdue && known.logged.is_new(&error.to_string()) => tracing::warn!(
+                "the pods that stay Terminating on {} were not ended: {error}; see two-node-ha-runbook(7), \"Pods do not move\"",
+                self.peer
+            ),
             answer => tracing::debug!(?answer, "the peer has not ended its pods"),
         }
         Ok(true)
@@ -137,12 +152,12 @@ impl StorageState {
 
     /// Succeeds only if no process of these pods is left, and no kubelet would start one. `grace` is in seconds.
     fn end_containers(&self, runner: &dyn Runner, uids: &[&str], grace: u64) -> Result<(), Error> {
-        let mut forgotten = match self.forgotten_pods.try_lock() {
+        let mut killed_for = match self.kubelet_killed_for.try_lock() {
             Ok(pods) => pods,
             Err(TryLockError::Poisoned(pods)) => pods.into_inner(),
             Err(TryLockError::WouldBlock) => return Err(Error::Busy),
         };
-        if uids.iter().any(|uid| !forgotten.contains(*uid)) {
+        if uids.iter().any(|uid| !killed_for.contains(*uid)) {
             // A kubelet that runs without its API server would start the containers again.
             let k8s = &self.config.k8s;
             let unit = k8s.unit(k8s.distribution.name_node_services()[0]);
@@ -150,7 +165,7 @@ impl StorageState {
                 "{unit} has not ended the pods with claims, so the agent kills that service and the containers of those pods"
             );
             runs::end_kubelet(runner, &unit)?;
-            *forgotten = uids.iter().map(|uid| (*uid).to_owned()).collect();
+            *killed_for = uids.iter().map(|uid| (*uid).to_owned()).collect();
         }
         // The other half of Pacemaker's time is for the API.
         let grace = Duration::from_secs(grace).min(self.storage.stop_timeout / 2);

@@ -133,7 +133,7 @@ fn look<const N: usize>(
     seconds: [u64; N],
 ) -> [bool; N] {
     let (began, survey) = (Instant::now(), Survey::read(api).unwrap());
-    locked(&site.state.terminating).clear();
+    locked(&site.state.peer_pods).terminating_since.clear();
     seconds.map(|second| {
         let now = began + Duration::from_secs(second);
         site.state.end_peers_pods(api, peer, &survey, now).unwrap();
@@ -161,7 +161,7 @@ fn the_peer_ends_its_pods_once_they_are_overdue_or_it_knows_that_its_kubelet_has
 #[test]
 fn no_name_is_freed_while_a_process_runs_on_the_peer_or_the_peer_is_busy() {
     let ((site, api), peer) = (with_terminating_pod("hatwo"), Sick::new());
-    let busy = locked(&peer.site.state.forgotten_pods);
+    let busy = locked(&peer.site.state.kubelet_killed_for);
     assert_eq!(look(&site, &api, &peer, [0, 600]), [false; 2]);
     drop(busy);
     start_immortal_process(&peer.site);

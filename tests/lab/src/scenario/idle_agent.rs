@@ -61,13 +61,15 @@ fn run(stage: &mut Stage) -> Result<()> {
         } else {
             0
         };
-        let reads = reads + probes;
+        let requests = reads + probes;
         let after = threads(lab, node)?;
         let mut woken = Vec::new();
         for (thread, count) in after {
             let times = count - before[&node].get(&thread).copied().unwrap_or(0).min(count);
-            if times > 0 && is_reader(&thread) && times <= reads * WAITS {
-                eprintln!("{node}: {thread} waited {times} times, for {reads} reads at most");
+            if times > 0 && is_reader(&thread) && times <= requests * WAITS {
+                eprintln!(
+                    "{node}: {thread} waited {times} times, for {requests} reads and probes at most"
+                );
                 reading.push(node);
             } else if times > 0 {
                 woken.push(format!("{thread} {times} times"));
