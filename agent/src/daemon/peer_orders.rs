@@ -73,11 +73,13 @@ impl Shared {
                 reason,
                 drain,
                 cut_off,
+                loss,
             } => {
                 let request = AskForRelief {
                     reason,
                     is_drain: drain,
                     is_cut_off: cut_off,
+                    loss,
                 };
                 self.keepers.health().request = Some((request, read_clock()));
                 self.keepers.wake_each(Name::Relief);

@@ -11,8 +11,11 @@ use std::time::Duration;
 use two_node_ha_disk::space::Fault;
 use two_node_ha_host::disk_health;
 use two_node_ha_host::snap::runs;
+use two_node_ha_host::store::last_move::LastMove;
+use two_node_ha_node::clock;
 use two_node_ha_planner::fitness::{self, Flaw, INTERVAL, Part, Sample, Service, Tracker};
 use two_node_ha_planner::keepers::fitness::{AskForRelief, View, decide};
+use two_node_ha_planner::keepers::relief::FORGOTTEN;
 use two_node_ha_protocol::peer::{Order, Refusal, Request, Response, VERSION};
 
 use super::health::{Duty, Sighting};
@@ -40,9 +43,20 @@ pub struct Fitness {
     renewal_due: Duration,
     /// As systemd has last reported them.
     services: Vec<Service>,
+    /// When a pod was last evicted here that the peer had evicted before.
+    greedy_seen: Option<Duration>,
 }
 
 impl Fitness {
+    /// The claims for whose evicted pods the role has come here. They are forgotten after a day without such an eviction.
+    fn list_evicted_before(&self, cx: &Context<'_>) -> Vec<String> {
+        let goes_on = self.greedy_seen.is_some_and(|at| cx.now < at + FORGOTTEN);
+        LastMove::load(cx.paths)
+            .filter(|last| last.epoch.is_some())
+            .filter(|last| goes_on || last.view(clock::now()).ago < FORGOTTEN)
+            .map_or_else(Vec::new, |last| last.evicted)
+    }
+
     /// A part that cannot be looked at has no flaw.
     fn sample(&mut self, duty: Duty, cx: &Context<'_>) -> (Sample, Option<Sighting>) {
         let (k8s, runner) = (&cx.config.k8s, cx.outside.runner);
@@ -67,8 +81,10 @@ impl Fitness {
             match cx.board.api.get(runner, cx.config, cx.paths) {
                 Ok(api) => {
                     let boot = std::fs::read_to_string(cx.paths.boot_id()).unwrap_or_default();
+                    let (api, evicted) = (api.within(ANSWER), self.list_evicted_before(cx));
                     let (flaw, seen) =
-                        kubernetes::examine(&api.within(ANSWER), cx.config, duty, boot.trim());
+                        kubernetes::examine(&api, cx.config, duty, boot.trim(), &evicted);
+                    self.greedy_seen = seen.greedy.as_ref().map(|_| cx.now).or(self.greedy_seen);
                     flaws.extend(flaw);
                     sighting = Some(seen);
                 }
@@ -171,6 +187,7 @@ impl Keeper for Fitness {
             reason: step.reason.clone(),
             drain: step.is_drain,
             cut_off: step.is_cut_off,
+            loss: step.loss,
         };
         let request = Request::Order {
             version: VERSION,

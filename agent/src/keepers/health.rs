@@ -35,6 +35,8 @@ pub struct Sighting {
     pub api_answers: bool,
     /// The name of this machine's Node, if the configuration has another.
     pub other_name: Option<String>,
+    /// A pod that both nodes have evicted in turn, and what they were short of.
+    pub greedy: Option<(String, String)>,
 }
 
 #[derive(Debug, Default)]
@@ -88,6 +90,11 @@ impl Health {
                 .raise(format!("Kubernetes calls it {name}, which is neither its name nor its hostname, so its pods would not move"))
                 .with_remedy("remove --hostname-override from the kubelet's arguments, and restart the kubelet")
         });
+        let greedy = self.kubernetes.as_ref().and_then(|seen| seen.greedy.as_ref()).map(|(pod, resource)| {
+            Kind::warning("pod-causes-pressure", "A pod is evicted on both nodes")
+                .raise(format!("the pod {pod} was evicted on both nodes in turn, for {resource} pressure, so the role does not move for that again"))
+                .with_remedy("`kubectl get events -A --field-selector reason=Evicted` shows what it uses. Give it a limit, or scale its controller to 0")
+        });
         let ended = self.lacks_controllers.then(|| {
             Kind::warning("k8sd-controllers-ended", "The controllers of k8sd have ended")
                 .raise("k8sd's controllers run on neither node, although k8sd was restarted: no worker gets a certificate, and no upgrade finishes")
@@ -108,7 +115,7 @@ impl Health {
                 .with_remedy("`corosync-cfgtool -s` and `ip link`, on both nodes; look at the cables and the ports")
         });
         let unfit = self.read_fitness().raise(self.duty == Some(Duty::Voter));
-        [unfit, withheld, bypassed, misnamed, ended]
+        [unfit, withheld, greedy, bypassed, misnamed, ended]
             .into_iter()
             .flatten()
             .collect()

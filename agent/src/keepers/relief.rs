@@ -5,12 +5,13 @@ use std::time::Duration;
 use two_node_ha_command::{Call, Exit, Runner, describe_error};
 use two_node_ha_config::{Config, MOVES_WHEN_UNFIT};
 use two_node_ha_host::store::last_move::LastMove;
-use two_node_ha_host::{live, lock};
+use two_node_ha_host::{certificates, live, lock};
+use two_node_ha_kube::stakes;
 use two_node_ha_kube::survey::Survey;
-use two_node_ha_kube::{Api, ApiError};
 use two_node_ha_node::clock;
 use two_node_ha_pacemaker::query;
-use two_node_ha_planner::keepers::relief::{TakeOver, VALID, View, decide};
+use two_node_ha_planner::fitness::Loss;
+use two_node_ha_planner::keepers::relief::{Stakes, TakeOver, VALID, View, decide};
 use two_node_ha_planner::printable::printable;
 
 use super::health::Duty;
@@ -26,6 +27,8 @@ const MOVE: Duration = Duration::from_secs(1800);
 pub struct Relief {
     /// Why the last attempt has not moved the voter.
     refusal: Option<String>,
+    /// When the first of the voter's present requests was seen.
+    asked_since: Option<Duration>,
 }
 
 fn is_applied(runner: &dyn Runner, config: &Config) -> Result<bool, Error> {
@@ -45,34 +48,31 @@ fn is_applied(runner: &dyn Runner, config: &Config) -> Result<bool, Error> {
     }
 }
 
-/// Why the pods with claims could not run on this node, with those that have lost their place on the voter.
-pub(super) fn find_obstacle(api: &dyn Api, config: &Config) -> Result<Option<String>, ApiError> {
-    let (Some(storage), Some(own), Some(voter)) =
-        (&config.storage, config.this_node(), config.peer_node())
-    else {
-        return Ok(None);
+/// Kubernetes need not answer where its word cannot keep the role on the voter.
+fn read_stakes(loss: Loss, cx: &Context<'_>) -> Result<Stakes, Error> {
+    let read = || {
+        let api = (cx.board.api)
+            .get(cx.outside.runner, cx.config, cx.paths)
+            .map_err(Error::local)?;
+        let survey = Survey::read(&api).map_err(Error::local)?;
+        Ok(stakes::weigh(&survey, cx.config, loss))
     };
-    let survey = Survey::read(api)?;
-    let mut pods = survey.list_on_storage(storage);
-    pods.extend(
-        survey
-            .list_displaced(storage, voter, own)
-            .into_iter()
-            .map(|(pod, _)| pod),
-    );
-    Ok(survey
-        .find_obstacle(&pods, own, None)
-        .map(|why| printable(&format!("{why}. {}", why.advise(&own.name))).into()))
+    match (loss, &cx.config.storage) {
+        (Loss::Everything, Some(_)) => Ok(read().unwrap_or_default()),
+        (Loss::Nothing, _) | (_, Some(_)) => read(),
+        (_, None) => Ok(Stakes::default()),
+    }
 }
 
 impl Relief {
-    fn look(cx: &Context<'_>) -> Result<Option<View>, Error> {
+    fn look(&mut self, cx: &Context<'_>) -> Result<Option<View>, Error> {
         let (runner, health) = (cx.outside.runner, cx.board.health());
         let Some((request, _)) = health
             .request
             .clone()
             .filter(|(_, at)| cx.now < *at + VALID && health.duty != Some(Duty::Voter))
         else {
+            self.asked_since = None;
             return Ok(None);
         };
         let (fitness, is_spare) = (health.read_fitness(), health.duty == Some(Duty::Spare));
@@ -91,7 +91,13 @@ impl Relief {
             is_held: lock::is_held(&cx.paths.pair_lock()).unwrap_or(true),
             is_enabled: !cx.config.agent.move_after.is_zero(),
             pinned_by: None,
-            obstacle: None,
+            certificates_left: certificates::all(cx.paths, cx.config)
+                .first()
+                .map(|first| Duration::from_secs(first.at.saturating_sub(clock::now()))),
+            asked_for: cx
+                .now
+                .saturating_sub(*self.asked_since.get_or_insert(cx.now)),
+            stakes: None,
             moves: LastMove::load(cx.paths).map(|last| last.view(clock::now())),
         };
         // Pacemaker and Kubernetes are asked only if nothing else is in the way.
@@ -103,14 +109,7 @@ impl Relief {
                 .into_iter()
                 .find(|one| one.until.is_none())
                 .map(|one| printable(&one.id).into());
-            if cx.config.storage.is_some() {
-                let api = cx
-                    .board
-                    .api
-                    .get(runner, cx.config, cx.paths)
-                    .map_err(Error::local)?;
-                view.obstacle = find_obstacle(&api, cx.config).map_err(Error::local)?;
-            }
+            view.stakes = Some(read_stakes(view.request.loss, cx)?);
         }
         Ok(Some(view))
     }
@@ -124,7 +123,7 @@ impl Keeper for Relief {
     const DECIDE: Decide<Self> = decide;
 
     fn observe(&mut self, cx: &Context<'_>) -> Result<Option<View>, Error> {
-        let view = Self::look(cx);
+        let view = self.look(cx);
         let mut health = cx.board.health();
         match &view {
             Ok(Some(view)) => {
@@ -144,7 +143,19 @@ impl Keeper for Relief {
         let call = Call::new("/proc/self/exe", MOVE)
             .args(["relieve"])
             .args(step.is_drain.then_some("--drain"))
-            .args(step.is_cut_off.then_some("--cut-off"));
+            .args(step.is_unreachable.then_some("--cut-off"))
+            .args(
+                step.stakes
+                    .stranded
+                    .iter()
+                    .map(|why| format!("--stranded={why}")),
+            )
+            .args(
+                step.stakes
+                    .evicted
+                    .iter()
+                    .map(|claim| format!("--evicted={claim}")),
+            );
         cx.board.health().hindrance = None;
         let output = cx
             .outside

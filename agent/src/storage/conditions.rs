@@ -7,7 +7,6 @@ use two_node_ha_kube::claim_user::ClaimUser;
 use two_node_ha_kube::survey::Survey;
 use two_node_ha_planner::claims::listing::{Entry, RESTORING, State};
 use two_node_ha_planner::condition::{Condition, Kind};
-use two_node_ha_planner::fitness::CLAIM_PODS_DOWN;
 
 use super::raise_for;
 
@@ -100,7 +99,7 @@ impl Unready {
             late.extend((now >= since + STARTING).then(|| pod.explain()));
         }
         raise_for(
-            CLAIM_PODS_DOWN,
+            Kind::warning("claim-pods-down", "Pods with claims are not ready"),
             "pods with claims have had no ready container for minutes",
             &late,
             "`kubectl describe pod` and `kubectl logs` say why",

@@ -3,7 +3,7 @@
 use std::time::{Duration, Instant};
 
 use two_node_ha_command::{Call, Runner, succeed};
-use two_node_ha_config::Difference;
+use two_node_ha_config::{Difference, Node};
 use two_node_ha_host::live;
 use two_node_ha_host::snap::membership::{self, Here};
 use two_node_ha_host::wait::{self, Lasting};
@@ -21,7 +21,7 @@ use crate::health::picture_of;
 use crate::pair;
 use crate::site::{Site, changes};
 use crate::waiting::waiting_for;
-use crate::workloads::followers::Followers;
+use crate::workloads::followers::{self, Followers};
 
 /// Arguments of `move`.
 #[derive(Debug, Clone, clap::Args)]
@@ -97,7 +97,7 @@ pub(super) fn hand_over(
     target: &str,
     deadline: Option<Instant>,
 ) -> Result<Followers, Failure> {
-    let followers = hand_over_with(site, target, deadline, false, &mut |_| Ok(()))?;
+    let followers = hand_over_with(site, target, deadline, Followers::check, &mut |_| Ok(()))?;
     super::serving::until_serving(site, target)?;
     Ok(followers)
 }
@@ -110,13 +110,12 @@ pub enum Progress {
     Arrived,
 }
 
-/// As [`hand_over`], without the wait for the API. `is_cut_off`: no client reaches the voter's pods, so a missing image does
-/// not keep them there.
+/// As [`hand_over`], without the wait for the API. `check` says whether the pods with claims may go to the target.
 pub fn hand_over_with(
     site: &Site,
     target: &str,
     deadline: Option<Instant>,
-    is_cut_off: bool,
+    check: fn(&Site, &Node) -> Result<Followers, followers::Error>,
     report: &mut dyn FnMut(Progress) -> Result<(), Failure>,
 ) -> Result<Followers, Failure> {
     let other = site.other(target)?;
@@ -142,10 +141,9 @@ pub fn hand_over_with(
         // A move may be the cure for a voter whose snap is broken.
         Err(why) => errln!("warning: the nodes' versions of etcd are not compared: {why}"),
     }
-    let followers = match (has_storage, is_cut_off) {
-        (true, false) => Followers::check(site, site.node(target)?),
-        (true, true) => Followers::check_without_images(site, site.node(target)?),
-        (false, _) => Ok(Followers::default()),
+    let followers = match has_storage {
+        true => check(site, site.node(target)?),
+        false => Ok(Followers::default()),
     };
     let followers = followers.map_err(|why| format!("nothing was moved: {why}"))?;
     let Site { config, runner, .. } = site;

@@ -7,25 +7,23 @@ use two_node_ha_host::conditions::HANDLERS_OFF;
 use two_node_ha_host::disk_health::DISK_FULL;
 use two_node_ha_planner::State;
 use two_node_ha_planner::condition::{Condition, Kind, Severity};
-use two_node_ha_planner::fitness::{CLAIM_PODS_DOWN, SPARE_CANNOT_SERVE, VOTER_UNFIT};
+use two_node_ha_planner::fitness::{SPARE_CANNOT_SERVE, VOTER_UNFIT};
 use two_node_ha_planner::images::{IMAGE_MISSING, IMAGES_UNCHECKED};
 
 use super::conditions::{
     CANNOT_FENCE, ETCD_VERSION_UNKNOWN, FAILED_TOO_OFTEN, FENCING_OFF, OF_STORAGE, OLDER_ETCD,
-    SPARE_UNFIT, UNFENCED, UNSCHEDULED, VOTER_LATE, WITNESS_AWAY, WITNESS_UNAPPLIED,
-    is_failed_disk, is_lost_copy,
+    SPARE_UNFIT, UNFENCED, VOTER_LATE, WITNESS_AWAY, WITNESS_UNAPPLIED, is_failed_disk,
+    is_lost_copy,
 };
 use super::picture::{Node, PairStatus};
 
 /// The conditions that do not stop planned work, which may be how they are mended.
-const ALLOW_PLANNED_WORK: [Kind; 16] = [
+const ALLOW_PLANNED_WORK: [Kind; 14] = [
     IMAGE_MISSING,
     IMAGES_UNCHECKED,
     VOTER_UNFIT,
     SPARE_CANNOT_SERVE,
-    CLAIM_PODS_DOWN,
     SPARE_UNFIT,
-    UNSCHEDULED,
     FAILED_TOO_OFTEN,
     CANNOT_FENCE,
     FENCING_OFF,
@@ -149,9 +147,7 @@ impl PairStatus {
                 )
             }
             Some((severity, worst))
-                if worst.is(UNSCHEDULED)
-                    || worst.is(CLAIM_PODS_DOWN)
-                    || severity == Severity::Blocked && worst.node.as_ref() == Some(voter) =>
+                if severity == Severity::Blocked && worst.node.as_ref() == Some(voter) =>
             {
                 format!(
                     "{voter} is the voter, and {}.",

@@ -8,7 +8,7 @@ use two_node_ha_host::store::{self, Record as _};
 use two_node_ha_host::wait;
 use two_node_ha_node::clock;
 use two_node_ha_planner::condition::{Condition, Kind, Severity};
-use two_node_ha_planner::fitness::{CLAIM_PODS_DOWN, VOTER_UNFIT};
+use two_node_ha_planner::fitness::VOTER_UNFIT;
 use two_node_ha_planner::images::{IMAGE_MISSING, IMAGES_UNCHECKED};
 
 use super::logging;
@@ -16,12 +16,13 @@ use crate::commands::r#move::{Progress, hand_over_with};
 use crate::config_file::{Selection, site};
 use crate::failure::Failure;
 use crate::health::conditions::{
-    CANNOT_FENCE, FENCING_OFF, SPARE_UNFIT, UNSCHEDULED, WITNESS_AWAY, WITNESS_UNAPPLIED,
+    CANNOT_FENCE, FENCING_OFF, SPARE_UNFIT, WITNESS_AWAY, WITNESS_UNAPPLIED,
 };
 use crate::health::picture::PairStatus;
 use crate::health::picture_of;
 use crate::pair;
 use crate::site::Site;
+use crate::workloads::followers::Followers;
 
 const WITHIN: Duration = Duration::from_secs(600);
 /// The checks of a move may wait for Kubernetes. After so long, both nodes are asked again.
@@ -36,11 +37,9 @@ const UNFINISHED: [&str; 5] = [
 ];
 
 /// What is wrong because the voter is unfit, or is no worse after a move. The agent has asked Kubernetes about the pods itself.
-const HARMLESS: [Kind; 9] = [
+const HARMLESS: [Kind; 7] = [
     IMAGES_UNCHECKED,
     VOTER_UNFIT,
-    CLAIM_PODS_DOWN,
-    UNSCHEDULED,
     SPARE_UNFIT,
     CANNOT_FENCE,
     FENCING_OFF,
@@ -56,6 +55,12 @@ pub struct Args {
     /// No client reaches the voter, so the role moves even if this node lacks an image
     #[arg(long)]
     cut_off: bool,
+    /// Which pod cannot follow, for the record of the move
+    #[arg(long, value_name = "WHY")]
+    stranded: Option<String>,
+    /// A claim whose pod the voter has evicted, for the record of the move
+    #[arg(long, value_name = "CLAIM")]
+    evicted: Vec<String>,
     #[command(flatten)]
     selection: Selection,
 }
@@ -78,6 +83,7 @@ pub fn go(args: &Args, site: &Site) -> Result<(), Failure> {
     let reason = find_reason(&picture_of(site), args.cut_off).map_err(Failure::of)?;
     let checked = Instant::now();
     let mut record = LastMove::begin(&site.paths, &site.peer.name, &reason, clock::now());
+    (record.stranded, record.evicted) = (args.stranded.clone(), args.evicted.clone());
     let keep = |record: &LastMove| {
         record
             .write(&site.paths.last_move())
@@ -107,7 +113,10 @@ pub fn go(args: &Args, site: &Site) -> Result<(), Failure> {
         site,
         &site.me.name,
         wait::deadline(WITHIN),
-        args.cut_off,
+        match args.cut_off {
+            true => |_, _| Ok(Followers::default()),
+            false => Followers::check_images,
+        },
         &mut report,
     )
     .map(drop)
@@ -203,7 +212,7 @@ mod tests {
         let importing = Condition {
             id: UNFINISHED[3].into(),
             severity: Severity::Warning,
-            ..CLAIM_PODS_DOWN.raise("an import")
+            ..SPARE_UNFIT.raise("an import")
         };
         for pair in [
             maintained,

@@ -62,20 +62,31 @@ impl Followers {
     /// Those that are ready now. Fails if they could not run on `target`. A move may be the cure for an API that does not
     /// answer, so that is only a warning.
     pub fn check(site: &Site, target: &Node) -> Result<Self, Error> {
-        let followers = Self::check_without_images(site, target)?;
-        followers.images.wait_until_on(site, target)?;
-        Ok(followers)
-    }
-
-    /// The same, for pods that serve nobody where they are.
-    pub fn check_without_images(site: &Site, target: &Node) -> Result<Self, Error> {
         let Some(storage) = &site.config.storage else {
             return Ok(Self::default());
         };
         let read = site
             .kube()
             .and_then(|api| Self::read(&*api, storage, target, STARTING));
-        read.unwrap_or_else(|why| Ok(Self::warn_of_unknown(&why)))
+        let followers = read.unwrap_or_else(|why| Ok(Self::warn_of_unknown(&why)))?;
+        followers.images.wait_until_on(site, target)?;
+        Ok(followers)
+    }
+
+    /// For a move to this node that its agent has weighed already: waits only for the images of the pods that can follow.
+    pub fn check_images(site: &Site, target: &Node) -> Result<Self, Error> {
+        let survey = site
+            .kube()
+            .and_then(|api| Ok(retried(|| Survey::read(&*api))?));
+        let (survey, storage) = match (survey, &site.config.storage) {
+            (Ok(survey), Some(storage)) => (survey, storage),
+            (Ok(_), None) => return Ok(Self::default()),
+            (Err(why), _) => return Ok(Self::warn_of_unknown(&why)),
+        };
+        let mut pods = survey.list_on_storage(storage);
+        pods.retain(|pod| survey.find_obstacle(&[pod], target, None).is_none());
+        Images::of(pods).wait_until_on(site, target)?;
+        Ok(Self::default())
     }
 
     /// Those that an earlier move has left on the former voter.

@@ -34,6 +34,7 @@ pub struct Interface {
     #[serde(rename = "ifindex")]
     pub index: u32,
     flags: Vec<String>,
+    altnames: Vec<String>,
     addr_info: Vec<Address>,
 }
 
@@ -123,6 +124,17 @@ pub fn promotes_secondaries(runner: &dyn Runner, link: &str) -> bool {
     })
 }
 
+/// The kernel's name of a link that a person may have called by an alternative one. `None` if no such link is found.
+pub fn resolve_link(runner: &dyn Runner, paths: &Paths, name: &str) -> Option<String> {
+    if paths.at(&Path::new("/sys/class/net").join(name)).exists() {
+        return Some(name.into());
+    }
+    let mut all = list(runner).ok()?.into_iter();
+    all.find(|link| link.altnames.iter().any(|other| other == name))
+        .map(|link| link.name)
+}
+
+/// `link` is the kernel's name.
 pub fn has_carrier(paths: &Paths, link: &str) -> bool {
     let carrier = paths.at(&Path::new("/sys/class/net").join(link).join("carrier"));
     std::fs::read_to_string(carrier).is_ok_and(|text| text.trim() == "1")

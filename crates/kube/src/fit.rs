@@ -45,6 +45,16 @@ impl Obstacle {
             || matches!(self, Self::Taint { key, .. } if key.starts_with("node."))
     }
 
+    /// What the node lacks, if its kubelet evicts pods for that.
+    pub fn find_pressure(&self) -> Option<&str> {
+        match self {
+            Self::Taint { key, .. } => key
+                .strip_prefix("node.kubernetes.io/")?
+                .strip_suffix("-pressure"),
+            _ => None,
+        }
+    }
+
     /// What to type.
     pub fn advise(&self, node: &str) -> String {
         match self {

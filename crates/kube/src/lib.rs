@@ -24,6 +24,7 @@ mod quantity;
 #[cfg(any(test, feature = "testing"))]
 pub mod scripted;
 pub mod source;
+pub mod stakes;
 pub mod survey;
 pub mod token;
 pub mod upgrade;

@@ -97,24 +97,31 @@ impl Survey {
             .collect()
     }
 
-    /// The pods that have a node, and such a volume.
-    pub fn list_placed(&self, is_meant: impl Fn(&Volume) -> bool) -> Vec<&ClaimUser> {
-        let mut pods = self.list_users(
+    /// The pods with such a volume, also those without a node.
+    fn list_having(&self, is_meant: impl Fn(&Volume) -> bool) -> Vec<&ClaimUser> {
+        self.list_users(
             self.list_bound()
                 .filter(|(_, volume)| is_meant(volume))
                 .map(|(claim, _)| claim),
-        );
+        )
+    }
+
+    /// The pods with a volume on the storage, also those without a node.
+    pub(super) fn list_storage_users(&self, storage: &Storage) -> Vec<&ClaimUser> {
+        let root = claims_root(&storage.volume.mount_point);
+        self.list_having(|volume| volume.directory(&root.to_string_lossy()).is_some())
+    }
+
+    /// The pods that have a node, and such a volume.
+    pub fn list_placed(&self, is_meant: impl Fn(&Volume) -> bool) -> Vec<&ClaimUser> {
+        let mut pods = self.list_having(is_meant);
         pods.retain(|pod| !pod.node().is_empty());
         pods
     }
 
     /// The pods with a volume on the storage that are not ready, also those without a node.
     pub fn list_unready_on_storage(&self, storage: &Storage) -> Vec<&ClaimUser> {
-        let root = claims_root(&storage.volume.mount_point);
-        let bound = self
-            .list_bound()
-            .filter(|(_, volume)| volume.directory(&root.to_string_lossy()).is_some());
-        let mut pods = self.list_users(bound.map(|(claim, _)| claim));
+        let mut pods = self.list_storage_users(storage);
         pods.retain(|pod| !pod.is_ready());
         pods
     }
@@ -161,6 +168,16 @@ impl Survey {
             .filter(|pod| pod.replaced_by().is_some() && !pod.is_terminating())
             .collect();
         pods.first()?;
+        self.check_fit(&pods, target, moved)
+    }
+
+    /// The same for any pods, also those that are terminating.
+    pub(super) fn check_fit(
+        &self,
+        pods: &[&ClaimUser],
+        target: &Node,
+        moved: Option<&str>,
+    ) -> Option<Obstacle> {
         let Some(target) = node::find(&self.nodes, target) else {
             return Some(Obstacle::Unknown);
         };
@@ -172,13 +189,13 @@ impl Survey {
                     .is_some_and(|host| !target.is_host(host))
         };
         let tied: BTreeSet<_> = self
-            .list_placed(is_elsewhere)
+            .list_having(is_elsewhere)
             .iter()
             .map(|pod| pod.uid())
             .collect();
         match pods.iter().find(|pod| tied.contains(pod.uid())) {
             Some(pod) => Some(Obstacle::LocalVolume(pod.name())),
-            None => fit::find_obstacle(&pods, target, &self.pods),
+            None => fit::find_obstacle(pods, target, &self.pods),
         }
     }
 }

@@ -9,6 +9,8 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use serde::{Deserialize, Serialize};
+
 use crate::condition::{Condition, Kind};
 
 /// The pause between two samples.
@@ -17,18 +19,15 @@ pub const INTERVAL: Duration = Duration::from_secs(3);
 const USUAL_DELAY: Duration = Duration::from_secs(20);
 /// No more is counted between two samples, so a machine that was paused has not failed meanwhile.
 const LONGEST_GAP: Duration = Duration::from_secs(10);
-/// How long a service may take after its start until it works.
-const STARTING: Duration = Duration::from_secs(120);
-/// So many restarts within that time are a crash loop.
+/// How long a service may stay stopped, or take after its start until it works.
+pub const STARTING: Duration = Duration::from_secs(120);
+/// So many crashes within that time are a crash loop.
 const LOOP: usize = 3;
 /// A service has left its crash loop when it has run for so long.
 const STEADY: Duration = Duration::from_secs(15);
 
 pub const VOTER_UNFIT: Kind = Kind::blocked("voter-cannot-serve", "A node cannot serve");
 pub const SPARE_CANNOT_SERVE: Kind = Kind::degraded("spare-cannot-serve", "A node cannot serve");
-/// It counts against the pair although it is the voter's, and is no reason for a move.
-pub const CLAIM_PODS_DOWN: Kind =
-    Kind::degraded("claim-pods-down", "Pods with claims are not ready");
 
 /// What a voter needs, each before the parts that depend on it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -37,9 +36,11 @@ pub enum Part {
     /// The uplink has a carrier, and reaches nobody.
     Port,
     SystemDisk,
-    Runtime,
     ApiServer,
+    Runtime,
     Kubelet,
+    /// The network plugin is not ready. It has no unit, so it always gets the time of a service that starts.
+    Network,
     /// A taint keeps a pod with a claim off the node.
     Taint,
     /// The kubelet has evicted such a pod. It has waited already, so this is not waited for.
@@ -48,7 +49,35 @@ pub enum Part {
     Drain,
 }
 
+/// What clients lack for certain while a part of the voter fails. Whether its pods serve is Kubernetes's to say.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum Loss {
+    Nothing,
+    #[default]
+    Api,
+    /// The node can record nothing, and that does not end before a reboot.
+    Disk,
+    /// No client reaches the node.
+    Everything,
+}
+
 impl Part {
+    #[must_use]
+    pub fn to_loss(self) -> Loss {
+        match self {
+            Self::Uplink | Self::Port => Loss::Everything,
+            Self::SystemDisk => Loss::Disk,
+            Self::ApiServer => Loss::Api,
+            Self::Runtime
+            | Self::Kubelet
+            | Self::Network
+            | Self::Taint
+            | Self::Pressure
+            | Self::Drain => Loss::Nothing,
+        }
+    }
+
     /// Whether the kubelet cannot be relied on to end a pod without this part.
     fn ends_pods(self) -> bool {
         matches!(
@@ -75,6 +104,10 @@ pub struct Service {
     /// systemd's identifier of the present run; `None` if the unit does not run.
     pub run: Option<String>,
     pub is_stopping: bool,
+    /// Whether systemd has given the unit up.
+    pub has_failed: bool,
+    /// How often systemd has restarted the unit by itself, since somebody last started it.
+    pub crashes: u32,
 }
 
 #[derive(Debug, Clone, Default)]
@@ -120,33 +153,40 @@ struct History {
     failing_since: Option<Duration>,
     is_excused: bool,
     run: Option<String>,
-    /// When the service was first seen to run.
-    first_seen: Option<Duration>,
-    restarts: Vec<Duration>,
+    is_down: bool,
+    /// When the service's last run was first seen.
+    started: Option<Duration>,
+    /// [`Service::crashes`] in the last sample.
+    counted: Option<u32>,
+    crashes: Vec<Duration>,
 }
 
 impl History {
-    /// Returns what is wrong with the service, and whether it is given time to start or stop.
+    /// Returns what is wrong with the service, and whether it is given time. Only systemd can tell a crash from a stop or a
+    /// restart that somebody has asked for.
     fn follow(&mut self, service: &Service, now: Duration) -> (Option<&'static str>, bool) {
         let is_recent = |at: &Duration| now < *at + STARTING;
-        self.restarts.retain(is_recent);
-        let has_restarted = service.run.is_some() && self.run.is_some() && service.run != self.run;
-        self.restarts.extend(has_restarted.then_some(now));
-        if service.run.is_some() {
-            self.first_seen.get_or_insert(now);
+        self.crashes.retain(is_recent);
+        let before = self.counted.replace(service.crashes);
+        let new = before.map_or(0, |before| service.crashes.saturating_sub(before));
+        self.crashes.extend((0..new).take(LOOP).map(|_| now));
+        self.is_down = service.run.is_none();
+        let is_new_run = !self.is_down && service.run != self.run;
+        let has_restarted = is_new_run && self.run.is_some();
+        if is_new_run {
+            self.started = Some(now);
             self.run.clone_from(&service.run);
         }
-        let loops = self.restarts.len() >= LOOP;
-        let what = if loops && self.restarts.last().is_some_and(|at| now < *at + STEADY) {
+        let loops = self.crashes.len() >= LOOP;
+        let what = if loops && self.crashes.last().is_some_and(|at| now < *at + STEADY) {
             Some("ends again and again")
-        } else if service.run.is_none() {
+        } else if self.is_down {
             Some("does not run")
         } else {
             has_restarted.then_some("has restarted")
         };
-        let is_starting =
-            service.run.is_some() && self.first_seen.iter().chain(&self.restarts).any(is_recent);
-        (what, !loops && (is_starting || service.is_stopping))
+        let is_changing = self.is_down || service.is_stopping || self.started.iter().any(is_recent);
+        (what, is_changing && !loops && !service.has_failed)
     }
 }
 
@@ -168,7 +208,7 @@ impl Tracker {
         self.parts.iter().any(|(part, history)| {
             part.ends_pods()
                 && history.failing_since.is_some()
-                && !history.is_excused
+                && (history.is_down || !history.is_excused)
                 && history.failed_for >= 2 * INTERVAL
         })
     }
@@ -216,6 +256,7 @@ impl Tracker {
         if is_kubelet_up && !excused.is_empty() {
             excused.push(Part::Kubelet);
         }
+        excused.push(Part::Network);
         for part in flaws.keys() {
             self.parts.entry(*part).or_default();
         }

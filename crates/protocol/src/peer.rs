@@ -181,6 +181,9 @@ pub enum Order {
         drain: bool,
         /// Whether its uplink has a carrier, and reaches nobody.
         cut_off: bool,
+        /// What its clients lack for certain.
+        #[serde(default)]
+        loss: two_node_ha_planner::fitness::Loss,
     },
     /// End the containers of these pods without the kubelet. The node that asks has the storage, and has read that the pods
     /// have claims and are terminating on the peer. [`Response::Taken`] says that no process of theirs runs, or will run.

@@ -10,8 +10,23 @@ use two_node_ha_planner::printable::printable;
 
 use crate::keepers::health::{Duty, Sighting};
 
-/// A server that refuses the credentials has answered. `boot` is the kernel's identifier of this boot.
-pub fn examine(api: &dyn Api, config: &Config, duty: Duty, boot: &str) -> (Option<Flaw>, Sighting) {
+/// The reason in a kubelet's report while its network plugin starts.
+const NO_NETWORK: &str = "NetworkPluginNotReady";
+/// The taints of a node whose network plugin starts.
+const NETWORK_TAINTS: [&str; 2] = [
+    "node.cilium.io/agent-not-ready",
+    "node.kubernetes.io/network-unavailable",
+];
+
+/// A server that refuses the credentials has answered. `boot` is the kernel's identifier of this boot. `evicted_before` are
+/// the claims for whose evicted pods the role has come here.
+pub fn examine(
+    api: &dyn Api,
+    config: &Config,
+    duty: Duty,
+    boot: &str,
+    evicted_before: &[String],
+) -> (Option<Flaw>, Sighting) {
     let is_silence = |error: &ApiError| error.status.is_none_or(|status| status >= 500);
     if let Some(error) = api.get("/readyz", &[]).err().filter(is_silence) {
         let flaw = Flaw {
@@ -30,10 +45,10 @@ pub fn examine(api: &dyn Api, config: &Config, duty: Duty, boot: &str) -> (Optio
         .map_or(Ok(None), |own| node::read(api, own));
     let mut seen = Sighting {
         api_answers: !own.as_ref().is_err_and(is_silence),
-        other_name: None,
+        ..Sighting::default()
     };
     let flaw = match own {
-        Ok(Some(object)) => find_flaw(api, config, duty, &object),
+        Ok(Some(object)) => find_flaw(api, config, duty, &object, (evicted_before, &mut seen)),
         Ok(None) => {
             let all = node::list(api).unwrap_or_default();
             let own = all.iter().find(|one| one.boot() == Some(boot));
@@ -58,11 +73,21 @@ fn explain_missing(config: &Config) -> Option<Flaw> {
     })
 }
 
-fn find_flaw(api: &dyn Api, config: &Config, duty: Duty, object: &NodeObject) -> Option<Flaw> {
+/// Also notes in `seen` a pod that has brought the pressure along.
+fn find_flaw(
+    api: &dyn Api,
+    config: &Config,
+    duty: Duty,
+    object: &NodeObject,
+    (evicted_before, seen): (&[String], &mut Sighting),
+) -> Option<Flaw> {
     let (own, peer) = config.this_node().zip(config.peer_node())?;
     if let Some(why) = object.explain_unready() {
         return Some(Flaw {
-            part: Part::Kubelet,
+            part: match why.contains(NO_NETWORK) {
+                true => Part::Network,
+                false => Part::Kubelet,
+            },
             what: format!("its Node is not ready: {why}"),
             remedy: Obstacle::NotReady.advise(object.name()),
         });
@@ -72,18 +97,23 @@ fn find_flaw(api: &dyn Api, config: &Config, duty: Duty, object: &NodeObject) ->
         return None;
     }
     let survey = Survey::read(api).ok()?;
-    let (pod, why) = survey
-        .list_displaced(storage, own, peer)
-        .into_iter()
-        .next()?;
-    let (part, what) = match &why {
-        Obstacle::Taint { key, .. } => match key
-            .strip_prefix("node.kubernetes.io/")
-            .and_then(|key| key.strip_suffix("-pressure"))
-        {
-            Some(resource) => (Part::Pressure, format!("it is under {resource} pressure")),
-            None => (Part::Taint, format!("it has the taint {key}")),
-        },
+    let displaced = survey.list_displaced(storage, own, peer);
+    seen.greedy = displaced.iter().find_map(|(pod, why)| {
+        let resource = why.find_pressure()?;
+        pod.list_claims()
+            .any(|claim| evicted_before.contains(&claim))
+            .then(|| (printable(&pod.name()).into(), printable(resource).into()))
+    });
+    let (pod, why) = displaced.first().filter(|_| seen.greedy.is_none())?;
+    let (part, what) = match (why, why.find_pressure()) {
+        (_, Some(resource)) => (Part::Pressure, format!("it is under {resource} pressure")),
+        (Obstacle::Taint { key, .. }, None) => (
+            match NETWORK_TAINTS.contains(&&**key) {
+                true => Part::Network,
+                false => Part::Taint,
+            },
+            format!("it has the taint {key}"),
+        ),
         _ => (Part::Drain, "it is cordoned".into()),
     };
     Some(Flaw {

@@ -16,7 +16,7 @@ use two_node_ha_planner::world;
 
 use super::*;
 use crate::act::tests::{Nobody, drbd};
-use crate::keepers::relief::{Relief, find_obstacle};
+use crate::keepers::relief::Relief;
 use crate::keepers::tests::{Place, play};
 
 /// A spare that gives this answer, and keeps the requests.
@@ -176,7 +176,7 @@ fn a_cordon_or_a_taint_counts_only_if_it_displaces_a_pod_that_could_run_on_the_s
         json!({"hostPath": {"path": "/mnt/drbd1/claims/one/data"}}),
     );
     let look = |api: &ScriptedApi<'_>| {
-        kubernetes::examine(api, &config, Duty::Voter, "")
+        kubernetes::examine(api, &config, Duty::Voter, "", &[])
             .0
             .map(|flaw| flaw.part)
     };
@@ -187,11 +187,15 @@ fn a_cordon_or_a_taint_counts_only_if_it_displaces_a_pod_that_could_run_on_the_s
     assert_eq!(look(&api), None);
     api.pods[0]["spec"]["nodeName"] = "".into();
     assert_eq!(look(&api), Some(Part::Drain));
-    assert_eq!(kubernetes::examine(&api, &config, Duty::Spare, "").0, None);
+    assert_eq!(
+        kubernetes::examine(&api, &config, Duty::Spare, "", &[]).0,
+        None
+    );
     api.nodes[0]["metadata"]["annotations"] = json!({"two-node-ha/cordoned": "maintenance"});
     assert_eq!(look(&api), None);
     for (key, part) in [
         ("node.kubernetes.io/disk-pressure", Part::Pressure),
+        ("node.cilium.io/agent-not-ready", Part::Network),
         ("theirs", Part::Taint),
     ] {
         api.nodes[0] = node("haone");
@@ -199,21 +203,14 @@ fn a_cordon_or_a_taint_counts_only_if_it_displaces_a_pod_that_could_run_on_the_s
         api.nodes[0]["spec"]["taints"] = json!([{"key": key, "effect": "NoSchedule"}]);
         assert_eq!(look(&api), Some(part));
     }
-    let mut of_spare = config.clone();
-    of_spare.nodes.reverse();
-    assert_eq!(find_obstacle(&api, &of_spare).unwrap(), None);
-    api.nodes[1]["spec"]["unschedulable"] = true.into();
-    assert!(
-        find_obstacle(&api, &of_spare)
-            .unwrap()
-            .unwrap()
-            .starts_with("it is cordoned")
-    );
-    api.nodes[1] = node("hatwo");
     api.pods[0]["spec"]["nodeSelector"] = json!({"usb": "yes"});
     assert_eq!(look(&api), None);
     api.nodes[0]["status"]["conditions"][0]["status"] = "Unknown".into();
     assert_eq!(look(&api), Some(Part::Kubelet));
+    api.nodes[0]["status"]["conditions"][0]["message"] =
+        "container runtime network not ready: NetworkReady=false reason:NetworkPluginNotReady"
+            .into();
+    assert_eq!(look(&api), Some(Part::Network));
     for (refusal, part) in [
         (
             &(|_: &str| Some(500_u16)) as &dyn Fn(&str) -> Option<u16>,
@@ -226,6 +223,76 @@ fn a_cordon_or_a_taint_counts_only_if_it_displaces_a_pod_that_could_run_on_the_s
             ..ScriptedApi::default()
         };
         assert_eq!(look(&api), part);
+    }
+}
+
+#[test]
+fn pressure_that_has_followed_the_role_moves_nothing_and_its_pod_is_named() {
+    let (_root, mut place) = create_node(Duty::Voter, "1");
+    place.config.storage = world::storage();
+    let mut api = ScriptedApi {
+        nodes: vec![node("haone"), node("hatwo")],
+        ..ScriptedApi::default()
+    };
+    api.nodes[0]["spec"]["taints"] =
+        json!([{"key": "node.kubernetes.io/disk-pressure", "effect": "NoSchedule"}]);
+    for name in ["db", "hog"] {
+        let mut evicted = pod(name, "", "ReplicaSet");
+        evicted["status"] = json!({});
+        let path = format!("/mnt/drbd1/claims/{name}/data");
+        api.add_with_volume(evicted, json!({"hostPath": {"path": path}}));
+    }
+    let (runner, day) = (Scripted::new(), FORGOTTEN.as_secs());
+    let outside = place.outside(&runner, &Nobody);
+    for (claim, ago, greedy_seen, moves) in [
+        ("shop/hog", 60, None, false),
+        ("shop/other", 60, None, true),
+        ("shop/hog", day, None, true),
+        ("shop/hog", day, Some(Duration::ZERO), false),
+    ] {
+        let mut last = LastMove::begin(&place.paths, "hatwo", "", clock::now() - ago);
+        (last.epoch, last.evicted) = (Some(2), vec![claim.into()]);
+        last.write(&place.paths.last_move()).unwrap();
+        let keeper = Fitness {
+            greedy_seen,
+            ..Fitness::default()
+        };
+        let before = keeper.list_evicted_before(&place.context(&outside));
+        let (flaw, seen) = kubernetes::examine(&api, &place.config, Duty::Voter, "", &before);
+        assert_eq!(flaw.is_some(), moves, "{claim}, {ago} s ago");
+        place.board.health().kubernetes = Some(seen);
+        if !moves {
+            let all = place.board.health().find_conditions();
+            assert!(
+                expect_raised("pod-causes-pressure", &all)
+                    .what
+                    .contains("shop/hog")
+            );
+        }
+    }
+}
+
+#[test]
+fn a_link_is_watched_under_its_alternative_name_and_an_unknown_one_lacks_no_carrier() {
+    for (nic, carrier, has_flaw) in [
+        ("enp0s18", "1", false),
+        ("enp0s18", "0", true),
+        ("eth9", "0", false),
+    ] {
+        let (root, mut place) = create_node(Duty::Voter, "1");
+        let link = root.path().join("sys/class/net/eth0");
+        fs::create_dir_all(&link).unwrap();
+        fs::write(link.join("carrier"), carrier).unwrap();
+        place.config.addresses = vec![two_node_ha_config::FloatingAddress {
+            ip: [192, 0, 2, 100].into(),
+            prefix: 24,
+            nic: Some(nic.into()),
+        }];
+        let runner =
+            Scripted::new().answer("ip", 0, r#"[{"ifname": "eth0", "altnames": ["enp0s18"]}]"#);
+        let outside = place.outside(&runner, &Nobody);
+        let flaw = uplink::Uplink::default().find_flaw(&place.context(&outside));
+        assert_eq!(flaw.is_some(), has_flaw, "{nic} {carrier}");
     }
 }
 
@@ -246,6 +313,7 @@ fn a_spare_runs_the_command_only_for_a_recent_request_and_if_pacemaker_has_nothi
                 reason: "it is cordoned".into(),
                 is_drain: true,
                 is_cut_off: false,
+                loss: fitness::Loss::Api,
             },
             Duration::ZERO,
         ));
@@ -288,7 +356,7 @@ fn a_node_without_its_node_object_cannot_serve_and_one_of_another_name_is_warned
             nodes,
             ..ScriptedApi::default()
         };
-        kubernetes::examine(&api, &world::config(), Duty::Spare, "this boot")
+        kubernetes::examine(&api, &world::config(), Duty::Spare, "this boot", &[])
     };
     let flaw = examine(vec![node("hatwo")]).0.unwrap();
     assert!(
@@ -322,7 +390,7 @@ fn the_api_answers_once_it_reads_the_datastore_and_not_by_a_sample_from_another_
             on_request: Some(&|request| request.contains(refused).then_some(503)),
             ..ScriptedApi::default()
         };
-        health.kubernetes = Some(kubernetes::examine(&api, &place.config, Duty::Spare, "").1);
+        health.kubernetes = Some(kubernetes::examine(&api, &place.config, Duty::Spare, "", &[]).1);
         assert_eq!(health.does_api_answer(), Some(answers), "{refused}");
     }
     health.duty = Some(Duty::Voter);

@@ -42,14 +42,16 @@ impl Uplink {
             what: format!("clients cannot reach it: {} {what}", printable(link)),
             remedy: "look at that cable, and at its port on the switch".into(),
         };
-        let mut links = cx
+        let nics = cx
             .config
             .addresses
             .iter()
-            .filter_map(|one| one.nic.as_ref())
-            .chain([&own]);
+            .filter_map(|one| one.nic.as_ref());
+        let mut links = nics
+            .filter_map(|nic| network::resolve_link(cx.outside.runner, cx.paths, nic))
+            .chain([own.clone()]);
         if let Some(link) = links.find(|link| !network::has_carrier(cx.paths, link)) {
-            return Some(flaw(Part::Uplink, link, "has no carrier"));
+            return Some(flaw(Part::Uplink, &link, "has no carrier"));
         }
         let [uplink, cable] = cx.board.health().links?;
         let is_apart = !uplink.is_connected && cable.is_connected;

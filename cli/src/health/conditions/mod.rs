@@ -12,7 +12,6 @@ mod storage;
 mod tests;
 
 use two_node_ha_planner::condition::{Condition, Severity};
-use two_node_ha_planner::fitness::CLAIM_PODS_DOWN;
 
 use super::picture::PairStatus;
 use crate::witness::conditions as witness;
@@ -22,7 +21,7 @@ pub use cluster::START;
 pub use disks::{is_failed_disk, is_lost_copy};
 pub use fencing::{CANNOT_FENCE, FENCING_OFF, UNFENCED};
 pub use roles::{ETCD_VERSION_UNKNOWN, FAILED_TOO_OFTEN, OLDER_ETCD};
-pub use storage::{OF_STORAGE, SPARE_UNFIT, UNSCHEDULED};
+pub use storage::{OF_STORAGE, SPARE_UNFIT};
 
 impl PairStatus {
     /// All that is wrong, the worst first.
@@ -44,8 +43,7 @@ impl PairStatus {
         let voter = self.acting_voter().map(|voter| &voter.name);
         for condition in &mut all {
             let is_voters = voter.is_some() && condition.node.as_ref() == voter;
-            let concerns_pair = is_failed_disk(condition) || condition.is(CLAIM_PODS_DOWN);
-            if is_voters && condition.severity == Severity::Degraded && !concerns_pair {
+            if is_voters && condition.severity == Severity::Degraded && !is_failed_disk(condition) {
                 condition.severity = Severity::Warning;
             }
         }

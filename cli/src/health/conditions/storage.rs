@@ -19,8 +19,8 @@ const SILENT: Kind = Kind::unknown("storage-silent", "A node is busy");
 
 /// Planned work that moves the pods asks Kubernetes itself.
 pub const SPARE_UNFIT: Kind = Kind::degraded("spare-unfit", "Pods with claims have no node");
-pub const UNSCHEDULED: Kind =
-    Kind::degraded("claim-pods-unscheduled", "Pods with claims have no node");
+/// Such a pod says nothing against the spare, and a voter that repels it has a condition of its own.
+const UNSCHEDULED: Kind = Kind::warning("claim-pods-unscheduled", "Pods with claims have no node");
 
 /// What stops planned work, but says nothing against the datastore's takeover (V2).
 pub const OF_STORAGE: [Kind; 8] = [
@@ -344,15 +344,9 @@ mod tests {
         );
         let waiting = with_storage(|[voter, _]| voter.unscheduled = vec!["shop/db".into()]);
         expect_raised("claim-pods-unscheduled", &waiting.conditions());
-        assert_eq!(
-            waiting.outlook().1,
-            "haone is the voter, and PODS WITH CLAIMS GET NO NODE."
-        );
-        assert!(
-            [unfit, waiting]
-                .iter()
-                .all(|pair| !pair.is_well() && pair.has_spare())
-        );
+        assert!(waiting.outlook().1.ends_with("hatwo can take over."));
+        assert!(waiting.is_well());
+        assert!(!unfit.is_well() && unfit.has_spare());
     }
 
     #[test]

@@ -299,16 +299,6 @@ fn a_voter_whose_own_agent_is_busy_is_asked_again_and_never_called_missing() {
 }
 
 #[test]
-fn a_pod_that_is_down_counts_against_the_pair() {
-    use two_node_ha_planner::fitness::CLAIM_PODS_DOWN;
-    let down = with_agent(0, |voter| {
-        voter.raise(CLAIM_PODS_DOWN.raise("pods are down: shop/db"))
-    });
-    assert!(!down.is_well() && down.has_spare());
-    assert_eq!(down.outlook().1, "haone is the voter, and PODS ARE DOWN.");
-}
-
-#[test]
 fn each_silence_of_an_agent_is_a_condition() {
     let mute = |name| changed(|pair| silent(pair, name)).conditions();
     expect_raised("agent-silent", &mute("hatwo"));

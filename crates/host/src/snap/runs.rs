@@ -18,7 +18,7 @@ pub enum Error {
 
 /// A unit that systemd does not know is left out.
 pub fn read(runner: &dyn Runner, units: &[(Part, String)]) -> Result<Vec<Service>, Error> {
-    let properties = "Id,LoadState,ActiveState,SubState,InvocationID";
+    let properties = "Id,LoadState,ActiveState,SubState,InvocationID,Result,NRestarts";
     let names = units.iter().map(|(_, unit)| unit.as_str());
     let shown = systemctl::show(runner, properties, names, TIMEOUT)
         .map_err(|error| Error::Systemctl(error.into()))?;
@@ -32,6 +32,9 @@ pub fn read(runner: &dyn Runner, units: &[(Part, String)]) -> Result<Vec<Service
             unit: unit.clone(),
             run: runs.then(|| get("InvocationID").into()),
             is_stopping: get("ActiveState") == "deactivating",
+            // A stop that somebody has asked for leaves the unit failed if it takes too long.
+            has_failed: get("ActiveState") == "failed" && get("Result") != "timeout",
+            crashes: get("NRestarts").parse().unwrap_or_default(),
         })
     };
     Ok(units.iter().filter_map(find).collect())
@@ -65,6 +68,24 @@ mod tests {
     use two_node_ha_command::scripted::Scripted;
 
     use super::*;
+
+    #[test]
+    fn a_unit_has_failed_only_if_no_stop_has_ended_it() {
+        for (active, result, has_failed) in [
+            ("inactive", "success", false),
+            ("failed", "timeout", false),
+            ("failed", "exit-code", true),
+        ] {
+            let said = format!("Id=unit\nActiveState={active}\nResult={result}\nNRestarts=4\n");
+            let runner = Scripted::new().answer("systemctl show", 0, said);
+            let all = read(&runner, &[(Part::Kubelet, "unit".into())]).unwrap();
+            assert_eq!(
+                (all[0].has_failed, all[0].crashes),
+                (has_failed, 4),
+                "{result}"
+            );
+        }
+    }
 
     #[test]
     fn a_unit_that_waits_for_its_restart_does_not_run() {

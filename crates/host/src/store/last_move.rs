@@ -25,6 +25,12 @@ pub struct LastMove {
     pub count: u32,
     /// The epoch that began with it, once the voter has arrived.
     pub epoch: Option<u64>,
+    /// Which pod could not follow, and why.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub stranded: Option<String>,
+    /// The claims whose pods the other node had evicted.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub evicted: Vec<String>,
 }
 
 impl Versioned for LastMove {
@@ -48,6 +54,8 @@ impl LastMove {
             began: now,
             count: Moves::count_next(Self::load(paths).map(|last| last.view(now))),
             epoch: None,
+            stranded: None,
+            evicted: Vec::new(),
         }
     }
 
@@ -76,6 +84,10 @@ impl LastMove {
             None => format!(
                 "an automatic move to this node has begun, and has not ended, because {from} could not serve: {reason}"
             ),
+        };
+        let what = match &self.stranded {
+            Some(why) => format!("{what}. But {why}"),
+            None => what,
         };
         let kind = Kind::warning("moved-automatically", "The voter has moved by itself");
         (self.view(now).ago < REPORTED).then(|| {
@@ -135,6 +147,9 @@ mod tests {
                 .ends_with("haone could not serve: its kubelet does not run")
         );
         assert_eq!(first.raise(5000), None);
+        let stranded = Some("the pod shop/usb cannot follow".into());
+        let incomplete = LastMove { stranded, ..first };
+        assert!(incomplete.raise(4000).unwrap().what.contains("shop/usb"));
         assert!(
             LastMove::find_reason(&paths, 5).is_some()
                 && LastMove::find_reason(&paths, 6).is_none()

@@ -12,6 +12,15 @@ fn flaw(part: Part) -> Flaw {
 /// Plays ten minutes, of which the first three are uneventful. `at` gets the seconds since those, and returns the
 /// kubelet's run and whether the part works. Returns the first second at which the node is unfit, and the last verdict.
 fn play(part: Part, at: impl Fn(u64) -> (Option<u64>, bool)) -> (Option<u64>, Fitness) {
+    play_with(part, true, at)
+}
+
+/// Unless `are_crashes`, somebody has asked for each stop and each restart.
+fn play_with(
+    part: Part,
+    are_crashes: bool,
+    at: impl Fn(u64) -> (Option<u64>, bool),
+) -> (Option<u64>, Fitness) {
     let (mut tracker, mut first, mut last) = (Tracker::default(), None, Fitness::default());
     for second in (0..600_u64).step_by(3) {
         let since = second.checked_sub(180);
@@ -22,6 +31,8 @@ fn play(part: Part, at: impl Fn(u64) -> (Option<u64>, bool)) -> (Option<u64>, Fi
                 unit: "kubelet".into(),
                 run: run.map(|run| run.to_string()),
                 is_stopping: false,
+                has_failed: are_crashes && run.is_none(),
+                crashes: run.filter(|_| are_crashes).unwrap_or(0).try_into().unwrap(),
             }],
             flaws: Vec::from_iter((!works).then(|| flaw(part))),
         };
@@ -61,6 +72,44 @@ fn a_restart_may_take_two_minutes_and_be_repeated_once() {
         (None, Fitness::Fit)
     );
     assert_eq!(play(Part::Kubelet, |_| (Some(1), false)).0, Some(120));
+}
+
+#[test]
+fn a_stop_and_restarts_that_were_asked_for_and_a_network_plugin_get_two_minutes() {
+    let play = |at: fn(u64) -> (Option<u64>, bool)| play_with(Part::Kubelet, false, at);
+    assert_eq!(
+        play(|second| ((second > 45).then_some(1), second > 60)),
+        (None, Fitness::Fit)
+    );
+    assert_eq!(play(|_| (None, false)).0, Some(120));
+    assert_eq!(
+        play(|second| (Some(1 + second.min(72) / 9), second > 80)),
+        (None, Fitness::Fit)
+    );
+    assert_eq!(
+        play_with(Part::Network, false, |_| (Some(0), false)).0,
+        Some(120)
+    );
+}
+
+#[test]
+fn a_kubelet_that_is_stopped_ends_no_pods_although_it_is_given_time() {
+    let mut tracker = Tracker::default();
+    let sample = Sample {
+        services: vec![Service {
+            part: Part::Kubelet,
+            unit: String::new(),
+            run: None,
+            is_stopping: false,
+            has_failed: false,
+            crashes: 0,
+        }],
+        flaws: Vec::new(),
+    };
+    for second in [0, 3, 6] {
+        tracker.add(&sample, Duration::from_secs(second), USUAL_DELAY);
+    }
+    assert!(tracker.lacks_kubelet());
 }
 
 #[test]
@@ -123,6 +172,8 @@ fn a_node_may_be_unready_while_its_runtime_starts_and_its_kubelet_is_left_alone_
             unit: String::new(),
             run: Some(run.to_string()),
             is_stopping: false,
+            has_failed: false,
+            crashes: 0,
         };
         let sample = Sample {
             services: vec![

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use super::{Next, take};
-use crate::fitness::{Fitness, INTERVAL, Part};
+use crate::fitness::{Fitness, INTERVAL, Loss, Part};
 
 /// The pause between two requests. Each is a login.
 pub const REPEATED: Duration = Duration::from_secs(15);
@@ -25,6 +25,7 @@ pub struct AskForRelief {
     pub is_drain: bool,
     /// Whether the voter has a carrier and reaches nobody, as both nodes do behind a switch that hangs.
     pub is_cut_off: bool,
+    pub loss: Loss,
 }
 
 impl super::Step for AskForRelief {
@@ -61,6 +62,7 @@ pub fn decide(view: &View) -> Next<AskForRelief> {
                 reason: flaw.what.clone(),
                 is_drain: flaw.part == Part::Drain,
                 is_cut_off: flaw.part == Part::Port,
+                loss: flaw.part.to_loss(),
             },
             &why,
         )

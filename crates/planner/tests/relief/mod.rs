@@ -5,8 +5,8 @@
 use std::collections::HashSet;
 use std::time::Duration;
 
-use super::{Moves, View, decide};
-use crate::fitness::{Fitness, Flaw, Part, Sample, Tracker};
+use super::{Moves, Stakes, View, decide};
+use crate::fitness::{Fitness, Flaw, Loss, Part, Sample, Tracker};
 use crate::keepers::Next;
 use crate::keepers::fitness::{self, AskForRelief};
 
@@ -23,6 +23,7 @@ fn create_view(fitness: Fitness, is_current: bool) -> View {
             reason: "it is sick".into(),
             is_drain: false,
             is_cut_off: false,
+            loss: Loss::Api,
         },
         fitness,
         is_current,
@@ -30,7 +31,9 @@ fn create_view(fitness: Fitness, is_current: bool) -> View {
         is_held: false,
         is_enabled: true,
         pinned_by: None,
-        obstacle: None,
+        certificates_left: None,
+        asked_for: Duration::ZERO,
+        stakes: Some(Stakes::default()),
         moves: None,
     }
 }
@@ -156,7 +159,11 @@ impl World {
         let view = View {
             request,
             is_held: self.has(Switch::Held),
-            obstacle: self.has(Switch::Drained(spare)).then(String::new),
+            stakes: Some(Stakes {
+                served: usize::from(self.has(Switch::Drained(spare))),
+                served_after: usize::from(!self.has(Switch::Drained(spare))),
+                ..Stakes::default()
+            }),
             moves: self.moves[spare],
             ..create_view(of_spare, !self.has(Switch::Stale))
         };
@@ -194,7 +201,7 @@ impl World {
         let bounces = self.has(Switch::FollowsRole)
             || self.has(Switch::Evicts)
             || self.has(Switch::MovesFail);
-        // The pauses of 5 to 160 minutes, and then of 4 hours, for each node.
+        // Pauses of up to 160 minutes, and then of 4 hours, for each node.
         let most = 2 * (7 + span.as_secs() / (4 * 3600));
         assert!(
             u64::from(moves) <= if bounces { most } else { 1 },
@@ -262,7 +269,7 @@ fn nodes_that_are_drained_in_turn_never_wait_and_a_sick_one_is_told_how_long_it_
         }));
     }
     let moves = Some(Moves {
-        count: 2,
+        count: 3,
         ago: TICK,
         has_arrived: true,
     });
@@ -272,5 +279,167 @@ fn nodes_that_are_drained_in_turn_never_wait_and_a_sick_one_is_told_how_long_it_
     }
     .find_hindrance()
     .unwrap();
-    assert!(hindrance.contains("waits 10 minutes"), "{hindrance}");
+    assert!(hindrance.contains("waits 20 minutes"), "{hindrance}");
+}
+
+fn create_request(loss: Loss) -> View {
+    let mut view = create_view(Fitness::Fit, true);
+    view.request.loss = loss;
+    view
+}
+
+#[test]
+fn the_role_moves_only_if_the_spare_would_serve_more() {
+    let stakes = |served, served_after, is_node_lost, is_stranded: bool| Stakes {
+        served,
+        served_after,
+        is_node_lost,
+        stranded: is_stranded.then(|| "shop/usb is tied".into()),
+        evicted: Vec::new(),
+    };
+    for (case, loss, asked_for, stakes, hindrance) in [
+        (
+            "a dead kubelet's pods serve",
+            Loss::Nothing,
+            900,
+            stakes(1, 1, true, false),
+            Some("still in their Services"),
+        ),
+        (
+            "they are out of their Services",
+            Loss::Nothing,
+            0,
+            stakes(0, 1, true, false),
+            None,
+        ),
+        (
+            "one of two can follow",
+            Loss::Nothing,
+            0,
+            stakes(0, 1, true, true),
+            None,
+        ),
+        (
+            "none can follow",
+            Loss::Nothing,
+            0,
+            stakes(0, 0, true, true),
+            Some("shop/usb"),
+        ),
+        (
+            "one would start and one end",
+            Loss::Nothing,
+            0,
+            stakes(1, 1, false, true),
+            Some("shop/usb"),
+        ),
+        (
+            "no claim, and a ready Node",
+            Loss::Nothing,
+            900,
+            stakes(0, 0, false, false),
+            Some("still in their Services"),
+        ),
+        (
+            "no claim, and a lost Node",
+            Loss::Nothing,
+            0,
+            stakes(0, 0, true, false),
+            None,
+        ),
+        (
+            "only the API served",
+            Loss::Api,
+            0,
+            stakes(0, 0, false, false),
+            None,
+        ),
+        (
+            "the pods serve without the API",
+            Loss::Api,
+            119,
+            stakes(1, 1, false, false),
+            Some("still in their Services"),
+        ),
+        (
+            "and that lasts",
+            Loss::Api,
+            120,
+            stakes(1, 1, false, false),
+            None,
+        ),
+        (
+            "the API would cost a pod",
+            Loss::Api,
+            900,
+            stakes(1, 0, false, true),
+            Some("shop/usb"),
+        ),
+        (
+            "a read-only disk",
+            Loss::Disk,
+            0,
+            stakes(1, 1, false, false),
+            None,
+        ),
+        (
+            "nobody reaches the voter",
+            Loss::Everything,
+            0,
+            stakes(0, 0, false, true),
+            None,
+        ),
+    ] {
+        let found = View {
+            asked_for: Duration::from_secs(asked_for),
+            stakes: Some(stakes),
+            ..create_request(loss)
+        }
+        .find_hindrance();
+        assert_eq!(found.is_some(), hindrance.is_some(), "{case}: {found:?}");
+        assert!(
+            found
+                .unwrap_or_default()
+                .contains(hindrance.unwrap_or_default()),
+            "{case}"
+        );
+    }
+}
+
+#[test]
+fn an_outage_waits_only_after_a_move_that_has_failed_or_a_cause_that_keeps_following_the_role() {
+    for (loss, count, has_arrived, minutes, waits) in [
+        (Loss::Api, 2, true, 0, false),
+        (Loss::Api, 3, true, 0, true),
+        (Loss::Api, 1, false, 4, true),
+        (Loss::Everything, 9, true, 0, false),
+        (Loss::Everything, 9, false, 4, true),
+        (Loss::Everything, 9, false, 5, false),
+    ] {
+        let ago = Duration::from_secs(60 * minutes);
+        let view = View {
+            moves: Some(Moves {
+                count,
+                ago,
+                has_arrived,
+            }),
+            ..create_request(loss)
+        };
+        assert_eq!(view.find_hindrance().is_some(), waits, "{view:?}");
+    }
+}
+
+#[test]
+fn a_spare_whose_certificate_is_about_to_expire_relieves_only_a_voter_that_nobody_reaches() {
+    for (loss, left, stays) in [
+        (Loss::Api, 3599, true),
+        (Loss::Api, 3600, false),
+        (Loss::Everything, 60, false),
+    ] {
+        let view = View {
+            certificates_left: Some(Duration::from_secs(left)),
+            ..create_request(loss)
+        };
+        assert_eq!(view.find_hindrance().is_some(), stays, "{view:?}");
+    }
 }
