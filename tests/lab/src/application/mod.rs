@@ -10,11 +10,13 @@ pub mod pod_log;
 mod postgres;
 pub mod shop;
 mod store;
+mod tenant;
 mod visitor;
 
 pub use clerk::Clerk;
 pub use placement::{gather, give_lease_to_the_dead, leaders_renew, wait_for_scheduling};
 pub use store::Store;
+pub use tenant::Tenant;
 pub use visitor::{PORT, Visitor};
 
 use crate::client::Lab;

@@ -124,6 +124,7 @@ pub mod two_outlets;
 mod typo;
 mod unfit_stays;
 mod unfit_voter;
+mod unfit_weighed;
 pub mod unplugged;
 mod updates;
 pub mod upgraded;
@@ -179,7 +180,7 @@ impl Scenario {
 
 /// All of them, in the order in which they are taken: what the product is for comes first, and long
 /// ones before short ones, so that all lanes end at about the same time.
-pub static SCENARIOS: [Scenario; 187] = [
+pub static SCENARIOS: [Scenario; 191] = [
     first_start::SCENARIO,
     tutorial::SCENARIO,
     power_cut::SCENARIO,
@@ -227,6 +228,10 @@ pub static SCENARIOS: [Scenario; 187] = [
     unfit_stays::UNAPPLIED,
     unfit_stays::CABLE,
     unfit_stays::FLAP,
+    unfit_weighed::STOPPED,
+    unfit_weighed::ROLLOUT,
+    unfit_weighed::GREEDY,
+    unfit_weighed::TIED,
     storage_images::REGISTRY,
     storage_images::SIDE_LOADED,
     storage_images::RETAGGED,

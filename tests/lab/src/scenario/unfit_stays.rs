@@ -3,15 +3,17 @@
 use super::unfit_voter::{prepare, read_move, start_clients};
 use super::{COMMAND, SETTLE, Scenario, Stage, whole_again};
 use crate::application::api::until;
+use crate::application::shop;
 use crate::client::Lab;
 use crate::cluster::{NODES, Node};
+use crate::demo::writer;
 use crate::{agent, unfit};
 use anyhow::{Result, ensure};
 use std::thread::sleep;
 use std::time::Duration;
 
 /// Twice the default of `agent.move_after`.
-const LONG_ENOUGH: Duration = Duration::from_secs(40);
+pub(super) const LONG_ENOUGH: Duration = Duration::from_secs(40);
 
 pub const SHARED: Scenario = Scenario {
     name: "storage-shared",
@@ -129,7 +131,7 @@ pub const FLAP: Scenario = Scenario {
 };
 
 /// Waits until `status` on the voter says that it cannot serve, and why it stays. Then waits for longer.
-fn wait_for_refusal(lab: &Lab, voter: Node, why: &str) -> Result<()> {
+pub(super) fn wait_for_refusal(lab: &Lab, voter: Node, why: &str) -> Result<()> {
     let said = until("the refusal", || {
         let said = lab.sh(voter, "two-node-ha status && exit 1; [ $? = 3 ]", COMMAND)?;
         ensure!(
@@ -145,13 +147,15 @@ fn wait_for_refusal(lab: &Lab, voter: Node, why: &str) -> Result<()> {
     Ok(())
 }
 
-fn stay(stage: &mut Stage, play: impl Fn(&Lab, Node) -> Result<()>) -> Result<()> {
+pub(super) fn stay(stage: &mut Stage, play: impl Fn(&Lab, Node) -> Result<()>) -> Result<()> {
     let (lab, voter) = (&stage.lab, prepare(&stage.lab)?);
     let (before, epoch, (writer, clerk)) = (
         lab.status()?,
         agent::status(lab, voter)?.epoch,
         start_clients(lab)?,
     );
+    let read_start = || shop::query(lab, voter, "select pg_postmaster_start_time()");
+    let started = read_start()?;
     play(lab, voter)?;
     ensure!(read_move(lab, voter.peer())?.is_none(), "a move has begun");
     prepare(lab)?;
@@ -160,7 +164,14 @@ fn stay(stage: &mut Stage, play: impl Fn(&Lab, Node) -> Result<()>) -> Result<()
         agent::status(lab, voter)?.epoch == epoch,
         "the voter has restarted"
     );
-    stage.acks.extend(writer.stop());
+    ensure!(read_start()? == started, "PostgreSQL has restarted");
+    let acks = writer.stop();
+    eprintln!(
+        "measured: the longest wait for the API was {:.1} s, for PostgreSQL {:.1} s",
+        writer::outage(&acks).as_secs_f64(),
+        clerk.find_longest_gap().as_secs_f64()
+    );
+    stage.acks.extend(acks);
     clerk.finish(lab)?;
     stage.check_writes()
 }

@@ -130,10 +130,22 @@ fn wait_until_served(lab: &Lab, clerk: &Clerk, by: Node, since: SystemTime) -> R
 }
 
 fn hand_over(stage: &mut Stage, sickness: Sickness, reason: &str) -> Result<()> {
+    let run = |script| move |lab: &Lab, node| lab.sh(node, script, SETTLE).map(drop);
+    hand_over_between(stage, [&run(sickness.cause), &run(sickness.cure)], reason)
+}
+
+/// Something that is done to the first voter.
+type Act<'a> = &'a dyn Fn(&Lab, Node) -> Result<()>;
+
+pub(super) fn hand_over_between(
+    stage: &mut Stage,
+    [cause, cure]: [Act; 2],
+    reason: &str,
+) -> Result<()> {
     let (lab, from) = (&stage.lab, prepare(&stage.lab)?);
     let (to, before, (writer, clerk)) = (from.peer(), lab.status()?, start_clients(lab)?);
     let began = SystemTime::now();
-    lab.sh(from, sickness.cause, SETTLE)?;
+    cause(lab, from)?;
     let served = wait_until_served(lab, &clerk, to, began)?;
     let moved = read_move(lab, to)?.context("the move has no record")?["began"]
         .as_f64()
@@ -162,7 +174,7 @@ fn hand_over(stage: &mut Stage, sickness: Sickness, reason: &str) -> Result<()> 
         "{}",
         lab.try_run(to, &["two-node-ha", "status"], COMMAND)?.out
     );
-    lab.sh(from, sickness.cure, SETTLE)?;
+    cure(lab, from)?;
     ensure!(prepare(lab)? == to, "the role has moved back");
     whole_again(lab, to, &before, 0)?;
     ensure!(
