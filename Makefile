@@ -127,12 +127,12 @@ scenarios: ## every scenario of the lab in its full length: hours; before a rele
 	$(CARGO) run --quiet --locked -p two-node-ha-lab -- smoke $(LAB_SNAP) --whole
 
 .PHONY: campaign
-campaign: ## random faults under writes, on every kind of cluster (DATASTORE=etcd ROUNDS=150 SEED=1 FAULTS=a,b OVERLAP=1 SUITE=bookworm ONLY=round LANES=2); goes on where it was
+campaign: ## random faults under writes, on every kind of cluster (DATASTORE=etcd ROUNDS=150 SEED=1 FAULTS=a,b OVERLAP=1 HARMLESS=1 SUITE=bookworm ONLY=round LANES=2); goes on where it was
 	tests/install-deps demo
 	$(MAKE) --no-print-directory deb
 	$(if $(MIXED),tests/released --build)
 	$(CARGO) run --quiet --locked -p two-node-ha-lab -- campaign $(MIXED) $(LAB_SNAP) \
-		$(if $(ROUNDS),--rounds $(ROUNDS)) $(if $(OVERLAP),--overlap) \
+		$(if $(ROUNDS),--rounds $(ROUNDS)) $(if $(OVERLAP),--overlap) $(if $(HARMLESS),--harmless) \
 		$(if $(SEED),--seed $(SEED)) $(if $(FAULTS),--fault $(FAULTS)) $(if $(SUITE),--suite $(SUITE)) \
 		$(if $(ONLY),--only $(ONLY)) $(if $(MINUTES),--minutes $(MINUTES)) $(if $(SIZE),--size $(SIZE)) \
 		$(if $(LANES),--lanes $(LANES))

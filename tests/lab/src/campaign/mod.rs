@@ -55,6 +55,9 @@ pub struct Wish {
     /// Leave each round's first fault unrepaired while a second one strikes; one of the two is a disk's
     #[arg(long, conflicts_with = "faults")]
     overlap: bool,
+    /// Play events that one machine would outlast, and fail if the voter is reset or loses its role
+    #[arg(long, conflicts_with_all = ["faults", "overlap", "mixed"], requires = "storage")]
+    harmless: bool,
     /// Only these rounds, even if they were played already
     #[arg(long, value_name = "ROUND", value_delimiter = ',')]
     only: Vec<u32>,
@@ -91,6 +94,9 @@ impl Wish {
     /// The faults that a kind of cluster draws from.
     fn deck(&self, kind: Kind) -> Vec<String> {
         match self.faults.is_empty() {
+            true if self.harmless => (faults::harmless::ALL.iter())
+                .map(|fault| fault.name.to_owned())
+                .collect(),
             true => faults::usual(kind),
             false => self.faults.clone(),
         }
@@ -235,6 +241,9 @@ fn directory(places: &Places, wish: &Wish, asked: Kind) -> PathBuf {
     }
     if wish.overlap {
         faults += "-overlap";
+    }
+    if wish.harmless {
+        faults += "-harmless";
     }
     if asked.storage {
         faults += "-storage";

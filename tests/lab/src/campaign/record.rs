@@ -65,6 +65,9 @@ pub struct Verdict {
     pub application: Option<f64>,
     /// Why the cluster did not recover without an administrator.
     pub manual: Option<String>,
+    /// What a harmless event has done to the voter.
+    #[serde(default)]
+    pub harmed: Vec<String>,
     /// The leftovers of faults that have ended.
     pub leftovers: Vec<String>,
     /// The longest time without an acknowledged write, in seconds.
@@ -115,6 +118,7 @@ impl Verdict {
             of(&self.twice, "there twice"),
             of(&self.stale, "stale"),
             manual,
+            of(&self.harmed, "harm by a harmless event"),
             of(&self.leftovers, "left behind"),
             broken,
         ]

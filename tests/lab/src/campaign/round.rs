@@ -9,7 +9,8 @@ use super::record::{Record, Verdict};
 use super::scene::{Scene, Story, strike};
 use super::whole::whole_twice;
 use crate::application::{self, Clerk, pod_log};
-use crate::cluster::NODES;
+use crate::client::Lab;
+use crate::cluster::{NODES, Node};
 use crate::demo::writer::{self, Ack, Writer};
 use crate::fill::Filler;
 use crate::journal::epoch;
@@ -132,6 +133,8 @@ fn struck(blows: Vec<Blow>, stage: &mut Stage, story: &Story, record: &mut Recor
         upgrade(stage, &writer, story).context("the upgrade")?;
     }
     let voter = agent::voter(lab, COMMAND)?;
+    let is_harmless = blows.iter().all(|blow| blow.fault.is_harmless());
+    let tenure = is_harmless.then(|| read_tenure(lab, voter)).transpose()?;
     let start = Instant::now();
     story.say(format!("{voter} is the voter"));
     let package = stage.plan.package.as_deref().context("no package")?;
@@ -177,6 +180,11 @@ fn struck(blows: Vec<Blow>, stage: &mut Stage, story: &Story, record: &mut Recor
         manual: served.err().map(|error| format!("{error:#}")),
         ..Verdict::default()
     };
+    if let Some(before) = tenure {
+        let now = read_tenure(lab, voter).unwrap_or_else(|error| format!("{error:#}"));
+        (record.verdict.harmed)
+            .extend((now != before).then(|| format!("{voter} was {before}, and is {now}")));
+    }
     onlookers.report(
         lab,
         &changes,
@@ -194,6 +202,18 @@ fn struck(blows: Vec<Blow>, stage: &mut Stage, story: &Story, record: &mut Recor
     stage.acks.extend(acks);
     judge(stage, &changes, story, record)?;
     struck.into_iter().collect()
+}
+
+/// Changes if the node is reset, or loses the role even for a moment.
+fn read_tenure(lab: &Lab, node: Node) -> Result<String> {
+    let status = agent::status(lab, node)?;
+    let role = if status.is_voter() {
+        "voter"
+    } else {
+        "no voter"
+    };
+    let boot = lab.status()?.node(node).boot_id.clone().unwrap_or_default();
+    Ok(format!("{role} at epoch {} in boot {boot}", status.epoch))
 }
 
 /// From the released version to the campaign's package, under the round's writes.

@@ -1,6 +1,7 @@
 //! The faults. Each function injects one fault and removes it again, without checking the cluster's reaction.
 
 mod evidence;
+pub mod harmless;
 pub mod lasting;
 mod network;
 mod node;
@@ -37,6 +38,13 @@ impl Fault {
             .iter()
             .chain(&ON_ETCD)
             .any(|fault| fault.name == self.name)
+            && !self.is_harmless()
+    }
+
+    /// Whether the voter has to keep its role. Two such events at once could be an outage.
+    #[must_use]
+    pub fn is_harmless(&self) -> bool {
+        harmless::ALL.iter().any(|fault| fault.name == self.name)
     }
 }
 
@@ -167,6 +175,7 @@ pub fn known() -> impl Iterator<Item = &'static Fault> {
         .chain(&ON_SERVER)
         .chain(&ON_ETCD)
         .chain(&lasting::ALL)
+        .chain(&harmless::ALL)
 }
 
 /// The named faults, or the usual ones. The error for an unknown name lists the known ones.

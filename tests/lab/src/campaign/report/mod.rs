@@ -31,6 +31,8 @@ pub struct Row {
     pub manual: usize,
     /// Rounds that left something behind.
     pub leftovers: usize,
+    /// Rounds in which a harmless event has cost the voter its role.
+    pub harmed: usize,
     /// Rounds that could not be played as they were drawn.
     pub broken: usize,
     /// Seconds without an acknowledged write.
@@ -103,6 +105,9 @@ fn row(name: &str, does: &str, records: &[&Record]) -> Row {
             .count(),
         leftovers: verdicts()
             .filter(|verdict| !verdict.leftovers.is_empty())
+            .count(),
+        harmed: verdicts()
+            .filter(|verdict| !verdict.harmed.is_empty())
             .count(),
         broken: verdicts()
             .filter(|verdict| verdict.broken.is_some())

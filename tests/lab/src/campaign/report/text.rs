@@ -55,12 +55,12 @@ fn by_kind(records: &[Record]) -> String {
     let lengths = kinds.iter().map(|kind| kind.to_string().len());
     let width = lengths.fold(heading.len(), usize::max) + 2;
     let mut text = format!(
-        "{heading:<width$}rounds  lost  double  stale  manual  left  broken  outage (worst)  whole (worst)\n"
+        "{heading:<width$}rounds  lost  double  stale  manual  left  harmed  broken  outage (worst)  whole (worst)\n"
     );
     for row in kinds.iter().map(of).chain([all]) {
         let _ = writeln!(
             text,
-            "{:<width$}{:>6}{:>6}{:>8}{:>7}{:>8}{:>6}{:>8}{:>16}{:>15}",
+            "{:<width$}{:>6}{:>6}{:>8}{:>7}{:>8}{:>6}{:>8}{:>8}{:>16}{:>15}",
             row.fault,
             row.rounds,
             row.lost,
@@ -68,6 +68,7 @@ fn by_kind(records: &[Record]) -> String {
             row.stale,
             row.manual,
             row.leftovers,
+            row.harmed,
             row.broken,
             spread(&row.outage),
             spread(&row.whole_after),
@@ -132,7 +133,7 @@ mod tests {
         let words = |line: &str| line.split_whitespace().collect::<Vec<_>>().join(" ");
         let lines: Vec<_> = text.lines().map(words).collect();
         for line in [
-            "k8s-dqlite, trixie, from 0.1.0 1 2 0 0 0 0 0 3.0 (3.0) 0.0 (0.0)",
+            "k8s-dqlite, trixie, from 0.1.0 1 2 0 0 0 0 0 0 3.0 (3.0) 0.0 (0.0)",
             "rounds, outage etcd k8s-dqlite application",
             "voter-cut 1 20.0 (20.0) 0 - 1 32.5 (32.5)",
             "moved 0 - 2 2.0 (3.0) 0 -",
