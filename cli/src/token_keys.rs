@@ -11,7 +11,7 @@ use tokio_rustls::rustls::pki_types::{PrivateKeyDer, SubjectPublicKeyInfoDer};
 use two_node_ha_config::Config;
 use two_node_ha_disk::atomic;
 use two_node_ha_host::snap::arguments::Arguments;
-use two_node_ha_kube::Credentials;
+use two_node_ha_host::tls;
 use two_node_ha_node::Paths;
 
 pub const FLAG: &str = "--service-account-key-file";
@@ -50,7 +50,7 @@ pub fn read(paths: &Paths, config: &Config) -> Result<Vec<String>, String> {
 }
 
 fn public_half(private: PrivateKeyDer<'static>) -> Option<String> {
-    let key = Credentials::cryptography()
+    let key = tls::cryptography()
         .key_provider
         .load_private_key(private)
         .ok()?;

@@ -15,6 +15,7 @@ use two_node_ha_datastore::PATIENCE;
 use two_node_ha_host::certificates::{self, Scope};
 use two_node_ha_host::snap;
 use two_node_ha_host::snap::installed::{Installed, minor};
+use two_node_ha_host::tls::cryptography;
 use two_node_ha_kube as kube;
 use two_node_ha_kube::{Credentials, KubeClient};
 
@@ -171,7 +172,7 @@ fn fetch_names(
     roots.add_parsable_certificates(
         CertificateDer::pem_slice_iter(&credentials.authority).flatten(),
     );
-    let tls = ClientConfig::builder_with_provider(Credentials::cryptography())
+    let tls = ClientConfig::builder_with_provider(cryptography())
         .with_safe_default_protocol_versions()?
         .with_root_certificates(roots)
         .with_no_client_auth();

@@ -34,6 +34,7 @@ pub mod snap;
 pub mod store;
 pub mod systemctl;
 pub mod systemd;
+pub mod tls;
 mod updates;
 pub mod volume_size;
 pub mod wait;

@@ -10,9 +10,9 @@ use tokio_rustls::rustls::CertificateError::{ExpiredContext, NotValidYetContext}
 use tokio_rustls::rustls::Error::InvalidCertificate;
 use tokio_rustls::rustls::pki_types::pem::PemObject;
 use tokio_rustls::rustls::pki_types::{CertificateDer, PrivateKeyDer};
-use tokio_rustls::rustls::sign::CertifiedKey;
 use two_node_ha_command::Runner;
 use two_node_ha_config::Config;
+use two_node_ha_host::tls::{self, IdentityError};
 use two_node_ha_node::Paths;
 use ureq::tls::{Certificate, ClientCert, PrivateKey, RootCerts, TlsConfig};
 
@@ -39,9 +39,9 @@ pub struct KubeClient {
 impl KubeClient {
     /// Reads the credentials, and does not connect yet.
     pub fn new(runner: &dyn Runner, config: &Config, paths: &Paths) -> Result<Self, String> {
-        Self::with(Credentials::read(runner, config, paths)?).ok_or_else(|| {
+        Self::with(Credentials::read(runner, config, paths)?).map_err(|why| {
             format!(
-                "the certificates or the key in {} cannot be used",
+                "the certificates or the key in {} cannot be used: {why}",
                 config.k8s.kubeconfig.display()
             )
         })
@@ -95,16 +95,16 @@ impl KubeClient {
         }
     }
 
-    fn with(credentials: Credentials) -> Option<Self> {
+    fn with(credentials: Credentials) -> Result<Self, Unusable> {
         let config = ureq::Agent::config_builder()
-            .tls_config(tls(&credentials)?)
+            .tls_config(configure_tls(&credentials)?)
             .proxy(None)
             .max_redirects(0)
             .http_status_as_error(false)
             .timeout_global(Some(TIMEOUT))
             .user_agent("two-node-ha")
             .accept("application/json");
-        Some(Self {
+        Ok(Self {
             agent: config.build().into(),
             server: credentials.server,
             timeout: TIMEOUT,
@@ -112,35 +112,42 @@ impl KubeClient {
     }
 }
 
-fn tls(credentials: &Credentials) -> Option<TlsConfig> {
-    let read = |pem| {
+/// Why no client can be made of a kubeconfig. The error of the PEM parser may quote the key, and is not kept.
+#[derive(Debug, thiserror::Error)]
+enum Unusable {
+    #[error("{0} is missing, or is not complete PEM")]
+    Pem(&'static str),
+    #[error(transparent)]
+    Identity(#[from] IdentityError),
+}
+
+fn configure_tls(credentials: &Credentials) -> Result<TlsConfig, Unusable> {
+    let read = |pem, what| {
         CertificateDer::pem_slice_iter(pem)
             .collect::<Result<Vec<_>, _>>()
-            .ok()
+            .map_err(|_| Unusable::Pem(what))
     };
     let converted = |all: &[CertificateDer<'_>]| {
         all.iter()
             .map(|der| Certificate::from_der(der).to_owned())
             .collect::<Vec<_>>()
     };
-    let chain = read(&credentials.certificate)?;
-    let mut client = None;
-    if !chain.is_empty() {
-        client = Some(ClientCert::new_with_certs(
-            &converted(&chain),
-            PrivateKey::from_pem(&credentials.key).ok()?,
-        ));
-        // A key that does not fit its certificate is reported here, with the name of the file.
-        let key = PrivateKeyDer::from_pem_slice(&credentials.key).ok()?;
-        CertifiedKey::from_der(chain, key, &Credentials::cryptography()).ok()?;
+    let roots = read(&credentials.authority, "the authority's certificate")?;
+    let chain = read(&credentials.certificate, "the client's certificate")?;
+    let (mut cryptography, mut client) = (tls::cryptography(), None);
+    if let Some(certificate) = chain.first() {
+        let (key, for_ureq) = PrivateKeyDer::from_pem_slice(&credentials.key)
+            .ok()
+            .zip(PrivateKey::from_pem(&credentials.key).ok())
+            .ok_or(Unusable::Pem("the client's key"))?;
+        cryptography = tls::cryptography_for(certificate, &key)?;
+        client = Some(ClientCert::new_with_certs(&converted(&chain), for_ureq));
     }
-    let tls = TlsConfig::builder()
-        .unversioned_rustls_crypto_provider(Credentials::cryptography())
-        .root_certs(RootCerts::new_with_certs(&converted(&read(
-            &credentials.authority,
-        )?)))
+    let config = TlsConfig::builder()
+        .unversioned_rustls_crypto_provider(cryptography)
+        .root_certs(RootCerts::new_with_certs(&converted(&roots)))
         .client_cert(client);
-    Some(tls.build())
+    Ok(config.build())
 }
 
 impl Api for KubeClient {
@@ -232,7 +239,41 @@ mod tests {
     use std::io::{BufRead, BufReader, Write};
     use std::net::TcpListener;
 
+    use two_node_ha_sample::certificates::Identity;
+    use two_node_ha_sample::skip_without;
+
     use super::*;
+
+    #[test]
+    fn the_administrator_of_microk8s_begins_a_handshake_unless_the_key_is_wrong() {
+        skip_without!(OPENSSL);
+        let [own, other] = [(); 2].map(|()| Identity::make_version_1());
+        let listener = TcpListener::bind("127.0.0.1:0").unwrap();
+        let server = format!("https://{}", listener.local_addr().unwrap());
+        let with_key = |key: &str| {
+            KubeClient::with(Credentials {
+                server: server.clone(),
+                authority: Vec::new(),
+                certificate: own.certificate.clone().into(),
+                key: key.into(),
+            })
+        };
+        for (key, words) in [
+            (other.key.as_str(), "does not belong"),
+            ("", "key is missing"),
+        ] {
+            let why = with_key(key).err().unwrap().to_string();
+            assert!(why.contains(words), "{why}");
+        }
+        let served = std::thread::spawn(move || {
+            let mut kind = [0];
+            listener.accept().unwrap().0.read_exact(&mut kind).unwrap();
+            kind
+        });
+        let client = with_key(&own.key).unwrap();
+        client.get("/readyz", &[]).unwrap_err();
+        assert_eq!(served.join().unwrap(), [22], "no record of a handshake");
+    }
 
     #[test]
     fn a_certificate_outside_its_dates_is_described_without_the_time() {

@@ -1,11 +1,9 @@
 //! The server and the certificates of a kubeconfig. kubectl reads the file, so every form that it accepts works.
 
-use std::sync::Arc;
 use std::time::Duration;
 
 use base64::prelude::{BASE64_STANDARD, Engine as _};
 use serde_json::Value;
-use tokio_rustls::rustls::crypto::{CryptoProvider, ring};
 use two_node_ha_command::{Call, Runner, succeed};
 use two_node_ha_config::Config;
 use two_node_ha_node::Paths;
@@ -61,14 +59,6 @@ impl Credentials {
             certificate: decoded(&user["client-certificate-data"])?,
             key: decoded(&user["client-key-data"])?,
         })
-    }
-
-    #[allow(
-        deprecated,
-        reason = "ring has no post-quantum key exchange; the snap's kubeconfig leads to this machine"
-    )]
-    pub fn cryptography() -> Arc<CryptoProvider> {
-        Arc::new(ring::default_provider())
     }
 }
 

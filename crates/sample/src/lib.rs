@@ -3,6 +3,7 @@
 //!
 //! The tests of the schema and of the generator have their own configurations, which are what they test.
 
+pub mod certificates;
 pub mod contract;
 pub mod skip;
 

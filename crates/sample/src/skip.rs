@@ -50,6 +50,8 @@ pub const STRACE: Need = Need::Program("strace", "strace");
 pub const IPROUTE: Need = Need::Program("ip", "iproute2");
 /// `ssh-keygen`.
 pub const SSH: Need = Need::Program("ssh-keygen", "openssh-client");
+/// For a certificate.
+pub const OPENSSL: Need = Need::Program("openssl", "openssl");
 /// `mkfs.ext4`, and with it `chattr`.
 pub const EXT4: Need = Need::Program("mkfs.ext4", "e2fsprogs");
 /// `mkfs.xfs`, and with it `xfs_io`.

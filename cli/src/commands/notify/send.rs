@@ -12,7 +12,7 @@ use two_node_ha_command as command;
 use two_node_ha_command::{Call, Runner};
 use two_node_ha_config::{Notify, Webhook};
 use two_node_ha_host::shell;
-use two_node_ha_kube::Credentials;
+use two_node_ha_host::tls;
 use two_node_ha_node::Paths;
 use two_node_ha_planner::printable::printable;
 use ureq::tls::{Certificate, RootCerts, TlsConfig};
@@ -55,8 +55,7 @@ fn run(line: &str, message: &Message, runner: &dyn Runner) -> Result<(), String>
 
 fn post(url: &str, message: &Message, paths: &Paths) -> Result<(), String> {
     let to = Webhook::parse(url)?;
-    let mut tls =
-        TlsConfig::builder().unversioned_rustls_crypto_provider(Credentials::cryptography());
+    let mut tls = TlsConfig::builder().unversioned_rustls_crypto_provider(tls::cryptography());
     let mut proxy = None;
     if to.url.starts_with("https:") {
         proxy = ureq::Proxy::try_from_env();

@@ -10,11 +10,11 @@ use prost::Message;
 use tokio::net::TcpStream;
 use tokio_rustls::TlsConnector;
 use tokio_rustls::client::TlsStream;
-use tokio_rustls::rustls::crypto::ring;
 use tokio_rustls::rustls::pki_types::pem::PemObject;
 use tokio_rustls::rustls::pki_types::{CertificateDer, PrivateKeyDer};
 use tokio_rustls::rustls::{ClientConfig, RootCertStore};
 use two_node_ha_config::{Config, Node};
+use two_node_ha_host::tls;
 use two_node_ha_node::Paths;
 
 use crate::{grpc, socket};
@@ -191,11 +191,9 @@ impl EtcdClient {
         }
         let chain = self.pem("apiserver-etcd-client.crt")?;
         let key: PrivateKeyDer<'_> = self.pem("apiserver-etcd-client.key")?.swap_remove(0);
-        #[allow(
-            deprecated,
-            reason = "ring has no post-quantum key exchange; this connection leads no further than to the other node"
-        )]
-        let builder = ClientConfig::builder_with_provider(Arc::new(ring::default_provider()))
+        let cryptography = tls::cryptography_for(&chain[0], &key)
+            .map_err(|why| format!("the certificates in {}: {why}", self.pki.display()))?;
+        let builder = ClientConfig::builder_with_provider(cryptography)
             .with_safe_default_protocol_versions()
             .map_err(unusable)?
             .with_root_certificates(roots);
@@ -245,5 +243,35 @@ impl Membership for EtcdClient {
             MemberChange::MoveLeader(id) => ("Maintenance/MoveLeader", id, Vec::new()),
         };
         self.call(method, &MemberRequest { id, peer_urls })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::fs;
+
+    use two_node_ha_sample::certificates::Identity;
+    use two_node_ha_sample::skip_without;
+
+    use super::*;
+
+    #[test]
+    fn a_certificate_of_version_1_is_used_with_its_own_key_only() {
+        skip_without!(OPENSSL);
+        let [own, other] = [(); 2].map(|()| Identity::make_version_1());
+        let pki = tempfile::tempdir().unwrap();
+        let write = |name, text| fs::write(pki.path().join(name), text).unwrap();
+        fs::create_dir(pki.path().join("etcd")).unwrap();
+        write("etcd/ca.crt", &own.certificate);
+        write("apiserver-etcd-client.crt", &own.certificate);
+        let client = EtcdClient {
+            address: ([127, 0, 0, 1], 0).into(),
+            pki: pki.path().into(),
+            within: Duration::ZERO,
+        };
+        write("apiserver-etcd-client.key", &own.key);
+        client.tls().unwrap();
+        write("apiserver-etcd-client.key", &other.key);
+        assert!(client.tls().unwrap_err().contains("does not belong"));
     }
 }
