@@ -2,16 +2,20 @@ package main
 
 import (
 	"cmp"
+	"crypto"
 	"crypto/rand"
 	"crypto/rsa"
+	"crypto/sha256"
 	"crypto/tls"
 	"crypto/x509"
 	"crypto/x509/pkix"
+	"encoding/asn1"
 	"encoding/pem"
 	"fmt"
 	"net"
 	"os"
 	"path/filepath"
+	"slices"
 	"time"
 )
 
@@ -31,6 +35,8 @@ type certificate struct {
 	addresses          []net.IP
 	// valid is 20 years if it is zero.
 	valid time.Duration
+	// bare is without extensions, as MicroK8s signs the certificates of its clients.
+	bare bool
 }
 
 func (c *certificate) nameNode(node, address string) {
@@ -55,7 +61,7 @@ func newSharedPKI() (sharedPKI, error) {
 	if hasRealAPIServer() {
 		wanted = append(wanted,
 			certificate{path: kubernetesCA, name: "kubernetes-ca"},
-			certificate{path: "admin", signer: kubernetesCA, name: "kubernetes-admin", groups: []string{"system:masters"}},
+			certificate{path: "admin", signer: kubernetesCA, name: "kubernetes-admin", groups: []string{"system:masters"}, bare: onMicroK8s},
 			certificate{path: "serviceaccount", signer: kubernetesCA, name: "serviceaccount"})
 	}
 	pki := sharedPKI{}
@@ -135,11 +141,40 @@ func (pki sharedPKI) issue(wanted certificate) (clusterKey, error) {
 		}
 	}
 	der, err := x509.CreateCertificate(rand.Reader, template, signer.Leaf, key.Public(), signer.PrivateKey)
+	if err == nil && wanted.bare {
+		der, err = signAsVersion1(der, signer.PrivateKey.(*rsa.PrivateKey))
+	}
 	if err != nil {
 		return clusterKey{}, fmt.Errorf("sign the certificate of %s: %w", wanted.name, err)
 	}
-	return clusterKey{
-		Crt: pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: der}),
-		Key: pem.EncodeToMemory(&pem.Block{Type: "RSA PRIVATE KEY", Bytes: x509.MarshalPKCS1PrivateKey(key)}),
-	}, nil
+	private := &pem.Block{Type: "RSA PRIVATE KEY", Bytes: x509.MarshalPKCS1PrivateKey(key)}
+	if wanted.bare {
+		// `openssl genrsa` of OpenSSL 3 writes PKCS #8.
+		private.Type = "PRIVATE KEY"
+		private.Bytes, err = x509.MarshalPKCS8PrivateKey(key)
+	}
+	return clusterKey{Crt: pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: der}), Key: pem.EncodeToMemory(private)}, err
+}
+
+// signAsVersion1 signs a certificate again without its version and its extensions, which are its only tagged fields. That is
+// what `openssl x509 -req` of OpenSSL 3.0 writes if it is given no extension. Go itself writes only version 3.
+func signAsVersion1(der []byte, authority *rsa.PrivateKey) ([]byte, error) {
+	var made struct {
+		Fields    []asn1.RawValue
+		Algorithm asn1.RawValue
+		Signature asn1.BitString
+	}
+	if _, err := asn1.Unmarshal(der, &made); err != nil {
+		return nil, err
+	}
+	made.Fields = slices.DeleteFunc(made.Fields, func(field asn1.RawValue) bool { return field.Class == asn1.ClassContextSpecific })
+	signed, err := asn1.Marshal(made.Fields)
+	if err != nil {
+		return nil, err
+	}
+	digest := sha256.Sum256(signed)
+	if made.Signature.Bytes, err = rsa.SignPKCS1v15(nil, authority, crypto.SHA256, digest[:]); err != nil {
+		return nil, err
+	}
+	return asn1.Marshal(made)
 }
