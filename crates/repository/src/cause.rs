@@ -15,6 +15,21 @@ const REFUSED: &[&str] = &[
     "permission denied",
 ];
 
+/// How the runtime of Go begins its last words. A dump of all stacks follows them.
+const CRASH: [&str; 5] = [
+    "runtime: ",
+    "runtime/cgo: ",
+    "fatal error: ",
+    "panic: ",
+    "SIGABRT: ",
+];
+const NO_MEMORY: [&str; 4] = [
+    "out of memory",
+    "cannot allocate memory",
+    "failed to reserve",
+    "pthread_create failed",
+];
+
 /// restic's words in lower case, and the advice. The first that fits counts: restic asks "Is there a repository" after
 /// nearly every failure to open one. Only its newer versions have exit codes for some.
 const CAUSES: [(&[&str], &str); 12] = [
@@ -101,6 +116,12 @@ fn has_sign(line: &str, sign: &str) -> bool {
 
 /// The lines that say most, and the advice for restic's `command`.
 pub fn find<'a>(command: &str, lines: &'a [String]) -> (Vec<&'a str>, Option<&'static str>) {
+    // The names in a dump, and a failure that restic has got over before, would be taken for the cause.
+    if let Some(crash) = find_crash(lines) {
+        let lacks_memory = NO_MEMORY.iter().any(|sign| has_sign(crash, sign));
+        let advice = "Give restic more memory: see `free`, `ulimit -v`, and the limits of its unit";
+        return (vec![crash], lacks_memory.then_some(advice));
+    }
     let found = CAUSES.iter().find_map(|(signs, advice)| {
         let has_any = |line: &&String| signs.iter().any(|sign| has_sign(line, sign));
         Some((
@@ -123,6 +144,11 @@ pub fn find<'a>(command: &str, lines: &'a [String]) -> (Vec<&'a str>, Option<&'s
     let is_question = lines[at].starts_with("Is there");
     let first = at.saturating_sub(usize::from(is_question));
     (vec![&lines[first]], Some(advice))
+}
+
+fn find_crash(lines: &[String]) -> Option<&str> {
+    let mut lines = lines.iter().map(String::as_str);
+    lines.find(|line| CRASH.iter().any(|start| line.starts_with(start)))
 }
 
 pub fn list_last(lines: &[String]) -> Vec<&str> {
@@ -186,6 +212,39 @@ mod tests {
             assert!(
                 shown == [said] && found.unwrap().contains(advice),
                 "{said}: {shown:?} {found:?}"
+            );
+        }
+    }
+
+    #[test]
+    fn a_crash_is_told_by_its_first_line_and_not_by_its_dump() {
+        for (first, lacks_memory) in [
+            (
+                "runtime: out of memory: cannot allocate 4194304-byte block",
+                true,
+            ),
+            ("fatal error: failed to reserve page summary memory", true),
+            (
+                "runtime/cgo: pthread_create failed: Resource temporarily unavailable",
+                true,
+            ),
+            ("panic: runtime error: index out of range", false),
+        ] {
+            let lines = [
+                "Save(<data/1a>) returned error, retrying after 1s: connection refused",
+                first,
+                "SIGABRT: abort",
+                "goroutine 1 [running]:",
+                "minio.getSignature({0xc0, 0x20})",
+                "rflags 0x246",
+                "gs     0x0",
+            ]
+            .map(String::from);
+            let (shown, advice) = find("backup", &lines);
+            assert_eq!(shown, [first]);
+            assert_eq!(
+                advice.map(|it| it.contains("memory")),
+                lacks_memory.then_some(true)
             );
         }
     }
