@@ -111,7 +111,10 @@ impl Judge<'_> {
             }
             if entry.is_file() {
                 judged.saved.files += 1;
-                judged.saved.bytes = judged.saved.bytes.saturating_add(entry.length);
+                if entry.has_content() {
+                    let used = entry.length.saturating_sub(entry.holes);
+                    judged.saved.bytes = judged.saved.bytes.saturating_add(used);
+                }
                 if let Some((last, false)) = self.last.recall(&saved.claim, &entry) {
                     judged.hides_changes =
                         judged.hides_changes || last != Some(digest(self.clone, &entry, go_on)?);

@@ -62,7 +62,7 @@ pub struct Saved {
     pub needs: u64,
     /// How many regular files it has.
     pub files: u64,
-    /// The sum of their lengths.
+    /// The size of their content: each file once, without its holes. Without a `description`, the sum of the lengths of all names.
     pub bytes: u64,
     /// Whether its pods were frozen.
     pub frozen: bool,

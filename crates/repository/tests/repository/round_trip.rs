@@ -37,6 +37,14 @@ fn every_kind_of_file_comes_back_also_by_restic_alone_and_a_claim_can_opt_out() 
 }
 
 #[test]
+fn further_names_of_a_file_and_holes_use_nothing() {
+    skip_without!(ROOT, XFS, RESTIC);
+    let site = Site::new(&temp_dir(), "400M", &["db"]);
+    site.run("cd db; head -c 1M /dev/urandom >0; for i in {1..9}; do ln 0 $i; done; truncate -s 9M holes");
+    assert_eq!(site.back_up().manifest.claims[0].bytes, 1 << 20);
+}
+
+#[test]
 fn the_claims_of_a_pod_are_of_one_moment() {
     skip_without!(ROOT, XFS, RESTIC);
     let mut site = Site::new(&temp_dir(), "400M", &["data", "log"]);
