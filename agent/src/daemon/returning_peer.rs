@@ -33,6 +33,7 @@ impl Shared {
             drbd: &status.drbd,
             needs_peer: Unconfirmed::new(&self.paths.run()).is_marked()
                 || self.paths.paused().exists(),
+            was_voter: self.workloads.was_voter(),
             pods: self.workloads.stage(),
         };
         // A peer that has shut down in order has ended its pods itself, so the thread that moves pods does not follow them.
@@ -65,25 +66,28 @@ mod tests {
     use crate::daemon::peer_files::{self, node_with_messages};
 
     #[test]
-    fn a_voter_keeps_its_peer_away_only_after_a_loss_and_while_a_pod_is_pending() {
+    fn a_voter_keeps_its_peer_away_only_after_a_takeover_and_while_a_pod_is_pending() {
         let (shared, _dir) = node_with_messages(channel().0, &[]);
-        let (report, seen) = (
+        let (mut report, seen) = (
             peer_files::report(State::PrimaryRunning, 1),
             world::booted(),
         );
         peer_files::publish(&shared, report.clone());
-        let publish = |connected| {
+        let mut publish = |voter, connected| {
             let mut status = shared.status().unwrap();
             (status.drbd.role, status.drbd.up_to_date) = (Role::Primary, true);
-            status.drbd.connected = connected;
+            (report.voter, status.drbd.connected) = (voter, connected);
             shared.publish(status, (seen.clone(), world::decide(&seen)), report.clone());
         };
         let unasked = || panic!("the API server is asked");
-        publish(true);
-        publish(false);
+        publish(false, true);
+        publish(false, false);
+        publish(true, false);
         assert_eq!(shared.read_stage(|| true), Some(Stage::Pods));
         assert_eq!(shared.read_stage(|| false), None);
-        publish(true);
+        publish(true, true);
         assert_eq!(shared.read_stage(unasked), None);
+        publish(true, false);
+        assert_eq!(shared.read_stage(unasked), None, "the spare is kept away");
     }
 }

@@ -118,7 +118,8 @@ impl<'a> Mover<'a> {
             .try_turn(api, now)
             .unwrap_or_else(|why| self.failed(&why, now));
         self.state.set_stage(match next {
-            Next::Soon | Next::UntilReady => Some(Stage::Pods),
+            Next::Soon => Some(Stage::Pods),
+            Next::UntilReady => self.tracker.expects_pods().then_some(Stage::Pods),
             Next::UntilFenced => Some(Stage::Fencing),
             Next::Later | Next::WhenWoken => None,
         });

@@ -36,6 +36,8 @@ struct Guarded {
     ended_boot: Option<String>,
     /// When DRBD has lost the peer, until it is connected again.
     lost_at: Option<Instant>,
+    /// Whether a voter worked here until then.
+    was_voter: bool,
     /// What the thread's last turn has left to wait for.
     stage: Option<Stage>,
     woken: bool,
@@ -57,6 +59,7 @@ impl WorkloadState {
             ledger: Ledger::new(None),
             ended_boot: None,
             lost_at: None,
+            was_voter: false,
             stage: None,
             woken: false,
             report: PodReport::default(),
@@ -81,6 +84,7 @@ impl WorkloadState {
         let before = std::mem::replace(&mut guarded.situation, situation);
         if situation.connected != before.connected {
             guarded.lost_at = before.connected.then(Instant::now);
+            guarded.was_voter = before.connected && before.voter;
         }
         drop(guarded);
         if situation.connected && !before.connected {
@@ -130,6 +134,11 @@ impl WorkloadState {
     /// How long ago DRBD has lost the peer, if it has not connected again.
     pub fn apart_for(&self) -> Option<Duration> {
         locked(&self.guarded).lost_at.map(|at| at.elapsed())
+    }
+
+    /// Whether the peer that DRBD has lost was the spare.
+    pub fn was_voter(&self) -> bool {
+        locked(&self.guarded).was_voter
     }
 
     /// What the move of the peer's pods is waiting for.

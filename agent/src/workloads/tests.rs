@@ -133,6 +133,29 @@ fn each_change_names_the_version_or_the_uid_and_other_taints_stay() {
 }
 
 #[test]
+fn the_peer_is_kept_away_for_a_replacement_that_starts_and_not_for_one_without_its_image() {
+    let root = tempfile::tempdir().unwrap();
+    let (state, config, runner) = (started(&root), config(), pacemaker("success", ""));
+    let mut mover = Mover::new(&config, &runner, &state).unwrap();
+    mover.turn(&cluster(), Instant::now());
+    let mut api = marked();
+    for (reason, is_kept_away) in [
+        (None, true),
+        (Some("ContainerCreating"), true),
+        (Some("ErrImageNeverPull"), false),
+    ] {
+        api.pods = Vec::from_iter(reason.map(|reason| {
+            let mut new = pod("db-0", "alpha", "StatefulSet");
+            new["status"] =
+                json!({"containerStatuses": [{"state": {"waiting": {"reason": reason}}}]});
+            new
+        }));
+        assert_eq!(mover.turn(&api, Instant::now()), Next::UntilReady);
+        assert_eq!(state.stage().is_some(), is_kept_away, "{reason:?}");
+    }
+}
+
+#[test]
 fn a_clean_leave_or_a_failed_fencing_changes_nothing_and_names_alone() {
     for runner in [
         pacemaker("success", "<lrm/>"),

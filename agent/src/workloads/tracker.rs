@@ -40,6 +40,8 @@ pub(super) struct Tracker<'a> {
     fencing: String,
     /// That move and its beginning, until the last pod is ready.
     moving: Option<(Progress, Instant)>,
+    /// Whether a pod of that move may still start by itself.
+    expects_pods: bool,
     summary: Summary,
     warning: Option<Condition>,
     /// Whether a node had our mark in the last view.
@@ -55,6 +57,7 @@ impl<'a> Tracker<'a> {
             peer,
             fencing: String::new(),
             moving: None,
+            expects_pods: false,
             summary: Summary::default(),
             warning: None,
             marked: false,
@@ -68,6 +71,10 @@ impl<'a> Tracker<'a> {
         self.moving
             .as_ref()
             .is_some_and(|(_, began)| now - *began < PATIENCE)
+    }
+
+    pub(super) fn expects_pods(&self) -> bool {
+        self.expects_pods
     }
 
     pub(super) fn is_failing(&self) -> bool {
@@ -128,6 +135,7 @@ impl<'a> Tracker<'a> {
             };
             return;
         };
+        self.expects_pods = progress.expects_pods(view);
         self.summary = progress.summary(view, self.is_moving(now));
         match (moved, self.summary.moved, self.summary.waiting) {
             (_, all @ 1.., 0) => tracing::info!(

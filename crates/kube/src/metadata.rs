@@ -12,6 +12,7 @@ pub(super) struct Metadata {
     pub namespace: String,
     pub uid: String,
     pub resource_version: String,
+    pub creation_timestamp: Option<String>,
     pub deletion_grace_period_seconds: Option<u64>,
     pub owner_references: Vec<OwnerReference>,
     pub labels: BTreeMap<String, String>,
@@ -55,6 +56,7 @@ pub(super) struct Condition {
     #[serde(rename = "type")]
     pub kind: String,
     pub status: String,
+    pub reason: Option<String>,
     pub message: Option<String>,
 }
 

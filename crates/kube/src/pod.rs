@@ -16,6 +16,9 @@ use super::node::TAINT;
 /// The number of characters at which a pod's reason is cut.
 const LONGEST_REASON: usize = 240;
 
+/// Why a container waits on its usual way. Each other reason of the kubelet's names a failure.
+const STARTING: [&str; 2] = ["ContainerCreating", "PodInitializing"];
+
 /// The taints of a node that is away, and the seconds for which Kubernetes has every pod tolerate them.
 const AWAY: ([&str; 2], u64) = (
     [
@@ -39,6 +42,7 @@ struct PodSpec {
     node_name: String,
     termination_grace_period_seconds: Option<i64>,
     tolerations: Vec<Toleration>,
+    volumes: Vec<Value>,
 }
 
 #[derive(Default, Deserialize)]
@@ -51,10 +55,35 @@ struct Toleration {
 }
 
 #[derive(Default, Deserialize)]
-#[serde(default)]
+#[serde(default, rename_all = "camelCase")]
 struct PodStatus {
     phase: String,
     conditions: Vec<Condition>,
+    init_container_statuses: Vec<ContainerStatus>,
+    container_statuses: Vec<ContainerStatus>,
+}
+
+#[derive(Default, Deserialize)]
+#[serde(default)]
+struct ContainerStatus {
+    state: Value,
+}
+
+/// A pod with a claim that the scheduler refuses, or whose container cannot be created, may only be waiting for the storage.
+fn is_stuck(spec: &PodSpec, status: &PodStatus) -> bool {
+    let mut volumes = spec.volumes.iter();
+    let has_claim = volumes.any(|one| one["persistentVolumeClaim"].is_object());
+    let mut reasons = status.conditions.iter().map(|one| one.reason.as_deref());
+    let needs_other_node = !has_claim && reasons.any(|reason| reason == Some("Unschedulable"));
+    let passes = |reason: &str| {
+        STARTING.contains(&reason) || has_claim && reason.starts_with("CreateContainer")
+    };
+    let containers = status.init_container_statuses.iter();
+    needs_other_node
+        || containers
+            .chain(&status.container_statuses)
+            .filter_map(|one| one.state["waiting"]["reason"].as_str())
+            .any(|reason| !passes(reason))
 }
 
 impl Toleration {
@@ -74,6 +103,7 @@ impl From<PodObject> for Pod {
             status,
         }: PodObject,
     ) -> Self {
+        let stuck = is_stuck(&spec, &status);
         let owner = metadata
             .owner_references
             .into_iter()
@@ -111,6 +141,7 @@ impl From<PodObject> for Pod {
                 .map_or(30, i64::unsigned_abs),
             stays: tolerates && !lingers,
             lingers,
+            stuck,
             ready: is_ready(&status.conditions),
             finished: ["Succeeded", "Failed"].contains(&&*status.phase),
             reason: reason.map(|text| printable(text).chars().take(LONGEST_REASON).collect()),
@@ -131,37 +162,23 @@ pub fn is_any_pending(api: &dyn Api, since: SystemTime) -> Result<bool, ApiError
     Ok(!list_pending(api, since)?.is_empty())
 }
 
-/// Whether such a pod is on this node, or may still get there. A pod that the scheduler has refused counts only if it has a
-/// claim, which may be waiting for the storage: any other one needs a different node.
+/// Whether such a pod may replace one of another node, is not stuck, and is on this node or may still get there.
 pub fn is_any_coming(api: &dyn Api, since: SystemTime, node: &Node) -> Result<bool, ApiError> {
-    let has = |list: &Value, test: fn(&Value) -> bool| {
-        list.as_array().is_some_and(|all| all.iter().any(test))
-    };
-    Ok(list_pending(api, since)?
-        .iter()
-        .any(|pod| match pod["spec"]["nodeName"].as_str() {
-            None | Some("") => {
-                !has(&pod["status"]["conditions"], |one| {
-                    one["reason"] == "Unschedulable"
-                }) || has(&pod["spec"]["volumes"], |one| {
-                    one["persistentVolumeClaim"].is_object()
-                })
-            }
-            Some(name) => [&node.name, &node.hostname]
-                .iter()
-                .any(|own| own.eq_ignore_ascii_case(name)),
-        }))
+    let places = ["", &node.name, &node.hostname];
+    Ok(list_pending(api, since)?.iter().any(|pod| {
+        !pod.stuck
+            && pod.replaced_by().is_some()
+            && places.iter().any(|own| own.eq_ignore_ascii_case(&pod.node))
+    }))
 }
 
-fn list_pending(api: &dyn Api, since: SystemTime) -> Result<Vec<Value>, ApiError> {
-    let mut all: Vec<Value> = api::select(api, "/api/v1/pods", "status.phase=Pending")?;
-    all.retain(|pod| {
-        let created = pod["metadata"]["creationTimestamp"]
-            .as_str()
-            .unwrap_or_default();
-        humantime::parse_rfc3339(created).is_ok_and(|at| at > since)
+fn list_pending(api: &dyn Api, since: SystemTime) -> Result<Vec<Pod>, ApiError> {
+    let all: Vec<PodObject> = api::select(api, "/api/v1/pods", "status.phase=Pending")?;
+    let recent = all.into_iter().filter(|pod| {
+        let created = pod.metadata.creation_timestamp.as_deref();
+        humantime::parse_rfc3339(created.unwrap_or_default()).is_ok_and(|at| at > since)
     });
-    Ok(all)
+    Ok(recent.map(Pod::from).collect())
 }
 
 fn path(pod: &Pod) -> String {
@@ -243,26 +260,39 @@ mod tests {
     use crate::scripted::ScriptedApi;
 
     #[test]
-    fn a_pending_pod_is_coming_unless_it_needs_another_node() {
+    fn a_pending_pod_is_coming_if_it_may_be_a_replacement_and_is_not_stuck() {
         let config = two_node_ha_planner::world::config();
+        let here = json!({"nodeName": "haone"});
         let claim = json!({"volumes": [{"persistentVolumeClaim": {"claimName": "data"}}]});
-        for (spec, reason, is_coming) in [
-            (json!({"nodeName": "haone"}), "", true),
-            (json!({"nodeName": "hatwo"}), "", false),
-            (json!({}), "", true),
-            (json!({}), "Unschedulable", false),
-            (claim, "Unschedulable", true),
+        let refused = json!({"conditions": [{"reason": "Unschedulable"}]});
+        let waits =
+            |list: &str, reason| json!({list: [{"state": {"waiting": {"reason": reason}}}]});
+        let (main, init) = ("containerStatuses", "initContainerStatuses");
+        for (owner, spec, status, is_coming) in [
+            ("ReplicaSet", &here, json!({}), true),
+            ("", &here, json!({}), false),
+            ("DaemonSet", &here, json!({}), false),
+            ("Job", &json!({"nodeName": "hatwo"}), json!({}), false),
+            ("Job", &json!({}), json!({}), true),
+            ("Job", &json!({}), refused.clone(), false),
+            ("Job", &claim, refused, true),
+            ("Job", &here, waits(main, "ContainerCreating"), true),
+            ("Job", &here, waits(main, "PodInitializing"), true),
+            ("Job", &here, waits(main, "ImagePullBackOff"), false),
+            ("Job", &here, waits(main, "CreateContainerError"), false),
+            ("Job", &claim, waits(main, "CreateContainerError"), true),
+            ("Job", &claim, waits(main, "ErrImagePull"), false),
+            ("Job", &here, waits(init, "CrashLoopBackOff"), false),
         ] {
+            let mut pod = crate::scripted::pod("db", "", owner);
+            pod["metadata"]["creationTimestamp"] = json!("2002-01-01T00:00:00Z");
+            (pod["spec"], pod["status"]) = (spec.clone(), status);
             let api = ScriptedApi {
-                pods: vec![json!({
-                    "metadata": {"creationTimestamp": "2002-01-01T00:00:00Z"},
-                    "spec": spec,
-                    "status": {"conditions": [{"reason": reason}]},
-                })],
+                pods: vec![pod.clone()],
                 ..ScriptedApi::default()
             };
             let found = is_any_coming(&api, SystemTime::UNIX_EPOCH, config.this_node().unwrap());
-            assert_eq!(found.unwrap(), is_coming, "{spec} {reason}");
+            assert_eq!(found.unwrap(), is_coming, "{pod}");
         }
     }
 }

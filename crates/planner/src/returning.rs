@@ -1,8 +1,8 @@
 //! Whether a node that boots should stay out of the cluster, because its peer is still taking over from it.
 //!
 //! A node that joins Corosync, or learns that a voter runs, no longer counts as off (I13). Its leases then have to expire, and its pods
-//! wait for its own kubelet. Its join also interrupts Pacemaker's transition. Staying away is always safe, since it is what a
-//! dead node does. But the survivor must not keep a peer away that it needs, so every stage has a time limit.
+//! wait for its own kubelet. Its join also interrupts Pacemaker's transition. Staying away is what a dead node does, but the
+//! data has only one copy meanwhile. So a node stays away only for a real takeover, and every stage has a time limit.
 
 use std::fmt;
 use std::time::Duration;
@@ -52,6 +52,8 @@ pub struct Survivor<'a> {
     pub drbd: &'a Drbd,
     /// Whether this node cannot take over alone: its copy is unconfirmed, or `maintenance on` has stopped its Pacemaker.
     pub needs_peer: bool,
+    /// Whether this node was the voter already when it lost the peer. It then takes nothing over but pods.
+    pub was_voter: bool,
     /// What the thread that moves the pods is waiting for.
     pub pods: Option<Stage>,
 }
@@ -66,6 +68,7 @@ pub fn find_stage(survivor: &Survivor<'_>, config: &Config) -> Option<Stage> {
         State::Blocked | State::Draining => return None,
         _ if !drbd.up_to_date || survivor.needs_peer && !takes_writes => return None,
         _ if !takes_writes => Stage::Fencing,
+        _ if survivor.was_voter => return None,
         State::PrimaryRunning => survivor.pods?,
         _ => Stage::Datastore,
     };
@@ -101,6 +104,7 @@ mod tests {
             state,
             drbd,
             needs_peer: false,
+            was_voter: false,
             pods: Some(Stage::Pods),
         }
     }
@@ -149,6 +153,10 @@ mod tests {
             Survivor {
                 apart_for: None,
                 ..waiting
+            },
+            Survivor {
+                was_voter: true,
+                ..survive(State::PrimaryRunning, &voter, 1)
             },
             Survivor {
                 pods: None,

@@ -63,6 +63,20 @@ impl Progress {
         }
     }
 
+    /// Whether a replacement is still missing, or is starting and is not stuck.
+    #[must_use]
+    pub fn expects_pods(&self, view: &View) -> bool {
+        let mut settled = BTreeMap::<_, usize>::new();
+        for pod in &view.pods {
+            if !self.earlier.contains(&pod.uid) && (pod.ready || pod.finished || pod.stuck) {
+                *settled.entry(pod.replaced_by()).or_default() += 1;
+            }
+        }
+        self.displaced.iter().any(|(controller, old)| {
+            settled.get(&Some(controller.as_str())).unwrap_or(&0) < &old.len()
+        })
+    }
+
     /// The state in a later view. Unless `patient`, a pod that is gone without a replacement counts as no longer wanted.
     #[must_use]
     pub fn summary(&self, view: &View, patient: bool) -> Summary {

@@ -96,6 +96,8 @@ pub struct Pod {
     pub ready: bool,
     /// Whether all its containers have ended for good.
     pub finished: bool,
+    /// Whether waiting will not start it: it needs another node, or a container fails, as for want of its image.
+    pub stuck: bool,
     /// Why it is not ready, in the words of Kubernetes.
     pub reason: Option<String>,
 }
