@@ -63,6 +63,11 @@ impl Reader<'_> {
             let default = key.default?.trim_matches('"');
             return Some((key, default, None));
         };
+        // Zero is the same in every unit.
+        let number = value.get_ref().as_integer();
+        if key.kind == Kind::Duration && number.is_some_and(|number| number.as_str() == "0") {
+            return Some((key, "0", Some(value.span())));
+        }
         let DeValue::String(text) = value.get_ref() else {
             self.wrong_kind(s, key, value);
             return None;

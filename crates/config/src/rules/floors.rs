@@ -9,6 +9,11 @@ use crate::schema::{Config, FencingMode};
 use crate::times;
 use crate::units::{self, format_duration};
 
+const RAISED: &str = "it is too short, and a longer time is used in its place";
+
+/// Two of the agent's samples of fitness. With less, a single failed probe would move the role.
+const MIN_MOVE_AFTER: Duration = Duration::from_secs(6);
+
 /// Raises each time-out to its minimum.
 pub(crate) fn raise(r: &mut Reader<'_>, c: &mut Config) {
     let (start, stop) = (start_budget(c), stop_budget());
@@ -26,6 +31,24 @@ pub(crate) fn raise(r: &mut Reader<'_>, c: &mut Config) {
         &stop,
         "Pacemaker would have the node fenced for a stop that is proceeding normally",
     );
+    raise_move_after(r, &mut c.agent.move_after);
+}
+
+fn raise_move_after(r: &mut Reader<'_>, time: &mut Duration) {
+    if time.is_zero() || *time >= MIN_MOVE_AFTER {
+        return;
+    }
+    let fault = Fault::from(format!(
+        "`move_after` ({}) is shorter than two looks at the voter; {} is used in its place",
+        format_duration(*time),
+        format_duration(MIN_MOVE_AFTER)
+    ))
+    .public(RAISED)
+    .help(
+        "a single failed probe would move the role: write move_after = \"20s\"; or 0, for no moves",
+    );
+    *time = MIN_MOVE_AFTER;
+    r.warning_at("agent.move_after", 0, fault);
 }
 
 /// One term of the sum that makes up a minimum timeout: a configured or a fixed duration.
@@ -107,7 +130,7 @@ fn floor(r: &mut Reader<'_>, path: &'static str, time: &mut Duration, parts: &[P
         format_duration(sum),
         format_duration(*time),
     ))
-    .public("it is too short, and a longer time is used in its place")
+    .public(RAISED)
     .help(format!(
         "{why}: write {name} = \"{}\"",
         format_duration(better)

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 use std::net::IpAddr;
+use std::time::Duration;
 
 use crate::application::FloatingAddress;
 use crate::diag::Diagnostics;
@@ -17,6 +18,7 @@ const BACKUP_VARIABLES: [&str; 1] = ["BACKUP_NAME"];
 pub(super) fn warn(r: &mut Reader<'_>, c: &Config) {
     warn_of_foreign_addresses(r, c);
     warn_of_idle_tables(r, c);
+    warn_of_moments(r, c);
     warn_of_slips(
         r,
         "backup.command",
@@ -102,6 +104,27 @@ fn warn_of_idle_tables(r: &mut Reader<'_>, c: &Config) {
             Fault::from("there is neither a `command` nor a `webhook`, so nobody is notified")
                 .help("add one of them, or remove the table");
         r.warning_at(key, 0, fault);
+    }
+}
+
+/// These keys have no minimum, because 0 has a meaning. What they wait for takes seconds, so `ms` is a slip for `m` or `s`.
+fn warn_of_moments(r: &mut Reader<'_>, c: &Config) {
+    let storage = c.storage.as_ref().map(|storage| storage.stop_timeout);
+    for (key, time) in [
+        ("pacemaker.failure_timeout", c.pacemaker.failure_timeout),
+        ("fencing.voter_head_start", c.fencing.voter_head_start),
+        ("workloads.drain_timeout", c.workloads.drain_timeout),
+        ("storage.stop_timeout", storage.unwrap_or_default()),
+    ] {
+        if !time.is_zero() && time < Duration::from_secs(1) {
+            let fault = Fault::from(format!(
+                "`{key}` ({}) is below a second, and what it waits for takes longer",
+                units::format_duration(time)
+            ))
+            .public("it is below a second")
+            .help("`ms` are milliseconds: write `s` or `min`, or 0");
+            r.warning_at(key, 0, fault);
+        }
     }
 }
 

@@ -201,3 +201,16 @@ fn the_consensus_is_a_fifth_of_the_token_within_bounds_unless_it_is_given() {
         );
     }
 }
+
+#[test]
+fn zero_needs_no_quotes_and_a_moment_is_raised_to_two_samples() {
+    let read = |value: &str| {
+        let text = format!("{SMALLEST}[agent]\nmove_after = {value}");
+        let config = parse(&text, "t", Host::Any).ok()?;
+        Some(config.agent.move_after.as_secs())
+    };
+    assert_eq!(
+        ["0", "'0'", "'20ms'", "'7s'", "20", "0.0", "false"].map(read),
+        [Some(0), Some(0), Some(6), Some(7), None, None, None]
+    );
+}

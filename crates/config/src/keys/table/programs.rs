@@ -167,7 +167,7 @@ pub(super) const KEYS: &[Key] = &[
         "agent.move_after",
         Duration,
         "How long the voter may be unable to serve before its role moves to a spare that can serve. With 0, \
-         the role never moves for that reason.",
+         the role never moves for that reason. A time below 6 s is raised to that.",
     )
     .more(
         "If a drain evicts a pod with a PersistentVolumeClaim on the storage, the role moves at once. A pair \
