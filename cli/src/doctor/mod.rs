@@ -8,6 +8,7 @@
 
 mod address;
 mod backup;
+mod cable;
 mod carrier;
 mod certificates;
 mod claims;
@@ -104,6 +105,7 @@ pub fn examine(node: &Node<'_>) -> Vec<Finding> {
         all.extend(witness::check_machine(node));
         all.extend(storage::check_machine(node));
         all.extend(carrier::examine(node));
+        all.extend(cable::examine(node));
         all.extend(real_time::examine(node));
         all.extend(setup::examine(node));
         all.extend(secrets::examine(node));
@@ -119,6 +121,7 @@ pub fn examine(node: &Node<'_>) -> Vec<Finding> {
     all.extend(software::examine(node));
     all.extend(updates::examine(node));
     all.extend(carrier::examine(node));
+    all.extend(cable::examine(node));
     all.extend(microk8s::running(node));
     all.extend(cluster::examine(node));
     all.extend(etcd::running(node));

@@ -5,7 +5,7 @@
 use std::net::IpAddr;
 use std::time::Duration;
 
-use two_node_ha_command::{Call, Runner, describe_error};
+use two_node_ha_command::{Call, Runner, describe_error, succeed};
 use two_node_ha_config::Config;
 use two_node_ha_planner::keepers::detour::Link;
 
@@ -62,6 +62,21 @@ impl Links {
             }
         }
         found
+    }
+
+    /// The interface by which the kernel sends Corosync's packets of this link, which take no detour.
+    pub fn find_interface(&self, runner: &dyn Runner, link: Link) -> Result<String, Error> {
+        let [to, from] = [self.peer, self.own].map(|both| both[link as usize].to_string());
+        let port = self.port.to_string();
+        let words = [
+            "route", "get", &to, "from", &from, "ipproto", "17", "dport", &port,
+        ];
+        let call = Call::new("ip", TIMEOUT).args(words);
+        let said = succeed(runner, &call).map_err(Error)?.stdout;
+        let said = String::from_utf8_lossy(&said);
+        let mut words = said.split_whitespace().skip_while(|word| *word != "dev");
+        let name = words.nth(1).map(str::to_owned);
+        name.ok_or_else(|| Error(format!("`ip route get {to}` names no interface")))
     }
 
     pub fn find_bypassed(&self, runner: &dyn Runner) -> Result<[bool; 2], Error> {

@@ -67,6 +67,20 @@ impl Interface {
         self.flags.iter().any(|flag| flag == "LOWER_UP")
     }
 
+    /// Whether one of its subnets has an address in common with the subnet in which `other` has `ip`.
+    pub fn shares_subnet(&self, other: &Self, ip: IpAddr) -> bool {
+        let theirs = other.addr_info.iter().find(|one| one.local == Some(ip));
+        let prefix = theirs.map_or(u8::MAX, |one| one.prefixlen);
+        self.addr_info.iter().any(|own| {
+            let common = match (own.local, ip) {
+                (Some(IpAddr::V4(a)), IpAddr::V4(b)) => (a.to_bits() ^ b.to_bits()).leading_zeros(),
+                (Some(IpAddr::V6(a)), IpAddr::V6(b)) => (a.to_bits() ^ b.to_bits()).leading_zeros(),
+                _ => return false,
+            };
+            common >= own.prefixlen.min(prefix).into()
+        })
+    }
+
     /// Its usable addresses, without the link-local and the held ones.
     pub fn list_addresses(&self) -> impl Iterator<Item = IpAddr> {
         self.select(false)

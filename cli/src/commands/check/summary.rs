@@ -100,7 +100,7 @@ fn describe_links(c: &Config) -> String {
             .filter(|_| node.corosync_addresses.len() > 1)
     });
     match seconds {
-        _ if c.nodes[0].cable_address.is_some() => "\n    second cable: DRBD, Corosync and the agents outlast the loss of the switch, of a port or of the cable".into(),
+        _ if c.nodes[0].cable_address.is_some() => "\n    second cable: DRBD, Corosync and the agents outlast the loss of the switch, of a port or of the cable, if that has a subnet of its own; `two-node-ha doctor` checks it".into(),
         [Some(one), Some(two)] => format!(
             "\n    second cable: Corosync has it, but {} one link. A voter whose port on the switch is dead keeps its role, and no \
              client is served. To mend that, {}; see two-node-ha(8), section SECOND CABLE",
