@@ -14,6 +14,7 @@ mod monitoring;
 mod papers;
 mod planning;
 mod runbook;
+mod settings;
 mod side_by_side;
 mod steps;
 mod storage_words;
