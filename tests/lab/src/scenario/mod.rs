@@ -180,13 +180,14 @@ impl Scenario {
 
 /// All of them, in the order in which they are taken: what the product is for comes first, and long
 /// ones before short ones, so that all lanes end at about the same time.
-pub static SCENARIOS: [Scenario; 191] = [
+pub static SCENARIOS: [Scenario; 192] = [
     first_start::SCENARIO,
     tutorial::SCENARIO,
     power_cut::SCENARIO,
     orderly_end::VOTER_OFF,
     orderly_end::VOTER_REBOOTED,
     early_return::RESET,
+    early_return::SPARE,
     orderly_end::SPARE_OFF,
     orderly_end::SPARE_REBOOTED,
     last_node::SWITCH,
