@@ -24,7 +24,12 @@ pub fn check(directory: &Path) -> io::Result<(u64, Option<Fault>)> {
     let stat = statvfs(there)?;
     // c_ulong has 32 bits on some machines.
     #[allow(clippy::useless_conversion)]
-    let bytes = u64::from(stat.blocks_free()).saturating_mul(u64::from(stat.fragment_size()));
+    let bytes = count_blocks_for_root(
+        stat.blocks().into(),
+        stat.blocks_free().into(),
+        stat.blocks_available().into(),
+    )
+    .saturating_mul(u64::from(stat.fragment_size()));
     let fault = if stat.flags().contains(FsFlags::ST_RDONLY) {
         Some(Fault::ReadOnly)
     } else if bytes < RAFT_START {
@@ -35,6 +40,12 @@ pub fn check(directory: &Path) -> io::Result<(u64, Option<Fault>)> {
         None
     };
     Ok((device, fault))
+}
+
+/// Root gets more than the available blocks, but not all free ones: ext4 keeps 2 % of its blocks, at most 4096, for its
+/// own use (`reserved_clusters` in the kernel's Documentation/admin-guide/ext4.rst).
+fn count_blocks_for_root(total: u64, free: u64, available: u64) -> u64 {
+    free.saturating_sub((total / 50).min(4096)).max(available)
 }
 
 /// Free and total bytes of a directory's file system.
@@ -73,6 +84,14 @@ mod tests {
         let (device, fault) = check(&dir.path().join("not/there")).unwrap();
         assert_eq!(device, std::fs::metadata(dir.path()).unwrap().dev());
         assert_eq!(fault, None, "no space for temporary files");
+    }
+
+    #[test]
+    fn the_blocks_that_ext4_keeps_from_root_are_no_room_and_those_that_it_keeps_for_root_are() {
+        assert_eq!(count_blocks_for_root(1_000_000, 4096, 0), 0);
+        assert_eq!(count_blocks_for_root(1_000_000, 54_096, 0), 50_000);
+        assert_eq!(count_blocks_for_root(50_000, 6000, 2500), 5000);
+        assert_eq!(count_blocks_for_root(1_000_000, 5000, 5000), 5000, "XFS");
     }
 
     /// Runs only where a mount namespace can be created.
