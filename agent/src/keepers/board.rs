@@ -181,7 +181,13 @@ impl Board {
     }
 
     pub(super) fn publish_stall(&self, volume: VolumeKind, stall: Option<Stall>) {
-        locked(&self.disks).entry(volume).or_default().stall = stall;
+        let before = std::mem::replace(
+            &mut locked(&self.disks).entry(volume).or_default().stall,
+            stall,
+        );
+        if before != stall {
+            self.wake((volume, Name::Disk));
+        }
     }
 
     pub(super) fn stall(&self, volume: VolumeKind) -> Option<Stall> {

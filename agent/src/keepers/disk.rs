@@ -15,6 +15,7 @@ use two_node_ha_node::Paths;
 use two_node_ha_planner::keepers::disk::{
     AGAIN, Distrust, Place, Record, Seen, Step, View, decide,
 };
+use two_node_ha_planner::keepers::stall::Stall;
 
 use super::keeper::{Context, Decide, Keeper, Name};
 use crate::act::Error;
@@ -50,10 +51,12 @@ impl Keeper for Disk {
     fn observe(&mut self, cx: &Context<'_>) -> Result<View, Error> {
         let (volume, state) = (&cx.config.volume, ask_drbd(cx)?);
         let drbd = state.resource(&volume.resource);
+        let is_on_probation = matches!(cx.board.stall(volume.kind()), Some(Stall::Detached(_)));
         let seen = match ((cx.outside.find_device)(cx.paths, volume), drbd) {
             (None, _) => Seen::Nothing,
             (Some(found), None) => Seen::Idle(found.disk),
             (Some(found), Some(drbd)) if found.is_held && has_disk(drbd) => Seen::InUse(found.disk),
+            (Some(found), Some(_)) if is_on_probation => Seen::Idle(found.disk),
             (Some(found), Some(_)) => Seen::Unused(found.disk),
         };
         let has_looked = std::mem::replace(&mut self.has_looked, true);
@@ -101,10 +104,7 @@ impl Keeper for Disk {
                     .map_err(Error::io("writing", &paths.backing_disk(volume)))?;
             }
             Step::Attach | Step::AttachAsItIs => {
-                let file = paths.pair_lock();
-                let lock = lock::take(paths, &file).map_err(Error::io("locking", &file))?;
-                let _lock =
-                    lock.map_err(|other| Error::guard(format!("{other} is changing the pair")))?;
+                let _lock = lock_pair(paths)?;
                 attach(record, *step == Step::Attach, cx)
                     .inspect_err(|error| self.failures.push(error.to_string()))?;
                 // If DRBD drops it before the next look, that is an error of the disk.
@@ -116,7 +116,14 @@ impl Keeper for Disk {
     }
 }
 
-fn ask_drbd(cx: &Context<'_>) -> Result<State, Error> {
+/// Keeps commands such as `replace` from the disk.
+pub(super) fn lock_pair(paths: &Paths) -> Result<lock::Lock, Error> {
+    let file = paths.pair_lock();
+    let lock = lock::take(paths, &file).map_err(Error::io("locking", &file))?;
+    lock.map_err(|other| Error::guard(format!("{other} is changing the pair")))
+}
+
+pub(super) fn ask_drbd(cx: &Context<'_>) -> Result<State, Error> {
     query::now(cx.outside.runner).map_err(|error| Error::local(describe_error(&error)))
 }
 
@@ -154,7 +161,7 @@ fn attach(record: &Record, invalidates: bool, cx: &Context<'_>) -> Result<(), Er
     Ok(())
 }
 
-fn has_disk(drbd: &Resource) -> bool {
+pub(super) fn has_disk(drbd: &Resource) -> bool {
     use DiskState::{Consistent, Inconsistent, Outdated, UpToDate};
     drbd.volumes
         .iter()
@@ -167,7 +174,7 @@ pub(super) fn is_diskless(drbd: &Resource) -> bool {
         .all(|one| one.disk == DiskState::Diskless)
 }
 
-fn can_be_filled(drbd: &Resource) -> bool {
+pub(super) fn can_be_filled(drbd: &Resource) -> bool {
     is_diskless(drbd) && drbd.peer_uptodate() && !drbd.suspended
 }
 
@@ -181,7 +188,7 @@ fn is_missed(drbd: &Resource, cx: &Context<'_>) -> bool {
     is_diskless(drbd) && !drbd.is_primary() && (is_only_copy || may_be_newest)
 }
 
-fn is_ahead(cx: &Context<'_>) -> bool {
+pub(super) fn is_ahead(cx: &Context<'_>) -> bool {
     lead::read(&cx.paths.lead()).is_some_and(Lead::is_ahead)
 }
 

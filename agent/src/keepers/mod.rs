@@ -36,6 +36,7 @@ use two_node_ha_command::System;
 use two_node_ha_config::{Backing, Config};
 use two_node_ha_copies::postponed::Postponed;
 use two_node_ha_copies::unconfirmed::Unconfirmed;
+use two_node_ha_host::disk_counters::has_own_disk;
 use two_node_ha_host::peer::client::Client;
 use two_node_ha_host::quorum::{has_witness, note_connection};
 use two_node_ha_node::Paths;
@@ -87,8 +88,8 @@ pub fn create(
         all.push(scope.drive(connection::Connection::default()));
         all.push(scope.drive(resolution::Resolution::default()));
         all.push(scope.drive(lead::Lead::default()));
-        if stall::has_own_disk(paths, volume) {
-            all.push(scope.drive(stall::Stall::default()));
+        if has_own_disk(paths, volume) {
+            all.push(scope.drive(stall::Stall::new(paths, volume)));
         }
         if matches!(volume.backing, Backing::Device(_)) {
             all.push(scope.drive(disk::Disk::new(paths, volume)));

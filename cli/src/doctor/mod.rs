@@ -14,6 +14,7 @@ mod certificates;
 mod claims;
 mod cluster;
 mod conditions;
+mod disks;
 mod etcd;
 mod finding;
 mod machine;
@@ -127,6 +128,7 @@ pub fn examine(node: &Node<'_>) -> Vec<Finding> {
     all.extend(etcd::running(node));
     all.extend(workloads::examine(node));
     all.extend(storage::examine(node));
+    all.extend(disks::examine(node));
     all.extend(backup::check_repository(node));
     all.extend(address::examine(node));
     all

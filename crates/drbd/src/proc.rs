@@ -37,6 +37,8 @@ pub struct ProcMinor {
     pub flags: String,
     /// `lo:`, the requests that wait for this node's disk.
     pub local_requests: Option<u64>,
+    /// `dw:` plus `dr:`, the KiB that this node's disk has written and read for DRBD.
+    pub completed_kib: Option<u64>,
     /// `oos:`, in KiB.
     pub out_of_sync_kib: Option<u64>,
     /// `sync'ed:` of a resync or `verified:` of an online verification, in percent; only while it runs.
@@ -105,6 +107,7 @@ fn parse_minor(minor: u32, rest: &str) -> Option<ProcMinor> {
         peer_disk: DiskState::parse(peer_disk),
         flags,
         local_requests: None,
+        completed_kib: None,
         out_of_sync_kib: None,
         resync_done: None,
     })
@@ -135,12 +138,20 @@ fn strip_progress_label(word: &str) -> Option<&str> {
         .or_else(|| word.strip_prefix("verified:"))
 }
 
+/// The number after a label such as `lo:`.
+pub(crate) fn find_counter(line: &str, label: &str) -> Option<u64> {
+    line.split_ascii_whitespace()
+        .find_map(|word| word.strip_prefix(label)?.parse().ok())
+}
+
+pub(crate) fn add_counters(line: &str, [one, other]: [&str; 2]) -> Option<u64> {
+    Some(find_counter(line, one)?.wrapping_add(find_counter(line, other)?))
+}
+
 /// The counters (`ns:0 … oos:0`) and the progress bar of a resync.
 fn read_details(minor: &mut ProcMinor, line: &str) {
-    let local = line
-        .split_ascii_whitespace()
-        .find_map(|word| word.strip_prefix("lo:")?.parse().ok());
-    minor.local_requests = local.or(minor.local_requests);
+    minor.local_requests = find_counter(line, "lo:").or(minor.local_requests);
+    minor.completed_kib = add_counters(line, ["dw:", "dr:"]).or(minor.completed_kib);
     let mut words = line.split_ascii_whitespace();
     while let Some(word) = words.next() {
         if let Some(value) = word.strip_prefix("oos:") {

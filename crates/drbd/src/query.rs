@@ -11,6 +11,7 @@ use std::time::Duration;
 use thiserror::Error;
 use two_node_ha_command::{Call, Runner};
 
+use crate::proc::{add_counters, find_counter};
 use crate::{
     ConnectionState, Generation, ParseError, ProcDrbd, ProcMinor, ReplicationState, State, Version,
     parse_events2, parse_proc_drbd,
@@ -146,7 +147,7 @@ fn stable_proc(runner: &dyn Runner) -> Option<ProcDrbd> {
             return None;
         }
         (minor.out_of_sync_kib, minor.resync_done) = (None, None);
-        minor.local_requests = None;
+        (minor.local_requests, minor.completed_kib) = (None, None);
     }
     Some(proc)
 }
@@ -158,4 +159,16 @@ pub fn read_minor(runner: &dyn Runner, minor: u32) -> Option<ProcMinor> {
     parse_proc_drbd(&String::from_utf8_lossy(&text))
         .minor(minor)
         .cloned()
+}
+
+/// How many requests wait for a minor's disk, and how many KiB that has read and written. It runs drbdsetup, so it also
+/// works with DRBD 9. `None` if DRBD does not say.
+#[must_use]
+pub fn ask_disk_requests(runner: &dyn Runner, minor: u32) -> Option<(u64, u64)> {
+    version(runner)?;
+    let call = Call::new("drbdsetup", DEADLINE).args(["events2", "--now", "--statistics"]);
+    let output = runner.run(&call).ok()?;
+    let text = String::from_utf8_lossy(&output.stdout);
+    let line = (text.lines()).find(|line| find_counter(line, "minor:") == Some(minor.into()))?;
+    find_counter(line, "lower-pending:").zip(add_counters(line, ["read:", "written:"]))
 }

@@ -11,6 +11,7 @@ pub mod conditions;
 pub mod connection;
 pub mod containerd;
 pub mod detour;
+pub mod disk_counters;
 pub mod disk_health;
 pub mod freezer;
 pub mod holder;

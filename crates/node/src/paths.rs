@@ -286,7 +286,14 @@ impl Paths {
         self.run().join(format!("disk-{}.json", volume.resource))
     }
 
-    /// The rule by which udev reports that device.
+    /// The record of the agent's own detach of the volume's disk, for being slow.
+    #[must_use]
+    pub fn slow_disk(&self, volume: &Volume) -> PathBuf {
+        self.run()
+            .join(format!("slow-disk-{}.json", volume.resource))
+    }
+
+    /// The rule by which udev reports the backing device.
     #[must_use]
     pub fn udev_rule(&self, volume: &Volume) -> PathBuf {
         self.at(Path::new("/run/udev/rules.d"))

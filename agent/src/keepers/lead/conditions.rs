@@ -56,6 +56,13 @@ impl Subject<'_> {
                     self.config.volume.kind().command("alone")
                 ),
             ),
+            (Some(stall @ Stall::Detached(_)), _) => (
+                format!(" {stall}"),
+                format!(
+                    "it is attached again by itself once it answers quickly; `drbdadm attach {}` on {here} does not wait for that. {replace}",
+                    self.config.volume.resource
+                ),
+            ),
             (Some(stall), _) => (
                 format!(" {stall}"),
                 format!("`journalctl -k` on {here} may say why. If the disk does not recover, switch {here} off. {replace}"),

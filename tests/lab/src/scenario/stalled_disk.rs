@@ -2,23 +2,24 @@
 
 use super::sickness::wait_for_advice;
 use super::witness_decides::start_writer;
-use super::{COMMAND, SETTLE, Scenario, Stage, grown, runbook, switch_on};
+use super::{COMMAND, SETTLE, Scenario, Stage, grown, switch_on};
 use crate::client::Lab;
 use crate::cluster::Node;
 use crate::demo::writer::outage;
 use crate::wait::{self, Seen};
 use crate::{agent, both, progress};
-use anyhow::{Context, Result, ensure};
+use anyhow::{Result, ensure};
 use std::time::{Duration, SystemTime};
 
 pub const SCENARIO: Scenario = Scenario {
     name: "disk-hangs",
-    proves: "a backing device that is very slow or hangs, on either node, is called failed, and clients wait for at most two minutes",
+    proves: "a backing device that is very slow or hangs, on either node, is called failed; a slow one costs clients at most 30 s and returns with nothing typed; one without counters, or detached by hand, is left alone",
     run,
 };
 
-/// The longest wait that the manual promises.
-const PROMISED: Duration = Duration::from_secs(120);
+/// The longest waits that the manual promises.
+const PROMISED_IF_HUNG: Duration = Duration::from_secs(120);
+const PROMISED_IF_SLOW: Duration = Duration::from_secs(30);
 
 /// Makes a device over the backing file at each boot. The device mapper delays its requests. The loop device on top counts
 /// them as in flight meanwhile, as a disk's driver does, which the device mapper does not.
@@ -54,25 +55,52 @@ fn run(stage: &mut Stage) -> Result<()> {
         let how = if hangs {
             "hangs"
         } else {
-            "takes 3 s for each request"
+            "takes 1.5 s for each request"
         };
         progress::step(&format!("the {role}'s disk {how}"), || {
             stall(stage, node, hangs)
         })?;
     }
+    progress::step(
+        "a disk without counters, and one that a person detaches",
+        || leave_alone(stage),
+    )?;
     grown::finish(stage)
+}
+
+fn leave_alone(stage: &mut Stage) -> Result<()> {
+    let (lab, writer) = (&stage.lab, start_writer(stage)?);
+    let voter = super::copies_are_trusted(lab)?;
+    let unwatched = "echo 0 >/sys/block/loop7/queue/iostats
+        until two-node-ha plan | grep 'does not count'; do sleep 1; done
+        (two-node-ha doctor || true) | grep 'counts no writes'
+        echo 1 >/sys/block/loop7/queue/iostats";
+    lab.sh(voter, unwatched, SETTLE)?;
+    lab.sh(voter.peer(), "drbdadm detach r0", COMMAND)?;
+    wait_for_advice(lab, voter, "disk-detached", "detached by hand")?;
+    lab.sh(
+        voter.peer(),
+        "grep ds:Diskless /proc/drbd; drbdadm attach r0",
+        COMMAND,
+    )?;
+    ensure!(
+        super::copies_are_trusted(lab)? == voter,
+        "the role has moved"
+    );
+    stage.acks.extend(writer.stop());
+    stage.check_writes()
 }
 
 fn stall(stage: &mut Stage, node: Node, hangs: bool) -> Result<()> {
     let (lab, writer) = (&stage.lab, start_writer(stage)?);
     let is_voter = agent::voter(lab, SETTLE)? == node;
-    delay(lab, node, if hangs { 3_600_000 } else { 3_000 })?;
+    delay(lab, node, if hangs { 3_600_000 } else { 1_500 })?;
     let words = if hangs {
         "/dev/loop7 hangs"
     } else {
-        "drbdadm attach"
+        "the agent has detached it"
     };
-    let commands = wait_for_advice(lab, node.peer(), "disk-failed", words)?;
+    wait_for_advice(lab, node.peer(), "disk-failed", words)?;
     // The role has left a node without a disk before the repair.
     agent::wait_for(
         lab,
@@ -99,19 +127,18 @@ fn stall(stage: &mut Stage, node: Node, hangs: bool) -> Result<()> {
         switch_on(lab, node)?;
     } else {
         delay(lab, node, 0)?;
-        let attach = commands.iter().find(|command| command.contains("attach"));
-        runbook::typed(
-            lab,
-            node,
-            attach.context("the remedy attaches nothing")?,
-            SETTLE,
-        )?;
     }
     super::copies_are_trusted(lab)?;
     let acks = writer.stop();
     let waited = outage(&acks);
     eprintln!("the clients have waited for {:.0} s", waited.as_secs_f64());
-    ensure!(waited <= PROMISED, "that is longer than {PROMISED:?}");
+    let promised = if hangs {
+        PROMISED_IF_HUNG
+    } else {
+        PROMISED_IF_SLOW
+    };
+    ensure!(waited <= promised, "that is longer than {promised:?}");
+    super::copies_are_the_same(lab)?;
     stage.acks.extend(acks);
     stage.check_writes()
 }

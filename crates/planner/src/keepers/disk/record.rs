@@ -41,7 +41,7 @@ pub enum Seen {
     InUse(Disk),
     /// DRBD is up, and does not.
     Unused(Disk),
-    /// DRBD is down.
+    /// DRBD is down, or the agent has detached the disk for being slow.
     Idle(Disk),
 }
 
@@ -61,7 +61,7 @@ pub enum Distrust {
 pub enum Place {
     #[default]
     InUse,
-    /// It is there, and DRBD is down.
+    /// It is there, and DRBD is not meant to use it.
     Idle,
     /// It is there, and DRBD has been without it since this second.
     Dropped(u64),
