@@ -13,7 +13,8 @@ use two_node_ha_disk::{atomic, space};
 use two_node_ha_node::Paths;
 use two_node_ha_planner::condition::{Condition, Kind};
 
-const UNAPPLIED: Kind = Kind::warning("size-unapplied", "The volume is to grow");
+/// The configured size is larger than the backing file.
+pub const UNAPPLIED: Kind = Kind::warning("size-unapplied", "The volume is to grow");
 /// One layer has grown, and the one above it has not.
 pub const UNFINISHED: Kind = Kind::warning("growth-unfinished", "The volume is to grow");
 

@@ -3,6 +3,7 @@
 use two_node_ha_host::backing_disk::{
     DISK_FAILED, NEWEST_COPY_LOST, STORAGE_DISK_FAILED, STORAGE_NEWEST_COPY_LOST,
 };
+use two_node_ha_host::volume_size::UNAPPLIED;
 use two_node_ha_planner::condition::{Condition, Kind};
 
 /// For each volume: the kinds of its failed disk, and the conditions whose advice supposes that both disks work.
@@ -57,6 +58,17 @@ pub(super) fn replace_guesses(all: &mut [Condition]) {
     }
 }
 
+/// A disk that has failed may report any size, and `apply` cannot grow it.
+pub(super) fn drop_sizes_of_failed_disks(all: &mut Vec<Condition>) {
+    let has_failed = |one: &&Condition| one.is(DISK_FAILED) || one.is(NEWEST_COPY_LOST);
+    let nodes: Vec<_> = all
+        .iter()
+        .filter(has_failed)
+        .map(|one| one.node.clone())
+        .collect();
+    all.retain(|one| !(one.is(UNAPPLIED) && nodes.contains(&one.node)));
+}
+
 #[cfg(test)]
 mod tests {
     use two_node_ha_planner::State;
@@ -83,6 +95,17 @@ mod tests {
                 behind.what,
                 "the volume has no replica: the disk has failed"
             );
+        }
+    }
+
+    #[test]
+    fn the_size_of_a_failed_disk_is_no_condition_and_that_of_the_other_disk_is() {
+        for (node, is_shown) in [(0, false), (1, true)] {
+            let mut agents = resyncing_agents();
+            agents[0].raise(DISK_FAILED.raise("the disk has failed: /disk"));
+            agents[node].raise(UNAPPLIED.raise("volume.size is not applied"));
+            let all = of(agents).conditions();
+            assert_eq!(all.iter().any(|one| one.is(UNAPPLIED)), is_shown);
         }
     }
 
