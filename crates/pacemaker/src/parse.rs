@@ -111,6 +111,10 @@ pub fn parse_crm_mon(xml: &str) -> Result<Status, Error> {
     if let Some(failures) = child(root, "failures") {
         status.failures = all(failures, "failure", failure)?;
     }
+    if let Some(bans) = child(root, "bans") {
+        let ids = bans.children().filter_map(|ban| ban.attribute("id"));
+        status.bans = ids.map(str::to_owned).collect();
+    }
     if let Some(history) = child(root, "fence_history") {
         status.fence_history = all(history, "fence_event", fence_event)?;
     }

@@ -23,6 +23,9 @@ pub struct Status {
     pub failures: Vec<FailedOperation>,
     /// The fencing history: running fencings first, then the newest.
     pub fence_history: Vec<FenceEvent>,
+    /// The ids of the constraints that keep a resource, or its promotion, from a node.
+    #[serde(default)]
+    pub bans: Vec<String>,
 }
 
 /// A node.

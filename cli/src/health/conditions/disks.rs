@@ -4,7 +4,10 @@ use two_node_ha_host::backing_disk::{
     DISK_FAILED, NEWEST_COPY_LOST, STORAGE_DISK_FAILED, STORAGE_NEWEST_COPY_LOST,
 };
 use two_node_ha_host::volume_size::UNAPPLIED;
+use two_node_ha_pacemaker::lead_ban_id;
 use two_node_ha_planner::condition::{Condition, Kind};
+
+use crate::health::picture::PairStatus;
 
 /// For each volume: the kinds of its failed disk, and the conditions whose advice supposes that both disks work.
 const GUESSES: [([Kind; 2], &[&str]); 2] = [
@@ -58,6 +61,27 @@ pub(super) fn replace_guesses(all: &mut [Condition]) {
     }
 }
 
+/// A plain `alone` refuses a copy that the peer has banned.
+pub(super) fn advise_on_banned_copy(pair: &PairStatus, all: &mut [Condition]) {
+    let Ok(cluster) = &pair.cluster else { return };
+    // Without a remedy, it has the failed disk as its cause already.
+    let is_advised = |one: &&mut Condition| one.id == "copy-may-be-older" && one.remedy.is_some();
+    for condition in all.iter_mut().filter(is_advised) {
+        let Some(peer) = condition.node.as_ref().map(|node| &pair.other(node).name) else {
+            continue;
+        };
+        if cluster
+            .bans
+            .contains(&lead_ban_id(&pair.config.volume.resource, peer))
+        {
+            condition.remedy = Some(format!(
+                "switch {peer} on: it has recorded that its copy is newer. If that is impossible, make sure that it is \
+                 off, and give its last writes up: `two-node-ha alone --give-up {peer}`"
+            ));
+        }
+    }
+}
+
 /// A disk that has failed may report any size, and `apply` cannot grow it.
 pub(super) fn drop_sizes_of_failed_disks(all: &mut Vec<Condition>) {
     let has_failed = |one: &&Condition| one.is(DISK_FAILED) || one.is(NEWEST_COPY_LOST);
@@ -106,6 +130,28 @@ mod tests {
             agents[node].raise(UNAPPLIED.raise("volume.size is not applied"));
             let all = of(agents).conditions();
             assert_eq!(all.iter().any(|one| one.is(UNAPPLIED)), is_shown);
+        }
+    }
+
+    #[test]
+    fn only_a_copy_that_the_peer_has_banned_gets_the_advice_to_give_writes_up() {
+        for (by, is_banned) in [("haone", true), ("hatwo", false)] {
+            let mut agents = resyncing_agents();
+            let older = Kind::degraded("copy-may-be-older", "A node has started alone");
+            agents[1].raise(
+                older
+                    .raise("it may be older")
+                    .with_remedy("`two-node-ha alone`"),
+            );
+            let mut pair = of(agents);
+            let xml = format!(
+                "<pacemaker-result><summary/><nodes/><bans><ban id=\"{}\"/></bans><status code=\"0\"/></pacemaker-result>",
+                lead_ban_id("r0", by)
+            );
+            pair.cluster.as_mut().unwrap().bans =
+                two_node_ha_pacemaker::parse_crm_mon(&xml).unwrap().bans;
+            let advice = expect_raised("copy-may-be-older", &pair.conditions()).advice();
+            assert_eq!(advice.contains("--give-up haone"), is_banned, "{advice}");
         }
     }
 

@@ -38,6 +38,7 @@ impl PairStatus {
         // Last, so that the verdict names it only if the datastore has nothing as bad.
         found.extend(storage::find(self));
         disks::replace_guesses(&mut found);
+        disks::advise_on_banned_copy(self, &mut found);
         disks::drop_sizes_of_failed_disks(&mut found);
         let mut all = merge_equal(found);
         // The voter has nothing to take over. Without its disk, the pair has only one copy all the same.
