@@ -2,6 +2,7 @@
 
 mod lists;
 mod pods;
+mod room;
 #[cfg(test)]
 pub mod tests;
 mod transfer;
@@ -11,12 +12,16 @@ use std::sync::atomic::Ordering;
 use std::time::{Duration, SystemTime};
 
 use two_node_ha_config::Config;
-use two_node_ha_host::containerd::Containerd;
+use two_node_ha_host::containerd::{Containerd, Settings};
 use two_node_ha_host::store::Record as _;
+use two_node_ha_host::store::image_tags::ImageTags;
 use two_node_ha_host::store::image_transfer::ImageTransfer;
+use two_node_ha_kube::kubelet::{self, DiskThresholds};
 use two_node_ha_planner::condition::Condition;
 use two_node_ha_planner::images::{self, Digest, Needed};
-use two_node_ha_planner::keepers::images::{GRACE, Pause, Pin, Stage, Step, Store, View, decide};
+use two_node_ha_planner::keepers::images::{
+    Agreed, GRACE, Pause, Pin, Space, Stage, Step, Store, View, decide,
+};
 use two_node_ha_protocol::peer::{Order, Refusal, Request, Response, VERSION};
 
 use super::board::Board;
@@ -24,10 +29,11 @@ use super::health::Duty;
 use super::keeper::{Context, Decide, Keeper, Name};
 use crate::act::Error;
 pub use lists::Lists;
+use room::Disk;
 
 /// How long a new voter leaves its processor and its API server to the pods that start.
 const TAKEOVER: Duration = Duration::from_secs(45);
-/// The pods are read again after so long, and sooner if containerd has changed.
+/// The pods and the kubelet's thresholds are read again after so long, and the pods sooner if containerd has changed.
 const REREADING: Duration = Duration::from_secs(60);
 /// The first pause after a failure. For an image it doubles, up to the longest.
 const RETRY: Duration = Duration::from_secs(10);
@@ -52,6 +58,14 @@ pub struct Images {
     /// The images of this node's pods without their digests, and when they are read again.
     pods: Option<Vec<Needed>>,
     pods_due: Duration,
+    /// containerd's settings with the command that pulls an image, and whether they were read since its last change.
+    settings: Option<(Settings, String)>,
+    are_settings_current: bool,
+    /// The kubelet's last answer, and when it is asked again.
+    thresholds: Option<DiskThresholds>,
+    thresholds_due: Duration,
+    /// The record of the tags, once it has been read.
+    agreed: Option<Agreed>,
     exchange_due: Duration,
     setbacks: BTreeMap<Digest, Setback>,
     /// Whether what the transfer has left has to go.
@@ -93,8 +107,14 @@ impl Images {
             .duty
             .filter(|_| cx.config.workloads.keep_images);
         let is_due = cx.now >= self.pods_due || has_changed && self.pods.is_some();
+        self.are_settings_current &= !has_changed;
         if let Some(duty) = duty.filter(|_| is_due) {
-            let read = pods::read(cx, duty, containerd.read_sandbox());
+            if changed.is_some() && !self.are_settings_current {
+                self.ask_containerd(containerd)?;
+            }
+            let settings = self.settings.as_ref();
+            let sandbox = settings.and_then(|(settings, _)| settings.sandbox.clone());
+            let read = pods::read(cx, duty, sandbox);
             self.pods_due = cx.now + if read.is_ok() { REREADING } else { RETRY };
             // The last list stands while the API is away.
             match read {
@@ -102,7 +122,39 @@ impl Images {
                 Err(why) => tracing::debug!(why, "the images of this node's pods are not known"),
             }
         }
+        if duty.is_some()
+            && changed.is_some()
+            && cx.now >= self.thresholds_due
+            && let Err(why) = self.ask_kubelet(cx)
+        {
+            tracing::debug!(why, "the kubelet's thresholds are not known");
+        }
         Ok(store)
+    }
+
+    /// The last settings stand while somebody has broken their file.
+    fn ask_containerd(&mut self, containerd: &Containerd<'_>) -> Result<(), Error> {
+        let read = containerd.read_settings().and_then(|settings| {
+            let pull = containerd.advise_pull(&settings)?;
+            Ok((settings, pull))
+        });
+        match read {
+            Ok(read) => (self.settings, self.are_settings_current) = (Some(read), true),
+            Err(error) if self.settings.is_none() => return Err(Error::local(error)),
+            Err(error) => tracing::debug!(%error, "containerd's settings cannot be read"),
+        }
+        Ok(())
+    }
+
+    /// The last answer stands while the kubelet or the API is away.
+    fn ask_kubelet(&mut self, cx: &Context<'_>) -> Result<DiskThresholds, String> {
+        let asked = read_thresholds(cx);
+        self.thresholds_due = cx.now + if asked.is_ok() { REREADING } else { RETRY };
+        let thresholds = asked.or_else(|why| self.thresholds.clone().ok_or(why))?;
+        if self.thresholds.replace(thresholds.clone()).as_ref() != Some(&thresholds) {
+            self.setbacks.clear();
+        }
+        Ok(thresholds)
     }
 
     fn look(&mut self, cx: &Context<'_>) -> Result<View, Error> {
@@ -116,11 +168,13 @@ impl Images {
         }
         let containerd = find_containerd(cx)?;
         let store = self.refresh(&containerd, cx)?;
-        let resolve = |one: &Needed| Needed {
-            digest: store
-                .get(one.name.as_str())
-                .map(|stored| stored.digest.clone()),
-            ..one.clone()
+        let resolve = |one: &Needed| {
+            let stored = store.get(one.name.as_str());
+            Needed {
+                digest: stored.map(|stored| stored.digest.clone()),
+                arrived: stored.and_then(|stored| stored.arrived),
+                ..one.clone()
+            }
         };
         let own = self
             .pods
@@ -151,6 +205,13 @@ impl Images {
             true => (record.image, Stage::Spoilt),
             false => (record.image.clone(), record.find_stage(&read_boot(cx))),
         });
+        view.agreed = self.agreed.get_or_insert_with(|| read_agreed(cx)).clone();
+        let disk = Disk::measure(containerd.root())
+            .ok()
+            .zip(self.thresholds.clone());
+        view.space = disk
+            .as_ref()
+            .map_or(Space::Scarce, |(disk, kubelet)| disk.judge(kubelet));
         view.expired = self.list_expired(&view, cx.now);
         let missing = Vec::from_iter(
             view.list_missing()
@@ -160,14 +221,15 @@ impl Images {
         self.setbacks.retain(|image, _| missing.contains(image));
         if !missing.is_empty() {
             view.obstacle = transfer::find_obstacle(cx);
-            let room = containerd
-                .read_reserve()
-                .and_then(|reserve| containerd.measure_room(reserve));
-            let room = room.unwrap_or(u64::MAX);
+            let find_room = |image| {
+                let rank = cx.board.images().find_rank(image);
+                disk.as_ref()
+                    .map_or(u64::MAX, |(disk, kubelet)| disk.find_room(kubelet, rank))
+            };
             let lasting = self
                 .setbacks
                 .iter()
-                .filter(|(_, one)| cx.now < one.due || room < one.room);
+                .filter(|(image, one)| cx.now < one.due || find_room(*image) < one.room);
             view.setbacks = lasting
                 .map(|(image, one)| (image.clone(), one.why.clone()))
                 .collect();
@@ -240,8 +302,12 @@ impl Images {
         image: &Digest,
         cx: &Context<'_>,
     ) -> Result<(), Error> {
+        let containerd = find_containerd(cx)?;
+        let thresholds = self.ask_kubelet(cx).map_err(transfer::Error::NoThresholds);
         let least_room = self.setbacks.get(image).map_or(0, |last| last.room);
-        let fetched = transfer::fetch(&find_containerd(cx)?, name, image, least_room, cx);
+        let fetched = thresholds.and_then(|kubelet| {
+            transfer::fetch(&containerd, name, image, least_room, &kubelet, cx)
+        });
         cx.board.images().progress = None;
         let Err(error) = fetched else {
             return Ok(());
@@ -254,6 +320,36 @@ impl Images {
             }
             _ => Err(self.note_setback(image, error.to_string(), 0)),
         }
+    }
+
+    /// `seen` is what the decision was made on.
+    fn tag(
+        &mut self,
+        from: &str,
+        name: &images::Name,
+        image: &Digest,
+        seen: &Store,
+        cx: &Context<'_>,
+    ) -> Result<(), Error> {
+        let containerd = find_containerd(cx)?;
+        let now = containerd.list().map_err(Error::local)?;
+        let [before, now] =
+            [seen, &now].map(|store| store.get(name.as_str()).map(|one| &one.digest));
+        if before != now {
+            return Err(Error::local(format!(
+                "{name} has just changed on this node"
+            )));
+        }
+        containerd
+            .tag(from, name)
+            .map_err(|error| self.note_setback(image, error.to_string(), 0))
+    }
+
+    /// A full disk must not hold up the steps that follow. Without the file, the next agent goes by an older record.
+    fn record(&mut self, agreed: &Agreed, cx: &Context<'_>) -> Result<(), Error> {
+        self.agreed = Some(agreed.clone());
+        let written = ImageTags::new(agreed.clone()).write(&cx.paths.image_tags());
+        written.map_err(Error::local)
     }
 
     fn clean_up(&mut self, cx: &Context<'_>) -> Result<(), Error> {
@@ -281,6 +377,21 @@ fn read_record(cx: &Context<'_>) -> Option<ImageTransfer> {
         .flatten()
 }
 
+/// A record that cannot be read is none, and is written anew.
+fn read_agreed(cx: &Context<'_>) -> Agreed {
+    let record = ImageTags::read(&cx.paths.image_tags()).ok().flatten();
+    record.map(|record| record.agreed).unwrap_or_default()
+}
+
+fn read_thresholds(cx: &Context<'_>) -> Result<DiskThresholds, String> {
+    let node = cx
+        .config
+        .this_node()
+        .ok_or("this host is neither of the two nodes")?;
+    let api = cx.board.api.get(cx.outside.runner, cx.config, cx.paths)?;
+    Ok(kubelet::read_disk_thresholds(&api, node)?)
+}
+
 fn read_boot(cx: &Context<'_>) -> String {
     std::fs::read_to_string(cx.paths.boot_id())
         .unwrap_or_default()
@@ -297,12 +408,14 @@ impl Keeper for Images {
 
     fn observe(&mut self, cx: &Context<'_>) -> Result<View, Error> {
         let looked = self.look(cx);
-        let ctr = find_containerd(cx)
-            .map_or_else(|_| "ctr".into(), |containerd| containerd.call().to_string());
+        let pull = self
+            .settings
+            .as_ref()
+            .map_or("ctr images pull", |(_, pull)| pull);
         let mut lists = cx.board.images();
         match &looked {
             Ok(view) if view.pause.is_some() => {}
-            Ok(view) => lists.last_look = Some(Ok((view.clone(), ctr))),
+            Ok(view) => lists.last_look = Some(Ok((view.clone(), pull.into()))),
             Err(why) => lists.last_look = Some(Err(why.to_string())),
         }
         looked
@@ -317,13 +430,15 @@ impl Keeper for Images {
             set.map_err(Error::local)
         };
         // The time of a file is too coarse for a change that follows a look at once.
-        self.store.take_if(|_| *step != Step::Exchange);
+        let seen = self
+            .store
+            .take_if(|_| !matches!(step, Step::Exchange | Step::Record(_)));
+        let seen = seen.map(|(_, store)| store).unwrap_or_default();
         match step {
             Step::Exchange => self.exchange(cx),
             Step::Fetch(name, image) => self.fetch(name, image, cx),
-            Step::Tag { from, name, digest } => find_containerd(cx)?
-                .tag(from, name)
-                .map_err(|error| self.note_setback(digest, error.to_string(), 0)),
+            Step::Tag { from, name, digest } => self.tag(from, name, digest, &seen, cx),
+            Step::Record(agreed) => self.record(agreed, cx),
             Step::CleanUp => self.clean_up(cx),
             Step::Pin(names) => set_pins(names, true),
             Step::Unpin(names) => set_pins(names, false),

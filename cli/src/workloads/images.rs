@@ -9,7 +9,7 @@ use two_node_ha_host::wait::Lasting;
 use two_node_ha_kube::claim_user::ClaimUser;
 use two_node_ha_kube::survey::Survey;
 use two_node_ha_planner::condition::Condition;
-use two_node_ha_planner::images::{Digest, IMAGE_MISSING, IMAGE_TRANSFER, Name};
+use two_node_ha_planner::images::{Digest, IMAGE_MISSING, IMAGE_TRANSFER, Name, is_kept_as_newer};
 
 use crate::site::Site;
 use crate::waiting::waiting_for;
@@ -172,17 +172,30 @@ impl Images {
             };
             // A move may be the cure for a voter whose containerd does not answer.
             let here = nodes.read_digests(false, &names).unwrap_or_default();
-            let missing = self
-                .0
-                .iter()
-                .find(|(name, (runs, _))| match here.get(name) {
-                    Some(digest) => there.get(name) != Some(digest),
-                    None => *runs && !there.contains_key(name),
-                });
+            let differing =
+                Vec::from_iter(
+                    self.0
+                        .iter()
+                        .filter(|(name, (runs, _))| match here.get(name) {
+                            Some(digest) => there.get(name) != Some(digest),
+                            None => *runs && !there.contains_key(name),
+                        }),
+                );
+            if differing.is_empty() {
+                return Ok(());
+            }
+            let conditions = nodes.read_conditions();
+            let missing = differing.iter().find(|(name, _)| {
+                !(there.contains_key(name) && is_kept_as_newer(name, &conditions))
+            });
             let Some((name, (_, pod))) = missing else {
+                for (name, (_, pod)) in differing {
+                    outln!(
+                        "  the pod {pod} will start with the image that {target} has as {name}, which is another one"
+                    );
+                }
                 return Ok(());
             };
-            let conditions = nodes.read_conditions();
             let find = |kind| conditions.iter().find(|one| one.is(kind));
             let words = format!("it lacks the image of the pod {pod}: {name}");
             if let Some(transfer) = find(IMAGE_TRANSFER) {
@@ -299,6 +312,19 @@ mod tests {
                 passes,
                 "{voter:?} {target:?} {runs}: {refusal}"
             );
+        }
+    }
+
+    #[test]
+    fn a_tag_that_the_target_keeps_as_newer_ends_the_wait() {
+        for (kept, target, passes) in [
+            ("docker.io/library/shop:latest", Some('b'), true),
+            ("docker.io/library/shop:latest", None, false),
+            ("docker.io/library/web:latest", Some('b'), false),
+        ] {
+            let warning = two_node_ha_planner::images::warn_of_newer(&[kept], "haone");
+            let (_, refusal) = wait(Ok(Some('a')), target, true, u64::MAX, Some(warning));
+            assert_eq!(refusal.is_empty(), passes, "{kept} {target:?}");
         }
     }
 

@@ -16,6 +16,7 @@ pub mod endpoints;
 pub mod event;
 pub mod fit;
 pub mod hindrance;
+pub mod kubelet;
 pub mod lease;
 mod metadata;
 pub mod node;

@@ -432,6 +432,12 @@ impl Paths {
         self.state().join("image-transfer.json")
     }
 
+    /// The record of what the images' tags last meant on both nodes.
+    #[must_use]
+    pub fn image_tags(&self) -> PathBuf {
+        self.state().join("image-tags.json")
+    }
+
     /// The record of this node's last takeover.
     #[must_use]
     pub fn takeover(&self) -> PathBuf {

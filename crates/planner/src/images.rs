@@ -7,7 +7,7 @@ use std::fmt;
 
 use serde::{Deserialize, Serialize};
 
-use crate::condition::Kind;
+use crate::condition::{Condition, Kind};
 use crate::printable::excerpt;
 
 /// The node lacks an image of a pod with a claim that would move to it.
@@ -17,6 +17,33 @@ pub const IMAGES_UNCHECKED: Kind =
     Kind::unknown("images-unchecked", "A container image is missing");
 /// The node is copying an image from its peer.
 pub const IMAGE_TRANSFER: Kind = Kind::busy("image-transfer", "A container image is missing");
+/// A tag means another image on the node than on its peer, and stays, because the peer's is not known to be newer.
+const IMAGE_NEWER: Kind = Kind::warning(
+    "image-newer",
+    "The nodes have different images under one tag",
+);
+
+/// The warning about the tags that a node does not give up for those of its peer.
+#[must_use]
+pub fn warn_of_newer(names: &[&str], peer: &str) -> Condition {
+    IMAGE_NEWER
+        .raise(format!(
+            "it keeps an image of its own under a tag that pods on {peer} use, and they would start here with that image: {}",
+            names.join(", ")
+        ))
+        .with_remedy(format!(
+            "if they should not, delete that tag here, and it is copied from {peer}. Otherwise bring the same image to {peer}"
+        ))
+}
+
+/// Whether that warning is among a node's conditions, and has this tag.
+#[must_use]
+pub fn is_kept_as_newer(name: &Name, conditions: &[Condition]) -> bool {
+    let warnings = conditions.iter().filter(|one| one.is(IMAGE_NEWER));
+    warnings
+        .filter_map(|one| one.what.rsplit_once(": "))
+        .any(|(_, names)| names.split(", ").any(|one| one == name.as_str()))
+}
 
 /// The limit of a list of images or of blobs. A node runs some hundred containers, and an image has at most 127 layers.
 pub const MOST: usize = 1000;
@@ -154,6 +181,9 @@ pub struct Needed {
     pub name: Name,
     /// What the name means on the pod's node; `None` if that node lacks the image.
     pub digest: Option<Digest>,
+    /// When the pod's node got that image, in seconds since 1970.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub arrived: Option<u64>,
     pub rank: Rank,
     /// One of the pods of that rank, with its namespace.
     pub pod: String,

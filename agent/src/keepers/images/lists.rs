@@ -23,7 +23,7 @@ pub struct Lists {
     told: Option<List>,
     /// How often the peer has begun an exchange, or has connected.
     round: u64,
-    /// The keeper's last view, and how `ctr` is called on this node.
+    /// The keeper's last view, and the command that pulls an image on this node.
     pub(super) last_look: Option<Result<(View, String), String>>,
     /// The image that is arriving, with the bytes so far and in all.
     pub(super) progress: Option<(Name, Arc<AtomicU64>, u64)>,
@@ -36,6 +36,16 @@ impl Lists {
             .iter()
             .flatten()
             .any(|one| one.digest.as_ref() == Some(image))
+    }
+
+    /// The highest rank of the peer's pods with this image.
+    pub(super) fn find_rank(&self, image: &Digest) -> Rank {
+        let theirs = self.theirs.iter().flatten();
+        let users = theirs.filter(|one| one.digest.as_ref() == Some(image));
+        users
+            .map(|one| one.rank)
+            .max()
+            .unwrap_or(Rank::WithoutClaim)
     }
 
     /// The peer may have booted, and its pods may have changed meanwhile.
@@ -81,7 +91,7 @@ pub(super) fn find_conditions(
     };
     let peer = &peer.name;
     let why = match (&lists.last_look, &lists.theirs) {
-        (Some(Ok((view, ctr))), Some(theirs)) => {
+        (Some(Ok((view, pull))), Some(theirs)) => {
             // The keeper does not look while it copies.
             let view = View {
                 theirs: Some(theirs.clone()),
@@ -94,7 +104,7 @@ pub(super) fn find_conditions(
                 ))
             });
             return view
-                .find_conditions(peer, ctr)
+                .find_conditions(peer, pull)
                 .into_iter()
                 .chain(arriving)
                 .collect();

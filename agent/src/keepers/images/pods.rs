@@ -48,6 +48,7 @@ pub fn list(
                     Needed {
                         name,
                         digest: None,
+                        arrived: None,
                         rank,
                         pod: pod.name(),
                         runs,

@@ -12,6 +12,7 @@ use two_node_ha_node::Paths;
 use two_node_ha_planner::condition::expect_raised;
 use two_node_ha_planner::images::{Blob, Description, Rank};
 use two_node_ha_planner::keepers::Next;
+use two_node_ha_planner::keepers::images::INCOMING;
 use two_node_ha_planner::world;
 
 use super::*;
@@ -27,6 +28,7 @@ pub fn need(digit: char) -> Needed {
     Needed {
         name: "localhost/shop:1".to_owned().try_into().unwrap(),
         digest: Some(digest(digit)),
+        arrived: Some(200),
         rank: Rank::WithClaimOnVoter,
         pod: "default/shop-0".into(),
         runs: true,
@@ -97,10 +99,16 @@ fn with_spare(
             0,
             listed,
         )
+        .answer(
+            &format!("{}/snap/k8s/current/bin/containerd", root.path().display()),
+            0,
+            "",
+        )
         .absent("");
     let outside = place.outside(&runner, voter);
     let mut keeper = Images {
         pods: Some(Vec::new()),
+        thresholds: Some(DiskThresholds::default()),
         ..Images::default()
     };
     test(&mut keeper, &mut place.context(&outside), &runner);
@@ -126,7 +134,9 @@ fn a_spare_promises_nothing_before_it_knows_and_begins_no_transfer_that_does_not
         }
         let missing = expect_raised("image-missing", &find_conditions(cx.board, cx.config));
         assert!(
-            missing.what.contains("before the kubelet would evict pods"),
+            missing
+                .what
+                .contains("before the kubelet would delete images"),
             "{missing:?}"
         );
         assert!(!cx.paths.image_transfer().exists());
@@ -140,6 +150,74 @@ fn a_spare_promises_nothing_before_it_knows_and_begins_no_transfer_that_does_not
         cx.board.images().progress = Some((need('a').name, Default::default(), 1 << 20));
         expect_raised("image-transfer", &find_conditions(cx.board, cx.config));
     });
+}
+
+#[test]
+fn nothing_is_copied_by_a_guess_at_the_kubelets_thresholds() {
+    let voter = Voter::default();
+    with_spare("", CONNECTED, &voter, |keeper, cx, _| {
+        keeper.thresholds = None;
+        for _ in 0..3 {
+            play(keeper, cx);
+        }
+        let missing = expect_raised("image-missing", &find_conditions(cx.board, cx.config));
+        assert!(
+            missing.what.contains("how much space the kubelet wants"),
+            "{missing:?}"
+        );
+        assert_eq!(*voter.asked.borrow(), 1, "only the exchange");
+    });
+}
+
+#[test]
+fn the_copy_for_a_pod_without_a_claim_is_unpinned_at_the_kubelets_threshold() {
+    let listed = format!(
+        "localhost/shop:1 type {} io.cri-containerd.pinned=pinned,two-node-ha/pinned=true",
+        digest('a')
+    );
+    with_spare(
+        &listed,
+        CONNECTED,
+        &Voter::default(),
+        |keeper, cx, runner| {
+            play(keeper, cx);
+            let stateless = Needed {
+                rank: Rank::WithoutClaim,
+                ..need('a')
+            };
+            cx.board.images().exchange(Some(vec![stateless]), cx.config);
+            for (bytes, unpinned) in [(0, 0), (u64::MAX, 1)] {
+                keeper.thresholds.as_mut().unwrap().bytes = vec![kubelet::Threshold::Amount(bytes)];
+                play(keeper, cx);
+                assert_eq!(count_calls(runner, "images label"), unpinned);
+            }
+        },
+    );
+}
+
+#[test]
+fn the_next_agent_knows_which_tags_have_agreed_and_replaces_none_that_has_just_changed() {
+    let listed = format!(
+        "localhost/shop:1 type {} io.cri-containerd.pinned=pinned",
+        digest('a')
+    );
+    with_spare(
+        &listed,
+        CONNECTED,
+        &Voter::default(),
+        |keeper, cx, runner| {
+            for _ in 0..2 {
+                play(keeper, cx);
+            }
+            cx.board.images().exchange(Some(vec![need('b')]), cx.config);
+            let view = Images::default().observe(cx).unwrap();
+            assert_eq!(view.list_missing(), [&need('b')]);
+            for (seen, tagged) in [(Store::new(), 0), (view.store, 1)] {
+                let _ = keeper.tag(INCOMING, &need('b').name, &digest('b'), &seen, cx);
+                assert_eq!(count_calls(runner, "images tag"), tagged);
+            }
+        },
+    );
 }
 
 #[test]

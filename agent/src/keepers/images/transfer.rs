@@ -14,9 +14,11 @@ use two_node_ha_host::containerd::{self, Containerd};
 use two_node_ha_host::peer::client::{self, Client};
 use two_node_ha_host::store::image_transfer::ImageTransfer;
 use two_node_ha_host::store::{self, Record as _};
+use two_node_ha_kube::kubelet::DiskThresholds;
 use two_node_ha_planner::images::{Description, Digest, MOST, Name};
 use two_node_ha_protocol::peer::{Order, Request, Response, VERSION};
 
+use super::room::{Disk, estimate_size};
 use super::{read_boot, read_record};
 use crate::keepers::keeper::Context;
 
@@ -35,7 +37,7 @@ pub enum Error {
     #[error("it goes on once {0}")]
     GaveWay(String),
     #[error(
-        "it needs about {} in {directory}, where {} are left before the kubelet would evict pods (`df -h {directory}`)",
+        "it needs about {} in {directory}, where {} are left before the kubelet would delete images or evict pods (`df -h {directory}`)",
         rounded_size(*needed), rounded_size(*room)
     )]
     NoRoom {
@@ -43,6 +45,8 @@ pub enum Error {
         room: u64,
         directory: String,
     },
+    #[error("it is not known how much space the kubelet wants free: {0}")]
+    NoThresholds(String),
     #[error("{0}")]
     Peer(String),
     #[error("the peer's processor is {0}, and its images do not run here")]
@@ -60,7 +64,10 @@ pub enum Error {
 impl Error {
     /// Whether the layers that have arrived have to go.
     pub fn spoils(&self) -> bool {
-        !matches!(self, Self::GaveWay(_) | Self::Peer(_))
+        !matches!(
+            self,
+            Self::GaveWay(_) | Self::NoThresholds(_) | Self::Peer(_)
+        )
     }
 }
 
@@ -122,15 +129,17 @@ pub fn fetch(
     name: &Name,
     image: &Digest,
     least_room: u64,
+    kubelet: &DiskThresholds,
     cx: &Context<'_>,
 ) -> Result<(), Error> {
     let description = describe(image, cx)?;
     let blobs = containerd.list_lacking(&description)?;
-    let reserve = containerd.read_reserve()?;
-    let (needed, room) = (
-        Containerd::estimate_size(&blobs).max(least_room),
-        containerd.measure_room(reserve)?,
-    );
+    let rank = cx.board.images().find_rank(image);
+    let measure_room = || match Disk::measure(containerd.root()) {
+        Ok(disk) => Ok(disk.find_room(kubelet, rank)),
+        Err(error) => Err(Error::Io("measuring containerd's disk", error)),
+    };
+    let (needed, room) = (estimate_size(&blobs).max(least_room), measure_room()?);
     let no_room = |needed, room| Error::NoRoom {
         needed,
         room,
@@ -157,7 +166,7 @@ pub fn fetch(
     };
     cx.board.images().progress = Some((name.clone(), Arc::clone(&archive.progress), size));
     let began = Instant::now();
-    let check_room = || match containerd.measure_room(reserve)? {
+    let check_room = || match measure_room()? {
         // The estimate was too low, or another program has filled the disk. So the next attempt waits for twice as much.
         0 => Err(no_room(needed.saturating_mul(2), 0)),
         _ => Ok(()),

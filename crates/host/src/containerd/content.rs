@@ -5,9 +5,11 @@ use std::collections::BTreeSet;
 use std::fs::File;
 use std::io::Read as _;
 use std::path::PathBuf;
+use std::time::SystemTime;
 
 use serde::Deserialize;
 use two_node_ha_planner::images::{Blob, Description, Digest, MOST};
+use two_node_ha_planner::keepers::images::is_transient;
 
 use super::{Containerd, Error, failed_to};
 
@@ -68,6 +70,17 @@ impl Containerd<'_> {
         self.root
             .join("io.containerd.content.v1.content/blobs")
             .join(blob.path())
+    }
+
+    /// When this node got an image, in seconds since 1970. containerd gives a blob the time at which it has stored it.
+    pub(super) fn read_arrival(&self, image: &Digest) -> Option<u64> {
+        let stored = self.locate(image).metadata().ok()?.modified().ok()?;
+        Some(
+            stored
+                .duration_since(SystemTime::UNIX_EPOCH)
+                .ok()?
+                .as_secs(),
+        )
     }
 
     pub fn describe(&self, image: &Digest) -> Result<Description, Error> {
@@ -147,11 +160,27 @@ impl Containerd<'_> {
                 Ok(file) if file.metadata().is_ok_and(|file| file.len() == size) => {
                     Ok((file, size))
                 }
-                // With `discard_unpacked_layers`, containerd deletes a layer once it is unpacked.
-                _ => Err(Error::Incomplete(image.clone())),
+                _ => Err(Error::LayerAbsent {
+                    image: image.clone(),
+                    layer: digest.clone(),
+                    pull: self.advise_repair(image)?,
+                }),
             }
         };
         wanted.iter().map(open).collect()
+    }
+
+    /// The command that fetches this very image again. Its tag may mean another one in the registry by now.
+    fn advise_repair(&self, image: &Digest) -> Result<String, Error> {
+        let store = self.list()?;
+        let named = store
+            .iter()
+            .find(|(name, one)| one.digest == *image && !is_transient(name));
+        let repository = named
+            .and_then(|(name, _)| name.split_once('@').or(name.rsplit_once(':')))
+            .map_or("REPOSITORY", |(repository, _)| repository);
+        let pull = self.advise_pull(&self.read_settings()?)?;
+        Ok(format!("{pull} {repository}@{image}"))
     }
 
     /// The blobs of that image that this node lacks, each once.

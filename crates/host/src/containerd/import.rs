@@ -29,7 +29,7 @@ pub struct Import {
 impl Containerd<'_> {
     /// Starts the import, and returns the input of `ctr`.
     pub fn begin_import(&self, image: &Description) -> Result<(Import, ChildStdin), Error> {
-        let snapshotter = self.read_setting(&["snapshotter"]);
+        let snapshotter = self.read_settings()?.snapshotter;
         let options = [("platform", &image.platform), ("snapshotter", &snapshotter)];
         let options = options
             .iter()

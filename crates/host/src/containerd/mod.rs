@@ -2,7 +2,7 @@
 
 mod content;
 pub mod import;
-mod room;
+mod settings;
 #[cfg(test)]
 mod tests;
 
@@ -18,6 +18,7 @@ use two_node_ha_planner::images::{Digest, Name};
 use two_node_ha_planner::keepers::images::{Pin, Store, Stored, is_transient};
 
 use crate::snap::arguments::Arguments;
+pub use settings::Settings;
 
 const COMMAND: Duration = Duration::from_secs(60);
 /// The label by which containerd tells the kubelet not to delete an image.
@@ -40,6 +41,15 @@ pub enum Error {
         "containerd has the image {0} without the parts for this machine. Pull or import it again"
     )]
     Incomplete(Digest),
+    #[error(
+        "containerd has the image {image} without its layer {layer}. It does not download a layer whose files another image has \
+         unpacked, and deletes layers if `discard_unpacked_layers` is on. On that node, import the image again, or type `{pull}`"
+    )]
+    LayerAbsent {
+        image: Digest,
+        layer: Digest,
+        pull: String,
+    },
     #[error("the blob {0} is not a part of that image")]
     Unrelated(Digest),
 }
@@ -71,7 +81,8 @@ impl<'a> Containerd<'a> {
         config: &'a Config,
         paths: &'a Paths,
     ) -> Result<Self, Error> {
-        let arguments = read_arguments(config, paths, "containerd")?;
+        let arguments = Arguments::read(&paths.at(&config.k8s.arguments_file("containerd")))
+            .map_err(Error::Failed)?;
         let read = |name, usual| paths.at(&config.k8s.expand(arguments.get(name).unwrap_or(usual)));
         Ok(Self {
             runner,
@@ -94,12 +105,14 @@ impl<'a> Containerd<'a> {
         database.metadata().and_then(|file| file.modified()).ok()
     }
 
+    fn call_program(&self, name: &str) -> Call {
+        let snap = Path::new("/snap").join(&self.config.k8s.snap);
+        Call::new(self.paths.at(&snap.join("current/bin").join(name)), COMMAND)
+    }
+
     /// `ctr` with the options that each of its commands needs.
     pub fn call(&self) -> Call {
-        let program = Path::new("/snap")
-            .join(&self.config.k8s.snap)
-            .join("current/bin/ctr");
-        Call::new(self.paths.at(&program), COMMAND)
+        self.call_program("ctr")
             .args([Path::new("--address"), &self.socket])
             .args(["--namespace", "k8s.io"])
     }
@@ -120,7 +133,11 @@ impl<'a> Containerd<'a> {
     }
 
     pub fn list(&self) -> Result<Store, Error> {
-        Ok(read_list(&self.run(&["images", "list"])?))
+        let mut store = read_list(&self.run(&["images", "list"])?);
+        for one in store.values_mut() {
+            one.arrived = self.read_arrival(&one.digest);
+        }
+        Ok(store)
     }
 
     /// What these names mean. An image that is not here is left out.
@@ -204,29 +221,6 @@ impl<'a> Containerd<'a> {
         }
         Ok(())
     }
-
-    /// The image that each pod's sandbox runs.
-    pub fn read_sandbox(&self) -> Option<Name> {
-        self.read_setting(&["sandbox_image", "sandbox"])?
-            .try_into()
-            .ok()
-    }
-
-    /// The last value that one of these keys has in containerd's configuration, or in the files that the snap has it import.
-    fn read_setting(&self, keys: &[&str]) -> Option<String> {
-        let mut imported = list_files(&self.settings.with_file_name("conf.d"));
-        imported.retain(|file| file.extension().is_some_and(|end| end == "toml"));
-        let text = read_all([self.settings.clone()].into_iter().chain(imported));
-        text.lines().rev().find_map(|line| {
-            let (key, value) = line.split_once('=')?;
-            let value = value.split(['"', '\'']).nth(1)?;
-            (keys.contains(&key.trim()) && !value.is_empty()).then(|| value.to_owned())
-        })
-    }
-}
-
-fn read_arguments(config: &Config, paths: &Paths, service: &str) -> Result<Arguments, Error> {
-    Arguments::read(&paths.at(&config.k8s.arguments_file(service))).map_err(Error::Failed)
 }
 
 /// In the order of their names.
@@ -235,14 +229,6 @@ fn list_files(directory: &Path) -> Vec<PathBuf> {
     let mut files = Vec::from_iter(entries.iter().map(std::fs::DirEntry::path));
     files.sort();
     files
-}
-
-/// The text of those files that can be read.
-fn read_all(files: impl IntoIterator<Item = PathBuf>) -> String {
-    let texts = files
-        .into_iter()
-        .filter_map(|file| std::fs::read_to_string(file).ok());
-    Vec::from_iter(texts).join("\n")
 }
 
 /// Reads the table of `ctr images list`: name, type, digest, size, platforms and labels.
@@ -259,7 +245,14 @@ fn read_list(table: &str) -> Store {
             (true, true) => Pin::Ours,
             (true, false) => Pin::Foreign,
         };
-        Some((name.to_owned(), Stored { digest, pin }))
+        Some((
+            name.to_owned(),
+            Stored {
+                digest,
+                arrived: None,
+                pin,
+            },
+        ))
     };
     table.lines().filter_map(read).collect()
 }

@@ -10,7 +10,6 @@ use two_node_ha_planner::keepers::images::INCOMING;
 use two_node_ha_planner::world;
 
 use super::import::Archive;
-use super::room::find_threshold;
 use super::*;
 
 fn digest(digit: char) -> Digest {
@@ -47,7 +46,7 @@ fn list_commands(runner: &Scripted) -> Vec<String> {
 }
 
 #[test]
-fn each_snap_has_its_own_paths_and_settings() {
+fn microk8s_has_its_own_paths() {
     let (root, runner, mut config) = (
         tempfile::tempdir().unwrap(),
         Scripted::new(),
@@ -60,11 +59,6 @@ fn each_snap_has_its_own_paths_and_settings() {
         &paths,
         "/var/snap/microk8s/current/args/containerd",
         arguments,
-    );
-    write(
-        &paths,
-        "/var/snap/microk8s/current/args/containerd.toml",
-        "  sandbox_image = \"registry.k8s.io/pause:3.10\"\r\n# sandbox_image = \"a\"\n",
     );
     let containerd = Containerd::find(&runner, &config, &paths).unwrap();
     assert_eq!(
@@ -79,33 +73,97 @@ fn each_snap_has_its_own_paths_and_settings() {
             .root()
             .ends_with("var/snap/microk8s/common/var/lib/containerd")
     );
-    assert_eq!(
-        containerd.read_sandbox().unwrap().as_str(),
-        "registry.k8s.io/pause:3.10"
+    assert!(
+        containerd
+            .settings
+            .ends_with("var/snap/microk8s/current/args/containerd.toml")
     );
+}
 
-    let config = world::config();
+/// From the dump of containerd 1.7, with a second runtime.
+const FIRST_DUMP: &str = r#"version = 2
+[plugins]
+  [plugins."io.containerd.grpc.v1.cri"]
+    sandbox_image = "mirror:5000/pause:2"
+    [plugins."io.containerd.grpc.v1.cri".containerd]
+      snapshotter = "overlayfs"
+        [plugins."io.containerd.grpc.v1.cri".containerd.runtimes.kata-fc]
+          snapshotter = "devmapper"
+    [plugins."io.containerd.grpc.v1.cri".registry]
+      config_path = "/etc/hosts.d"
+"#;
+
+const SECOND_DUMP: &str = "version = 3
+[plugins]
+  [plugins.'io.containerd.cri.v1.images']
+    snapshotter = 'overlayfs'
+    [plugins.'io.containerd.cri.v1.images'.pinned_images]
+      sandbox = 'mirror:5000/pause:2'
+    [plugins.'io.containerd.cri.v1.images'.registry]
+      config_path = '/etc/hosts.d:/etc/docker/certs.d'
+  [plugins.'io.containerd.cri.v1.runtime'.containerd.runtimes.kata-fc]
+    snapshotter = 'devmapper'
+";
+
+#[test]
+fn the_settings_are_those_that_containerd_prints_and_not_those_of_a_second_runtime() {
+    let expected = Settings {
+        sandbox: "mirror:5000/pause:2".to_owned().try_into().ok(),
+        snapshotter: Some("overlayfs".into()),
+        hosts: Some("/etc/hosts.d".into()),
+    };
+    for (code, dump, is_read) in [
+        (0, FIRST_DUMP, true),
+        (0, SECOND_DUMP, true),
+        (0, "no such command", false),
+        (1, "", false),
+    ] {
+        let runner = Scripted::new().answer("", code, dump);
+        with_containerd(&runner, |containerd| {
+            assert_eq!(
+                containerd.read_settings().ok().as_ref(),
+                is_read.then_some(&expected)
+            );
+        });
+        assert!(runner.calls()[0].ends_with("/etc/containerd/config.toml config dump"));
+    }
+}
+
+#[test]
+fn a_layer_that_was_never_downloaded_is_named_with_the_pull_that_fetches_it() {
+    let root = tempfile::tempdir().unwrap();
+    let (paths, config) = (Paths::rooted(root.path().into()), world::config());
+    let bin = format!("{}/snap/k8s/current/bin", root.path().display());
+    let listed = line("localhost:5000/db:1", 'a', "-");
+    let runner = Scripted::new()
+        .answer(&format!("{bin}/containerd"), 0, FIRST_DUMP)
+        .answer(&format!("{bin}/ctr"), 0, listed);
+    let blob = |digit| json!({"digest": digest(digit), "size": 1});
+    let manifest = json!({"config": blob('b'), "layers": [blob('c')]});
+    let blobs = "/var/lib/containerd/io.containerd.content.v1.content/blobs";
     write(
         &paths,
-        "/var/snap/k8s/common/args/containerd",
-        "--config=\"/base/etc/containerd/config.toml\"\n",
-    );
-    write(
-        &paths,
-        "/base/etc/containerd/config.toml",
-        "sandbox_image = 'pause:1'\nsnapshotter = \"\"\n",
-    );
-    write(
-        &paths,
-        "/base/etc/containerd/conf.d/mine.toml",
-        "sandbox = \"mirror:5000/pause:2\"\n",
+        &format!("{blobs}/{}", digest('a').path()),
+        &manifest.to_string(),
     );
     let containerd = Containerd::find(&runner, &config, &paths).unwrap();
-    assert_eq!(
-        containerd.read_sandbox().unwrap().as_str(),
-        "mirror:5000/pause:2"
+    assert!(
+        containerd.list().unwrap()["localhost:5000/db:1"]
+            .arrived
+            .is_some()
     );
-    assert_eq!(containerd.read_setting(&["snapshotter"]), None);
+    let said = containerd
+        .open_blobs(&digest('a'), &[digest('c')])
+        .unwrap_err()
+        .to_string();
+    let pull = format!(
+        "--hosts-dir /etc/hosts.d localhost:5000/db@{}`",
+        digest('a')
+    );
+    assert!(
+        said.contains("another image has unpacked") && said.ends_with(&pull),
+        "{said}"
+    );
 }
 
 #[test]
@@ -230,7 +288,6 @@ fn an_index_is_described_by_this_machines_manifest_and_no_other_blob_is_opened()
         assert_eq!(open(&['a', 'c', 'd', 'e']).unwrap().len(), 4);
         assert!(matches!(open(&['f']), Err(Error::Unrelated(_))));
         assert!(matches!(open(&['d', 'd']), Err(Error::Unrelated(_))));
-        assert!(matches!(open(&['8']), Err(Error::Incomplete(_))));
         store('7', json!({"manifests": [blob('7')]}));
         assert!(matches!(
             containerd.describe(&digest('7')),
@@ -275,40 +332,9 @@ fn the_archive_has_the_blobs_and_one_name_and_does_not_end_if_a_blob_is_short() 
     assert!(!String::from_utf8_lossy(&written).contains("index.json"));
 }
 
-#[test]
-fn the_kubelets_highest_threshold_counts_and_its_default_where_none_is_set() {
-    const GI: u64 = 1 << 30;
-    for (settings, threshold) in [
-        ("", 15),
-        (
-            "--eviction-hard=\"memory.available<100Mi,nodefs.available<1Gi,imagefs.available<2Gi\"",
-            2,
-        ),
-        ("evictionHard: {memory.available: 20Mi}", 0),
-        ("#evictionHard: {memory.available: 20Mi}", 15),
-        ("evictionHard:\r\n  \"nodefs.available\": '25%'\r\n", 25),
-        (
-            "evictionHard: {imagefs.available: 100%}\nmergeDefaultEvictionSettings: true",
-            15,
-        ),
-        (
-            "--eviction-hard=nodefs.available<1Gi\n--eviction-soft=nodefs.available<5Gi\n--eviction-soft-grace-period=nodefs.available=1m30s",
-            5,
-        ),
-        ("--eviction-hard=nodefs.available<1.5e9", 15),
-    ] {
-        assert_eq!(
-            find_threshold(settings, 100 * GI),
-            threshold * GI,
-            "{settings}"
-        );
-    }
-}
-
 proptest! {
     #[test]
-    fn no_text_makes_a_reader_panic(text in "(fs.available|sha256:|[ ,=<%:.0-9aGié\\n]){0,30}") {
-        find_threshold(&text, u64::MAX);
+    fn no_text_makes_a_reader_panic(text in "(sha256:|[ ,=<%:.0-9aGié\\n]){0,30}") {
         prop_assert!(read_list(&text).is_empty());
     }
 }

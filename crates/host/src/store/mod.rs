@@ -8,6 +8,7 @@ pub mod accepted;
 pub mod copies_give_way;
 pub mod history;
 pub mod hold;
+pub mod image_tags;
 pub mod image_transfer;
 pub mod last_backup;
 pub mod last_move;

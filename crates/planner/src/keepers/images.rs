@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use super::{Next, take};
 use crate::condition::{Condition, Kind};
-use crate::images::{Digest, IMAGE_MISSING, Name, Needed, Rank};
+use crate::images::{Digest, IMAGE_MISSING, Name, Needed, Rank, warn_of_newer};
 
 /// The name under which an image arrives. It gets the pod's name only once it is whole and on the disk.
 pub const INCOMING: &str = "two-node-ha.invalid/incoming:latest";
@@ -28,11 +28,29 @@ pub enum Pin {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Stored {
     pub digest: Digest,
+    /// When this node got that image, in seconds since 1970.
+    pub arrived: Option<u64>,
     pub pin: Pin,
 }
 
 /// All of them.
 pub type Store = BTreeMap<String, Stored>;
+
+/// What each tag meant when it last meant the same on both nodes.
+pub type Agreed = BTreeMap<Name, Digest>;
+
+/// How full containerd's file system is, by the kubelet's thresholds.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub enum Space {
+    /// There is room for the images of pods without a claim.
+    #[default]
+    Ample,
+    /// Their pins are neither set nor removed, so that none comes and goes with each file. That also holds while the
+    /// thresholds are not known.
+    Scarce,
+    /// The kubelet is about to delete images, or to evict pods.
+    Exhausted,
+}
 
 /// How far a transfer has come.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -64,6 +82,8 @@ pub struct View {
     pub theirs: Option<Vec<Needed>>,
     pub is_exchange_due: bool,
     pub store: Store,
+    pub agreed: Agreed,
+    pub space: Space,
     /// The transfer that has left something in containerd.
     pub transfer: Option<(Digest, Stage)>,
     /// What a transfer has to give way to.
@@ -89,6 +109,8 @@ pub enum Step {
     CleanUp,
     Pin(Vec<String>),
     Unpin(Vec<String>),
+    /// Replaces the record of the tags.
+    Record(Agreed),
 }
 
 impl super::Step for Step {
@@ -100,17 +122,26 @@ impl super::Step for Step {
             Self::CleanUp => "remove what the transfer of an image has left".into(),
             Self::Pin(names) => format!("pin {}", names.join(", ")),
             Self::Unpin(names) => format!("unpin {}", names.join(", ")),
+            Self::Record(_) => "record which tags mean the same on both nodes".into(),
         }
     }
 }
 
 impl View {
-    /// The images of the peer's pods that this node lacks, or has with another digest. The most needed one is first.
+    /// The images of the peer's pods that this node lacks, or has in an older version. The most needed one is first.
     #[must_use]
     pub fn list_missing(&self) -> Vec<&Needed> {
+        let mut missing = self.list_different();
+        missing.retain(|one| !self.has_newer(one));
+        missing.sort_by_key(|one| std::cmp::Reverse(one.rank));
+        missing
+    }
+
+    /// The images of the peer's pods that this node lacks, or has with another digest and for no pod of the same rank.
+    fn list_different(&self) -> Vec<&Needed> {
         let own = self.own.iter().flatten();
         let ranks: BTreeMap<_, _> = own.map(|one| (&one.name, one.rank)).collect();
-        let is_missing = |one: &&Needed| match (self.store.get(one.name.as_str()), &one.digest) {
+        let differs = |one: &&Needed| match (self.store.get(one.name.as_str()), &one.digest) {
             (None, digest) => digest.is_some() || one.runs,
             // Otherwise both nodes would take the other's image, for ever.
             (Some(stored), Some(digest)) => {
@@ -118,9 +149,52 @@ impl View {
             }
             (Some(_), None) => false,
         };
-        let mut missing = Vec::from_iter(self.theirs.iter().flatten().filter(is_missing));
-        missing.sort_by_key(|one| std::cmp::Reverse(one.rank));
-        missing
+        self.theirs.iter().flatten().filter(differs).collect()
+    }
+
+    /// Whether this node's image of that name may be newer than the peer's, which is another one.
+    fn has_newer(&self, theirs: &Needed) -> bool {
+        let Some(stored) = self.store.get(theirs.name.as_str()) else {
+            return false;
+        };
+        match self.agreed.get(&theirs.name) {
+            Some(agreed) if *agreed == stored.digest => false,
+            Some(agreed) if Some(agreed) == theirs.digest.as_ref() => true,
+            // Only if both tags have changed, or have never agreed, the nodes' clocks decide.
+            _ => (stored.arrived.zip(theirs.arrived)).is_none_or(|(here, there)| here >= there),
+        }
+    }
+
+    /// The record with the tags that agree now, and without those that this node no longer has.
+    fn update_agreed(&self) -> Agreed {
+        let mut agreed = self.agreed.clone();
+        agreed.retain(|name, _| self.store.contains_key(name.as_str()));
+        agreed.extend(self.theirs.iter().flatten().filter_map(|one| {
+            let digest = &self.store.get(one.name.as_str())?.digest;
+            (one.digest.as_ref() == Some(digest)).then(|| (one.name.clone(), digest.clone()))
+        }));
+        agreed
+    }
+
+    /// The names that only the peer's pods without a claim need.
+    fn list_dispensable(&self) -> BTreeSet<&str> {
+        let mut names = self.list_kept();
+        for one in self.own.iter().chain(&self.theirs).flatten() {
+            if one.rank > Rank::WithoutClaim {
+                names.remove(one.name.as_str());
+            }
+        }
+        names
+    }
+
+    /// Those of these names that this node has, with that pin.
+    fn select_by_pin<'a>(&self, names: impl IntoIterator<Item = &'a str>, pin: Pin) -> Vec<String> {
+        let has_pin = |name: &&str| self.store.get(*name).is_some_and(|one| one.pin == pin);
+        names
+            .into_iter()
+            .filter(has_pin)
+            .map(str::to_owned)
+            .collect()
     }
 
     /// The names that are to be pinned. The kubelet also deletes the image of a pod that it has just evicted here.
@@ -141,9 +215,9 @@ impl View {
             .map(|(name, _)| &**name)
     }
 
-    /// What is wrong, for the status.
+    /// What is wrong, for the status. `pull` is the command that pulls an image on this node.
     #[must_use]
-    pub fn find_conditions(&self, peer: &str, ctr: &str) -> Vec<Condition> {
+    pub fn find_conditions(&self, peer: &str, pull: &str) -> Vec<Condition> {
         let explain = |one: &Needed| match &one.digest {
             None => Some(format!("{peer} no longer has that image either")),
             Some(digest) => self.setbacks.get(digest).cloned(),
@@ -157,7 +231,7 @@ impl View {
         };
         let by_hand = |one: &Needed| {
             format!(
-                "remove that cause, or bring the image here yourself: `{ctr} images pull {}`, or `images import`",
+                "remove that cause, or bring the image here yourself: `{pull} {}`, or `images import`",
                 one.name
             )
         };
@@ -178,9 +252,20 @@ impl View {
             IMAGE_MISSING.raise(name(one)).with_remedy(remedy)
         });
         let not_copied = Kind::warning("image-not-copied", "A container image is missing");
+        let mut newer = self.list_different();
+        newer.retain(|one| self.has_newer(one));
+        let newer = Vec::from_iter(newer.iter().map(|one| one.name.as_str()));
+        let is_exhausted = self.space == Space::Exhausted && !self.list_dispensable().is_empty();
+        let give_way = Kind::warning("images-give-way", "A container image is missing")
+            .raise(format!(
+                "its disk is so full that the kubelet may delete the images of {peer}'s pods without a claim"
+            ))
+            .with_remedy("free some space on the file system of containerd's directory");
         let found = [
             find_stuck(&vital, IMAGE_MISSING).or(coming),
             find_stuck(&others, not_copied),
+            (!newer.is_empty()).then(|| warn_of_newer(&newer, peer)),
+            is_exhausted.then_some(give_way),
         ];
         found.into_iter().flatten().collect()
     }
@@ -202,19 +287,46 @@ pub fn decide(view: &View) -> Next<Step> {
     if matches!(view.transfer, Some((_, Stage::Spoilt))) {
         return take(Step::CleanUp, "it cannot go on");
     }
-    let kept = view.list_kept().into_iter();
-    let loose = kept.filter(|name| {
-        view.store
-            .get(*name)
-            .is_some_and(|one| one.pin == Pin::Absent)
-    });
-    let loose = Vec::from_iter(loose.map(str::to_owned));
+    let (mut kept, knows_pods) = (
+        view.list_kept(),
+        view.own.is_some() && view.theirs.is_some(),
+    );
+    let dispensable = view.list_dispensable();
+    if view.space != Space::Ample {
+        kept.retain(|name| !dispensable.contains(name));
+    }
+    let in_the_way = view.select_by_pin(dispensable, Pin::Ours);
+    if view.space == Space::Exhausted && knows_pods && !in_the_way.is_empty() {
+        return take(
+            Step::Unpin(in_the_way),
+            "the disk is nearly full, and no pod with a claim needs that",
+        );
+    }
+    let loose = view.select_by_pin(kept, Pin::Absent);
     if !loose.is_empty() {
         return take(
             Step::Pin(loose),
             "the kubelet deletes images that no container uses",
         );
     }
+    if !view.expired.is_empty() && knows_pods {
+        return take(
+            Step::Unpin(view.expired.clone()),
+            "no pod that would move here needs that any more",
+        );
+    }
+    let agreed = view.update_agreed();
+    if agreed != view.agreed {
+        return take(
+            Step::Record(agreed),
+            "that tells later on which node a tag has changed",
+        );
+    }
+    decide_copy(view)
+}
+
+/// What is next for the images that are missing.
+fn decide_copy(view: &View) -> Next<Step> {
     let missing = view.list_missing().into_iter();
     let missing = Vec::from_iter(missing.filter_map(|one| Some((one, one.digest.as_ref()?))));
     let due = || {
@@ -257,12 +369,6 @@ pub fn decide(view: &View) -> Next<Step> {
                 explain(one),
             ),
         };
-    }
-    if !view.expired.is_empty() && view.own.is_some() && view.theirs.is_some() {
-        return take(
-            Step::Unpin(view.expired.clone()),
-            "no pod that would move here needs that any more",
-        );
     }
     if view.is_off {
         return Next::Rest("workloads.keep_images is off");

@@ -144,6 +144,7 @@ fn the_messages_about_images_have_their_form() {
     let images = Some(vec![Needed {
         name: name(),
         digest: Some(digest()),
+        arrived: None,
         rank: Rank::WithClaimOnVoter,
         pod: "default/shop-0".into(),
         runs: true,

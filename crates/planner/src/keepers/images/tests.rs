@@ -1,5 +1,6 @@
 use super::*;
 use crate::condition::expect_raised;
+use crate::images::is_kept_as_newer;
 
 const SHOP: &str = "localhost/shop:1";
 
@@ -11,6 +12,7 @@ fn need(name: &str, digit: char, rank: Rank) -> Needed {
     Needed {
         name: name.to_owned().try_into().unwrap(),
         digest: Some(digest(digit)),
+        arrived: Some(200),
         rank,
         pod: "default/shop-0".into(),
         runs: true,
@@ -20,7 +22,15 @@ fn need(name: &str, digit: char, rank: Rank) -> Needed {
 fn store(all: &[(&str, char, Pin)]) -> Store {
     let entry = |&(name, digit, pin): &(&str, char, Pin)| {
         let digest = digest(digit);
-        (name.to_owned(), Stored { digest, pin })
+        let arrived = Some(100);
+        (
+            name.to_owned(),
+            Stored {
+                digest,
+                arrived,
+                pin,
+            },
+        )
     };
     all.iter().map(entry).collect()
 }
@@ -32,6 +42,10 @@ fn spare() -> View {
         theirs: Some(vec![need(SHOP, 'a', Rank::WithClaimOnVoter)]),
         ..View::default()
     }
+}
+
+fn agree(name: &str, digit: char) -> Agreed {
+    [(name.to_owned().try_into().unwrap(), digest(digit))].into()
 }
 
 fn step(view: &View) -> Option<Step> {
@@ -66,6 +80,8 @@ fn an_image_is_copied_named_and_pinned_and_is_missing_until_it_has_its_name() {
     assert_eq!(view.find_conditions("haone", "ctr"), []);
     assert_eq!(step(&view), Some(Step::Pin(vec![SHOP.into()])));
     view.store.extend(store(&[(SHOP, 'a', Pin::Ours)]));
+    assert_eq!(step(&view), Some(Step::Record(agree(SHOP, 'a'))));
+    view.agreed = agree(SHOP, 'a');
     assert_eq!(step(&view), Some(Step::CleanUp));
     view.transfer = None;
     assert_eq!(step(&view), None);
@@ -220,4 +236,90 @@ fn no_pin_is_removed_while_the_pods_of_a_node_are_not_known() {
         }),
         None
     );
+}
+
+#[test]
+fn a_tag_is_replaced_only_if_the_peers_is_known_to_be_newer() {
+    // The peer got its image `a` at 200.
+    for (agreed, arrived, is_replaced) in [
+        (Some('b'), Some(300), true),
+        (Some('a'), Some(100), false),
+        (Some('c'), Some(100), true),
+        (Some('c'), Some(300), false),
+        (None, Some(100), true),
+        (None, Some(200), false),
+        (None, None, false),
+    ] {
+        let mut view = spare();
+        view.store = store(&[(SHOP, 'b', Pin::Ours), ("sha256:1", 'a', Pin::Absent)]);
+        view.store.get_mut(SHOP).unwrap().arrived = arrived;
+        view.agreed = agreed.map(|digit| agree(SHOP, digit)).unwrap_or_default();
+        let all = view.find_conditions("haone", "ctr");
+        let is_kept = |name| is_kept_as_newer(&need(name, 'a', Rank::WithClaim).name, &all);
+        if is_replaced {
+            assert!(
+                matches!(step(&view), Some(Step::Tag { .. })),
+                "{agreed:?} {arrived:?}"
+            );
+            expect_raised("image-missing", &all);
+        } else {
+            assert_eq!(step(&view), None, "{agreed:?} {arrived:?}");
+            assert_eq!([expect_raised("image-newer", &all)], &all[..]);
+        }
+        assert_eq!(
+            [is_kept(SHOP), is_kept("localhost/shop:11")],
+            [!is_replaced, false]
+        );
+    }
+}
+
+#[test]
+fn a_tag_that_was_deleted_here_is_forgotten() {
+    let view = View {
+        agreed: agree(SHOP, 'a'),
+        ..spare()
+    };
+    assert_eq!(step(&view), Some(Step::Record(Agreed::new())));
+}
+
+#[test]
+fn on_a_full_disk_only_the_images_of_pods_with_claims_stay_pinned() {
+    const WEB: &str = "localhost/web:1";
+    let with = |space, shop, web| {
+        let mut view = View {
+            space,
+            store: store(&[(SHOP, 'a', shop), (WEB, 'b', web)]),
+            ..spare()
+        };
+        let theirs = view.theirs.as_mut().unwrap();
+        theirs.push(need(WEB, 'b', Rank::WithoutClaim));
+        view.agreed = view.update_agreed();
+        view
+    };
+    let pin = |name: &str| Some(Step::Pin(vec![name.into()]));
+    for (space, shop, web, expected) in [
+        (
+            Space::Exhausted,
+            Pin::Ours,
+            Pin::Ours,
+            Some(Step::Unpin(vec![WEB.into()])),
+        ),
+        (Space::Exhausted, Pin::Ours, Pin::Foreign, None),
+        (Space::Exhausted, Pin::Absent, Pin::Absent, pin(SHOP)),
+        (Space::Scarce, Pin::Ours, Pin::Ours, None),
+        (Space::Scarce, Pin::Ours, Pin::Absent, None),
+        (Space::Ample, Pin::Ours, Pin::Absent, pin(WEB)),
+    ] {
+        assert_eq!(
+            step(&with(space, shop, web)),
+            expected,
+            "{space:?} {shop:?} {web:?}"
+        );
+    }
+    let mut view = with(Space::Exhausted, Pin::Ours, Pin::Ours);
+    expect_raised("images-give-way", &view.find_conditions("haone", "ctr"));
+    for own in [None, Some(vec![need(WEB, 'b', Rank::WithClaim)])] {
+        view.own = own;
+        assert_eq!(step(&view), None, "a pod with a claim may need it here");
+    }
 }
