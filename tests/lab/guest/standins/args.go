@@ -73,6 +73,9 @@ func apiServerArgs(address string) map[string]string {
 		maps.Copy(args, map[string]string{
 			"authorization-mode":               "Node,RBAC",
 			"client-ca-file":                   pkiDir + "/ca.crt",
+			"kubelet-client-certificate":       pkiDir + "/admin.crt",
+			"kubelet-client-key":               pkiDir + "/admin.key",
+			"kubelet-preferred-address-types":  "InternalIP",
 			"secure-port":                      realAPIPort,
 			"service-account-issuer":           "https://kubernetes.default.svc",
 			"service-account-key-file":         pkiDir + "/serviceaccount.key",
@@ -112,7 +115,12 @@ func kubeletArgs(address string) map[string]string {
 	if !hasWorkloads() {
 		return nil
 	}
-	return map[string]string{"config": "/usr/lib/two-node-ha-lab/kubelet.yaml", "kubeconfig": adminConfig, "node-ip": address}
+	return map[string]string{
+		"client-ca-file": pkiDir + "/ca.crt",
+		"config":         "/usr/lib/two-node-ha-lab/kubelet.yaml",
+		"kubeconfig":     adminConfig,
+		"node-ip":        address,
+	}
 }
 
 // proxyArgs are those of a real kube-proxy.
