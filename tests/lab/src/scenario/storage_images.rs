@@ -2,7 +2,7 @@
 
 use super::cannot_take_over::wait_for_status;
 use super::{COMMAND, SETTLE, Scenario, Stage, copies_are_trusted, switch_on};
-use crate::application::api::{Api, until};
+use crate::application::api::{Api, PODS, each, until};
 use crate::application::images::{self, CTR, POSTGRESQL, VARIANT};
 use crate::application::{self, Clerk, shop};
 use crate::client::Lab;
@@ -35,6 +35,20 @@ pub const COLLECTED: Scenario = Scenario {
     proves: "the spare's kubelet deletes an unused image, and not that of PostgreSQL",
     run: collect_and_cut,
 };
+
+pub const CROWDED: Scenario = Scenario {
+    name: "storage-image-room",
+    proves: "no copy is made within the kubelet's garbage collection, that for a pod without a claim gives way to a growing file, and PostgreSQL is back after the plug",
+    run: crowd_and_cut,
+};
+
+pub const NEWER: Scenario = Scenario {
+    name: "storage-image-newer",
+    proves: "a build that is imported on the spare under a tag in use stays, `status` says so, and after `move` both nodes have it",
+    run: import_and_move,
+};
+
+const DEPLOYMENTS: &str = "/apis/apps/v1/namespaces/default/deployments";
 
 /// Pulls the voter's plug as soon as `status` allows it. Returns the new voter, once the pair is whole again.
 fn cut(lab: &Lab, voter: Node, image: &str) -> Result<Node> {
@@ -176,4 +190,136 @@ fn collect_and_cut(stage: &mut Stage) -> Result<()> {
     let usual = "cd /usr/lib/two-node-ha-lab; mv kubelet.usual kubelet.yaml; systemctl restart snap.k8s.kubelet two-node-ha-k8s";
     lab.sh(spare, usual, SETTLE)?;
     cut(lab, voter, POSTGRESQL).map(drop)
+}
+
+/// Restarts the kubelet with these arguments in place of those of the last call. The shell expands them.
+fn set_thresholds(lab: &Lab, node: Node, arguments: &[&str]) -> Result<()> {
+    let mut script =
+        "cd /var/snap/k8s/common/args; sed -i '/image-gc-/d; /eviction-hard/d' kubelet".to_owned();
+    for argument in arguments {
+        script = format!("{script}\necho \"{argument}\" >>kubelet");
+    }
+    script.push_str("\nsystemctl restart snap.k8s.kubelet");
+    lab.sh(node, &script, SETTLE).map(drop)
+}
+
+fn wait_for_warning(lab: &Lab, node: Node, words: &str) -> Result<()> {
+    until(&format!("status on {node} to say {words:?}"), || {
+        let said = lab.sh(
+            node,
+            "{ two-node-ha status || true; } | tr -s ' \n' ' '",
+            SETTLE,
+        )?;
+        ensure!(said.contains(words), "{said}");
+        Ok(())
+    })
+}
+
+/// Starts the Deployment `big` on the voter. It has no claim, and nothing ties it to that node.
+fn start_without_claim(lab: &Lab, voter: Node, image: &str) -> Result<()> {
+    let (api, labels) = (Api::of(lab, voter)?, json!({"app": "big"}));
+    let deployment = json!({"metadata": {"name": "big"}, "spec": {
+        "selector": {"matchLabels": labels},
+        "template": {"metadata": {"labels": labels}, "spec": {
+            "hostNetwork": true,
+            "dnsPolicy": "Default",
+            "automountServiceAccountToken": false,
+            "terminationGracePeriodSeconds": 1,
+            "containers": [{"name": "big", "image": image, "imagePullPolicy": "Never", "command": ["/bin/sleep", "86400"]}],
+        }},
+    }});
+    api.change_node(voter.peer(), |_| json!({"unschedulable": true}))?;
+    api.send("POST", DEPLOYMENTS, &deployment)?;
+    until("the pod without a claim", || {
+        let pods = api.pods()?;
+        ensure!(
+            pods.iter().any(|pod| pod.app == "big" && pod.ready),
+            "{pods:?}"
+        );
+        Ok(())
+    })?;
+    api.change_node(voter.peer(), |_| json!({"unschedulable": false}))
+}
+
+fn wait_for_pressure(api: Api, node: Node, is_wanted: bool) -> Result<()> {
+    until(
+        &format!("the disk pressure of {node} to be {is_wanted}"),
+        || {
+            let taints = &api.node(node)?["spec"]["taints"];
+            let has = each(taints).any(|taint| taint["key"] == "node.kubernetes.io/disk-pressure");
+            ensure!(has == is_wanted, "its taints are {taints}");
+            Ok(())
+        },
+    )
+}
+
+fn crowd_and_cut(stage: &mut Stage) -> Result<()> {
+    const BIG: &str = "localhost/big:1";
+    const NO_ROOM: &str = "before the kubelet would delete images";
+    let (lab, voter) = (&stage.lab, copies_are_trusted(&stage.lab)?);
+    let (spare, api) = (voter.peer(), Api::of(lab, voter)?);
+    images::wait_for_copy(lab, voter, POSTGRESQL)?;
+    let collect = ["--image-gc-high-threshold=1", "--image-gc-low-threshold=0"];
+    set_thresholds(lab, spare, &collect)?;
+    until("the kubelet's new settings", || {
+        let told = api.get(&format!("/api/v1/nodes/{spare}/proxy/configz"))?;
+        ensure!(
+            told["kubeletconfig"]["imageGCHighThresholdPercent"] == 1,
+            "{told}"
+        );
+        Ok(())
+    })?;
+    images::side_load(lab, voter, BIG, (3, 40))?;
+    start_without_claim(lab, voter, BIG)?;
+    wait_for_warning(lab, spare, NO_ROOM)?;
+    set_thresholds(lab, spare, &[])?;
+    images::wait_for_copy(lab, voter, BIG)?;
+
+    // The file goes 60 MiB beyond the threshold, and the copy takes more than 240.
+    let evict = "--eviction-hard=memory.available<20Mi,nodefs.available<$(($(df -m --output=avail / | tail -n 1) - 60))Mi";
+    set_thresholds(lab, spare, &[evict])?;
+    until("the copy to be unpinned", || {
+        let copy = images::find(lab, spare, BIG)?;
+        ensure!(!matches!(copy, Some((_, true))), "it is pinned");
+        Ok(())
+    })?;
+    lab.sh(spare, "fallocate --length 120M /filler", COMMAND)?;
+    wait_for_pressure(api, spare, true)?;
+    until("the kubelet to delete the copy", || {
+        ensure!(images::find(lab, spare, BIG)?.is_none(), "it is there");
+        Ok(())
+    })?;
+    // The kubelet keeps its taint for five more minutes.
+    wait_for_pressure(api, spare, false)?;
+    wait_for_warning(lab, spare, NO_ROOM)?;
+
+    // The lab knows the application's pods, and expects no other.
+    api.delete(&format!("{DEPLOYMENTS}/big"))?;
+    api.delete(&format!("{PODS}?fieldSelector=status.phase%3DFailed"))?;
+    cut(lab, voter, POSTGRESQL)?;
+    lab.sh(spare, "rm /filler", COMMAND)?;
+    set_thresholds(lab, spare, &[])?;
+    images::remove(lab, voter, BIG)
+}
+
+fn import_and_move(stage: &mut Stage) -> Result<()> {
+    const NAME: &str = "localhost/rebuilt:1";
+    let (lab, voter) = (&stage.lab, copies_are_trusted(&stage.lab)?);
+    let spare = voter.peer();
+    let read_digest =
+        |node| images::find(lab, node, NAME).map(|found| found.map(|(digest, _)| digest));
+    images::side_load(lab, voter, NAME, (0, 0))?;
+    shop::restart_with(lab, voter, NAME, "Never")?;
+    images::wait_for_copy(lab, voter, NAME)?;
+    let old = read_digest(voter)?;
+    images::side_load(lab, spare, NAME, (0, 0))?;
+    wait_for_warning(lab, spare, "keeps an image of its own")?;
+    let new = read_digest(spare)?;
+    ensure!(new != old, "the import on {spare} was undone");
+    let said = lab.run(voter, &["two-node-ha", "move", spare.name()], SETTLE)?;
+    eprint!("{said}");
+    until("PostgreSQL", || shop::check(lab, spare))?;
+    images::wait_for_copy(lab, spare, NAME)?;
+    ensure!(read_digest(voter)? == new, "the old build has won");
+    restore_usual_image(lab, spare)
 }
