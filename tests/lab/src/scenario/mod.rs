@@ -180,7 +180,7 @@ impl Scenario {
 
 /// All of them, in the order in which they are taken: what the product is for comes first, and long
 /// ones before short ones, so that all lanes end at about the same time.
-pub static SCENARIOS: [Scenario; 192] = [
+pub static SCENARIOS: [Scenario; 194] = [
     first_start::SCENARIO,
     tutorial::SCENARIO,
     power_cut::SCENARIO,
@@ -237,6 +237,8 @@ pub static SCENARIOS: [Scenario; 192] = [
     storage_images::SIDE_LOADED,
     storage_images::RETAGGED,
     storage_images::COLLECTED,
+    storage_images::CROWDED,
+    storage_images::NEWER,
     storage_transfer::SCENARIO,
     storage_pods::SCENARIO,
     storage_import::KILLED,

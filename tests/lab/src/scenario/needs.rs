@@ -109,6 +109,7 @@ const ONLY_ON: &[(&str, &[Datastore])] = &[
     (super::unfit_weighed::TIED.name, K8S_SNAP),
     (super::storage_images::REGISTRY.name, K8S_SNAP),
     (super::storage_images::COLLECTED.name, K8S_SNAP),
+    (super::storage_images::CROWDED.name, K8S_SNAP),
     (super::storage_transfer::SCENARIO.name, K8S_SNAP),
     (k8sd_never_up::SCENARIO.name, K8S_SNAP),
     (services_gated::SCENARIO.name, K8S_SNAP),
