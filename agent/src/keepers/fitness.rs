@@ -95,7 +95,9 @@ impl Fitness {
             }
         }
         // A kubeconfig may refer to certificates in other files, which may have been replaced.
-        if flaws.iter().any(|flaw| flaw.part == Part::ApiServer) && cx.now >= self.renewal_due {
+        let may_be_stale = flaws.iter().any(|flaw| flaw.part == Part::ApiServer)
+            || sighting.as_ref().is_some_and(|seen| seen.is_refused);
+        if may_be_stale && cx.now >= self.renewal_due {
             self.renewal_due = cx.now + REREADING;
             cx.board.api.forget();
         }

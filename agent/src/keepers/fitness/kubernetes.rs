@@ -45,6 +45,7 @@ pub fn examine(
         .map_or(Ok(None), |own| node::read(api, own));
     let mut seen = Sighting {
         api_answers: !own.as_ref().is_err_and(is_silence),
+        is_refused: own.as_ref().is_err_and(|error| error.status == Some(401)),
         ..Sighting::default()
     };
     let flaw = match own {
