@@ -292,7 +292,11 @@ pub fn main() -> Result<i32> {
         Command::Up(args) => command_up(&places, &args),
         Command::Images { up: mut args, vet } => {
             args.bare = true;
-            up::parts(&places, &plan(&places, &args)?)?;
+            let plan = plan(&places, &args)?;
+            up::parts(&places, &plan)?;
+            if plan.snap.witness {
+                crate::witness::download(&places, &plan)?;
+            }
             if vet {
                 image::vet_standins(&places)?;
             }

@@ -58,7 +58,7 @@ pub fn install(lab: &Lab, plan: &up::Plan) -> Result<()> {
         both(|node| install_on_node(lab, plan, node))?;
         up::hands(lab, Node::Witness)?;
         up::settled(lab, Node::Witness)?;
-        install_packages(lab, plan, Node::Witness, &["corosync-qnetd"])
+        install_packages(lab, plan, Node::Witness, &WITNESS_PACKAGES)
     })
 }
 
@@ -78,7 +78,17 @@ pub fn boot_new(lab: &Lab, plan: &up::Plan) -> Result<()> {
 
 /// Installs what a node needs for a witness.
 pub fn install_on_node(lab: &Lab, plan: &up::Plan, node: Node) -> Result<()> {
-    install_packages(lab, plan, node, &["corosync-qdevice", "sbd"])
+    install_packages(lab, plan, node, &NODE_PACKAGES)
+}
+
+const WITNESS_PACKAGES: [&str; 1] = ["corosync-qnetd"];
+const NODE_PACKAGES: [&str; 2] = ["corosync-qdevice", "sbd"];
+
+/// Fills the cache, so that a lab with a witness needs no network.
+pub fn download(places: &crate::places::Places, plan: &up::Plan) -> Result<()> {
+    let base = image::base(places, plan.suite)?;
+    image::debs(places, &base, &WITNESS_PACKAGES)?;
+    image::debs(places, &base, &NODE_PACKAGES).map(drop)
 }
 
 /// With their scripts, as apt would.

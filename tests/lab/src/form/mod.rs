@@ -110,11 +110,12 @@ pub fn disks(
             }
             form(&lab, &toml).inspect_err(|_| crate::artefacts::collect(&lab, &forming.name))?;
             for node in NODES {
-                fs::rename(
-                    forming.node(node.name()).join("disk.img"),
-                    dir.join(node.name()),
-                )
-                .with_context(|| format!("keep the disk of {node}"))?;
+                let disk = forming.node(node.name()).join("disk.img");
+                let kept = dir.join(node.name());
+                // The cache may be on another file system.
+                fs::rename(&disk, &kept)
+                    .or_else(|_| crate::up::copy_disk(&disk, &kept))
+                    .with_context(|| format!("keep the disk of {node}"))?;
             }
             Ok(())
         },
