@@ -6,6 +6,7 @@ mod gates;
 mod invalid;
 mod k8s;
 mod metrics;
+mod precedence;
 mod shutdown;
 mod timers;
 mod volume;
@@ -49,6 +50,7 @@ pub fn valid(config: &Config, origin: Origin<'_>) -> Result<Output, InvalidValue
     k8s::write(&mut output.units, config, origin)?;
     forwarder::write(&mut output.units, config, origin)?;
     shutdown::write(&mut output.units, config, origin)?;
+    precedence::write(&mut output.units, config, origin);
     witness::write(&mut output.units, config, origin)?;
     timers::write(&mut output.units, config, origin)?;
     metrics::write(&mut output.units, config, origin)?;

@@ -30,7 +30,7 @@ pub fn write(tree: &mut Tree, config: &Config, origin: Origin<'_>) -> Result<(),
         .collect();
     tree.file(
         format!("pacemaker.service.d/{DROP_IN}"),
-        pacemaker_drop_in(config, &units?.join(" "), origin),
+        pacemaker_drop_in(&units?.join(" "), origin),
     );
     Ok(())
 }
@@ -131,7 +131,7 @@ fn loop_drop_in(
     Ok(unit.finish())
 }
 
-fn pacemaker_drop_in(config: &Config, backing_unit: &str, origin: Origin<'_>) -> String {
+fn pacemaker_drop_in(backing_unit: &str, origin: Origin<'_>) -> String {
     let mut unit = Unit::new(
         origin.source,
         "Pacemaker starts after the disk of its DRBD resource.",
@@ -154,13 +154,6 @@ fn pacemaker_drop_in(config: &Config, backing_unit: &str, origin: Origin<'_>) ->
     );
     unit.set("Restart", "always");
     unit.set("RestartPreventExitStatus", "100");
-    if config.storage.is_some() {
-        unit.comment(
-            "The storage is promoted while Kubernetes starts its controllers and pods. All of Pacemaker's agents share\n\
-             this one weight; with the usual 100 they can time out on a busy node.",
-        );
-        unit.set("CPUWeight", "1000");
-    }
     unit.finish()
 }
 

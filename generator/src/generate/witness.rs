@@ -35,9 +35,6 @@ pub fn write(tree: &mut Tree, config: &Config, origin: Origin<'_>) -> Result<(),
         "TimeoutStartSec",
         &span(witness.peer_wait() + std::time::Duration::from_secs(90)),
     );
-    device
-        .comment("The witness gives a node up whose heartbeat is late, also on a busy processor.");
-    device.set("CPUWeight", "10000");
     environment(&mut device, origin)?;
     // The name sorts after that file's.
     tree.file(
