@@ -24,6 +24,8 @@ pub enum Name {
     Address,
     Floating,
     Detour,
+    Links,
+    Score,
     Fitness,
     Relief,
     Images,
@@ -49,6 +51,8 @@ impl Name {
                 | Self::Address
                 | Self::Floating
                 | Self::Detour
+                | Self::Links
+                | Self::Score
                 | Self::Fitness
                 | Self::Relief
                 | Self::Images

@@ -165,7 +165,7 @@ impl<K: Keeper + Send + 'static> Driven for Driver<K> {
         self.report(
             Some(&words),
             why,
-            matches!(K::NAME, Name::Corosync | Name::Stall),
+            matches!(K::NAME, Name::Corosync | Name::Links | Name::Stall),
         );
         if let Err(error) = self.keeper.take(step, cx) {
             self.report(

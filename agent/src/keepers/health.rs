@@ -57,6 +57,8 @@ pub struct Health {
     pub reaches_others: bool,
     /// With a second cable.
     pub links: Option<detour::View>,
+    /// About the links that lose packets.
+    pub lossy_links: Vec<Condition>,
     /// The voter's last request to take over, and when it came.
     pub request: Option<(AskForRelief, Duration)>,
     /// Why this node does not follow that request.
@@ -120,6 +122,7 @@ impl Health {
         [unfit, withheld, greedy, bypassed, misnamed, ended]
             .into_iter()
             .flatten()
+            .chain(self.lossy_links.iter().cloned())
             .collect()
     }
 }

@@ -17,16 +17,19 @@ pub mod health;
 pub mod images;
 pub mod keeper;
 pub mod lead;
+mod links;
 mod netlink;
 pub mod quorum;
 mod relief;
 mod resolution;
 pub mod resync;
+mod score;
 mod stall;
 pub mod storage;
 #[cfg(test)]
 pub mod tests;
 
+use std::path::Path;
 use std::sync::{Arc, mpsc};
 use std::time::Duration;
 
@@ -39,6 +42,7 @@ use two_node_ha_copies::unconfirmed::Unconfirmed;
 use two_node_ha_host::disk_counters::has_own_disk;
 use two_node_ha_host::peer::client::Client;
 use two_node_ha_host::quorum::{has_witness, note_connection};
+use two_node_ha_host::{oom, probe};
 use two_node_ha_node::Paths;
 
 use crate::thread::spawn;
@@ -109,7 +113,16 @@ pub fn start(
     board: &Arc<Board>,
     peer: &Client,
 ) -> Result<(), String> {
-    let all = create(config, paths, board)?;
+    let mut all = create(config, paths, board)?;
+    // These two change no file, and `links` has sockets of its own.
+    let node = Scope::new(config, paths, board);
+    all.push(node.drive(links::Links::new(probe::count_echoes)));
+    all.push(node.drive(score::Score));
+    spawn("oom", || {
+        if let Err(error) = oom::apply_settings(&System::new(), Path::new("/proc")) {
+            tracing::warn!("{error}");
+        }
+    })?;
     watch_marks(config, paths, Arc::clone(board))?;
     netlink::watch_addresses(config, Arc::clone(board))?;
     for mut keeper in all {

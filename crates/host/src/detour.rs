@@ -46,22 +46,8 @@ impl Links {
 
     /// On which links Corosync reaches the peer; on none if it does not run.
     pub fn find_connected(&self, runner: &dyn Runner) -> [bool; 2] {
-        // Its exit code is not 0 while a link is down.
-        let said = runner.run(&Call::new("corosync-cfgtool", TIMEOUT).args(["-s"]));
-        let said = said.map(|output| output.stdout).unwrap_or_default();
-        let (mut address, mut found, peer) = (None, [false; 2], format!("{}:", self.peer_id));
-        for line in String::from_utf8_lossy(&said).lines() {
-            match line.split_whitespace().collect::<Vec<_>>()[..] {
-                ["addr", "=", own] => address = own.parse().ok(),
-                ["nodeid:", id, "connected"] if id == peer => {
-                    for (own, found) in self.own.iter().zip(&mut found) {
-                        *found |= Some(*own) == address;
-                    }
-                }
-                _ => {}
-            }
-        }
-        found
+        let connected = list_connected(runner, self.peer_id, TIMEOUT).unwrap_or_default();
+        self.own.map(|own| connected.contains(&own))
     }
 
     /// The interface by which the kernel sends Corosync's packets of this link, which take no detour.
@@ -122,6 +108,21 @@ impl Links {
     }
 }
 
+/// This node's addresses on the links by which Corosync reaches the peer. `None` if Corosync does not answer.
+pub fn list_connected(runner: &dyn Runner, peer_id: u32, within: Duration) -> Option<Vec<IpAddr>> {
+    // Its exit code is not 0 while a link is down.
+    let said = runner.run(&Call::new("corosync-cfgtool", within).args(["-s"]));
+    let (mut address, mut found, peer) = (None, Vec::new(), format!("{peer_id}:"));
+    for line in String::from_utf8_lossy(&said.ok()?.stdout).lines() {
+        match line.split_whitespace().collect::<Vec<_>>()[..] {
+            ["addr", "=", own] => address = own.parse::<IpAddr>().ok(),
+            ["nodeid:", id, "connected"] if id == peer => found.extend(address),
+            _ => {}
+        }
+    }
+    address.map(|_| found)
+}
+
 /// Ends every detour, also one of an earlier configuration.
 pub fn end(runner: &dyn Runner) -> Result<(), Error> {
     let end = |family| {
@@ -148,7 +149,7 @@ pub fn end(runner: &dyn Runner) -> Result<(), Error> {
 }
 
 /// `is_done` is the complaint by which `ip` says that there is nothing to do.
-fn ip(runner: &dyn Runner, words: &[&str], is_done: &str) -> Result<String, Error> {
+pub(crate) fn ip(runner: &dyn Runner, words: &[&str], is_done: &str) -> Result<String, Error> {
     let call = Call::new("ip", TIMEOUT).env("LC_ALL", "C").args(words);
     let output = runner
         .run(&call)

@@ -22,15 +22,18 @@ pub mod live;
 pub mod lock;
 pub mod mounts;
 pub mod network;
+pub mod oom;
 pub mod pause;
 pub mod peer;
 pub mod peer_ports;
+pub mod probe;
 pub mod quorum;
 pub mod release;
 mod restarts;
 #[cfg(any(test, feature = "testing"))]
 pub mod scripted_systemd;
 pub mod shell;
+pub mod shut_links;
 pub mod snap;
 pub mod store;
 pub mod systemctl;

@@ -43,6 +43,11 @@ impl Services<'_> {
                 errln!("warning: {error}. A reboot removes that route");
             }
         }
+        if let Err(error) =
+            two_node_ha_host::shut_links::open_all(&self.site.runner, &self.site.peer)
+        {
+            errln!("warning: {error}. A reboot removes that rule");
+        }
         // The agent isolates a DRBD that is down with the only current copy.
         for config in self.site.config.per_volume() {
             let peer = SocketAddr::new(self.site.peer.drbd_address, config.drbd.port);

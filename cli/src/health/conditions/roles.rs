@@ -148,7 +148,7 @@ fn check_score(pair: &PairStatus, voter: &Node, spare: &Node) -> Option<Conditio
                 "Pacemaker would not promote it: it has no attribute master-{resource}"
             ))
             .with_remedy(format!(
-                "if that lasts for a minute: `crm_resource --refresh --node {}`",
+                "its agent mends that; if it lasts for a minute: `attrd_updater --refresh`, and `crm_resource --refresh --node {}`",
                 spare.name
             ))
         })

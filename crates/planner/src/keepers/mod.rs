@@ -16,10 +16,12 @@ pub mod fitness;
 pub mod floating;
 pub mod images;
 pub mod lead;
+pub mod links;
 pub mod quorum;
 pub mod relief;
 pub mod resolution;
 pub mod resync;
+pub mod score;
 pub mod stall;
 pub mod storage;
 #[cfg(test)]

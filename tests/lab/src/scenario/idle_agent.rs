@@ -11,7 +11,7 @@ use std::time::Duration;
 
 pub const SCENARIO: Scenario = Scenario {
     name: "idle-agent",
-    proves: "a settled agent is woken in 60 s for nothing but the samples of its fitness, its images and k8sd's controllers, a read of its voter's datastore once per interval, and a probe of that datastore's writes after every third read",
+    proves: "a settled agent is woken in 60 s for nothing but the samples of its fitness, its images, its links, its score and k8sd's controllers, a read of its voter's datastore once per interval, and a probe of that datastore's writes after every third read",
     run,
 };
 
@@ -131,11 +131,17 @@ fn is_reader(thread: &str) -> bool {
 /// (proc_pid_status(5)). Threads are named by id and name.
 fn threads(lab: &Lab, node: Node) -> Result<BTreeMap<String, u64>> {
     let mut all = count_waits(lab, node)?;
-    // They sample the node, containerd's database and k8sd's lease at an interval.
+    // They sample the node, containerd's database, k8sd's lease, the links and the promotion score at an interval.
     all.retain(|thread, _| {
-        !["(fitness)", "(images)", "(controllers)"]
-            .iter()
-            .any(|name| thread.ends_with(name))
+        ![
+            "(fitness)",
+            "(images)",
+            "(controllers)",
+            "(links)",
+            "(score)",
+        ]
+        .iter()
+        .any(|name| thread.ends_with(name))
     });
     Ok(all)
 }
