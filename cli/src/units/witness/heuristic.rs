@@ -7,17 +7,19 @@
 //! The voter loses its quorum for a moment and is reset, and so is the spare, from which it has taken the vote.
 //!
 //! Failing the heuristic is not enough. The spare fails it too, and the lower id wins that tie unless the spare has the vote
-//! already. So such a voter stops its quorum device before the witness has an answer, provided that the spare is alive.
+//! already. So such a voter stops its quorum device before the witness has an answer, provided that it hears the
+//! spare's Corosync: a machine that is merely on takes no vote.
 //! If the nodes stay together, their own votes are a quorum, and the agent starts the device again.
 
-use std::io::ErrorKind;
+use std::io;
 use std::net::SocketAddr;
+use std::time::Duration;
 
 use two_node_ha_command::Runner;
 use two_node_ha_config::Config;
 use two_node_ha_copies::witness_connection;
 use two_node_ha_drbd::{DiskState, Resource};
-use two_node_ha_host::quorum;
+use two_node_ha_host::{probe, quorum};
 use two_node_ha_node::Paths;
 
 use crate::failure::Failure;
@@ -28,13 +30,13 @@ use crate::site::Site;
 enum Answer {
     Win,
     Lose,
-    /// Leave the vote to the spare, if that is alive.
+    /// Leave the vote to the spare.
     Withdraw,
 }
 
 pub fn is_preferred(site: &Site) -> Result<bool, Failure> {
     let answer = decide(&site.runner, &site.paths, &site.config)?;
-    if answer == Answer::Withdraw && is_peer_alive(site) {
+    if answer == Answer::Withdraw && does_peer_run_corosync(&site.config, probe::hears_udp) {
         // It goes to the journal of the quorum device.
         errln!(
             "this voter has only just reached the witness again, and leaves the vote to {}",
@@ -48,10 +50,21 @@ pub fn is_preferred(site: &Site) -> Result<bool, Failure> {
     Ok(answer == Answer::Win)
 }
 
-fn is_peer_alive(site: &Site) -> bool {
-    let ssh = SocketAddr::new(site.peer.address, site.config.peer.ssh_port);
-    let failure = site.runner.connect(None, ssh).err();
-    failure.is_none_or(|error| error.kind() == ErrorKind::ConnectionRefused)
+/// A Corosync that runs sends on each link at least four times in a token's time, also to a node that it has lost. The
+/// Corosync here cannot be asked for that while its members form anew.
+fn does_peer_run_corosync(
+    config: &Config,
+    hears: impl Fn(&[SocketAddr], Duration) -> io::Result<bool>,
+) -> bool {
+    let Some((peer, witness)) = config.peer_node().zip(config.witness.as_ref()) else {
+        return false;
+    };
+    let links = peer.corosync_addresses.iter().zip(config.corosync.port..);
+    let links: Vec<_> = links.map(|(ip, port)| SocketAddr::new(*ip, port)).collect();
+    hears(&links, witness.heuristic_wait() / 2).unwrap_or_else(|error| {
+        errln!("cannot listen for the Corosync of {}: {error}", peer.name);
+        false
+    })
 }
 
 fn decide(runner: &dyn Runner, paths: &Paths, config: &Config) -> Result<Answer, Failure> {
@@ -115,7 +128,7 @@ fn should_win(resource: &Resource, peer_without_copy: bool) -> bool {
 #[cfg(test)]
 mod tests {
     use std::fs;
-    use std::time::{Duration, SystemTime};
+    use std::time::SystemTime;
 
     use two_node_ha_command::scripted::Scripted;
     use two_node_ha_config::{Host, parse};
@@ -207,6 +220,25 @@ mod tests {
             Answer::Withdraw
         );
         assert_eq!(ask_in_ring(0, "Primary", 60, 71, "UpToDate"), Answer::Win);
+    }
+
+    #[test]
+    fn the_vote_is_left_only_to_a_spare_whose_corosync_is_heard() {
+        let toml = r#"
+            node = [{ name = "haone", address = "10.0.0.1" }, { name = "hatwo", address = "10.0.0.2" }]
+            volume.backing_file = "/opt/drbd0-backstore"
+            witness.address = "10.9.9.10"
+        "#;
+        let config = parse(toml, "", Host::Node("haone")).unwrap();
+        let with_open = |open: &str| {
+            does_peer_run_corosync(&config, |links, _| {
+                Ok(links.contains(&open.parse().unwrap()))
+            })
+        };
+        assert!(with_open("10.0.0.2:5405") && !with_open("10.0.0.2:22"));
+        assert!(!does_peer_run_corosync(&config, |_, _| Err(
+            io::ErrorKind::PermissionDenied.into()
+        )));
     }
 
     #[test]
