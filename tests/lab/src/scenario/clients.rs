@@ -6,8 +6,8 @@ use crate::application::Clerk;
 use crate::cluster::Node;
 use crate::demo::writer::Writer;
 use crate::progress::seconds;
-use anyhow::Result;
-use std::time::SystemTime;
+use anyhow::{Result, ensure};
+use std::time::{Duration, SystemTime};
 
 pub struct Clients {
     writer: Writer,
@@ -31,6 +31,14 @@ impl Clients {
         self.clerk
             .iter()
             .try_for_each(|clerk| clerk.wait_for_row(node, now).map(drop))
+    }
+
+    /// Fails if either has waited longer than this so far.
+    pub fn expect_gaps_within(&self, limit: Duration) -> Result<()> {
+        let rows = self.clerk.as_ref().map(Clerk::find_longest_gap);
+        let gap = self.writer.find_longest_gap().max(rows.unwrap_or_default());
+        ensure!(gap <= limit, "a client has waited for {}", seconds(gap));
+        Ok(())
     }
 
     /// Prints the longest time so far for which each was not served.
