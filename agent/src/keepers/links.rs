@@ -13,7 +13,8 @@ use two_node_ha_host::shut_links::{self, Shut};
 use two_node_ha_host::{detour, probe, quorum};
 use two_node_ha_pacemaker::fence;
 use two_node_ha_planner::keepers::links::{
-    Link, REQUESTS, STALL_MEMORY, Samples, Step, View, decide, is_partly_lost, keeps_quorum_alone,
+    Link, Quality, REQUESTS, STALL_MEMORY, Samples, Step, View, decide, is_partly_lost,
+    keeps_quorum_alone,
 };
 
 use super::keeper::{Context, Decide, Keeper, Name};
@@ -23,6 +24,9 @@ use crate::act::Error;
 const QUESTION_TIMEOUT: Duration = Duration::from_secs(3);
 /// After so many retransmissions in a row, a write has waited for well over a second.
 const STALLED_FROM: u32 = 3;
+/// From so many percent of lost pings on, one retransmission is a stall: most writes then wait for one, and a request to the
+/// API needs several writes.
+const HEAVY_LOSS: usize = 30;
 
 /// Sends so many echo requests, and counts the answers.
 type Echo = fn(IpAddr, u8) -> io::Result<u8>;
@@ -80,7 +84,7 @@ impl Links {
             .links
             .iter()
             .any(|link| link.is_lossy() && !link.is_shut);
-        if is_open_and_lossy && is_stalled(cx, peer, drbd.as_ref()) {
+        if is_open_and_lossy && is_stalled(cx, peer, drbd.as_ref(), &view.links) {
             self.last_stall = Some(cx.now);
         }
         view.has_stalled = self.last_stall.is_some_and(|at| cx.now < at + STALL_MEMORY);
@@ -174,13 +178,19 @@ fn may_write_alone(cx: &Context<'_>, drbd: &State) -> bool {
     })
 }
 
-fn is_stalled(cx: &Context<'_>, peer: &Node, drbd: Option<&State>) -> bool {
+fn is_stalled(cx: &Context<'_>, peer: &Node, drbd: Option<&State>, links: &[Link]) -> bool {
+    let is_heavy = |link: &Link| matches!(link.quality, Quality::Lossy(HEAVY_LOSS..));
+    let least = if links.iter().any(is_heavy) {
+        1
+    } else {
+        STALLED_FROM
+    };
     cx.config.per_volume().any(|config| {
         let resource = drbd.and_then(|drbd| drbd.resource(&config.volume.resource));
         let endpoint = SocketAddr::new(peer.drbd_address, config.drbd.port);
         resource.is_some_and(|resource| resource.suspended)
             || probe::count_retransmissions(cx.outside.runner, endpoint)
-                .is_ok_and(|count| count >= STALLED_FROM)
+                .is_ok_and(|count| count >= least)
     })
 }
 

@@ -118,8 +118,9 @@ pub fn start(
     let node = Scope::new(config, paths, board);
     all.push(node.drive(links::Links::new(probe::count_echoes)));
     all.push(node.drive(score::Score));
-    spawn("oom", || {
-        if let Err(error) = oom::apply_settings(&System::new(), Path::new("/proc")) {
+    let datastore = config.k8s.datastore_unit();
+    spawn("oom", move || {
+        if let Err(error) = oom::apply_settings(&System::new(), &datastore, Path::new("/proc")) {
             tracing::warn!("{error}");
         }
     })?;

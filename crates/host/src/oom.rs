@@ -1,4 +1,4 @@
-//! Gives the cluster's running daemons the `OOMScoreAdjust=` of their units.
+//! Gives the cluster's running daemons and the datastore the `OOMScoreAdjust=` of their units.
 //!
 //! systemd applies it only at a start, and neither an upgrade nor `apply` restarts Corosync for it.
 
@@ -26,8 +26,8 @@ pub enum Error {
 
 /// Changes each unit's main process and its children. Control groups would miss a daemon that has left its own for the sake
 /// of real time.
-pub fn apply_settings(runner: &dyn Runner, proc: &Path) -> Result<(), Error> {
-    let names = UNITS.into_iter().chain([SBD, DEVICE]);
+pub fn apply_settings(runner: &dyn Runner, datastore: &str, proc: &Path) -> Result<(), Error> {
+    let names = UNITS.into_iter().chain([SBD, DEVICE, datastore]);
     let units = systemctl::show(runner, "MainPID,OOMScoreAdjust", names, TIMEOUT)?;
     let running = units
         .iter()
@@ -69,7 +69,7 @@ mod tests {
         let said = [(20, -1000), (30, -900), (0, -1000)]
             .map(|(pid, score)| format!("MainPID={pid}\nOOMScoreAdjust={score}\n"));
         let runner = Scripted::new().answer("systemctl show", 0, said.join("\n"));
-        apply_settings(&runner, proc.path()).unwrap();
+        apply_settings(&runner, "etcd.service", proc.path()).unwrap();
         assert_eq!(
             processes.map(|(pid, _)| fs::read_to_string(locate(pid, "oom_score_adj")).unwrap()),
             ["0", "-1000", "-900", "-900", "0"]

@@ -33,6 +33,16 @@ pub fn write(tree: &mut Tree, config: &Config, origin: Origin<'_>) {
         tree.file(format!("{name}.service.d/{NAME}"), unit.finish());
         sum += memory;
     }
+    let mut datastore = Unit::new(
+        origin.source,
+        "With the daemons exempt, the datastore would be the largest process. It is still killed if it is the greedy one.",
+    );
+    datastore.section("Service");
+    datastore.set("OOMScoreAdjust", "-500");
+    tree.file(
+        format!("{}.d/{NAME}", config.k8s.datastore_unit()),
+        datastore.finish(),
+    );
     let mut slice = Unit::new(
         origin.source,
         "A service's MemoryMin= holds only within that of its slice.",

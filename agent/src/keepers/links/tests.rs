@@ -28,7 +28,7 @@ impl Case {
     fn stalled() -> Self {
         Self {
             drbd: "Primary UpToDate Connected UpToDate",
-            retransmissions: 3,
+            retransmissions: 1,
             is_unconfirmed: false,
             connection_age: 3600,
             is_in_maintenance: false,
@@ -95,8 +95,17 @@ fn a_stalled_voter_keeps_corosync_and_drbd_off_a_lossy_link() {
 
 #[test]
 fn the_only_link_stays_open_without_a_stall_or_if_the_voter_might_not_go_on() {
-    let obstacles: [fn(&mut Case); 7] = [
-        |case| case.retransmissions = 2,
+    let obstacles: [fn(&mut Case); 8] = [
+        |case| case.retransmissions = 0,
+        |case| {
+            case.echo = |to, all| {
+                Ok(if to == IpAddr::from([10, 0, 0, 9]) {
+                    all
+                } else {
+                    all - 3
+                })
+            }
+        },
         |case| case.drbd = "Secondary UpToDate Connected UpToDate",
         |case| case.drbd = "Primary Diskless Connected UpToDate",
         |case| case.is_unconfirmed = true,

@@ -79,7 +79,8 @@ const AT_MOST: Duration = Duration::from_secs(30);
 /// Below the time-outs of Kubernetes' clients, and below any takeover.
 const UNNOTICED: Duration = Duration::from_secs(10);
 const LOSS_LASTS: Duration = Duration::from_secs(120);
-const DAEMONS: &str = "pgrep '^(corosync|sbd|pacemaker)'";
+const DAEMONS: &str =
+    "pgrep -x -P 1 'corosync|corosync-qdevic|sbd|pacemakerd'; pgrep -x pacemaker-contr";
 
 /// Brings the event about under writes, and makes the pair whole again.
 fn endure(
