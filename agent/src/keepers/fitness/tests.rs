@@ -223,6 +223,8 @@ fn a_cordon_or_a_taint_counts_only_if_it_displaces_a_pod_that_could_run_on_the_s
             ..ScriptedApi::default()
         };
         assert_eq!(look(&api), part);
+        let (_, seen) = kubernetes::examine(&api, &world::config(), Duty::Spare, "", &[]);
+        assert_eq!(seen.is_refused, part.is_none());
     }
 }
 

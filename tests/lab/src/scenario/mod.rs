@@ -130,6 +130,7 @@ mod updates;
 pub mod upgraded;
 pub mod vault;
 mod volume_left;
+pub mod voter_stays;
 mod wedged;
 mod witness_added;
 mod witness_decides;
@@ -180,7 +181,7 @@ impl Scenario {
 
 /// All of them, in the order in which they are taken: what the product is for comes first, and long
 /// ones before short ones, so that all lanes end at about the same time.
-pub static SCENARIOS: [Scenario; 194] = [
+pub static SCENARIOS: [Scenario; 199] = [
     first_start::SCENARIO,
     tutorial::SCENARIO,
     power_cut::SCENARIO,
@@ -350,6 +351,11 @@ pub static SCENARIOS: [Scenario; 194] = [
     witness_decides::LINK,
     witness_decides::AWAY,
     witness_decides::FAR,
+    voter_stays::WORKERS,
+    voter_stays::HUNG_SPARE,
+    voter_stays::LOSSY_LINK,
+    voter_stays::LOSSY_CABLE,
+    voter_stays::LOST_SCORE,
     controller_hangs::SCENARIO,
     witness_stale::STALE,
     witness_stale::LAST,

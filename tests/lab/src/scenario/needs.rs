@@ -150,7 +150,9 @@ const WITHOUT_NETWORK: [&str; 3] = [
 ];
 
 /// Scenarios about the witness. They are skipped in a lab without one.
-const NEED_WITNESS: [&str; 24] = [
+const NEED_WITNESS: [&str; 26] = [
+    super::voter_stays::HUNG_SPARE.name,
+    super::voter_stays::LOSSY_LINK.name,
     controller_hangs::SCENARIO.name,
     witness_unconfirmed::RECONNECTED.name,
     installed::WATCHDOG.name,
@@ -178,7 +180,10 @@ const NEED_WITNESS: [&str; 24] = [
 ];
 
 /// The other scenarios that run in a lab with a witness.
-const ALSO_WITH_WITNESS: [&str; 23] = [
+const ALSO_WITH_WITNESS: [&str; 26] = [
+    super::voter_stays::LOSSY_CABLE.name,
+    super::voter_stays::WORKERS.name,
+    super::voter_stays::LOST_SCORE.name,
     lost_disk::PLUG.name,
     lost_disk::STANDBY.name,
     lost_disk::TAKEOVER.name,

@@ -4,6 +4,7 @@ use super::{Fault, node};
 use crate::application::Tenant;
 use crate::application::api::Api;
 use crate::campaign::scene::Scene;
+use crate::scenario::voter_stays;
 use crate::unfit;
 use anyhow::Result;
 
@@ -55,10 +56,12 @@ pub static ALL: [Fault; 14] = [
     },
     Fault {
         name: "memory-hog",
-        does: "twelve workers of 60 MB on the voter's host",
+        does: "workers of 60 MB use up the voter's memory",
         strike: |scene| {
-            let worker = "head -c 60M /dev/zero | sort | sleep infinity";
-            hog(scene, 12, worker)
+            scene.say(format!("workers use up the memory of {}", scene.voter));
+            let killed = voter_stays::exhaust_memory(scene.lab, scene.voter)?;
+            scene.say(format!("the kernel has killed: {}", killed.join(", ")));
+            Ok(())
         },
     },
     Fault {
@@ -75,13 +78,10 @@ pub static ALL: [Fault; 14] = [
     },
     Fault {
         name: "lossy-link",
-        does: "up to 30 % of what the spare sends is lost",
+        does: "30 % of the packets between the nodes are lost for two minutes",
         strike: |scene| {
-            let (spare, loss) = (scene.voter.peer(), scene.dice.u32(5..=30));
-            scene.say(format!("{loss} % of what {spare} sends is lost"));
-            let lose = format!("tc qdisc replace dev vec0 root netem loss {loss}%");
-            let back = "tc qdisc del dev vec0 root 2>/dev/null || true";
-            scene.for_a_while(spare, &lose, (30.0, 90.0), back)
+            scene.say("30 % of the packets between the nodes are lost");
+            voter_stays::lose_packets(scene.lab, 0, || Ok(()))
         },
     },
     Fault {
