@@ -1,6 +1,5 @@
 //! The one loop of all keepers: observe, decide, take one step, start again.
 
-use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
@@ -11,11 +10,10 @@ use two_node_ha_planner::keepers::{Intent, Next, Step as _};
 
 use super::board::{Board, Id, Name};
 use super::keeper::{Context, Keeper, Outside};
+use super::logged::Logged;
 
 /// The pause between two looks while somebody else works on DRBD.
 const BUSY: Duration = Duration::from_secs(1);
-/// How many different lines are remembered as logged.
-const LINES: usize = 64;
 
 /// A keeper of any kind.
 pub trait Driven: Send {
@@ -61,7 +59,7 @@ impl Scope {
             keeper,
             scope: self.clone(),
             last: None,
-            logged: BTreeSet::new(),
+            logged: Logged::default(),
         })
     }
 }
@@ -71,8 +69,7 @@ struct Driver<K> {
     scope: Scope,
     /// The step of the last turn, and when it may be taken again.
     last: Option<(String, Duration)>,
-    /// Each line is logged once, until the keeper rests.
-    logged: BTreeSet<String>,
+    logged: Logged,
 }
 
 impl<K: Keeper + Send + 'static> Driver<K> {
@@ -103,10 +100,7 @@ impl<K: Keeper + Send + 'static> Driver<K> {
             "{what}: {}{reason}",
             step.map(|step| format!("{step}: ")).unwrap_or_default()
         );
-        if self.logged.len() == LINES {
-            self.logged.clear();
-        }
-        match self.logged.insert(line.clone()) {
+        match self.logged.insert(&line) {
             true if is_warning => tracing::warn!(keeper = self.name(), "{line}"),
             true => tracing::info!(keeper = self.name(), "{line}"),
             false => {}
@@ -138,7 +132,7 @@ impl<K: Keeper + Send + 'static> Driven for Driver<K> {
         );
         let (step, why) = match &next {
             Next::Rest(why) => {
-                self.logged.clear();
+                self.logged = Logged::default();
                 self.publish(None, why);
                 return Duration::MAX;
             }
@@ -162,17 +156,19 @@ impl<K: Keeper + Send + 'static> Driven for Driver<K> {
             self.report(Some(&words), &format!("{why}; but {other}"), false);
             return BUSY;
         }
+        self.logged.begin_step(&words, now);
         self.report(
             Some(&words),
             why,
             matches!(K::NAME, Name::Corosync | Name::Links | Name::Stall),
         );
-        if let Err(error) = self.keeper.take(step, cx) {
-            self.report(
+        match self.keeper.take(step, cx) {
+            Ok(()) => self.logged.note_success(&words, now),
+            Err(error) => self.report(
                 Some(&words),
                 &format!("{why}; that has failed: {error}"),
                 true,
-            );
+            ),
         }
         self.last = Some((words, now + began.elapsed() + K::PAUSE));
         Duration::ZERO

@@ -18,6 +18,7 @@ pub mod images;
 pub mod keeper;
 pub mod lead;
 mod links;
+mod logged;
 mod netlink;
 pub mod quorum;
 mod relief;
