@@ -13,8 +13,8 @@ use two_node_ha_host::shut_links::{self, Shut};
 use two_node_ha_host::{detour, probe, quorum};
 use two_node_ha_pacemaker::fence;
 use two_node_ha_planner::keepers::links::{
-    Link, Quality, REQUESTS, STALL_MEMORY, Samples, Step, View, decide, is_partly_lost,
-    keeps_quorum_alone,
+    Link, Obstacle, Quality, REQUESTS, STALL_MEMORY, Samples, Step, View, check_quorum_alone,
+    decide, is_partly_lost,
 };
 
 use super::keeper::{Context, Decide, Keeper, Name};
@@ -63,16 +63,21 @@ impl Links {
     }
 
     /// If this node's own port is the bad one, the witness may give it up. And a voter loses by a new connection.
-    fn may_rely_on_witness(&self, cx: &Context<'_>) -> bool {
-        let Some(witness) = &cx.config.witness else {
-            return false;
-        };
+    fn check_witness(&self, cx: &Context<'_>) -> Result<(), Obstacle> {
+        let witness = cx.config.witness.as_ref().ok_or("there is no witness")?;
         let age = witness_connection::find_age(&cx.paths.run());
         let is_whole = |answers: u8| !is_partly_lost(REQUESTS.saturating_sub(answers));
-        age.is_some_and(|age| age >= witness.peer_wait())
-            && (self.echo)(witness.address, REQUESTS).is_ok_and(is_whole)
-            && fence::local_cib(cx.outside.runner, QUESTION_TIMEOUT)
-                .is_ok_and(|cib| cib.fencing_enabled && !cib.maintenance_mode)
+        if age.is_none_or(|age| age < witness.peer_wait()) {
+            return Err("the connection to the witness is too new to rely on");
+        }
+        if !(self.echo)(witness.address, REQUESTS).is_ok_and(is_whole) {
+            return Err("the way to the witness may lose some, too");
+        }
+        match fence::local_cib(cx.outside.runner, QUESTION_TIMEOUT) {
+            Ok(cib) if cib.fencing_enabled && !cib.maintenance_mode => Ok(()),
+            Ok(_) => Err("fencing is off, or the cluster is in maintenance"),
+            Err(_) => Err("Pacemaker does not say whether fencing is on"),
+        }
     }
 
     /// What takes programs, and matters only beside a link that is lossy or shut.
@@ -97,11 +102,11 @@ impl Links {
                 }
             }
         }
-        view.keeps_quorum = is_open_and_lossy
-            && view.has_stalled
-            && view.may_write_alone == Some(true)
-            && quorum::read_votes(runner, QUESTION_TIMEOUT)
-                .is_ok_and(|votes| keeps_quorum_alone(&votes, || self.may_rely_on_witness(cx)));
+        if is_open_and_lossy && view.has_stalled && view.may_write_alone == Some(true) {
+            let votes = quorum::read_votes(runner, QUESTION_TIMEOUT).ok();
+            view.keeps_quorum =
+                votes.map(|votes| check_quorum_alone(&votes, || self.check_witness(cx)));
+        }
     }
 }
 

@@ -31,6 +31,9 @@ pub const LONGEST_SHUT: Duration = Duration::from_secs(3600);
 /// A stall counts for so long, so that a spare that was reset does not return over the same link.
 pub const STALL_MEMORY: Duration = Duration::from_secs(600);
 
+/// Why this node cannot go on without its peer, in words.
+pub type Obstacle = &'static str;
+
 /// What the samples say about a link.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Quality {
@@ -121,8 +124,8 @@ pub struct View {
     pub has_stalled: bool,
     /// Whether this node is DRBD's primary, with copies that it may write to alone. `None` if DRBD has not said.
     pub may_write_alone: Option<bool>,
-    /// By [`keeps_quorum_alone`].
-    pub keeps_quorum: bool,
+    /// By [`check_quorum_alone`]. `None` if Corosync has not said.
+    pub keeps_quorum: Option<Result<(), Obstacle>>,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -146,11 +149,24 @@ impl super::Step for Step {
     }
 }
 
-/// Whether this node has a quorum after it has lost the peer. `may_rely_on_witness` is asked only if that is still a member.
-pub fn keeps_quorum_alone(votes: &Votes, may_rely_on_witness: impl FnOnce() -> bool) -> bool {
-    votes.quorate
-        && (votes.peer().is_none()
-            || votes.are_even() && votes.own().has_witness && may_rely_on_witness())
+/// `check_witness` is asked only if the peer is still a member.
+///
+/// # Errors
+///
+/// If this node may have no quorum after it has lost the peer.
+pub fn check_quorum_alone(
+    votes: &Votes,
+    check_witness: impl FnOnce() -> Result<(), Obstacle>,
+) -> Result<(), Obstacle> {
+    if !votes.quorate {
+        Err("this node has no quorum")
+    } else if votes.peer().is_none() {
+        Ok(())
+    } else if !votes.are_even() || !votes.own().has_witness {
+        Err("this node lacks the vote of a witness")
+    } else {
+        check_witness()
+    }
 }
 
 impl View {
@@ -185,8 +201,20 @@ impl View {
         if has_other && (self.has_detour || !link.carries_drbd) {
             return Some(Step::Shut(link.address));
         }
-        let goes_on = self.may_write_alone == Some(true) && (has_other || self.keeps_quorum);
+        let goes_on =
+            self.may_write_alone == Some(true) && (has_other || self.keeps_quorum == Some(Ok(())));
         (self.has_stalled && goes_on).then_some(Step::ShutWithDrbd(link.address))
+    }
+
+    /// Why a lossy link stays in use.
+    fn explain_its_use(&self) -> Obstacle {
+        match (self.has_stalled, self.may_write_alone, self.keeps_quorum) {
+            (false, ..) => "has stalled no write here",
+            (_, None, _) => "DRBD does not say whether this node may write alone",
+            (_, Some(false), _) => "this node may not write alone",
+            (.., Some(Err(obstacle))) => obstacle,
+            _ => "Corosync does not say whether this node would keep its quorum",
+        }
     }
 
     #[must_use]
@@ -233,11 +261,7 @@ pub fn decide(view: &View) -> Next<Step> {
             Next::Wait("a link is shut until it has recovered".into(), INTERVAL)
         }
         None if lossy().next().is_some() => Next::Wait(
-            match view.has_stalled {
-                true => "a link loses packets, but this node could not go on without it",
-                false => "a link loses packets, but has stalled no write here",
-            }
-            .into(),
+            format!("a link loses packets, but {}", view.explain_its_use()),
             INTERVAL_AFTER_LOSS,
         ),
         None => Next::Wait(

@@ -47,7 +47,7 @@ fn stalled(links: u8) -> View {
         links: (0..links).map(link).collect(),
         has_stalled: true,
         may_write_alone: Some(true),
-        keeps_quorum: true,
+        keeps_quorum: Some(Ok(())),
         ..View::default()
     }
 }
@@ -66,16 +66,28 @@ fn the_only_link_is_shut_only_by_a_stalled_voter_that_can_go_on_alone() {
         step_after(stalled(1), |_| {}),
         Some(Step::ShutWithDrbd(FIRST))
     );
-    let obstacles: [fn(&mut View); 5] = [
+    let obstacles: [fn(&mut View); 6] = [
         |view| view.has_stalled = false,
         |view| view.may_write_alone = Some(false),
         |view| view.may_write_alone = None,
-        |view| view.keeps_quorum = false,
+        |view| view.keeps_quorum = None,
+        |view| view.keeps_quorum = Some(Err("no witness")),
         |view| view.links[0].quality = Quality::Unknown,
     ];
     for (at, obstacle) in obstacles.into_iter().enumerate() {
         assert_eq!(step_after(stalled(1), obstacle), None, "{at}");
     }
+}
+
+#[test]
+fn a_voter_says_what_keeps_it_on_a_lossy_link() {
+    let view = View {
+        keeps_quorum: Some(Err("the witness is away")),
+        ..stalled(1)
+    };
+    assert!(
+        matches!(decide(&view), Next::Wait(why, _) if why.ends_with("but the witness is away"))
+    );
 }
 
 #[test]
@@ -98,7 +110,7 @@ fn with_a_second_cable_any_node_shuts_a_lossy_link_while_the_other_works() {
 
 #[test]
 fn a_link_of_drbds_own_is_shut_without_a_witness() {
-    let step = step_after(stalled(2), |view| view.keeps_quorum = false);
+    let step = step_after(stalled(2), |view| view.keeps_quorum = None);
     assert_eq!(step, Some(Step::ShutWithDrbd(FIRST)));
 }
 
@@ -138,7 +150,7 @@ fn a_member_is_left_only_with_even_votes_and_a_witness_to_rely_on() {
             members: tally.iter().enumerate().map(member).collect(),
             ..Votes::default()
         };
-        keeps_quorum_alone(&votes, || is_reliable)
+        check_quorum_alone(&votes, || bool::then_some(is_reliable, ()).ok_or("lossy")).is_ok()
     };
     assert!(keeps(true, &[1, 1], true, true) && keeps(true, &[2], false, false));
     assert!(!keeps(true, &[1, 1], false, true) && !keeps(true, &[1, 1], true, false));
