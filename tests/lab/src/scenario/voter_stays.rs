@@ -188,11 +188,14 @@ pub fn lose_packets(lab: &Lab, link: usize, meanwhile: impl FnOnce() -> Result<(
         lab.sh(node, &script, COMMAND).map(drop)
     };
     NODES.into_iter().try_for_each(spoil)?;
-    let began = std::time::Instant::now();
+    let (began, mut spoilt) = (std::time::Instant::now(), lab.status()?);
     while began.elapsed() < LOSS_LASTS {
         for node in NODES {
             if !lab.status()?.node(node).on {
                 lab.boot(node, &[])?;
+            }
+            // In the campaign, a node that is reset boots by itself.
+            if lab.status()?.node(node).boots != spoilt.node(node).boots {
                 crate::up::hands(lab, node)?;
                 lab.sh(
                     node,
@@ -200,6 +203,7 @@ pub fn lose_packets(lab: &Lab, link: usize, meanwhile: impl FnOnce() -> Result<(
                     SETTLE,
                 )?;
                 spoil(node)?;
+                spoilt = lab.status()?;
             }
         }
         std::thread::sleep(Duration::from_secs(1));
@@ -212,11 +216,12 @@ pub fn lose_packets(lab: &Lab, link: usize, meanwhile: impl FnOnce() -> Result<(
 }
 
 /// Deletes the node's promotion scores from the CIB and not from the attribute manager, as a late controller does. Returns
-/// once the agent has noticed.
+/// once the agent has noticed. The attribute manager undoes a change by `cibadmin` at once, but trusts a client called `crm_node`.
 pub fn lose_score(lab: &Lab, node: Node) -> Result<()> {
     let script = format!(
         r#"since=$(date +%s)
-        cibadmin --delete-all --force --xpath "//node_state[@uname='{node}']//nvpair[starts-with(@name,'master-')]"
+        sed s/cibadmin/crm_node/g /usr/sbin/cibadmin | install /dev/stdin /var/tmp/crm_node
+        /var/tmp/crm_node --delete-all --force --xpath "//node_state[@uname='{node}']//nvpair[starts-with(@name,'master-')]"
         until journalctl -u two-node-ha-k8s --since @$since | grep -q 'no promotion score for'; do sleep 1; done"#
     );
     lab.sh(node, &script, SETTLE).map(drop)
