@@ -16,6 +16,7 @@ mod cluster;
 mod conditions;
 mod disks;
 mod etcd;
+mod fail_fast;
 mod finding;
 mod machine;
 mod microk8s;
@@ -26,6 +27,7 @@ mod software;
 mod storage;
 mod survivor;
 mod updates;
+mod witness;
 mod workloads;
 
 pub use conditions::add_conditions;
@@ -35,8 +37,6 @@ use serde::{Deserialize, Serialize};
 use two_node_ha_command::Runner;
 use two_node_ha_config::Config;
 use two_node_ha_node::Paths;
-
-use crate::witness::checks as witness;
 
 /// Whether Corosync reads its key again when it is told to reload.
 pub fn corosync_reloads_key(runner: &dyn Runner) -> bool {

@@ -1,8 +1,6 @@
 //! The witness. This file has what a node needs for it: files, sbd, and the pair's certificate.
 
-pub mod checks;
 pub mod conditions;
-mod fail_fast;
 pub mod host;
 pub mod pause;
 mod tasks;

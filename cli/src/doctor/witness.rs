@@ -8,9 +8,9 @@ use two_node_ha_command::Call;
 use two_node_ha_render::witness::{PATHS, WATCHDOG_LINK};
 
 use crate::doctor::setup::sbd_disk;
-use crate::doctor::{Finding, Node, WITNESS};
+use crate::doctor::{Finding, Node, WITNESS, fail_fast};
 use crate::setup::watchdog::{self, Flaw};
-use crate::witness::{Certificate, SBD, fail_fast};
+use crate::witness::{Certificate, SBD};
 
 const WATCHDOG: &str = "watchdog";
 
