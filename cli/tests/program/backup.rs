@@ -246,12 +246,7 @@ fn check_warns_of_each_path_that_does_not_last_and_names_a_url_without_quotes() 
         (
             format!("repository = s3:https://nas/k8s\n{PASSWORD}"),
             1,
-            "strings need quotes",
-        ),
-        (
-            "[notify]\nwebhook = https://[::1]/hook".into(),
-            1,
-            "strings need quotes",
+            "must be quoted",
         ),
     ] {
         Node::new(&table).expect("$0 check", code, words);

@@ -107,11 +107,6 @@ impl Diagnostic {
         self.is_objection = true;
     }
 
-    /// Whether the offending text begins within these bytes.
-    pub(crate) fn begins_in(&self, bytes: &Range<usize>) -> bool {
-        bytes.contains(&self.span.start)
-    }
-
     fn place(&mut self, source: &Source<'_>) {
         let place = source.place(self.span.clone());
         (self.line, self.column, self.width) = (place.line, place.column, place.width);

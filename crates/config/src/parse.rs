@@ -169,7 +169,6 @@ pub(crate) fn build<'t>(
         config.this = rules::host::find(r, &config, host);
         rules::floors::raise(r, &mut config);
         rules::check(r, &config);
-        r.name_unseen_characters(root);
     }
     Some(config)
 }

@@ -5,7 +5,6 @@
 //! The caller may then use any value in its place, because a file with an error never becomes a `Config`.
 
 mod tables;
-mod unseen;
 mod values;
 
 use std::collections::BTreeSet;

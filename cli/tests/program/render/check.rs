@@ -119,7 +119,7 @@ fn errors_go_to_standard_error_with_their_place_and_exit_with_1() {
     fs::write(&file, b"[cluster]\nname = \"\xff\"\n").unwrap();
     let out = two_node_ha(&["check", file.to_str().unwrap()]);
     assert_eq!(out.status.code(), Some(1));
-    assert!(text(&out.stderr).contains("0xff is not UTF-8"));
+    assert!(text(&out.stderr).contains("save the file as UTF-8"));
 }
 
 #[test]

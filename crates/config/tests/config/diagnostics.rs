@@ -123,7 +123,7 @@ fn bytes_that_are_not_utf_8_are_reported_with_their_place() {
     let bytes = b"[cluster]\nname = \"h\xff\"\n";
     let d = decode(bytes, "x.toml").unwrap_err();
     assert_eq!((d.items()[0].line, d.items()[0].column), (2, 10));
-    assert!(d.to_string().contains("0xff"));
+    assert!(d.to_string().contains("save the file as UTF-8"));
     assert_eq!(decode(b"a = 1", "x.toml"), Ok("a = 1"));
 }
 

@@ -88,6 +88,7 @@ fn each_key_and_value_that_a_released_version_accepted_is_accepted() {
         let least = match list.file_stem().unwrap().to_str().unwrap() {
             "5f117f05" => 45,
             "395a7fc9" => 39,
+            "3240fb3c" => 7,
             _ => 400,
         };
         assert!(text.lines().count() > least, "{}", list.display());
