@@ -142,10 +142,10 @@ relapses: ## faults of the past, put back one at a time: the campaign has to fin
 	tests/relapse $(FAULTS)
 
 .PHONY: upgrades
-upgrades: ## a running cluster of each released version, upgraded to this one under writes (FROM=0.2.0)
+upgrades: ## running clusters of the last release, upgraded to this version under writes
 	tests/install-deps demo
 	tests/install-deps release
-	tests/released $(FROM)
+	tests/released
 
 .PHONY: soak
 soak: ## hours of service with a power cut each: nothing that the agent and its hooks need may grow (HOURS=8)
@@ -157,8 +157,7 @@ soak: ## hours of service with a power cut each: nothing that the agent and its 
 bench-lab: ## fence handlers against DRBD's own, a resync, takeovers (ORDER='takeover --size 1')
 	tests/install-deps demo
 	$(MAKE) --no-print-directory deb
-	$(if $(filter interruptions,$(ORDER)),tests/released --build 0.2.0)
-	$(if $(filter clients,$(ORDER)),tests/released --build 0.4.0)
+	$(if $(filter interruptions clients,$(ORDER)),tests/released --build)
 	$(CARGO) run --quiet --locked -p two-node-ha-lab -- bench $(LAB_SNAP) $(ORDER)
 
 .PHONY: lint format scripts clippy licences

@@ -78,13 +78,6 @@ pub fn accepted(
     Ok(output)
 }
 
-/// Generates the units if an upgrade has made the configuration unusable: the error unit, and all units from before the
-/// upgrade, so that running services are unaffected. Cannot fail.
-pub fn previous(mut before: Output, problem: &Problem, origin: Origin<'_>) -> Output {
-    invalid::write_beside_previous(&mut before.units, problem, origin);
-    before
-}
-
 /// The gates of the default services, for a configuration that has not been read yet.
 pub fn default_gates(origin: Origin<'_>) -> Tree {
     let mut gates = Tree::default();

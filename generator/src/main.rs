@@ -9,7 +9,6 @@ mod env;
 mod escape;
 mod generate;
 mod kernlog;
-mod previous_units;
 mod salvage;
 mod source;
 mod tree;
@@ -75,18 +74,7 @@ fn output(env: &Env, source: Source, log: &KernLog) -> Output {
                 Err(_) => invalid(env, &problem, &Salvage::of(&config), log),
             }
         }
-        Source::Invalid { problem, text } => {
-            match previous_units::load(&env.rooted(previous_units::SAVED)) {
-                Some(before) => {
-                    log.error(&problem.lines(PATH));
-                    log.error(&format!(
-                        "{PATH}: the units are those from before the upgrade"
-                    ));
-                    generate::previous(before, &problem, origin(env))
-                }
-                None => invalid(env, &problem, &Salvage::read(&text), log),
-            }
-        }
+        Source::Invalid { problem, text } => invalid(env, &problem, &Salvage::read(&text), log),
     }
 }
 

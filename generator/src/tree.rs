@@ -29,11 +29,6 @@ impl Tree {
         self.0.insert(path, Entry::Symlink { target });
     }
 
-    /// Adds an entry of another tree.
-    pub fn insert(&mut self, path: String, entry: Entry) {
-        self.0.insert(path, entry);
-    }
-
     pub fn contains(&self, path: &str) -> bool {
         self.0.contains_key(path)
     }

@@ -73,10 +73,10 @@ fn main() -> ExitCode {
     let handler = match name.as_deref().map(|name| (name, Handler::of(name))) {
         Some((_, Some(handler))) => handler,
         Some((two_node_ha_events::UDEV, None)) => {
-            // The rules of an earlier version name no resource, and are about DRBD's own device.
-            return argument.map_or(ExitCode::SUCCESS, |resource| {
-                uevent::report(&Root::from_env(), &resource)
-            });
+            return match argument {
+                Some(resource) => uevent::report(&Root::from_env(), &resource),
+                None => usage(&mut std::io::stderr(), ExitCode::from(EXIT_USAGE)),
+            };
         }
         // A handler of a later DRBD. DRBD treats a handler that is not configured as the answer 0, so this program
         // answers 0.

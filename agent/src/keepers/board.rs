@@ -13,7 +13,7 @@ use two_node_ha_planner::keepers::{Intent, lead};
 use two_node_ha_planner::record::Trust;
 
 use super::health::Health;
-use super::images::Lists;
+use super::image_lists::Lists;
 use crate::thread::locked;
 use crate::workloads::cached_client::CachedClient;
 

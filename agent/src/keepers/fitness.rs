@@ -16,7 +16,7 @@ use two_node_ha_node::clock;
 use two_node_ha_planner::fitness::{self, Flaw, INTERVAL, Part, Sample, Service, Tracker};
 use two_node_ha_planner::keepers::fitness::{AskForRelief, View, decide};
 use two_node_ha_planner::keepers::relief::FORGOTTEN;
-use two_node_ha_protocol::peer::{Order, Refusal, Request, Response, VERSION};
+use two_node_ha_protocol::peer::{Order, Request, Response, VERSION};
 
 use super::health::{Duty, Sighting};
 use super::keeper::{Context, Decide, Keeper, Name};
@@ -200,11 +200,6 @@ impl Keeper for Fitness {
             .peer
             .ask(&request, cx.config.peer.connect_timeout + ANSWER)
         {
-            Ok(Response::Refused { reason })
-                if Refusal::read(&reason) == Refusal::UnknownRequest =>
-            {
-                Some(format!("{} has an older two-node-ha", cx.peer_name()))
-            }
             Ok(Response::Refused { reason }) => Some(reason),
             Ok(_) => None,
             Err(error) => Some(format!("the spare cannot be asked: {error}")),

@@ -1,6 +1,5 @@
 //! The keeper of the images. Each node tells its peer what its own pods run, and copies what the peer's pods run.
 
-mod lists;
 mod pods;
 mod room;
 #[cfg(test)]
@@ -22,13 +21,12 @@ use two_node_ha_planner::images::{self, Digest, Needed};
 use two_node_ha_planner::keepers::images::{
     Agreed, GRACE, Pause, Pin, Space, Stage, Step, Store, View, decide,
 };
-use two_node_ha_protocol::peer::{Order, Refusal, Request, Response, VERSION};
+use two_node_ha_protocol::peer::{Order, Request, Response, VERSION};
 
 use super::board::Board;
 use super::health::Duty;
 use super::keeper::{Context, Decide, Keeper, Name};
 use crate::act::Error;
-pub use lists::Lists;
 use room::Disk;
 
 /// How long a new voter leaves its processor and its API server to the pods that start.
@@ -266,10 +264,6 @@ impl Images {
         let within = cx.config.peer.connect_timeout.saturating_mul(2);
         let theirs = match cx.outside.peer.ask(&request, within)? {
             Response::Images { images } => images,
-            // An older version sends no images, and begins the exchange itself once it is upgraded.
-            Response::Refused { reason } if Refusal::read(&reason) == Refusal::UnknownRequest => {
-                Some(Vec::new())
-            }
             Response::Refused { reason } => return Err(Error::peer(reason)),
             other => return Err(Error::peer(format!("the peer answered with {other:?}"))),
         };
@@ -363,7 +357,7 @@ impl Images {
 
 pub fn find_conditions(board: &Board, config: &Config) -> Vec<Condition> {
     let duty = board.health().duty;
-    lists::find_conditions(&board.images(), duty, config)
+    super::image_lists::find_conditions(&board.images(), duty, config)
 }
 
 fn find_containerd<'a>(cx: &Context<'a>) -> Result<Containerd<'a>, Error> {

@@ -14,6 +14,7 @@ pub mod driver;
 mod fitness;
 mod floating;
 pub mod health;
+mod image_lists;
 pub mod images;
 pub mod keeper;
 pub mod lead;

@@ -11,7 +11,7 @@ use two_node_ha_planner::keepers::Next;
 use two_node_ha_planner::keepers::quorum::{
     DEVICE, Device, PeerAgent, Resume, Step, View, Votes, decide,
 };
-use two_node_ha_protocol::peer::{Order, Refusal};
+use two_node_ha_protocol::peer::Order;
 
 use super::keeper::{Context, Decide, Keeper, Name};
 use crate::act::Error;
@@ -49,14 +49,9 @@ impl Quorum {
         Ok(())
     }
 
-    /// An agent that does not know the order has never been paused.
     fn resume_peer(&mut self, cx: &Context<'_>) -> Result<(), Error> {
         self.ordered_resume = Some(cx.now);
-        match quorum::order(cx.outside.peer, cx.config, Order::Resume) {
-            Ok(_) => {}
-            Err(quorum::Error::Peer(why)) if Refusal::read(&why) == Refusal::UnknownRequest => {}
-            Err(error) => return Err(Error::local(error)),
-        }
+        quorum::order(cx.outside.peer, cx.config, Order::Resume).map_err(Error::local)?;
         pause::forget_resume(cx.paths).map_err(Error::local)
     }
 

@@ -208,10 +208,7 @@ mod tests {
         assert!(!is_in_charge(&spare));
         silent(&mut spare, "haone");
         assert!(is_in_charge(&spare));
-        let mut spare = warned(undelivered("no route"));
-        assert!(is_in_charge(&spare));
-        // An older voter says it only in words.
-        spare.nodes[0].status.as_mut().unwrap().conditions.clear();
+        let spare = warned(undelivered("no route"));
         assert!(is_in_charge(&spare));
     }
 }

@@ -13,7 +13,6 @@ use two_node_ha_node::Paths;
 use two_node_ha_node::clock;
 use two_node_ha_pacemaker::query as pacemaker;
 use two_node_ha_protocol::control::Status;
-use two_node_ha_protocol::peer::Refusal;
 
 use super::picture::{Node, PairStatus, Resync, Seen, WitnessState};
 use super::silence::{NoCluster, Silence};
@@ -147,17 +146,7 @@ fn describe_late(within: Duration) -> String {
 }
 
 fn ask_peer(site: &Site, within: Duration) -> Result<Status, Silence> {
-    let began = Instant::now();
-    let peer = site.peer_agent();
-    peer.status(within).map_err(|why| match why {
-        // An older agent does not know the `Status` request, so fall back to the shorter `Report`.
-        NoAnswer::Refused {
-            kind: Refusal::UnknownRequest,
-            ..
-        } => {
-            let left = within.saturating_sub(began.elapsed());
-            Silence::Older(peer.report(left).ok().map(Box::new))
-        }
+    site.peer_agent().status(within).map_err(|why| match why {
         NoAnswer::Refused { reason, .. } => format!("its agent answers: {reason}").into(),
         NoAnswer::Unexpected { response, .. } => {
             format!("its agent answered with {response}").into()

@@ -193,7 +193,7 @@ impl PairStatus {
         if let Some(next) = self.nodes.iter().find(on_its_way) {
             return format!("No node is the voter; {} is about to be.", next.name);
         }
-        let silent = |node: &&Node| node.status.as_ref().is_err_and(|why| !why.answers());
+        let silent = |node: &&Node| node.status.is_err();
         // A node whose agent does not answer may still be the voter: the databases keep running without the agent.
         let is_outage = all
             .iter()

@@ -180,11 +180,8 @@ impl PairStatus {
 }
 
 impl Node {
-    /// The state from its agent, also from an agent of an older version.
+    /// The state that its agent has reported.
     pub fn state(&self) -> Option<State> {
-        match &self.status {
-            Ok(status) => Some(status.state),
-            Err(silence) => silence.state(),
-        }
+        self.status.as_ref().ok().map(|status| status.state)
     }
 }

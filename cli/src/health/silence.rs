@@ -1,11 +1,9 @@
-//! The reasons for a missing status, and what is known of the node nevertheless.
+//! The reasons for a missing status.
 
 use std::fmt;
 
 use two_node_ha_command::describe_error;
 use two_node_ha_pacemaker::query;
-use two_node_ha_planner::State;
-use two_node_ha_planner::report::Report;
 
 /// Why there is no status of a node.
 #[derive(Debug, Clone)]
@@ -18,40 +16,6 @@ pub enum Silence {
     Returning,
     /// The answer has not come in time. The node is busy if DRBD and Pacemaker still see it.
     NotYet(String),
-    /// The agent is too old to send a status, and offers only the shorter [`Report`]. `None` if fetching that failed
-    /// too.
-    Older(Option<Box<Report>>),
-}
-
-impl Silence {
-    /// The node's state, if an older agent has reported it.
-    pub fn state(&self) -> Option<State> {
-        match self {
-            Self::Older(Some(report)) => Some(report.state),
-            Self::Older(None)
-            | Self::NoAnswer(_)
-            | Self::NotSetUp
-            | Self::Returning
-            | Self::NotYet(_) => None,
-        }
-    }
-
-    /// The node's epoch, if an older agent has reported it.
-    pub fn epoch(&self) -> Option<u64> {
-        match self {
-            Self::Older(Some(report)) => Some(report.epoch),
-            Self::Older(None)
-            | Self::NoAnswer(_)
-            | Self::NotSetUp
-            | Self::Returning
-            | Self::NotYet(_) => None,
-        }
-    }
-
-    /// Whether the agent has answered at all.
-    pub fn answers(&self) -> bool {
-        matches!(self, Self::Older(_))
-    }
 }
 
 impl fmt::Display for Silence {
@@ -62,17 +26,6 @@ impl fmt::Display for Silence {
             Self::Returning => f.write_str(
                 "it has just booted, and joins the cluster as soon as no takeover is under way",
             ),
-            Self::Older(report) => {
-                f.write_str(
-                    "its two-node-ha is of an older version, which does not report its full status",
-                )?;
-                match report {
-                    Some(report) => {
-                        write!(f, "; it is {}, of epoch {}", report.state, report.epoch)
-                    }
-                    None => Ok(()),
-                }
-            }
         }
     }
 }

@@ -5,7 +5,7 @@ use std::time::Duration;
 use two_node_ha_pacemaker::{ResourceInstance, parse_crm_mon};
 use two_node_ha_planner::observation::{Mount, Request, Role, Services};
 use two_node_ha_planner::record::Trust;
-use two_node_ha_planner::{State, world};
+use two_node_ha_planner::{State, condition, world};
 use two_node_ha_protocol::control::Status;
 use two_node_ha_protocol::history::{Drill, Kind, Takeover};
 use two_node_ha_protocol::storage::{StorageStatus, Usage};
@@ -92,11 +92,9 @@ pub fn resyncing_agents() -> [Status; 2] {
     spare.settled = false;
     spare.state = State::Syncing;
     spare.reasons = vec!["waiting for DRBD to bring this node's copy up to date".into()];
-    voter.warnings = vec![
+    voter.raise(condition::Kind::warning("no-replica", "The volume has no replica").raise(
         "hatwo's copy of the volume is not current yet: until DRBD has brought it up to date, writes reach only \
-         this node's disk, and hatwo cannot take over; see two-node-ha-runbook(7), \"The volume has no replica\""
-            .into(),
-    ];
+         this node's disk, and hatwo cannot take over"));
     [voter, spare]
 }
 

@@ -9,7 +9,6 @@ use super::caller::Place::{self, Anywhere, Pipe, Units};
 /// What somebody wants who types `failover` or `switchover`.
 pub const TO_MOVE: &str =
     "To move the voter: `two-node-ha move NODE`. To test a takeover: `two-node-ha drill failover`";
-const TO_SEE_WITNESS: &str = "To see how the witness votes: `two-node-ha status`";
 /// The services of the snap, whose drop-ins the generator writes.
 const SNAP: &str = "snap.*.service";
 
@@ -105,13 +104,6 @@ pub const COMMANDS: &[Internal] = &[
         place: Units(&[VOTE_UNIT]),
         job: "gives this node's vote away when Corosync stops, in two-node-ha-vote.service",
         instead: "To move the voter: `two-node-ha move NODE`. To take a node out of service: `two-node-ha maintenance on NODE`",
-    },
-    Internal {
-        words: "witness rejoin",
-        // `alone` of 0.3.0 starts this unit.
-        place: Units(&["two-node-ha-rejoin.service"]),
-        job: "has the witness count again after `alone`, which the agent does by itself",
-        instead: TO_SEE_WITNESS,
     },
     Internal {
         words: "witness",

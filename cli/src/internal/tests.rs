@@ -72,7 +72,7 @@ fn only_a_caller_that_is_known_to_be_elsewhere_is_refused() {
 
 #[test]
 fn what_ssh_starts_runs_in_a_session_behind_a_pipe() {
-    for line in ["init-node", "init-node --worker", "peer serve"] {
+    for line in ["init-node --worker", "peer serve"] {
         assert!(!refuses(line, LOGIN, false), "{line}");
     }
 }
@@ -94,13 +94,10 @@ fn no_unit_of_the_package_the_generator_or_apply_is_refused() {
         let path = Path::new(env!("CARGO_MANIFEST_DIR")).join(directory);
         fs::read_dir(path).unwrap().map(|entry| entry.unwrap())
     };
-    let mut calls = vec![
-        (
-            "two-node-ha-rejoin.service".to_owned(),
-            "witness rejoin".to_owned(),
-        ),
-        ("two-node-ha-k8s.service".into(), "relieve --drain".into()),
-    ];
+    let mut calls = vec![(
+        "two-node-ha-k8s.service".to_owned(),
+        "relieve --drain".to_owned(),
+    )];
     for unit in list("../units") {
         let text = fs::read_to_string(unit.path()).unwrap();
         calls.extend(list_calls(unit.file_name().to_str().unwrap(), &text));

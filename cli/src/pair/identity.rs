@@ -110,8 +110,8 @@ mod tests {
             call.args(before).args([self.0.at(Path::new(key))])
         }
 
-        fn start_worker(&self) -> Result<Option<Box<dyn Channel>>, String> {
-            Ok(None)
+        fn start_worker(&self) -> Result<Box<dyn Channel>, String> {
+            Err("the proof needs no worker".into())
         }
     }
 

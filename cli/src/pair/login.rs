@@ -41,8 +41,7 @@ pub(super) struct Ssh;
 impl Transport for Ssh {
     fn start_worker(&self) -> Result<Box<dyn Channel>, String> {
         let program = std::env::current_exe().map_err(|error| error.to_string())?;
-        let worker = worker_client::start(Command::new(program).args(ARGUMENTS), b"")?;
-        worker.ok_or_else(|| "two-node-ha was replaced meanwhile: run this again".into())
+        worker_client::start(Command::new(program).args(ARGUMENTS), b"")
     }
 
     fn log_in(&self, destination: &str, paths: &Paths) -> Result<Box<dyn Remote>, String> {
@@ -208,7 +207,7 @@ impl Remote for Login {
         &self.host
     }
 
-    fn start_worker(&self) -> Result<Option<Box<dyn Channel>>, String> {
+    fn start_worker(&self) -> Result<Box<dyn Channel>, String> {
         let call = self.call(&[&["two-node-ha"], &ARGUMENTS[..]].concat(), Duration::MAX);
         let first = call.input.map(|input| input.0).unwrap_or_default();
         worker_client::start(Command::new(call.program).args(call.args), &first)

@@ -15,7 +15,7 @@ mod worker_client;
 
 use std::time::Duration;
 
-use two_node_ha_command::{Call, succeed};
+use two_node_ha_command::Call;
 use two_node_ha_config::PATH;
 use two_node_ha_node::Paths;
 
@@ -50,8 +50,7 @@ pub struct Pair<'a> {
 struct End<'a> {
     site: &'a Site,
     toml: String,
-    /// `None` on a peer whose version has no worker.
-    worker: Option<Box<dyn Channel>>,
+    worker: Box<dyn Channel>,
     /// Ends after the worker.
     login: Option<Box<dyn Remote>>,
 }
@@ -80,13 +79,13 @@ impl ThisNode {
         let worker = self.transport.start_worker()?;
         Ok(Pair {
             site: &self.site,
-            here: self.end(Some(worker), None),
+            here: self.end(worker, None),
             there: None,
             unproven: None,
         })
     }
 
-    fn end(&self, worker: Option<Box<dyn Channel>>, login: Option<Box<dyn Remote>>) -> End<'_> {
+    fn end(&self, worker: Box<dyn Channel>, login: Option<Box<dyn Remote>>) -> End<'_> {
         End {
             site: &self.site,
             toml: self.toml.clone(),
@@ -124,11 +123,6 @@ impl ThisNode {
         }
         let worker = login.start_worker();
         let worker = worker.map_err(|why| format!("{name}: {why}"))?;
-        if worker.is_none() {
-            errln!(
-                "warning: {name} has an older two-node-ha, and is not locked: type no command there meanwhile"
-            );
-        }
         pair.there = Some(self.end(worker, Some(login)));
         Ok(pair)
     }
@@ -175,39 +169,13 @@ impl Pair<'_> {
     }
 }
 
-impl End<'_> {
-    /// A peer of an older version still runs programs, so that its snap can be refreshed and a copy restored.
-    fn ask_without_worker(&self, task: &Task) -> Result<Answer, String> {
-        let other_version = "it has an older two-node-ha: install the same on both";
-        let login = self.login.as_ref().ok_or(other_version)?;
-        let run = |first: &[&str], words: &[String], within| {
-            let words = words.iter().map(String::as_str);
-            let words: Vec<&str> = first.iter().copied().chain(words).collect();
-            let output = succeed(&self.site.runner, &login.call(&words, within))?;
-            Ok::<_, String>(String::from_utf8_lossy(&output.stdout).into_owned())
-        };
-        match task {
-            Task::Run { words, within } => run(&[], words, *within).map(Answer::Text),
-            Task::Command(words) => {
-                out!("{}", run(&["two-node-ha"], words, 2 * JOB)?);
-                Ok(Answer::Done)
-            }
-            _ => Err(other_version.into()),
-        }
-    }
-}
-
 impl NodeInterface for End<'_> {
     fn ask(&self, task: &Task) -> Result<Answer, String> {
         self.begin(task)()
     }
 
     fn begin(&self, task: &Task) -> Pending<'_> {
-        let Some(worker) = &self.worker else {
-            let answer = self.ask_without_worker(task);
-            return Box::new(|| answer);
-        };
-        let sent = worker.send(&Ask {
+        let sent = self.worker.send(&Ask {
             version: env!("CARGO_PKG_VERSION").into(),
             toml: self.toml.clone(),
             task: task.clone(),
@@ -223,7 +191,7 @@ impl NodeInterface for End<'_> {
         );
         Box::new(move || {
             let _waiting = waiting_for(what);
-            sent.and_then(|()| worker.receive(within))
+            sent.and_then(|()| self.worker.receive(within))
         })
     }
 }

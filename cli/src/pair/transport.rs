@@ -22,8 +22,8 @@ pub trait Remote {
     /// A call of a program there, with the rights of root. The arguments arrive unchanged.
     fn call(&self, words: &[&str], deadline: Duration) -> Call;
 
-    /// Starts the worker there. `None` if that version of two-node-ha has none.
-    fn start_worker(&self) -> Result<Option<Box<dyn Channel>>, String>;
+    /// Starts the worker there.
+    fn start_worker(&self) -> Result<Box<dyn Channel>, String>;
 }
 
 /// A worker, which answers in the order of the questions, and ends when this is dropped.

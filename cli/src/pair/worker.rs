@@ -21,8 +21,6 @@ use crate::tasks::{Answer, Ask, Task, answer};
 
 /// Begins the line of an answer. All other output is for the person.
 pub(super) const ANSWER: &str = "two-node-ha-answer ";
-/// Precedes the first answer of a worker that shows by empty lines that it is alive. An older one does not.
-pub(super) const SHOWS_LIFE: &str = "two-node-ha-alive";
 /// The time between two signs of life.
 pub(super) const ALIVE: Duration = Duration::from_secs(5);
 /// After this long without a line, the other end counts as off.
@@ -32,7 +30,6 @@ pub const LONGEST: u64 = 8 << 20;
 
 /// The first answer says whether the node is locked.
 pub fn serve(hostname: &str, paths: &Paths) {
-    outln!("{SHOWS_LIFE}");
     thread::spawn(|| {
         while writeln!(io::stdout()).is_ok() {
             thread::sleep(ALIVE);

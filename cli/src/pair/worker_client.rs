@@ -11,15 +11,13 @@ use std::time::Duration;
 use two_node_ha_host::wait;
 
 use super::transport::Channel;
-use super::worker::{ALIVE, ANSWER, LONGEST, SHOWS_LIFE, SILENCE};
+use super::worker::{ALIVE, ANSWER, LONGEST, SILENCE};
 use crate::tasks::{Answer, Ask};
 use crate::waiting::waiting_for;
 
 pub(super) const ARGUMENTS: [&str; 2] = ["init-node", "--worker"];
 /// How long a worker may take for a task that runs to its end, after its command.
 const ENDING: Duration = Duration::from_secs(15 * 60);
-/// clap's exit code for an option that it does not know.
-const USAGE: i32 = 2;
 const LOST: &str = "the connection to it was lost";
 
 enum Line {
@@ -36,12 +34,8 @@ struct WorkerClient {
     is_given_up: Cell<bool>,
 }
 
-/// Starts a worker, and waits until it has the lock. `None` if the program has no worker. `first` is its input before
-/// the tasks.
-pub(super) fn start(
-    command: &mut Command,
-    first: &[u8],
-) -> Result<Option<Box<dyn Channel>>, String> {
+/// Starts a worker, and waits until it has the lock. `first` is its input before the tasks.
+pub(super) fn start(command: &mut Command, first: &[u8]) -> Result<Box<dyn Channel>, String> {
     start_within(command, first, SILENCE)
 }
 
@@ -49,7 +43,7 @@ fn start_within(
     command: &mut Command,
     first: &[u8],
     silence: Duration,
-) -> Result<Option<Box<dyn Channel>>, String> {
+) -> Result<Box<dyn Channel>, String> {
     // Ctrl-C must not reach the worker, which has to clean up.
     let command = command.process_group(0).stdin(Stdio::piped());
     let command = command.stdout(Stdio::piped()).stderr(Stdio::piped());
@@ -63,23 +57,20 @@ fn start_within(
     thread::spawn(move || write_lines(input, &to_write));
     read_lines(child.stdout.take().ok_or(LOST)?, Line::Out, read.clone());
     read_lines(child.stderr.take().ok_or(LOST)?, Line::Err, read);
-    let mut client = WorkerClient {
+    let client = WorkerClient {
         child,
         requests: Some(requests),
         lines,
         silence,
         is_given_up: false.into(),
     };
-    let (mut shows_life, mut complaints, _waiting) =
-        (false, Vec::new(), waiting_for("a worker to start"));
-    let locked = client.next_answer(silence, |line| match line {
-        Line::Out(line) => shows_life |= line == SHOWS_LIFE,
-        Line::Err(line) => complaints.push(line),
+    let (mut complaints, _waiting) = (Vec::new(), waiting_for("a worker to start"));
+    let locked = client.next_answer(silence, |line| {
+        if let Line::Err(line) = line {
+            complaints.push(line);
+        }
     });
     let Some(locked) = locked else {
-        if client.end().is_some_and(|code| code == USAGE) {
-            return Ok(None);
-        }
         return Err(format!(
             "two-node-ha does not start ({}). Install the same package on both nodes",
             complaints.join("\n").trim()
@@ -87,8 +78,7 @@ fn start_within(
     };
     complaints.iter().for_each(|line| errln!("{line}"));
     locked?;
-    client.silence = if shows_life { silence } else { Duration::MAX };
-    Ok(Some(Box::new(client)))
+    Ok(Box::new(client))
 }
 
 fn write_lines(mut input: ChildStdin, lines: &Receiver<String>) {
@@ -168,8 +158,8 @@ impl WorkerClient {
         Some(Err(LOST.into()))
     }
 
-    /// Waits for the worker, so that the next command finds the lock free, and returns its exit code.
-    fn end(&mut self) -> Option<i32> {
+    /// Waits for the worker, so that the next command finds the lock free.
+    fn end(&mut self) {
         self.requests = None;
         let (deadline, _waiting) = (
             wait::deadline(ENDING),
@@ -178,9 +168,10 @@ impl WorkerClient {
         while self.next_answer(wait::left(deadline), show).is_some() && !self.is_given_up.get() {}
         if self.is_given_up.get() {
             // It is not waited for: a disk may hold it.
-            return self.child.kill().ok().and(None);
+            let _ = self.child.kill();
+        } else {
+            let _ = self.child.wait();
         }
-        self.child.wait().ok()?.code()
     }
 }
 
@@ -210,14 +201,13 @@ mod tests {
     const HOUR: Duration = Duration::from_secs(3600);
 
     /// A worker that has the lock, and then runs this.
-    fn start_worker(greeting: &str, then: &str, silence: Duration) -> Box<dyn Channel> {
-        let script =
-            format!("done='{ANSWER}{{\"Ok\":\"done\"}}'; echo {greeting}; echo \"$done\"; {then}");
+    fn start_worker(then: &str, silence: Duration) -> Box<dyn Channel> {
+        let script = format!("done='{ANSWER}{{\"Ok\":\"done\"}}'; echo \"$done\"; {then}");
         loop {
             // A busy machine may not even start it in time.
             match start_within(Command::new("sh").args(["-c", &script]), b"", silence) {
                 Err(why) if why.contains("has not answered") => {}
-                started => return started.unwrap().unwrap(),
+                started => return started.unwrap(),
             }
         }
     }
@@ -230,7 +220,7 @@ mod tests {
             ("exec sleep 3600", SHORT, HOUR),
             ("while echo; do sleep 0.01; done", HOUR, SHORT),
         ] {
-            let worker = start_worker(SHOWS_LIFE, then, silence);
+            let worker = start_worker(then, silence);
             assert!(
                 worker
                     .receive(within)
@@ -242,14 +232,8 @@ mod tests {
     }
 
     #[test]
-    fn an_older_worker_may_be_silent_during_its_task() {
-        let worker = start_worker("", "sleep 1; echo \"$done\"", SHORT);
-        assert_eq!(worker.receive(HOUR), Ok(Answer::Done));
-    }
-
-    #[test]
     fn half_an_answer_is_a_lost_connection() {
-        let worker = start_worker(SHOWS_LIFE, "printf %.22s \"$done\"", HOUR);
+        let worker = start_worker("printf %.22s \"$done\"", HOUR);
         assert_eq!(worker.receive(HOUR), Err(LOST.into()));
     }
 }

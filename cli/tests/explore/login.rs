@@ -55,9 +55,8 @@ impl Remote for On {
         Call::new("ssh", deadline).args(words)
     }
 
-    fn start_worker(&self) -> Result<Option<Box<dyn Channel>>, String> {
-        let has_one = !self.world().has(Trouble::OlderPeer);
-        has_one.then(|| Transport::start_worker(self)).transpose()
+    fn start_worker(&self) -> Result<Box<dyn Channel>, String> {
+        Transport::start_worker(self)
     }
 }
 

@@ -23,7 +23,7 @@ impl Remote for Login {
         Call::new("witness", deadline).args(words)
     }
 
-    fn start_worker(&self) -> Result<Option<Box<dyn Channel>>, String> {
+    fn start_worker(&self) -> Result<Box<dyn Channel>, String> {
         Err("two-node-ha is not installed there".into())
     }
 }

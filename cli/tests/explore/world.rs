@@ -40,7 +40,6 @@ pub enum Trouble {
     /// Whichever node is the voter says that it cannot serve.
     UnfitVoter,
     NoWitness,
-    OlderPeer,
     OlderWorker,
     ThirdNode,
     Upgrade,

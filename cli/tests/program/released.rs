@@ -1,4 +1,4 @@
-//! Command lines, exit codes and JSON keys of released versions still work. `fixtures/released/README` describes the
+//! Command lines, exit codes and JSON keys of the last release still work. `fixtures/released/README` describes the
 //! files with them.
 
 use crate::real;
@@ -16,16 +16,12 @@ use serde_json::Value;
 /// A configuration that all released versions accepted.
 const CONFIG: &str = include_str!("../../../crates/config/tests/released/9ec99dc-guide.toml");
 
-/// The lines of the files with that ending, each with the commit of its version.
-fn released(ending: &str) -> Vec<(&'static str, String)> {
+/// The lines of the file with that ending.
+fn released(ending: &str) -> Vec<String> {
     let dir = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/fixtures/released");
-    let mut all = Vec::new();
-    for commit in ["9ec99dc", "dae1d40", "5f117f05", "395a7fc9"] {
-        let text = fs::read_to_string(dir.join(format!("{commit}.{ending}"))).unwrap();
-        all.extend(text.lines().map(|line| (commit, line.to_owned())));
-    }
-    assert!(all.len() > 8);
-    all
+    let text = fs::read_to_string(dir.join(format!("3240fb3c.{ending}"))).unwrap();
+    assert!(text.lines().count() > 8);
+    text.lines().map(str::to_owned).collect()
 }
 
 /// A node without an agent.
@@ -100,9 +96,9 @@ impl Node {
 
 /// clap parses the words before `--help`, and fails at one that it does not know.
 #[test]
-fn each_command_line_of_a_released_version_is_understood() {
+fn each_command_line_of_the_last_release_is_understood() {
     let mut refused = String::new();
-    for (commit, line) in released("commands") {
+    for line in released("commands") {
         let output = Command::new(env!("CARGO_BIN_EXE_two-node-ha"))
             .args(line.split(' '))
             .arg("--help")
@@ -110,7 +106,7 @@ fn each_command_line_of_a_released_version_is_understood() {
             .unwrap();
         if !output.status.success() {
             let said = String::from_utf8(output.stderr).unwrap();
-            refused += &format!("{commit}: {line}: {}\n", said.lines().next().unwrap());
+            refused += &format!("{line}: {}\n", said.lines().next().unwrap());
         }
     }
     assert!(refused.is_empty(), "{refused}");
@@ -119,7 +115,7 @@ fn each_command_line_of_a_released_version_is_understood() {
 /// The section OPTIONS of two-node-ha(8) promises it for both.
 #[test]
 fn each_command_that_takes_a_node_takes_a_configuration_file_too() {
-    for (_, line) in released("commands") {
+    for line in released("commands") {
         if !line.contains("--node NAME") || line.starts_with("--") {
             continue;
         }
@@ -134,13 +130,13 @@ fn each_command_that_takes_a_node_takes_a_configuration_file_too() {
 }
 
 #[test]
-fn each_exit_code_of_a_released_version_says_the_same() {
+fn each_exit_code_of_the_last_release_says_the_same() {
     let node = Node::new();
-    for (commit, line) in released("codes") {
+    for line in released("codes") {
         let (code, command) = line.split_once(' ').unwrap();
         let output = node.run(command);
         let found = output.status.code().unwrap().to_string();
-        assert_eq!(found, code, "{commit}: {command}: {output:?}");
+        assert_eq!(found, code, "{command}: {output:?}");
     }
 }
 
@@ -156,10 +152,10 @@ fn lacks(printed: &[u8], keys: &str) -> Vec<String> {
 
 /// The commands that need no agent.
 #[test]
-fn json_output_keeps_every_key_of_the_released_versions() {
+fn json_output_keeps_every_key_of_the_last_release() {
     let node = Node::new();
     let mut seen = 0;
-    for (commit, line) in released("json") {
+    for line in released("json") {
         let (command, keys) = line.split_once(": ").unwrap();
         if command.starts_with("status") || command.starts_with("plan") {
             continue;
@@ -168,7 +164,7 @@ fn json_output_keeps_every_key_of_the_released_versions() {
         assert_eq!(
             lacks(&output.stdout, keys),
             [""; 0],
-            "{commit}: {command}: {output:?}"
+            "{command}: {output:?}"
         );
         seen += 1;
     }
@@ -183,7 +179,7 @@ fn status(of: &str) {
     let status: Value = serde_json::from_str(STATUS).unwrap();
     let mut answer = status.clone();
     answer["response"] = "status".into();
-    for (commit, line) in released("json") {
+    for line in released("json") {
         let (command, keys) = line.split_once(": ").unwrap();
         if command != of {
             continue;
@@ -192,7 +188,7 @@ fn status(of: &str) {
         assert_eq!(
             lacks(&output.stdout, keys),
             [""; 0],
-            "{commit}: {command}: {output:?}"
+            "{command}: {output:?}"
         );
     }
 }
@@ -203,7 +199,7 @@ fn the_status_of_one_node_has_all_of_its_keys() {
 }
 
 #[test]
-fn status_json_has_the_keys_of_both_released_versions() {
+fn status_json_has_the_keys_of_the_last_release() {
     status("status --json");
     // The keys within `drbd` that monitoring reads.
     let node = Node::new();

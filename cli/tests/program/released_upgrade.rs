@@ -1,4 +1,4 @@
-//! The package's own script, with the real program, on a node with a running agent of the previous version: that agent
+//! The package's own scripts, with the real program, on a node with a running agent of the previous version: that agent
 //! is restarted only if the new one would start.
 
 use std::fs;
@@ -10,11 +10,8 @@ const POSTINST: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../packaging/debian
 /// A configuration with every default written out.
 const RELEASED: &str = include_str!("../../../crates/config/tests/released/9ec99dc.toml");
 
-const SAVED_UNIT: &str = "run/two-node-ha/units-before/unit";
-
-/// Upgrades a node with that configuration. Returns the calls of systemctl, the output for the administrator, and
-/// whether the units of the previous version are still saved.
-fn upgrade(etc: &str, accepted: Option<&str>) -> (String, String, bool) {
+/// Upgrades a node with that configuration. Returns the calls of systemctl, and the output for the administrator.
+fn upgrade(etc: &str, accepted: Option<&str>) -> (String, String) {
     let root = tempfile::tempdir().unwrap();
     let at = |path: &str| root.path().join(path);
     let file = |path: &str, text: &str| {
@@ -23,7 +20,6 @@ fn upgrade(etc: &str, accepted: Option<&str>) -> (String, String, bool) {
     };
     file("etc/two-node-ha.toml", etc);
     file("proc/sys/kernel/hostname", "haone\n");
-    file(SAVED_UNIT, "");
     if let Some(text) = accepted {
         file("var/lib/two-node-ha/accepted.toml", text);
     }
@@ -52,7 +48,7 @@ fn upgrade(etc: &str, accepted: Option<&str>) -> (String, String, bool) {
     let path = format!("{}:/usr/bin:/bin", at("programs").display());
     let output = Command::new("/bin/sh")
         .arg(Path::new(POSTINST))
-        .args(["configure", "0.0.9"])
+        .args(["configure", "0.5.0"])
         .env_clear()
         .env("PATH", path)
         .env("DPKG_ROOT", root.path())
@@ -65,45 +61,55 @@ fn upgrade(etc: &str, accepted: Option<&str>) -> (String, String, bool) {
     let calls = calls.lines().filter(|call| {
         call.starts_with("systemctl ") && !call.contains("is-active") && !call.contains(" show ")
     });
-    (
-        calls.collect::<Vec<_>>().join("; "),
-        said,
-        at(SAVED_UNIT).exists(),
-    )
+    (calls.collect::<Vec<_>>().join("; "), said)
 }
 
 const RESTARTED: &str =
     "systemctl --system daemon-reload; systemctl restart two-node-ha-k8s.service";
 
 #[test]
-fn an_upgrade_from_the_first_release_restarts_the_agent_with_the_configuration_that_it_had() {
-    assert_eq!(
-        upgrade(RELEASED, None),
-        (RESTARTED.into(), String::new(), true)
-    );
-}
-
-#[test]
-fn the_saved_units_go_once_the_new_agent_runs_with_an_accepted_configuration() {
-    assert_eq!(
-        upgrade(RELEASED, Some(RELEASED)),
-        (RESTARTED.into(), String::new(), false)
-    );
-    let (calls, _, saved) = upgrade("nonsense", Some("nonsense"));
-    assert_eq!((&*calls, saved), ("", true));
+fn an_upgrade_restarts_the_agent_with_the_configuration_that_it_had() {
+    assert_eq!(upgrade(RELEASED, None), (RESTARTED.into(), String::new()));
 }
 
 #[test]
 fn an_agent_that_would_not_start_after_an_upgrade_does_not_replace_the_one_that_runs() {
     let broken = RELEASED.replacen("[volume]", "[volume]\nthis is nonsense", 1);
-    let (calls, said, _) = upgrade(&broken, None);
+    let (calls, said) = upgrade(&broken, None);
     assert_eq!(calls, "", "{said}");
     assert!(said.contains("not TOML"), "{said}");
-    assert!(said.contains("the agent of 0.0.9 goes on"), "{said}");
+    assert!(said.contains("the agent of 0.5.0 goes on"), "{said}");
     assert!(said.contains("systemctl restart two-node-ha-k8s"), "{said}");
     assert!(!said.contains("change me"), "{said}");
 
     // The agent would start with the configuration that was accepted last.
-    let (calls, said, _) = upgrade(&broken, Some(RELEASED));
+    let (calls, said) = upgrade(&broken, Some(RELEASED));
     assert_eq!(calls, RESTARTED, "{said}");
+}
+
+#[test]
+fn an_upgrade_from_before_the_last_release_is_refused_with_the_version_to_install() {
+    let run = |args: &[&str]| {
+        Command::new("/bin/sh")
+            .arg(POSTINST.replace("postinst", "preinst"))
+            .args(args)
+            .output()
+            .unwrap()
+    };
+    for old in ["0.1.0", "0.4.0"] {
+        let output = run(&["upgrade", old]);
+        let said = String::from_utf8(output.stderr).unwrap();
+        assert!(
+            !output.status.success() && said.contains("Install 0.5.0 on both nodes first"),
+            "{said}"
+        );
+    }
+    // The last one is a node on which an old package was removed, and not purged.
+    for args in [
+        ["upgrade", "0.5.0"],
+        ["upgrade", "0.10.0"],
+        ["install", "0.4.0"],
+    ] {
+        assert!(run(&args).status.success(), "{args:?}");
+    }
 }

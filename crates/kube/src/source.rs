@@ -12,8 +12,6 @@ use super::metadata::{each, text};
 const RAWFILE: &str = "rawfile.csi.openebs.io";
 const RAWFILE_DIRECTORY: &str = "/var/snap/k8s/common/rawfile-storage";
 const NODE: &str = "two-node-ha/import-node";
-/// Version 0.4.0 needs it to go on with an import. With 0 it compares all files.
-const COMPARED: &str = "two-node-ha/import-compared";
 
 /// Where the files are on their node.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -83,7 +81,6 @@ impl Source {
         let mut saved = self.copy(&name_saved(claim), claim);
         saved["spec"]["claimRef"]["uid"] = "imported".into();
         saved["metadata"]["annotations"][NODE] = node.into();
-        saved["metadata"]["annotations"][COMPARED] = "0".into();
         api.change(Method::POST, VOLUMES, &saved)
     }
 
@@ -104,7 +101,7 @@ impl Source {
             .as_object()
             .cloned()
             .unwrap_or_default();
-        notes.retain(|key, _| key != NODE && key != COMPARED);
+        notes.remove(NODE);
         let mut copy = json!({"metadata": {"name": name, "labels": self.0["metadata"]["labels"], "annotations": notes}, "spec": self.0["spec"]});
         copy["spec"]["claimRef"] = reference(claim);
         copy["spec"]["persistentVolumeReclaimPolicy"] = "Retain".into();

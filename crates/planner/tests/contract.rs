@@ -122,8 +122,7 @@ fn the_records_have_the_form_of_their_version() {
         "split-brain.json",
         &text(&resolution()),
     );
-    // The previous version has to read a journal without a step in progress.
-    here().assert_current(1, "journal.json", &text(&journal()));
+    here().assert_current(Journal::VERSION, "journal.json", &text(&journal()));
     let journals = steps().into_iter().map(|step| {
         let mut journal = journal();
         journal.note(Some(&step));

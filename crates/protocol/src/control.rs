@@ -191,7 +191,7 @@ pub struct Status {
     pub reasons: Vec<String>,
     /// The conditions that do not stop the agent, each as one line.
     pub warnings: Vec<String>,
-    /// What the agent finds wrong with its node. Older agents send only `warnings`.
+    /// What the agent finds wrong with its node.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub conditions: Vec<Condition>,
     /// The remedy, if the agent is blocked.

@@ -122,18 +122,6 @@ pub fn write_beside(tree: &mut Tree, fallback: &Fallback, origin: Origin<'_>) {
     failing_unit(tree, "the last accepted one is used", &report, origin);
 }
 
-/// Adds the unit that reports the error, for a node that keeps running the agent and units from before an upgrade.
-pub fn write_beside_previous(tree: &mut Tree, problem: &Problem, origin: Origin<'_>) {
-    let report = format!(
-        "{}\n\
-         Nothing that runs is changed: the agent from before the upgrade keeps its configuration.\n\
-         Do not restart it or this node before the file is correct: Kubernetes would stay off.\n\n\
-         {THEN_RESTART}\n",
-        problem.report()
-    );
-    failing_unit(tree, "running services are unchanged", &report, origin);
-}
-
 /// Writes a unit that prints the error and fails. The text is embedded as the standard input of `cat`, so the unit
 /// needs neither the configuration nor our programs, and shows exactly the error that the generator saw.
 fn failing_unit(tree: &mut Tree, what: &str, report: &str, origin: Origin<'_>) {

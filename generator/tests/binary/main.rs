@@ -6,5 +6,4 @@ mod common;
 mod golden;
 mod sandbox;
 mod security;
-mod upgraded;
 mod verify;

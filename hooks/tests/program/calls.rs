@@ -442,25 +442,6 @@ fn drbds_argument_is_a_resource_whatever_its_name() {
 }
 
 #[test]
-fn the_udev_rules_of_an_earlier_version_may_call_it_and_nothing_follows() {
-    let machine = Machine::configured(CONFIG);
-    let env = [
-        ("ACTION", "change"),
-        ("DEVNAME", "/dev/drbd0"),
-        ("MAJOR", "147"),
-        ("MINOR", "0"),
-    ];
-    let output = machine.call(&["udev"], &env);
-    assert_eq!(output.status.code(), Some(0));
-    assert!(
-        output.stdout.is_empty() && output.stderr.is_empty(),
-        "{output:?}"
-    );
-    assert!(machine.records().is_empty());
-    assert!(!machine.root.path().join("var/lib/two-node-ha").exists());
-}
-
-#[test]
 fn udevs_event_for_the_backing_device_is_left_for_the_agent() {
     let machine = Machine::configured(CONFIG);
     let output = machine.call(

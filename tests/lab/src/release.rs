@@ -1,27 +1,19 @@
-//! The released versions, and their packages.
+//! The released version from which a pair upgrades, and its package.
 
+use crate::client::Lab;
+use crate::cluster::Node;
+use crate::host;
 use crate::places::Places;
+use crate::scenario::COMMAND;
 use anyhow::{Result, ensure};
 use serde::{Deserialize, Serialize};
 use std::path::PathBuf;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, clap::ValueEnum)]
 pub enum Release {
-    #[serde(rename = "9ec99dc")]
-    #[value(name = "0.1.0", alias = "9ec99dc")]
-    First,
-    #[serde(rename = "dae1d40")]
-    #[value(name = "0.1.1", alias = "dae1d40")]
-    Second,
-    #[serde(rename = "5f117f05")]
-    #[value(name = "0.2.0", alias = "5f117f05")]
-    Third,
-    #[serde(rename = "6781f8df")]
-    #[value(name = "0.3.0", alias = "6781f8df")]
-    Fourth,
-    #[serde(rename = "395a7fc9")]
-    #[value(name = "0.4.0", alias = "395a7fc9")]
-    Fifth,
+    #[serde(rename = "3240fb3c")]
+    #[value(name = "0.5.0", alias = "3240fb3c")]
+    Last,
 }
 
 impl Release {
@@ -29,21 +21,13 @@ impl Release {
     #[must_use]
     pub const fn version(self) -> &'static str {
         match self {
-            Self::First => "0.1.0",
-            Self::Second => "0.1.1",
-            Self::Third => "0.2.0",
-            Self::Fourth => "0.3.0",
-            Self::Fifth => "0.4.0",
+            Self::Last => "0.5.0",
         }
     }
 
     const fn commit(self) -> &'static str {
         match self {
-            Self::First => "9ec99dc",
-            Self::Second => "dae1d40",
-            Self::Third => "5f117f05",
-            Self::Fourth => "6781f8df",
-            Self::Fifth => "395a7fc9",
+            Self::Last => "3240fb3c",
         }
     }
 
@@ -53,10 +37,17 @@ impl Release {
         let package = places.repo.join(format!("target/released/{commit}.deb"));
         ensure!(
             package.is_file(),
-            "there is no {}: build it with `tests/released --build {}`",
-            package.display(),
-            self.version()
+            "there is no {}: build it with `tests/released --build`",
+            package.display()
         );
         Ok(package)
+    }
+
+    /// Whether the node has that package. The version's number does not tell: it changes only with the next release.
+    pub fn is_installed(self, places: &Places, lab: &Lab, node: Node) -> Result<bool> {
+        let package = self.package(places)?;
+        let args = ["--info".as_ref(), package.as_os_str(), "md5sums".as_ref()];
+        let installed = lab.sh(node, "cat /var/lib/dpkg/info/two-node-ha.md5sums", COMMAND)?;
+        Ok(host::run("dpkg-deb", &args)?.trim() == installed.trim())
     }
 }

@@ -98,19 +98,19 @@ fn only_a_voter_that_is_unfit_and_may_move_asks_its_spare() {
 }
 
 #[test]
-fn a_voter_says_that_its_spare_is_too_old_to_relieve_it() {
+fn a_voter_says_why_its_spare_refuses_to_relieve_it() {
     let (_root, place) = create_node(Duty::Voter, "0");
     count_requests(
         &place,
         Response::Refused {
-            reason: Request::read("{}").unwrap_err(),
+            reason: "its disk has failed".into(),
         },
     );
     let all = place.board.health().find_conditions();
     assert!(
         expect_raised("move-withheld", &all)
             .what
-            .ends_with("hatwo has an older two-node-ha")
+            .ends_with("its disk has failed")
     );
 }
 

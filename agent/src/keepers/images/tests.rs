@@ -38,7 +38,7 @@ pub fn need(digit: char) -> Needed {
 /// A voter with one pod, whose image is larger than any disk.
 #[derive(Debug, Default)]
 struct Voter {
-    is_old: bool,
+    has_no_pod: bool,
     asked: RefCell<usize>,
 }
 
@@ -46,8 +46,8 @@ impl Peer for Voter {
     fn ask(&self, request: &Request, _: Duration) -> Result<Response, client::Error> {
         *self.asked.borrow_mut() += 1;
         Ok(match request {
-            _ if self.is_old => Response::Refused {
-                reason: Request::read("{}").unwrap_err(),
+            _ if self.has_no_pod => Response::Images {
+                images: Some(Vec::new()),
             },
             Request::Order {
                 order: Order::DescribeImage { image },
@@ -237,31 +237,13 @@ fn no_transfer_begins_while_drbd_is_apart() {
 }
 
 #[test]
-fn an_older_peer_is_asked_once_and_raises_nothing() {
-    let voter = Voter {
-        is_old: true,
-        ..Voter::default()
-    };
-    with_spare("", CONNECTED, &voter, |keeper, cx, runner| {
-        for _ in 0..3 {
-            play(keeper, cx);
-        }
-        assert_eq!(find_conditions(cx.board, cx.config), []);
-        assert_eq!(
-            (*voter.asked.borrow(), count_calls(runner, "images list")),
-            (1, 1)
-        );
-    });
-}
-
-#[test]
 fn a_pin_outlasts_its_pod_by_the_grace_but_not_the_key() {
     let listed = format!(
         "old type {} io.cri-containerd.pinned=pinned,two-node-ha/pinned=true",
         digest('b')
     );
     let voter = Voter {
-        is_old: true,
+        has_no_pod: true,
         ..Voter::default()
     };
     let unpins = |keeper: &mut Images, cx: &Context<'_>| {
@@ -328,7 +310,7 @@ fn what_a_power_cut_has_left_is_removed_before_the_node_has_a_role() {
 #[test]
 fn exchanges_that_cross_are_repeated_unless_they_agree() {
     for (answer, is_done) in [('a', true), ('b', false)] {
-        let mut lists = Lists::default();
+        let mut lists = crate::keepers::image_lists::Lists::default();
         let (told, round) = lists.begin_exchange();
         lists.exchange(Some(vec![need('a')]), &world::config());
         lists.end_exchange(round, told, Some(vec![need(answer)]));

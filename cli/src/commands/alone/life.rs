@@ -51,10 +51,10 @@ fn sign_of_life(picture: &PairStatus, peer: &str) -> Option<&'static str> {
             || node.storage().is_some_and(|own| own.drbd.connected)
     });
     let answers = |name: &str| {
-        picture.nodes.iter().any(|node| {
-            let status = node.status.as_ref();
-            node.name == name && status.map_or_else(|silence| silence.answers(), |_| true)
-        })
+        picture
+            .nodes
+            .iter()
+            .any(|node| node.name == name && node.status.is_ok())
     };
     let cluster = picture.cluster.as_ref().ok();
     let online = cluster

@@ -14,7 +14,6 @@ use two_node_ha_protocol::history::Kind;
 use super::here::{compared, mounted};
 use crate::health::Outlook;
 use crate::health::picture::{Node, PairStatus};
-use crate::health::silence::Silence;
 use crate::output::wrapped;
 
 /// The properties of the terminal.
@@ -157,8 +156,7 @@ fn state(node: &Node) -> String {
 }
 
 fn epoch(node: &Node) -> String {
-    let told = node.status.as_ref().map(|status| status.epoch);
-    match told.map_or_else(Silence::epoch, Some) {
+    match node.status.as_ref().ok().map(|status| status.epoch) {
         None => "-".into(),
         Some(0) => "none yet".into(),
         Some(epoch) => epoch.to_string(),

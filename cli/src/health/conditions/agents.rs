@@ -1,7 +1,6 @@
 //! What a node's agent says is wrong, or why it says nothing.
 
 use two_node_ha_config::times;
-use two_node_ha_host::store::notified::{UNDELIVERED, UNDELIVERED_WORDS};
 use two_node_ha_planner::State;
 use two_node_ha_planner::condition::{Condition, Kind, Severity};
 use two_node_ha_protocol::control::Status;
@@ -42,20 +41,9 @@ fn read_status(status: &Status) -> Vec<Condition> {
     } else if !status.settled {
         all.push(busy.raise(reasons));
     }
-    if status.conditions.is_empty() {
-        all.extend(status.warnings.iter().map(|text| read_older_warning(text)));
-    }
     all.extend(status.conditions.iter().cloned());
     all.extend(status.drills.iter().filter_map(check_drill));
     all
-}
-
-/// An agent of an older version sends only texts, which no longer change.
-fn read_older_warning(text: &str) -> Condition {
-    if text.starts_with(UNDELIVERED_WORDS) {
-        return UNDELIVERED.raise(text);
-    }
-    Kind::warning("older-agent-warns", "A newer version is to be installed").raise(text)
 }
 
 fn check_drill(drill: &Drill) -> Option<Condition> {
@@ -83,18 +71,6 @@ fn explain_silence(pair: &PairStatus, node: &Node, silence: &Silence) -> Vec<Con
                 "nothing: that takes at most {} s. `two-node-ha status` on the other node shows the takeover",
                 times::RETURN.as_secs()
             )),
-        Silence::Older(_) => {
-            let older = Kind::warning("older-version", "A newer version is to be installed")
-                .raise(silence.to_string())
-                .with_remedy("install the same two-node-ha there; until then `two-node-ha status` there shows the details");
-            let is_blocked = silence.state() == Some(State::Blocked);
-            let blocked = is_blocked.then(|| {
-                BLOCKED
-                    .raise("it is blocked")
-                    .with_remedy("there: two-node-ha status")
-            });
-            return blocked.into_iter().chain([older]).collect();
-        }
         // The error about the local agent includes a remedy.
         _ if node.here => silent.raise(format!("its agent does not answer: {silence}")),
         _ if pair.is_away(node) => return Vec::new(),

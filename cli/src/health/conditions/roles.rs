@@ -41,7 +41,7 @@ pub(super) fn find(pair: &PairStatus) -> Vec<Condition> {
             let has_role = |node: &Node| {
                 pair.node_with_role() == Some(&node.name)
                     && !pair.is_away(node)
-                    && node.status.as_ref().is_err_and(|why| !why.answers())
+                    && node.status.is_err()
             };
             all.extend((!pair.nodes.iter().any(has_role)).then(|| {
                 Kind::degraded("no-voter", "There is no voter")
@@ -89,10 +89,9 @@ fn check_spare(pair: &PairStatus, spare: &Node) -> Option<Condition> {
         .ok()
         .and_then(|cluster| cluster.node(&spare.name));
     let state = spare.state().or_else(|| pair.busy_as(spare));
-    let is_silent = state.is_none() && spare.status.as_ref().is_err_and(|why| !why.answers());
     if pair.is_away(spare)
         || member.is_some_and(|node| node.standby || node.pending)
-        || is_silent
+        || state.is_none()
         || state == Some(State::Blocked)
     {
         return None;
@@ -120,8 +119,6 @@ fn check_spare(pair: &PairStatus, spare: &Node) -> Option<Condition> {
     } else if is_doubted {
         Kind::degraded("copy-in-doubt", "The copies may differ")
             .raise("its copy of the volume may lack writes")
-    } else if state.is_none() {
-        not_ready.raise("its agent is an older version and does not report its state")
     } else if state != Some(State::SecondaryRunning) || own.is_some_and(|own| !own.settled) {
         not_ready.raise("it is not the spare yet")
     } else {

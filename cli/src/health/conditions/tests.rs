@@ -320,26 +320,6 @@ fn each_silence_of_an_agent_is_a_condition() {
 }
 
 #[test]
-fn an_older_agent_is_understood_as_far_as_it_speaks() {
-    let older = |state: Option<State>| {
-        let mut pair = on("haone", healthy());
-        let report = state.map(|state| Box::new(world::report(state, 4)));
-        pair.nodes[1].status = Err(Silence::Older(report));
-        expect_raised("older-version", &pair.conditions());
-        pair.outlook().0
-    };
-    assert_eq!(older(Some(State::SecondaryRunning)), Outlook::Well);
-    assert_eq!(older(Some(State::Blocked)), Outlook::Blocked);
-    assert_eq!(older(None), Outlook::Unsettled);
-    let text = "it is late; see two-node-ha-runbook(7), \"A backup has failed\"";
-    let pair = with_agent(0, |voter| voter.warnings.push(text.into()));
-    assert_eq!(
-        expect_raised("older-agent-warns", &pair.conditions()).to_string(),
-        text
-    );
-}
-
-#[test]
 fn a_full_disk_of_the_spare_does_not_stop_the_command_that_cleans_it() {
     let full = two_node_ha_host::disk_health::DISK_FULL.raise("full");
     let pair = with_agent(1, |spare| spare.raise(full));

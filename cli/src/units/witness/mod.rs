@@ -23,7 +23,6 @@ use crate::failure::Failure;
 use crate::output::{failed, finished};
 use crate::setup::watchdog;
 use crate::site::Site;
-use crate::waiting::waiting_for;
 
 #[derive(Debug, Clone, clap::Subcommand)]
 pub enum Command {
@@ -40,8 +39,6 @@ pub enum Command {
     Gate(Selection),
     /// Give the peer a quorum of its own, if Corosync is about to stop
     HandOver(Selection),
-    /// Wait for the other node, and have the witness count again after `alone`
-    Rejoin,
 }
 
 pub fn run(command: &Command) -> ExitCode {
@@ -62,14 +59,6 @@ pub fn run(command: &Command) -> ExitCode {
             Ok(false) => ExitCode::FAILURE,
         },
         Command::HandOver(selection) => finished(site(selection).and_then(|site| hand_over(&site))),
-        Command::Rejoin => {
-            let _waiting = waiting_for("the other node to join Corosync");
-            while !rejoin(&System::new()).unwrap_or(false) {
-                std::thread::sleep(Duration::from_secs(5));
-            }
-            outln!("the other node is back, and the witness counts again");
-            ExitCode::SUCCESS
-        }
         Command::Prefer(selection) => {
             match site(selection).and_then(|site| heuristic::is_preferred(&site)) {
                 Ok(true) => ExitCode::SUCCESS,
@@ -135,16 +124,6 @@ fn may_start_device(site: &Site) -> bool {
         outln!("the witness is not asked yet: `two-node-ha plan` says why");
     }
     may
-}
-
-/// Has the witness count once both nodes have one vote; any sooner, that would cost the quorum. Returns whether they have.
-fn rejoin(runner: &dyn Runner) -> Result<bool, quorum::Error> {
-    let are_even = quorum::read_votes(runner, quorum::COMMAND)?.are_even();
-    if are_even {
-        quorum::count_witness(runner)?;
-        quorum::start_device(runner)?;
-    }
-    Ok(are_even)
 }
 
 fn hand_over(site: &Site) -> Result<(), Failure> {
@@ -240,21 +219,6 @@ mod tests {
             let unconfirmed = Unconfirmed::new(&paths.run());
             assert_eq!(unconfirmed.is_marked(), is_marked, "{resource:?} {code}");
             assert!(unconfirmed.directory().exists());
-        }
-    }
-
-    #[test]
-    fn the_witness_counts_again_only_once_both_nodes_have_one_vote() {
-        for (peer, wanted) in [("", false), ("2 2 NR two", false), ("2 1 NR two", true)] {
-            let votes = format!(
-                "Quorate: Yes\nExpected votes: 2\nMembership information\n1 1 NR one (local)\n{peer}"
-            );
-            let runner = Scripted::new()
-                .answer("corosync-quorumtool", 0, votes)
-                .answer("corosync-cmapctl", 0, "")
-                .answer("systemctl", 0, "");
-            assert_eq!(rejoin(&runner).unwrap(), wanted);
-            assert_eq!(runner.calls().len() > 1, wanted, "{:?}", runner.calls());
         }
     }
 

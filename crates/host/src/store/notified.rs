@@ -13,9 +13,6 @@ use two_node_ha_planner::condition::{Condition, Kind};
 pub const UNDELIVERED: Kind =
     Kind::warning("notification-failed", "A notification could not be sent");
 
-/// How its warning begins. Older versions know it by that alone.
-pub const UNDELIVERED_WORDS: &str = "a notification could not be sent";
-
 /// What is wrong.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Trouble {
@@ -52,7 +49,7 @@ impl Memory {
 
     pub fn condition(&self) -> Option<Condition> {
         let why = self.failure.as_ref()?;
-        Some(UNDELIVERED.raise(format!("{UNDELIVERED_WORDS}: {why}")))
+        Some(UNDELIVERED.raise(format!("a notification could not be sent: {why}")))
     }
 
     /// Notes the state, and returns whether to report it. A node that is not `in_charge` reports only the end of what

@@ -251,12 +251,6 @@ fn decide_alone(view: &View) -> Next<Step> {
             "this is the last node: it needs no witness until its peer is back",
             LATER,
         )
-    } else if votes.quorate && votes.expected == 1 {
-        // `alone` of 0.3.0 leaves this. The quorum device does not run without a vote.
-        wait(
-            "`alone` has waived the witness until the peer is back",
-            LATER,
-        )
     } else if view.has_consent {
         wait("a command is asking the witness", SOON)
     } else if !view.has_only_copy && votes.quorate {

@@ -97,7 +97,7 @@ impl From<Form> for Journal {
     fn from(form: Form) -> Self {
         Self {
             // The journal is always written in the current format, regardless of the format that was read.
-            format: version(form.in_progress.as_ref()),
+            format: Self::VERSION,
             node: form.node,
             highest_epoch: form.highest_epoch,
             volume: form.volume,
@@ -108,9 +108,7 @@ impl From<Form> for Journal {
 }
 
 impl Versioned for Journal {
-    /// Version 2 stores the step in progress as a [`Step`], version 1 as a sentence. A journal with no step in progress
-    /// is still written as version 1, so that older releases can read it; they refuse version 2. Before a downgrade,
-    /// stop the agent while it is idle.
+    /// Version 2 stores the step in progress as a [`Step`], version 1 as a sentence.
     const VERSION: u32 = 2;
 }
 
@@ -119,7 +117,7 @@ impl Journal {
     #[must_use]
     pub fn new(node: &str) -> Self {
         Self {
-            format: version(None),
+            format: Self::VERSION,
             node: node.to_owned(),
             highest_epoch: 0,
             volume: None,
@@ -137,7 +135,6 @@ impl Journal {
     /// Sets the step in progress; `None` if there is none.
     pub fn note(&mut self, step: Option<&Step>) {
         self.in_progress = step.cloned().map(InProgress::Step);
-        self.format = version(self.in_progress.as_ref());
     }
 
     /// Forgets every epoch above `epoch`, whose data an operator has given up.
@@ -159,14 +156,6 @@ impl Journal {
     /// Remembers that `epoch` exists.
     pub fn remember_epoch(&mut self, epoch: u64) {
         self.highest_epoch = self.highest_epoch.max(epoch);
-    }
-}
-
-/// The lowest version that can express the journal.
-fn version(in_progress: Option<&InProgress>) -> u32 {
-    match in_progress {
-        None => 1,
-        Some(_) => Journal::VERSION,
     }
 }
 

@@ -14,12 +14,6 @@ const ORIGINAL: &str = "/usr/lib/two-node-ha-lab/postgresql.tar";
 /// Where a node finds what [`make_variant`] has made.
 pub const VARIANT: &str = "/host/variant.tar";
 
-/// Whether the node's two-node-ha is newer than 0.4.0, and so copies images.
-pub fn are_copied(lab: &Lab, node: Node) -> Result<bool> {
-    let search = ["grep", "-q", "keep_images", "/usr/bin/two-node-ha"];
-    Ok(lab.try_run(node, &search, COMMAND)?.code == 0)
-}
-
 /// The digest of the image with that name, and whether it is pinned.
 pub fn find(lab: &Lab, node: Node, name: &str) -> Result<Option<(String, bool)>> {
     let table = lab.sh(
@@ -36,16 +30,11 @@ pub fn find(lab: &Lab, node: Node, name: &str) -> Result<Option<(String, bool)>>
     Ok(table.lines().nth(1).and_then(read))
 }
 
-/// Gives the voter PostgreSQL's image, and the spare only if its two-node-ha would not fetch that.
+/// Gives the voter PostgreSQL's image. The spare gets it from two-node-ha.
 pub fn supply_postgresql(lab: &Lab, voter: Node) -> Result<()> {
-    for node in [voter, voter.peer()] {
-        if find(lab, node, POSTGRESQL)?.is_none() && (node == voter || !are_copied(lab, node)?) {
-            lab.sh(
-                node,
-                &format!("{CTR} images import {ORIGINAL}; sync"),
-                SETTLE,
-            )?;
-        }
+    if find(lab, voter, POSTGRESQL)?.is_none() {
+        let import = format!("{CTR} images import {ORIGINAL}; sync");
+        lab.sh(voter, &import, SETTLE)?;
     }
     Ok(())
 }

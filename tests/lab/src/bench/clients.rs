@@ -5,7 +5,7 @@ use super::runs::Runs;
 use super::takeover::{TIMELINE, bring_back, machine};
 use super::{Order, chosen};
 use crate::application::network::{ANY_PROBE, Attempts, Target};
-use crate::application::{self, Clerk, Visitor, images};
+use crate::application::{self, Clerk, Visitor};
 use crate::client::Lab;
 use crate::cluster::{NODES, Node};
 use crate::demo::writer::{Writer, longest_gap};
@@ -64,7 +64,7 @@ pub fn run(places: &Places, plan: &up::Plan, order: &Order) -> Result<()> {
     );
     let mut first = plan.clone();
     if sides[0] == Side::Released {
-        (first.from, first.package) = (Some(Release::Fifth), Some(Release::Fifth.package(places)?));
+        (first.from, first.package) = (Some(Release::Last), Some(Release::Last.package(places)?));
     }
     let mut stage = match Lab::is_up(places) {
         true => Stage::serving(Lab::connect(places)?, plan, Length::Smoke),
@@ -80,7 +80,10 @@ pub fn run(places: &Places, plan: &up::Plan, order: &Order) -> Result<()> {
             .into_iter()
             .try_for_each(|node| bring_back(&stage.lab, node))?;
         stage.settle()?;
-        match (side, !images::are_copied(&stage.lab, Node::One)?) {
+        match (
+            side,
+            Release::Last.is_installed(places, &stage.lab, Node::One)?,
+        ) {
             // Also an upgrade that was interrupted.
             (Side::This, is_old) if is_old || runs.has(Side::Released) && !runs.has(side) => {
                 upgrade(&mut stage, plan)?

@@ -31,7 +31,7 @@ pub fn run(places: &Places, plan: &up::Plan, order: &Order) -> Result<()> {
         plan.room = Room::around(VOLUME * if side == Side::Larger { 4 } else { 1 });
         plan.memory += 1024;
         if side == Side::Released {
-            plan.package = Some(Release::Third.package(places)?);
+            plan.package = Some(Release::Last.package(places)?);
         }
         let mut note = |figure, value| table.add(side, figure, value);
         let measured = Stage::raise(places, &plan, Length::Smoke).and_then(|mut stage| {

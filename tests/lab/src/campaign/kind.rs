@@ -29,7 +29,7 @@ pub struct Kind {
 }
 
 /// Each kind, with its share of 100 rounds. In 300 rounds each datastore meets each fault.
-pub const SHARES: [(Kind, u32); 12] = [
+pub const SHARES: [(Kind, u32); 11] = [
     (Kind::new(Etcd, Trixie), 16),
     (Kind::new(Microk8s, Trixie), 14),
     (Kind::new(K8sDqlite, Trixie), 15),
@@ -54,8 +54,7 @@ pub const SHARES: [(Kind, u32); 12] = [
         },
         13,
     ),
-    (Kind::upgraded(Release::First), 1),
-    (Kind::upgraded(Release::Second), 1),
+    (Kind::upgraded(Release::Last), 2),
 ];
 
 impl Kind {
@@ -78,7 +77,6 @@ impl Kind {
         }
     }
 
-    /// Versions before 0.2.0 know only k8s-dqlite.
     const fn upgraded(from: Release) -> Self {
         Self {
             from: Some(from),

@@ -5,9 +5,7 @@
 
 mod apt;
 mod backups;
-mod by_hand;
 mod configuration;
-mod downgrade;
 
 use crate::agent::{self, Status};
 use crate::application::Clerk;
@@ -19,7 +17,6 @@ use crate::release::Release;
 use crate::scenario::upgraded::carry;
 use crate::scenario::{Length, SETTLE, Stage, copies_are_verified, in_sync};
 use crate::snap::Setup;
-use crate::wait::{self, Seen};
 use crate::{artefacts, both, form, progress, up};
 use anyhow::{Context as _, Result, bail, ensure};
 use std::fs;
@@ -33,20 +30,11 @@ const STEP: Duration = Duration::from_secs(120);
 pub fn run(places: &Places, plan: &up::Plan, from: Release, repository: &Path) -> Result<i32> {
     let lab = bring(places, plan, from)?;
     let upgrade = || upgrade(&lab, repository);
-    let done = match from {
-        // These had no backups.
-        Release::First | Release::Second => upgrade(),
-        Release::Fifth if plan.snap.storage => backups::restore_site_after(&lab, upgrade),
-        _ => backups::restore_file_after(&lab, upgrade),
-    };
-    let go_back = |()| match plan.snap.witness && from == Release::Fourth {
-        true => progress::step("the spare goes back, without the package's scripts", || {
-            downgrade::run(&lab, &fs::read(from.package(places)?)?)
-        }),
-        false => Ok(()),
-    };
-    done.and_then(go_back)
-        .inspect_err(|_| artefacts::collect(&lab, &places.name))?;
+    match plan.snap.storage {
+        true => backups::restore_site_after(&lab, upgrade),
+        false => backups::restore_file_after(&lab, upgrade),
+    }
+    .inspect_err(|_| artefacts::collect(&lab, &places.name))?;
     Ok(0)
 }
 
@@ -89,20 +77,13 @@ fn install(lab: &Lab, from: &Path, toml: &str) -> Result<()> {
     progress::step("installing the released package", || {
         both(|node| install_package(lab, node, &package)).map(drop)
     })?;
-    let has_init = lab.try_run(Node::One, &["two-node-ha", "init", "--help"], STEP)?;
-    match has_init.code {
-        0 => form::make_ready(lab, toml)?,
-        _ => by_hand::make_ready(lab, toml)?,
-    }
+    form::make_ready(lab, toml)?;
     form::power_off(lab)?;
     up::boot(lab, &NODES)?;
-    match has_init.code {
-        0 => form::first_start(lab)?,
-        _ => by_hand::first_start(lab)?,
-    }
+    form::first_start(lab)?;
     progress::step("waiting for voter and spare", || {
-        standing(lab, Node::One, "the voter", Status::is_voter)?;
-        standing(lab, Node::Two, "the spare", Status::is_spare)
+        agent::wait_for(lab, Node::One, "the voter", SETTLE, Status::is_voter)?;
+        agent::spare(lab, Node::Two, SETTLE).map(drop)
     })
 }
 
@@ -112,24 +93,6 @@ pub fn install_package(lab: &Lab, node: Node, package: &[u8]) -> Result<()> {
     let install =
         "DEBIAN_FRONTEND=noninteractive dpkg --install /run/package.deb; rm /run/package.deb";
     lab.sh(node, install, SETTLE).map(drop)
-}
-
-/// Waits for a status from any version. The first version's `status --json` is today's `--here`.
-fn standing(lab: &Lab, node: Node, what: &str, wanted: fn(&Status) -> bool) -> Result<()> {
-    wait::until(&format!("{what} on {node}"), SETTLE, || {
-        let mut last = String::new();
-        for words in [&["--here", "--json"][..], &["--json"]] {
-            let line = [&["two-node-ha", "status"], words].concat();
-            let output = lab.try_run(node, &line, STEP)?;
-            match Status::read(&output.out) {
-                Ok(status) if wanted(&status) => return Ok(Seen::Ready(())),
-                Ok(status) => last = status.words(),
-                Err(_) if last.is_empty() => last = output.err.trim().to_owned(),
-                Err(_) => {}
-            }
-        }
-        Ok(Seen::NotYet(last))
-    })
 }
 
 /// Upgrades the spare first, as the changelog says, and then the voter, which keeps serving.
@@ -156,7 +119,7 @@ pub fn one_at_a_time(
     Ok(())
 }
 
-/// The changelog's first two steps after an upgrade: the written files and resources, and DRBD's secret.
+/// Renews the written files and resources, and makes sure that `init` accepts the upgraded pair.
 pub fn finish_upgrade(lab: &Lab) -> Result<()> {
     for node in NODES {
         // 3: what would interrupt the datastore is left.
@@ -167,7 +130,7 @@ pub fn finish_upgrade(lab: &Lab) -> Result<()> {
     form::log_out(lab)
 }
 
-/// The changelog's third step: each node boots, the spare first, and fills its backing file. No block may change by that.
+/// Each node boots, the spare first. No block may change by that.
 fn reboot_both(lab: &Lab) -> Result<()> {
     let voter = agent::voter(lab, SETTLE)?;
     for node in [voter.peer(), voter] {

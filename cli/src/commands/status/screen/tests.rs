@@ -4,6 +4,7 @@
 use std::path::Path;
 
 use two_node_ha_pacemaker::parse_crm_mon;
+use two_node_ha_planner::condition;
 use two_node_ha_planner::observation::{Role, Suspended};
 use two_node_ha_planner::record::Doubt;
 use two_node_ha_planner::{State, world};
@@ -11,6 +12,7 @@ use two_node_ha_planner::{State, world};
 use super::*;
 use crate::health::picture::{Resync, Seen};
 use crate::health::silence::NoCluster;
+use crate::health::silence::Silence;
 use crate::health::situations::{NOW, agents, resyncing_agents};
 
 macro_rules! cluster {
@@ -159,12 +161,6 @@ fn screens_of_a_pair_with_a_busy_node_and_of_one_with_an_older_version() {
     let nodes = [Err(late()), Ok(spare)];
     let outlook = is_golden("late-and-gone", nodes, Ok(cluster!("peer-lost")), None);
     assert_eq!(outlook, Outlook::Unsettled);
-
-    let [_, spare] = agents();
-    let report = world::report(State::PrimaryRunning, 4);
-    let nodes = [Err(Silence::Older(Some(Box::new(report)))), Ok(spare)];
-    let outlook = is_golden("older-version", nodes, Ok(cluster!("healthy")), None);
-    assert_eq!(outlook, Outlook::Well);
 }
 
 #[test]
@@ -191,11 +187,9 @@ fn screens_of_a_node_that_has_started_alone_and_of_one_before_its_set_up() {
 fn screens_of_a_pair_that_needs_a_person() {
     let [mut voter, spare] = agents();
     voter.drbd.suspended = Some(Suspended::Fencing);
-    voter.warnings = vec![
+    voter.raise(condition::Kind::warning("writes-wait", "All writes are suspended").raise(
         "hatwo is lost and has not been fenced. If you have made sure that hatwo is powered off: `two-node-ha \
-         alone`; see two-node-ha-runbook(7), \"All writes are suspended\""
-            .into(),
-    ];
+         alone`"));
     let both = [Ok(voter), Ok(spare)];
     let outlook = is_golden("writes-stand-still", both, Ok(cluster!("healthy")), None);
     assert_eq!(outlook, Outlook::Blocked);
@@ -219,10 +213,11 @@ fn screens_of_a_pair_that_needs_a_person() {
     });
     let mut spare = spare;
     spare.trust = voter.trust.clone();
-    let warning = "hatwo's copy of the volume differs in 12 KiB; on the voter: `two-node-ha verify --mend`; see \
-         two-node-ha-runbook(7), \"The copies may differ\"";
-    voter.warnings = vec![warning.into()];
-    spare.warnings = vec![warning.into()];
+    let warning = condition::Kind::warning("copies-differ", "The copies may differ").raise(
+        "hatwo's copy of the volume differs in 12 KiB; on the voter: `two-node-ha verify --mend`",
+    );
+    voter.raise(warning.clone());
+    spare.raise(warning);
     let both = [Ok(voter), Ok(spare)];
     let outlook = is_golden("copies-differ", both, Ok(cluster!("healthy")), None);
     assert_eq!(outlook, Outlook::Unsettled);

@@ -153,20 +153,6 @@ fn a_reload_is_safe_only_if_one_vote_would_do() {
 }
 
 #[test]
-fn a_waiver_from_before_an_upgrade_is_left_as_it_is() {
-    for agent in [PeerAgent::NotAsked, PeerAgent::Helps] {
-        let waived = Votes {
-            expected: 1,
-            ..count(1, None)
-        };
-        let alone = |view: &mut View| {
-            (view.has_only_copy, view.device, view.peer_agent) = (true, Device::Stopped, agent)
-        };
-        assert_eq!(step(waived, alone), None);
-    }
-}
-
-#[test]
 fn a_peer_that_has_missed_the_maintenance_is_paused_once_the_votes_are_even() {
     let deferred = |view: &mut View| view.is_pause_deferred = true;
     assert_eq!(step(count(2, None), deferred), None);

@@ -126,14 +126,14 @@ mod tests {
             record(&["moved"], 3.0, 2),
             record(&["voter-cut"], 20.0, 0),
         ];
-        records[1].kind.from = Some(Release::First);
+        records[1].kind.from = Some(Release::Last);
         records[2].kind.datastore = Datastore::Etcd;
         records[2].verdict.application = Some(32.5);
         let text = text(&records);
         let words = |line: &str| line.split_whitespace().collect::<Vec<_>>().join(" ");
         let lines: Vec<_> = text.lines().map(words).collect();
         for line in [
-            "k8s-dqlite, trixie, from 0.1.0 1 2 0 0 0 0 0 0 3.0 (3.0) 0.0 (0.0)",
+            "k8s-dqlite, trixie, from 0.5.0 1 2 0 0 0 0 0 0 3.0 (3.0) 0.0 (0.0)",
             "rounds, outage etcd k8s-dqlite application",
             "voter-cut 1 20.0 (20.0) 0 - 1 32.5 (32.5)",
             "moved 0 - 2 2.0 (3.0) 0 -",
