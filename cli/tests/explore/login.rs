@@ -18,17 +18,25 @@ use crate::tasks::{Answer, Ask, Cluster, NodeState, Task, answer};
 struct Worker {
     on: On,
     answers: RefCell<VecDeque<Result<Answer, String>>>,
+    is_remote: bool,
     _lock: Option<Lock>,
 }
 
-impl Transport for On {
-    fn start_worker(&self) -> Result<Box<dyn Channel>, String> {
+impl On {
+    fn lock_for_worker(&self, is_remote: bool) -> Result<Box<dyn Channel>, String> {
         let lock = pair::lock(&self.world().machines[self.node].paths)?;
         Ok(Box::new(Worker {
             on: self.clone(),
             answers: RefCell::default(),
+            is_remote,
             _lock: lock,
         }))
+    }
+}
+
+impl Transport for On {
+    fn start_worker(&self) -> Result<Box<dyn Channel>, String> {
+        self.lock_for_worker(false)
     }
 
     fn log_in(&self, to: &str, _: &Paths) -> Result<Box<dyn Remote>, String> {
@@ -56,13 +64,18 @@ impl Remote for On {
     }
 
     fn start_worker(&self) -> Result<Box<dyn Channel>, String> {
-        Transport::start_worker(self)
+        self.lock_for_worker(true)
     }
 }
 
 impl Channel for Worker {
     fn send(&self, ask: &Ask) -> Result<(), String> {
-        let mut answer = self.on.take(ask);
+        let is_older = self.is_remote && self.on.world().has(Trouble::OlderPeer);
+        let mut answer = match ask.task {
+            Task::Run { .. } | Task::Command(_) => self.on.take(ask),
+            _ if is_older => Err("install the same on both".into()),
+            _ => self.on.take(ask),
+        };
         let repeats = self.on.world().repeats_tasks;
         if repeats && answer.is_ok() && changes(&ask.task) {
             let before = self.on.world().changes;

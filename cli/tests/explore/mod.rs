@@ -21,7 +21,7 @@ use clap::CommandFactory as _;
 
 use states::{STATES, new_machine, with};
 use typing::Scene;
-use world::Trouble::{NoChannel, OlderWorker};
+use world::Trouble::{NoChannel, OlderPeer, OlderWorker};
 
 /// Each command line, with the states in which it has to succeed on at least one node. It is cut anywhere in the first.
 const LINES: &[(&str, &[&str])] = &[
@@ -80,7 +80,10 @@ const LINES: &[(&str, &[&str])] = &[
         &["well", "mark of a rotation", "with a witness"],
     ),
     ("rotate --dry-run", &["well"]),
-    ("refresh --yes --channel 1.35-classic/stable", &["well"]),
+    (
+        "refresh --yes --channel 1.35-classic/stable",
+        &["well", "peer of an older version"],
+    ),
     ("refresh --yes", &["on a branch"]),
     ("refresh --dry-run", &["well"]),
     ("refresh --yes --here --channel 1.36-classic/stable", &[]),
@@ -114,7 +117,10 @@ const LINES: &[(&str, &[&str])] = &[
         &["well", "with a witness"],
     ),
     ("readdress 10.0.0.2=10.0.1.2 --dry-run", &["well"]),
-    ("copies restore COPY --both --yes", &["well"]),
+    (
+        "copies restore COPY --both --yes",
+        &["well", "peer of an older version"],
+    ),
     ("copies restore COPY --both --yes --no-copy", &["well"]),
 ];
 
@@ -252,7 +258,7 @@ fn an_older_worker_stops_a_join_or_a_refresh_before_its_first_change() {
 #[test]
 fn a_copy_is_not_called_restored_while_an_interrupted_run_keeps_the_api_off() {
     let mut held = Scene::new(|on| {
-        let mark = with(on, &[]).world().machines[0].paths.restoring();
+        let mark = with(on, &[OlderPeer]).world().machines[0].paths.restoring();
         std::fs::write(mark, "").unwrap();
     });
     let run = held.run(0, "copies restore COPY --both --yes", None);

@@ -73,6 +73,7 @@ pub const STATES: &[State] = &[
         on.world().switch_off(1);
         add_stranger(on, true);
     }),
+    ("peer of an older version", |on| _ = with(on, &[OlderPeer])),
     ("peer of another patch", |on| {
         on.world().machines[1].revision += 1
     }),

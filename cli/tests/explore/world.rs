@@ -40,6 +40,7 @@ pub enum Trouble {
     /// Whichever node is the voter says that it cannot serve.
     UnfitVoter,
     NoWitness,
+    OlderPeer,
     OlderWorker,
     ThirdNode,
     Upgrade,
