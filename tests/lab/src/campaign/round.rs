@@ -204,7 +204,7 @@ fn struck(blows: Vec<Blow>, stage: &mut Stage, story: &Story, record: &mut Recor
     struck.into_iter().collect()
 }
 
-/// Changes if the node is reset, or loses the role even for a moment.
+/// Changes if the node is reset, loses the role even for a moment, or starts its datastore anew.
 fn read_tenure(lab: &Lab, node: Node) -> Result<String> {
     let status = agent::status(lab, node)?;
     let role = if status.is_voter() {
@@ -213,7 +213,13 @@ fn read_tenure(lab: &Lab, node: Node) -> Result<String> {
         "no voter"
     };
     let boot = lab.status()?.node(node).boot_id.clone().unwrap_or_default();
-    Ok(format!("{role} at epoch {} in boot {boot}", status.epoch))
+    let show = ["systemctl", "show", "-P", "MainPID", lab.datastore().unit()];
+    let process = lab.run(node, &show, crate::scenario::COMMAND)?;
+    Ok(format!(
+        "{role} at epoch {} in boot {boot}, with the datastore's process {}",
+        status.epoch,
+        process.trim()
+    ))
 }
 
 /// From the released version to the campaign's package, under the round's writes.
