@@ -12,6 +12,7 @@ use two_node_ha_datastore::{Datastore, PATIENCE};
 use two_node_ha_planner::Database;
 use two_node_ha_planner::machine::{Input, ReadPolicy as Mode, ReportedAnswers};
 
+use super::thrashing::Thrashing;
 use crate::thread::locked;
 
 #[derive(Debug)]
@@ -79,10 +80,15 @@ impl DatastoreMonitor {
         crate::thread::spawn("datastore", move || {
             let mut side_services = SideServices::default();
             let mut watches = WatchChecks::new(watches_interval);
+            let mut thrashing = Thrashing::default();
+            let sample = || (Instant::now(), datastore.count_major_faults());
             loop {
                 let Due { round, voter } = inner.wait_until_due(interval, watches_interval);
+                let before = sample();
                 let answer = datastore.read(PATIENCE);
-                if answer.is_err() && datastore.is_defragmenting() {
+                if answer.is_ok() {
+                    thrashing.note_answer();
+                } else if datastore.is_defragmenting() || thrashing.excuses_miss(before, sample()) {
                     continue;
                 }
                 if let Some(voter) = voter {

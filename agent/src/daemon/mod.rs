@@ -35,6 +35,7 @@ mod standing;
 mod takeover_history;
 #[cfg(test)]
 mod tests;
+mod thrashing;
 pub(crate) mod trust;
 mod turn;
 mod worker;

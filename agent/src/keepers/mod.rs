@@ -120,9 +120,9 @@ pub fn start(
     let node = Scope::new(config, paths, board);
     all.push(node.drive(links::Links::new(probe::count_echoes)));
     all.push(node.drive(score::Score));
-    let datastore = config.k8s.datastore_unit();
+    let serving = config.k8s.serving_units();
     spawn("oom", move || {
-        if let Err(error) = oom::apply_settings(&System::new(), &datastore, Path::new("/proc")) {
+        if let Err(error) = oom::apply_settings(&System::new(), &serving, Path::new("/proc")) {
             tracing::warn!("{error}");
         }
     })?;

@@ -86,6 +86,15 @@ impl K8s {
         self.unit(self.distribution.datastore.service)
     }
 
+    /// The units of the datastore and of the API server.
+    #[must_use]
+    pub fn serving_units(&self) -> [String; 2] {
+        [
+            self.datastore_unit(),
+            self.unit(self.distribution.api_server),
+        ]
+    }
+
     /// The file with the arguments of one of the snap's services.
     #[must_use]
     pub fn arguments_file(&self, service: &str) -> PathBuf {

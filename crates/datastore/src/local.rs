@@ -112,6 +112,12 @@ impl Datastore for Local {
         )
     }
 
+    fn count_major_faults(&self) -> Option<u64> {
+        let counters = std::fs::read_to_string(self.paths.at("/proc/vmstat".as_ref())).ok()?;
+        let mut lines = counters.lines();
+        lines.find_map(|line| line.strip_prefix("pgmajfault ")?.parse().ok())
+    }
+
     fn is_defragmenting(&self) -> bool {
         two_node_ha_host::lock::is_held(&self.paths.defragmenting()).unwrap_or(false)
     }

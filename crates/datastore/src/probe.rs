@@ -38,6 +38,11 @@ pub trait Datastore: std::fmt::Debug {
         Ok(())
     }
 
+    /// How often the machine has waited for a page from a disk since its boot. `None` if the kernel does not say.
+    fn count_major_faults(&self) -> Option<u64> {
+        None
+    }
+
     /// Whether `two-node-ha compact` keeps the datastore from answering.
     fn is_defragmenting(&self) -> bool {
         false

@@ -17,6 +17,10 @@ type Daemon = (&'static str, u32, u32);
 /// The databases are no children: systemd starts them.
 const ALWAYS: [Daemon; 2] = [("corosync", 10_000, 256), ("pacemaker", 1_000, 128)];
 const WITH_WITNESS: [Daemon; 2] = [("sbd", 10_000, 64), ("corosync-qdevice", 10_000, 32)];
+/// The MiB for the two services that clients wait for. Without them, the kernel takes the pages of their programs before
+/// it kills a greedy process, and they answer nothing meanwhile.
+const DATASTORE: u32 = 256;
+const API_SERVER: u32 = 512;
 
 pub fn write(tree: &mut Tree, config: &Config, origin: Origin<'_>) {
     let more = WITH_WITNESS.iter().filter(|_| config.witness.is_some());
@@ -33,16 +37,18 @@ pub fn write(tree: &mut Tree, config: &Config, origin: Origin<'_>) {
         tree.file(format!("{name}.service.d/{NAME}"), unit.finish());
         sum += memory;
     }
-    let mut datastore = Unit::new(
-        origin.source,
-        "With the daemons exempt, the datastore would be the largest process. It is still killed if it is the greedy one.",
-    );
-    datastore.section("Service");
-    datastore.set("OOMScoreAdjust", "-500");
-    tree.file(
-        format!("{}.d/{NAME}", config.k8s.datastore_unit()),
-        datastore.finish(),
-    );
+    let [datastore, api_server] = config.k8s.serving_units();
+    for (name, memory) in [(datastore, DATASTORE), (api_server, API_SERVER)] {
+        let mut unit = Unit::new(
+            origin.source,
+            "With the daemons exempt, this would be the largest process. It is still killed if it is the greedy one.",
+        );
+        unit.section("Service");
+        unit.set("OOMScoreAdjust", "-500");
+        unit.set("MemoryMin", &format!("{memory}M"));
+        tree.file(format!("{name}.d/{NAME}"), unit.finish());
+        sum += memory;
+    }
     let mut slice = Unit::new(
         origin.source,
         "A service's MemoryMin= holds only within that of its slice.",

@@ -2,7 +2,7 @@
 
 use super::*;
 use std::cell::Cell;
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::mpsc::{Receiver, Sender, channel};
 
 const LONG: Duration = Duration::from_secs(20);
@@ -17,12 +17,18 @@ struct TestDatastore {
     answers: Receiver<Result<(), String>>,
     elsewhere: Arc<AtomicBool>,
     defragmenting: Arc<AtomicBool>,
+    /// The page faults so far, which only a test raises.
+    faults: Arc<AtomicU64>,
 }
 
 impl Datastore for TestDatastore {
     fn read(&self, _: Duration) -> Result<(), String> {
         let _ = self.begun.send(());
         self.answers.recv().unwrap_or(Ok(()))
+    }
+
+    fn count_major_faults(&self) -> Option<u64> {
+        Some(self.faults.load(Ordering::SeqCst))
     }
 
     fn is_defragmenting(&self) -> bool {
@@ -89,6 +95,7 @@ fn other_services_are_polled_with_backoff_until_they_answer() {
 }
 
 struct Bench {
+    faults: Arc<AtomicU64>,
     monitor: DatastoreMonitor,
     elsewhere: Arc<AtomicBool>,
     defragmenting: Arc<AtomicBool>,
@@ -105,7 +112,9 @@ impl Bench {
         let (sender, inputs) = channel();
         let elsewhere = Arc::new(AtomicBool::new(false));
         let defragmenting = Arc::new(AtomicBool::new(false));
+        let faults = Arc::default();
         let datastore = TestDatastore {
+            faults: Arc::clone(&faults),
             defragmenting: Arc::clone(&defragmenting),
             begun: begin,
             answers,
@@ -116,6 +125,7 @@ impl Bench {
         };
         monitor.start(Box::new(datastore), sender, |_| {}).unwrap();
         Self {
+            faults,
             monitor,
             elsewhere,
             defragmenting,
@@ -153,6 +163,9 @@ fn only_the_answers_that_the_machine_asked_for_are_reported() {
     }
     bench.defragmenting.store(true, Ordering::SeqCst);
     bench.read(Err("excused"));
+    bench.begun.recv_timeout(LONG).unwrap();
+    bench.faults.store(1 << 40, Ordering::SeqCst);
+    bench.answer.send(Err("thrashing".into())).unwrap();
     bench.read(Err("nothing within 5.0 s"));
     let miss = Input::DatastoreAnswered {
         round: 1,
@@ -291,6 +304,7 @@ fn an_interval_of_zero_reads_nothing() {
     monitor
         .start(
             Box::new(TestDatastore {
+                faults: Arc::default(),
                 defragmenting: Arc::default(),
                 begun,
                 answers,
