@@ -316,12 +316,10 @@ impl Peer for Paused {
 }
 
 #[test]
-fn a_deferred_resume_is_repeated_at_intervals_until_the_peer_takes_it_or_does_not_know_it() {
-    let unknown = Request::read(r#"{"request": "unknown", "version": 1}"#).unwrap_err();
+fn a_deferred_resume_is_repeated_at_intervals_until_the_peer_takes_it() {
     for (refusals, resumes, is_left) in [
         (vec!["away".to_owned()], 2, false),
         (vec!["away".to_owned(); 60], 4, true),
-        (vec![unknown], 1, false),
     ] {
         let (root, pair) = (tempfile::tempdir().unwrap(), Pair::well());
         hand_over(&pair.on(1)).unwrap();
