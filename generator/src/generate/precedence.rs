@@ -10,7 +10,7 @@ use crate::unit::Unit;
 /// The names sort before those of an administrator's drop-ins.
 const NAME: &str = "10-two-node-ha-precedence.conf";
 
-/// The unit, its `CPUWeight`, and the MiB that the kernel does not reclaim from it.
+/// The unit, its `CPUWeight`, and the MiB that the kernel reclaims from it last.
 type Daemon = (&'static str, u32, u32);
 
 /// Pacemaker's children are the resource agents. They end within seconds, and one that is killed or late moves the role.
@@ -33,7 +33,7 @@ pub fn write(tree: &mut Tree, config: &Config, origin: Origin<'_>) {
         unit.section("Service");
         unit.set("OOMScoreAdjust", "-1000");
         unit.set("CPUWeight", &weight.to_string());
-        unit.set("MemoryMin", &format!("{memory}M"));
+        unit.set("MemoryLow", &format!("{memory}M"));
         tree.file(format!("{name}.service.d/{NAME}"), unit.finish());
         sum += memory;
     }
@@ -45,15 +45,17 @@ pub fn write(tree: &mut Tree, config: &Config, origin: Origin<'_>) {
         );
         unit.section("Service");
         unit.set("OOMScoreAdjust", "-500");
-        unit.set("MemoryMin", &format!("{memory}M"));
+        unit.set("MemoryLow", &format!("{memory}M"));
         tree.file(format!("{name}.d/{NAME}"), unit.finish());
         sum += memory;
     }
+    // Not MemoryMin=: what the services do not use of the slice's share goes to the page cache of all others, and the kernel
+    // would kill a process before it took that.
     let mut slice = Unit::new(
         origin.source,
-        "A service's MemoryMin= holds only within that of its slice.",
+        "A service's MemoryLow= holds only within that of its slice.",
     );
     slice.section("Slice");
-    slice.set("MemoryMin", &format!("{sum}M"));
+    slice.set("MemoryLow", &format!("{sum}M"));
     tree.file(format!("system.slice.d/{NAME}"), slice.finish());
 }

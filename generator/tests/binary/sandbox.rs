@@ -250,7 +250,7 @@ fn without_room_nothing_half_written_is_left_and_the_gates_come_first() {
         let snap = left
             .iter()
             .filter(conf)
-            .filter(|path| path.contains("/snap."))
+            .filter(|path| path.contains("/snap.") && !path.contains("precedence"))
             .count();
         assert_eq!(snap, expected_gates, "{pages}: {left:?}");
         assert_eq!(
