@@ -76,7 +76,11 @@ pub(super) fn advise_on_banned_copy(pair: &PairStatus, all: &mut [Condition]) {
         {
             condition.remedy = Some(format!(
                 "switch {peer} on: it has recorded that its copy is newer. If that is impossible, make sure that it is \
-                 off, and give its last writes up: `two-node-ha alone --give-up {peer}`"
+                 off, and give its last writes up: `{}`",
+                pair.config
+                    .volume
+                    .kind()
+                    .command(&format!("alone --give-up {peer}"))
             ));
         }
     }
@@ -137,7 +141,11 @@ mod tests {
     fn only_a_copy_that_the_peer_has_banned_gets_the_advice_to_give_writes_up() {
         for (by, is_banned) in [("haone", true), ("hatwo", false)] {
             let mut agents = resyncing_agents();
-            let older = Kind::degraded("copy-may-be-older", "A node has started alone");
+            let older = crate::health::situations::receive_kind(
+                Kind::degraded,
+                "copy-may-be-older",
+                "A node has started alone",
+            );
             agents[1].raise(
                 older
                     .raise("it may be older")

@@ -7,8 +7,8 @@
 //! The peer's kernel answers the echo requests that measure a link, so a busy peer does not look like loss. Neither does
 //! a firewall: a link counts as lossy only if it answers some requests, and has once answered all.
 
+use core::net::IpAddr;
 use std::collections::VecDeque;
-use std::net::IpAddr;
 use std::time::Duration;
 
 use super::Next;

@@ -85,6 +85,11 @@ fn a_file_with_small_holes_comes_back_in_the_room_that_was_measured_also_from_a_
     site.run("[ $(stat -c %b room/data/ahead) -ge 6144 ]");
     let undescribed = Saved {
         description: None,
+        // 0.4.0 has added up the lengths of all names.
+        bytes: ["table", "link", "small", "ahead"]
+            .map(|name| site.at("db").join(name).metadata().unwrap().len())
+            .iter()
+            .sum(),
         ..saved
     };
     assert!(restore(&site, &last, &undescribed).unwrap() > 125 << 20);

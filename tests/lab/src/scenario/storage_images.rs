@@ -37,13 +37,13 @@ pub const COLLECTED: Scenario = Scenario {
 };
 
 pub const CROWDED: Scenario = Scenario {
-    name: "storage-image-room",
+    name: "storage-crowded",
     proves: "no copy is made within the kubelet's garbage collection, that for a pod without a claim gives way to a growing file, and PostgreSQL is back after the plug",
     run: crowd_and_cut,
 };
 
 pub const NEWER: Scenario = Scenario {
-    name: "storage-image-newer",
+    name: "storage-own-tag",
     proves: "a build that is imported on the spare under a tag in use stays, `status` says so, and after `move` both nodes have it",
     run: import_and_move,
 };

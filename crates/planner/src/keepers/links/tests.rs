@@ -2,7 +2,7 @@ use super::*;
 use crate::condition::expect_raised;
 use crate::keepers::quorum::Member;
 
-const FIRST: IpAddr = IpAddr::V4(std::net::Ipv4Addr::new(10, 0, 0, 2));
+const FIRST: IpAddr = IpAddr::V4(core::net::Ipv4Addr::new(10, 0, 0, 2));
 
 /// After samples with so many answers, two seconds apart.
 fn judge(answers: &[u8]) -> Quality {
