@@ -68,6 +68,13 @@ impl Env {
         initrd.then_some(Skip::Initrd)
     }
 
+    /// The machine's memory in MiB.
+    pub fn read_memory(&self) -> Option<u32> {
+        let table = std::fs::read_to_string(self.rooted("/proc/meminfo")).ok()?;
+        let total = table.strip_prefix("MemTotal:")?.split_whitespace().next()?;
+        u32::try_from(total.parse::<u64>().ok()? / 1024).ok()
+    }
+
     /// An absolute path below the root.
     pub fn rooted(&self, path: &str) -> PathBuf {
         rooted(&self.root, path)

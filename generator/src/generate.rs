@@ -20,13 +20,15 @@ use crate::salvage::Salvage;
 use crate::tree::Tree;
 use crate::unit::{InvalidValue, Unit, argument};
 
-/// The configuration source that the generated files refer to.
+/// The configuration source that the generated files refer to, and the machine that they are for.
 #[derive(Debug, Clone, Copy)]
 pub struct Origin<'a> {
     /// The configuration file, by its path on the running system (never below a test's root).
     pub source: &'a str,
     /// `TWO_NODE_HA_NODE`, which the services need as well.
     pub node: Option<&'a str>,
+    /// The machine's memory in MiB, if the kernel has said.
+    pub memory: Option<u32>,
 }
 
 /// Everything that is to be written.

@@ -88,6 +88,7 @@ fn origin(env: &Env) -> Origin<'_> {
     Origin {
         source: PATH,
         node: env.node.as_deref(),
+        memory: env.read_memory(),
     }
 }
 

@@ -10,13 +10,13 @@ use crate::unit::Unit;
 /// The names sort before those of an administrator's drop-ins.
 const NAME: &str = "10-two-node-ha-precedence.conf";
 
-/// The unit, its `CPUWeight`, and the MiB that the kernel reclaims from it last.
+/// The unit, its `CPUWeight`, and the MiB that the kernel does not reclaim from it. Corosync and sbd lock theirs.
 type Daemon = (&'static str, u32, u32);
 
 /// Pacemaker's children are the resource agents. They end within seconds, and one that is killed or late moves the role.
 /// The databases are no children: systemd starts them.
-const ALWAYS: [Daemon; 2] = [("corosync", 10_000, 256), ("pacemaker", 1_000, 128)];
-const WITH_WITNESS: [Daemon; 2] = [("sbd", 10_000, 64), ("corosync-qdevice", 10_000, 32)];
+const ALWAYS: [Daemon; 2] = [("corosync", 10_000, 0), ("pacemaker", 1_000, 128)];
+const WITH_WITNESS: [Daemon; 2] = [("sbd", 10_000, 0), ("corosync-qdevice", 10_000, 32)];
 /// The MiB for the two services that clients wait for. Without them, the kernel takes the pages of their programs before
 /// it kills a greedy process, and they answer nothing meanwhile.
 const DATASTORE: u32 = 256;
@@ -33,7 +33,9 @@ pub fn write(tree: &mut Tree, config: &Config, origin: Origin<'_>) {
         unit.section("Service");
         unit.set("OOMScoreAdjust", "-1000");
         unit.set("CPUWeight", &weight.to_string());
-        unit.set("MemoryLow", &format!("{memory}M"));
+        if *memory > 0 {
+            unit.set("MemoryMin", &format!("{memory}M"));
+        }
         tree.file(format!("{name}.service.d/{NAME}"), unit.finish());
         sum += memory;
     }
@@ -45,17 +47,18 @@ pub fn write(tree: &mut Tree, config: &Config, origin: Origin<'_>) {
         );
         unit.section("Service");
         unit.set("OOMScoreAdjust", "-500");
-        unit.set("MemoryLow", &format!("{memory}M"));
+        unit.set("MemoryMin", &format!("{memory}M"));
         tree.file(format!("{name}.d/{NAME}"), unit.finish());
         sum += memory;
     }
-    // Not MemoryMin=: what the services do not use of the slice's share goes to the page cache of all others, and the kernel
-    // would kill a process before it took that.
+    // What these services do not use of the slice's share goes to the page cache of all others, and the kernel kills a
+    // process before it takes that. With MemoryLow= it takes all of it first, which can stall the machine for minutes.
+    let share = origin.memory.map_or(sum, |memory| sum.min(memory / 4));
     let mut slice = Unit::new(
         origin.source,
-        "A service's MemoryLow= holds only within that of its slice.",
+        "A service's MemoryMin= holds only within that of its slice.",
     );
     slice.section("Slice");
-    slice.set("MemoryLow", &format!("{sum}M"));
+    slice.set("MemoryMin", &format!("{share}M"));
     tree.file(format!("system.slice.d/{NAME}"), slice.finish());
 }
