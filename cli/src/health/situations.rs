@@ -5,7 +5,7 @@ use std::time::Duration;
 use two_node_ha_pacemaker::{ResourceInstance, parse_crm_mon};
 use two_node_ha_planner::observation::{Mount, Request, Role, Services};
 use two_node_ha_planner::record::Trust;
-use two_node_ha_planner::{State, condition, world};
+use two_node_ha_planner::{State, world};
 use two_node_ha_protocol::control::Status;
 use two_node_ha_protocol::history::{Drill, Kind, Takeover};
 use two_node_ha_protocol::storage::{StorageStatus, Usage};
@@ -92,7 +92,7 @@ pub fn resyncing_agents() -> [Status; 2] {
     spare.settled = false;
     spare.state = State::Syncing;
     spare.reasons = vec!["waiting for DRBD to bring this node's copy up to date".into()];
-    voter.raise(receive_kind(condition::Kind::warning, "no-replica", "The volume has no replica").raise(
+    voter.raise(two_node_ha_planner::plan::NO_REPLICA.raise(
         "hatwo's copy of the volume is not current yet: until DRBD has brought it up to date, writes reach only \
          this node's disk, and hatwo cannot take over"));
     [voter, spare]
@@ -175,13 +175,4 @@ pub fn with_storage(change: impl FnOnce(&mut [StorageStatus; 2])) -> PairStatus 
         ..resources[0].clone()
     });
     pair
-}
-
-/// A kind of condition that the planner declares, as an agent's status brings it.
-pub fn receive_kind(
-    severity: fn(&'static str, &'static str) -> condition::Kind,
-    id: &'static str,
-    entry: &'static str,
-) -> condition::Kind {
-    severity(id, entry)
 }

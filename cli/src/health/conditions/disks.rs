@@ -141,11 +141,7 @@ mod tests {
     fn only_a_copy_that_the_peer_has_banned_gets_the_advice_to_give_writes_up() {
         for (by, is_banned) in [("haone", true), ("hatwo", false)] {
             let mut agents = resyncing_agents();
-            let older = crate::health::situations::receive_kind(
-                Kind::degraded,
-                "copy-may-be-older",
-                "A node has started alone",
-            );
+            let older = two_node_ha_planner::plan::COPY_MAY_BE_OLDER;
             agents[1].raise(
                 older
                     .raise("it may be older")

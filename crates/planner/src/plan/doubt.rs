@@ -5,6 +5,9 @@ use crate::condition::Kind;
 use crate::observation::Observation;
 use crate::record::Doubt;
 
+/// The two copies of the volume may not be equal.
+pub const COPIES_MAY_DIFFER: Kind = Kind::warning("copies-may-differ", "The copies may differ");
+
 /// Blocks a takeover if this node's copy may lack acknowledged writes. The block ends with a verification that finds no
 /// difference, with the resync of the differences found, or with the decision of an operator who has no other copy.
 pub(super) fn check(o: &Observation) -> Option<Decision> {
@@ -37,7 +40,7 @@ pub(super) fn warn(o: &Observation, decision: &mut Decision) {
         None => "neither node takes over with its own".to_owned(),
     };
     decision.warn(
-        Kind::warning("copies-may-differ", "The copies may differ")
+        COPIES_MAY_DIFFER
             .raise(format!(
                 "the copies of the volume may differ, although DRBD considers them the same: {}, and {whose}",
                 why(o, doubt)

@@ -37,6 +37,11 @@ use crate::step::{Step, Target};
 
 use crate::observation::{Known, LinkTarget, Mount, Observation, Request, Role, Services};
 
+pub use doubt::COPIES_MAY_DIFFER;
+pub use started_alone::COPY_MAY_BE_OLDER;
+pub use suspended_io::SUSPENSION_LASTS;
+pub use warnings::NO_REPLICA;
+
 /// Decides what this node does next.
 #[must_use]
 pub fn plan(o: &Observation, config: &Config) -> Decision {

@@ -7,6 +7,9 @@ use super::Decision;
 use crate::condition::Kind;
 use crate::observation::{Observation, Role};
 
+/// The peer may have written more than this node has.
+pub const COPY_MAY_BE_OLDER: Kind = Kind::degraded("copy-may-be-older", "A node has started alone");
+
 /// Adds the reason to the decision of a node whose peer has not answered.
 pub(super) fn explain(o: &Observation, config: &Config, waits: Decision) -> Decision {
     let is_unproven = o.drbd.role == Role::Secondary && !o.drbd.up_to_date && !o.drbd.connected;
@@ -22,7 +25,7 @@ pub(super) fn explain(o: &Observation, config: &Config, waits: Decision) -> Deci
         "switch {peer} on, and the rest happens by itself. If that is impossible, make sure that it is off, then: \
          `two-node-ha alone`"
     );
-    let kind = Kind::degraded("copy-may-be-older", "A node has started alone");
+    let kind = COPY_MAY_BE_OLDER;
     waits
         .because(format!("{what} ({})", o.drbd.summary))
         .warning(kind.raise(what).with_remedy(remedy))

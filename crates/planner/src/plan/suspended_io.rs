@@ -15,7 +15,7 @@ use crate::condition::Kind;
 use crate::observation::{Asked, FencePeer, Known, Observation, PeerNode, Suspended};
 
 /// The suspension does not end by itself.
-const STUCK: Kind = Kind::warning("suspension-lasts", "All writes are suspended");
+pub const SUSPENSION_LASTS: Kind = Kind::warning("suspension-lasts", "All writes are suspended");
 
 /// The decision while the volume's I/O is suspended; `None` if it is not.
 pub(super) fn plan(o: &Observation, resource: &str) -> Option<Decision> {
@@ -35,7 +35,7 @@ pub(super) fn plan(o: &Observation, resource: &str) -> Option<Decision> {
         Some(Suspended::Fencing) => Some(await_fence_peer(o, state, resource)),
         Some(Suspended::Other(why)) => {
             let reason = format!("all writes are suspended: {why}");
-            let warning = STUCK.raise(&reason).with_remedy(format!(
+            let warning = SUSPENSION_LASTS.raise(&reason).with_remedy(format!(
                 "`drbdadm status` and `journalctl -k` show more; `drbdadm resume-io {resource}` undoes `drbdadm \
                  suspend-io`"
             ));
@@ -137,7 +137,7 @@ fn await_fence_peer(o: &Observation, state: State, resource: &str) -> Decision {
         FencePeer::Idle => {}
     }
     if o.drbd.alone {
-        let warning = STUCK
+        let warning = SUSPENSION_LASTS
             .raise(format!(
                 "{lost}, and no longer tries to connect (StandAlone): somebody has disconnected it, or it has lost its address"
             ))
@@ -179,7 +179,7 @@ fn peer_not_fenced(o: &Observation, state: State, unanswered: &str) -> Decision 
         Decision::wait(state, reason)
     };
     decision.warning(
-        STUCK
+        SUSPENSION_LASTS
             .raise(format!(
                 "{unanswered}: {peer} is lost and has not been fenced. DRBD is made to ask again as soon as it is fenced"
             ))

@@ -6,6 +6,9 @@ use super::{Decision, health, suspended_io};
 use crate::condition::{Condition, Kind};
 use crate::observation::{MountPoint, Observation, SplitBrain, Standing};
 
+/// Writes reach only this node's disk.
+pub const NO_REPLICA: Kind = Kind::warning("no-replica", "The volume has no replica");
+
 const SPLIT_BRAIN: Kind = Kind::warning("split-brain", "There is a split brain");
 
 /// Adds warnings of problems that do not stop this node.
@@ -101,5 +104,5 @@ fn no_replica(o: &Observation, resource: &str) -> Option<Condition> {
              {peer} cannot take over"
         )
     };
-    Some(Kind::warning("no-replica", "The volume has no replica").raise(text))
+    Some(NO_REPLICA.raise(text))
 }

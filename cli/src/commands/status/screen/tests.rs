@@ -4,7 +4,6 @@
 use std::path::Path;
 
 use two_node_ha_pacemaker::parse_crm_mon;
-use two_node_ha_planner::condition;
 use two_node_ha_planner::observation::{Role, Suspended};
 use two_node_ha_planner::record::Doubt;
 use two_node_ha_planner::{State, world};
@@ -13,7 +12,6 @@ use super::*;
 use crate::health::picture::{Resync, Seen};
 use crate::health::silence::NoCluster;
 use crate::health::silence::Silence;
-use crate::health::situations::receive_kind;
 use crate::health::situations::{NOW, agents, resyncing_agents};
 
 macro_rules! cluster {
@@ -188,7 +186,7 @@ fn screens_of_a_node_that_has_started_alone_and_of_one_before_its_set_up() {
 fn screens_of_a_pair_that_needs_a_person() {
     let [mut voter, spare] = agents();
     voter.drbd.suspended = Some(Suspended::Fencing);
-    voter.raise(receive_kind(condition::Kind::warning, "suspension-lasts", "All writes are suspended").raise(
+    voter.raise(two_node_ha_planner::plan::SUSPENSION_LASTS.raise(
         "hatwo is lost and has not been fenced. If you have made sure that hatwo is powered off: `two-node-ha \
          alone`"));
     let both = [Ok(voter), Ok(spare)];
@@ -214,12 +212,7 @@ fn screens_of_a_pair_that_needs_a_person() {
     });
     let mut spare = spare;
     spare.trust = voter.trust.clone();
-    let warning = receive_kind(
-        condition::Kind::warning,
-        "copies-may-differ",
-        "The copies may differ",
-    )
-    .raise(
+    let warning = two_node_ha_planner::plan::COPIES_MAY_DIFFER.raise(
         "hatwo's copy of the volume differs in 12 KiB; on the voter: `two-node-ha verify --mend`",
     );
     voter.raise(warning.clone());
