@@ -8,7 +8,7 @@ use std::time::{Duration, Instant};
 /// From so many major page faults a second on, the machine thrashes. A spinning disk still serves about twice as many.
 const FAULTS_PER_SECOND: f64 = 50.0;
 /// A datastore that is silent for longer has failed, whatever the cause.
-const LONGEST: Duration = Duration::from_secs(120);
+const LONGEST_SILENCE: Duration = Duration::from_secs(120);
 
 /// The machine's count of major page faults at one moment. `None` if the kernel has not said.
 pub(super) type Sample = (Instant, Option<u64>);
@@ -31,7 +31,7 @@ impl Thrashing {
             .map_or(0, |(after, before)| after.saturating_sub(before));
         // A read that is refused at once says nothing about memory.
         let seconds = (ended - began).as_secs_f64().max(1.0);
-        silence < LONGEST && faults as f64 >= FAULTS_PER_SECOND * seconds
+        silence < LONGEST_SILENCE && faults as f64 >= FAULTS_PER_SECOND * seconds
     }
 }
 
@@ -40,8 +40,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn misses_are_excused_only_while_the_machine_thrashes_and_for_two_minutes_since_the_last_answer()
-     {
+    fn a_miss_is_excused_only_during_thrashing_and_for_two_minutes() {
         let (start, mut thrashing) = (Instant::now(), Thrashing::default());
         let excuses = |thrashing: &mut Thrashing, second: u64, faults: Option<u64>| {
             let at = |second| start + Duration::from_secs(second);

@@ -19,8 +19,8 @@ const ALWAYS: [Daemon; 2] = [("corosync", 10_000, 0), ("pacemaker", 1_000, 128)]
 const WITH_WITNESS: [Daemon; 2] = [("sbd", 10_000, 0), ("corosync-qdevice", 10_000, 32)];
 /// The MiB for the two services that clients wait for. Without them, the kernel takes the pages of their programs before
 /// it kills a greedy process, and they answer nothing meanwhile.
-const DATASTORE: u32 = 256;
-const API_SERVER: u32 = 512;
+const DATASTORE_MIB: u32 = 256;
+const API_SERVER_MIB: u32 = 512;
 
 pub fn write(tree: &mut Tree, config: &Config, origin: Origin<'_>) {
     let more = WITH_WITNESS.iter().filter(|_| config.witness.is_some());
@@ -40,7 +40,7 @@ pub fn write(tree: &mut Tree, config: &Config, origin: Origin<'_>) {
         sum += memory;
     }
     let [datastore, api_server] = config.k8s.serving_units();
-    for (name, memory) in [(datastore, DATASTORE), (api_server, API_SERVER)] {
+    for (name, memory) in [(datastore, DATASTORE_MIB), (api_server, API_SERVER_MIB)] {
         let mut unit = Unit::new(
             origin.source,
             "With the daemons exempt, this would be the largest process. It is still killed if it is the greedy one.",
