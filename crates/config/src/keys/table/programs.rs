@@ -157,7 +157,7 @@ pub(super) const KEYS: &[Key] = &[
     .more(
         "When that unit has failed, Pacemaker stops the voter and starts it again, here or on the other node. \
          A read may take 5 seconds, so a datastore that hangs is found within three intervals and 5 seconds. \
-         Reads do not count while DRBD suspends all writes.\n\nOnce a minute, the agents check on both nodes \
+         Reads do not count while DRBD suspends all writes, nor for two minutes while the machine thrashes for lack of memory.\n\nOnce a minute, the agents check on both nodes \
          whether k8s-dqlite still reports changes to its watches, and restart k8s-dqlite if it does not. \
          After a good answer the agent also frees space on the volume, moves away what dqlite has left \
          behind, and ends the move that brought the voter here.",
