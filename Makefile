@@ -38,6 +38,7 @@ DEMO_PACKAGE := nice -n 5 $(DEMO_BUILD) --quiet && \
 
 .PHONY: build
 build: ## the three programs, optimised
+	@tests/check-rust
 	$(if $(CROSS),tests/install-deps arm64,pkg-config --exists libudev || tests/install-deps build)
 	$(if $(CROSS),PKG_CONFIG_ALLOW_CROSS=1 PKG_CONFIG_LIBDIR=/usr/lib/$(CPU)-linux-gnu/pkgconfig) \
 	RUSTFLAGS="$${RUSTFLAGS:-} $(RELEASE_FLAGS) $(CPU:%=-C linker=%-linux-gnu-gcc)" \
@@ -60,6 +61,7 @@ test-all: ## that and the rest: every cut and pause, the optimised package, more
 
 .PHONY: quick
 quick: ## for a contributor: lint and the quicker tests, without root and without the lab
+	@tests/check-rust
 	pkg-config --exists libudev || tests/install-deps build
 	tests/run --tier quick
 
