@@ -42,6 +42,10 @@ pub(super) fn node_with_messages(
         fs::create_dir_all(&directory).unwrap();
         for database in Database::DQLITE {
             fs::write(directory.join(format!("{database}.tar.gz")), "bundle").unwrap();
+            let volume = paths.on_volume(&config, database);
+            let raft = two_node_ha_node::database::raft_directory(database, &volume);
+            fs::create_dir_all(&raft).unwrap();
+            fs::write(raft.join("cluster.yaml"), "bundle").unwrap();
         }
     }
     for database in Database::DQLITE {
@@ -102,7 +106,7 @@ fn a_bundle_is_given_only_by_the_voter_of_that_very_epoch() {
     publish(&shared, report(State::PrimaryRunning, 2));
     assert_eq!(
         names(shared.bundle(2)),
-        ["k8sd.tar.gz", "k8s-dqlite.tar.gz"]
+        ["k8sd.cluster.yaml", "k8s-dqlite.cluster.yaml"]
     );
     for other in [1, 3] {
         let why = shared.bundle(other).unwrap_err();
@@ -125,7 +129,7 @@ fn a_bundle_is_given_only_by_the_voter_of_that_very_epoch() {
 }
 
 #[test]
-fn without_a_tarball_a_spare_is_given_the_members_the_trust_store_and_the_certificate_of_now() {
+fn a_spare_is_given_the_members_the_trust_store_and_the_certificate_of_now() {
     let (shared, _dir) = node(&[]);
     publish(&shared, report(State::PrimaryRunning, 1));
     let why = shared.bundle(1).unwrap_err();

@@ -2,7 +2,6 @@
 
 use two_node_ha_command::Runner;
 use two_node_ha_copies::lead;
-use two_node_ha_copies::unconfirmed::Unconfirmed;
 use two_node_ha_host::containerd::{self, Containerd};
 use two_node_ha_host::{pause, quorum, snap};
 use two_node_ha_node::Paths;
@@ -29,11 +28,6 @@ impl Shared {
         match order {
             Order::AskLastNode => {
                 require_witness()?;
-                // The peer takes the answer as proof of this node's version, which a downgrade may change at any time.
-                for volume in self.config.volumes() {
-                    Unconfirmed::new(&self.paths.for_volume(volume).run_of_volume())
-                        .mark_for_older_versions()?;
-                }
                 let is = quorum::read_votes(runner, quorum::COMMAND)?.is_last_node();
                 return Ok(Response::LastNode { is });
             }

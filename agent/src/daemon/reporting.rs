@@ -100,10 +100,6 @@ pub(super) fn status(snapshot: &Snapshot) -> Status {
         peer_state: match &o.peer_report {
             Asked::NotYet => "not asked".into(),
             Asked::Silent(why) => format!("silent: {why}"),
-            Asked::Answer(report) if !snapshot.peer_configuration_known => format!(
-                "{} (epoch {}); an older version, which does not report its configuration",
-                report.state, report.epoch
-            ),
             Asked::Answer(report) => format!("{} (epoch {})", report.state, report.epoch),
         },
         trust: o.trust.clone(),

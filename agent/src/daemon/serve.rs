@@ -264,18 +264,10 @@ impl server::Agent for Shared {
                 self.node.name
             ));
         };
-        // Either may confirm the copy of a node that has gone back to an older version.
-        if matches!(
-            request,
-            PeerRequest::Side { .. } | PeerRequest::ConfirmStorage { .. }
-        ) {
-            self.keepers.note_peer_visit(&self.paths);
-        }
         match request {
             PeerRequest::Report { .. } => {
                 if report.voter {
                     self.workloads.contact();
-                    self.keepers.note_peer_visit(&self.paths);
                 }
                 PeerResponse::Report(report)
             }
@@ -422,74 +414,6 @@ mod tests {
                 std::time::Instant::now() < patience,
                 "no place is free again"
             );
-        }
-    }
-
-    #[test]
-    fn a_voter_that_is_asked_for_its_report_stops_relying_on_the_peers_version() {
-        let (shared, _dir) = peer_files::node_with_messages(channel().0, &[]);
-        let mut report = peer_files::report(State::PrimaryRunning, 2);
-        report.voter = true;
-        peer_files::publish(&shared, report);
-        std::fs::create_dir_all(shared.paths.run()).unwrap();
-        std::fs::write(shared.paths.peer_doubts(), "").unwrap();
-        server::Agent::answer(&shared, PeerRequest::Report { version: 1 });
-        assert!(!shared.paths.peer_doubts().exists());
-    }
-
-    #[test]
-    fn a_node_that_is_asked_to_confirm_a_copy_stops_relying_on_the_peers_version() {
-        let (shared, _dir) = peer_files::node_with_messages(channel().0, &[]);
-        peer_files::publish(&shared, peer_files::report(State::PrimaryRunning, 2));
-        std::fs::create_dir_all(shared.paths.run()).unwrap();
-        let side = PeerRequest::Side {
-            version: 1,
-            logs: false,
-            storage: true,
-        };
-        for request in [side, PeerRequest::ConfirmStorage { version: 1 }] {
-            std::fs::write(shared.paths.peer_doubts(), "").unwrap();
-            server::Agent::answer(&shared, request);
-            assert!(!shared.paths.peer_doubts().exists());
-        }
-    }
-
-    #[test]
-    fn a_new_connection_of_drbd_ends_the_reliance_on_the_peers_version_and_its_loss_does_not() {
-        use two_node_ha_planner::world;
-        let (shared, _dir) = peer_files::node_with_messages(channel().0, &[]);
-        peer_files::publish(&shared, peer_files::report(State::PrimaryRunning, 2));
-        for (connected, stays) in [(false, true), (true, false), (true, true), (false, true)] {
-            std::fs::write(shared.paths.peer_doubts(), "").unwrap();
-            let mut status = shared.status().unwrap();
-            status.drbd.connected = connected;
-            let last = (world::booted(), world::decide(&world::booted()));
-            shared.publish(status, last, shared.report().unwrap());
-            assert_eq!(shared.paths.peer_doubts().exists(), stays, "{connected}");
-        }
-    }
-
-    #[test]
-    fn an_agent_proves_its_version_only_after_it_has_left_a_mark_for_older_ones() {
-        let (mut shared, _dir) = peer_files::node_with_messages(channel().0, &[]);
-        let mut config = two_node_ha_planner::world::witness_config();
-        config.storage = two_node_ha_planner::world::storage();
-        shared.config = config.into();
-        let run = shared.paths.run();
-        let marks = run.join("unconfirmed");
-        let reads_votes = || {
-            let runner =
-                two_node_ha_command::scripted::Scripted::new().absent("corosync-quorumtool");
-            let order = two_node_ha_protocol::peer::Order::AskLastNode;
-            shared.carry_out(order, &runner).unwrap_err();
-            !runner.calls().is_empty()
-        };
-        std::fs::write(&marks, "no directory").unwrap();
-        assert!(!reads_votes());
-        std::fs::remove_file(&marks).unwrap();
-        assert!(reads_votes());
-        for marks in [marks, run.join("storage-1/unconfirmed")] {
-            assert_eq!(std::fs::read_dir(marks).unwrap().count(), 1);
         }
     }
 

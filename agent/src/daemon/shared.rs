@@ -229,13 +229,12 @@ impl Shared {
         self.storage
             .iter()
             .for_each(|storage| storage.set_voter(voter));
-        // The peer may have booted, and with another version.
+        // The peer may have booted.
         let was_apart = locked(&self.inner)
             .status
             .as_ref()
             .is_some_and(|last| !last.drbd.connected);
         if was_apart && status.drbd.connected {
-            self.keepers.note_peer_visit(&self.paths);
             self.keepers.images().forget_peer();
         }
         self.workloads.set_situation(Situation {
@@ -410,7 +409,7 @@ impl Shared {
             })
         };
         for database in self.config.k8s.databases() {
-            for (name, path) in engine(database).bundle(&self.paths, &self.config, epoch)? {
+            for (name, path) in engine(database).bundle(&self.paths, &self.config)? {
                 files.push(offered(database, name, &path)?);
             }
         }

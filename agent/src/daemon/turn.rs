@@ -156,7 +156,6 @@ impl Daemon {
             decision,
             doing: _,
             report,
-            peer_configuration_known: _,
         } = snapshot;
         self.shared.publish(status, (observation, decision), report);
     }

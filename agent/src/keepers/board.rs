@@ -87,7 +87,6 @@ pub struct Board {
     storage_trust: Mutex<Trust>,
     /// How many of DRBD's reports about the storage are not in that record yet.
     pub storage_news: AtomicUsize,
-    peer_visits: Mutex<usize>,
     vote_change: Mutex<()>,
     /// Whether the datastore's volume has no peer, by DRBD's last report.
     pub is_drbd_apart: AtomicBool,
@@ -125,12 +124,6 @@ impl Board {
             .for_each(|volume| self.wake((*volume, name)));
     }
 
-    /// How often DRBD has connected, or the peer's agent has asked for a confirmation, or this voter for its report. Each agent
-    /// asks for the report when it starts, whatever its version.
-    pub(super) fn peer_visits(&self) -> MutexGuard<'_, usize> {
-        locked(&self.peer_visits)
-    }
-
     /// Held from a look at Corosync's votes to the change that relies on it, so that the keeper and the peer's orders take turns.
     pub(super) fn vote_change(&self) -> MutexGuard<'_, ()> {
         locked(&self.vote_change)
@@ -143,16 +136,6 @@ impl Board {
             Err(TryLockError::Poisoned(turn)) => Some(turn.into_inner()),
             Err(TryLockError::WouldBlock) => None,
         }
-    }
-
-    /// Keeps fence-peer from relying on the peer's version, until the keeper of the votes has asked for it again.
-    pub fn note_peer_visit(&self, paths: &Paths) {
-        let (mut visits, mark) = (self.peer_visits(), paths.peer_doubts());
-        *visits += 1;
-        if let Err(error) = two_node_ha_disk::remove_file_if_there(&mark) {
-            tracing::warn!("removing {}: {error}", mark.display());
-        }
-        self.wake((VolumeKind::Datastore, Name::Quorum));
     }
 
     /// Returns whether the keeper was woken.

@@ -28,8 +28,6 @@ pub struct Quorum {
     since: Option<(Duration, [u32; 2])>,
     asked_peer: Option<Duration>,
     ordered_resume: Option<Duration>,
-    /// The peer's visits before its last answer. A later one may be by an older version.
-    answered_after: Option<usize>,
     /// What was last read, and until when it holds.
     read: Option<(Device, Votes, Duration)>,
 }
@@ -37,15 +35,8 @@ pub struct Quorum {
 impl Quorum {
     fn ask_peer(&mut self, cx: &Context<'_>) -> Result<(), Error> {
         self.asked_peer = Some(cx.now);
-        let (before, mark) = (*cx.board.peer_visits(), cx.paths.peer_doubts());
-        let failed = |error| Error::local(format!("changing {}: {error}", mark.display()));
-        two_node_ha_disk::remove_file_if_there(&mark).map_err(failed)?;
         quorum::get_to_know_peer(cx.paths, cx.outside.peer, cx.config).map_err(Error::local)?;
-        let visits = cx.board.peer_visits();
-        if *visits == before {
-            std::fs::write(&mark, "").map_err(failed)?;
-        }
-        (self.asked_peer, self.answered_after) = (None, Some(before));
+        self.asked_peer = None;
         Ok(())
     }
 
@@ -102,8 +93,6 @@ impl Keeper for Quorum {
         let began = self.since.map_or(cx.now, |(since, _)| since);
         let waited = cx.now.saturating_sub(began);
         let was_asked = self.asked_peer.is_some_and(|at| cx.now < at + ASK_AGAIN);
-        let may_have_changed =
-            votes.peer().is_some() && self.answered_after != Some(*cx.board.peer_visits());
         let has_only_copy = quorum::has_only_copy(cx.paths, cx.config);
         let needs_witness = votes.quorate && votes.peer().is_none() && !votes.is_last_node();
         Ok(Some(View {
@@ -121,7 +110,7 @@ impl Keeper for Quorum {
                     } else {
                         4
                     },
-            peer_agent: match cx.paths.peer_returns_votes().exists() && !may_have_changed {
+            peer_agent: match cx.paths.peer_returns_votes().exists() {
                 true => PeerAgent::Helps,
                 false if was_asked => PeerAgent::Unsure,
                 false => PeerAgent::NotAsked,

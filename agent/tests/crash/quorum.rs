@@ -38,7 +38,6 @@ fn lay_out(root: &Path, flags: u8) -> (Config, Paths) {
         (paths.at("/disk".as_ref()), &disk[..]),
         (paths.at(corosync::CONFIGURATION.as_ref()), b"model: net"),
         (paths.peer_returns_votes(), b""),
-        (paths.peer_doubts(), b""),
     ] {
         fs::create_dir_all(path.parent().unwrap()).unwrap();
         fs::write(path, bytes).unwrap();
@@ -128,12 +127,12 @@ impl Peer for Refusing {
 }
 
 #[test]
-fn a_peer_that_has_an_older_version_again_is_no_longer_relied_on() {
+fn a_peer_is_relied_on_only_once_it_runs_with_the_witness() {
     let (root, pair) = (tempfile::tempdir().unwrap(), Pair::well());
     let (config, paths) = lay_out(root.path(), 0);
     let board = Arc::new(Board::new(&config));
     let mut keeper = Scope::new(&config, &paths, &board).drive(Quorum::default());
-    let older = Refusing(Request::read(r#"{"request": "unknown", "version": 1}"#).unwrap_err());
+    fs::remove_file(paths.peer_returns_votes()).unwrap();
     let mut now = Duration::ZERO;
     let mut relies_on = |peer: &dyn Peer| {
         now += Duration::from_secs(15);
@@ -145,22 +144,10 @@ fn a_peer_that_has_an_older_version_again_is_no_longer_relied_on() {
             },
             now,
         );
-        [paths.peer_returns_votes(), paths.peer_doubts()].map(|mark| mark.exists())
+        paths.peer_returns_votes().exists()
     };
-    assert_eq!(
-        relies_on(&older),
-        [false; 2],
-        "it has changed while this agent was off"
-    );
-    assert_eq!(relies_on(&pair.on(1)), [true; 2]);
-    assert_eq!(relies_on(&older), [true; 2], "an idle agent asks nothing");
-    board.note_peer_visit(&paths);
-    assert!(!paths.peer_doubts().exists());
-    assert_eq!(
-        relies_on(&Refusing("it has only just started".into())),
-        [true, false]
-    );
-    assert_eq!(relies_on(&older), [false; 2]);
+    assert!(!relies_on(&Refusing("it runs without [witness]".into())));
+    assert!(relies_on(&pair.on(1)));
 }
 
 #[test]

@@ -17,8 +17,8 @@ use two_node_ha_disk::remove_file_if_there;
 use crate::metadata::{Generation, calls_outdated};
 use crate::source::Source;
 
-/// The name that is a mark only for versions before 0.4.0.
-const FOR_OLDER_VERSIONS: &str = ".for-older-versions";
+/// Version 0.5.0 leaves this file among the marks, where it stays until the next boot.
+const NO_MARK: &str = ".for-older-versions";
 
 /// The directory of the marks. It is missing under an agent that would remove none.
 #[derive(Debug, Clone)]
@@ -70,26 +70,6 @@ impl Unconfirmed {
         }
     }
 
-    /// Leaves the copy unconfirmed for versions before 0.4.0, however and whenever one is installed.
-    ///
-    /// Those do not doubt their copy after a new connection to the witness. They take any file for a mark, and a peer that
-    /// confirms the copy stops relying on this node's version.
-    ///
-    /// # Errors
-    ///
-    /// If the file cannot be made.
-    pub fn mark_for_older_versions(&self) -> Result<(), String> {
-        self.enable()?;
-        fs::write(self.0.join(FOR_OLDER_VERSIONS), "")
-            .map_err(|error| self.describe("writing to", &error))
-    }
-
-    /// Whether that mark is there. An older agent removes it.
-    #[must_use]
-    pub fn is_marked_for_older_versions(&self) -> bool {
-        self.0.join(FOR_OLDER_VERSIONS).exists()
-    }
-
     /// Lists the marks.
     ///
     /// # Errors
@@ -103,7 +83,7 @@ impl Unconfirmed {
             }
             all => {
                 let mut all: Vec<PathBuf> = all.unwrap_or_default();
-                all.retain(|mark| !mark.ends_with(FOR_OLDER_VERSIONS));
+                all.retain(|mark| !mark.ends_with(NO_MARK));
                 Ok(Marks(all))
             }
         }
@@ -187,14 +167,13 @@ mod tests {
     }
 
     #[test]
-    fn the_mark_for_older_versions_is_none_for_this_one_and_outlasts_a_confirmation() {
+    fn the_file_that_the_last_release_has_left_is_no_mark() {
         let run = tempfile::tempdir().unwrap();
         let copy = Unconfirmed::new(run.path());
-        copy.mark_for_older_versions().unwrap();
+        copy.enable().unwrap();
+        fs::write(copy.directory().join(".for-older-versions"), "").unwrap();
         assert!(!copy.is_marked());
         copy.mark("resync").unwrap();
         assert!(copy.is_marked());
-        copy.list().unwrap().remove().unwrap();
-        assert_eq!(fs::read_dir(copy.directory()).unwrap().count(), 1);
     }
 }

@@ -88,12 +88,7 @@ pub trait Engine {
     }
 
     /// The files on the volume from which the peer makes its spare, with their names in the bundle. The voter runs.
-    fn bundle(
-        &self,
-        _paths: &Paths,
-        _config: &Config,
-        _epoch: u64,
-    ) -> Result<Vec<(String, PathBuf)>, String> {
+    fn bundle(&self, _paths: &Paths, _config: &Config) -> Result<Vec<(String, PathBuf)>, String> {
         Ok(Vec::new())
     }
 

@@ -23,7 +23,7 @@ pub struct Subject {
     pub consent: bool,
     /// Whether the peer has yet to confirm that this node's copy is the same as its own.
     pub unconfirmed: bool,
-    /// Whether the peer is of a version that takes its copy as unconfirmed after each new connection to the witness.
+    /// Whether the peer runs with the witness, and so takes its copy as unconfirmed after each new connection to it.
     pub peer_doubts: bool,
 }
 

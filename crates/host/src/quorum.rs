@@ -16,7 +16,7 @@ use two_node_ha_pacemaker::corosync;
 use two_node_ha_planner::keepers::quorum::{
     DEVICE, EXPECTED, Member, QUORUM, Votes, plan_handover,
 };
-use two_node_ha_protocol::peer::{Order, Refusal, Request, Response, VERSION};
+use two_node_ha_protocol::peer::{Order, Request, Response, VERSION};
 
 use crate::peer::client::Peer;
 
@@ -330,29 +330,11 @@ pub fn order(peer: &dyn Peer, config: &Config, order: Order) -> Result<Response,
     }
 }
 
-/// Asks the peer's agent whether it helps to give a second vote back, and records the answer. An older one does not know the
-/// question. Silence or another refusal leaves the record as it is.
+/// Asks the peer's agent whether it helps to give a second vote back, and records that. One without `[witness]` refuses.
 pub fn get_to_know_peer(paths: &Paths, peer: &dyn Peer, config: &Config) -> Result<(), Error> {
-    let (mark, answer) = (
-        paths.peer_returns_votes(),
-        order(peer, config, Order::AskLastNode),
-    );
-    match &answer {
-        Ok(_) if !mark.exists() => disk::atomic::replace(&mark, b"")
-            .map_err(|error| Error::Mark(mark.display().to_string(), error))?,
-        Err(Error::Peer(why)) if mark.exists() && Refusal::read(why) == Refusal::UnknownRequest => {
-            forget_peer(paths)?;
-        }
-        _ => {}
-    }
-    answer.map(drop)
-}
-
-/// Records that the peer's agent does not help to give a second vote back.
-fn forget_peer(paths: &Paths) -> Result<(), Error> {
+    order(peer, config, Order::AskLastNode)?;
     let mark = paths.peer_returns_votes();
-    disk::remove_file_if_there(&mark)
-        .and_then(|()| disk::sync_directory(&paths.state()))
+    disk::atomic::replace(&mark, b"")
         .map_err(|error| Error::Mark(mark.display().to_string(), error))
 }
 

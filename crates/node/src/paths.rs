@@ -205,17 +205,11 @@ impl Paths {
         self.state().join("apt-policy")
     }
 
-    /// An empty file that exists while the peer's agent is known to help to give a second vote back.
+    /// An empty file that exists once the peer's agent has answered that it runs with the witness. It then helps to give a
+    /// second vote back, and doubts its copy after a new connection to the witness.
     #[must_use]
     pub fn peer_returns_votes(&self) -> PathBuf {
         self.state().join("peer-returns-votes")
-    }
-
-    /// An empty file that exists while the peer's present agent is known to doubt its copy after a new connection to the
-    /// witness. It is one for all volumes.
-    #[must_use]
-    pub fn peer_doubts(&self) -> PathBuf {
-        self.run().join("peer-doubts")
     }
 
     /// Has the voter's epoch while no Event in Kubernetes says that its spare cannot take over.

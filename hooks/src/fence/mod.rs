@@ -134,9 +134,7 @@ fn subject(call: &Call, settings: &Settings, programs: &Programs) -> Result<Subj
         witness,
         consent: consent::is_given(&run, &resource),
         unconfirmed: Unconfirmed::new(&settings.paths(&call.root).run_of_volume()).is_marked(),
-        // An older agent removes the mark, but leaves a stale `peer-doubts` behind.
-        peer_doubts: settings.paths(&call.root).peer_doubts().exists()
-            && Unconfirmed::new(&run).is_marked_for_older_versions(),
+        peer_doubts: settings.paths(&call.root).peer_returns_votes().exists(),
         resource,
         me,
         peer: peer.ok_or("neither /etc/two-node-ha.toml nor DRBD provides the peer's name")?,

@@ -135,19 +135,8 @@ impl Engine for Dqlite {
         context.can_be_loaded(datastore, progress)
     }
 
-    fn bundle(
-        &self,
-        paths: &Paths,
-        config: &Config,
-        epoch: u64,
-    ) -> Result<Vec<(String, PathBuf)>, String> {
-        // This node took over with an older version of the agent, and is the voter since. A spare that still has the
-        // version 9ec99dc can be made from the tarball only.
-        let tarball = recovered::tarball(paths, config, epoch, self.0);
-        let mut files = match tarball.exists() {
-            true => vec![("tar.gz".into(), tarball)],
-            false => native::for_a_spare(paths, config, self.0)?,
-        };
+    fn bundle(&self, paths: &Paths, config: &Config) -> Result<Vec<(String, PathBuf)>, String> {
+        let mut files = native::for_a_spare(paths, config, self.0)?;
         // Renewed certificates are newer than any bundle.
         let volume = paths.on_volume(config, self.0);
         let certificates = CLUSTER_FILES.map(|name| (name.to_owned(), volume.join(name)));

@@ -44,8 +44,7 @@ impl StepContext<'_> {
                 Err(error) => return Err(Error::io("reading", &from)(error)),
             }
         }
-        // During an upgrade the voter may have an older version, which took over by `k8sd cluster-recover` and sends
-        // its tarballs: 9ec99dc always, dae1d40 with `k8s.recovery = "k8sd"`.
+        // A voter with version 0.5.0 sends the tarballs of `k8sd cluster-recover` if version 0.1 has begun its epoch.
         let tarball = bundle.join(format!("{database}.tar.gz"));
         match (tarball.exists(), database) {
             // k8sd unpacks its tarball when it starts, and with it the members' addresses and the trust store

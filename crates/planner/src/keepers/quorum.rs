@@ -127,7 +127,7 @@ pub enum Resume {
     Tried,
 }
 
-/// What is known of the peer's agent. One of an older version does not help to give a vote back.
+/// What is known of the peer's agent. One without `[witness]` does not help to give a vote back.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum PeerAgent {
     Helps,
@@ -279,7 +279,7 @@ fn decide_alone(view: &View) -> Next<Step> {
         take(Step::StartDevice, "this node has the only current data")
     } else if view.peer_agent != PeerAgent::Helps {
         wait(
-            "this node needs the witness: its peer may have an older two-node-ha",
+            "this node needs the witness: its peer's agent may run without [witness]",
             LATER,
         )
     } else {

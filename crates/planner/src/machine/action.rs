@@ -155,8 +155,6 @@ pub struct Snapshot {
     pub doing: Option<Task>,
     /// The report that the peer may rely on.
     pub report: Report,
-    /// Whether the peer has sent its configuration.
-    pub peer_configuration_known: bool,
 }
 
 /// A log message that is not part of a decision.

@@ -521,7 +521,6 @@ impl Machine {
             decision: decision.clone(),
             doing,
             report,
-            peer_configuration_known: self.knowledge.configuration.digest.is_some(),
         })));
     }
 }

@@ -135,8 +135,8 @@ fn under_an_agent_that_would_remove_no_mark_none_is_made() {
 }
 
 #[test]
-fn only_a_primary_with_the_witnesss_vote_and_a_peer_of_this_version_does_not_wait_for_the_fencing()
-{
+fn only_a_primary_with_the_witnesss_vote_and_a_peer_that_knows_the_witness_does_not_wait_for_the_fencing()
+ {
     two_node_ha_sample::skip_without!(PACEMAKER);
     for (role, is_known, (nodes, quorate, vote), decided) in [
         ("Primary", true, (1, "Yes", "V"), "excluded"),
@@ -160,12 +160,8 @@ fn only_a_primary_with_the_witnesss_vote_and_a_peer_of_this_version_does_not_wai
             ),
         );
         if is_known {
-            node.file("run/two-node-ha/peer-doubts", "");
+            node.file("var/lib/two-node-ha/peer-returns-votes", "");
         }
-        if decided == "excluded" {
-            assert_ne!(decision(&node), decided, "an older agent has run here");
-        }
-        marks(&node).mark_for_older_versions().unwrap();
         assert_eq!(
             decision(&node),
             decided,

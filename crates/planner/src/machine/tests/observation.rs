@@ -52,7 +52,6 @@ fn the_peers_configuration_is_compared_and_an_older_agent_reports_none() {
             let mut machine = machine();
             machine.handle(event, NOW);
             let snapshot = shown(&mut machine, &voter(), NOW);
-            assert_eq!(snapshot.peer_configuration_known, heard, "{told:?}");
             assert_eq!(
                 snapshot.report.peer_config_digest.is_some(),
                 heard,

@@ -14,7 +14,6 @@
 mod disks;
 mod last_node;
 mod quorum;
-mod record;
 mod tests;
 
 use super::agents::Driver;

@@ -29,9 +29,8 @@ grep -E ' /mnt| /opt| /var/snap' /proc/mounts | cut -d' ' -f1,2 | sed 's/^/mount
 const KEPT: [&str; 16] = [
     // From the first run of the notify timer on a voter.
     "/run/two-node-ha/recorded-well",
-    // Removed for a moment whenever the peer is asked for its version again.
+    // These two are of version 0.5.0, in a pair that is being upgraded.
     "/run/two-node-ha/peer-doubts",
-    // From the first time that the peer asks for this node's version.
     "/run/two-node-ha/unconfirmed/.for-older-versions",
     // From the first start of etcd after a boot.
     "/run/two-node-ha/etcd.env",
