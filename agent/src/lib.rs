@@ -12,4 +12,5 @@ mod keepers;
 mod observe;
 mod storage;
 mod thread;
+mod view;
 mod workloads;

@@ -47,15 +47,15 @@ use std::sync::mpsc::{Receiver, RecvTimeoutError, Sender, channel};
 use std::time::{Duration, Instant, SystemTime};
 
 use two_node_ha_command::{Interrupt, System};
-use two_node_ha_config::{ChosenConfig, Config, Database, VolumeKind};
+use two_node_ha_config::{ChosenConfig, Config, Database};
 use two_node_ha_datastore as datastore;
 use two_node_ha_drbd::CopyEvent;
 use two_node_ha_events::Pending;
-use two_node_ha_host::disk_health;
 use two_node_ha_host::peer::client::Client;
 use two_node_ha_host::snap::gated_units;
 use two_node_ha_host::store::{clear_unfinished, journal_or_new};
 use two_node_ha_host::systemd::{BusEvent, Systemd};
+use two_node_ha_host::{disk_health, systemctl};
 use two_node_ha_node::{FAILOVER_UNIT, FORWARDER_UNIT, Paths};
 use two_node_ha_planner::keepers::{corosync, quorum};
 use two_node_ha_planner::machine::{Input, Machine, Moment, Ticket};
@@ -64,8 +64,9 @@ use two_node_ha_planner::split_brain::plan::Step as Resolving;
 use two_node_ha_protocol::control::Response;
 
 use crate::act::Actor;
-use crate::keepers::{self, Name};
+use crate::keepers;
 use crate::thread::spawn;
+use crate::view::{Follower, Source};
 use configuration::ConfigSource;
 use datastore_monitor::DatastoreMonitor;
 use housekeeping::Housekeeping;
@@ -221,14 +222,21 @@ pub fn run(chosen: ChosenConfig, paths: Paths) -> Result<(), String> {
                 if corosync::UNITS.contains(&unit)
                     || [quorum::DEVICE, corosync::SBD].contains(&unit) =>
             {
-                board.wake((VolumeKind::Datastore, Name::Corosync));
-                board.wake((VolumeKind::Datastore, Name::Quorum));
+                board.note_change(Source::ClusterUnits);
             }
-            BusEvent::UnitChanged(_) => drop(wake.send(Input::Changed.into())),
-            BusEvent::ConnectionLost => drop(wake.send(Message::BusLost)),
+            BusEvent::UnitChanged(_) => {
+                board.view.services.note_change();
+                let _ = wake.send(Input::Changed.into());
+            }
+            BusEvent::ConnectionLost => {
+                board.view.services.note_loss();
+                let _ = wake.send(Message::BusLost);
+            }
         }
     })
     .map_err(|error| error.to_string())?;
+    shared.keepers.view.services.note_change();
+    systemctl::show_over_bus().map_err(|error| format!("connecting to D-Bus: {error}"))?;
     let ports = ports::start(&config, &paths, (&node, &peer))?;
     let client = Client::new(&config, &peer, &paths);
     shared.storage = crate::storage::start(&config, &paths, &shared.keepers, client.clone())?;
@@ -237,7 +245,10 @@ pub fn run(chosen: ChosenConfig, paths: Paths) -> Result<(), String> {
     start_workloads(Arc::clone(&shared), client.clone())?;
     serve::start(&shared, &instance_lock)?;
     sources::watch_mounts(shared.storage.clone(), sender.clone())?;
-    let drbd_process = sources::watch_drbd(Arc::clone(&shared), sender.clone())?;
+    let followers = [
+        sources::watch_drbd(Arc::clone(&shared))?,
+        sources::watch_corosync(Arc::clone(&shared), peer.id)?,
+    ];
     sources::watch_hooks(Arc::clone(&shared), sender.clone())?;
     if config.k8s.distribution.begins_alone {
         sources::watch_members(&paths, sender.clone())?;
@@ -294,7 +305,7 @@ pub fn run(chosen: ChosenConfig, paths: Paths) -> Result<(), String> {
         .start(Box::new(datastore), send_input, on_success)?;
     daemon.run_loop();
     daemon.notify.stopping();
-    drbd_process.end();
+    followers.iter().for_each(Follower::end);
     daemon.result.unwrap_or(Ok(()))
 }
 

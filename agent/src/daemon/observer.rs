@@ -4,7 +4,6 @@ use std::sync::{Arc, Mutex};
 use std::time::Instant;
 
 use two_node_ha_datastore::logs::LogReader;
-use two_node_ha_drbd::query::CachedQuery;
 use two_node_ha_host::live;
 use two_node_ha_host::snap::find_replaced_proxy;
 use two_node_ha_host::{links, mounts};
@@ -28,7 +27,6 @@ pub(super) struct Observer {
     /// volume may never return.
     volume_log_reader: Arc<Mutex<LogReader>>,
     log_reader: LogReader,
-    drbd: CachedQuery,
 }
 
 impl Observer {
@@ -39,7 +37,6 @@ impl Observer {
             volume,
             volume_log_reader,
             log_reader,
-            drbd,
         } = self;
         let (paths, config) = (&actor.paths, &actor.config);
         let mount = match mounts::of_volume(paths, config) {
@@ -58,7 +55,7 @@ impl Observer {
             units
         };
         let mut systemd = observe_units();
-        let drbd = live::drbd_of(drbd.now(&*actor.runner), config);
+        let drbd = live::drbd_of(shared.keepers.view.drbd.read(&*actor.runner), config);
         let leads = |database| links::leads(paths, config, database) == LinkTarget::ToVolume;
         let leads = config.k8s.databases().any(leads);
         let (on_volume, volume_silent) = if mount != Mount::ReadWrite {

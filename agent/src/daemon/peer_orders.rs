@@ -12,8 +12,8 @@ use two_node_ha_protocol::peer::{Order, Response};
 
 use super::shared::Shared;
 use crate::keepers::Name;
-use crate::keepers::driver::read_clock;
 use crate::keepers::lead::holding;
+use crate::keepers::read_clock;
 
 impl Shared {
     /// An error is the reason of the refusal.

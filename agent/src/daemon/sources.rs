@@ -1,14 +1,12 @@
 //! Threads that wait for events outside the agent and report them to the loop.
 
 use std::collections::BTreeSet;
-use std::io::{BufRead, BufReader};
 use std::os::fd::AsFd;
-use std::os::unix::process::CommandExt;
 use std::path::{Path, PathBuf};
-use std::process::{Child, Command, Stdio};
+use std::process::{Command, Stdio};
+use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::sync::mpsc::Sender;
-use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::Duration;
 
 use nix::poll::{PollFd, PollFlags, PollTimeout, poll};
@@ -26,8 +24,8 @@ use super::peer_copy::PeerCopy;
 use super::shared::Shared;
 use crate::keepers::Name;
 use crate::storage::StorageState;
-use crate::thread::locked;
 use crate::thread::spawn;
+use crate::view::{Follower, Source, corosync};
 
 /// Retry interval for `drbdsetup events2`. It fails while DRBD's module is not loaded, which happens only during boot
 /// and set-up.
@@ -104,24 +102,6 @@ pub fn watch_standing(shared: Arc<Shared>, voter: Client, local: Local) -> Resul
     })
 }
 
-/// The process of `drbdsetup events2`. It has to end with the agent: otherwise systemd finds a leftover process, and
-/// logs that at each stop.
-#[derive(Debug, Clone, Default)]
-pub struct DrbdProcess(Arc<Mutex<Option<Child>>>);
-
-impl DrbdProcess {
-    fn lock(&self) -> MutexGuard<'_, Option<Child>> {
-        locked(&self.0)
-    }
-
-    pub fn end(&self) {
-        if let Some(mut child) = self.lock().take() {
-            let _ = child.kill();
-            let _ = child.wait();
-        }
-    }
-}
-
 /// Converts a line of DRBD's events into a message to the loop.
 fn reason_to_observe(line: &str) -> Message {
     if ["connection:", "peer-disk:", "helper:"]
@@ -163,63 +143,61 @@ fn messages_for(line: &str, resource: &str, copies: &mut CopyTracker) -> Vec<Mes
 
 /// Follows `drbdsetup events2`; each line triggers an observation. Polling would not do: a skipped resync, which may
 /// leave a copy without some writes, shows only in the sequence of events.
-pub fn watch_drbd(shared: Arc<Shared>, messages: Sender<Message>) -> Result<DrbdProcess, String> {
-    let program = DrbdProcess::default();
-    let running = program.clone();
+pub fn watch_drbd(shared: Arc<Shared>) -> Result<Follower, String> {
+    let follower = Follower::default();
+    let running = follower.clone();
     spawn("drbd", move || {
-        let (resource, storage) = (&shared.config.volume.resource, &shared.storage);
         loop {
-            let child = Command::new("drbdsetup")
-                .arg("events2")
-                .env_remove("NOTIFY_SOCKET")
-                .env_remove("WATCHDOG_USEC")
-                .stdin(Stdio::null())
-                .stdout(Stdio::piped())
-                .stderr(Stdio::null())
-                .process_group(0)
-                .spawn();
-            match child {
-                Ok(mut child) => {
-                    let stdout = child.stdout.take();
-                    *running.lock() = Some(child);
-                    if let Some(stdout) = stdout {
-                        let mut copies = CopyTracker::new(resource);
-                        let mut peer_copy = PeerCopy::new(&shared.paths, resource);
-                        let mut of_storage = storage.as_ref().map(|storage| storage.follow_drbd());
-                        for line in BufReader::new(stdout).lines().map_while(Result::ok) {
-                            if line.contains(" connection ") {
-                                shared.keepers.wake_each(Name::Connection);
-                                shared.keepers.wake_each(Name::Resolution);
-                            }
-                            if line.contains("helper:local-io-error") {
-                                shared.keepers.io_errors.fetch_add(1, Ordering::SeqCst);
-                                shared.keepers.wake_each(Name::Lead);
-                            }
-                            if of_storage.as_mut().is_some_and(|take| take(&line)) {
-                                continue;
-                            }
-                            peer_copy.follow(&line);
-                            let is_apart = &shared.keepers.is_drbd_apart;
-                            is_apart.store(peer_copy.is_apart(), Ordering::SeqCst);
-                            shared.keepers.wake((VolumeKind::Datastore, Name::Disk));
-                            shared.keepers.wake((VolumeKind::Datastore, Name::Lead));
-                            shared.keepers.wake((VolumeKind::Datastore, Name::Quorum));
-                            for message in messages_for(&line, resource, &mut copies) {
-                                if messages.send(message).is_err() {
-                                    running.end();
-                                    return;
-                                }
-                            }
-                        }
-                    }
-                    running.end();
-                }
-                Err(error) => tracing::warn!(%error, "drbdsetup cannot be run"),
+            if let Err(error) = follow_drbd(&running, &shared) {
+                tracing::warn!(%error, "drbdsetup cannot be run");
             }
+            shared.keepers.view.drbd.note_loss();
             std::thread::sleep(DRBD_RETRY);
         }
     })?;
-    Ok(program)
+    Ok(follower)
+}
+
+fn follow_drbd(follower: &Follower, shared: &Shared) -> std::io::Result<()> {
+    let (resource, board) = (&shared.config.volume.resource, &shared.keepers);
+    let mut copies = CopyTracker::new(resource);
+    let mut peer_copy = PeerCopy::new(&shared.paths, resource);
+    let mut of_storage = shared.storage.as_ref().map(|storage| storage.follow_drbd());
+    let ((output, its_end), mut program) = (std::io::pipe()?, Command::new("drbdsetup"));
+    program.arg("events2").stdin(Stdio::null()).stdout(its_end);
+    follower.follow(program, output, |line| {
+        if let Ok(event) = DrbdEvent::parse(line) {
+            board.view.drbd.apply(&event);
+        }
+        if line.contains("helper:local-io-error") {
+            board.io_errors.fetch_add(1, Ordering::SeqCst);
+            board.wake_each(Name::Lead);
+        }
+        if of_storage.as_mut().is_some_and(|take| take(line)) {
+            return board.note_change(Source::Drbd(VolumeKind::Storage));
+        }
+        peer_copy.follow(line);
+        (board.is_drbd_apart).store(peer_copy.is_apart(), Ordering::SeqCst);
+        board.note_change(Source::Drbd(VolumeKind::Datastore));
+        let messages = messages_for(line, resource, &mut copies);
+        messages
+            .into_iter()
+            .for_each(|message| shared.send(message));
+    })
+}
+
+/// With a second cable, follows the links on which Corosync reaches the peer.
+pub fn watch_corosync(shared: Arc<Shared>, peer_id: u32) -> Result<Follower, String> {
+    let follower = Follower::default();
+    let running = follower.clone();
+    if shared.node.cable_address.is_some() {
+        spawn("cmapctl", move || {
+            let board = &shared.keepers;
+            let tell = || board.note_change(Source::CorosyncLinks);
+            corosync::follow_links(&running, peer_id, &board.view.corosync_links, tell);
+        })?;
+    }
+    Ok(follower)
 }
 
 /// Watches for event files of the hooks, logs them, and passes them to the loop. The loop removes a file once its event
@@ -243,7 +221,7 @@ pub(super) fn watch_hooks(shared: Arc<Shared>, messages: Sender<Message>) -> Res
                     return;
                 }
             }
-            shared.keepers.wake_each(Name::Disk);
+            shared.keepers.note_change(Source::Devices);
             if messages.send(Input::Changed.into()).is_err() {
                 return;
             }

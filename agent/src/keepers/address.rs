@@ -10,7 +10,7 @@ use two_node_ha_node::Paths;
 use two_node_ha_planner::keepers::address::{Address, Place, Step, View, decide};
 use two_node_ha_planner::observation::{PeerNode, Suspended};
 
-use super::keeper::{Context, Decide, Keeper, Name};
+use super::keeper::{Context, Decide, Keeper, Name, Source};
 use crate::act::Error;
 
 #[derive(Debug)]
@@ -26,6 +26,7 @@ impl Keeper for Addresses {
     type View = View;
     type Step = Step;
     const NAME: Name = Name::Address;
+    const READS: &[Source] = &[Source::Addresses];
     const PAUSE: Duration = Duration::from_secs(5);
     const DECIDE: Decide<Self> = decide;
 
@@ -35,7 +36,7 @@ impl Keeper for Addresses {
             .this_node()
             .ok_or_else(|| Error::local("this host is neither node"))?;
         let (own, last) = (node.addresses(), &mut self.0.interfaces);
-        let all = network::list(cx.outside.runner).map_err(Error::local)?;
+        let all = network::list(cx.outside.network).map_err(Error::local)?;
         last.retain(|ip, _| own.contains(ip));
         last.extend(
             own.iter()
@@ -46,11 +47,7 @@ impl Keeper for Addresses {
             let place = match last.get(&ip) {
                 None => Place::Foreign,
                 Some(_) if network::find(&all, ip).is_some() => Place::OnLink,
-                Some(link)
-                    if all
-                        .iter()
-                        .any(|one| one.name == *link && !one.has_carrier()) =>
-                {
+                Some(link) if all.iter().any(|one| one.name == *link && !one.has_carrier) => {
                     Place::NoCarrier
                 }
                 Some(_) => Place::Removed,
@@ -89,6 +86,6 @@ impl Keeper for Addresses {
 
 fn waits_for_dead_peer(cx: &Context<'_>) -> bool {
     let (runner, mut volumes) = (cx.outside.runner, cx.config.per_volume());
-    volumes.any(|config| live::drbd(runner, &config).suspended == Some(Suspended::Fencing))
+    volumes.any(|config| cx.summarise_drbd(&config).suspended == Some(Suspended::Fencing))
         && live::peer_node(runner, cx.peer_name()) == Ok(PeerNode::Down)
 }

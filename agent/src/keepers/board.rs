@@ -5,6 +5,7 @@ use std::sync::atomic::{AtomicBool, AtomicUsize};
 use std::sync::{Condvar, Mutex, MutexGuard, PoisonError, TryLockError};
 use std::time::Duration;
 
+use nix::time::{ClockId, clock_gettime};
 use two_node_ha_config::{Config, VolumeKind};
 use two_node_ha_node::Paths;
 use two_node_ha_pacemaker::lock;
@@ -15,6 +16,7 @@ use two_node_ha_planner::record::Trust;
 use super::health::Health;
 use super::image_lists::Lists;
 use crate::thread::locked;
+use crate::view::{Source, View};
 use crate::workloads::cached_client::CachedClient;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -70,6 +72,12 @@ struct Slot {
     intent: Option<Intent>,
 }
 
+#[derive(Debug, Default)]
+struct Readers {
+    keepers: Vec<Id>,
+    last_change: Option<Duration>,
+}
+
 /// What the keepers have last seen of a volume's disk.
 #[derive(Debug, Default)]
 struct Sighting {
@@ -79,11 +87,12 @@ struct Sighting {
 
 #[derive(Debug, Default)]
 pub struct Board {
+    pub view: View,
+    sources: Mutex<BTreeMap<Source, Readers>>,
     slots: Mutex<BTreeMap<Id, Slot>>,
     woken: Condvar,
     /// DRBD's resource of each volume, and who works on it.
     drbd: BTreeMap<VolumeKind, (String, Mutex<()>)>,
-    address_missed: Mutex<Option<Duration>>,
     storage_trust: Mutex<Trust>,
     /// How many of DRBD's reports about the storage are not in that record yet.
     pub storage_news: AtomicUsize,
@@ -109,6 +118,24 @@ impl Board {
             drbd: drbd.collect(),
             ..Self::default()
         }
+    }
+
+    pub(super) fn add_reader(&self, source: Source, id: Id) {
+        let mut sources = locked(&self.sources);
+        sources.entry(source).or_default().keepers.push(id);
+    }
+
+    /// Wakes the keepers that read this source.
+    pub fn note_change(&self, source: Source) {
+        let mut sources = locked(&self.sources);
+        let readers = sources.entry(source).or_default();
+        readers.last_change = Some(read_clock());
+        readers.keepers.iter().for_each(|id| self.wake(*id));
+    }
+
+    /// When this source has last changed, since the boot.
+    pub fn find_last_change(&self, source: Source) -> Option<Duration> {
+        locked(&self.sources).get(&source)?.last_change
     }
 
     /// Has a keeper look again.
@@ -189,11 +216,6 @@ impl Board {
         locked(&self.images)
     }
 
-    /// When DRBD's address last went or returned, since the boot.
-    pub fn address_missed(&self) -> MutexGuard<'_, Option<Duration>> {
-        locked(&self.address_missed)
-    }
-
     pub fn storage_trust(&self) -> MutexGuard<'_, Trust> {
         locked(&self.storage_trust)
     }
@@ -224,4 +246,9 @@ impl Board {
             None => Ok(turn),
         }
     }
+}
+
+/// The time since the boot. A change of the clock does not move it.
+pub fn read_clock() -> Duration {
+    clock_gettime(ClockId::CLOCK_BOOTTIME).map_or(Duration::ZERO, Duration::from)
 }

@@ -6,7 +6,6 @@ use two_node_ha_command::describe_error;
 use two_node_ha_config::{Config, FencingMode};
 use two_node_ha_copies::unconfirmed::{Marks, Unconfirmed};
 use two_node_ha_host::conditions::COPY_UNCONFIRMED;
-use two_node_ha_host::live;
 use two_node_ha_node::Paths;
 use two_node_ha_pacemaker::query::DEADLINE;
 use two_node_ha_pacemaker::{PeerMembership, fence};
@@ -17,7 +16,7 @@ use two_node_ha_planner::keepers::confirmation::{
 use two_node_ha_planner::observation::{Drbd, Role};
 use two_node_ha_protocol::peer::{Request, Response, VERSION};
 
-use super::keeper::{Context, Decide, Keeper, Name};
+use super::keeper::{Context, Decide, Keeper, Name, Source};
 use crate::act::Error;
 
 #[derive(Debug, Default)]
@@ -30,6 +29,7 @@ impl Keeper for Confirmation {
     type View = View;
     type Step = RemoveMarks;
     const NAME: Name = Name::Confirmation;
+    const READS: &[Source] = &[Source::Marks];
     const PAUSE: Duration = AGAIN;
     const DECIDE: Decide<Self> = decide;
 
@@ -37,7 +37,7 @@ impl Keeper for Confirmation {
         let unconfirmed = Unconfirmed::new(&cx.paths.run_of_volume());
         let is_marked = unconfirmed.is_marked();
         self.marks = Some(unconfirmed.list().map_err(Error::local)?);
-        let is_equal = is_marked && live::drbd(cx.outside.runner, cx.config).equal;
+        let is_equal = is_marked && cx.summarise_drbd(cx.config).equal;
         let cib = is_equal.then(|| fence::local_cib(cx.outside.runner, DEADLINE));
         let is_joined =
             cib.map_or(Ok(false), |cib| {

@@ -9,7 +9,7 @@ use two_node_ha_planner::keepers::Next;
 use two_node_ha_planner::keepers::connection::{Step, View, decide};
 use two_node_ha_planner::observation::Role;
 
-use super::keeper::{Context, Decide, Keeper, Name};
+use super::keeper::{Context, Decide, Keeper, Name, Source};
 use crate::act::{Error, drbd_reconnect};
 use crate::observe::node::split_brain_reported;
 
@@ -27,16 +27,14 @@ impl Keeper for Connection {
     type View = View;
     type Step = Step;
     const NAME: Name = Name::Connection;
+    const READS: &[Source] = &[Source::OWN_DRBD];
     const PAUSE: Duration = Duration::from_secs(5);
     const SETTLING: Duration = Duration::from_secs(1);
     const DECIDE: Decide<Self> = decide;
 
     fn observe(&mut self, cx: &Context<'_>) -> Result<View, Error> {
-        let (paths, runner) = (cx.paths, cx.outside.runner);
-        let (answer, is_marked) = (
-            two_node_ha_drbd::query::now(runner),
-            paths.address_lost().exists(),
-        );
+        let paths = cx.paths;
+        let (answer, is_marked) = (cx.read_drbd(), paths.address_lost().exists());
         if let Some(error) = answer
             .as_ref()
             .err()
@@ -56,7 +54,7 @@ impl Keeper for Connection {
             });
         }
         let (all, own) = (
-            network::list(runner).map_err(Error::local)?,
+            network::list(cx.outside.network).map_err(Error::local)?,
             cx.config.this_node().map(|node| node.drbd_address),
         );
         let has_address = all
@@ -65,7 +63,7 @@ impl Keeper for Connection {
             .any(|ip| Some(ip) == own);
         let was_missing = cx
             .board
-            .address_missed()
+            .find_last_change(Source::DrbdAddress)
             .is_some_and(|at| cx.now < at + AFTERMATH);
         // DRBD is StandAlone on its way up, too.
         let (since, follows_loss) = *self

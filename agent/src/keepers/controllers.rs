@@ -71,9 +71,10 @@ impl Controllers {
 
     /// `None` also while k8sd waits at its gate.
     fn read_run(&self, cx: &Context<'_>) -> Option<String> {
-        let words = ["show", "--property=ActiveState,InvocationID", &self.unit];
-        let said = systemctl::run(cx.outside.runner, words, TIMEOUT).ok()?;
-        Some(said).filter(|said| said.lines().any(|line| line == "ActiveState=active"))
+        let properties = "ActiveState,InvocationID";
+        let units = systemctl::show(cx.outside.runner, properties, [&*self.unit], TIMEOUT);
+        let unit = units.ok()?.pop()?;
+        unit.has("ActiveState", "active").then(|| unit.to_string())
     }
 
     fn observe_with(&mut self, api: Option<&dyn Api>, cx: &Context<'_>) -> View {

@@ -8,8 +8,10 @@ use two_node_ha_planner::keepers::corosync::{
     PROPERTIES, SBD, Start, UNITS, View, decide, find_down,
 };
 
-use super::keeper::{Context, Decide, Keeper, Name};
+use super::keeper::{Context, Decide, Keeper, Name, Source};
 use crate::act::Error;
+
+const TIMEOUT: Duration = Duration::from_secs(30);
 
 #[derive(Debug, Default)]
 pub struct Corosync {
@@ -21,15 +23,15 @@ impl Keeper for Corosync {
     type View = View;
     type Step = Start;
     const NAME: Name = Name::Corosync;
+    const READS: &[Source] = &[Source::ClusterUnits];
     const PAUSE: Duration = Duration::from_secs(10);
     const DECIDE: Decide<Self> = decide;
 
     fn observe(&mut self, cx: &Context<'_>) -> Result<View, Error> {
-        let down = find_down(&systemctl(
-            cx,
-            &["show", "--property", PROPERTIES],
-            &[UNITS[0], UNITS[1], SBD],
-        )?);
+        let names = [UNITS[0], UNITS[1], SBD];
+        let units = systemctl::show(cx.outside.runner, PROPERTIES, names, TIMEOUT);
+        let units = Vec::from_iter(units.map_err(Error::local)?.iter().map(ToString::to_string));
+        let down = find_down(&units.join("\n"));
         self.since = (!down.is_empty()).then(|| self.since.unwrap_or(cx.now));
         Ok(View {
             down,
@@ -55,10 +57,5 @@ impl Keeper for Corosync {
 }
 
 fn systemctl(cx: &Context<'_>, words: &[&str], units: &[&str]) -> Result<String, Error> {
-    systemctl::run(
-        cx.outside.runner,
-        [words, units].concat(),
-        Duration::from_secs(30),
-    )
-    .map_err(Error::local)
+    systemctl::run(cx.outside.runner, [words, units].concat(), TIMEOUT).map_err(Error::local)
 }

@@ -7,7 +7,7 @@ use two_node_ha_host::network::{self, LastInterfaces};
 use two_node_ha_planner::keepers::Next;
 use two_node_ha_planner::keepers::detour::{State, Step, View, decide};
 
-use super::keeper::{Context, Decide, Keeper, Name};
+use super::keeper::{Context, Decide, Keeper, Name, Source};
 use crate::act::Error;
 
 #[derive(Debug)]
@@ -17,6 +17,7 @@ impl Keeper for Detour {
     type View = Option<View>;
     type Step = Step;
     const NAME: Name = Name::Detour;
+    const READS: &[Source] = &[Source::Addresses, Source::Interfaces, Source::CorosyncLinks];
     const PAUSE: Duration = Duration::from_millis(500);
     /// Each pod's start changes links.
     const SETTLING: Duration = Duration::from_millis(100);
@@ -38,9 +39,13 @@ impl Keeper for Detour {
             return Ok(None);
         };
         let (runner, known) = (cx.outside.runner, LastInterfaces::load(cx.paths));
+        let ask_corosync = || links.find_connected(runner).ok_or(());
         let (connected, bypassed) = (
-            links.find_connected(runner),
-            links.find_bypassed(runner).map_err(Error::local)?,
+            cx.read(|view| &view.corosync_links, ask_corosync)
+                .unwrap_or_default(),
+            links
+                .find_bypassed(cx.outside.network)
+                .map_err(Error::local)?,
         );
         let view = [0, 1].map(|at| State {
             has_carrier: (known.interfaces.get(&links.own[at]))

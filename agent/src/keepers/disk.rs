@@ -9,7 +9,7 @@ use two_node_ha_config::Volume;
 use two_node_ha_copies::unconfirmed::is_only_current_copy;
 use two_node_ha_copies::{generation_on, lead};
 use two_node_ha_drbd::lead::{Lead, Sides};
-use two_node_ha_drbd::{DiskState, Generation, Resource, State, query};
+use two_node_ha_drbd::{DiskState, Generation, Resource, State};
 use two_node_ha_host::{backing_disk, lock};
 use two_node_ha_node::Paths;
 use two_node_ha_planner::keepers::disk::{
@@ -17,7 +17,7 @@ use two_node_ha_planner::keepers::disk::{
 };
 use two_node_ha_planner::keepers::stall::Stall;
 
-use super::keeper::{Context, Decide, Keeper, Name};
+use super::keeper::{Context, Decide, Keeper, Name, Source};
 use crate::act::Error;
 
 const COMMAND: Duration = Duration::from_secs(120);
@@ -45,6 +45,7 @@ impl Keeper for Disk {
     type View = View;
     type Step = Step;
     const NAME: Name = Name::Disk;
+    const READS: &[Source] = &[Source::OWN_DRBD, Source::Devices];
     const PAUSE: Duration = AGAIN;
     const DECIDE: Decide<Self> = decide;
 
@@ -124,7 +125,8 @@ pub(super) fn lock_pair(paths: &Paths) -> Result<lock::Lock, Error> {
 }
 
 pub(super) fn ask_drbd(cx: &Context<'_>) -> Result<State, Error> {
-    query::now(cx.outside.runner).map_err(|error| Error::local(describe_error(&error)))
+    cx.read_drbd()
+        .map_err(|error| Error::local(describe_error(&error)))
 }
 
 fn attach(record: &Record, invalidates: bool, cx: &Context<'_>) -> Result<(), Error> {

@@ -3,14 +3,14 @@
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use nix::time::{ClockId, clock_gettime};
 use two_node_ha_config::Config;
 use two_node_ha_node::Paths;
 use two_node_ha_planner::keepers::{Intent, Next, Step as _};
 
-use super::board::{Board, Id, Name};
+use super::board::{Board, Id, Name, read_clock};
 use super::keeper::{Context, Keeper, Outside};
 use super::logged::Logged;
+use crate::view::Source;
 
 /// The pause between two looks while somebody else works on DRBD.
 const BUSY: Duration = Duration::from_secs(1);
@@ -50,11 +50,20 @@ impl Scope {
             paths: &self.paths,
             board: &self.board,
             outside,
+            view: None,
             now,
         }
     }
 
     pub fn drive<K: Keeper + Send + 'static>(&self, keeper: K) -> Box<dyn Driven> {
+        let volume = self.config.volume.kind();
+        for source in K::READS {
+            let source = match *source {
+                Source::OWN_DRBD => Source::Drbd(volume),
+                other => other,
+            };
+            self.board.add_reader(source, (volume, K::NAME));
+        }
         Box::new(Driver {
             keeper,
             scope: self.clone(),
@@ -126,7 +135,15 @@ impl<K: Keeper + Send + 'static> Driven for Driver<K> {
         let (scope, last) = (self.scope.clone(), self.last.take());
         let (paths, board, began) = (&scope.paths, &*scope.board, Instant::now());
         let cx = &scope.context(outside, now);
-        let next = self.keeper.observe(cx).map_or_else(
+        let look = &Context {
+            view: Some(&board.view),
+            outside: &Outside {
+                runner: &board.view.pacemaker.share(outside.runner),
+                ..*outside
+            },
+            ..*cx
+        };
+        let next = self.keeper.observe(look).map_or_else(
             |error| Next::Blocked(error.to_string(), K::PAUSE),
             |view| K::DECIDE(&view),
         );
@@ -184,9 +201,4 @@ impl<K: Keeper + Send + 'static> Driven for Driver<K> {
             }
         }
     }
-}
-
-/// The time since the boot. A change of the clock does not move it.
-pub fn read_clock() -> Duration {
-    clock_gettime(ClockId::CLOCK_BOOTTIME).map_or(Duration::ZERO, Duration::from)
 }

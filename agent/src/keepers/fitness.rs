@@ -102,7 +102,7 @@ impl Fitness {
             cx.board.api.forget();
         }
         // Without them, a service that is starting would lose its excuse.
-        if let Ok(services) = runs::read(runner, &units) {
+        if let Ok(services) = cx.read(|view| &view.services, || runs::read(runner, &units)) {
             self.services = services;
         }
         let services = self.services.clone();

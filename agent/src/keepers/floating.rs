@@ -7,7 +7,6 @@ use std::time::Duration;
 
 use two_node_ha_command::{Call, succeed};
 use two_node_ha_config::FloatingAddress;
-use two_node_ha_host::live;
 use two_node_ha_host::network::{self, Interface};
 use two_node_ha_pacemaker::{Status, query};
 use two_node_ha_planner::keepers::floating::{
@@ -15,7 +14,7 @@ use two_node_ha_planner::keepers::floating::{
 };
 use two_node_ha_planner::observation::Role;
 
-use super::keeper::{Context, Decide, Keeper, Name};
+use super::keeper::{Context, Decide, Keeper, Name, Source};
 use crate::act::Error;
 
 /// The addresses that this agent has seen here. Any other is left to Pacemaker.
@@ -58,7 +57,7 @@ impl Floating {
         }
         let seen = self.0.get_mut(&ip)?;
         let is_ready = all.iter().any(|link| {
-            link.name == seen.link && link.has_carrier() && (has_own(link) || !seen.had_own)
+            link.name == seen.link && link.has_carrier && (has_own(link) || !seen.had_own)
         });
         seen.was_link_away |= !is_ready;
         seen.put_back = None;
@@ -88,16 +87,17 @@ impl Keeper for Floating {
     type View = View;
     type Step = Step;
     const NAME: Name = Name::Floating;
+    const READS: &[Source] = &[Source::Addresses];
     const PAUSE: Duration = Duration::from_secs(1);
     const DECIDE: Decide<Self> = decide;
 
     fn observe(&mut self, cx: &Context<'_>) -> Result<View, Error> {
         let runner = cx.outside.runner;
         let (all, addresses) = (
-            network::list(runner).map_err(Error::local)?,
+            network::list(cx.outside.network).map_err(Error::local)?,
             cx.config.addresses.iter(),
         );
-        let is_primary = LazyCell::new(|| live::drbd(runner, cx.config).role == Role::Primary);
+        let is_primary = LazyCell::new(|| cx.summarise_drbd(cx.config).role == Role::Primary);
         // Without promote_secondaries, the addresses behind it would go with it.
         let may_go = |link: &Interface, ip| {
             link.list_behind(ip).next().is_none()
@@ -213,10 +213,19 @@ mod tests {
             let place = Place::new(&config, &Paths::rooted("/nowhere".into()));
             let describe = |(at, ip): (usize, &&str)| {
                 let secondary = ips[..at].iter().any(|other| other[..2] == ip[..2]);
-                serde_json::json!({"local": format!("192.0.{ip}"), "prefixlen": 24, "secondary": secondary})
+                network::Address {
+                    ip: format!("192.0.{ip}").parse().ok(),
+                    prefix: 24,
+                    is_secondary: secondary,
+                    ..Default::default()
+                }
             };
-            let addresses: Vec<_> = ips.iter().enumerate().map(describe).collect();
-            let links = serde_json::json!([{"ifname": "eno1", "flags": ["LOWER_UP"], "addr_info": addresses}]);
+            let links = [Interface {
+                name: "eno1".into(),
+                has_carrier: true,
+                addresses: ips.iter().enumerate().map(describe).collect(),
+                ..Interface::default()
+            }];
             let status = format!(
                 r#"<pacemaker-result api-version="2.30" request="crm_mon"><summary><current_dc present="false"/><cluster_options/></summary><nodes/>
                 <resources><resource id="{}" resource_agent="x" role="{role}" active="true"><node name="{node}"/></resource></resources>
@@ -226,13 +235,11 @@ mod tests {
             let setting = "/proc/sys/net/ipv4/conf/eno1/promote_secondaries";
             let runner: Scripted = drbd(self.role, "no", "Connected", "Established", "UpToDate")
                 .file(setting, self.promote_secondaries)
-                .answer("ip -json", 0, links.to_string())
                 .answer("ip address", 0, "")
                 .answer("crm_mon", 0, status);
-            play(
-                &mut self.keeper,
-                &place.context(&place.outside(&runner, &Nobody)),
-            );
+            let mut outside = place.outside(&runner, &Nobody);
+            outside.network = &links;
+            play(&mut self.keeper, &place.context(&outside));
             let mut calls = runner.calls();
             calls.retain(|call| call.starts_with("ip address"));
             calls.join("; ")

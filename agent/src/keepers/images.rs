@@ -277,7 +277,7 @@ impl Images {
             .setbacks
             .get(image)
             .map_or(RETRY, |last| LONGEST_RETRY.min(last.pause * 2));
-        let due = super::driver::read_clock() + pause;
+        let due = super::read_clock() + pause;
         self.setbacks.insert(
             image.clone(),
             Setback {

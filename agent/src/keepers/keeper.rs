@@ -4,13 +4,19 @@ use std::time::Duration;
 
 use two_node_ha_command::Runner;
 use two_node_ha_config::{Config, Volume};
+use two_node_ha_drbd::{State, query};
+use two_node_ha_host::live;
+use two_node_ha_host::network::Network;
 use two_node_ha_host::peer::client::Peer;
 use two_node_ha_node::Paths;
 use two_node_ha_planner::keepers::{Next, Step, disk};
+use two_node_ha_planner::observation::Drbd;
 
 use super::board::Board;
 pub use super::board::Name;
 use crate::act::Error;
+pub use crate::view::Source;
+use crate::view::{Part, View};
 
 pub type Decide<K> = fn(&<K as Keeper>::View) -> Next<<K as Keeper>::Step>;
 
@@ -19,6 +25,8 @@ pub trait Keeper {
     type View;
     type Step: Step;
     const NAME: Name;
+    /// It is woken when one of these changes.
+    const READS: &[Source] = &[];
     /// The pause after a failed look, and before the same step is taken again.
     const PAUSE: Duration;
     /// The pause between an event and the look.
@@ -42,6 +50,7 @@ pub trait Keeper {
 pub struct Outside<'a> {
     pub runner: &'a dyn Runner,
     pub peer: &'a dyn Peer,
+    pub network: &'a dyn Network,
     pub find_device: &'a dyn Fn(&Paths, &Volume) -> Option<Found>,
 }
 
@@ -59,11 +68,37 @@ pub struct Context<'a> {
     pub paths: &'a Paths,
     pub board: &'a Board,
     pub outside: &'a Outside<'a>,
+    /// `None` in a step, whose guard reads everything afresh.
+    pub view: Option<&'a View>,
     /// The time since the boot.
     pub now: Duration,
 }
 
 impl Context<'_> {
+    pub fn read_drbd(&self) -> Result<State, query::Error> {
+        match self.view {
+            Some(view) => view.drbd.read(self.outside.runner),
+            None => query::now(self.outside.runner),
+        }
+    }
+
+    /// DRBD's state of the volume of that configuration.
+    pub fn summarise_drbd(&self, config: &Config) -> Drbd {
+        live::drbd_of(self.read_drbd(), config)
+    }
+
+    /// A part of the view, or the answer of `ask`.
+    pub fn read<T: Clone + PartialEq, E>(
+        &self,
+        part: fn(&View) -> &Part<T>,
+        ask: impl FnOnce() -> Result<T, E>,
+    ) -> Result<T, E> {
+        match self.view {
+            Some(view) => part(view).read(ask),
+            None => ask(),
+        }
+    }
+
     pub fn node_name(&self) -> &str {
         self.config.this_node().map_or("", |node| &node.name)
     }

@@ -19,7 +19,7 @@ use two_node_ha_planner::keepers::lead::{AGAIN, Cluster, Holding, OwnCopy, Step,
 use two_node_ha_protocol::peer::{Order, Response};
 
 use super::disk::is_diskless;
-use super::keeper::{Context, Decide, Keeper, Name};
+use super::keeper::{Context, Decide, Keeper, Name, Source};
 use super::storage::cibadmin;
 use crate::act::Error;
 
@@ -47,7 +47,7 @@ impl Lead {
         let (paths, volume) = (cx.paths, &cx.config.volume);
         // Read first, so that a handler's newer record is not judged by an older state.
         let recorded = record::read(&paths.lead());
-        let state = query::now(cx.outside.runner);
+        let state = cx.read_drbd();
         let state = state.map_err(|error| Error::local(describe_error(&error)))?;
         let drbd = state.resource(&volume.resource);
         let own = holding::find(paths, cx.config, (recorded, drbd), self.has_failed);
@@ -117,6 +117,7 @@ impl Keeper for Lead {
     type View = View;
     type Step = Step;
     const NAME: Name = Name::Lead;
+    const READS: &[Source] = &[Source::OWN_DRBD];
     const PAUSE: Duration = AGAIN;
     /// DRBD's events come in bursts.
     const SETTLING: Duration = Duration::from_millis(100);

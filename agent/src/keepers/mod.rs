@@ -20,7 +20,6 @@ pub mod keeper;
 pub mod lead;
 mod links;
 mod logged;
-mod netlink;
 pub mod quorum;
 mod relief;
 mod resolution;
@@ -42,15 +41,16 @@ use two_node_ha_config::{Backing, Config};
 use two_node_ha_copies::postponed::Postponed;
 use two_node_ha_copies::unconfirmed::Unconfirmed;
 use two_node_ha_host::disk_counters::has_own_disk;
+use two_node_ha_host::network::Kernel;
 use two_node_ha_host::peer::client::Client;
 use two_node_ha_host::quorum::{has_witness, note_connection};
 use two_node_ha_host::{oom, probe};
 use two_node_ha_node::Paths;
 
 use crate::thread::spawn;
-pub use board::{Board, Name};
+pub use board::{Board, Name, read_clock};
 use driver::{Driven, Scope};
-use keeper::Outside;
+use keeper::{Outside, Source};
 
 /// No event tells of a new connection to the witness.
 const WITNESS_LOOKS: Duration = Duration::from_secs(2);
@@ -119,7 +119,7 @@ pub fn start(
     // These two change no file, and `links` has sockets of its own.
     let node = Scope::new(config, paths, board);
     all.push(node.drive(links::Links::new(probe::count_echoes)));
-    all.push(node.drive(score::Score));
+    all.push(node.drive(score::Score::default()));
     let serving = config.k8s.serving_units();
     spawn("oom", move || {
         if let Err(error) = oom::apply_settings(&System::new(), &serving, Path::new("/proc")) {
@@ -127,13 +127,15 @@ pub fn start(
         }
     })?;
     watch_marks(config, paths, Arc::clone(board))?;
-    netlink::watch_addresses(config, Arc::clone(board))?;
+    let told = Arc::clone(board);
+    crate::view::network::watch(config, move |source| told.note_change(source))?;
     for mut keeper in all {
         let (peer, (prepared, waiting)) = (peer.clone(), mpsc::channel::<()>());
         spawn(&keeper.name(), move || {
             let outside = Outside {
                 runner: &System::new(),
                 peer: &peer,
+                network: &Kernel,
                 find_device: &disk::device::find,
             };
             keeper.prepare(&outside);
@@ -158,7 +160,7 @@ pub fn start(
                 tracing::warn!("udev may not report the backing device: {why}");
             }
         }
-        board.wake_each(Name::Disk);
+        board.note_change(Source::Devices);
     })
 }
 
@@ -184,8 +186,7 @@ fn watch_marks(config: &Config, paths: &Paths, board: Arc<Board>) -> Result<(), 
             if news.read_events().is_err_and(|error| error != Errno::EINTR) {
                 std::thread::sleep(Duration::from_secs(1));
             }
-            board.wake_each(Name::Confirmation);
-            board.wake_each(Name::Resync);
+            board.note_change(Source::Marks);
         }
     })
 }

@@ -13,7 +13,7 @@ use two_node_ha_planner::keepers::quorum::{
 };
 use two_node_ha_protocol::peer::Order;
 
-use super::keeper::{Context, Decide, Keeper, Name};
+use super::keeper::{Context, Decide, Keeper, Name, Source};
 use crate::act::Error;
 
 /// How often an agent that has refused the question about its votes, or has missed an order to resume, is asked again.
@@ -69,6 +69,7 @@ impl Keeper for Quorum {
     type View = Option<View>;
     type Step = Step;
     const NAME: Name = Name::Quorum;
+    const READS: &[Source] = &[Source::ClusterUnits, Source::OWN_DRBD];
     const PAUSE: Duration = Duration::from_secs(2);
     const DECIDE: Decide<Self> = decide;
 

@@ -5,7 +5,7 @@ use std::time::Duration;
 use two_node_ha_command::{Call, Exit, Runner, describe_error};
 use two_node_ha_config::{Config, MOVES_WHEN_UNFIT};
 use two_node_ha_host::store::last_move::LastMove;
-use two_node_ha_host::{certificates, live, lock};
+use two_node_ha_host::{certificates, lock};
 use two_node_ha_kube::stakes;
 use two_node_ha_kube::survey::Survey;
 use two_node_ha_node::clock;
@@ -82,7 +82,7 @@ impl Relief {
             && cx
                 .config
                 .per_volume()
-                .all(|config| live::drbd(runner, &config).equal);
+                .all(|config| cx.summarise_drbd(&config).equal);
         let mut view = View {
             request,
             fitness,

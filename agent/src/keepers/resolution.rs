@@ -5,14 +5,13 @@ use std::time::Duration;
 
 use two_node_ha_host::connection::Connection;
 use two_node_ha_host::connection::Error::{Denied, Failed};
-use two_node_ha_host::live;
 use two_node_ha_planner::keepers::resolution::{AGAIN, Step, View, decide};
 use two_node_ha_planner::record::Resolution as Record;
 use two_node_ha_planner::split_brain::plan;
 use two_node_ha_protocol::control::{Request, Response};
 use two_node_ha_protocol::peer;
 
-use super::keeper::{Context, Decide, Keeper, Name};
+use super::keeper::{Context, Decide, Keeper, Name, Source};
 use crate::act::Error;
 
 const ANSWER: Duration = Duration::from_secs(120);
@@ -25,6 +24,7 @@ impl Keeper for Resolution {
     type View = View;
     type Step = Step;
     const NAME: Name = Name::Resolution;
+    const READS: &[Source] = &[Source::OWN_DRBD];
     const PAUSE: Duration = AGAIN;
     const DECIDE: Decide<Self> = decide;
 
@@ -32,7 +32,7 @@ impl Keeper for Resolution {
         let (before, storage) = (self.0.take(), cx.config.volume.is_storage());
         if !cx.paths.resolution().exists() {
             return Ok(View::NotRecorded);
-        } else if !live::drbd(cx.outside.runner, cx.config).equal {
+        } else if !cx.summarise_drbd(cx.config).equal {
             return Ok(View::Unequal);
         }
         let own = ask_agent(

@@ -5,14 +5,13 @@ use std::time::{Duration, Instant};
 use two_node_ha_command::{Call, succeed};
 use two_node_ha_copies::postponed::{Offer, Postponed};
 use two_node_ha_copies::{Copies, LocalDisk, Progress, Refused};
-use two_node_ha_drbd::query;
 use two_node_ha_host::live;
 use two_node_ha_node::Paths;
 use two_node_ha_planner::condition::{Condition, Kind};
 use two_node_ha_planner::keepers::resync::{POLL, Stage, Step, TIMEOUT, View, decide};
 use two_node_ha_planner::observation::Role;
 
-use super::keeper::{Context, Decide, Keeper, Name};
+use super::keeper::{Context, Decide, Keeper, Name, Source};
 use crate::act::Error;
 use crate::observe::split_brain::{NodeContext, writes};
 
@@ -50,6 +49,7 @@ impl Keeper for Resync {
     type View = View;
     type Step = Step;
     const NAME: Name = Name::Resync;
+    const READS: &[Source] = &[Source::Marks];
     const PAUSE: Duration = Duration::from_secs(2);
     const DECIDE: Decide<Self> = decide;
 
@@ -65,7 +65,7 @@ impl Keeper for Resync {
             self.stage = (stage, cx.now);
         }
         let state = (stage != Stage::Idle)
-            .then(|| query::now(cx.outside.runner).ok())
+            .then(|| cx.read_drbd().ok())
             .flatten();
         Ok(View {
             stage,
@@ -163,9 +163,9 @@ impl Progress for Watch<'_> {
     }
 
     fn is_unchanged(&self) -> bool {
-        let (cx, runner) = (self.cx, self.cx.outside.runner);
+        let cx = self.cx;
         // One query without an answer must not cost the work of hours.
-        let mut roles = (0..3).map(|_| live::drbd(runner, cx.config).role);
+        let mut roles = (0..3).map(|_| cx.summarise_drbd(cx.config).role);
         roles.find(|role| *role != Role::Unknown) == Some(Role::Secondary)
             && count_writes(cx) == self.before
     }

@@ -12,7 +12,7 @@ use two_node_ha_pacemaker::{ban, ban_against, lock, parse_ban, parse_fencing_con
 use two_node_ha_planner::keepers::storage::{AGAIN, Constraints, Step, View, decide};
 use two_node_ha_planner::split_brain;
 
-use super::keeper::{Context, Decide, Keeper, Name};
+use super::keeper::{Context, Decide, Keeper, Name, Source};
 use crate::act::{Error, drbd_reconnect, stale_constraint};
 
 #[derive(Debug, Default)]
@@ -26,6 +26,7 @@ impl Keeper for Storage {
     type View = View;
     type Step = Step;
     const NAME: Name = Name::Storage;
+    const READS: &[Source] = &[Source::OWN_DRBD];
     const PAUSE: Duration = AGAIN;
     /// DRBD's events come in bursts, and its own call of a handler comes first.
     const SETTLING: Duration = Duration::from_secs(2);
@@ -35,7 +36,7 @@ impl Keeper for Storage {
         let (paths, runner) = (cx.paths, cx.outside.runner);
         let mut view = View {
             constraints: read_constraints(cx),
-            drbd: live::drbd(runner, cx.config),
+            drbd: cx.summarise_drbd(cx.config),
             has_split_mark: paths.storage_split().exists(),
             has_disconnect_mark: paths.own_disconnect().exists(),
             is_resolving: paths.resolution().exists(),
@@ -67,7 +68,7 @@ impl Keeper for Storage {
                 .map_err(Error::local)
         };
         match step {
-            Step::ClearMarks if !live::drbd(runner, cx.config).connected => {
+            Step::ClearMarks if !cx.summarise_drbd(cx.config).connected => {
                 Err(Error::guard("it is disconnected again"))
             }
             Step::ClearMarks => [paths.storage_split(), paths.own_disconnect()]

@@ -36,6 +36,7 @@ impl Place {
         Outside {
             runner,
             peer,
+            network: &[],
             find_device: &|_, _| None,
         }
     }
@@ -46,6 +47,7 @@ impl Place {
             paths: &self.paths,
             board: &self.board,
             outside,
+            view: None,
             now: Duration::ZERO,
         }
     }
@@ -100,14 +102,17 @@ impl Keeper for Eager {
     type View = ();
     type Step = Self;
     const NAME: Name = Name::Disk;
+    const READS: &[Source] = &[Source::OWN_DRBD, Source::Devices];
     const PAUSE: Duration = Duration::from_secs(5);
     const DECIDE: Decide<Self> = |()| Next::Take(Self, "it is eager".into());
 
-    fn observe(&mut self, _: &Context<'_>) -> Result<(), Error> {
+    fn observe(&mut self, cx: &Context<'_>) -> Result<(), Error> {
+        assert!(cx.view.is_some());
         Ok(())
     }
 
     fn take(&mut self, _: &Self, cx: &Context<'_>) -> Result<(), Error> {
+        assert!(cx.view.is_none(), "a guard would read the view");
         assert!(
             cx.board
                 .take_drbd(cx.config.volume.kind(), cx.paths)
@@ -190,6 +195,22 @@ fn a_wake_is_kept_for_its_keeper_alone_and_counts_once() {
     assert!(board.sleep((Storage, Name::Disk), Duration::MAX));
     assert!(!board.sleep((Storage, Name::Disk), Duration::ZERO));
     assert!(board.sleep((Datastore, Name::Disk), Duration::ZERO));
+}
+
+#[test]
+fn a_change_wakes_the_keepers_that_read_it_and_of_drbd_only_those_of_that_volume() {
+    let (_root, place) = node();
+    for config in place.config.per_volume() {
+        Scope::new(&config, &place.paths, &place.board).drive(Eager);
+    }
+    let list_woken = |source| {
+        place.board.note_change(source);
+        [Datastore, Storage].map(|volume| place.board.sleep((volume, Name::Disk), Duration::ZERO))
+    };
+    assert_eq!(list_woken(Source::Drbd(Storage)), [false, true]);
+    assert_eq!(list_woken(Source::Drbd(Datastore)), [true, false]);
+    assert_eq!(list_woken(Source::Devices), [true, true]);
+    assert_eq!(list_woken(Source::Marks), [false, false]);
 }
 
 #[test]

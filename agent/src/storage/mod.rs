@@ -204,13 +204,7 @@ impl StorageState {
                 self.keepers.storage_news.fetch_add(1, Ordering::SeqCst);
                 let _ = self.replica.send(ReplicaMessage::News(news));
             }
-            let is_ours = line.split(' ').any(|word| word == name);
-            if is_ours {
-                self.wake_keeper();
-                self.keepers.wake((VolumeKind::Storage, Name::Disk));
-                self.keepers.wake((VolumeKind::Storage, Name::Lead));
-            }
-            is_ours
+            line.split(' ').any(|word| word == name)
         }
     }
 

@@ -16,7 +16,8 @@ use crate::observe::split_brain::has_unrecorded_resync;
 
 impl StorageState {
     pub fn status(&self, runner: &dyn Runner) -> StorageStatus {
-        let (drbd, volume) = (live::drbd(runner, &self.config), &self.config.volume);
+        let drbd = live::drbd_of(self.keepers.view.drbd.read(runner), &self.config);
+        let volume = &self.config.volume;
         let report = locked(&self.report);
         StorageStatus {
             mount: mounts::of(&self.paths, volume).unwrap_or(Mount::None),

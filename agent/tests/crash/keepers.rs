@@ -18,6 +18,7 @@ use two_node_ha_copies::postponed::{Postponed, When};
 use two_node_ha_copies::unconfirmed::Unconfirmed;
 use two_node_ha_disk::effects::{self, Change};
 use two_node_ha_disk::power::{self, Loss};
+use two_node_ha_host::network::{Address, Interface, Network, Route};
 use two_node_ha_host::peer::client::{self, Peer};
 use two_node_ha_node::Paths;
 use two_node_ha_pacemaker::FencingConstraint;
@@ -147,6 +148,7 @@ impl Site {
             })
         };
         let outside = keeper::Outside {
+            network: self,
             runner: self,
             peer: self,
             find_device,
@@ -221,19 +223,6 @@ impl Site {
              exists device name:r1 volume:0 minor:1 disk:UpToDate\n\
              exists peer-device name:r1 peer-node-id:2 conn-name:peer volume:0 replication:{peer}\nexists -\n"
         ))
-    }
-
-    fn show_addresses(&self) -> String {
-        let (state, ip) = (self.state.borrow(), self.config.nodes[self.index].address);
-        serde_json::json!([
-            {"ifname": "lo", "addr_info": [{"local": state.is_address_held.then_some(ip), "metric": 147}]},
-            {
-                "ifname": "eno1",
-                "flags": [if state.is_cable_out { "NO-CARRIER" } else { "LOWER_UP" }],
-                "addr_info": [{"local": (!state.is_address_removed).then_some(ip)}],
-            },
-        ])
-        .to_string()
     }
 
     fn change(&self, words: &[&str], line: &str) {
@@ -330,7 +319,6 @@ impl Runner for Site {
             ["systemctl", "show", ..] => "ActiveState=active\n\nActiveState=active\n".into(),
             // There is no second cable, and so no detour to end.
             ["ip", .., "table", "5405"] => String::new(),
-            ["ip", "-json", ..] => self.show_addresses(),
             ["crm_mon", ..] => rename(CLUSTER),
             ["cibadmin", "--query", ..] if line.contains("constraints") => format!(
                 "<constraints>{}</constraints>",
@@ -356,6 +344,30 @@ impl Runner for Site {
 
     fn read(&self, path: &Path) -> io::Result<Vec<u8>> {
         Outside::new(&self.bench, self.index).read(path)
+    }
+}
+
+impl Network for Site {
+    fn list_interfaces(&self) -> io::Result<Vec<Interface>> {
+        let (state, ip) = (self.state.borrow(), self.config.nodes[self.index].address);
+        let link = |name: &str, has_address: bool, metric| Interface {
+            name: name.into(),
+            has_carrier: !state.is_cable_out,
+            addresses: vec![Address {
+                ip: has_address.then_some(ip),
+                metric,
+                ..Address::default()
+            }],
+            ..Interface::default()
+        };
+        Ok(vec![
+            link("lo", state.is_address_held, 147),
+            link("eno1", !state.is_address_removed, 0),
+        ])
+    }
+
+    fn list_routes(&self, _: u32, _: std::net::IpAddr) -> io::Result<Vec<Route>> {
+        Ok(Vec::new())
     }
 }
 

@@ -56,6 +56,7 @@ fn play(pair: &Pair, nodes: &[(Config, Paths)]) {
             let outside = Outside {
                 runner: &pair.on(index),
                 peer: &pair.on(1 - index),
+                network: &[],
                 find_device: &|_, _| None,
             };
             keeper.turn(&outside, Duration::from_secs(now));
@@ -140,6 +141,7 @@ fn a_peer_is_relied_on_only_once_it_runs_with_the_witness() {
             &Outside {
                 runner: &pair.on(0),
                 peer,
+                network: &[],
                 find_device: &|_, _| None,
             },
             now,
@@ -168,6 +170,7 @@ fn a_last_node_runs_no_program_until_the_members_change_or_five_seconds_are_over
             &Outside {
                 runner,
                 peer: &pair.on(1),
+                network: &[],
                 find_device: &|_, _| None,
             },
             Duration::from_secs(now),
@@ -197,6 +200,7 @@ fn a_keeper_that_drbd_wakes_before_corosync_has_lost_the_peer_looks_again() {
     let outside = Outside {
         runner: &pair.on(0),
         peer: &pair.on(1),
+        network: &[],
         find_device: &|_, _| None,
     };
     let mut turn = || keeper.turn(&outside, Duration::ZERO);
@@ -267,6 +271,7 @@ fn a_deferred_pause_is_repeated_until_it_is_taken_and_dropped_after_the_maintena
         let outside = Outside {
             runner: &node,
             peer: &node,
+            network: &[],
             find_device: &|_, _| None,
         };
         let mut keeper =
@@ -320,6 +325,7 @@ fn a_deferred_resume_is_repeated_at_intervals_until_the_peer_takes_it() {
         let outside = Outside {
             runner: &pair.on(0),
             peer: &peer,
+            network: &[],
             find_device: &|_, _| None,
         };
         let mut keeper =

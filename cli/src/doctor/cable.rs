@@ -12,17 +12,17 @@ const REMEDY: &str = "give the cable's two ports a subnet that nothing else uses
                       section SECOND CABLE";
 
 pub(super) fn examine(node: &Node<'_>) -> Option<Finding> {
-    Some(check(node, &Links::of(node.config)?))
+    Some(check(node, &Links::of(node.config)?, &network::Kernel))
 }
 
-fn check(node: &Node<'_>, links: &Links) -> Finding {
-    let all = match network::list(node.runner) {
+fn check(node: &Node<'_>, links: &Links, network: &dyn network::Network) -> Finding {
+    let all = match network::list(network) {
         Ok(all) => all,
         Err(error) => return Finding::unanswered(CHECK, &error.to_string()),
     };
     let own = links.own[1];
     // Without a carrier, the kernel may ignore the cable's route.
-    let Some(cable) = network::find(&all, own).filter(|cable| cable.has_carrier()) else {
+    let Some(cable) = network::find(&all, own).filter(|cable| cable.has_carrier) else {
         let found = format!("cannot be checked: no interface with a carrier has {own}");
         return Finding::warning(CHECK, found, "look at the cable, and at `ip address`");
     };
@@ -55,7 +55,6 @@ fn check(node: &Node<'_>, links: &Links) -> Finding {
 
 #[cfg(test)]
 mod tests {
-    use serde_json::json;
     use two_node_ha_command::scripted::Scripted;
     use two_node_ha_config::{Host, parse};
 
@@ -78,12 +77,17 @@ mod tests {
             ([24, 16], ["eth0", "eth1"], "LOWER_UP", Grade::Warning),
             ([24, 24], ["eth0", "eth0"], "NO-CARRIER", Grade::Warning),
         ] {
-            let interfaces = [0, 1].map(|n| {
-                let address = json!({"local": links.own[n], "prefixlen": prefixes[n]});
-                json!({"ifname": format!("eth{n}"), "flags": [flag], "addr_info": [address]})
+            let interfaces = [0, 1].map(|n| network::Interface {
+                name: format!("eth{n}"),
+                has_carrier: flag == "LOWER_UP",
+                addresses: vec![network::Address {
+                    ip: Some(links.own[n]),
+                    prefix: prefixes[n],
+                    ..Default::default()
+                }],
+                ..Default::default()
             });
             let runner = Scripted::new()
-                .answer("ip -json address", 0, json!(interfaces).to_string())
                 .answer(
                     "ip route get 10.0.0.2",
                     0,
@@ -94,7 +98,7 @@ mod tests {
                     0,
                     format!("10.0.1.2 dev {} uid 0", ways[1]),
                 );
-            let found = with_node(&runner, |_, node| check(node, &links));
+            let found = with_node(&runner, |_, node| check(node, &links, &interfaces));
             assert_eq!(found.grade, grade, "{prefixes:?} {found:?}");
         }
     }

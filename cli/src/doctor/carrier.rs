@@ -28,7 +28,7 @@ pub(super) fn examine(node: &Node<'_>) -> Vec<Finding> {
             &fs::read_to_string(links.join(link.index.to_string())).ok()?,
         )
     };
-    match network::list(node.runner) {
+    match network::list(&network::Kernel) {
         Ok(all) => all.iter().filter_map(check).collect(),
         Err(error) => vec![Finding::unanswered(CHECK, &error.to_string())],
     }

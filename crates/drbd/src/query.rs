@@ -13,8 +13,8 @@ use two_node_ha_command::{Call, Runner};
 
 use crate::proc::{add_counters, find_counter};
 use crate::{
-    ConnectionState, Generation, ParseError, ProcDrbd, ProcMinor, ReplicationState, State, Version,
-    parse_events2, parse_proc_drbd,
+    ConnectionState, Generation, ParseError, PeerVolume, ProcMinor, ReplicationState, Resource,
+    State, Version, parse_events2, parse_proc_drbd,
 };
 
 /// The timeout of [`now`]. Even a busy machine starts a process in about 0.1 s, so a call that takes this long is hung.
@@ -72,7 +72,7 @@ pub fn now_within(runner: &dyn Runner, deadline: Duration) -> Result<State, Erro
     }
     let mut state = parse_events2(&String::from_utf8_lossy(&output.stdout))?;
     state.version = Some(version);
-    let moving = |resource: &crate::Resource| resource.resyncing() || resource.verifying();
+    let moving = |resource: &Resource| resource.resyncing() || resource.verifying();
     if version.generation() == Generation::V84 && state.resources.iter().any(moving) {
         // The file adds only the progress. Without it the state is still complete.
         if let Ok(proc) = runner.read(Path::new(PROC_DRBD)) {
@@ -100,56 +100,39 @@ pub fn generation(runner: &dyn Runner) -> Option<Generation> {
     version(runner).map(|version| version.generation())
 }
 
-/// Caches DRBD's state, so that repeated queries need not spawn `drbdsetup`.
+/// Returns a state that was built from DRBD's events if the kernel has that very state now, which takes no program to
+/// find out. The events may lag behind, or have stopped.
 ///
-/// On 8.4, `/proc/drbd` has every state of a minor that `drbdsetup` reports. While the file is unchanged, the last
-/// output of `drbdsetup` is still valid. On 9 the file has no states, and `drbdsetup` is called each time.
-#[derive(Debug, Default)]
-pub struct CachedQuery {
-    last: Option<(ProcDrbd, State)>,
-}
-
-impl CachedQuery {
-    /// Returns DRBD's current state like [`now`], from the cache if possible.
-    pub fn now(&mut self, runner: &dyn Runner) -> Result<State, Error> {
-        let before = stable_proc(runner);
-        if let (Some(before), Some((then, state))) = (&before, &self.last) {
-            if before == then {
-                return Ok(state.clone());
-            }
-        }
-        self.last = None;
-        let state = now(runner)?;
-        // Cache the result only if `/proc/drbd` is unchanged. Otherwise `drbdsetup` may have seen either state.
-        if let Some(before) = before.filter(|before| stable_proc(runner).as_ref() == Some(before)) {
-            self.last = Some((before, state.clone()));
-        }
-        Ok(state)
-    }
-}
-
-/// The cache key: `/proc/drbd` without its counters. `None` if the state can change without changing this key, as the
-/// reasons for an I/O suspension or the progress of a resync can.
-fn stable_proc(runner: &dyn Runner) -> Option<ProcDrbd> {
+/// Only `/proc/drbd` of 8.4 can confirm a state. It lacks the reasons of a suspension, and the events lack the progress of
+/// a resync and a StandAlone connection, so none of those is confirmed. The state has no statistics.
+#[must_use]
+pub fn confirm(runner: &dyn Runner, state: State) -> Option<State> {
     let text = runner.read(Path::new(PROC_DRBD)).ok()?;
-    let mut proc = parse_proc_drbd(&String::from_utf8_lossy(&text));
-    // The file shows no state under DRBD 9, nor for a resource without a minor.
-    if proc.version.as_ref()?.generation() != Generation::V84 || proc.minors.is_empty() {
-        return None;
-    }
-    for minor in &mut proc.minors {
-        let still = matches!(
-            minor.replication,
-            ReplicationState::Off | ReplicationState::Established
-        );
-        let known = !matches!(minor.connection, ConnectionState::Unrecognised(_));
-        if !still || !known || !minor.flags.starts_with('r') {
-            return None;
-        }
-        (minor.out_of_sync_kib, minor.resync_done) = (None, None);
-        (minor.local_requests, minor.completed_kib) = (None, None);
-    }
-    Some(proc)
+    let proc = parse_proc_drbd(&String::from_utf8_lossy(&text));
+    let is_shown = |resource| proc.minors.iter().any(|minor| shows(minor, resource));
+    let is_same = proc.version?.generation() == Generation::V84
+        && proc.minors.len() == state.resources.len()
+        && state.resources.iter().all(is_shown);
+    (is_same && !state.stale && !state.resources.is_empty()).then_some(State {
+        version: proc.version,
+        ..state
+    })
+}
+
+fn shows(minor: &ProcMinor, resource: &Resource) -> bool {
+    let ([own], [peer]) = (&resource.volumes[..], &resource.peers[..]) else {
+        return false;
+    };
+    let is_same = |theirs: &PeerVolume| {
+        (&theirs.replication, &theirs.peer_disk) == (&minor.replication, &minor.peer_disk)
+    };
+    (own.minor, &own.disk, &resource.role) == (minor.minor, &minor.disk, &minor.role)
+        && (&peer.connection, &peer.role) == (&minor.connection, &minor.peer_role)
+        && matches!(&peer.volumes[..], [theirs] if is_same(theirs))
+        && minor.connection != ConnectionState::StandAlone
+        && [ReplicationState::Off, ReplicationState::Established].contains(&minor.replication)
+        && !resource.suspended
+        && minor.flags.starts_with('r')
 }
 
 /// A minor's lines of `/proc/drbd`, which needs no process. `None` with DRBD 9, and for a minor that is not up.

@@ -9,7 +9,10 @@ use two_node_ha_command::{Call, Runner, describe_error, succeed};
 use two_node_ha_config::Config;
 use two_node_ha_planner::keepers::detour::Link;
 
+use crate::network::{self, Network};
+
 const TABLE: &str = "5405";
+const TABLE_ID: u32 = 5405;
 /// After the rules that refuse connections to the peer.
 const PRIORITY: &str = "6";
 const TIMEOUT: Duration = Duration::from_secs(10);
@@ -44,10 +47,10 @@ impl Links {
         if self.own[0].is_ipv4() { "-4" } else { "-6" }
     }
 
-    /// On which links Corosync reaches the peer; on none if it does not run.
-    pub fn find_connected(&self, runner: &dyn Runner) -> [bool; 2] {
-        let connected = list_connected(runner, self.peer_id, TIMEOUT).unwrap_or_default();
-        self.own.map(|own| connected.contains(&own))
+    /// On which links Corosync reaches the peer. `None` if Corosync does not answer.
+    pub fn find_connected(&self, runner: &dyn Runner) -> Option<[bool; 2]> {
+        let connected = list_connected(runner, self.peer_id, TIMEOUT)?;
+        Some(self.own.map(|own| connected.contains(&own)))
     }
 
     /// The interface by which the kernel sends Corosync's packets of this link, which take no detour.
@@ -65,17 +68,10 @@ impl Links {
         name.ok_or_else(|| Error(format!("`ip route get {to}` names no interface")))
     }
 
-    pub fn find_bypassed(&self, runner: &dyn Runner) -> Result<[bool; 2], Error> {
-        let said = ip(
-            runner,
-            &[self.family(), "route", "show", "table", TABLE],
-            "does not exist",
-        )?;
-        let routed: Vec<IpAddr> = said
-            .lines()
-            .filter_map(|line| line.split(' ').next()?.parse().ok())
-            .collect();
-        Ok(self.peer.map(|address| routed.contains(&address)))
+    pub fn find_bypassed(&self, network: &dyn Network) -> Result<[bool; 2], network::Error> {
+        let all = network.list_routes(TABLE_ID, self.own[0])?;
+        let is_routed = |peer| all.iter().any(|route| route.destination == Some(peer));
+        Ok(self.peer.map(is_routed))
     }
 
     /// systemd-networkd removes all rules and routes that it does not know, except those of the protocol `kernel`.
@@ -181,16 +177,9 @@ mod tests {
             )
         };
         let said = describe(0, 78, "connected") + &describe(1, 77, "disconnected");
-        let runner = Scripted::new().answer("corosync-cfgtool", 1, said).answer(
-            "ip -4 route show",
-            0,
-            "10.77.0.2 via 10.78.0.2 dev eno2\n",
-        );
-        assert_eq!(links.find_connected(&runner), [false, true]);
-        assert_eq!(links.find_bypassed(&runner).unwrap(), [true, false]);
-        assert_eq!(
-            links.find_connected(&Scripted::new().absent("corosync-cfgtool")),
-            [false; 2]
-        );
+        let runner = Scripted::new().answer("corosync-cfgtool", 1, said);
+        assert_eq!(links.find_connected(&runner), Some([false, true]));
+        let absent = Scripted::new().absent("corosync-cfgtool");
+        assert_eq!(links.find_connected(&absent), None);
     }
 }

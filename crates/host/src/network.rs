@@ -1,4 +1,7 @@
-//! This machine's network interfaces and their addresses, through `ip`.
+//! This machine's network interfaces and their addresses. They are read by netlink, and changed by `ip`.
+
+mod interface;
+mod kernel;
 
 use std::collections::BTreeMap;
 use std::net::{IpAddr, UdpSocket};
@@ -14,112 +17,25 @@ use two_node_ha_planner::printable::printable;
 use two_node_ha_versioned::Versioned;
 
 use crate::store::Record;
-
-/// The metric that tells an address which the agent holds on `lo` from an administrator's.
-const HELD: u32 = 147;
+use interface::HELD;
+pub use interface::{Address, Interface, Network, Route};
+pub use kernel::{Change, Changes, Kernel};
 
 #[derive(Debug, thiserror::Error)]
 pub enum Error {
     #[error("{0}")]
     Program(String),
-    #[error("reading the output of `ip -json address`: {0}")]
-    Output(#[from] serde_json::Error),
+    #[error("reading the network's interfaces or routes from the kernel: {0}")]
+    Netlink(#[from] std::io::Error),
 }
 
-#[derive(Debug, Clone, Default, Deserialize)]
-#[serde(default)]
-pub struct Interface {
-    #[serde(rename = "ifname")]
-    pub name: String,
-    #[serde(rename = "ifindex")]
-    pub index: u32,
-    flags: Vec<String>,
-    altnames: Vec<String>,
-    addr_info: Vec<Address>,
-}
-
-#[derive(Debug, Clone, Default, Deserialize)]
-#[serde(default)]
-struct Address {
-    local: Option<IpAddr>,
-    scope: String,
-    metric: u32,
-    /// Nothing can bind an IPv6 address until it is known to be unique.
-    tentative: bool,
-    /// An IPv4 address behind another one of its subnet.
-    secondary: bool,
-    prefixlen: u8,
-}
-
-impl Address {
-    /// The bits of its IPv4 subnet, and how many those are.
-    fn find_subnet(&self) -> Option<(u32, u8)> {
-        let IpAddr::V4(ip) = self.local? else {
-            return None;
-        };
-        let of_host = 32_u8.checked_sub(self.prefixlen)?;
-        Some((ip.to_bits().checked_shr(of_host.into())?, self.prefixlen))
-    }
-}
-
-impl Interface {
-    pub fn has_carrier(&self) -> bool {
-        self.flags.iter().any(|flag| flag == "LOWER_UP")
-    }
-
-    /// Whether one of its subnets has an address in common with the subnet in which `other` has `ip`.
-    pub fn shares_subnet(&self, other: &Self, ip: IpAddr) -> bool {
-        let theirs = other.addr_info.iter().find(|one| one.local == Some(ip));
-        let prefix = theirs.map_or(u8::MAX, |one| one.prefixlen);
-        self.addr_info.iter().any(|own| {
-            let common = match (own.local, ip) {
-                (Some(IpAddr::V4(a)), IpAddr::V4(b)) => (a.to_bits() ^ b.to_bits()).leading_zeros(),
-                (Some(IpAddr::V6(a)), IpAddr::V6(b)) => (a.to_bits() ^ b.to_bits()).leading_zeros(),
-                _ => return false,
-            };
-            common >= own.prefixlen.min(prefix).into()
-        })
-    }
-
-    /// Its usable addresses, without the link-local and the held ones.
-    pub fn list_addresses(&self) -> impl Iterator<Item = IpAddr> {
-        self.select(false)
-    }
-
-    pub fn list_held(&self) -> impl Iterator<Item = IpAddr> {
-        self.select(true)
-    }
-
-    /// The addresses in the subnet of `first`, if that is the first one there. It is then the source of their connections.
-    pub fn list_behind(&self, first: IpAddr) -> impl Iterator<Item = IpAddr> {
-        let mut all = self.addr_info.iter();
-        let first = all.find(|one| one.local == Some(first) && !one.secondary);
-        let subnet = first.and_then(Address::find_subnet);
-        all.filter(move |one| one.secondary && subnet.is_some() && one.find_subnet() == subnet)
-            .filter_map(|one| one.local)
-    }
-
-    fn select(&self, held: bool) -> impl Iterator<Item = IpAddr> {
-        let usable = self
-            .addr_info
-            .iter()
-            .filter(|one| !one.tentative && one.scope != "link");
-        usable
-            .filter(move |one| held == (self.name == "lo" && one.metric == HELD))
-            .filter_map(|one| one.local)
-    }
-}
-
-fn run(runner: &dyn Runner, words: &[&str]) -> Result<Vec<u8>, Error> {
+fn run(runner: &dyn Runner, words: &[&str]) -> Result<(), Error> {
     let call = Call::new("ip", Duration::from_secs(20)).args(words);
-    Ok(succeed(runner, &call).map_err(Error::Program)?.stdout)
+    succeed(runner, &call).map(drop).map_err(Error::Program)
 }
 
-pub fn list(runner: &dyn Runner) -> Result<Vec<Interface>, Error> {
-    Ok(serde_json::from_slice(&run(
-        runner,
-        &["-json", "address"],
-    )?)?)
+pub fn list(network: &dyn Network) -> Result<Vec<Interface>, Error> {
+    Ok(network.list_interfaces()?)
 }
 
 /// The interface that has this address.
@@ -139,12 +55,12 @@ pub fn promotes_secondaries(runner: &dyn Runner, link: &str) -> bool {
 }
 
 /// The kernel's name of a link that a person may have called by an alternative one. `None` if no such link is found.
-pub fn resolve_link(runner: &dyn Runner, paths: &Paths, name: &str) -> Option<String> {
+pub fn resolve_link(network: &dyn Network, paths: &Paths, name: &str) -> Option<String> {
     if paths.at(&Path::new("/sys/class/net").join(name)).exists() {
         return Some(name.into());
     }
-    let mut all = list(runner).ok()?.into_iter();
-    all.find(|link| link.altnames.iter().any(|other| other == name))
+    let mut all = list(network).ok()?.into_iter();
+    all.find(|link| link.other_names.iter().any(|other| other == name))
         .map(|link| link.name)
 }
 
@@ -155,19 +71,12 @@ pub fn has_carrier(paths: &Paths, link: &str) -> bool {
 }
 
 /// The routers of the default routes in the family of this address. A link-local one is left out.
-pub fn list_gateways(runner: &dyn Runner, own: IpAddr) -> Result<Vec<IpAddr>, Error> {
-    #[derive(Deserialize)]
-    struct Route {
-        gateway: Option<IpAddr>,
-    }
-    let family = if own.is_ipv4() { "-4" } else { "-6" };
-    let all: Vec<Route> = serde_json::from_slice(&run(
-        runner,
-        &["-json", family, "route", "show", "default"],
-    )?)?;
+pub fn list_gateways(network: &dyn Network, own: IpAddr) -> Result<Vec<IpAddr>, Error> {
+    let all = network.list_routes(libc::RT_TABLE_MAIN.into(), own)?;
     let is_local = |ip: &IpAddr| matches!(ip, IpAddr::V6(ip) if ip.is_unicast_link_local());
     Ok(all
         .into_iter()
+        .filter(|route| route.destination.is_none())
         .filter_map(|route| route.gateway)
         .filter(|ip| !is_local(ip))
         .collect())
@@ -194,11 +103,10 @@ pub fn hold(runner: &dyn Runner, ip: IpAddr) -> Result<(), Error> {
             &HELD.to_string(),
         ],
     )
-    .map(drop)
 }
 
 pub fn release(runner: &dyn Runner, ip: IpAddr) -> Result<(), Error> {
-    run(runner, &["address", "del", &format_host(ip), "dev", "lo"]).map(drop)
+    run(runner, &["address", "del", &format_host(ip), "dev", "lo"])
 }
 
 /// Adds it as Pacemaker's resource does.
@@ -217,7 +125,6 @@ pub fn add_floating(
         runner,
         &[&["address", "add", &address, "dev", link], options].concat(),
     )
-    .map(drop)
 }
 
 pub fn remove_floating(
@@ -235,7 +142,6 @@ pub fn remove_floating(
             link,
         ],
     )
-    .map(drop)
 }
 
 /// The interface that last had each of the node's addresses.
@@ -291,21 +197,24 @@ impl LastInterfaces {
 
 #[cfg(test)]
 mod tests {
-    use two_node_ha_command::scripted::Scripted;
     use two_node_ha_planner::condition::expect_raised;
 
     use super::*;
 
     #[test]
-    fn an_administrators_address_on_lo_is_not_held_and_a_tentative_one_is_not_there() {
-        let json = r#"[{"ifname":"lo","addr_info":[{"local":"192.0.2.1","metric":147},{"local":"192.0.2.7"}]},{},
-            {"ifname":"eno1","addr_info":[{"local":"2001:db8::1","tentative":true},{"local":"192.0.2.8","metric":147}]}]"#;
-        let all = list(&Scripted::new().answer("ip", 0, json)).unwrap();
-        let link = |ip: &str| find(&all, ip.parse().unwrap()).map(|one| one.name.as_str());
-        assert_eq!(
-            ["192.0.2.1", "192.0.2.7", "2001:db8::1", "192.0.2.8"].map(link),
-            [None, Some("lo"), None, Some("eno1")]
-        );
+    fn an_administrators_address_on_lo_is_not_held() {
+        let link = |name: &str, host, metric| Interface {
+            name: name.into(),
+            addresses: vec![Address {
+                ip: Some([192, 0, 2, host].into()),
+                metric,
+                ..Address::default()
+            }],
+            ..Interface::default()
+        };
+        let all = [link("lo", 1, HELD), link("lo", 7, 0), link("eno1", 8, HELD)];
+        let name = |host| find(&all, [192, 0, 2, host].into()).map(|one| one.name.as_str());
+        assert_eq!([1, 7, 8].map(name), [None, Some("lo"), Some("eno1")]);
         assert_eq!(all.iter().flat_map(Interface::list_held).count(), 1);
     }
 

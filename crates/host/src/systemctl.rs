@@ -1,10 +1,15 @@
 //! Runs `systemctl`. The agent's machine, which needs systemd's signals and jobs, has [`crate::systemd`] instead.
 
+mod bus;
+
 use std::collections::BTreeMap;
 use std::ffi::OsString;
+use std::fmt;
 use std::time::Duration;
 
 use two_node_ha_command::{Call, Runner, succeed};
+
+pub use bus::show_over_bus;
 
 /// The command line, and why it has failed.
 #[derive(Debug, thiserror::Error)]
@@ -48,13 +53,29 @@ impl Unit {
     }
 }
 
-/// Reads properties, whose names are separated by commas. The result has the order of the units.
+/// As `systemctl show` prints them.
+impl fmt::Display for Unit {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let mut all = self.0.iter();
+        all.try_for_each(|(name, value)| writeln!(f, "{name}={value}"))
+    }
+}
+
+/// Reads properties, whose names are separated by commas. The result has the order of the units. After [`show_over_bus`],
+/// this starts no program.
 pub fn show<'a>(
     runner: &dyn Runner,
     properties: &str,
     units: impl IntoIterator<Item = &'a str>,
     within: Duration,
 ) -> Result<Vec<Unit>, Error> {
+    if let Some(bus) = bus::find_connection() {
+        let read = |unit| {
+            let properties = bus::read_properties(bus, unit, properties).map(Unit);
+            properties.map_err(|error| Error(format!("asking systemd about {unit}: {error}")))
+        };
+        return units.into_iter().map(read).collect();
+    }
     let words = ["show".into(), format!("--property={properties}")].into_iter();
     let said = run(
         runner,

@@ -139,7 +139,7 @@ fn a_mark_stays_until_both_nodes_are_members_and_both_have_seen_the_resync_end()
 fn a_marked_copy_is_a_condition_that_names_alone_only_without_the_peer() {
     let (_root, paths, unconfirmed) = marked();
     let config = witness_config();
-    let mut drbd = live::drbd(&connected("Established"), &config);
+    let mut drbd = two_node_ha_host::live::drbd(&connected("Established"), &config);
     for is_connected in [true, false] {
         drbd.connected = is_connected;
         let found = expect_raised("copy-unconfirmed", check(&paths, &config, &drbd).as_slice());

@@ -70,6 +70,7 @@ impl Node {
     /// What is run in two turns, but for the questions for DRBD's state.
     fn look(&mut self, runner: &Scripted, find: &dyn Fn() -> Option<Found>) -> Vec<String> {
         let outside = Outside {
+            network: &[],
             find_device: &|_, _| find(),
             ..self.place.outside(runner, &Nobody)
         };
@@ -118,6 +119,7 @@ fn no_disk_is_attached_beside_a_command_or_without_the_good_copy_whatever_was_de
     assert!(node.keeper.record.as_ref().unwrap().is_waiting());
     let mut attaches = |runner: &Scripted| {
         let outside = Outside {
+            network: &[],
             find_device: &|_, _| Some(found(1)),
             ..node.place.outside(runner, &Nobody)
         };

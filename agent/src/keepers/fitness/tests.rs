@@ -121,7 +121,7 @@ fn a_port_with_a_carrier_is_dead_only_if_a_machine_that_has_answered_no_longer_d
     place.config.witness = world::witness_config().witness;
     let at = place.config.witness.as_mut().unwrap();
     (at.address, at.port) = ([127, 0, 0, 1].into(), witness.local_addr().unwrap().port());
-    let runner = Scripted::new().answer("ip", 0, "[]");
+    let runner = Scripted::new();
     let outside = place.outside(&runner, &Nobody);
     let look = |uplink: &mut uplink::Uplink, is_connected| {
         let cable = State {
@@ -290,9 +290,14 @@ fn a_link_is_watched_under_its_alternative_name_and_an_unknown_one_lacks_no_carr
             prefix: 24,
             nic: Some(nic.into()),
         }];
-        let runner =
-            Scripted::new().answer("ip", 0, r#"[{"ifname": "eth0", "altnames": ["enp0s18"]}]"#);
-        let outside = place.outside(&runner, &Nobody);
+        let links = [two_node_ha_host::network::Interface {
+            name: "eth0".into(),
+            other_names: vec!["enp0s18".into()],
+            ..Default::default()
+        }];
+        let runner = Scripted::new();
+        let mut outside = place.outside(&runner, &Nobody);
+        outside.network = &links;
         let flaw = uplink::Uplink::default().find_flaw(&place.context(&outside));
         assert_eq!(flaw.is_some(), has_flaw, "{nic} {carrier}");
     }

@@ -48,7 +48,7 @@ impl Uplink {
             .iter()
             .filter_map(|one| one.nic.as_ref());
         let mut links = nics
-            .filter_map(|nic| network::resolve_link(cx.outside.runner, cx.paths, nic))
+            .filter_map(|nic| network::resolve_link(cx.outside.network, cx.paths, nic))
             .chain([own.clone()]);
         if let Some(link) = links.find(|link| !network::has_carrier(cx.paths, link)) {
             return Some(flaw(Part::Uplink, &link, "has no carrier"));
@@ -57,7 +57,7 @@ impl Uplink {
         let is_apart = !uplink.is_connected && cable.is_connected;
         if cx.now >= self.search_due || is_apart && self.references.is_empty() {
             self.search_due = cx.now + SEARCHES;
-            let routers = network::list_gateways(cx.outside.runner, address).unwrap_or_default();
+            let routers = network::list_gateways(cx.outside.network, address).unwrap_or_default();
             let routers = routers
                 .into_iter()
                 .map(|ip| SocketAddr::new(ip, ROUTER_PORT));

@@ -76,7 +76,7 @@ pub fn find_obstacle(cx: &Context<'_>) -> Option<String> {
     if cx.board.health().duty.is_none() {
         return Some("this node's role is settled".into());
     }
-    let Ok(state) = two_node_ha_drbd::query::now(cx.outside.runner) else {
+    let Ok(state) = cx.read_drbd() else {
         return Some("DRBD answers".into());
     };
     cx.config

@@ -113,6 +113,7 @@ impl Node {
             is_held: !drbd.contains("Diskless"),
         };
         let outside = Outside {
+            network: &[],
             find_device: &|_, _| Some(found.clone()),
             ..self.place.outside(&runner, &Nobody)
         };

@@ -371,105 +371,45 @@ fn recorded(name: &str) -> Scripted {
         )
 }
 
-/// The state without the counters that increase while nothing else changes.
-fn without_counters(mut state: State) -> State {
-    for peer in state.resources.iter_mut().flat_map(|r| &mut r.peers) {
-        for volume in &mut peer.volumes {
-            volume.out_of_sync_kib = None;
-        }
-    }
-    state
-}
-
 #[test]
-fn a_cached_query_always_agrees_with_a_fresh_one() {
-    let mut spared = 0;
-    for before in SITUATIONS {
-        for after in SITUATIONS {
-            let mut again = query::CachedQuery::default();
-            again.now(&recorded(before)).unwrap();
-            let runner = recorded(after);
-            let seen = again.now(&runner).unwrap();
-            let fresh = query::now(&recorded(after)).unwrap();
-            assert_eq!(
-                without_counters(seen),
-                without_counters(fresh),
-                "{before}, then {after}"
-            );
-            spared += usize::from(runner.calls().is_empty());
-        }
-    }
-    assert!(
-        spared >= SITUATIONS.len() / 2,
-        "a process for each look but {spared}"
-    );
-}
-
-#[test]
-fn a_resync_a_suspension_and_a_version_9_are_asked_for_at_each_query() {
-    let suspended = fixture("peer-lost.proc").replace(" C r-", " C s-");
-    assert!(suspended.contains(" C s-"));
-    for (events, proc) in [
-        // This resource has no volume yet.
-        ("nothing", fixture("nothing.proc")),
-        ("resync", fixture("resync.proc")),
-        ("paused", fixture("paused.proc")),
-        ("peer-lost", suspended),
-        (
-            "healthy",
-            "version: 9.2.12 (api:2/proto:118-122)\n".to_owned(),
-        ),
-        ("healthy", "nonsense".to_owned()),
-    ] {
-        let runner = machine()
-            .answer("drbdsetup", 0, fixture(&format!("{events}.events2")))
-            .file(PathBuf::from("/proc/drbd"), proc.clone());
-        let mut again = query::CachedQuery::default();
-        for looks in 1..3 {
-            again.now(&runner).unwrap();
-            assert_eq!(runner.calls().len(), looks, "{proc}");
-        }
-    }
-}
-
-#[test]
-fn a_state_that_changes_while_drbdsetup_is_asked_is_not_kept() {
-    /// DRBD loses its peer during the query.
-    #[derive(Debug)]
-    struct Changing(Scripted, std::cell::Cell<&'static str>);
-    impl Runner for Changing {
-        fn run(&self, call: &Call) -> Result<Output, two_node_ha_command::Error> {
-            self.1.set("peer-lost");
-            self.0.run(call)
-        }
-        fn read(&self, path: &Path) -> std::io::Result<Vec<u8>> {
-            if path != Path::new("/proc/drbd") {
-                return self.0.read(path);
+fn the_live_stream_is_confirmed_only_by_a_kernel_that_has_its_state() {
+    let (mut live, mut confirmed) = (State::default(), Vec::new());
+    for line in fixture("live").lines() {
+        let Some(reached) = line.strip_prefix("# ") else {
+            live.apply(&Event::parse(line).unwrap());
+            // The stream may lag behind the kernel by any number of lines.
+            for now in SITUATIONS {
+                if let Some(seen) = query::confirm(&recorded(now), live.clone()) {
+                    let fresh = query::now(&recorded(now)).unwrap();
+                    assert_eq!(bare(seen), bare(fresh), "{now}, after {line}");
+                }
             }
-            Ok(fixture(&format!("{}.proc", self.1.get())).into_bytes())
-        }
+            continue;
+        };
+        confirmed
+            .extend(query::confirm(&recorded(reached), live.clone()).map(|_| reached.to_owned()));
     }
-    let runner = Changing(recorded("peer-lost"), std::cell::Cell::new("healthy"));
-    let mut again = query::CachedQuery::default();
-    again.now(&runner).unwrap();
-    // The peer is back at the next query.
-    runner.1.set("healthy");
-    again.now(&runner).unwrap();
-    assert_eq!(runner.0.calls().len(), 2);
+    assert_eq!(confirmed, ["connected", "healthy", "resynced"]);
 }
 
 #[test]
-fn counters_alone_are_no_change() {
-    let written = fixture("healthy.proc")
-        .replace("dw:", "dw:4")
-        .replace("oos:", "oos:4");
-    assert_ne!(written, fixture("healthy.proc"));
-    let mut again = query::CachedQuery::default();
-    again.now(&recorded("healthy")).unwrap();
-    let runner = machine().file(PathBuf::from("/proc/drbd"), written);
-    again.now(&runner).unwrap();
-    assert!(runner.calls().is_empty());
+fn a_suspension_a_lost_event_and_a_version_9_are_not_confirmed() {
+    let confirm = |proc: String, state| query::confirm(&machine().file("/proc/drbd", proc), state);
+    let (proc, healthy) = (fixture("healthy.proc"), state("healthy"));
+    assert!(confirm(proc.replace("dw:", "dw:4"), healthy.clone()).is_some());
+    let (mut suspended, mut stale) = (healthy.clone(), healthy.clone());
+    (suspended.resources[0].suspended, stale.stale) = (true, true);
+    for (proc, state) in [
+        (proc.replace(" C r-", " C s-"), healthy.clone()),
+        (proc.replace("8.4.11", "9.2.12"), healthy.clone()),
+        ("nonsense".into(), healthy),
+        (proc.clone(), suspended),
+        (proc, stale),
+    ] {
+        assert_eq!(confirm(proc.clone(), state), None, "{proc}");
+    }
 }
+
 #[test]
 fn an_amount_that_proc_drbd_does_not_know_is_no_amount() {
     let text = include_str!("../fixtures/8.4.11/one-down.proc");

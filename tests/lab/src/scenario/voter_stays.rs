@@ -220,6 +220,8 @@ pub fn lose_packets(lab: &Lab, link: usize, meanwhile: impl FnOnce() -> Result<(
 pub fn lose_score(lab: &Lab, node: Node) -> Result<()> {
     let script = format!(
         r#"since=$(date +%s)
+        # The score is lost just after the members have formed anew, which this file tells the agent.
+        touch /var/lib/corosync/ringid_*
         sed s/cibadmin/crm_node/g /usr/sbin/cibadmin | install /dev/stdin /var/tmp/crm_node
         /var/tmp/crm_node --delete-all --force --xpath "//node_state[@uname='{node}']//nvpair[starts-with(@name,'master-')]"
         until journalctl -u two-node-ha-k8s --since @$since | grep -q 'no promotion score for'; do sleep 1; done"#
