@@ -3,7 +3,8 @@
 
 mod limits;
 
-use std::collections::HashMap;
+use std::cell::RefCell;
+use std::collections::{HashMap, HashSet};
 use std::sync::mpsc::{Receiver, RecvTimeoutError, Sender, channel};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::{Duration, Instant};
@@ -171,6 +172,8 @@ pub struct Systemd {
     jobs: Receiver<(OwnedObjectPath, String)>,
     restarts: Arc<Mutex<Restarts>>,
     snapd: Snapd,
+    /// The units that were killed, and have been neither stopped nor started since.
+    killed: RefCell<HashSet<String>>,
 }
 
 impl std::fmt::Debug for Systemd {
@@ -251,6 +254,7 @@ impl Systemd {
             jobs,
             restarts,
             snapd: Snapd::default(),
+            killed: RefCell::default(),
         })
     }
 
@@ -315,6 +319,7 @@ impl Units for Systemd {
             // systemd would refuse to start a unit that has failed too often (start-limit). The agent alone decides
             // whether the unit may run, so earlier failures are reset. The unit may not be loaded at all.
             let _ = self.manager.reset_failed_unit(unit);
+            self.killed.borrow_mut().remove(unit);
         }
         let wait = Wait {
             jobs: &self.jobs,
@@ -340,11 +345,17 @@ impl Units for Systemd {
             interrupt: None,
         };
         run_jobs("stop", units, wait, alive, |unit| {
-            self.manager.stop_unit(unit, "replace")
+            // At a shutdown, the job of a dead datastore would wait for its clients, which wait for the datastore.
+            let mode = match self.killed.borrow_mut().remove(unit) {
+                true => "ignore-dependencies",
+                false => "replace",
+            };
+            self.manager.stop_unit(unit, mode)
         })
     }
 
     fn kill(&self, unit: &str) {
+        self.killed.borrow_mut().insert(unit.into());
         if let Err(error) = self.manager.kill_unit(unit, "all", SIGKILL) {
             tracing::debug!(unit, %error, "nothing to kill");
         }
