@@ -4,7 +4,7 @@
 use std::path::{Path, PathBuf};
 
 use two_node_ha_command::scripted::Scripted;
-use two_node_ha_command::{Call, Exit, Output, Runner};
+use two_node_ha_command::{Exit, Output};
 use two_node_ha_drbd::{
     ConnectionState, DiskState, Event, Generation, ReplicationState, Resource, Role, State,
     Version, parse_events2, parse_proc_drbd, query,

@@ -9,7 +9,7 @@ use crate::application::{self, Clerk, Visitor};
 use crate::client::Lab;
 use crate::cluster::{NODES, Node};
 use crate::demo::writer::{Writer, longest_gap};
-use crate::journal::epoch;
+use crate::journal::{self, Record, epoch};
 use crate::places::Places;
 use crate::release::Release;
 use crate::scenario::cannot_take_over::wait_for_status;
@@ -40,13 +40,15 @@ pub enum Fault {
     Controller,
 }
 
-const FIGURES: [&str; 6] = [
+const FIGURES: [&str; 8] = [
     "the API",
     "rows",
     "a NodePort",
     "last failure after the first write: Service",
     "last failure after the first write: API from a pod",
     "from the first write to the first row",
+    "from the end of the fencing to the first row",
+    "`status`, before the fault",
 ];
 
 /// The place of the rows in [`FIGURES`].
@@ -179,10 +181,17 @@ fn set_devices(lab: &Lab, devices: Option<&str>) -> Result<()> {
         .try_for_each(|node| lab.sh(node, "two-node-ha apply --yes", SETTLE).map(drop))
 }
 
+/// The median of five calls, in seconds.
+fn time_status(lab: &Lab, node: Node) -> Result<f64> {
+    let script = "TIMEFORMAT=%R; for _ in 1 2 3 4 5; do time two-node-ha status >/dev/null 2>&1; done 2>&1 | sort -n | sed -n 3p";
+    let said = lab.run(node, &["bash", "-c", script], SETTLE)?;
+    said.trim().parse().context("read the time of `status`")
+}
+
 /// Returns the seconds of [`FIGURES`].
-fn measure(stage: &mut Stage, fault: Fault, struck: Node) -> Result<[f64; 6]> {
+fn measure(stage: &mut Stage, fault: Fault, struck: Node) -> Result<[f64; 8]> {
     let (lab, survivor) = (&stage.lab, struck.peer());
-    let supervisor = lab.status()?.supervisor;
+    let (supervisor, status) = (lab.status()?.supervisor, time_status(lab, survivor)?);
     let writer = Writer::patient(
         supervisor,
         &format!("clients{:.0}", epoch(SystemTime::now())),
@@ -220,6 +229,8 @@ fn measure(stage: &mut Stage, fault: Fault, struck: Node) -> Result<[f64; 6]> {
             .find_last_failure(target)
             .map_or(0.0, |at| (epoch(at) - epoch(first)).max(0.0))
     });
+    let is_fenced = |record: &Record| record.message.contains("was terminated (");
+    let fenced = journal::first(&journal::journal(lab, survivor, ended)?, 0.0, is_fenced);
     let figures = [
         epoch(first) - epoch(last),
         clerk.find_longest_gap().as_secs_f64(),
@@ -227,6 +238,8 @@ fn measure(stage: &mut Stage, fault: Fault, struck: Node) -> Result<[f64; 6]> {
         service,
         api,
         epoch(row) - epoch(first),
+        fenced.map_or(0.0, |at| epoch(row) - at),
+        status,
     ];
     clerk.finish(lab)?;
     if fault != Fault::SparePlug {

@@ -129,6 +129,7 @@ pub mod unplugged;
 mod updates;
 pub mod upgraded;
 pub mod vault;
+mod view;
 mod volume_left;
 pub mod voter_stays;
 mod wedged;
@@ -181,7 +182,7 @@ impl Scenario {
 
 /// All of them, in the order in which they are taken: what the product is for comes first, and long
 /// ones before short ones, so that all lanes end at about the same time.
-pub static SCENARIOS: [Scenario; 199] = [
+pub static SCENARIOS: [Scenario; 201] = [
     first_start::SCENARIO,
     tutorial::SCENARIO,
     power_cut::SCENARIO,
@@ -356,6 +357,8 @@ pub static SCENARIOS: [Scenario; 199] = [
     voter_stays::LOSSY_LINK,
     voter_stays::LOSSY_CABLE,
     voter_stays::LOST_SCORE,
+    view::NO_PROGRAMS,
+    view::LOST_SOURCES,
     controller_hangs::SCENARIO,
     witness_stale::STALE,
     witness_stale::LAST,

@@ -180,7 +180,9 @@ const NEED_WITNESS: [&str; 26] = [
 ];
 
 /// The other scenarios that run in a lab with a witness.
-const ALSO_WITH_WITNESS: [&str; 26] = [
+const ALSO_WITH_WITNESS: [&str; 28] = [
+    super::view::NO_PROGRAMS.name,
+    super::view::LOST_SOURCES.name,
     super::voter_stays::LOSSY_CABLE.name,
     super::voter_stays::WORKERS.name,
     super::voter_stays::LOST_SCORE.name,
