@@ -4,7 +4,7 @@ use two_node_ha_command::Runner;
 use two_node_ha_copies::lead;
 use two_node_ha_host::containerd::{self, Containerd};
 use two_node_ha_host::{pause, quorum, snap};
-use two_node_ha_node::Paths;
+use two_node_ha_node::{Paths, boot};
 use two_node_ha_planner::images::Digest;
 use two_node_ha_planner::keepers::fitness::AskForRelief;
 use two_node_ha_planner::keepers::lead::{Holding, Lead};
@@ -52,12 +52,8 @@ impl Shared {
                 return Ok(Response::Ticket { ticket });
             }
             Order::AskBoot => {
-                let file = self.paths.boot_id();
-                let id = std::fs::read_to_string(&file)
-                    .map_err(|error| format!("reading {}: {error}", file.display()))?;
-                return Ok(Response::Boot {
-                    id: id.trim().into(),
-                });
+                let id = boot::read_id(&self.paths).map_err(|error| error.to_string())?;
+                return Ok(Response::Boot { id });
             }
             Order::AwaitTakeover => {
                 let stage = self.await_takeover(runner);

@@ -12,6 +12,7 @@ use two_node_ha_disk::space::Fault;
 use two_node_ha_host::disk_health;
 use two_node_ha_host::snap::runs;
 use two_node_ha_host::store::last_move::LastMove;
+use two_node_ha_node::boot;
 use two_node_ha_node::clock;
 use two_node_ha_planner::fitness::{self, Flaw, INTERVAL, Part, Sample, Service, Tracker};
 use two_node_ha_planner::keepers::fitness::{AskForRelief, View, decide};
@@ -80,10 +81,9 @@ impl Fitness {
         if cx.now >= self.client_due {
             match cx.board.api.get(runner, cx.config, cx.paths) {
                 Ok(api) => {
-                    let boot = std::fs::read_to_string(cx.paths.boot_id()).unwrap_or_default();
+                    let boot = boot::read_id(cx.paths).unwrap_or_default();
                     let (api, evicted) = (api.within(ANSWER), self.list_evicted_before(cx));
-                    let (flaw, seen) =
-                        kubernetes::examine(&api, cx.config, duty, boot.trim(), &evicted);
+                    let (flaw, seen) = kubernetes::examine(&api, cx.config, duty, &boot, &evicted);
                     self.greedy_seen = seen.greedy.as_ref().map(|_| cx.now).or(self.greedy_seen);
                     flaws.extend(flaw);
                     sighting = Some(seen);

@@ -16,6 +16,7 @@ use two_node_ha_host::store::Record as _;
 use two_node_ha_host::store::image_tags::ImageTags;
 use two_node_ha_host::store::image_transfer::ImageTransfer;
 use two_node_ha_kube::kubelet::{self, DiskThresholds};
+use two_node_ha_node::boot;
 use two_node_ha_planner::condition::Condition;
 use two_node_ha_planner::images::{self, Digest, Needed};
 use two_node_ha_planner::keepers::images::{
@@ -387,10 +388,7 @@ fn read_thresholds(cx: &Context<'_>) -> Result<DiskThresholds, String> {
 }
 
 fn read_boot(cx: &Context<'_>) -> String {
-    std::fs::read_to_string(cx.paths.boot_id())
-        .unwrap_or_default()
-        .trim()
-        .into()
+    boot::read_id(cx.paths).unwrap_or_default()
 }
 
 impl Keeper for Images {

@@ -13,6 +13,7 @@ use two_node_ha_copies::{generation_on, lead as record};
 use two_node_ha_disk::{atomic, remove_file_if_there};
 use two_node_ha_drbd::{Generation, Resource, isolation, query};
 use two_node_ha_host::{lock, quorum};
+use two_node_ha_pacemaker::fence::run_on_constraints;
 use two_node_ha_pacemaker::{self as pacemaker, ban, ban_against, lead_ban_id, parse_ban};
 use two_node_ha_planner::keepers::Next;
 use two_node_ha_planner::keepers::lead::{AGAIN, Cluster, Holding, OwnCopy, Step, View, decide};
@@ -20,7 +21,6 @@ use two_node_ha_protocol::peer::{Order, Response};
 
 use super::disk::is_diskless;
 use super::keeper::{Context, Decide, Keeper, Name, Source};
-use super::storage::cibadmin;
 use crate::act::Error;
 
 const COMMAND: Duration = Duration::from_secs(60);
@@ -187,7 +187,7 @@ impl Keeper for Lead {
             cx.peer_name(),
         );
         let change = |verb, xml: String| {
-            cibadmin(runner, &[verb, "--xml-text", &xml])
+            run_on_constraints(runner, &[verb, "--xml-text", &xml])
                 .map(drop)
                 .map_err(Error::local)
         };
@@ -255,7 +255,7 @@ fn ask_pacemaker(cx: &Context<'_>) -> Option<(Cluster, bool)> {
         &cx.config.pacemaker.drbd_resource,
     );
     let status = pacemaker::query::status(runner).ok()?;
-    let constraints = cibadmin(runner, &["--query"]).ok()?;
+    let constraints = run_on_constraints(runner, &["--query"]).ok()?;
     let id = lead_ban_id(&cx.config.volume.resource, here);
     let has_failed = status.failures.iter().any(|failure| {
         failure.node == here

@@ -3,11 +3,11 @@
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
-use two_node_ha_command::{Call, Runner, succeed};
+use two_node_ha_command::Runner;
 use two_node_ha_config::Config;
 use two_node_ha_disk::remove_file_if_there;
 use two_node_ha_host::live;
-use two_node_ha_pacemaker::query::DEADLINE;
+use two_node_ha_pacemaker::fence::run_on_constraints;
 use two_node_ha_pacemaker::{ban, ban_against, lock, parse_ban, parse_fencing_constraints};
 use two_node_ha_planner::keepers::storage::{AGAIN, Constraints, Step, View, decide};
 use two_node_ha_planner::split_brain;
@@ -63,7 +63,7 @@ impl Keeper for Storage {
     fn take(&mut self, step: &Step, cx: &Context<'_>) -> Result<(), Error> {
         let (paths, runner, here) = (cx.paths, cx.outside.runner, cx.node_name());
         let change = |verb, xml: String| {
-            cibadmin(runner, &[verb, "--xml-text", &xml])
+            run_on_constraints(runner, &[verb, "--xml-text", &xml])
                 .map(drop)
                 .map_err(Error::local)
         };
@@ -102,7 +102,7 @@ fn find_doubted(cx: &Context<'_>) -> Option<String> {
 
 fn read_constraints(cx: &Context<'_>) -> Result<Constraints, String> {
     let (xml, here, peer) = (
-        &cibadmin(cx.outside.runner, &["--query"])?,
+        &run_on_constraints(cx.outside.runner, &["--query"])?,
         cx.node_name(),
         cx.peer_name(),
     );
@@ -146,16 +146,9 @@ pub fn lift_foreign_bans(
     peer: &str,
 ) -> Result<(), String> {
     let lift = |id: &String| {
-        cibadmin(runner, &["--delete", "--xml-text", &ban_against(id, here)]).map(drop)
+        run_on_constraints(runner, &["--delete", "--xml-text", &ban_against(id, here)]).map(drop)
     };
     list_foreign_bans(config, here, peer)
         .iter()
         .try_for_each(lift)
-}
-
-pub(super) fn cibadmin(runner: &dyn Runner, words: &[&str]) -> Result<String, String> {
-    let call = Call::new("cibadmin", DEADLINE)
-        .args(words)
-        .args(["--scope", "constraints"]);
-    Ok(String::from_utf8_lossy(&succeed(runner, &call)?.stdout).into())
 }

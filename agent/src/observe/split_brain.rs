@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use two_node_ha_command::{Call, Error, Exit, Output, Runner, succeed};
+use two_node_ha_command::{Call, Error, Output, Runner, describe_error, succeed};
 use two_node_ha_config::Config;
 use two_node_ha_copies::unconfirmed::has_recorded_resync;
 use two_node_ha_dqlite as dqlite;
@@ -15,9 +15,10 @@ use two_node_ha_drbd as drbd;
 use two_node_ha_host::live;
 use two_node_ha_host::mounts;
 use two_node_ha_host::store::{Record, journal_or_new};
-use two_node_ha_node::Paths;
 use two_node_ha_node::database::raft_directory;
+use two_node_ha_node::{Paths, boot};
 use two_node_ha_pacemaker::corosync;
+use two_node_ha_pacemaker::query;
 use two_node_ha_planner::Database;
 use two_node_ha_planner::observation::{Mount, Role};
 use two_node_ha_planner::record::{Epoch, VolumeOwner};
@@ -34,8 +35,6 @@ const TIMEOUT: Duration = Duration::from_secs(15);
 /// How many entry checksums are sent per raft log. Those of both databases must fit into one line of the peer protocol.
 /// For comparison, dqlite retains at least 8192 entries after taking a snapshot.
 const MAX_ENTRIES: usize = 16_384;
-/// Exit code of `cibadmin` while Pacemaker does not run (`CRM_EX_DISCONNECT`).
-const NOT_CONNECTED: i32 = 102;
 
 /// This node's configuration, paths and name.
 #[derive(Debug, Clone, Copy)]
@@ -173,8 +172,7 @@ pub(super) fn generation(runner: &dyn Runner, resource: &str) -> Result<Generati
 /// A value that changes with every write to the volume, including manual writes and the small write of a mount. A
 /// reboot and another attach change it, too.
 pub(crate) fn writes(here: NodeContext<'_>, runner: &dyn Runner) -> Option<String> {
-    let boot = here.paths.boot_id();
-    let boot = std::fs::read_to_string(boot).ok()?;
+    let boot = boot::read_id(here.paths).ok()?;
     let call = Call::new("drbdsetup", TIMEOUT).args([
         "events2",
         "--now",
@@ -189,23 +187,16 @@ pub(crate) fn writes(here: NodeContext<'_>, runner: &dyn Runner) -> Option<Strin
     let written = device
         .split(' ')
         .find_map(|field| field.strip_prefix("written:"))?;
-    Some(format!("{}:{written}", boot.trim()))
+    Some(format!("{boot}:{written}"))
 }
 
 fn cluster(runner: &dyn Runner, resource: &str) -> Cluster {
-    let call = Call::new("cibadmin", TIMEOUT).args(["--query", "--scope", "constraints"]);
-    match runner.run(&call) {
-        Err(Error::NotInstalled { .. }) => Cluster::Absent,
-        Err(error) => Cluster::Silent(error.to_string()),
-        Ok(output) if output.exit == Exit::Code(NOT_CONNECTED) => Cluster::Absent,
-        Ok(output) if !output.success() => Cluster::Silent(output.failure(&call)),
-        Ok(output) => {
-            let text = String::from_utf8_lossy(&output.stdout);
-            match two_node_ha_pacemaker::parse_ban(&text, &ban_id(resource)) {
-                Ok(banned) => Cluster::Here { banned },
-                Err(error) => Cluster::Silent(format!("`{call}`: {error}")),
-            }
+    match query::find_ban(runner, &ban_id(resource)) {
+        Ok(banned) => Cluster::Here { banned },
+        Err(query::Error::NotRunning(_) | query::Error::Call(Error::NotInstalled { .. })) => {
+            Cluster::Absent
         }
+        Err(error) => Cluster::Silent(describe_error(&error)),
     }
 }
 

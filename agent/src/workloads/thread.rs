@@ -7,7 +7,7 @@ use two_node_ha_command::System;
 use two_node_ha_config::Config;
 use two_node_ha_host::peer::client::Peer;
 use two_node_ha_kube::{Api, node};
-use two_node_ha_node::Paths;
+use two_node_ha_node::{Paths, boot};
 
 use super::mover::{Mover, Next};
 use super::reboot::Reboot;
@@ -80,10 +80,10 @@ pub fn run(config: &Config, paths: &Paths, state: &WorkloadState, peer: &dyn Pee
 
 /// Lifts the cordon of this node's last shutdown.
 pub(super) fn uncordon(api: &dyn Api, config: &Config, paths: &Paths) -> Result<(), String> {
-    let boot = std::fs::read_to_string(paths.boot_id()).map_err(|error| error.to_string())?;
+    let boot = boot::read_id(paths).map_err(|error| error.to_string())?;
     let nodes = node::list(api)?;
     let own = config.this_node().and_then(|here| node::find(&nodes, here));
-    if let Some(own) = own.filter(|own| own.is_cordoned_by_earlier_boot(boot.trim())) {
+    if let Some(own) = own.filter(|own| own.is_cordoned_by_earlier_boot(&boot)) {
         own.uncordon(api)?;
         tracing::info!("this node is back from its shutdown, and takes pods again");
     }

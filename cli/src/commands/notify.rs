@@ -90,9 +90,8 @@ fn tell_person(args: &Args, site: &Site, picture: &PairStatus) -> Result<(), Fai
 
 /// Seconds since the boot, which no change of the clock disturbs.
 fn uptime() -> Result<u64, String> {
-    let text = std::fs::read_to_string("/proc/uptime").unwrap_or_default();
-    let seconds = text.split('.').next().and_then(|whole| whole.parse().ok());
-    seconds.ok_or_else(|| "cannot read /proc/uptime".into())
+    let machine = two_node_ha_node::Paths::rooted("/".into());
+    two_node_ha_node::boot::read_uptime(&machine).map_err(|error| error.to_string())
 }
 
 /// The voter reports for both nodes, unless its agent is silent or its messages do not arrive.

@@ -83,7 +83,7 @@ impl Resource {
     }
 
     fn look(&self) -> Result<Mount, String> {
-        let list = fs::read_to_string("/proc/self/mountinfo")
+        let list = two_node_ha_host::proc_text::read("/proc/self/mountinfo")
             .map_err(|error| format!("reading the mounts: {error}"))?;
         Ok(mounts::read(&list, &self.directory, self.minor))
     }

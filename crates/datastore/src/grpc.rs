@@ -1,5 +1,4 @@
-//! Calls of etcd's API, which k8s-dqlite speaks too, and the read of one key. A gRPC call is one POST over
-//! HTTP/2, with a length before each message and the status in the trailers.
+//! Calls of etcd's API, which k8s-dqlite speaks too, and the read of one key.
 //!
 //! k8s-dqlite rejects features that the API server does not use (pkg/limited/server.go): sort orders, bounds on
 //! revisions, keys-only requests and serializable reads. So every read that it answers went through the leader. A
@@ -7,30 +6,40 @@
 //! `/registry/health`, which k8s-dqlite creates for health checks. The read succeeds even if the key is missing.
 
 use std::path::Path;
+use std::pin::Pin;
+use std::task::{Context, Poll};
 use std::time::Duration;
 
-use bytes::{Buf, BufMut, Bytes, BytesMut};
-use h2::RecvStream;
-use h2::client::SendRequest;
-use http::{HeaderMap, Method, Request, Response, StatusCode, Version};
+use bytes::Bytes;
+use http::uri::PathAndQuery;
+use http::{Request, Response, Uri};
+use http_body_util::{BodyExt as _, Full};
+use hyper::body::Incoming;
+use hyper::client::conn::http2::{Builder, SendRequest};
+use hyper_util::rt::{TokioExecutor, TokioIo};
 use prost::Message;
 use tokio::io::{AsyncRead, AsyncWrite};
-
-use super::socket;
+use tonic::body::Body;
+use tonic::client::Grpc;
+use tonic::{Code, Status};
+use tonic_prost::ProstCodec;
+use two_node_ha_host::socket;
 
 pub(super) const READ: &str = "/etcdserverpb.KV/Range";
 pub(super) const KEY: &[u8] = b"/registry/health";
 /// The largest answer that is accepted: one small value.
 const LARGEST: usize = 1 << 20;
+/// What the datastore may send ahead.
+const WINDOW: u32 = 4 << 20;
 /// The size of what precedes each message: a flag for compression, and the message's length.
 pub(super) const PREFIX: usize = 5;
 
 /// Why a call has no result.
-#[derive(Debug, PartialEq, Eq, thiserror::Error)]
+#[derive(Debug, thiserror::Error)]
 pub(super) enum Error {
-    /// The server has answered with a status other than OK.
-    #[error("it answered: {message} (gRPC status {code})")]
-    Status { code: u32, message: String },
+    /// The server's status other than OK, or the library's for a broken answer.
+    #[error("{} (gRPC status {})", .0.message(), i32::from(.0.code()))]
+    Status(#[from] Status),
     #[error("{0}")]
     NoAnswer(String),
 }
@@ -70,193 +79,124 @@ pub(super) struct ResponseHeader {
     pub revision: i64,
 }
 
-/// Reads the key from the server on `socket`. The error says why there was no successful answer in time.
-pub(super) fn read(socket: &Path, within: Duration) -> Result<(), String> {
-    socket::ask(
-        within,
-        with_connection(socket, |sender| read_key(sender, within)),
-    )
-}
+/// A connection, which the runtime serves as long as that lives. It is never made anew, so no call is sent twice.
+#[derive(Clone)]
+pub(super) struct Connection(SendRequest<Body>);
 
-/// Connects to `socket`, and serves the connection during the call.
-pub(super) async fn with_connection<T, C: Future<Output = Result<T, String>>>(
-    socket: &Path,
-    call: impl FnOnce(SendRequest<Bytes>) -> C,
-) -> Result<T, String> {
-    over(socket::connect(socket).await?, call).await
-}
+impl tower_service::Service<Request<Body>> for Connection {
+    type Response = Response<Incoming>;
+    type Error = hyper::Error;
+    type Future = Pin<Box<dyn Future<Output = hyper::Result<Self::Response>> + Send>>;
 
-/// Speaks HTTP/2 over `stream` during the call.
-pub(super) async fn over<T, C: Future<Output = Result<T, String>>>(
-    stream: impl AsyncRead + AsyncWrite + Unpin,
-    call: impl FnOnce(SendRequest<Bytes>) -> C,
-) -> Result<T, String> {
-    let (sender, connection) = h2::client::handshake(stream).await.map_err(describe)?;
-    // The connection makes progress only while it is polled. It ends first if the server hangs up without an answer.
-    let mut connection = std::pin::pin!(connection);
-    let mut call = std::pin::pin!(call(sender));
-    std::future::poll_fn(|context| {
-        let ended = connection.as_mut().poll(context);
-        match (call.as_mut().poll(context), ended) {
-            (std::task::Poll::Ready(answer), _) => std::task::Poll::Ready(answer),
-            (std::task::Poll::Pending, std::task::Poll::Ready(Err(error))) => {
-                std::task::Poll::Ready(Err(describe(error)))
-            }
-            (std::task::Poll::Pending, std::task::Poll::Ready(Ok(()))) => {
-                std::task::Poll::Ready(Err("it hung up without an answer".into()))
-            }
-            (std::task::Poll::Pending, std::task::Poll::Pending) => std::task::Poll::Pending,
-        }
-    })
-    .await
-}
+    fn poll_ready(&mut self, context: &mut Context<'_>) -> Poll<hyper::Result<()>> {
+        self.0.poll_ready(context)
+    }
 
-/// Reads [`KEY`] through the leader.
-pub(super) async fn read_key(sender: SendRequest<Bytes>, within: Duration) -> Result<(), String> {
-    let response: RangeResponse =
-        call(sender, READ, &RangeRequest { key: KEY.to_vec() }, within).await?;
-    match response.header {
-        Some(_) => Ok(()),
-        None => Err("its answer is not a response to a read".into()),
+    fn call(&mut self, request: Request<Body>) -> Self::Future {
+        Box::pin(self.0.send_request(request))
     }
 }
 
-/// Sends one message, and receives one.
-pub(super) async fn call<R: Message + Default>(
-    sender: SendRequest<Bytes>,
-    path: &str,
-    message: &impl Message,
-    within: Duration,
-) -> Result<R, Error> {
-    let mut answer = BytesMut::new();
-    call_in_parts(sender, path, message, within, |part| {
-        answer.extend_from_slice(part);
-        match answer.len() > LARGEST {
-            true => Err(format!("its answer is longer than {LARGEST} bytes")),
-            false => Ok(true),
-        }
+/// Reads the key from the server on `socket`. The error says why there was no successful answer in time.
+pub(super) fn read(socket: &Path, within: Duration) -> Result<(), String> {
+    socket::ask(within, async {
+        Connection::open(socket).await?.read_key(within).await
     })
-    .await?;
-    Ok(unframe(&mut answer.freeze())?)
 }
 
-/// Sends one message, and passes the answer to `take` as it arrives. That returns whether it wants more.
-pub(super) async fn call_in_parts(
-    sender: SendRequest<Bytes>,
-    path: &str,
-    message: &impl Message,
-    within: Duration,
-    take: impl FnMut(&[u8]) -> Result<bool, String>,
-) -> Result<(), Error> {
-    let mut sender = sender.ready().await.map_err(describe)?;
-    let (answer, mut body) = sender
-        .send_request(request(path, within)?, false)
-        .map_err(describe)?;
-    body.send_data(frame(message), true).map_err(describe)?;
-    check_answer(answer.await.map_err(describe)?, take).await
+impl Connection {
+    pub(super) async fn open(socket: &Path) -> Result<Self, String> {
+        Self::over(socket::connect(socket).await?).await
+    }
+
+    pub(super) async fn over(
+        stream: impl AsyncRead + AsyncWrite + Unpin + Send + 'static,
+    ) -> Result<Self, String> {
+        let (sender, connection) = Builder::new(TokioExecutor::new())
+            .initial_stream_window_size(WINDOW)
+            .initial_connection_window_size(WINDOW)
+            .handshake(TokioIo::new(stream))
+            .await
+            .map_err(describe)?;
+        tokio::spawn(connection);
+        Ok(Self(sender))
+    }
+
+    /// A client that accepts no message of more than `largest` bytes.
+    pub(super) fn into_client(self, largest: usize) -> Grpc<Self> {
+        Grpc::with_origin(self, Uri::from_static("http://localhost"))
+            .max_decoding_message_size(largest)
+    }
+
+    /// Reads [`KEY`] through the leader.
+    pub(super) async fn read_key(self, within: Duration) -> Result<(), String> {
+        let request = RangeRequest { key: KEY.to_vec() };
+        let response: RangeResponse = self.ask(READ, request, within).await?;
+        match response.header {
+            Some(_) => Ok(()),
+            None => Err("its answer is not a response to a read".into()),
+        }
+    }
+
+    /// Sends one message, and receives one.
+    pub(super) async fn ask<R: Message + Default + 'static>(
+        self,
+        path: &str,
+        message: impl Message + 'static,
+        within: Duration,
+    ) -> Result<R, Error> {
+        let path = PathAndQuery::try_from(path).map_err(|error| error.to_string())?;
+        let (mut client, request) = (self.into_client(LARGEST), make_request(message, within));
+        let answer = client.unary(request, path, ProstCodec::default()).await?;
+        Ok(answer.into_inner())
+    }
+
+    /// Sends one read, and passes the answer's bytes to `take` as they arrive. That returns whether it wants more, and has
+    /// to notice a missing end. tonic would hold the whole answer in memory.
+    pub(super) async fn read_in_parts(
+        mut self,
+        range: &impl Message,
+        within: Duration,
+        mut take: impl FnMut(&[u8]) -> Result<bool, String>,
+    ) -> Result<(), Error> {
+        let check = |headers: &http::HeaderMap| {
+            let failure = Status::from_header_map(headers).filter(|it| it.code() != Code::Ok);
+            failure.map_or(Ok(()), Err)
+        };
+        let request = Request::post(format!("http://localhost{READ}"))
+            .header("content-type", "application/grpc")
+            .header("te", "trailers")
+            .header("grpc-timeout", format!("{}m", within.as_millis()))
+            .body(Body::new(Full::new(frame(range))))
+            .map_err(|error| error.to_string())?;
+        let mut answer = self.0.send_request(request).await.map_err(describe)?;
+        check(answer.headers())?;
+        while let Some(part) = answer.frame().await.transpose().map_err(describe)? {
+            part.trailers_ref().map_or(Ok(()), check)?;
+            if !part.data_ref().map_or(Ok(true), |bytes| take(bytes))? {
+                break;
+            }
+        }
+        Ok(())
+    }
 }
 
-/// The head of a gRPC call.
-pub(super) fn request(path: &str, within: Duration) -> Result<Request<()>, String> {
-    Request::builder()
-        .method(Method::POST)
-        .version(Version::HTTP_2)
-        .uri(format!("http://localhost{path}"))
-        .header("content-type", "application/grpc")
-        .header("te", "trailers")
-        // Pass the timeout to the server, so that abandoned calls do not pile up there.
-        .header(
-            "grpc-timeout",
-            format!("{}m", within.as_millis().clamp(1, 99_999_999)),
-        )
-        .body(())
-        .map_err(|error| format!("making the request: {error}"))
+/// The server learns the time limit, so that abandoned calls do not pile up there.
+pub(super) fn make_request<M>(message: M, within: Duration) -> tonic::Request<M> {
+    let mut request = tonic::Request::new(message);
+    request.set_timeout(within);
+    request
 }
 
 /// A message with the prefix that gRPC requires.
 pub(super) fn frame(message: &impl Message) -> Bytes {
-    let mut frame = BytesMut::with_capacity(PREFIX + message.encoded_len());
-    frame.put_u8(0);
-    frame.put_u32(u32::try_from(message.encoded_len()).unwrap_or(u32::MAX));
-    frame.extend_from_slice(&message.encode_to_vec());
-    frame.freeze()
+    let length = u32::try_from(message.encoded_len()).unwrap_or(u32::MAX);
+    [&[0][..], &length.to_be_bytes(), &message.encode_to_vec()]
+        .concat()
+        .into()
 }
 
-async fn check_answer(
-    answer: Response<RecvStream>,
-    mut take: impl FnMut(&[u8]) -> Result<bool, String>,
-) -> Result<(), Error> {
-    let (head, mut body) = answer.into_parts();
-    if head.status != StatusCode::OK {
-        return Err(format!("it answered with HTTP {}", head.status).into());
-    }
-    // An error response without a body may carry its status in the headers (gRPC's "Trailers-Only").
-    let early = read_status(&head.headers)?;
-    if let Some(Err(why)) = early {
-        return Err(why);
-    }
-    while let Some(chunk) = body.data().await {
-        let chunk = chunk.map_err(describe)?;
-        let _ = body.flow_control().release_capacity(chunk.len());
-        if !take(&chunk)? {
-            return Ok(());
-        }
-    }
-    let trailers = body.trailers().await.map_err(describe)?.unwrap_or_default();
-    read_status(&trailers)?
-        .or(early)
-        .ok_or_else(|| "its answer has no outcome (grpc-status)".to_owned())?
-}
-
-/// The gRPC status in headers or trailers, if there is one. The outer error is a status that cannot be read.
-pub(super) fn read_status(headers: &HeaderMap) -> Result<Option<Result<(), Error>>, String> {
-    let text = |name| headers.get(name).and_then(|value| value.to_str().ok());
-    let Some(status) = headers.get("grpc-status") else {
-        return Ok(None);
-    };
-    let code: u32 = status
-        .to_str()
-        .ok()
-        .and_then(|status| status.parse().ok())
-        .ok_or_else(|| format!("its outcome (grpc-status) is {status:?}"))?;
-    Ok(Some(match code {
-        0 => Ok(()),
-        code => Err(Error::Status {
-            code,
-            message: text("grpc-message").map_or_else(|| "no reason given".into(), decode_percent),
-        }),
-    }))
-}
-
-/// Decodes the percent-encoding of a status message (gRPC over HTTP/2, Responses).
-fn decode_percent(reason: &str) -> String {
-    let mut out = Vec::new();
-    let mut rest = reason.as_bytes();
-    while let Some((&byte, after)) = rest.split_first() {
-        let code = after
-            .get(..2)
-            .filter(|_| byte == b'%')
-            .and_then(|digits| std::str::from_utf8(digits).ok())
-            .and_then(|digits| u8::from_str_radix(digits, 16).ok());
-        out.push(code.unwrap_or(byte));
-        rest = if code.is_some() { &after[2..] } else { after };
-    }
-    String::from_utf8_lossy(&out).into_owned()
-}
-
-fn unframe<R: Message + Default>(frame: &mut Bytes) -> Result<R, String> {
-    if frame.len() < PREFIX {
-        return Err("its answer is cut off".into());
-    }
-    if frame.get_u8() != 0 {
-        return Err("its answer is compressed, which nobody asked for".into());
-    }
-    if usize::try_from(frame.get_u32()) != Ok(frame.len()) {
-        return Err("its answer is cut off".into());
-    }
-    R::decode(frame).map_err(|error| format!("its answer is not a response to a read: {error}"))
-}
-
-pub(super) fn describe(error: h2::Error) -> String {
-    format!("it does not speak etcd's API: {error}")
+fn describe(error: hyper::Error) -> String {
+    let why = two_node_ha_command::describe_error(&error);
+    format!("it does not speak etcd's API: {why}")
 }

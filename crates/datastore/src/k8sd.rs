@@ -38,13 +38,14 @@ fn check_answer(response: Response) -> Result<(), String> {
 mod tests {
     use super::Response;
 
-    fn check_answer(text: &str) -> Result<(), String> {
-        super::check_answer(Response::parse(text.as_bytes()).unwrap())
+    fn check_answer(status: u16, body: &str) -> Result<(), String> {
+        let body = body.into();
+        super::check_answer(Response { status, body })
     }
 
     #[test]
     fn k8sd_is_there_when_it_answers_and_its_database_is_open() {
-        let ok = |body: &str| check_answer(&format!("HTTP/1.0 200 OK\r\nA: b\r\n\r\n{body}"));
+        let ok = |body: &str| check_answer(200, body);
         assert_eq!(
             ok(r#"{"type": "sync", "metadata": {"name": "haone", "ready": true}}"#),
             Ok(())
@@ -56,11 +57,8 @@ mod tests {
 
     #[test]
     fn anything_else_than_success_is_no_answer() {
-        for (answer, says) in [
-            ("HTTP/1.1 503 Service Unavailable\r\n\r\nnot yet", "503"),
-            ("HTTP/1.1 200 OK\r\n\r\n<html>", "cannot be read"),
-        ] {
-            let said = check_answer(answer).unwrap_err();
+        for (status, answer, says) in [(503, "not yet", "503"), (200, "<html>", "cannot be read")] {
+            let said = check_answer(status, answer).unwrap_err();
             assert!(said.contains(says), "{answer:?}: {said}");
         }
     }

@@ -23,7 +23,6 @@ pub mod microk8s;
 mod probe;
 pub mod raft_repair;
 pub mod room;
-mod socket;
 mod takeover;
 #[cfg(any(test, feature = "testing"))]
 pub mod testing;

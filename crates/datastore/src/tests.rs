@@ -111,7 +111,7 @@ fn a_datastore_that_answers_a_read_of_one_key_works_whether_the_key_is_there_or_
         assert_eq!(path, "/etcdserverpb.KV/Range");
         assert_eq!(headers["te"], "trailers");
         assert_eq!(headers["content-type"], "application/grpc");
-        assert_eq!(headers["grpc-timeout"], "20000m");
+        assert_eq!(headers["grpc-timeout"], "20000000u");
         // k8s-dqlite refuses requests with anything but the key.
         let request = RangeRequest::decode(&message[5..]).unwrap();
         assert_eq!(request.key, b"/registry/health");
@@ -143,19 +143,32 @@ fn an_answer_in_pieces_is_one_answer() {
 #[test]
 fn an_error_is_no_answer_wherever_grpc_puts_it_and_its_reason_is_reported() {
     let reason = ("grpc-message", "context%20deadline exceeded, 50%");
-    let in_trailers = grpc(move |_, _, _, mut respond| {
-        let mut body = respond.send_response(head(&[GRPC]), false).unwrap();
-        body.send_trailers(headers(&[("grpc-status", "2"), reason]))
-            .unwrap();
-    });
-    let trailers_only = grpc(move |_, _, _, mut respond| {
-        let head = head(&[GRPC, ("grpc-status", "2"), reason]);
-        respond.send_response(head, true).unwrap();
-    });
-    for place in [in_trailers, trailers_only] {
-        let why = grpc::read(&place.socket, LONG).unwrap_err();
-        assert!(why.contains("context deadline exceeded, 50%"), "{why}");
-        assert!(why.contains("status 2"), "{why}");
+    let in_trailers = || {
+        grpc(move |_, _, _, mut respond| {
+            let mut body = respond.send_response(head(&[GRPC]), false).unwrap();
+            body.send_trailers(headers(&[("grpc-status", "2"), reason]))
+                .unwrap();
+        })
+    };
+    let trailers_only = || {
+        grpc(move |_, _, _, mut respond| {
+            let head = head(&[GRPC, ("grpc-status", "2"), reason]);
+            respond.send_response(head, true).unwrap();
+        })
+    };
+    let read_in_parts = |socket: &Path, within| {
+        two_node_ha_host::socket::ask(within, async {
+            let connection = grpc::Connection::open(socket).await?;
+            Ok(connection.read_in_parts(&(), within, |_| Ok(true)).await?)
+        })
+    };
+    type Ask = fn(&Path, Duration) -> Result<(), String>;
+    for ask in [grpc::read as Ask, read_in_parts] {
+        for place in [in_trailers(), trailers_only()] {
+            let why = ask(&place.socket, LONG).unwrap_err();
+            assert!(why.contains("context deadline exceeded, 50%"), "{why}");
+            assert!(why.contains("status 2"), "{why}");
+        }
     }
 }
 
@@ -163,23 +176,23 @@ fn an_error_is_no_answer_wherever_grpc_puts_it_and_its_reason_is_reported() {
 fn an_answer_that_is_none_to_a_read_is_no_answer() {
     type Serve = fn(SendResponse<Bytes>);
     let cases: [(&str, Serve); 6] = [
-        ("HTTP 404", |mut respond| {
+        ("HTTP status code 404", |mut respond| {
             let mut head = head(&[]);
             *head.status_mut() = http::StatusCode::NOT_FOUND;
             respond.send_response(head, true).unwrap();
         }),
-        ("no outcome", |mut respond| {
+        ("missing grpc-status", |mut respond| {
             let mut body = respond.send_response(head(&[GRPC]), false).unwrap();
             body.send_data(answered(), true).unwrap();
         }),
-        ("cut off", |mut respond| {
+        ("gRPC status 13", |mut respond| {
             let mut body = respond.send_response(head(&[GRPC]), false).unwrap();
             let whole = answered();
             body.send_data(whole.slice(..whole.len() - 1), false)
                 .unwrap();
             body.send_trailers(headers_ok()).unwrap();
         }),
-        ("cut off", |mut respond| {
+        ("Missing response", |mut respond| {
             // Success without a message.
             respond
                 .send_response(head(&[GRPC, ("grpc-status", "0")]), true)
@@ -229,7 +242,7 @@ fn watch_stream(frames: Vec<Bytes>) -> Place {
             assert_eq!(request.uri().path(), "/etcdserverpb.Watch/Watch");
             // The server must not give up before one turn and both waits for an answer are over.
             let limit = request.headers()["grpc-timeout"].to_str().unwrap();
-            assert!(limit.trim_end_matches('m').parse::<u32>().unwrap() >= 7100);
+            assert!(limit.trim_end_matches('u').parse::<u32>().unwrap() >= 7_100_000);
             let mut questions = request.into_body();
             let answers = async move {
                 let mut body = None;
@@ -365,7 +378,7 @@ fn k8sd_is_asked_over_its_socket() {
     let place = raw(|mut stream| {
         let mut request = [0; 1024];
         let read = stream.read(&mut request).unwrap();
-        assert!(request[..read].starts_with(b"GET /core/1.0 HTTP/1.0\r\n"));
+        assert!(request[..read].starts_with(b"GET /core/1.0 HTTP/1.1\r\n"));
         stream
             .write_all(b"HTTP/1.0 200 OK\r\n\r\n{\"metadata\": {\"ready\": true}}")
             .unwrap();

@@ -1,8 +1,6 @@
 //! `info.yaml` (one member) and `cluster.yaml` (a list of members).
 //!
-//! The files are parsed from saphyr-parser's events. The library's ready-made tree stores integers as `i64`, but ids
-//! use all 64 bits, and events also know their line. The writer is written by hand, because its output must be byte for
-//! byte that of go-dqlite (yaml.v2).
+//! The writer is written by hand, because its output must be byte for byte that of go-dqlite (yaml.v2).
 //!
 //! The parser is strict where a mistake would be dangerous: a missing, repeated or misspelt value is an error, never a
 //! zero. Like go-dqlite, it ignores unknown keys, because a later snap may write some, and they must not stop a
@@ -12,7 +10,8 @@ use std::fs::File;
 use std::io::{self, Read};
 use std::path::{Path, PathBuf};
 
-use saphyr_parser::{Event, Parser, ScalarStyle, Span};
+use serde::Deserialize;
+use serde::de::DeserializeOwned;
 use thiserror::Error;
 use two_node_ha_disk::atomic;
 use two_node_ha_disk::{FileError, io_error};
@@ -29,13 +28,8 @@ const SIZE_LIMIT: usize = 64 * 1024;
 
 /// Invalid content of one of the files.
 #[derive(Debug, Clone, PartialEq, Eq, Error)]
-#[error("line {line}: {problem}")]
-pub struct YamlError {
-    /// Line number, counted from 1.
-    pub line: usize,
-    /// The error as text.
-    pub problem: String,
-}
+#[error("{0}")]
+pub struct YamlError(String);
 
 /// Why a file could not be read.
 #[derive(Debug, Error)]
@@ -65,49 +59,52 @@ pub enum WriteError {
     Io(#[from] FileError),
 }
 
+/// A node as it is written.
+#[derive(Deserialize)]
+#[serde(rename_all = "PascalCase")]
+struct Written {
+    #[serde(rename = "ID")]
+    id: u64,
+    address: String,
+    role: u64,
+}
+
+impl Written {
+    fn check(self) -> Result<NodeInfo, YamlError> {
+        let Self { id, address, role } = self;
+        let role = Role::from_yaml(role)
+            .ok_or_else(|| YamlError(format!("Role is {role}: 0 is voter, 1 stand-by, 2 spare")))?;
+        match split_address(&address) {
+            Some(_) => Ok(NodeInfo { id, address, role }),
+            None => Err(YamlError(format!(
+                "Address is {address:?}, neither host:port nor [IPv6]:port"
+            ))),
+        }
+    }
+}
+
 /// Parses the text of an `info.yaml`, which must contain exactly one node.
 pub fn parse_info(text: &str) -> Result<NodeInfo, YamlError> {
-    let mut events = Events::new(text)?;
-    let (event, line) = events.next()?;
-    let node = match event {
-        Event::MappingStart(..) => events.node(line)?,
-        other => {
-            return Err(error(
-                line,
-                format!("one node is expected, not {}", name(&other)),
-            ));
-        }
-    };
-    events.end()?;
-    Ok(node)
+    parse::<Written>(text)?.check()
 }
 
 /// Parses the text of a `cluster.yaml`, a list of nodes that may be empty.
 pub fn parse_cluster(text: &str) -> Result<Vec<NodeInfo>, YamlError> {
-    let mut events = Events::new(text)?;
-    let mut nodes = Vec::new();
-    match events.next()? {
-        (Event::SequenceStart(..), _) => loop {
-            match events.next()? {
-                (Event::SequenceEnd, _) => break,
-                (Event::MappingStart(..), line) => nodes.push(events.node(line)?),
-                (other, line) => {
-                    return Err(error(
-                        line,
-                        format!("a node is expected, not {}", name(&other)),
-                    ));
-                }
-            }
-        },
-        (other, line) => {
-            return Err(error(
-                line,
-                format!("a list of nodes is expected, not {}", name(&other)),
-            ));
-        }
+    let nodes: Vec<Written> = parse(text)?;
+    nodes.into_iter().map(Written::check).collect()
+}
+
+fn parse<T: DeserializeOwned>(text: &str) -> Result<T, YamlError> {
+    if text.len() > SIZE_LIMIT {
+        return Err(YamlError(format!("it is longer than {SIZE_LIMIT} bytes")));
     }
-    events.end()?;
-    Ok(nodes)
+    // A power cut leaves zeros, at which a parser may see the end.
+    if text.contains('\0') {
+        return Err(YamlError("it has a control character".into()));
+    }
+    serde_saphyr::from_str::<Option<T>>(text)
+        .map_err(|error| YamlError(error.without_snippet().to_string()))?
+        .ok_or_else(|| YamlError("it is empty".into()))
 }
 
 /// Formats a node exactly as go-dqlite does.
@@ -216,162 +213,4 @@ fn with_addresses(nodes: &[NodeInfo]) -> Result<(), WriteError> {
 fn write(dir: &Path, name: &str, text: &str) -> Result<(), WriteError> {
     let path = dir.join(name);
     Ok(atomic::replace(&path, text.as_bytes()).map_err(io_error("write", &path))?)
-}
-
-fn error(line: usize, problem: impl Into<String>) -> YamlError {
-    YamlError {
-        line,
-        problem: problem.into(),
-    }
-}
-
-fn name(event: &Event<'_>) -> &'static str {
-    match event {
-        Event::Scalar(..) => "a single value",
-        Event::SequenceStart(..) => "a list",
-        Event::MappingStart(..) => "a mapping",
-        Event::Alias(..) => "an alias",
-        _ => "nothing",
-    }
-}
-
-/// The parser events of a text with one document.
-struct Events<'a>(Parser<'a, saphyr_parser::StrInput<'a>>);
-
-impl<'a> Events<'a> {
-    fn new(text: &'a str) -> Result<Self, YamlError> {
-        if text.len() > SIZE_LIMIT {
-            return Err(error(1, format!("it is longer than {SIZE_LIMIT} bytes")));
-        }
-        let strange = |c: char| c.is_control() && !matches!(c, '\n' | '\r' | '\t');
-        if let Some(index) = text.lines().position(|line| line.contains(strange)) {
-            return Err(error(
-                index + 1,
-                "it has a control character: not a text file",
-            ));
-        }
-        let mut events = Self(Parser::new_from_str(text));
-        for _ in ["start of the stream", "start of the document"] {
-            match events.next()? {
-                (Event::StreamStart | Event::DocumentStart(_), _) => {}
-                (_, line) => return Err(error(line, "it is empty")),
-            }
-        }
-        Ok(events)
-    }
-
-    fn next(&mut self) -> Result<(Event<'a>, usize), YamlError> {
-        match self.0.next_event() {
-            Some(Ok((event, span))) => Ok((event, line(&span))),
-            Some(Err(scan)) => Err(error(scan.marker().line(), scan.info())),
-            None => Err(error(1, "it ends too early")),
-        }
-    }
-
-    fn end(&mut self) -> Result<(), YamlError> {
-        for _ in ["end of the document", "end of the stream"] {
-            match self.next()? {
-                (Event::DocumentEnd | Event::StreamEnd, _) => {}
-                (_, line) => return Err(error(line, "there is a second document")),
-            }
-        }
-        Ok(())
-    }
-
-    /// Parses a node after the start of its mapping.
-    fn node(&mut self, start: usize) -> Result<NodeInfo, YamlError> {
-        let (mut id, mut address, mut role) = (None, None, None);
-        loop {
-            let (key, line) = match self.next()? {
-                (Event::MappingEnd, _) => break,
-                (Event::Scalar(key, ..), line) => (key, line),
-                (other, line) => {
-                    return Err(error(
-                        line,
-                        format!("a key is expected, not {}", name(&other)),
-                    ));
-                }
-            };
-            let again = match &*key {
-                "ID" => id.replace(self.number("ID")?).is_some(),
-                "Role" => {
-                    let number = self.number("Role")?;
-                    let value = Role::from_yaml(number).ok_or_else(|| {
-                        error(
-                            line,
-                            format!("Role is {number}: 0 is voter, 1 stand-by, 2 spare"),
-                        )
-                    })?;
-                    role.replace(value).is_some()
-                }
-                "Address" => {
-                    let value = self.address()?;
-                    address.replace(value).is_some()
-                }
-                _ => {
-                    self.skip()?;
-                    false
-                }
-            };
-            if again {
-                return Err(error(line, format!("{key} is there twice")));
-            }
-        }
-        let missing = |key| error(start, format!("the node has no {key}"));
-        Ok(NodeInfo {
-            id: id.ok_or_else(|| missing("ID"))?,
-            address: address.ok_or_else(|| missing("Address"))?,
-            role: role.ok_or_else(|| missing("Role"))?,
-        })
-    }
-
-    fn number(&mut self, key: &str) -> Result<u64, YamlError> {
-        match self.next()? {
-            (Event::Scalar(value, ScalarStyle::Plain, ..), line) => value.parse().map_err(|_| {
-                error(
-                    line,
-                    format!("{key} is `{value}`, not a whole number from 0 to 2^64-1"),
-                )
-            }),
-            (other, line) => Err(error(
-                line,
-                format!("{key} must be a number, not {}", name(&other)),
-            )),
-        }
-    }
-
-    fn address(&mut self) -> Result<String, YamlError> {
-        match self.next()? {
-            (Event::Scalar(value, ..), line) => match split_address(&value) {
-                Some(_) => Ok(value.into_owned()),
-                None => Err(error(
-                    line,
-                    format!("Address is `{value}`, neither host:port nor [IPv6]:port"),
-                )),
-            },
-            (other, line) => Err(error(
-                line,
-                format!("Address must be a text, not {}", name(&other)),
-            )),
-        }
-    }
-
-    /// Skips the value of an unknown key.
-    fn skip(&mut self) -> Result<(), YamlError> {
-        let mut depth = 0_usize;
-        loop {
-            match self.next()?.0 {
-                Event::SequenceStart(..) | Event::MappingStart(..) => depth += 1,
-                Event::SequenceEnd | Event::MappingEnd => depth = depth.saturating_sub(1),
-                _ => {}
-            }
-            if depth == 0 {
-                return Ok(());
-            }
-        }
-    }
-}
-
-fn line(span: &Span) -> usize {
-    span.start.line()
 }

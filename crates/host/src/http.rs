@@ -1,11 +1,18 @@
-//! HTTP over a Unix socket, for snapd and k8sd. With version 1.0 a response is not chunked, and ends with the connection.
+//! HTTP over a Unix socket, for snapd and k8sd.
 
-use std::io::{self, ErrorKind, Read as _, Write as _};
-use std::os::unix::net::UnixStream;
+use std::io;
 use std::path::Path;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
-use socket2::{Domain, SockAddr, Socket, Type};
+use http_body_util::{BodyExt as _, Limited};
+use hyper::Request;
+use hyper::client::conn::http1;
+use hyper_util::rt::TokioIo;
+use tokio::net::UnixStream;
+use tokio::runtime::Runtime;
+use tokio::task::JoinHandle;
+
+use crate::socket;
 
 /// The longest response that is accepted, in bytes.
 const LONGEST: usize = 16 << 20;
@@ -17,19 +24,6 @@ pub struct Response {
 }
 
 impl Response {
-    pub fn parse(bytes: &[u8]) -> io::Result<Self> {
-        let parse = || {
-            let end = bytes.windows(4).position(|four| four == b"\r\n\r\n")?;
-            let head = std::str::from_utf8(&bytes[..end]).ok()?;
-            let status = head.strip_prefix("HTTP/1.")?.split_whitespace().nth(1)?;
-            Some(Self {
-                status: status.parse().ok()?,
-                body: bytes[end + 4..].to_vec(),
-            })
-        };
-        parse().ok_or_else(|| io::Error::other("it has ended without an answer in HTTP"))
-    }
-
     /// The body of a success.
     pub fn into_success(self) -> io::Result<Vec<u8>> {
         match self.status {
@@ -44,68 +38,77 @@ impl Response {
 /// A request that was sent. Its response can be collected later.
 #[derive(Debug)]
 pub struct Pending {
-    stream: UnixStream,
-    received: Vec<u8>,
+    runtime: Runtime,
+    response: JoinHandle<io::Result<Response>>,
 }
 
-/// Sends a request, which is the method and the path. Fails at once if the server's backlog is full: it is stuck.
-pub fn send(socket: &Path, request: &str, json: &str, within: Duration) -> io::Result<Pending> {
-    let connecting = Socket::new(Domain::UNIX, Type::STREAM, None)?;
-    connecting.set_nonblocking(true)?;
-    connecting.connect(&SockAddr::unix(socket)?)?;
-    connecting.set_nonblocking(false)?;
-    let mut stream = UnixStream::from(connecting);
-    stream.set_write_timeout(Some(within))?;
-    let text = format!(
-        "{request} HTTP/1.0\r\nHost: control.socket\r\nContent-Type: application/json\r\nContent-Length: {}\r\n\r\n{json}",
-        json.len()
-    );
-    stream.write_all(text.as_bytes())?;
-    Ok(Pending {
-        stream,
-        received: Vec::new(),
+/// Begins a request, which is the method and the path. Fails at once if the server's backlog is full: it is stuck.
+pub fn send(socket: &Path, request: &str, json: &str) -> io::Result<Pending> {
+    let (method, path) = request.split_once(' ').unwrap_or(("GET", request));
+    let request = Request::builder()
+        .method(method)
+        .uri(path)
+        .header("host", "control.socket")
+        .header("content-type", "application/json")
+        .body(json.to_owned())
+        .map_err(io::Error::other)?;
+    let runtime = socket::runtime().map_err(io::Error::other)?;
+    let stream = runtime.block_on(UnixStream::connect(socket))?;
+    let response =
+        runtime.spawn(async { exchange(stream, request).await.map_err(io::Error::other) });
+    Ok(Pending { runtime, response })
+}
+
+async fn exchange(
+    stream: UnixStream,
+    request: Request<String>,
+) -> Result<Response, Box<dyn std::error::Error + Send + Sync>> {
+    let (mut sender, connection) = http1::handshake(TokioIo::new(stream)).await?;
+    tokio::spawn(connection);
+    let (head, body) = sender.send_request(request).await?.into_parts();
+    Ok(Response {
+        status: head.status.as_u16(),
+        body: Limited::new(body, LONGEST)
+            .collect()
+            .await?
+            .to_bytes()
+            .into(),
     })
 }
 
 /// Sends a request, and waits for the whole response.
 pub fn ask(socket: &Path, request: &str, json: &str, within: Duration) -> Result<Response, String> {
-    let response = send(socket, request, json, within).and_then(|mut sent| sent.receive(within));
+    let response = send(socket, request, json).and_then(|mut sent| sent.receive(within));
     response
         .map_err(|error| format!("asking on {}: {error}", socket.display()))?
         .ok_or_else(|| format!("nothing within {:.1} s", within.as_secs_f64()))
 }
 
 impl Pending {
-    /// The response, if it is complete within this time. With zero, only what has arrived is read.
+    /// The response, if it is complete within this time. The exchange goes on only during these calls.
     pub fn receive(&mut self, within: Duration) -> io::Result<Option<Response>> {
-        let (began, mut part) = (Instant::now(), [0; 16 << 10]);
-        while self.received.len() <= LONGEST {
-            let left = within.saturating_sub(began.elapsed());
-            self.stream.set_nonblocking(left.is_zero())?;
-            self.stream
-                .set_read_timeout(Some(left).filter(|left| !left.is_zero()))?;
-            match self.stream.read(&mut part) {
-                Ok(0) => return Response::parse(&self.received).map(Some),
-                Ok(length) => self.received.extend(&part[..length]),
-                Err(error) if error.kind() == ErrorKind::WouldBlock => {
-                    // The kernel counts a socket's time-out in ticks, so it may end early.
-                    if left.is_zero() {
-                        return Ok(None);
-                    }
-                }
-                Err(error) if error.kind() == ErrorKind::Interrupted => {}
-                Err(error) => return Err(error),
+        let ended = self.runtime.block_on(async {
+            // What has arrived is read, however short the time is.
+            let late = async {
+                tokio::time::sleep(within).await;
+                tokio::task::yield_now().await;
+            };
+            tokio::select! {
+                biased;
+                ended = &mut self.response => Some(ended),
+                () = late => None,
             }
-        }
-        Err(io::Error::other(format!(
-            "its answer is longer than {LONGEST} bytes"
-        )))
+        });
+        ended.transpose()?.transpose()
     }
 }
 
 #[cfg(test)]
 mod tests {
+    use std::io::{Read as _, Write as _};
     use std::os::unix::net::UnixListener;
+
+    use socket2::{Domain, SockAddr, Socket, Type};
 
     use super::*;
 
@@ -116,16 +119,17 @@ mod tests {
         let dir = tempfile::tempdir().unwrap();
         let socket = dir.path().join("s");
         let listener = UnixListener::bind(&socket).unwrap();
-        let mut sent = send(&socket, "POST /x", "{}", SOON).unwrap();
+        let mut sent = send(&socket, "POST /x", "{}").unwrap();
+        assert_eq!(sent.receive(SOON).unwrap(), None);
         let (mut server, mut request) = (listener.accept().unwrap().0, [0; 1024]);
         let length = server.read(&mut request).unwrap();
-        assert!(request.starts_with(b"POST /x HTTP/1.0\r\n"));
-        assert!(request[..length].ends_with(b"Content-Length: 2\r\n\r\n{}"));
+        assert!(request.starts_with(b"POST /x HTTP/1.1\r\n"));
+        assert!(request[..length].ends_with(b"content-length: 2\r\n\r\n{}"));
         server.write_all(b"HTTP/1.0 200 OK\r\n\r\nfirst").unwrap();
         assert_eq!(sent.receive(SOON).unwrap(), None);
         server.write_all(b" last").unwrap();
         drop(server);
-        let response = sent.receive(Duration::from_secs(60)).unwrap().unwrap();
+        let response = sent.receive(Duration::ZERO).unwrap().unwrap();
         assert_eq!(response.into_success().unwrap(), b"first last");
     }
 
@@ -146,18 +150,5 @@ mod tests {
                 .unwrap_err()
                 .starts_with("asking on")
         );
-    }
-
-    #[test]
-    fn only_a_whole_head_with_status_200_is_a_success() {
-        for bytes in [
-            "",
-            "+OK 200\r\n\r\n",
-            "HTTP/1.0 200 OK\r\n",
-            "HTTP/1.1 503 No\r\n\r\n{}",
-        ] {
-            let body = Response::parse(bytes.as_bytes()).and_then(Response::into_success);
-            assert!(body.is_err(), "{bytes:?}");
-        }
     }
 }

@@ -3,7 +3,7 @@
 use std::fs;
 use std::path::Path;
 
-use two_node_ha_node::Paths;
+use two_node_ha_node::{Paths, boot};
 use two_node_ha_planner::condition::{Condition, Kind};
 use two_node_ha_planner::printable::printable;
 
@@ -15,12 +15,7 @@ const TICKS: u64 = 100;
 /// The condition for the oldest such command. It runs no program, since that might hang, too.
 pub fn check(paths: &Paths) -> Option<Condition> {
     let proc = paths.at(Path::new("/proc"));
-    let now: u64 = fs::read_to_string(proc.join("uptime"))
-        .ok()?
-        .split('.')
-        .next()?
-        .parse()
-        .ok()?;
+    let now = boot::read_uptime(paths).ok()?;
     let read = |entry: fs::DirEntry| {
         let pid: u32 = entry.file_name().to_str()?.parse().ok()?;
         read_command(&entry.path()).map(|(began, line)| (now.saturating_sub(began), pid, line))

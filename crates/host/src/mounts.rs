@@ -9,39 +9,53 @@ use two_node_ha_disk::immutable;
 use two_node_ha_node::Paths;
 use two_node_ha_planner::observation::Mount;
 
+use crate::proc_text;
+
 /// DRBD's block major number (Linux `Documentation/admin-guide/devices.txt`).
 pub const DRBD_MAJOR: u32 = 147;
 
 /// Reads the mount at `mount_point` from `mountinfo` (proc(5)). The last line counts, because that mount is on top.
 pub fn read(mountinfo: &str, mount_point: &str, minor: u32) -> Mount {
     let mut from_top = mountinfo.lines().rev().filter_map(Line::parse);
-    match from_top.find(|line| line.point == mount_point) {
+    match from_top.find(|line| line.mounted.point == mount_point) {
         None => Mount::None,
-        Some(line) if line.device != format!("{DRBD_MAJOR}:{minor}") => {
-            Mount::Foreign(format!("{} (device {})", line.source, line.device))
+        Some(line) if line.mounted.device != (DRBD_MAJOR, minor) => {
+            let (major, minor) = line.mounted.device;
+            Mount::Foreign(format!("{} (device {major}:{minor})", line.source))
         }
-        Some(line) if line.read_only => Mount::ReadOnly,
+        Some(line) if line.mounted.read_only => Mount::ReadOnly,
         Some(_) => Mount::ReadWrite,
     }
 }
 
-/// The fields of a line of `mountinfo` that matter here.
-struct Line<'a> {
-    device: &'a str,
-    point: String,
+/// A line of `mountinfo` (proc(5)), with names as they are written there.
+pub struct Line<'a> {
+    pub id: &'a str,
+    pub parent: &'a str,
+    /// The directory of the file system that forms the root of this mount.
+    pub root: &'a str,
+    pub point: &'a str,
+    /// The mount's peer group: an unmount in one member of the group reaches all of them.
+    pub shared: Option<&'a str>,
+    /// The peer group from which this mount receives propagation.
+    pub master: Option<&'a str>,
+    pub mounted: Mounted,
     kind: &'a str,
     source: &'a str,
-    /// Whether the mount is read-only, or the file system itself.
-    read_only: bool,
     /// Whether ext4 says that it has stopped writing. It still shows `rw` then.
     stopped: bool,
 }
 
 impl<'a> Line<'a> {
-    fn parse(line: &'a str) -> Option<Self> {
+    pub fn parse(line: &'a str) -> Option<Self> {
         let fields: Vec<&str> = line.split(' ').collect();
-        let [_, _, device, _, point, options, rest @ ..] = fields.as_slice() else {
+        let [id, parent, device, root, point, options, rest @ ..] = fields.as_slice() else {
             return None;
+        };
+        let (major, minor) = device.split_once(':')?;
+        let group = |name| {
+            let mut optional = rest.iter().take_while(|field| **field != "-");
+            optional.find_map(|field| field.strip_prefix(name))
         };
         // The optional fields end with `-`. The type, the source, and the options of the file system itself follow.
         let mut of_file_system = rest.iter().skip_while(|field| **field != "-").skip(1);
@@ -54,11 +68,19 @@ impl<'a> Line<'a> {
         };
         let stopped = has("emergency_ro") || has("shutdown");
         Some(Self {
-            device,
-            point: unescape(point),
+            id,
+            parent,
+            root,
+            point,
+            shared: group("shared:"),
+            master: group("master:"),
+            mounted: Mounted {
+                device: (major.parse().ok()?, minor.parse().ok()?),
+                point: unescape(point),
+                read_only: stopped || has("ro"),
+            },
             kind,
             source,
-            read_only: stopped || has("ro"),
             stopped,
         })
     }
@@ -72,11 +94,10 @@ pub fn has_stopped(mountinfo: &str, directory: &Path) -> bool {
         // XFS fails every call.
         Err(error) => return error == Errno::IO,
     };
-    let (major, minor) = (rustix::fs::major(device), rustix::fs::minor(device));
-    let device = format!("{major}:{minor}");
+    let device = (rustix::fs::major(device), rustix::fs::minor(device));
     let mut lines = mountinfo.lines().filter_map(Line::parse);
     lines
-        .find(|line| line.device == device)
+        .find(|line| line.mounted.device == device)
         .is_some_and(|line| {
             // The ext4 of Linux 6.12 to 6.14 shows no option for it, but fails this. On XFS it could wait for a lock.
             let ask = || rustix::fs::getxattr(directory, "user.none", &mut [0_u8; 0]);
@@ -86,15 +107,16 @@ pub fn has_stopped(mountinfo: &str, directory: &Path) -> bool {
 
 /// The text of `mountinfo`.
 pub fn list(paths: &Paths) -> io::Result<String> {
-    std::fs::read_to_string(paths.at(Path::new("/proc/self/mountinfo")))
+    proc_text::read(paths.at(Path::new("/proc/self/mountinfo")))
 }
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Mounted {
     /// Major and minor number of its device.
     pub device: (u32, u32),
-    /// The mount point.
+    /// The mount point, with a replacement for each byte that is not UTF-8.
     pub point: String,
+    /// Whether the mount is read-only, or the file system itself.
     pub read_only: bool,
 }
 
@@ -107,39 +129,13 @@ impl Mounted {
 
 /// All mounts, the later ones on top. For callers without a configuration that says which one is the volume.
 pub fn all(mountinfo: &str) -> Vec<Mounted> {
-    let mounted = |line: Line<'_>| {
-        let (major, minor) = line.device.split_once(':')?;
-        Some(Mounted {
-            device: (major.parse().ok()?, minor.parse().ok()?),
-            point: line.point,
-            read_only: line.read_only,
-        })
-    };
     let lines = mountinfo.lines().filter_map(Line::parse);
-    lines.filter_map(mounted).collect()
+    lines.map(|line| line.mounted).collect()
 }
 
 /// Replaces `\ooo`, which stands for a space, tab, newline or backslash (proc(5)).
 pub fn unescape(field: &str) -> String {
-    let mut out = Vec::with_capacity(field.len());
-    let bytes = field.as_bytes();
-    let mut i = 0;
-    while i < bytes.len() {
-        let octal = bytes.get(i + 1..i + 4).filter(|digits| {
-            bytes[i] == b'\\' && digits.iter().all(|digit| (b'0'..=b'7').contains(digit))
-        });
-        if let Some(digits) = octal {
-            let value = digits
-                .iter()
-                .fold(0_u32, |value, digit| value * 8 + u32::from(digit - b'0'));
-            out.push(u8::try_from(value).unwrap_or(b'?'));
-            i += 4;
-        } else {
-            out.push(bytes[i]);
-            i += 1;
-        }
-    }
-    String::from_utf8_lossy(&out).into_owned()
+    proc_text::unescape(field).to_string_lossy().into()
 }
 
 /// The mount at the mount point.

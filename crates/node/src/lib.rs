@@ -1,6 +1,7 @@
 //! The paths that this project uses on a node. Those needed to validate a configuration are defined in the crate
 //! `config`.
 
+pub mod boot;
 pub mod clock;
 pub mod database;
 mod paths;

@@ -99,18 +99,7 @@ pub enum ChangeError {
 /// If Pacemaker does not run here ([`query::Error::NotRunning`]), or if cibadmin is missing, fails, prints anything
 /// else, or has not ended after `limit`.
 pub fn local_cib(runner: &dyn Runner, limit: Duration) -> Result<Cib, query::Error> {
-    let call = Call::new("cibadmin", limit).args(["--query", "--local"]);
-    let output = runner.run(&call)?;
-    let refused = |source| query::Error::Answer {
-        tool: "cibadmin",
-        exit: output.exit,
-        source,
-    };
-    match output.exit {
-        Exit::Code(0) => parse_cib(&String::from_utf8_lossy(&output.stdout)).map_err(refused),
-        Exit::Code(NOT_CONNECTED) => Err(query::Error::NotRunning(output.first_error_line())),
-        _ => Err(refused(crate::Error::Schema(output.first_error_line()))),
-    }
+    query::read_cib(runner, &["--local"], limit, parse_cib)
 }
 
 /// Pacemaker's file with the CIB, without its status section.
@@ -250,17 +239,21 @@ fn local_constraints(
     runner: &dyn Runner,
     limit: Duration,
 ) -> Result<Vec<FencingConstraint>, query::Error> {
-    let call = Call::new("cibadmin", limit).args(["--query", "--local", "--scope", "constraints"]);
-    let output = runner.run(&call)?;
-    let refused = |source| query::Error::Answer {
-        tool: "cibadmin",
-        exit: output.exit,
-        source,
-    };
-    if !output.success() {
-        return Err(refused(crate::Error::Schema(output.first_error_line())));
-    }
-    constraint::section(&String::from_utf8_lossy(&output.stdout)).map_err(refused)
+    let part = ["--local", "--scope", "constraints"];
+    query::read_cib(runner, &part, limit, constraint::section)
+}
+
+/// Runs cibadmin with these words on the constraints, and returns what it prints.
+///
+/// # Errors
+///
+/// If cibadmin fails.
+pub fn run_on_constraints(runner: &dyn Runner, words: &[&str]) -> Result<String, String> {
+    let call = Call::new("cibadmin", query::DEADLINE)
+        .args(words)
+        .args(["--scope", "constraints"]);
+    let output = two_node_ha_command::succeed(runner, &call)?;
+    Ok(String::from_utf8_lossy(&output.stdout).into())
 }
 
 /// Changes the CIB with cibadmin.

@@ -39,5 +39,6 @@ pub use drift::Drift;
 pub use manual_constraint::{ManualConstraint, parse_manual_constraints};
 pub use node_state::{Join, NodeState};
 pub use parse::{Error, parse_crm_mon};
+pub use patch::escaped as escape_attribute;
 pub use status::{FailedOperation, FenceEvent, FenceStatus, Node, ResourceInstance, Status};
 pub use verdict::PeerMembership;

@@ -103,7 +103,7 @@ fn path(element: Element<'_, '_>) -> String {
 
 /// The text for an attribute in double quotes. A parser turns white space into blanks unless it is written as a
 /// reference.
-pub(crate) fn escaped(text: &str) -> String {
+pub fn escaped(text: &str) -> String {
     let mut out = String::with_capacity(text.len());
     for c in text.chars() {
         match c {

@@ -82,11 +82,26 @@ pub fn manual_constraints(runner: &dyn Runner) -> Result<Vec<ManualConstraint>, 
     constraints(runner, parse_manual_constraints)
 }
 
+/// The node that the ban with this id keeps from being promoted.
+pub fn find_ban(runner: &dyn Runner, id: &str) -> Result<Option<String>, Error> {
+    constraints(runner, |xml| crate::parse_ban(xml, id))
+}
+
 fn constraints<T>(
     runner: &dyn Runner,
     parse: impl FnOnce(&str) -> Result<T, crate::Error>,
 ) -> Result<T, Error> {
-    let call = Call::new("cibadmin", DEADLINE).args(["--query", "--scope", "constraints"]);
+    read_cib(runner, &["--scope", "constraints"], DEADLINE, parse)
+}
+
+/// Reads the part of the CIB that these arguments of cibadmin select.
+pub(crate) fn read_cib<T>(
+    runner: &dyn Runner,
+    part: &[&str],
+    limit: Duration,
+    parse: impl FnOnce(&str) -> Result<T, crate::Error>,
+) -> Result<T, Error> {
+    let call = Call::new("cibadmin", limit).args(["--query"]).args(part);
     let output = runner.run(&call)?;
     if output.exit == Exit::Code(NOT_CONNECTED) {
         return Err(Error::NotRunning(output.first_error_line()));

@@ -50,12 +50,7 @@ fn are_all_dead(restic: &Restic<'_>) -> Result<bool, Error> {
     let listed = restic.ask(&["list", "--quiet", "--no-lock", "locks"], Restic::PATIENCE)?;
     let lines = BufReader::new(listed.out).lines().map_while(Result::ok);
     let ids = lines.filter(|id| id.len() == 64 && id.chars().all(|c| c.is_ascii_hexdigit()));
-    let uptime = fs::read_to_string(restic.paths.at(Path::new("/proc/uptime"))).unwrap_or_default();
-    let uptime: u64 = uptime
-        .split('.')
-        .next()
-        .and_then(|it| it.parse().ok())
-        .unwrap_or(0);
+    let uptime = two_node_ha_node::boot::read_uptime(restic.paths).unwrap_or(0);
     let file = restic.scratch().join("locks");
     let mut before: Sightings =
         serde_json::from_slice(&fs::read(&file).unwrap_or_default()).unwrap_or_default();

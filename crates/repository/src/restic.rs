@@ -1,7 +1,6 @@
 //! Calls restic for the configured repository.
 
 use std::ffi::{OsStr, OsString};
-use std::fs;
 use std::io::BufReader;
 use std::path::{Path, PathBuf};
 use std::process::Command;
@@ -10,7 +9,7 @@ use std::time::{Duration, Instant};
 use two_node_ha_command::SEARCH_PATH;
 use two_node_ha_config::Repository;
 use two_node_ha_disk::{io_error, private_directory};
-use two_node_ha_node::Paths;
+use two_node_ha_node::{Paths, boot};
 
 use crate::catalog::Catalog;
 use crate::error::Error;
@@ -92,7 +91,7 @@ impl<'a> Restic<'a> {
             ("RESTIC_REPOSITORY".into(), location),
             ("RESTIC_PASSWORD_FILE".into(), password.into()),
         ]);
-        let boot = fs::read_to_string(paths.boot_id()).unwrap_or_default();
+        let boot = boot::read_id(paths).unwrap_or_default();
         Ok(Self {
             paths,
             say,

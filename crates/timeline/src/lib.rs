@@ -11,7 +11,7 @@ mod signs;
 mod takeover;
 mod text;
 
-pub use picture::picture;
+pub use picture::{escaped as escape_markup, picture};
 pub use record::{FIELDS, Record};
 pub use senders::senders;
 pub use signs::{AUTOMATIC_MOVE, Component, Milestone};

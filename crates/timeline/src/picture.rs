@@ -105,7 +105,7 @@ fn step(seconds: f64) -> f64 {
 }
 
 /// Escapes text for XML.
-fn escaped(text: &str) -> String {
+pub fn escaped(text: &str) -> String {
     text.replace('&', "&amp;")
         .replace('<', "&lt;")
         .replace('>', "&gt;")

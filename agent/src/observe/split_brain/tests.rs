@@ -40,7 +40,7 @@ fn observed(logs: Logs<'_>, access: &VolumeAccess, asked: impl Fn() + 'static) -
         .answer_with("cibadmin --query", move |_| {
             asked();
             Ok(Output {
-                exit: Exit::Code(0),
+                exit: two_node_ha_command::Exit::Code(0),
                 stdout: b"<constraints/>".into(),
                 stderr: Vec::new(),
             })

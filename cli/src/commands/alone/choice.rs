@@ -1,17 +1,13 @@
 //! A person's choice of this node's copy, over a newer one that the peer may have lost with its disk (I16).
 
-use std::time::Duration;
-
-use two_node_ha_command::{Call, Runner, describe_error, succeed};
+use two_node_ha_command::{Runner, describe_error};
 use two_node_ha_config::Volume;
 use two_node_ha_copies::lead;
 use two_node_ha_node::Paths;
-use two_node_ha_pacemaker::{ban_against, lead_ban_id, parse_ban};
+use two_node_ha_pacemaker::{ban_against, fence, lead_ban_id, query};
 use two_node_ha_planner::keepers::lead::Lead;
 
 use crate::site::VolumeSite;
-
-const COMMAND: Duration = Duration::from_secs(60);
 
 /// One volume, as seen from this node.
 pub struct Choice<'a> {
@@ -51,11 +47,14 @@ impl<'a> Choice<'a> {
     pub fn make(&self, given_up: bool) -> Result<(), String> {
         self.check(given_up)?;
         if self.is_banned()? {
-            self.cibadmin(&[
-                "--delete",
-                "--xml-text",
-                &ban_against(&self.ban_id(), self.here),
-            ])?;
+            fence::run_on_constraints(
+                self.runner,
+                &[
+                    "--delete",
+                    "--xml-text",
+                    &ban_against(&self.ban_id(), self.here),
+                ],
+            )?;
         }
         self.record(Lead::Chosen);
         Ok(())
@@ -73,15 +72,8 @@ impl<'a> Choice<'a> {
     }
 
     fn is_banned(&self) -> Result<bool, String> {
-        let banned = parse_ban(&self.cibadmin(&["--query"])?, &self.ban_id());
+        let banned = query::find_ban(self.runner, &self.ban_id());
         Ok(banned.map_err(|error| describe_error(&error))?.is_some())
-    }
-
-    fn cibadmin(&self, words: &[&str]) -> Result<String, String> {
-        let call = Call::new("cibadmin", COMMAND)
-            .args(words)
-            .args(["--scope", "constraints"]);
-        Ok(String::from_utf8_lossy(&succeed(self.runner, &call)?.stdout).into())
     }
 }
 

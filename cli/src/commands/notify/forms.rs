@@ -29,12 +29,7 @@ impl Message {
             "chat.googleapis.com" => body = json!({"text": cut(4000).replace('<', "‹")}),
             "api.telegram.org" => body["text"] = cut(4000).into(),
             "hooks.slack.com" => {
-                body["text"] = self
-                    .text
-                    .replace('&', "&amp;")
-                    .replace('<', "&lt;")
-                    .replace('>', "&gt;")
-                    .into()
+                body["text"] = two_node_ha_timeline::escape_markup(&self.text).into()
             }
             // Discord.
             _ if to.path.starts_with("/api/") && to.path.contains("/webhooks/") => {

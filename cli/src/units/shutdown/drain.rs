@@ -8,6 +8,7 @@ use two_node_ha_command::{Call, succeed};
 use two_node_ha_config::{PodFailover, times};
 use two_node_ha_host::{holder, lock, wait};
 use two_node_ha_kube::{Api, ApiError, node, pod};
+use two_node_ha_node::boot;
 use two_node_ha_pacemaker::query;
 use two_node_ha_planner::workloads::Pod;
 use two_node_ha_planner::workloads::shutdown::{list_kept, list_remaining, list_waves};
@@ -114,14 +115,14 @@ fn wait_for_volumes(
 
 /// Returns the name of this node, unless its kubelet would end no pod.
 fn cordon(site: &Site, api: &dyn Api, progress: &dyn Fn()) -> Result<Option<String>, String> {
-    let boot = std::fs::read_to_string(site.paths.boot_id()).map_err(|error| error.to_string())?;
+    let boot = boot::read_id(&site.paths).map_err(|error| error.to_string())?;
     let attempt = || {
         progress();
         let nodes = node::list(api)?;
         let Some(own) = node::find(&nodes, &site.me).filter(|own| own.view().ready) else {
             return Ok(None);
         };
-        own.cordon_for_shutdown(api, boot.trim())?;
+        own.cordon_for_shutdown(api, &boot)?;
         Ok::<_, ApiError>(Some(own.name().to_owned()))
     };
     // The kubelet changes the Node, too.

@@ -6,6 +6,7 @@ use two_node_ha_config::{PodFailover, times};
 use two_node_ha_host::quorum::order;
 use two_node_ha_host::release::containers;
 use two_node_ha_host::systemctl;
+use two_node_ha_node::boot;
 use two_node_ha_protocol::peer::{Order, Response};
 
 use super::COMMAND;
@@ -45,9 +46,7 @@ pub(super) fn halt(site: &Site) -> Result<(), String> {
     let peer = runner.peer(paths, config, &site.peer);
     match order(&*peer, config, Order::AskTicket)? {
         Response::Ticket { ticket } => {
-            let boot = std::fs::read_to_string(paths.boot_id())
-                .ok()
-                .map(|id| id.trim().into());
+            let boot = boot::read_id(paths).ok();
             Ok(order(&*peer, config, Order::NoteHalt { ticket, boot }).map(drop)?)
         }
         other => Err(format!("it has answered with {other:?}")),

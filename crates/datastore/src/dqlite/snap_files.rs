@@ -4,9 +4,7 @@
 //! on the disk, only the beginning of the file is left, or nothing, and k8sd does not start with that. Each check
 //! recognises such a file by its missing end.
 
-use std::collections::BTreeMap;
-
-use saphyr_parser::{Event, Parser};
+use serde::Deserialize;
 
 /// The largest size that is accepted, in bytes. All of these files are much smaller.
 const LARGEST: usize = 1 << 20;
@@ -33,14 +31,10 @@ pub struct Daemon {
 
 /// Reads a complete `daemon.yaml`. The error says what is missing.
 pub fn daemon(content: &[u8]) -> Result<Daemon, String> {
-    let mut values = values(content)?;
-    let mut value = |key: &str| match values.remove(key) {
-        Some(value) if !value.is_empty() => Ok(value),
-        Some(_) | None => Err(format!("it has no `{key}`")),
-    };
+    let member = read_member(content)?;
     Ok(Daemon {
-        name: value("name")?,
-        address: value("address")?,
+        name: require(member.name, "name")?,
+        address: require(member.address, "address")?,
     })
 }
 
@@ -79,42 +73,33 @@ fn trusted(content: &[u8]) -> Result<(), String> {
     if is_one == [false; 3] {
         return Ok(());
     }
-    let values = values(content)?;
-    for key in ["name", "address", "certificate"] {
-        if values.get(key).is_none_or(String::is_empty) {
-            return Err(format!("it has no `{key}`"));
-        }
-    }
-    values
-        .get("certificate")
-        .map_or(Ok(()), |c| pem(c.as_bytes()))
+    let member = read_member(content)?;
+    require(member.name, "name")?;
+    require(member.address, "address")?;
+    pem(require(member.certificate, "certificate")?.as_bytes())
 }
 
-/// The top-level keys that have a single value.
-fn values(content: &[u8]) -> Result<BTreeMap<String, String>, String> {
+/// The keys of `daemon.yaml` and of a file in the trust store that are checked.
+#[derive(Deserialize)]
+struct Member {
+    name: Option<String>,
+    address: Option<String>,
+    certificate: Option<String>,
+}
+
+fn require(value: Option<String>, key: &str) -> Result<String, String> {
+    let value = value.filter(|value| !value.is_empty());
+    value.ok_or_else(|| format!("it has no `{key}`"))
+}
+
+fn read_member(content: &[u8]) -> Result<Member, String> {
     let text = text(content)?;
     // A complete YAML file ends with a line break.
     if !text.ends_with('\n') {
         return Err("it does not end with a newline".into());
     }
-    let (mut values, mut depth, mut key) = (BTreeMap::new(), 0_u32, None);
-    for event in Parser::new_from_str(text) {
-        match event.map_err(|error| format!("it is not YAML: {error}"))?.0 {
-            Event::MappingStart(..) | Event::SequenceStart(..) => {
-                if depth == 1 {
-                    key = None;
-                }
-                depth += 1;
-            }
-            Event::MappingEnd | Event::SequenceEnd => depth = depth.saturating_sub(1),
-            Event::Scalar(value, ..) if depth == 1 => match key.take() {
-                None => key = Some(value.into_owned()),
-                Some(key) => drop(values.insert(key, value.into_owned())),
-            },
-            _ => {}
-        }
-    }
-    Ok(values)
+    serde_saphyr::from_str(text)
+        .map_err(|error| format!("it is not YAML: {}", error.without_snippet()))
 }
 
 fn text(content: &[u8]) -> Result<&str, String> {

@@ -13,15 +13,15 @@
 use std::path::Path;
 use std::time::Duration;
 
-use bytes::{Buf, Bytes, BytesMut};
-use h2::client::SendRequest;
-use h2::{RecvStream, SendStream};
-use http::StatusCode;
+use http::uri::PathAndQuery;
 use prost::Message;
+use tokio::sync::mpsc;
 use tokio::time::{Instant, sleep, timeout};
+use tokio_stream::wrappers::UnboundedReceiverStream;
+use tonic_prost::ProstCodec;
+use two_node_ha_host::socket;
 
-use crate::grpc::{self, ResponseHeader};
-use crate::socket;
+use crate::grpc::{self, Connection, ResponseHeader};
 
 const PATH: &str = "/etcdserverpb.Watch/Watch";
 /// One turn of the loop, and a little more.
@@ -54,98 +54,40 @@ pub struct WatchResponse {
 /// Whether a new stream of watches receives a revision within that time.
 pub fn are_updated(socket: &Path, within: Duration) -> Result<bool, String> {
     let most = within + TURN + ANSWER * 2;
-    socket::ask(
-        most,
-        grpc::with_connection(socket, |sender| wait_for_progress(sender, within, most)),
-    )
+    socket::ask(most, async {
+        Ok(wait_for_progress(socket, within, most).await?)
+    })
 }
 
 async fn wait_for_progress(
-    sender: SendRequest<Bytes>,
+    socket: &Path,
     within: Duration,
     most: Duration,
-) -> Result<bool, String> {
-    let mut sender = sender.ready().await.map_err(grpc::describe)?;
-    let (answer, mut questions) = sender
-        .send_request(grpc::request(PATH, most)?, false)
-        .map_err(grpc::describe)?;
-    let began = Instant::now();
-    sleep(TURN).await;
-    ask(&mut questions)?;
-    let silent = |_| "it does not report the progress of its watches".to_owned();
-    let answer = timeout(ANSWER, answer).await.map_err(silent)?;
-    let (head, body) = answer.map_err(grpc::describe)?.into_parts();
-    if head.status != StatusCode::OK {
-        return Err(format!("it answered with HTTP {}", head.status));
-    }
-    if let Some(outcome) = grpc::read_status(&head.headers)? {
-        outcome?;
-    }
-    let mut answers = Answers {
-        body,
-        read: BytesMut::new(),
-    };
-    loop {
-        if timeout(ANSWER, answers.next()).await.map_err(silent)?? > 0 {
-            return Ok(true);
-        }
-        if began.elapsed() >= within {
-            return Ok(false);
-        }
+) -> Result<bool, grpc::Error> {
+    let mut client = Connection::open(socket).await?.into_client(LARGEST);
+    let (questions, asked) = mpsc::unbounded_channel();
+    let request = grpc::make_request(UnboundedReceiverStream::new(asked), most);
+    let ask_after_turn = async || {
         sleep(TURN).await;
-        ask(&mut questions)?;
-    }
-}
-
-fn ask(questions: &mut SendStream<Bytes>) -> Result<(), String> {
-    let question = WatchRequest {
-        progress: Some(ProgressRequest {}),
+        let progress = Some(ProgressRequest {});
+        // A stream that has ended shows in the answer.
+        let _ = questions.send(WatchRequest { progress });
     };
-    questions
-        .send_data(grpc::frame(&question), false)
-        .map_err(grpc::describe)
-}
-
-/// The server's side of the stream.
-struct Answers {
-    body: RecvStream,
-    read: BytesMut,
-}
-
-impl Answers {
-    /// The revision in the next answer.
-    async fn next(&mut self) -> Result<i64, String> {
-        loop {
-            if let Some(mut message) = self.message()? {
-                let answer = WatchResponse::decode(&mut message);
-                let answer = answer.map_err(|error| format!("its answer is invalid: {error}"))?;
-                return Ok(answer.header.unwrap_or_default().revision);
-            }
-            let Some(chunk) = self.body.data().await else {
-                let trailers = self.body.trailers().await.map_err(grpc::describe)?;
-                grpc::read_status(&trailers.unwrap_or_default())?.unwrap_or(Ok(()))?;
-                return Err("it ends the stream of its watches".into());
-            };
-            let chunk = chunk.map_err(grpc::describe)?;
-            let _ = self.body.flow_control().release_capacity(chunk.len());
-            self.read.extend_from_slice(&chunk);
+    let (began, path) = (Instant::now(), PathAndQuery::from_static(PATH));
+    let silent = |_| "it does not report the progress of its watches".to_owned();
+    // The server sends its headers with its first answer.
+    let opened = client.streaming(request, path, ProstCodec::default());
+    let (opened, ()) = tokio::join!(timeout(TURN + ANSWER, opened), ask_after_turn());
+    let mut answers = opened.map_err(silent)??.into_inner();
+    loop {
+        let answer: WatchResponse = timeout(ANSWER, answers.message())
+            .await
+            .map_err(silent)??
+            .ok_or("it ends the stream of its watches".to_owned())?;
+        let is_updated = answer.header.unwrap_or_default().revision > 0;
+        if is_updated || began.elapsed() >= within {
+            return Ok(is_updated);
         }
-    }
-
-    /// Takes the first message from the data that was read, once it is complete.
-    fn message(&mut self) -> Result<Option<Bytes>, String> {
-        let Some((head, rest)) = self.read.split_first_chunk::<{ grpc::PREFIX }>() else {
-            return Ok(None);
-        };
-        let [compressed, length @ ..] = *head;
-        let length = usize::try_from(u32::from_be_bytes(length)).unwrap_or(usize::MAX);
-        if compressed != 0 || length > LARGEST {
-            return Err("its answer is compressed, or incomplete".into());
-        }
-        if rest.len() < length {
-            return Ok(None);
-        }
-        self.read.advance(grpc::PREFIX);
-        Ok(Some(self.read.split_to(length).freeze()))
+        ask_after_turn().await;
     }
 }

@@ -9,15 +9,14 @@ use std::time::Duration;
 use prost::Message;
 use tokio::net::TcpStream;
 use tokio_rustls::TlsConnector;
-use tokio_rustls::client::TlsStream;
 use tokio_rustls::rustls::pki_types::pem::PemObject;
 use tokio_rustls::rustls::pki_types::{CertificateDer, PrivateKeyDer};
 use tokio_rustls::rustls::{ClientConfig, RootCertStore};
 use two_node_ha_config::{Config, Node};
-use two_node_ha_host::tls;
+use two_node_ha_host::{socket, tls};
 use two_node_ha_node::Paths;
 
-use crate::{grpc, socket};
+use crate::grpc::{self, Connection};
 
 /// A member of the cluster. One that has never started has no name.
 #[derive(Clone, PartialEq, Message)]
@@ -140,31 +139,27 @@ impl EtcdClient {
     /// Reads one key as the API server would.
     pub fn read(&self) -> Result<(), String> {
         socket::ask(self.within, async {
-            grpc::over(self.connect().await?, |sender| {
-                grpc::read_key(sender, self.within)
-            })
-            .await
+            self.connect().await?.read_key(self.within).await
         })
     }
 
-    pub(super) fn call<R: Message + Default>(
+    pub(super) fn call<R: Message + Default + 'static>(
         &self,
         method: &str,
-        request: &impl Message,
+        request: impl Message + 'static,
     ) -> Result<R, String> {
         self.try_call(method, request)
             .map_err(|error| self.describe(method, &error))
     }
 
-    pub(super) fn try_call<R: Message + Default>(
+    pub(super) fn try_call<R: Message + Default + 'static>(
         &self,
         method: &str,
-        request: &impl Message,
+        request: impl Message + 'static,
     ) -> Result<R, grpc::Error> {
         let path = &format!("/etcdserverpb.{method}");
-        let call = |sender| async move { Ok(grpc::call(sender, path, request, self.within).await) };
         socket::ask(self.within, async {
-            grpc::over(self.connect().await?, call).await
+            Ok(self.connect().await?.ask(path, request, self.within).await)
         })?
     }
 
@@ -172,14 +167,13 @@ impl EtcdClient {
         format!("{method} of etcd on {}: {error}", self.address.ip())
     }
 
-    pub(crate) async fn connect(&self) -> Result<TlsStream<TcpStream>, String> {
+    pub(crate) async fn connect(&self) -> Result<Connection, String> {
         let failed = |error| format!("connecting to {}: {error}", self.address);
         let stream = TcpStream::connect(self.address).await.map_err(failed)?;
         stream.set_nodelay(true).map_err(failed)?;
         let tls = TlsConnector::from(Arc::new(self.tls()?));
-        tls.connect(self.address.ip().into(), stream)
-            .await
-            .map_err(failed)
+        let stream = tls.connect(self.address.ip().into(), stream).await;
+        Connection::over(stream.map_err(failed)?).await
     }
 
     /// Reads the certificates for each connection, because the snap may have renewed them.
@@ -218,11 +212,11 @@ impl EtcdClient {
 
 impl Membership for EtcdClient {
     fn status(&self) -> Result<MemberStatus, String> {
-        self.call("Maintenance/Status", &())
+        self.call("Maintenance/Status", ())
     }
 
     fn members(&self) -> Result<Vec<Member>, String> {
-        let list: List = self.call("Cluster/MemberList", &ListRequest { linearizable: true })?;
+        let list: List = self.call("Cluster/MemberList", ListRequest { linearizable: true })?;
         Ok(list.members)
     }
 
@@ -231,7 +225,7 @@ impl Membership for EtcdClient {
             MemberChange::AddLearner(peer_urls) => {
                 return self.call(
                     "Cluster/MemberAdd",
-                    &AddRequest {
+                    AddRequest {
                         peer_urls,
                         is_learner: true,
                     },
@@ -242,7 +236,7 @@ impl Membership for EtcdClient {
             MemberChange::SetPeerUrls(id, urls) => ("Cluster/MemberUpdate", id, urls),
             MemberChange::MoveLeader(id) => ("Maintenance/MoveLeader", id, Vec::new()),
         };
-        self.call(method, &MemberRequest { id, peer_urls })
+        self.call(method, MemberRequest { id, peer_urls })
     }
 }
 

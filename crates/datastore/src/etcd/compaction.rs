@@ -26,7 +26,6 @@ struct Alarm {
 }
 
 /// A revision of the future has the same code. etcd's own client tells them apart by this message (`rpctypes`).
-const OUT_OF_RANGE: u32 = 11;
 const COMPACTED: &str = "etcdserver: mvcc: required revision has been compacted";
 const DEACTIVATE: i32 = 2;
 const NOSPACE: i32 = 1;
@@ -37,22 +36,19 @@ impl EtcdClient {
         const METHOD: &str = "KV/Compact";
         match self.try_call(
             METHOD,
-            &Compaction {
+            Compaction {
                 revision,
                 physical: true,
             },
         ) {
-            Err(grpc::Error::Status {
-                code: OUT_OF_RANGE,
-                message,
-            }) if message == COMPACTED => Ok(()),
+            Err(grpc::Error::Status(status)) if status.message() == COMPACTED => Ok(()),
             done => done.map_err(|error| self.describe(METHOD, &error)),
         }
     }
 
     /// Has etcd write its database anew, without the free pages. It answers nothing meanwhile.
     pub fn defragment(&self) -> Result<(), String> {
-        self.call("Maintenance/Defragment", &())
+        self.call("Maintenance/Defragment", ())
     }
 
     /// Ends the alarm NOSPACE, and no other.
@@ -60,7 +56,7 @@ impl EtcdClient {
         let member = self.status()?.header.member;
         self.call(
             "Maintenance/Alarm",
-            &Alarm {
+            Alarm {
                 action: DEACTIVATE,
                 member,
                 kind: NOSPACE,

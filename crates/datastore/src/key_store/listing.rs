@@ -2,13 +2,12 @@
 
 use std::time::Duration;
 
-use bytes::{Buf as _, Bytes, BytesMut};
-use h2::client::SendRequest;
+use bytes::{Buf as _, BytesMut};
 use prost::Message;
 use prost::encoding::{DecodeContext, decode_key, skip_field};
 use two_node_ha_backup::Entry;
 
-use crate::grpc::{self, ResponseHeader};
+use crate::grpc::{self, Connection, ResponseHeader};
 
 /// So many bytes of an answer are read, and then the rest of a key.
 const ENOUGH: usize = 14 << 20;
@@ -42,12 +41,14 @@ pub(super) struct Listed {
 }
 
 pub(super) async fn list(
-    sender: SendRequest<Bytes>,
+    connection: Connection,
     range: &Range,
     within: Duration,
 ) -> Result<Listed, String> {
     let mut decoder = Decoder::default();
-    grpc::call_in_parts(sender, grpc::READ, range, within, |part| decoder.take(part)).await?;
+    connection
+        .read_in_parts(range, within, |part| decoder.take(part))
+        .await?;
     decoder.finish()
 }
 

@@ -10,16 +10,14 @@ use std::net::{IpAddr, Ipv4Addr};
 use std::path::PathBuf;
 use std::time::Duration;
 
-use bytes::Bytes;
-use h2::client::SendRequest;
-use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::runtime::Runtime;
 use two_node_ha_backup::{Change, END, Entry, FIRST, HEALTH, KeyStore, Page};
 use two_node_ha_config::Config;
+use two_node_ha_host::socket;
 use two_node_ha_node::Paths;
 
 use super::etcd::client::EtcdClient;
-use super::{grpc, socket};
+use super::grpc::Connection;
 use listing::{Listed, Range};
 use paging::NextPage;
 
@@ -27,8 +25,6 @@ use paging::NextPage;
 const CALL: Duration = Duration::from_secs(60);
 /// So many writes of k8s-dqlite have that time.
 const SLOW_WRITES: usize = 64;
-/// What the datastore may send ahead.
-const WINDOW: u32 = 4 << 20;
 
 enum Place {
     Etcd(EtcdClient),
@@ -40,7 +36,7 @@ pub struct Keys {
     place: Place,
     within: Duration,
     /// Kept until a call fails, or the keys are read from their beginning.
-    connection: Cell<Option<(Runtime, SendRequest<Bytes>)>>,
+    connection: Cell<Option<(Runtime, Connection)>>,
     next: RefCell<NextPage>,
 }
 
@@ -113,7 +109,7 @@ impl Keys {
 
     fn connected<T, C: Future<Output = Result<T, String>>>(
         &self,
-        call: impl FnOnce(SendRequest<Bytes>) -> C,
+        call: impl FnOnce(Connection) -> C,
     ) -> Result<T, String> {
         let (runtime, sender) = self.connection.take().map_or_else(|| self.connect(), Ok)?;
         let answer = socket::ask_on(&runtime, self.within, call(sender.clone()))?;
@@ -121,12 +117,12 @@ impl Keys {
         Ok(answer)
     }
 
-    fn connect(&self) -> Result<(Runtime, SendRequest<Bytes>), String> {
+    fn connect(&self) -> Result<(Runtime, Connection), String> {
         let runtime = socket::runtime()?;
         let sender = socket::ask_on(&runtime, self.within, async {
             match &self.place {
-                Place::Etcd(etcd) => shake_hands(etcd.connect().await?).await,
-                Place::Socket(path) => shake_hands(socket::connect(path).await?).await,
+                Place::Etcd(etcd) => etcd.connect().await,
+                Place::Socket(path) => Connection::open(path).await,
             }
         })?;
         Ok((runtime, sender))
@@ -141,18 +137,6 @@ impl Keys {
         self.connection.set(None);
         self.next.replace(NextPage::first());
     }
-}
-
-async fn shake_hands(
-    stream: impl AsyncRead + AsyncWrite + Unpin + Send + 'static,
-) -> Result<SendRequest<Bytes>, String> {
-    let mut settings = h2::client::Builder::new();
-    settings
-        .initial_window_size(WINDOW)
-        .initial_connection_window_size(WINDOW);
-    let (sender, connection) = settings.handshake(stream).await.map_err(grpc::describe)?;
-    tokio::spawn(connection);
-    Ok(sender)
 }
 
 impl KeyStore for Keys {

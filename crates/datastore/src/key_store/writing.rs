@@ -2,14 +2,12 @@
 
 use std::time::Duration;
 
-use bytes::Bytes;
-use h2::client::SendRequest;
 use prost::Message;
 use tokio::task::JoinSet;
 use two_node_ha_backup::Change;
 use two_node_ha_planner::printable::printable;
 
-use crate::grpc;
+use crate::grpc::Connection;
 
 const TXN: &str = "/etcdserverpb.KV/Txn";
 /// `Compare.CompareTarget.MOD`
@@ -69,7 +67,7 @@ struct Outcome {
 }
 
 pub(super) async fn send_all(
-    sender: SendRequest<Bytes>,
+    connection: Connection,
     changes: Vec<Change>,
     is_etcd: bool,
     within: Duration,
@@ -84,7 +82,7 @@ pub(super) async fn send_all(
     let mut calls = JoinSet::new();
     loop {
         for next in waiting.by_ref().take(AT_ONCE - calls.len()) {
-            calls.spawn(send(sender.clone(), next, within));
+            calls.spawn(send(connection.clone(), next, within));
         }
         match calls.join_next().await {
             Some(call) => call.map_err(|error| error.to_string())??,
@@ -94,7 +92,7 @@ pub(super) async fn send_all(
 }
 
 async fn send(
-    sender: SendRequest<Bytes>,
+    connection: Connection,
     transaction: Transaction,
     within: Duration,
 ) -> Result<(), String> {
@@ -108,7 +106,8 @@ async fn send(
         ""
     };
     let name = format!("{}{others}", printable(&String::from_utf8_lossy(first)));
-    let outcome: Outcome = grpc::call(sender, TXN, &transaction, within)
+    let outcome: Outcome = connection
+        .ask(TXN, transaction, within)
         .await
         .map_err(|why| format!("writing {name}: {why}"))?;
     match outcome.succeeded {

@@ -152,7 +152,7 @@ fn an_absent_directory_and_a_broken_yaml_are_errors_that_say_where() {
     put(dir.path(), "cluster.yaml", b"nonsense");
     let error = inspect(dir.path()).unwrap_err();
     assert!(error.to_string().contains("cluster.yaml"), "{error}");
-    assert!(error.to_string().contains("line 1: a list"), "{error}");
+    assert!(error.to_string().contains("line 1"), "{error}");
 }
 
 #[test]

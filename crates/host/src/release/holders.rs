@@ -21,6 +21,7 @@ use super::process::Process;
 use super::second_mounts::SecondMount;
 use super::unmount::Device;
 use crate::mounts;
+use crate::proc_text;
 
 /// The agent's unit, by which the control group of its processes is recognised.
 const AGENT: &str = "/two-node-ha-k8s.service";
@@ -92,7 +93,7 @@ pub struct Findings {
 pub fn scan(paths: &Paths, major: u32) -> io::Result<Findings> {
     let proc = paths.at(Path::new("/proc"));
     let list = proc.join("self/mountinfo");
-    let mountinfo = fs::read_to_string(&list).map_err(unreadable(&list))?;
+    let mountinfo = proc_text::read(&list).map_err(unreadable(&list))?;
     let databases: Vec<PathBuf> = marks::state_directories(paths)
         .iter()
         .flat_map(|d| locations(d))
@@ -217,7 +218,7 @@ fn locations(directory: &Path) -> Vec<PathBuf> {
 
 fn examine(proc: &Path, process: Process, guarded: &Guarded) -> Option<Holder> {
     let dir = proc.join(process.pid.to_string());
-    let name = fs::read_to_string(dir.join("comm")).unwrap_or_default();
+    let name = proc_text::read(dir.join("comm")).unwrap_or_default();
     let name = name.trim_end().to_owned();
     let exe = fs::read_link(dir.join("exe")).ok();
     let program = exe.as_deref().and_then(Path::file_name);
@@ -226,14 +227,14 @@ fn examine(proc: &Path, process: Process, guarded: &Guarded) -> Option<Holder> {
             .into_iter()
             .map(Database::name)
             .any(|database| name == database || program == Some(OsStr::new(database)));
-    let group = fs::read_to_string(dir.join("cgroup")).unwrap_or_default();
+    let group = proc_text::read(dir.join("cgroup")).unwrap_or_default();
     let agent = group.lines().any(|line| {
         line.split_once(AGENT)
             .is_some_and(|(_, rest)| rest.is_empty() || rest.starts_with('/'))
     });
     let holds = holds(&dir, guarded);
     let found = |kind, what| {
-        let stat = fs::read_to_string(dir.join("stat")).unwrap_or_default();
+        let stat = proc_text::read(dir.join("stat")).unwrap_or_default();
         Some(Holder {
             process,
             proc: proc.to_path_buf(),
@@ -316,7 +317,7 @@ fn holds(dir: &Path, guarded: &Guarded) -> Option<Holds> {
             return Some(Holds::Writes(written));
         }
     }
-    let maps = fs::read_to_string(dir.join("maps")).unwrap_or_default();
+    let maps = proc_text::read(dir.join("maps")).unwrap_or_default();
     for (shared, device, path) in maps.lines().filter_map(mapping) {
         let path = PathBuf::from(path);
         if guarded

@@ -26,6 +26,7 @@ use rustix::fs::{Mode, OFlags, open, openat};
 use super::process::Process;
 use super::sys;
 use super::unmount::{Device, Failed, Mount, deepest_first, goes_with, unmount_all, within};
+use crate::proc_text;
 
 /// All mount namespaces, and the processes in them. One scan of all processes fills it, so that the mounts of a
 /// namespace are read once, however many processes it has.
@@ -53,7 +54,7 @@ impl Namespaces {
             return Vec::new();
         };
         let own = fs::read_link(proc.join("self/ns/mnt")).ok();
-        let host: Vec<Mount> = host.lines().filter_map(Mount::read).collect();
+        let host: Vec<Mount> = host.lines().filter_map(Mount::parse).collect();
         let mut found = Vec::new();
         for ((namespace, _), members) in self.members {
             if namespace == hosts || own.as_ref() == Some(&namespace) {
@@ -61,7 +62,7 @@ impl Namespaces {
             }
             let its = members.iter().find_map(|process| {
                 let dir = proc.join(process.pid.to_string());
-                let list = fs::read_to_string(dir.join("mountinfo")).ok()?;
+                let list = proc_text::read(dir.join("mountinfo")).ok()?;
                 Some((*process, dir, list))
             });
             let Some((first, dir, list)) = its else {
@@ -71,7 +72,7 @@ impl Namespaces {
             if points.is_empty() {
                 continue;
             }
-            let read = |name| fs::read_to_string(dir.join(name)).unwrap_or_default();
+            let read = |name| proc_text::read(dir.join(name)).unwrap_or_default();
             found.push(PrivateMount {
                 proc: proc.to_path_buf(),
                 namespace,
@@ -155,9 +156,9 @@ impl PrivateMount {
             OFlags::RDONLY | OFlags::CLOEXEC,
             Mode::empty(),
         )?;
-        let mut text = String::new();
-        File::from(list).read_to_string(&mut text)?;
-        unmount_all(&to_unmount(&text, volumes)?)
+        let mut bytes = Vec::new();
+        File::from(list).read_to_end(&mut bytes)?;
+        unmount_all(&to_unmount(&proc_text::decode(&bytes), volumes)?)
     }
 }
 
@@ -168,7 +169,7 @@ fn stay(list: &str, host: &[Mount<'_>], volumes: &BTreeSet<Device>) -> Vec<Strin
     if !volumes.iter().any(named) {
         return Vec::new();
     }
-    let all: Vec<Mount> = list.lines().filter_map(Mount::read).collect();
+    let all: Vec<Mount> = list.lines().filter_map(Mount::parse).collect();
     let is_volume = |mount: &&Mount| volumes.contains(&mount.mounted.device);
     let reached = |copy: &Mount| {
         let mut volumes = host.iter().filter(is_volume);
@@ -183,7 +184,7 @@ fn stay(list: &str, host: &[Mount<'_>], volumes: &BTreeSet<Device>) -> Vec<Strin
 
 /// Whether the volume covers a directory in this namespace that it does not cover on the host.
 fn binds_volume(list: &str, host: &[Mount<'_>], volumes: &BTreeSet<Device>) -> bool {
-    let all: Vec<Mount> = list.lines().filter_map(Mount::read).collect();
+    let all: Vec<Mount> = list.lines().filter_map(Mount::parse).collect();
     let is_volume = |mount: &&Mount| volumes.contains(&mount.mounted.device);
     let on_host: Vec<_> = host
         .iter()
@@ -198,8 +199,8 @@ fn binds_volume(list: &str, host: &[Mount<'_>], volumes: &BTreeSet<Device>) -> b
 }
 
 /// The mount points to unmount in a namespace, in this order: what is mounted on the volume goes first.
-pub(super) fn to_unmount(list: &str, volumes: &BTreeSet<Device>) -> io::Result<Vec<String>> {
-    let all: Vec<Mount> = list.lines().filter_map(Mount::read).collect();
+pub(super) fn to_unmount(list: &str, volumes: &BTreeSet<Device>) -> io::Result<Vec<PathBuf>> {
+    let all: Vec<Mount> = list.lines().filter_map(Mount::parse).collect();
     let is_volume = |mount: &&Mount| volumes.contains(&mount.mounted.device);
     let copies: Vec<&Mount> = all.iter().filter(is_volume).collect();
     if copies.iter().any(|copy| copy.mounted.point == "/") {
@@ -207,10 +208,7 @@ pub(super) fn to_unmount(list: &str, volumes: &BTreeSet<Device>) -> io::Result<V
         return Err(io::Error::other("its root directory is on the volume"));
     }
     let on_them = |mount: &&Mount| copies.iter().any(|copy| mount.is_on(copy, &all));
-    let points = all.iter().filter(on_them);
-    Ok(deepest_first(
-        points.map(|mount| mount.mounted.point.as_str()),
-    ))
+    Ok(deepest_first(all.iter().filter(on_them)))
 }
 
 /// The UID of the pod that a process belongs to, from the names that the kubelet gives to control groups:

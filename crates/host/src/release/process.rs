@@ -1,6 +1,5 @@
 //! Identifies a process, so that a later process with the same PID is never killed.
 
-use std::fs;
 use std::io;
 use std::path::Path;
 
@@ -17,7 +16,7 @@ pub struct Process {
 impl Process {
     /// Reads the process in `/proc/PID`. `None` if it is gone, or a zombie, which holds nothing.
     pub fn at(proc: &Path, pid: i32) -> Option<Self> {
-        let stat = fs::read_to_string(proc.join(pid.to_string()).join("stat")).ok()?;
+        let stat = crate::proc_text::read(proc.join(pid.to_string()).join("stat")).ok()?;
         let (state, started) = state_and_start(&stat)?;
         (!matches!(state, "Z" | "X")).then_some(Self { pid, started })
     }
@@ -31,7 +30,7 @@ impl Process {
 /// Whether a process is dead but still listed: its main thread has exited, and no other thread will run again. False
 /// for a process that `/proc` does not have.
 pub fn has_ended(proc: &Path, pid: i32) -> bool {
-    let stat = fs::read_to_string(proc.join(pid.to_string()).join("stat")).unwrap_or_default();
+    let stat = crate::proc_text::read(proc.join(pid.to_string()).join("stat")).unwrap_or_default();
     state_and_start(&stat).is_some_and(|(state, _)| matches!(state, "Z" | "X"))
 }
 
@@ -107,6 +106,15 @@ mod tests {
         child.wait().unwrap();
         // A process that is gone is no error.
         process.kill(proc).unwrap();
+    }
+
+    #[test]
+    fn a_process_whose_name_is_cut_within_a_character_is_found() {
+        let proc = tempfile::tempdir().unwrap();
+        std::fs::create_dir(proc.path().join("7")).unwrap();
+        let stat = b"7 (caf\xc3) S 1 7 7 0 -1 4194304 1 0 0 0 0 0 0 0 20 0 1 0 4711 0 0 0";
+        std::fs::write(proc.path().join("7/stat"), stat).unwrap();
+        assert!(Process::at(proc.path(), 7).is_some());
     }
 
     #[test]

@@ -7,15 +7,14 @@
 
 use std::collections::BTreeSet;
 use std::fmt;
-use std::fs;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use two_node_ha_config::Config;
 use two_node_ha_node::Paths;
 
 use super::unmount::{Device, Failed, Mount, deepest_first, goes_with, unmount_all, within};
-use crate::mounts::DRBD_MAJOR;
+use crate::mounts::{self, DRBD_MAJOR};
 use crate::shell::quoted;
 
 /// The entry of the runbook.
@@ -27,7 +26,7 @@ pub struct SecondMount {
     /// The mount points, for messages.
     places: Vec<String>,
     /// The mount points and those of mounts on them, in the order of their unmounts.
-    points: Vec<String>,
+    points: Vec<PathBuf>,
 }
 
 impl fmt::Display for SecondMount {
@@ -40,7 +39,7 @@ impl fmt::Display for SecondMount {
 impl SecondMount {
     /// Finds the second mounts of the configured volume on this node.
     pub fn here(config: &Config, paths: &Paths) -> Option<Self> {
-        let list = fs::read_to_string(paths.at(Path::new("/proc/self/mountinfo"))).ok()?;
+        let list = mounts::list(paths).ok()?;
         let volume = [(DRBD_MAJOR, config.volume.minor)].into();
         Self::find(&list, &volume, |point| {
             Path::new(point) == config.volume.mount_point
@@ -54,7 +53,7 @@ impl SecondMount {
         volumes: &BTreeSet<Device>,
         own: impl Fn(&str) -> bool,
     ) -> Option<Self> {
-        let all: Vec<Mount> = list.lines().filter_map(Mount::read).collect();
+        let all: Vec<Mount> = list.lines().filter_map(Mount::parse).collect();
         let of_volume = || all.iter().filter(|m| volumes.contains(&m.mounted.device));
         let whole = || of_volume().filter(|mount| mount.root == "/");
         let pacemakers = whole().find(|mount| own(&mount.mounted.point));
@@ -72,8 +71,7 @@ impl SecondMount {
                     !Path::new(&mount.mounted.point).starts_with(&own.mounted.point)
                 })
         };
-        let points = all.iter().filter(on_them);
-        let points = deepest_first(points.map(|mount| mount.mounted.point.as_str()));
+        let points = deepest_first(all.iter().filter(on_them));
         let places = second.iter().map(|mount| mount.mounted.point.clone());
         (!second.is_empty()).then_some(Self {
             places: places.collect(),
@@ -96,7 +94,11 @@ impl SecondMount {
 
     /// The command that unmounts the second mounts.
     pub fn remedy(&self) -> String {
-        let points: Vec<_> = self.points.iter().map(|point| quoted(point)).collect();
+        let points: Vec<_> = self
+            .points
+            .iter()
+            .map(|point| quoted(&point.to_string_lossy()))
+            .collect();
         format!("umount {}; {SEE}", points.join(" "))
     }
 }
@@ -108,10 +110,24 @@ mod tests {
     const HOST: &str = "21 1 98:0 / / rw shared:1 - ext4 /dev/vda rw\n\
                         40 21 147:0 / /mnt/drbd0 rw shared:9 - ext4 /dev/drbd0 rw\n";
 
-    fn found(more: &str) -> Option<(String, Vec<String>)> {
+    fn found(more: &str) -> Option<(String, Vec<PathBuf>)> {
         let own = |point: &str| point == "/mnt/drbd0";
         let found = SecondMount::find(&format!("{HOST}{more}"), &[(147, 0)].into(), own);
         found.map(|second| (second.places.join(" "), second.points))
+    }
+
+    #[test]
+    fn a_mount_whose_name_is_not_utf_8_hides_no_other_and_is_unmounted_by_its_bytes() {
+        use std::os::unix::ffi::OsStrExt as _;
+        let root = tempfile::tempdir().unwrap();
+        let more = b"50 21 147:0 / /srv/caf\xe9\\040\\134351 rw - ext4 /dev/drbd0 rw\n";
+        std::fs::create_dir_all(root.path().join("proc/self")).unwrap();
+        let list = [HOST.as_bytes(), more].concat();
+        std::fs::write(root.path().join("proc/self/mountinfo"), list).unwrap();
+        let config = two_node_ha_planner::world::config();
+        let found = SecondMount::here(&config, &Paths::rooted(root.path().into())).unwrap();
+        let name = std::ffi::OsStr::from_bytes(b"/srv/caf\xe9 \\351");
+        assert_eq!(found.points, [Path::new(name)]);
     }
 
     #[test]
@@ -143,7 +159,7 @@ mod tests {
     fn a_mount_on_a_second_mount_goes_first_and_the_volumes_own_mount_stays() {
         let more = "50 21 147:0 / /mnt rw - ext4 /dev/drbd0 rw\n\
                     51 50 0:44 / /mnt/tmp rw - tmpfs tmpfs rw\n";
-        let points = ["/mnt/tmp", "/mnt"].map(str::to_owned).to_vec();
+        let points = ["/mnt/tmp", "/mnt"].map(PathBuf::from).to_vec();
         assert_eq!(found(more), Some(("/mnt".into(), points)));
     }
 

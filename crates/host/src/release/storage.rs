@@ -9,7 +9,7 @@ use std::{fs, io, thread};
 
 use super::private_mounts::to_unmount;
 use super::unmount::{Device, unmount_all};
-use super::{LogThread, Obstacles, PATIENCE, holders, sys};
+use super::{LogThread, Obstacles, PATIENCE, holders};
 
 /// The kubelet's directory for the bind mounts of `subPath`.
 const SUB_PATHS: &str = "/volume-subpaths/";
@@ -55,7 +55,7 @@ impl Release<'_> {
     fn take_turn(&mut self) -> io::Result<Vec<String>> {
         let (devices, list) = (
             [self.device].into(),
-            fs::read_to_string("/proc/self/mountinfo")?,
+            crate::proc_text::read("/proc/self/mountinfo")?,
         );
         let (holders, private) = holders::scan_device(Path::new("/proc"), &list, self.device)?;
         let mut busy = Vec::new();
@@ -75,7 +75,7 @@ impl Release<'_> {
         }
         let (own, others): (Vec<_>, Vec<_>) = to_unmount(&list, &devices)?
             .into_iter()
-            .partition(|one| Path::new(one).starts_with(self.point));
+            .partition(|one| one.starts_with(self.point));
         if !own.is_empty() {
             unmount_all(&own)?;
             self.closed = Instant::now();
@@ -83,16 +83,19 @@ impl Release<'_> {
         if busy.is_empty() && self.closed.elapsed() >= STARTING {
             others.iter().try_for_each(|one| unmount_other(one))?;
         }
-        busy.extend(others.iter().map(|one| format!("it is mounted at {one}")));
+        busy.extend(
+            others
+                .iter()
+                .map(|one| format!("it is mounted at {}", one.display())),
+        );
         Ok(busy)
     }
 }
 
-fn unmount_other(point: &str) -> io::Result<()> {
-    sys::unmount(Path::new(point))
-        .map_err(|error| io::Error::other(format!("{point}: {error}")))?;
-    if point.contains(SUB_PATHS) {
-        block_sub_path(Path::new(point))?;
+fn unmount_other(point: &Path) -> io::Result<()> {
+    unmount_all(&[point.into()])?;
+    if point.to_string_lossy().contains(SUB_PATHS) {
+        block_sub_path(point)?;
     }
     Ok(())
 }

@@ -7,46 +7,13 @@ use std::thread;
 use std::time::Duration;
 
 use super::sys;
-use crate::mounts;
+pub use crate::mounts::Line as Mount;
+use crate::proc_text;
 
 /// Major and minor number of a block device.
 pub type Device = (u32, u32);
 
-/// A line of `mountinfo` (proc(5)), with names as they are written there.
-pub struct Mount<'a> {
-    id: &'a str,
-    parent: &'a str,
-    /// The directory of the file system that forms the root of this mount.
-    pub root: &'a str,
-    point: &'a str,
-    /// The mount's peer group: an unmount in one member of the group reaches all of them.
-    shared: Option<&'a str>,
-    /// The peer group from which this mount receives propagation.
-    master: Option<&'a str>,
-    pub mounted: mounts::Mounted,
-}
-
 impl<'a> Mount<'a> {
-    pub fn read(line: &'a str) -> Option<Self> {
-        let fields: Vec<&str> = line.split(' ').collect();
-        let [id, parent, _, root, point, _, rest @ ..] = fields.as_slice() else {
-            return None;
-        };
-        let group = |name| {
-            let mut optional = rest.iter().take_while(|field| **field != "-");
-            optional.find_map(|field| field.strip_prefix(name))
-        };
-        Some(Self {
-            id,
-            parent,
-            root,
-            point,
-            shared: group("shared:"),
-            master: group("master:"),
-            mounted: mounts::all(line).pop()?,
-        })
-    }
-
     /// The parent mount, and this mount's path within the parent's file system.
     fn place<'b>(&self, all: &'b [Mount<'a>]) -> Option<(&'b Mount<'a>, PathBuf)> {
         let parent = all.iter().find(|other| other.id == self.parent)?;
@@ -96,17 +63,18 @@ pub fn goes_with(
 
 /// Sorts mount points into an order in which they can be unmounted. If there are several at one place, each unmount
 /// takes the topmost.
-pub fn deepest_first<'a>(points: impl Iterator<Item = &'a str>) -> Vec<String> {
-    let mut points: Vec<String> = points.map(str::to_owned).collect();
-    points.sort_by_key(|point| std::cmp::Reverse(Path::new(point).components().count()));
+pub fn deepest_first<'a>(mounts: impl Iterator<Item = &'a Mount<'a>>) -> Vec<PathBuf> {
+    let mut points: Vec<_> = mounts.map(|it| proc_text::unescape(it.point)).collect();
+    points.sort_by_key(|point| std::cmp::Reverse(point.components().count()));
     points
 }
 
 /// Unmounts these mount points, one after the other. Returns how many.
-pub fn unmount_all(points: &[String]) -> io::Result<usize> {
+pub fn unmount_all(points: &[PathBuf]) -> io::Result<usize> {
     for point in points {
-        sys::unmount(Path::new(point))
-            .map_err(|error| io::Error::new(error.kind(), format!("{point}: {error}")))?;
+        sys::unmount(point).map_err(|error| {
+            io::Error::new(error.kind(), format!("{}: {error}", point.display()))
+        })?;
     }
     Ok(points.len())
 }

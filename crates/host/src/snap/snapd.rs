@@ -150,7 +150,7 @@ impl Heard {
         self.receive(Duration::ZERO)?;
         let wait = self.silent_since.map_or(WAIT, |_| WAIT_AGAIN);
         let request = "GET /v2/changes?select=in-progress";
-        self.open = Some((at, http::send(socket, request, "", wait)?));
+        self.open = Some((at, http::send(socket, request, "")?));
         self.receive(wait)
     }
 
@@ -291,7 +291,14 @@ mod tests {
     }
 
     fn changes(answer: &[u8]) -> std::io::Result<Vec<Change>> {
-        super::changes(Response::parse(answer)?)
+        let (head, body) = str::from_utf8(answer)
+            .unwrap()
+            .split_once("\r\n\r\n")
+            .unwrap();
+        super::changes(Response {
+            status: head.split(' ').nth(1).unwrap().parse().unwrap(),
+            body: body.into(),
+        })
     }
 
     fn is_refreshing(answer: &[u8], snap: &str, end: End, now: i64) -> bool {

@@ -214,7 +214,7 @@ impl Xml {
             self.out.push(' ');
             self.out.push_str(name);
             self.out.push_str("=\"");
-            escape(value, &mut self.out);
+            self.out += &two_node_ha_pacemaker::escape_attribute(value);
             self.out.push('"');
         }
         self.out.push_str(end);
@@ -245,21 +245,6 @@ impl Xml {
             self.empty("nvpair", &[("id", &id), ("name", name), ("value", value)]);
         }
         self.close(element);
-    }
-}
-
-/// The text for an attribute in double quotes. White space other than the blank is written as a reference, since a
-/// parser would turn it into blanks (XML 1.0, 3.3.3).
-fn escape(text: &str, out: &mut String) {
-    for c in text.chars() {
-        match c {
-            '&' => out.push_str("&amp;"),
-            '<' => out.push_str("&lt;"),
-            '>' => out.push_str("&gt;"),
-            '"' => out.push_str("&quot;"),
-            '\t' | '\n' | '\r' => out.push_str(&format!("&#{};", u32::from(c))),
-            c => out.push(c),
-        }
     }
 }
 

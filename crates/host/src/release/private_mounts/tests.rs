@@ -20,7 +20,7 @@ const HOST: &str = "21 1 98:0 / / rw shared:1 - ext4 /dev/vda rw\n\
                     40 21 147:0 / /mnt/drbd0 rw shared:9 - ext4 /dev/drbd0 rw\n";
 
 fn staying(list: &str, host: &str) -> Vec<String> {
-    let host: Vec<Mount> = host.lines().filter_map(Mount::read).collect();
+    let host: Vec<Mount> = host.lines().filter_map(Mount::parse).collect();
     stay(list, &host, &[VOLUME].into())
 }
 
@@ -70,7 +70,7 @@ fn only_mounts_on_top_of_the_volume_are_unmounted_before_it() {
     let volumes = [VOLUME].into();
     assert_eq!(
         to_unmount(list, &volumes).unwrap(),
-        ["/host/mnt/drbd0/a b", "/host/mnt/drbd0"]
+        ["/host/mnt/drbd0/a b", "/host/mnt/drbd0"].map(Path::new)
     );
     let root = "300 1 147:0 /x / rw - ext4 /dev/drbd0 rw\n301 300 0:5 / /proc rw - proc proc rw\n";
     assert!(to_unmount(root, &volumes).is_err());

@@ -6,14 +6,14 @@ use tokio::runtime::Runtime;
 
 /// Blocks until the future completes or times out. It runs on a temporary single-threaded tokio runtime, so no task or
 /// thread outlives the call.
-pub(super) fn ask<T>(
+pub fn ask<T>(
     within: Duration,
     question: impl Future<Output = Result<T, String>>,
 ) -> Result<T, String> {
     ask_on(&runtime()?, within, question)
 }
 
-pub(super) fn runtime() -> Result<Runtime, String> {
+pub fn runtime() -> Result<Runtime, String> {
     tokio::runtime::Builder::new_current_thread()
         .enable_io()
         .enable_time()
@@ -22,7 +22,7 @@ pub(super) fn runtime() -> Result<Runtime, String> {
 }
 
 /// Like [`ask`], on a runtime that keeps a connection.
-pub(super) fn ask_on<T>(
+pub fn ask_on<T>(
     runtime: &Runtime,
     within: Duration,
     question: impl Future<Output = Result<T, String>>,
@@ -32,7 +32,7 @@ pub(super) fn ask_on<T>(
 }
 
 /// Connects to a Unix socket. Fails at once if the listen backlog is full, which means that the server is stuck.
-pub(super) async fn connect(socket: &std::path::Path) -> Result<tokio::net::UnixStream, String> {
+pub async fn connect(socket: &std::path::Path) -> Result<tokio::net::UnixStream, String> {
     tokio::net::UnixStream::connect(socket)
         .await
         .map_err(|error| format!("connecting to {}: {error}", socket.display()))
