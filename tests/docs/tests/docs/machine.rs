@@ -9,7 +9,7 @@ fn check(target: &str, launcher: &[&str], script: &str) -> Output {
     let scratch = tempfile::tempdir().unwrap();
     let script = format!(
         "program() {{ printf '#!/bin/sh\\n%s\\n' \"$2\" >\"$1\"; chmod +x \"$1\"; }}
-        PATH=$PWD:/usr/bin:/bin; program cargo true; program sudo 'exit 1'; program micromamba true
+        PATH=$PWD:/usr/bin:/bin; program cargo 'echo cargo 1.100.0'; program sudo 'exit 1'; program micromamba true
         {script}
         exec \"$0\" {target} $$"
     );
@@ -69,6 +69,16 @@ fn a_machine_without_tun_namespaces_or_overlayfs_is_named() {
         "program mount 'echo unknown type; exit 32'",
         "no overlayfs can be mounted",
     );
+}
+
+#[test]
+fn the_rust_of_debian_13_is_refused_with_the_commands_for_a_newer_one() {
+    for target in ["demo", "test"] {
+        let refused = check(target, &[], "program cargo 'echo cargo 1.85.0'");
+        let said = String::from_utf8_lossy(&refused.stderr);
+        assert!(!refused.status.success(), "{refused:?}");
+        assert!(said.contains("rustup default stable"), "{said}");
+    }
 }
 
 #[test]
