@@ -182,7 +182,7 @@ impl Scenario {
 
 /// All of them, in the order in which they are taken: what the product is for comes first, and long
 /// ones before short ones, so that all lanes end at about the same time.
-pub static SCENARIOS: [Scenario; 201] = [
+pub static SCENARIOS: [Scenario; 202] = [
     first_start::SCENARIO,
     tutorial::SCENARIO,
     power_cut::SCENARIO,
@@ -354,6 +354,7 @@ pub static SCENARIOS: [Scenario; 201] = [
     witness_decides::FAR,
     voter_stays::WORKERS,
     voter_stays::HUNG_SPARE,
+    voter_stays::STARVED,
     voter_stays::LOSSY_LINK,
     voter_stays::LOSSY_CABLE,
     voter_stays::LOST_SCORE,

@@ -150,8 +150,9 @@ const WITHOUT_NETWORK: [&str; 3] = [
 ];
 
 /// Scenarios about the witness. They are skipped in a lab without one.
-const NEED_WITNESS: [&str; 26] = [
+const NEED_WITNESS: [&str; 27] = [
     super::voter_stays::HUNG_SPARE.name,
+    super::voter_stays::STARVED.name,
     super::voter_stays::LOSSY_LINK.name,
     controller_hangs::SCENARIO.name,
     witness_unconfirmed::RECONNECTED.name,

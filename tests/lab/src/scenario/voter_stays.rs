@@ -26,6 +26,12 @@ pub const HUNG_SPARE: Scenario = Scenario {
     },
 };
 
+pub const STARVED: Scenario = Scenario {
+    name: "starved-voter",
+    proves: "a voter with a tenth of its processor has two logins at most while `status` runs in a loop on the spare, is not reset, and then outlasts the spare's plug",
+    run: outlast_starvation,
+};
+
 pub const LOSSY_LINK: Scenario = Scenario {
     name: "lossy-link",
     proves: "the voter goes on without a link that loses 30 % of the packets, and says why; afterwards the spare can take over",
@@ -79,6 +85,7 @@ const AT_MOST: Duration = Duration::from_secs(30);
 /// Below the time-outs of Kubernetes' clients, and below any takeover.
 const UNNOTICED: Duration = Duration::from_secs(10);
 const LOSS_LASTS: Duration = Duration::from_secs(120);
+const STARVATION: Duration = Duration::from_secs(300);
 const DAEMONS: &str =
     "pgrep -x -P 1 'corosync|corosync-qdevic|sbd|pacemakerd'; pgrep -x pacemaker-contr";
 
@@ -129,6 +136,38 @@ fn outlast_workers(stage: &mut Stage) -> Result<()> {
         );
         Ok(())
     })
+}
+
+fn outlast_starvation(stage: &mut Stage) -> Result<()> {
+    let lab = &stage.lab;
+    let voter = agent::voter(lab, SETTLE)?;
+    wait_for_status(lab, voter.peer(), 0, "can take over")?;
+    let (before, seconds) = (boots(lab)?, STARVATION.as_secs());
+    // The deadline class goes before all others, also before Corosync and sbd, as an overloaded host does.
+    let starve = format!(
+        "systemd-run --quiet --collect --unit starve -p RuntimeMaxSec={} \
+            chrt --deadline --sched-runtime 90000000 --sched-period 100000000 0 sh -c 'while :; do :; done'",
+        seconds + SETTLE.as_secs()
+    );
+    lab.sh(voter, &starve, SETTLE)?;
+    // The logins are counted on the spare, which has the time for it.
+    let ask = format!(
+        "timeout {seconds} sh -c 'while :; do two-node-ha status >/dev/null 2>&1; echo status; done' &
+        timeout {seconds} sh -c 'while :; do ss -Htn state established dst {}:22 | wc -l; sleep 0.2; done' &
+        wait",
+        voter.address()
+    );
+    let said = lab.sh(voter.peer(), &ask, STARVATION + SETTLE)?;
+    ensure!(boots(lab)? == before, "a node was reset");
+    let feed = "ps -o pcpu= -p $(systemctl show -P MainPID starve); systemctl stop starve";
+    let taken: f32 = lab.sh(voter, feed, SETTLE)?.trim().parse()?;
+    let asked = said.lines().filter(|line| *line == "status").count();
+    let logins = said.lines().filter_map(|line| line.parse().ok()).max();
+    eprintln!("{taken} % were taken from {voter}; {asked} times `status`; logins: {logins:?}");
+    ensure!(taken >= 85.0, "{voter} was not starved");
+    ensure!(matches!(logins, Some(1_u32 | 2)), "not one or two logins");
+    ensure!(agent::voter(lab, SETTLE)? == voter, "the voter has moved");
+    suffer(stage, Fault::PlugOfSpare).map(drop)
 }
 
 /// Starts workers of 60 MB on the host, one for each 64 MB that it has, and ends them once all have grown. Returns the
