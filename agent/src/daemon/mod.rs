@@ -238,7 +238,8 @@ pub fn run(chosen: ChosenConfig, paths: Paths) -> Result<(), String> {
     shared.keepers.view.services.note_change();
     systemctl::show_over_bus().map_err(|error| format!("connecting to D-Bus: {error}"))?;
     let ports = ports::start(&config, &paths, (&node, &peer))?;
-    let client = Client::new(&config, &peer, &paths);
+    let client = Client::new(&config, &peer, &paths).with_standing_connection();
+    shared.peer = Some(client.clone());
     shared.storage = crate::storage::start(&config, &paths, &shared.keepers, client.clone())?;
     keepers::start(&config, &paths, &shared.keepers, &client)?;
     let shared = Arc::new(shared);

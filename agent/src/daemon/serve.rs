@@ -28,8 +28,8 @@ use super::shared::{Shared, write_line};
 
 /// The group whose members may forward the peer's requests.
 const PEER_GROUP: &str = "two-node-ha";
-/// Limit on concurrent connections from the peer. It needs only a few: for a report, a wake-up and a split-brain step,
-/// which can take hours. Each connection costs a thread with 8 MiB of address space, and up to 1 MiB of buffer.
+/// Limit on concurrent connections from the peer. It needs only a few: the standing one, transfers, and commands
+/// while its agent does not run. Each connection costs a thread with 8 MiB of address space, and up to 1 MiB of buffer.
 const MAX_PEER_CONNECTIONS: usize = 16;
 /// Limit of the connections by root on this node. Each `status --watch` stays connected, and the failover unit must
 /// always get a slot, so the limit is far above what anybody has open.
@@ -60,8 +60,10 @@ pub fn start(shared: &Arc<Shared>, _lock: &InstanceLock) -> Result<(), String> {
         Arc::clone(shared),
         |stream, shared| {
             // Any request shows that the peer is alive: this socket carries only what comes from the peer's machine.
-            shared.send(Input::PeerAlive.into());
-            if let Err(error) = server::serve(stream, &*shared) {
+            let note_request = || shared.send(Input::PeerAlive.into());
+            note_request();
+            let served = (shared.sessions).serve(stream, &*shared, &shared.paths, note_request);
+            if let Err(error) = served {
                 tracing::debug!(%error, "a connection of the peer ended early");
             }
         },
@@ -212,6 +214,16 @@ fn control_connection(stream: UnixStream, shared: Arc<Shared>) {
             shared.workloads.wake();
             Ok(Response::Taken)
         }
+        Ok(Request::AskPeer(question)) => {
+            let peer = shared.peer.as_ref().ok_or_else(too_early);
+            peer.and_then(|peer| {
+                peer.ask_for_command(&question, || {
+                    write_line(&mut out, &Response::Taken);
+                    read_request(&mut lines) == Ok(Request::Proceed)
+                })
+            })
+        }
+        Ok(Request::Proceed) => Err("no request for the peer was offered".into()),
         Ok(request @ (Request::Hold | Request::Release)) => {
             let id = shared.hold(out, request == Request::Release);
             while let Ok(request) = read_request(&mut lines) {

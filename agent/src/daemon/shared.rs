@@ -12,7 +12,9 @@ use two_node_ha_config::{Config, Node};
 use two_node_ha_datastore::dqlite::is_file;
 use two_node_ha_datastore::etcd::version::InstalledVersion;
 use two_node_ha_datastore::{engine, room};
+use two_node_ha_host::peer::client::Client;
 use two_node_ha_host::peer::server::OfferedFile;
+use two_node_ha_host::peer::sessions::Sessions;
 use two_node_ha_host::store::history::with_past;
 use two_node_ha_host::{conditions, lock};
 use two_node_ha_node::Paths;
@@ -73,6 +75,9 @@ pub struct Shared {
     pub storage: Option<Arc<StorageState>>,
     pub keepers: Arc<Board>,
     pub standing: StandingMonitor,
+    /// The standing connection, which the commands use, too.
+    pub(super) peer: Option<Client>,
+    pub(super) sessions: Sessions,
     etcd: InstalledVersion,
     pub(super) sickness: Sickness,
     pub(super) last_read: LastRead,
@@ -92,6 +97,8 @@ impl Shared {
             volume: VolumeAccess::default(),
             storage: None,
             standing: StandingMonitor::default(),
+            peer: None,
+            sessions: Sessions::default(),
             etcd: InstalledVersion::default(),
             sickness: Sickness::default(),
             last_read: LastRead::default(),

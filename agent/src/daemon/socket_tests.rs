@@ -12,6 +12,7 @@ use std::sync::mpsc::{Receiver, channel};
 use std::time::Duration;
 
 use two_node_ha_host::connection::Connection;
+use two_node_ha_host::peer::client::Client;
 use two_node_ha_host::store::Record;
 use two_node_ha_planner::observation::Request as Wanted;
 use two_node_ha_planner::record::StrayEntries;
@@ -250,6 +251,45 @@ fn a_peer_that_fetches_the_bundle_learns_of_stray_entries() {
             assert_eq!(astray, BTreeMap::from([(Database::K8sd, lay_on_hatwo)]));
         }
         other => panic!("{other:?}"),
+    }
+}
+
+#[test]
+fn each_request_on_a_standing_connection_tells_the_loop_that_the_peer_is_alive() {
+    let agent = Agent::listening();
+    publish(&agent.shared, report(State::SecondaryRunning, 1));
+    let mut stream = UnixStream::connect(agent.shared.paths.peer_socket()).unwrap();
+    assert_eq!(agent.next_input(), Input::PeerAlive);
+    let mut lines = BufReader::new(stream.try_clone().unwrap()).lines();
+    for number in [7, 8] {
+        writeln!(stream, r#"{number} {{"request":"wake","version":1}}"#).unwrap();
+        let answer = format!(r#"{number} {{"response":"woken"}}"#);
+        assert_eq!(lines.next().unwrap().unwrap(), answer);
+        assert_eq!(agent.next_input(), Input::PeerAlive);
+        assert_eq!(agent.next_input(), Input::WokenByPeer);
+    }
+}
+
+#[test]
+fn a_commands_request_goes_to_the_peer_only_once_the_command_has_let_it_proceed() {
+    let mut agent = Agent::new();
+    let shared = Arc::get_mut(&mut agent.shared).unwrap();
+    // It has no key, which shows when it is used.
+    let client = Client::new(&shared.config, &shared.node, &shared.paths);
+    shared.peer = Some(client.clone());
+    agent.listen().unwrap();
+    let wake = peer::Request::Wake { version: VERSION };
+    let offer = client.offer((&wake, false), TIMEOUT);
+    for proceeds in [true, false] {
+        let mut command = agent.ask(&offer);
+        assert_eq!(command.answer(), Ok(Response::Taken));
+        if proceeds {
+            command.send(&Request::Proceed).unwrap();
+        }
+        command.writer().unwrap().shutdown(Shutdown::Write).unwrap();
+        let answer = command.answer();
+        let was_tried = matches!(answer, Ok(Response::PeerSilent { .. }));
+        assert_eq!(was_tried, proceeds, "{answer:?}");
     }
 }
 

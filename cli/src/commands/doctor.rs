@@ -13,7 +13,7 @@ use crate::exit;
 use crate::failure::Failure;
 use crate::health::picture_of;
 use crate::output::{self, wrapped};
-use crate::site::Site;
+use crate::site::{PeerAgent, Site};
 use crate::tasks::configuration;
 
 /// Check everything that a failover needs, and say what to type if something is missing.
@@ -86,7 +86,7 @@ fn found(args: &Args) -> Result<Vec<Finding>, Failure> {
     let pair = is_begun(&site.config, &site.paths).then(|| picture_of(&site));
     let agent = site.agent().status();
     let within = site.config.peer.connect_timeout.saturating_mul(2);
-    let peer = site.peer_agent().report(within);
+    let peer = PeerAgent::with_own_login(&site.config, &site.peer, &site.paths).report(within);
     let mut all = examine(&Node {
         config: &site.config,
         paths: &site.paths,

@@ -1,8 +1,9 @@
 //! `two-node-ha peer` and its commands.
 
 use std::fs::File;
-use std::io::{self, Read};
+use std::io::{self, BufRead, BufReader, Read, Write};
 use std::net::Shutdown;
+use std::os::fd::AsFd;
 use std::os::unix::net::UnixStream;
 use std::path::PathBuf;
 use std::process::ExitCode;
@@ -16,6 +17,7 @@ use two_node_ha_node::Paths;
 use crate::config_file::{Selection, site};
 use crate::failure::Failure;
 use crate::output::{self, finished};
+use crate::site::PeerAgent;
 use crate::units::returning;
 
 /// What to do with the channel.
@@ -133,7 +135,8 @@ fn check(selection: &Selection) -> Result<(), Failure> {
     let peer = &site.peer;
     let began = Instant::now();
     let within = site.config.peer.connect_timeout.saturating_mul(2);
-    let report = site.peer_agent().report(within).map_err(Failure::of)?;
+    let agent = PeerAgent::with_own_login(&site.config, peer, &site.paths);
+    let report = agent.report(within).map_err(Failure::of)?;
     let took = began.elapsed().as_millis();
     if report.node != peer.name {
         return Err(format!(
@@ -184,13 +187,26 @@ fn open_ports() -> Result<(), String> {
 /// an account that may do nothing else.
 fn serve() -> Result<(), String> {
     let path = Paths::from_env().peer_socket();
-    let mut socket = UnixStream::connect(&path)
+    let socket = UnixStream::connect(&path)
         .map_err(|error| format!("the agent does not listen on {}: {error}", path.display()))?;
     let mut requests = socket.try_clone().map_err(|error| error.to_string())?;
     std::thread::spawn(move || {
-        let _ = io::copy(&mut io::stdin().lock(), &mut requests);
+        let _ = pass_on(io::stdin().lock(), &mut requests);
         let _ = requests.shutdown(Shutdown::Write);
     });
-    io::copy(&mut socket, &mut io::stdout().lock()).map_err(|error| error.to_string())?;
+    let answers = BufReader::with_capacity(128 << 10, socket);
+    // `Stdout` would look for the ends of lines in an image.
+    let out = io::stdout().as_fd().try_clone_to_owned();
+    out.and_then(|out| pass_on(answers, &mut File::from(out)))
+        .map_err(|error| error.to_string())
+}
+
+/// Not by `io::copy`: its splice(2) locks the pipe while it waits for the socket, and sshd could not read the last answer.
+fn pass_on(mut from: impl BufRead, to: &mut impl Write) -> io::Result<()> {
+    while let bytes @ [_, ..] = from.fill_buf()? {
+        let count = bytes.len();
+        to.write_all(bytes)?;
+        from.consume(count);
+    }
     Ok(())
 }

@@ -1,18 +1,20 @@
 //! Waiting for a state of both nodes.
 
+use std::cell::Cell;
 use std::time::{Duration, Instant};
 
 use two_node_ha_host::wait::{self, Lasting};
 
 use crate::failure::Failure;
 use crate::health::conditions::{SPARE_UNFIT, is_failed_disk, is_lost_copy};
+use crate::health::gather::choose_rest;
 use crate::health::picture::PairStatus;
 use crate::health::picture_of;
 use crate::site::Site;
 use crate::witness::conditions::VoteWait;
 use crate::workloads::followers::STARTING;
 
-/// Polling interval. Each poll queries both agents and Pacemaker.
+/// The shortest polling interval. Each poll queries both agents and Pacemaker.
 const BETWEEN: Duration = Duration::from_secs(2);
 /// How long Pacemaker may take to start DRBD with a disk that was repaired.
 const ATTACHING: Duration = Duration::from_secs(30);
@@ -24,8 +26,11 @@ pub fn until_both(
     mut wanted: impl FnMut(&PairStatus) -> bool,
 ) -> Result<(), Failure> {
     let mut lasting = Lasting::default();
-    let arrived = wait::until(wait::deadline(within), BETWEEN, || {
-        let picture = picture_of(site);
+    let rest = Cell::new(Duration::ZERO);
+    let pause = |left| std::thread::sleep(BETWEEN.max(rest.get()).min(left));
+    let arrived = wait::until_woken(wait::deadline(within), pause, || {
+        let (began, picture) = (Instant::now(), picture_of(site));
+        rest.set(choose_rest(&picture, began.elapsed()));
         let (words, has_arrived) = (picture.outlook().1, wanted(&picture));
         if lasting.is_due(&words, has_arrived, Instant::now()) {
             outln!("  {words}");

@@ -1,4 +1,4 @@
-//! Queries both agents, Pacemaker and DRBD concurrently, each with a timeout.
+//! Queries both agents, Pacemaker, Corosync and DRBD concurrently, each with a timeout.
 
 use std::sync::mpsc::{RecvTimeoutError, channel};
 use std::thread;
@@ -29,7 +29,21 @@ const APART: Duration = Duration::from_secs(1);
 
 /// Gathers the status of both nodes with the long timeout, for a command that acts on the result.
 pub fn picture_of(site: &Site) -> PairStatus {
-    picture(site, DECISION)
+    gather(site, DECISION, false)
+}
+
+/// Gathers the status for showing it. The peer's part may be the answer to a question that was under way already.
+pub fn picture(site: &Site, within: Duration) -> PairStatus {
+    gather(site, within, true)
+}
+
+/// How long a poll rests at least, after a picture that took this long: a node that is slow to answer gets as much time
+/// for its own work. A peer that is off needs none.
+pub fn choose_rest(picture: &PairStatus, took: Duration) -> Duration {
+    match picture.peer().status {
+        Err(Silence::NoAnswer(_)) if took < DECISION => Duration::ZERO,
+        _ => took,
+    }
 }
 
 /// Gathers the status quickly, and again with the long timeout if the verdict depends on an answer that was late.
@@ -47,11 +61,12 @@ fn ask_until_conclusive(within: Duration, ask: impl Fn(Duration) -> PairStatus) 
 }
 
 /// Gathers the status of both nodes from the answers that arrive in time.
-pub fn picture(site: &Site, within: Duration) -> PairStatus {
+fn gather(site: &Site, within: Duration, may_share: bool) -> PairStatus {
     let Site { paths, config, .. } = site;
     let mut is_late = false;
-    let (own, theirs, cluster, resync) = thread::scope(|scope| {
-        let theirs = scope.spawn(|| ask_peer(site, within));
+    let (own, theirs, cluster, resync, witness) = thread::scope(|scope| {
+        let theirs = scope.spawn(|| ask_peer(site, within, may_share));
+        let votes = scope.spawn(|| witness(site, within));
         let cluster = scope.spawn(|| {
             let status = pacemaker::status_within(&site.runner, within);
             status.map_err(NoCluster::from)
@@ -69,7 +84,11 @@ pub fn picture(site: &Site, within: Duration) -> PairStatus {
         let cluster = cluster
             .join()
             .unwrap_or_else(|_| Err(NoCluster::Silent(PANICKED.into())));
-        (own, theirs.join().unwrap_or_else(panicked), cluster, resync)
+        let witness = votes
+            .join()
+            .unwrap_or_else(|_| Some(WitnessState::Asked(Err(PANICKED.into()))));
+        let theirs = theirs.join().unwrap_or_else(panicked);
+        (own, theirs, cluster, resync, witness)
     });
     let seen = own.is_err().then(|| Seen {
         drbd: live::drbd(&site.runner, config),
@@ -103,7 +122,7 @@ pub fn picture(site: &Site, within: Duration) -> PairStatus {
         nodes,
         cluster,
         resync,
-        witness: witness(site, within),
+        witness,
         config: config.clone(),
     }
 }
@@ -145,8 +164,9 @@ fn describe_late(within: Duration) -> String {
     )
 }
 
-fn ask_peer(site: &Site, within: Duration) -> Result<Status, Silence> {
-    site.peer_agent().status(within).map_err(|why| match why {
+fn ask_peer(site: &Site, within: Duration, may_share: bool) -> Result<Status, Silence> {
+    let agent = site.peer_agent().sharing_answers(may_share);
+    agent.status(within).map_err(|why| match why {
         NoAnswer::Refused { reason, .. } => format!("its agent answers: {reason}").into(),
         NoAnswer::Unexpected { response, .. } => {
             format!("its agent answered with {response}").into()
@@ -180,7 +200,7 @@ mod tests {
 
     use two_node_ha_protocol::control::Response;
 
-    use super::super::situations::{healthy, late_spare, of, resyncing_agents};
+    use super::super::situations::{healthy, late_spare, of, resyncing_agents, silent};
     use super::*;
 
     #[test]
@@ -205,6 +225,16 @@ mod tests {
         // A busy machine may miss the time.
         let found = (1..10).find_map(|seconds| ask_agent(&site, Duration::from_secs(seconds)).ok());
         assert_eq!(found, Some(last));
+    }
+
+    #[test]
+    fn a_poll_rests_as_long_as_a_slow_peer_took_but_not_for_one_that_is_off() {
+        let (took, mut off) = (Duration::from_secs(5), healthy());
+        let peer = off.peer().name.clone();
+        silent(&mut off, &peer);
+        assert_eq!(choose_rest(&healthy(), took), took);
+        assert_eq!(choose_rest(&off, took), Duration::ZERO);
+        assert_eq!(choose_rest(&off, DECISION), DECISION);
     }
 
     #[test]

@@ -52,7 +52,7 @@ impl Outside for System {
     }
 
     fn peer(&self, paths: &Paths, config: &Config, peer: &Node) -> Box<dyn Peer> {
-        Box::new(Client::new(config, peer, paths))
+        Box::new(Client::new(config, peer, paths).through_agent(paths))
     }
 
     fn kube(&self, paths: &Paths, config: &Config) -> Result<Box<dyn Api>, String> {

@@ -38,17 +38,30 @@ pub enum NoAnswer {
 pub struct PeerAgent {
     name: String,
     client: Box<dyn Peer>,
+    may_share: bool,
 }
 
 impl PeerAgent {
     pub fn new(config: &Config, peer: &Node, paths: &Paths) -> Self {
+        let client = Client::new(config, peer, paths).through_agent(paths);
+        Self::with(peer, Box::new(client))
+    }
+
+    /// For a check of the channel: the standing connection does not show that the next login will work.
+    pub fn with_own_login(config: &Config, peer: &Node, paths: &Paths) -> Self {
         Self::with(peer, Box::new(Client::new(config, peer, paths)))
+    }
+
+    /// Lets a request take the answer to the same one that is under way. Not for a guard.
+    pub fn sharing_answers(self, may_share: bool) -> Self {
+        Self { may_share, ..self }
     }
 
     pub(super) fn with(peer: &Node, client: Box<dyn Peer>) -> Self {
         Self {
             name: peer.name.clone(),
             client,
+            may_share: false,
         }
     }
 
@@ -129,7 +142,11 @@ impl PeerAgent {
 
     fn ask(&self, request: &Request, within: Duration) -> Result<Response, NoAnswer> {
         let _waiting = waiting_for(format!("the agent on {}", self.name));
-        match self.client.ask(request, within)? {
+        let answer = match self.may_share {
+            true => self.client.ask_or_share(request, within),
+            false => self.client.ask(request, within),
+        };
+        match answer? {
             Response::Refused { reason } => Err(NoAnswer::Refused {
                 kind: Refusal::read(&reason),
                 peer: self.name.clone(),

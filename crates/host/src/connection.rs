@@ -58,6 +58,14 @@ impl Connection {
         Ok(connection)
     }
 
+    /// Changes how long each answer may take.
+    pub fn within(self, within: Duration) -> Self {
+        Self {
+            within: Some(within),
+            ..self
+        }
+    }
+
     /// Sends a further request.
     pub fn send(&mut self, request: &Request) -> Result<(), String> {
         let mut line = serde_json::to_vec(request).map_err(|error| error.to_string())?;

@@ -1,5 +1,8 @@
 //! The messages between the two agents: one request and one response, each a line of JSON. The files of a bundle follow
 //! their response, each with the announced length.
+//!
+//! On a standing connection each line begins with a number and a space, and responses come in any order. No files travel
+//! there. An agent of 0.5.0 refuses such a line, without a number.
 
 use std::collections::BTreeMap;
 
@@ -17,7 +20,7 @@ use two_node_ha_planner::split_brain::Side;
 use two_node_ha_planner::split_brain::plan::Step as SplitStep;
 use two_node_ha_versioned::{Unreadable, Versioned};
 
-use crate::control::Status;
+use crate::status::Status;
 
 /// Version of the protocol, which is raised if an older agent could misunderstand a message. Each request has the
 /// version, and an agent refuses a newer one. Responses carry no version, so they must be readable by the version that
@@ -170,7 +173,7 @@ pub enum Order {
     AskBoot,
     /// The node that asks has just booted, and stays out of the cluster while the peer is taking over. The response is
     /// [`Response::Takeover`]. It comes when the takeover has ended, and at the latest after 90 s. Asking more often would
-    /// take the processor from the takeover, since each request is a login.
+    /// take the processor from the takeover: that node has no agent yet, so each request is a login.
     AwaitTakeover,
     /// The node that asks is the voter, and cannot serve. The peer decides by itself whether it takes over. A refusal says
     /// why it has not so far.

@@ -6,7 +6,7 @@ mod screen;
 
 use std::io::{IsTerminal as _, stdout};
 use std::process::ExitCode;
-use std::time::{Duration, SystemTime};
+use std::time::{Duration, Instant, SystemTime};
 
 use two_node_ha_node::Paths;
 
@@ -108,7 +108,7 @@ fn watch(args: &Args, site: &Site, mut picture: PairStatus) -> Result<PairStatus
     const CLEAR: &str = "\x1b[H\x1b[J";
     let changes = changes(&site.paths);
     let live = !args.json && stdout().is_terminal();
-    let mut shown = String::new();
+    let (mut shown, mut rest) = (String::new(), Duration::ZERO);
     loop {
         let text = text(args.json, &picture)?;
         let told = if live {
@@ -122,10 +122,13 @@ fn watch(args: &Args, site: &Site, mut picture: PairStatus) -> Result<PairStatus
             return Ok(picture);
         }
         shown = text;
+        std::thread::sleep(rest);
         // Coalesce a burst of changes into one poll.
         let _ = changes.recv_timeout(patience(&picture));
         while changes.try_recv().is_ok() {}
+        let began = Instant::now();
         picture = args.gather(site);
+        rest = gather::choose_rest(&picture, began.elapsed());
     }
 }
 

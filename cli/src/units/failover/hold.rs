@@ -191,7 +191,9 @@ impl Hold {
                 | Response::Plan { .. }
                 | Response::Side(_)
                 | Response::Claims { .. }
-                | Response::Taken,
+                | Response::Taken
+                | Response::PeerAnswered { .. }
+                | Response::PeerSilent { .. },
                 _,
             ) => Vec::new(),
         }

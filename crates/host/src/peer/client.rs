@@ -1,10 +1,14 @@
-//! Sends requests to the peer. Each is one ssh call, with the pinned host key, and with this node's own key only.
+//! Sends requests to the peer by ssh, with the pinned host key, and with this node's own key only.
+
+mod standing;
+mod through_agent;
 
 use std::ffi::OsString;
 use std::io::{self, BufRead, BufReader, Read, Write};
 use std::os::unix::process::CommandExt;
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
+use std::sync::Arc;
 use std::sync::mpsc::{RecvTimeoutError, channel};
 use std::time::{Duration, Instant};
 
@@ -71,6 +75,12 @@ pub trait Peer: std::fmt::Debug {
     /// Sends a request, and waits for the answer. A refusal is an answer: [`Response::Refused`].
     fn ask(&self, request: &Request, within: Duration) -> Result<Response, Error>;
 
+    /// Like [`Self::ask`], but takes the answer to the same request if that is under way. That answer may be older than
+    /// this call, so it is only for showing: not for a guard, and not for a request that changes something.
+    fn ask_or_share(&self, request: &Request, within: Duration) -> Result<Response, Error> {
+        self.ask(request, within)
+    }
+
     /// Fetches a bundle or a log into `directory`, which is emptied first. Each file is 0600 from its first byte,
     /// checked against its announced length and digest, and durable. After an error, nothing in `directory` can be
     /// relied on.
@@ -92,11 +102,22 @@ pub struct Client {
     program: OsString,
     arguments: Vec<String>,
     key: PathBuf,
+    connect_timeout: Duration,
     interrupt: Interrupt,
+    route: Route,
 }
 
-/// The process of one request. It is killed and reaped when the request ends, in whatever way, together with what it
-/// has started, such as a `ProxyCommand` of `peer.ssh_options`.
+/// The way of a question. One that the last two cannot send gets a login of its own.
+#[derive(Debug, Clone)]
+enum Route {
+    OwnLogin,
+    Standing(Arc<standing::Standing>),
+    Agent(Paths),
+}
+
+/// The process of one login. It is killed and reaped when it is dropped, together with what it has started, such as a
+/// `ProxyCommand` of `peer.ssh_options`.
+#[derive(Debug)]
 struct Ssh(Child);
 
 impl Drop for Ssh {
@@ -167,25 +188,40 @@ impl Client {
             program: "ssh".into(),
             arguments,
             key,
+            connect_timeout: config.peer.connect_timeout,
             interrupt: Interrupt::default(),
+            route: Route::OwnLogin,
         }
     }
 
-    /// Sends a request, and has `rest` read what follows the answer. `rest` may outlast the call, and then reads an end.
-    pub fn call(
-        &self,
-        request: &Request,
-        within: Duration,
-        rest: impl FnOnce(&Response, &mut dyn BufRead) -> Result<(), Error> + Send + 'static,
-    ) -> Result<Response, Error> {
-        if !self.key.exists() {
-            return Err(Error::NotSetUp(self.key.clone()));
-        }
-        let ssh = |complaint: String| Error::Ssh {
+    /// Returns a client that keeps one connection open for its own questions and those of its clones.
+    pub fn with_standing_connection(mut self) -> Self {
+        self.route = Route::Standing(Arc::default());
+        self
+    }
+
+    /// Returns a client that uses the connection of this node's agent, if that runs.
+    pub fn through_agent(mut self, paths: &Paths) -> Self {
+        self.route = Route::Agent(paths.clone());
+        self
+    }
+
+    fn fail(&self, complaint: impl ToString) -> Error {
+        Error::Ssh {
             host: self.host.clone(),
-            complaint,
-        };
-        let child = Command::new(&self.program)
+            complaint: complaint.to_string(),
+        }
+    }
+
+    fn require_key(&self) -> Result<(), Error> {
+        match self.key.exists() {
+            true => Ok(()),
+            false => Err(Error::NotSetUp(self.key.clone())),
+        }
+    }
+
+    fn start_ssh(&self) -> Result<Ssh, Error> {
+        Command::new(&self.program)
             .args(&self.arguments)
             // A child must not notify systemd in the agent's name.
             .env_remove("NOTIFY_SOCKET")
@@ -195,8 +231,41 @@ impl Client {
             .stderr(Stdio::piped())
             .process_group(0)
             .spawn()
-            .map_err(|error| ssh(error.to_string()))?;
-        let mut child = Ssh(child);
+            .map(Ssh)
+            .map_err(|error| self.fail(error))
+    }
+
+    fn send(&self, question: (&Request, bool), within: Duration) -> Result<Response, Error> {
+        self.require_key()?;
+        let limit = (Instant::now() + within, within);
+        let answer = match &self.route {
+            Route::OwnLogin => None,
+            Route::Standing(standing) => standing.ask(self, question, limit)?,
+            Route::Agent(paths) => self.ask_through_agent(paths, question, limit)?,
+        };
+        answer.map_or_else(|| self.log_in(question.0, limit, |_, _| Ok(())), Ok)
+    }
+
+    /// Sends a request over a login of its own, so that no question waits behind a transfer, and has `rest` read what
+    /// follows the answer. `rest` may outlast the call, and then reads an end.
+    pub fn call(
+        &self,
+        request: &Request,
+        within: Duration,
+        rest: impl FnOnce(&Response, &mut dyn BufRead) -> Result<(), Error> + Send + 'static,
+    ) -> Result<Response, Error> {
+        self.require_key()?;
+        self.log_in(request, (Instant::now() + within, within), rest)
+    }
+
+    fn log_in(
+        &self,
+        request: &Request,
+        (deadline, within): (Instant, Duration),
+        rest: impl FnOnce(&Response, &mut dyn BufRead) -> Result<(), Error> + Send + 'static,
+    ) -> Result<Response, Error> {
+        let ssh = |complaint: String| self.fail(complaint);
+        let mut child = self.start_ssh()?;
         let mut line = serde_json::to_string(request).map_err(|error| ssh(error.to_string()))?;
         line.push('\n');
         if let Some(mut stdin) = child.0.stdin.take() {
@@ -212,7 +281,6 @@ impl Client {
             // time out.
             let _ = send.send(answer.map(|answer| answer.ok_or_else(|| complaint(stderr))));
         });
-        let deadline = Instant::now() + within;
         let received = self.wait(deadline, within, |left| match received.recv_timeout(left) {
             Ok(received) => Some(received),
             Err(RecvTimeoutError::Timeout) => None,
@@ -270,7 +338,11 @@ impl Client {
 
 impl Peer for Client {
     fn ask(&self, request: &Request, within: Duration) -> Result<Response, Error> {
-        self.call(request, within, |_, _| Ok(()))
+        self.send((request, false), within)
+    }
+
+    fn ask_or_share(&self, request: &Request, within: Duration) -> Result<Response, Error> {
+        self.send((request, true), within)
     }
 
     fn fetch(

@@ -3,4 +3,6 @@
 pub mod client;
 pub mod keys;
 pub mod next_key;
+mod numbered;
 pub mod server;
+pub mod sessions;

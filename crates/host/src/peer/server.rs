@@ -6,7 +6,6 @@ use std::fs::File;
 use std::io::{self, BufRead, BufReader, Read, Seek, Write};
 use std::os::unix::net::UnixStream;
 use std::path::PathBuf;
-use std::time::Duration;
 
 use sha2::{Digest, Sha256};
 use two_node_ha_disk::{SparseReader, beneath};
@@ -47,11 +46,8 @@ pub trait Agent {
     ) -> Result<Vec<(File, u64)>, String>;
 }
 
-/// Serves one connection: one request, one response.
+/// Serves a login that has one request, and one response.
 pub fn serve(stream: UnixStream, agent: &dyn Agent) -> io::Result<()> {
-    // A peer that connects and sends nothing must not hold a thread forever.
-    stream.set_read_timeout(Some(Duration::from_secs(10)))?;
-    stream.set_write_timeout(Some(Duration::from_secs(60)))?;
     let mut line = String::new();
     BufReader::new(&stream)
         .take(LONGEST_LINE)

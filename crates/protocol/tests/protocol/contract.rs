@@ -68,6 +68,29 @@ fn the_messages_have_the_form_of_their_version() {
 }
 
 #[test]
+fn a_command_asks_the_peer_through_its_agent() {
+    let question = control::PeerQuestion {
+        ssh_arguments: vec!["-p".into(), "22".into()],
+        request: peer::Request::Status { version: 1 },
+        may_share: true,
+        within: std::time::Duration::from_millis(2500),
+    };
+    let requests = [
+        control::Request::AskPeer(Box::new(question)),
+        control::Request::Proceed,
+    ];
+    let answer = Box::new(peer::Response::Status(Box::new(status_with_a_past())));
+    let responses = [
+        control::Response::PeerAnswered { answer },
+        control::Response::PeerSilent { complaint: None },
+    ];
+    let (asked, said) = (lines(&requests), lines(&responses));
+    assert_eq!(read::<control::Request>(&asked), requests);
+    assert_eq!(read::<control::Response>(&said), responses);
+    here().assert_current(control::VERSION, "control-peer.jsonl", &(asked + &said));
+}
+
+#[test]
 fn a_node_tells_its_whole_status_to_a_person_on_the_other() {
     let messages = lines(&[peer::Response::Status(Box::new(status_with_a_past()))]);
     here().assert_current(peer::VERSION, "peer-status.jsonl", &messages);

@@ -77,7 +77,9 @@ fn lose_voter_after_resync(stage: &mut Stage) -> Result<()> {
     let lab = &stage.lab;
     let (voter, before) = (agent::voter(lab, SETTLE)?, lab.status()?);
     let (spare, writer) = (voter.peer(), start_writer(stage)?);
-    lab.sh(voter, "systemctl stop ssh.socket ssh.service", SETTLE)?;
+    // The standing connection outlives sshd.
+    let end_ssh = "systemctl stop ssh.socket ssh.service; pkill -u two-node-ha || true";
+    lab.sh(voter, end_ssh, SETTLE)?;
     lab.sh(spare, "drbdadm disconnect r0", SETTLE)?;
     writer.wait_after(SystemTime::now(), SETTLE)?;
     lab.sh(spare, "drbdadm connect r0", SETTLE)?;

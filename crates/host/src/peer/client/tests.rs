@@ -1,6 +1,8 @@
 //! The client, with a shell script in place of ssh. The script gets ssh's arguments and the request, and answers as ssh
 //! would, or as it should not.
 
+mod standing;
+
 use std::collections::BTreeMap;
 use std::fs::{self, File};
 use std::os::unix::fs::PermissionsExt;
